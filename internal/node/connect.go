@@ -240,6 +240,7 @@ func (n *Node) markDown(why error, probeIn time.Duration) {
 func (n *Node) Exchange(cmds ...redis.Cmder) bool {
 	n.cmds = append(n.cmds[:0], cmds...)
 	err, _ := n.exchange(n.clock.Mono())
+	n.stillInUse()
 	return n.survives(err)
 }
 

@@ -19,6 +19,13 @@ func (n *Node) replaceSilent() {
 	n.lastUse.Store(int64(now))
 }
 
+// stillInUse keeps several slow exchanges in a row from looking like silence. It does not hide a pause of this process from replaceSilent.
+func (n *Node) stillInUse() {
+	if now := n.clock.Now().Boot; !n.IsSilent(now) {
+		n.lastUse.Store(int64(now))
+	}
+}
+
 // IsSilent returns whether the connection was silent for too long. The time in which the node may just be answering does not count.
 func (n *Node) IsSilent(now time.Duration) bool {
 	return now-time.Duration(n.lastUse.Load()) >= max(maxSilence, 2*n.timeout)
