@@ -17,9 +17,9 @@ func TestAnIdlePoolFallsSilentAndTheFirstLockAfterThatIsHad(t *testing.T) {
 		away time.Duration
 		opts []Option
 	}{
-		"near":            {0, []Option{WithRestartGuard(guard)}},
-		"160 ms away":     {160 * time.Millisecond, []Option{WithRestartGuard(guard)}},
-		"without a guard": {0, nil},
+		"near":            {0, nil},
+		"160 ms away":     {160 * time.Millisecond, nil},
+		"without a guard": {0, []Option{WithRestartGuard(0)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestNoLockFailsForConnectionsThatVanishedWhileTheMachineSlept(t *testing.T)
 					for _, x := range ps {
 						x.Vanish()
 					}
-					c.jump(5 * time.Second)
+					c.suspend(5*time.Second, ps)
 					l, err := p.TryLock(bg, "a")
 					require.NoError(t, err)
 					require.NoError(t, l.Unlock(bg))
@@ -132,7 +132,7 @@ func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
 		for _, x := range ps {
 			x.Vanish()
 		}
-		c.jump(5 * time.Second)
+		c.suspend(5*time.Second, ps)
 		time.Sleep(4*time.Second + 200*time.Millisecond)
 		for _, x := range ps {
 			x.Do(func() {

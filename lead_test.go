@@ -61,7 +61,7 @@ func TestALeaderThatLostItsTermCampaignsAgain(t *testing.T) {
 				time.Sleep(2 * ttl)
 			}
 			for _, x := range ps { // its keys are lost at once
-				x.Flush()
+				dropKeys(x)
 			}
 			<-ctx.Done()
 			require.ErrorIs(t, context.Cause(ctx), ErrLost)

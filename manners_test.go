@@ -144,7 +144,7 @@ func TestAPanicOfAClientsCallbackCostsItsNodeAlone(t *testing.T) {
 				ps := newPeers(t, 3)
 				nodes := clientOptions(ps)
 				spoil(nodes[0])
-				o, err := newPoolOptions([]Option{WithRestartGuard(0)})
+				o, err := newPoolOptions(nil)
 				require.NoError(t, err)
 				p := start(nodes, o, 2, (&suspendClock{}).clock())
 				defer p.Close()

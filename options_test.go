@@ -94,7 +94,7 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 func TestExtremeDurationsWork(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newPeers(t, 3)
-		p := testPool(t, ps, WithTTL(longest))
+		p := testPool(t, newPeers(t, 3), WithTTL(longest), WithRestartGuard(longest))
 		l := mustLock(t, p)
 		time.Sleep(time.Hour)
 		require.True(t, l.Valid())
@@ -112,7 +112,7 @@ func TestExtremeDurationsWork(t *testing.T) {
 		_, err := p.Lock(ctx, "a")
 		require.ErrorIs(t, err, ErrHeld)
 		for _, x := range ps {
-			x.Flush()
+			dropKeys(x)
 		}
 
 		p = testPool(t, ps, WithTTL(1), WithDrift(0, 0))

@@ -2,12 +2,16 @@ package redlock
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -33,7 +37,8 @@ func newPeers(t *testing.T, n int) []*peer.Faulty {
 	return ps
 }
 
-// testPool is a pool over peers whose clock is virtual, closed by the test's end.
+// testPool is a pool over peers whose clock is virtual, closed by the test's end. It has the default options, restart guard included.
+// New peers get a keyspace that is already in use, see markFounded.
 func testPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
 	t.Helper()
 	p := newOpenPool(t, ps, opts...)
@@ -56,11 +61,41 @@ func newPoolAt(t *testing.T, ps []*peer.Faulty, c *suspendClock, opts ...Option)
 
 func newOpenPoolAt(t *testing.T, ps []*peer.Faulty, c *suspendClock, opts ...Option) *Pool {
 	t.Helper()
-	o, err := newPoolOptions(append([]Option{WithRestartGuard(0)}, opts...)) // the peers are fresh servers
-	require.NoError(t, err)
-	need, err := o.quorum.of(len(ps))
-	require.NoError(t, err)
+	o, need := poolSettings(t, len(ps), opts)
+	markFounded(ps, o, need)
 	return start(clientOptions(ps), o, need, c.clock())
+}
+
+// foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give them their votes.
+func foundingPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+	t.Helper()
+	o, need := poolSettings(t, len(ps), opts)
+	p := start(clientOptions(ps), o, need, new(suspendClock).clock())
+	t.Cleanup(func() { _ = p.Close() })
+	return p
+}
+
+func poolSettings(t *testing.T, nodes int, opts []Option) (o *poolOptions, need int) {
+	t.Helper()
+	o, err := newPoolOptions(opts)
+	require.NoError(t, err)
+	need, err = o.quorum.of(nodes)
+	require.NoError(t, err)
+	return o, need
+}
+
+// markFounded makes new peers vote, as if a pool with these settings had used them before. It changes nothing unless all of them are new.
+func markFounded(ps []*peer.Faulty, o *poolOptions, need int) {
+	const cleared = "redlock/2 cleared"
+	if o.guard == 0 || slices.ContainsFunc(ps, func(p *peer.Faulty) bool { return !strings.HasPrefix(p.Marker(), cleared) }) {
+		return
+	}
+	settings := fmt.Sprintf("redlock/2 n=%d k=%d guard=%d failover=%d stripes=%d", len(ps), need, o.guard.Milliseconds(), o.failover.Milliseconds(), fence.Stripes)
+	for _, p := range ps {
+		if run, ok := strings.CutPrefix(p.Marker(), cleared); ok { // a peer may be listed twice
+			p.Do(func() { p.Fields["marker"] = settings + run + " votes" })
+		}
+	}
 }
 
 // suspendClock is virtual time, and a clock that runs on while that stands still.
@@ -70,6 +105,15 @@ type suspendClock struct {
 }
 
 func (c *suspendClock) jump(d time.Duration) { c.ahead.Add(int64(d)) }
+
+// suspend is a jump during which the peers' clocks run on, as they do while a client's machine sleeps.
+func (c *suspendClock) suspend(d time.Duration, ps []*peer.Faulty) {
+	synctest.Wait() // no reading of the clocks falls between the steps
+	c.jump(d)
+	for _, p := range ps {
+		p.Step(d)
+	}
+}
 
 func (c *suspendClock) clock() clock.Clock {
 	epoch := time.Now()
@@ -101,6 +145,9 @@ func owners(ps []*peer.Faulty, key, token string) int {
 	}
 	return n
 }
+
+// dropKeys deletes a peer's lock keys. Unlike a flush it leaves the marker, so the peer keeps its vote.
+func dropKeys(p *peer.Faulty) { p.Do(func() { clear(p.Keys) }) }
 
 // leftovers counts the keys on all peers.
 func leftovers(ps []*peer.Faulty) int {

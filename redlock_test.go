@@ -119,7 +119,7 @@ func TestAHungMinorityCostsNothing(t *testing.T) {
 			p.Delay = time.Millisecond
 		}
 		ps[0].BlackHole, ps[1].BlackHole = true, true
-		p := testPool(t, ps, WithTTL(time.Hour))
+		p := testPool(t, ps, WithTTL(time.Hour), WithRestartGuard(time.Hour))
 		for range 20 {
 			start := time.Now()
 			l := mustLock(t, p)

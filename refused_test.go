@@ -120,7 +120,7 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 			_, err := guarded(t, ps).TryLock(bg, "a")
 			require.ErrorContains(t, err, "+info")
 			require.ErrorContains(t, err, "WithRestartGuard(0)")
-			lockAndUnlock(t, testPool(t, ps), "a")
+			lockAndUnlock(t, testPool(t, ps, WithRestartGuard(0)), "a")
 		})
 	})
 }

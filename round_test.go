@@ -178,7 +178,7 @@ func TestARefillIsNoVote(t *testing.T) {
 		time.Sleep(time.Second)
 		until := l.ValidUntil()
 		ps[1].Freeze()
-		ps[2].Flush()
+		dropKeys(ps[2])
 		for ps[2].Owner("lock:a") == "" {
 			time.Sleep(time.Millisecond)
 		}

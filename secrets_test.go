@@ -46,7 +46,7 @@ func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 		var log bytes.Buffer
 		var seen, events []any
 		note := func(e Event) { events = append(events, e) } // read behind synctest.Wait
-		p, err := New(clients, WithTTL(time.Second), WithRestartGuard(0),
+		p, err := New(clients, WithTTL(time.Second),
 			WithLogger(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
 			WithObserver(Observer{Acquired: note, Denied: note, Renewed: note, Degraded: note, Lost: note, NodeLost: note, UndoPending: note}))
 		require.NoError(t, err)

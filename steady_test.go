@@ -21,7 +21,7 @@ const guardOver = guard + guard/100 + time.Second
 
 // guarded is a pool that looks after its nodes' memory. They have no replicas.
 func guarded(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
-	return testPool(t, ps, append([]Option{WithRestartGuard(guard), WithFailover(0)}, opts...)...)
+	return foundingPool(t, ps, append([]Option{WithRestartGuard(guard), WithFailover(0)}, opts...)...)
 }
 
 // steadies counts the peers whose marker says steady, in their present run.
@@ -67,7 +67,7 @@ func grants(t *testing.T, p *Pool, resource string) []bool {
 func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newPeers(t, 5)
-		p := testPool(t, ps, WithRestartGuard(guard))
+		p := foundingPool(t, ps)
 		began := time.Now()
 		l, err := p.TryLock(bg, "a")
 		require.NoError(t, err)
@@ -77,7 +77,7 @@ func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
 		require.NoError(t, l.Unlock(bg))
 
 		// Another pool finds everything done.
-		lockAndUnlock(t, testPool(t, ps, WithRestartGuard(guard)), "a")
+		lockAndUnlock(t, foundingPool(t, ps), "a")
 	})
 }
 
@@ -320,7 +320,7 @@ func TestAnotherRestartBeginsTheGuardAnew(t *testing.T) {
 func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newPeers(t, 3)
-		p := testPool(t, ps)
+		p := testPool(t, ps, WithRestartGuard(0))
 		lockAndUnlock(t, p, "a")
 		time.Sleep(time.Minute)
 		for _, x := range ps {

@@ -223,7 +223,7 @@ func farPool(t *testing.T, ps []*peer.Faulty, way time.Duration) *Pool {
 			return client, nil
 		}
 	}
-	o, err := newPoolOptions([]Option{WithRestartGuard(0)})
+	o, err := newPoolOptions(nil)
 	require.NoError(t, err)
 	p := start(all, o, len(ps)/2+1, (&suspendClock{}).clock())
 	t.Cleanup(func() { _ = p.Close() })

@@ -93,7 +93,7 @@ func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
 		for _, x := range ps[:3] {
-			x.Flush()
+			dropKeys(x)
 		}
 		start := time.Now()
 		<-l.Lost()
@@ -135,7 +135,7 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Equal(t, 2, l.Margin())
 		for _, x := range ps {
-			x.Flush()
+			dropKeys(x)
 			time.Sleep(6 * time.Second) // two renewals
 			require.Equal(t, l.Token(), x.Owner("lock:a"))
 			require.Equal(t, 2, l.Margin())
