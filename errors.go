@@ -21,6 +21,9 @@ var (
 	ErrHeld = errors.New("redlock: held by another")
 	// ErrNoQuorum says that too few nodes answered, so nobody can know who holds the resource. The error is a *QuorumError.
 	ErrNoQuorum = errors.New("redlock: no quorum")
+	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum, WithRestartGuard or WithFailover. The pool gets no
+	// lock until an operator acts. The error is a *QuorumError that names both settings, and also matches ErrNoQuorum.
+	ErrSettings = errors.New("redlock: the keyspace has other settings")
 	// ErrWithin says that the ctx of the call already has a lock of the same pool on this resource, or on some of these: the call would wait for
 	// itself. It also matches ErrHeld, but is no *QuorumError.
 	ErrWithin error = withinError{}
@@ -34,7 +37,7 @@ var (
 )
 
 // notBegun are the errors that promise that no work was done.
-var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued}
+var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued}
 
 type withinError struct{}
 
@@ -82,6 +85,7 @@ type QuorumError struct {
 	Holder    *Holder      // who is in the way, by what most of them say that denied; nil if none did
 
 	verdict error
+	cause   error // what else the error matches; nil if nothing
 	ctxErr  error // the caller's ctx error, nil while that ctx was alive
 	note    string
 	at      time.Time     // when the nodes had answered
@@ -127,6 +131,9 @@ func (e *QuorumError) Error() string {
 // Unwrap returns the verdict, the ctx's error if there is one, and the nodes' errors.
 func (e *QuorumError) Unwrap() []error {
 	errs := []error{e.verdict}
+	if e.cause != nil {
+		errs = append(errs, e.cause)
+	}
 	if e.ctxErr != nil {
 		errs = append(errs, e.ctxErr)
 	}
@@ -304,6 +311,9 @@ const (
 // LostError says why a lock was lost. It matches ErrLost.
 type LostError struct {
 	Reason LossReason
+	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps the keys that it still has until then, or until
+	// Unlock. After LossRevoked they keep others out, so the work has that long to stop. After LossTaken there may be another owner already.
+	Deadline time.Time
 
 	resources []string
 	nodes     []*NodeError
