@@ -103,6 +103,8 @@ func TestTheFirstTryLockWaitsForConnectionsThatTakeTheirTime(t *testing.T) {
 func TestAMinorityThatHangsInConnectingHoldsUpNobody(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newPeers(t, 5)
+		o, need := poolSettings(t, len(ps), nil)
+		markFounded(ps, o, need)
 		p := dialedBy(t, ps, func(i int) redis.Options {
 			if i < 2 {
 				return redis.Options{Dialer: slowDialer(ps[i], time.Hour)}

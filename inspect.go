@@ -247,6 +247,8 @@ type NodeHealth struct {
 	Problem string   // why it has no vote, and what to do; empty: it votes
 	Advice  []string // what to change although it votes
 
+	Disagrees bool // it belongs to clients with another list of nodes or other settings; Problem names both
+
 	// Zero if the node does not answer.
 	RoundTrip time.Duration
 	Clock     time.Duration // how far its clock is ahead of this machine's
@@ -289,6 +291,7 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	// 2. Judge them together.
 	for i, f := range q.voters.Examine(inspections) {
 		n := h.Nodes[i]
+		n.Disagrees = f.Disagrees()
 		switch {
 		case s.Silent[i] != nil:
 			n.Problem = s.Silent[i].Error()

@@ -232,7 +232,28 @@ func (q *quorum) isIdle() bool {
 
 // isReady returns whether a round can begin at once.
 func (q *quorum) isReady() bool {
-	return q.voters.IsKnown() && q.voters.Barred() <= 0 && !q.areSilent(q.clock.Now().Boot)
+	return q.voters.IsKnown() && q.voters.Barred() <= 0 && q.voters.Quarantine() <= 0 && !q.areSilent(q.clock.Now().Boot)
+}
+
+// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. One that takes the keys from another
+// token makes no new lock.
+func (q *quorum) isQuarantined(from string) bool { return from == "" && q.voters.Quarantine() > 0 }
+
+// explainConflict adds to the error of an acquire that clients with other settings are in the way, if they are.
+func (q *quorum) explainConflict(e *QuorumError) {
+	if e.verdict != ErrNoQuorum {
+		return
+	}
+	c := q.voters.Conflict()
+	if c == nil {
+		return
+	}
+	if c.Final {
+		e.cause = ErrSettings
+	}
+	if e.note = ""; !strings.Contains(listNodes(e.Nodes), c.Why.Error()) {
+		e.note = c.Why.Error()
+	}
 }
 
 // connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout

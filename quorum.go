@@ -111,6 +111,11 @@ func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 		return nil, &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum,
 			note: "our own clock was wrong: no new lock for another " + voters.Readable(bar).String()}
 	}
+	if q.isQuarantined(req.from) {
+		err := &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum}
+		q.explainConflict(err)
+		return nil, err
+	}
 	return q.newAcquire(req), nil
 }
 
@@ -142,7 +147,7 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	a.mu.Lock()
 	now := q.clock.Now()
 	left := a.remaining(now)
-	if r.verdict == won && left > 0 && why != ErrClosed {
+	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.from) {
 		a.phase, a.owned, a.from = held, !a.handsOver, ""
 		a.mu.Unlock()
 		return a, nil
@@ -151,6 +156,7 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	if r.verdict == won && why == nil {
 		err.note = "the round took " + clock.Elapsed(a.began, now).String() + ", which leaves nothing of the time the lock may be held"
 	}
+	q.explainConflict(err)
 	if why == ErrClosed {
 		a.end(why)
 	} else {

@@ -346,6 +346,6 @@ func TestASteadyNodeIsRarelyLookedAt(t *testing.T) {
 			lockAndUnlock(t, p, "a")
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.LessOrEqual(t, ps[0].Count("hget")-before, 7, "once in ten seconds")
+		require.LessOrEqual(t, ps[0].Count("hget")-before, 2*7, "the marker and its note, once in ten seconds")
 	})
 }

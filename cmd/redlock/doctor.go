@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -59,6 +60,9 @@ func (r *doctorRun) run(ctx context.Context) error {
 	if !r.used {
 		agreed = voters.Agreement{Guard: defaultGuard, Failover: defaultFailover}
 	}
+	if agreed.Legacy {
+		agreed.Failover = defaultFailover
+	}
 	_ = pool.Close()
 	nodes.close()
 	if !r.guardGiven {
@@ -106,6 +110,10 @@ func (r *doctorRun) run(ctx context.Context) error {
 	case votes == len(h.Nodes):
 		r.wrapped(fmt.Sprintf("all %d nodes vote", votes))
 		return nil
+	case votes >= h.Need && slices.ContainsFunc(h.Nodes, func(n *redlock.NodeHealth) bool { return n.Disagrees }):
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, but the nodes disagree about their settings: find the clients with the other settings, and stop them",
+			votes, len(h.Nodes)))
+		return &exitError{code: exitFailed}
 	case votes >= h.Need:
 		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: locks work", votes, len(h.Nodes), h.Need))
 		return &exitError{code: exitFailed}

@@ -22,6 +22,7 @@ type Finding struct {
 	Uptime     time.Duration
 	run        string
 	inspection []redis.Cmder
+	claim      claim
 }
 
 // fullMemory is the share of maxmemory from which on we warn, in percent.
@@ -57,6 +58,7 @@ func (vs *Voters) Examine(inspections [][]redis.Cmder) []Finding {
 			f.Why = cmp.Or(vs.Why(i), f.Why) // the first knows for how long
 		}
 	}
+	vs.judgeTogether(findings)
 	return findings
 }
 
@@ -92,6 +94,7 @@ func (vs *Voters) judge(f *Finding) error {
 	}
 	m := parseMarker(text)
 	s := parseInfo(info, vs.EvictionAllowed).keepRun(m)
+	f.claim = vs.claimOf(text, f.inspection[2].(*redis.StringCmd).Val(), s.run)
 	if advice := s.adviceOn(vs.Failover > 0); advice != nil {
 		f.Advice = append(f.Advice, advice)
 	}
@@ -101,8 +104,10 @@ func (vs *Voters) judge(f *Finding) error {
 		return s.fault
 	case s.isAbandoned(s.silence, vs.Failover):
 		return abandoned(s.silence)
-	case vs.otherSettings(m) != nil:
-		return vs.otherSettings(m)
+	case vs.objection(f.claim) != nil:
+		return vs.objection(f.claim)
+	case m.isLegacy():
+		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", legacyFormat, wait)
 	case text == "":
 		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock. Run redlock init only if it never had a lock", wait)
 	case m.run != s.run:

@@ -19,7 +19,7 @@ const (
 // Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
 // two clients can own one lock, and no server can notice it: a server that lost its data looks like a new one. So Init changes nothing if
 // one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
-// its vote without a wait.
+// its vote without a wait. A client with fewer nodes than Init was given is refused.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	// 1. Look at all nodes.
 	runs, markers := make([]string, len(clients)), make([]string, len(clients))
@@ -34,9 +34,9 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	// write that is late finds something else.
 	for i, client := range clients {
 		nonce := marker{cleared, runs[i], newNonce("")}.String()
-		err := replaceAlone(ctx, client, prefix, markers[i], nonce)
+		err := replaceAlone(ctx, client, prefix, markers[i], nonce, note{})
 		if err == nil {
-			err = replaceAlone(ctx, client, prefix, nonce, marker{settings: cleared, run: runs[i]}.String())
+			err = replaceAlone(ctx, client, prefix, nonce, marker{settings: cleared, run: runs[i]}.String(), note{nodes: len(clients)})
 		}
 		if err != nil {
 			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", client.Options().Addr, err, i, len(clients))
@@ -45,12 +45,12 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	return nil
 }
 
-func replaceAlone(ctx context.Context, client *redis.Client, prefix, from, to string) error {
+func replaceAlone(ctx context.Context, client *redis.Client, prefix, from, to string, n note) error {
 	sha, err := client.ScriptLoad(ctx, markLua).Result()
 	if err != nil {
 		return err
 	}
-	there, err := client.EvalSha(ctx, sha, []string{prefix + StateKey}, from, to).Result()
+	there, err := client.EvalSha(ctx, sha, []string{prefix + StateKey}, from, to, noteField, n.text(to)).Result()
 	if err == nil && there != int64(1) {
 		err = reason.Text("its marker has just been changed: a client is at work")
 	}

@@ -3,7 +3,8 @@
 -- KEYS[1]  the hash with this server's marker and fence counters
 -- ARGV[1]  the marker that is expected; empty: none
 -- ARGV[2]  the new one
--- ARGV[3]  ... pairs of a stripe and what its counter must not be below, 16 digits
+-- ARGV[3]  ... pairs of a stripe and what its counter must not be below, 16 digits. A field of any other length is overwritten:
+--          a damaged counter, or the marker's note
 --
 -- Replies
 --   1       replaced

@@ -1,15 +1,13 @@
 package voters
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // A marker is the settings that all clients of the keyspace share, the server's run, and what this run may do:
@@ -22,7 +20,18 @@ import (
 // Requests carry the first, and a server compares it as a whole. The second and the third are watched; the third is where
 // there was no marker before. The last is written by an operator who knows that nothing is held (Init). A marker holds no time: a
 // clock that was set would end the guard.
+//
+// A marker of the earlier format is read, and replaced by a nonce if it has our quorums:
+//
+//	redlock/1 n=5 k=3 guard=30000 stripes=1024 run=<process> steady
 const (
+	markerField = "marker" // of the hash with the fence counters
+	noteField   = "note"
+
+	anyFormat    = "redlock/"
+	legacyFormat = "redlock/1"
+	legacyVotes  = "steady"
+
 	format    = "redlock/2"
 	runField  = " run="
 	votes     = "votes"
@@ -49,14 +58,13 @@ func (m marker) String() string {
 
 func (m marker) isCleared() bool { return m.settings == cleared && m.state == "" }
 
-// settingsOf returns the part of the marker that all clients of a keyspace must agree on.
-func settingsOf(n, k int, guard, failover time.Duration) string {
-	return fmt.Sprintf("%s n=%d k=%d guard=%d failover=%d stripes=%d", format, n, k, guard.Milliseconds(), failover.Milliseconds(), fence.Stripes)
-}
+func (m marker) votes() bool { return m.state == votes || m.isLegacy() && m.state == legacyVotes }
+
+func (m marker) isLegacy() bool { return strings.HasPrefix(m.settings, legacyFormat+" ") }
 
 // Settings returns the clients' settings from a marker. ok is false if text is no marker.
 func Settings(text string) (settings string, ok bool) {
-	return parseMarker(text).settings, strings.HasPrefix(text, format)
+	return parseMarker(text).settings, strings.HasPrefix(text, anyFormat)
 }
 
 // isNew returns whether the server had no marker before this one.
@@ -73,21 +81,30 @@ func newNonce(found string) string {
 	return word + hex.EncodeToString(bits[:])
 }
 
-// Agreement is what the clients of a keyspace have agreed on.
-type Agreement struct {
-	Nodes, Need     int
-	Guard, Failover time.Duration
+// note is what a marker has no room for, as clients compare its text. It is stored beside the marker, and counts for that marker only:
+//
+//	nodes=3 quarantine=0 for <marker>
+type note struct {
+	nodes      int           // of a cleared marker: how many nodes Init was given
+	quarantine time.Duration // of a nonce: foreign locks may be held for that long
 }
 
-// Agreed returns the settings in the first marker that it finds. ok is false if it finds none.
-func Agreed(ctx context.Context, clients []*redis.Client, prefix string) (a Agreement, ok bool) {
-	for _, c := range clients {
-		var guard, failover int64
-		text, _ := c.HGet(ctx, prefix+StateKey, "marker").Result()
-		if n, _ := fmt.Sscanf(text, format+" n=%d k=%d guard=%d failover=%d", &a.Nodes, &a.Need, &guard, &failover); n == 4 {
-			a.Guard, a.Failover = time.Duration(guard)*time.Millisecond, time.Duration(failover)*time.Millisecond
-			return a, true
-		}
+const noteLayout = "nodes=%d quarantine=%d"
+
+// text returns the note as it is stored beside the given marker.
+func (n note) text(marker string) string {
+	if n == (note{}) {
+		return ""
 	}
-	return Agreement{}, false
+	return fmt.Sprintf(noteLayout+" for %s", n.nodes, (n.quarantine + time.Millisecond - 1).Milliseconds(), marker)
+}
+
+// parseNote returns the note of a marker; none if text is about another one.
+func parseNote(text, marker string) (n note) {
+	if text, ok := strings.CutSuffix(text, " for "+marker); ok {
+		var ms int64
+		_, _ = fmt.Sscanf(text, noteLayout, &n.nodes, &ms)
+		n.quarantine = time.Duration(min(max(0, ms), clock.Forever.Milliseconds())) * time.Millisecond
+	}
+	return n
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMarkersCarryNoSecondsAndCompareWhole(t *testing.T) {
-	m := marker{settingsOf(5, 3, 30*time.Second, 15*time.Second), "run", votes}
+	m := marker{Agreement{Nodes: 5, Need: 3, Guard: 30 * time.Second, Failover: 15 * time.Second}.String(), "run", votes}
 	require.Equal(t, m, parseMarker(m.String()))
 	require.Equal(t, "redlock/2 n=5 k=3 guard=30000 failover=15000 stripes=1024 run=run votes", m.String())
 	require.NotEqual(t, noMarker, m.String())

@@ -31,6 +31,7 @@ type Voter struct {
 	server    server
 	found     string        // the marker
 	since     time.Duration // when it was first seen; monotonic
+	note      string        // what is stored beside it
 	fault     error         // why the server must not vote; nil if it may
 	redial    bool          // the node's name may lead to another server by now
 	undecided bool          // decide has not run since
@@ -72,9 +73,13 @@ func (v *Voter) Marker() string { return v.wantedMarker }
 func (vs *Voters) Inspection() []redis.Cmder {
 	cmds := []redis.Cmder{redis.NewStringCmd(context.Background(), "info")}
 	if vs.Guard > 0 {
-		cmds = append(cmds, redis.NewStringCmd(context.Background(), "hget", vs.State, "marker"))
+		cmds = append(cmds, vs.readField(markerField), vs.readField(noteField))
 	}
 	return cmds
+}
+
+func (vs *Voters) readField(name string) *redis.StringCmd {
+	return redis.NewStringCmd(context.Background(), "hget", vs.State, name)
 }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
@@ -215,7 +220,7 @@ func (v *Voter) readInspection(inspection []redis.Cmder) {
 		v.fault = cmp.Or(v.fault, error(reason.Text("its marker cannot be read: "+err.Error())))
 	default:
 		v.setServer(parseInfo(info, vs.EvictionAllowed).keepRun(parseMarker(text)))
-		v.setMarker(text)
+		v.setMarker(text, inspection[2].(*redis.StringCmd).Val())
 	}
 }
 
@@ -244,12 +249,15 @@ func (v *Voter) setServer(s server) {
 	})
 }
 
-// setMarker stores the marker. Its time begins when we see it first.
-func (v *Voter) setMarker(text string) {
-	if text != v.found {
+// setMarker stores the marker and its note. Its time begins when we see it first.
+func (v *Voter) setMarker(text, note string) {
+	if text != v.found || v.since == 0 && text == "" {
 		v.found, v.since = text, v.vs.Clock.Mono()
 		v.vs.update(v.index, func(n *status) { n.revoked = false })
 	}
+	c := v.vs.claimOf(text, note, v.server.run)
+	v.note, c.since = note, v.since
+	v.vs.setClaim(v.index, c)
 }
 
 // decide decides from the last inspection whether the node votes.
@@ -259,7 +267,7 @@ func (v *Voter) decide(c Conn) {
 	m := parseMarker(v.found)
 	twins := vs.twins(v.index)
 	v.redial = v.redial || twins != nil
-	fault := cmp.Or(v.fault, vs.otherSettings(m), twins)
+	fault := cmp.Or(v.fault, twins)
 	switch {
 	case fault != nil:
 		v.fault = fault
@@ -292,15 +300,6 @@ func (v *Voter) chooseMarker() {
 	default:
 		v.wantedMarker = v.votingMarker()
 	}
-}
-
-// otherSettings returns an error if the server's clients have other settings than this pool.
-func (vs *Voters) otherSettings(m marker) error {
-	if vs.Guard == 0 || m == (marker{}) || m.settings == cleared || m.settings == vs.settings {
-		return nil
-	}
-	return reason.Text("its clients have agreed on " + reason.Quote(m.settings) + ", this pool is set to " + reason.Quote(vs.settings) +
-		": use the same nodes, WithQuorum, WithRestartGuard and WithFailover for all clients, or another key prefix")
 }
 
 // setState stores whether the node votes, and tells the operator when that changes.

@@ -12,6 +12,8 @@
 // Every arrow is a compare-and-set. Each client watches the nonce by its own clock, from when it first saw it. The first client whose time is
 // over gives the node its vote. A run is a server's process since its last promotion. F is how long an old master may go on granting locks
 // after its replica was promoted: the new master does not know these.
+//
+// A marker also has the settings of its clients. founding.go has the rules for markers of clients with other settings.
 package voters
 
 import (
@@ -69,7 +71,8 @@ const (
 // Voters decides which nodes of a pool vote.
 type Voters struct {
 	Options                // set by New, then read-only, like the fields below
-	settings string        // that all clients of the keyspace must share
+	terms    Agreement     // ours
+	settings string        // the same, as markers have them
 	watch    time.Duration // how long a nonce is watched: guard + F, by the slowest clock
 	majority int
 	voters   []*Voter
@@ -82,11 +85,15 @@ type Voters struct {
 	checks atomic.Uint64              // how many are over
 	barred atomic.Int64               // until then no new locks, because our own clock was wrong; monotonic
 
+	quarantined atomic.Int64 // until then no new locks, see Quarantine; monotonic. Written under mu
+
 	deciding sync.Mutex // held by Decide, before mu
 
-	mu    sync.Mutex // guards the fields below
-	nodes []status
-	known chan struct{} // closed while acquires need not wait for the nodes
+	mu       sync.Mutex // guards the fields below
+	nodes    []status
+	claims   claims        // the last that each node showed, also if it is away by now
+	disputed time.Duration // until then a founder gives no vote; monotonic
+	known    chan struct{} // closed while acquires need not wait for the nodes
 }
 
 // status is what the other nodes' voters know about a node.
@@ -95,7 +102,7 @@ type status struct {
 	reconnecting bool          // it is being connected again, and may have lost its vote
 	run          string        // run of the server that its connection leads to
 	until        time.Duration // waiting: when it may vote; monotonic
-	why          error         // unfit: why
+	why          error         // unfit: why; waiting: what it waits for, if not for time or counters
 	isNew        bool          // waiting: it had no marker
 
 	wanted     *collection   // waiting: the counters that it needs
@@ -118,8 +125,9 @@ const (
 
 // New makes the voters of a pool.
 func New(o Options) *Voters {
-	vs := &Voters{Options: o, settings: settingsOf(len(o.Nodes), o.Need, o.Guard, o.Failover), majority: len(o.Nodes)/2 + 1,
-		watch: o.Drift.Stretch(min(o.Guard, clock.Forever) + min(o.Failover, clock.Forever)), known: make(chan struct{}), nodes: make([]status, len(o.Nodes))}
+	terms := Agreement{Nodes: len(o.Nodes), Need: o.Need, Guard: o.Guard, Failover: o.Failover}
+	vs := &Voters{Options: o, terms: terms, settings: terms.String(), majority: len(o.Nodes)/2 + 1, watch: terms.wait(o.Drift),
+		known: make(chan struct{}), nodes: make([]status, len(o.Nodes)), claims: make(claims, len(o.Nodes))}
 	for i := range o.Nodes {
 		vs.voters = append(vs.voters, newVoter(vs, i))
 	}
@@ -232,7 +240,7 @@ func (vs *Voters) Why(i int) error {
 	switch {
 	case n.clockFault != nil && now < n.excluded:
 		return reason.Format("%v; no vote for another %v", n.clockFault, Readable(n.excluded-now))
-	case n.state == unfit:
+	case n.state == unfit, n.state == waiting && n.why != nil:
 		return n.why
 	case n.state == waiting && n.until <= now:
 		return reason.Text("it waits for the others' fence counters: no vote until a majority of the nodes is in reach")
@@ -308,7 +316,7 @@ func (vs *Voters) update(i int, change func(*status)) {
 	if decided {
 		vs.Decide()
 	}
-	if before.state != after.state || before.run != after.run {
+	if before.state != after.state || before.run != after.run || before.reconnecting && !after.reconnecting {
 		vs.wake()
 	}
 }
@@ -322,6 +330,11 @@ func (vs *Voters) wake() {
 // knownLocked returns whether an acquire need not wait: enough nodes vote, or enough have to wait for their vote, or every node is decided.
 // vs.mu must be held.
 func (vs *Voters) knownLocked() bool {
+	for i, c := range vs.claims {
+		if n := &vs.nodes[i]; c.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.until <= vs.Clock.Mono() {
+			return false // our vote is on its way there, and may come after a foreign one
+		}
+	}
 	vote, wait, open := vs.countLocked()
 	return vote >= vs.Need || wait >= vs.Need || open == 0
 }

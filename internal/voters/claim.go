@@ -1,0 +1,128 @@
+package voters
+
+import (
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// claim is whose node a server is, by its marker and its note.
+type claim struct {
+	kind     claimKind
+	settings string    // as the marker has them
+	terms    Agreement // of a foreign vote or nonce
+	note     note
+	since    time.Duration // when this pool first saw the marker; monotonic
+}
+
+type claimKind uint8
+
+const (
+	unclaimed    claimKind = iota // no marker, or one that Init wrote in another run
+	clearedForUs                  // by Init, with no more nodes than we have
+	ownNonce
+	ownVote
+	damaged        // no marker of any version: it costs this node's vote, and is never replaced
+	foreignNonce   // of clients with other settings
+	foreignVote    // the same
+	clearedForMore // by Init, with more nodes than we have
+	unknownFormat  // of a later version: it is never replaced
+)
+
+// isForeign returns whether the node belongs to other clients.
+func (c claim) isForeign() bool { return c.kind >= foreignNonce }
+
+// dissents returns whether the node forbids us to found a keyspace, however long we wait.
+func (c claim) dissents() bool { return c.kind >= foreignVote }
+
+// claimOf reads the marker and the note of a server in the given run. A vote of an earlier run still says whose node it is.
+func (vs *Voters) claimOf(text, noteText, run string) claim {
+	m := parseMarker(text)
+	c := claim{settings: m.settings, note: parseNote(noteText, text)}
+	terms, known := parseAgreement(m.settings)
+	own := m.settings == vs.settings || known && vs.terms.succeeds(terms) && terms.Guard <= vs.Guard
+	switch {
+	case text == "", m.settings == cleared && m.run != run:
+		c.kind = unclaimed
+	case m.isCleared() && c.note.nodes > len(vs.nodes):
+		c.kind = clearedForMore
+	case m.isCleared():
+		c.kind = clearedForUs
+	case own && m.votes():
+		c.kind = ownVote
+	case own, m.settings == cleared: // the second: Init is under way, or was interrupted
+		c.kind = ownNonce
+	case known && m.votes():
+		c.kind, c.terms = foreignVote, terms
+	case known:
+		c.kind, c.terms = foreignNonce, terms
+	case strings.HasPrefix(text, anyFormat):
+		c.kind = unknownFormat
+	default:
+		c.kind = damaged
+	}
+	return c
+}
+
+// objection returns why a node with this claim has no vote for us, and what to do; nil if the claim is no obstacle.
+func (vs *Voters) objection(c claim) error {
+	both := "its clients have agreed on " + reason.Quote(c.settings) + ", this pool is set to " + reason.Quote(vs.settings)
+	switch {
+	case c.kind == damaged:
+		return reason.Format("its marker is damaged (%s): run HDEL %s %s on that node alone", reason.Quote(c.settings), vs.State, markerField)
+	case !c.isForeign():
+		return nil
+	case c.kind == clearedForMore:
+		return reason.Format("redlock init was given %d nodes, this pool has %d: name all of them, or run redlock init again with the right list",
+			c.note.nodes, len(vs.nodes))
+	case vs.terms.succeeds(c.terms):
+		return reason.Format("%s: to migrate the keyspace, set WithRestartGuard(%v) (--guard %[2]v) or more", both, c.terms.Guard)
+	}
+	return reason.Format("%s: use the same nodes, WithQuorum, WithRestartGuard and WithFailover for all clients, or another key prefix; "+
+		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, vs.State, markerField)
+}
+
+// claims are those of all nodes, in the pool's order.
+type claims []claim
+
+// count returns how many nodes have a claim of this kind.
+func (cs claims) count(kind claimKind) (n int) {
+	for _, c := range cs {
+		if c.kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+// founding returns whether no node votes under our settings.
+func (cs claims) founding() bool { return cs.count(ownVote) == 0 }
+
+// isRivalQuorum returns whether node i is one of enough foreign voters to grant locks without the other nodes.
+func (cs claims) isRivalQuorum(i int) bool {
+	same := 0
+	for _, c := range cs {
+		if c.kind == foreignVote && c.terms == cs[i].terms {
+			same++
+		}
+	}
+	return cs[i].kind == foreignVote && same >= cs[i].terms.Need
+}
+
+// dissenter returns a node because of which this pool gets no lock until an operator acts; -1 if there is none. One is enough to refuse a
+// founder. Any other pool is refused if it cannot have a majority.
+func (cs claims) dissenter() int {
+	first, agree := -1, len(cs)
+	for i, c := range cs {
+		if c.dissents() {
+			if agree--; first < 0 {
+				first = i
+			}
+		}
+	}
+	if !cs.founding() && agree > len(cs)/2 {
+		return -1
+	}
+	return first
+}

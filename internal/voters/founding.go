@@ -1,0 +1,240 @@
+package voters
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// The quorums of pools with different lists need not share a node: [A] and [A, B, C] can both have one. So a foreign marker concerns the
+// whole pool, not only its node. internal/model/marker_founding.go finds two owners without each of these rules.
+//
+// A pool founds the keyspace if none of its nodes votes under its settings.
+//
+//  1. A founder hears all nodes before it writes. If one votes under other settings, it writes nothing.
+//  2. It leaves a foreign nonce to its clients for the longer of both waits, and writes nothing meanwhile. Then it replaces it.
+//  3. It gives the first vote when every node in reach has its marker, and no foreign one was seen for a whole wait.
+//  4. A pool whose majority votes takes foreign nodes back.
+//  5. Where foreign locks may be held, nobody takes a new lock for the longer wait: the quarantine. The nonce's note tells other processes.
+
+// ruling is what a voter may do with a marker that is not our vote.
+type ruling struct {
+	action action
+	why    error         // why not more, if an operator should know
+	note   note          // takeOver: for our nonce
+	until  time.Duration // nonceOnly: no vote before then, if that is known; monotonic
+}
+
+type action uint8
+
+const (
+	proceed   action = iota // whatever brings the node to its vote
+	nonceOnly               // the same, but no vote yet
+	listen                  // nothing, until the other nodes have answered
+	keepOut                 // nothing
+	takeOver                // replace the foreign marker by our nonce
+)
+
+const (
+	reasonUnheard  = reason.Text("no node votes yet: all have to answer or time out first")
+	reasonDisputed = reason.Text("no node votes yet, and another one may have served clients with other settings: their locks have to expire first")
+)
+
+// Conflict is why a pool gets no lock beside clients with other settings.
+type Conflict struct {
+	Why   error
+	Final bool // it lasts until an operator acts
+}
+
+// Quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
+func (vs *Voters) Quarantine() time.Duration {
+	until := time.Duration(vs.quarantined.Load())
+	if until == 0 {
+		return 0
+	}
+	return max(0, until-vs.Clock.Mono())
+}
+
+// Conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
+func (vs *Voters) Conflict() *Conflict {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if i := vs.claims.dissenter(); i >= 0 {
+		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(vs.claims[i])), Final: true}
+	}
+	if left := vs.Quarantine(); left > 0 {
+		return &Conflict{Why: quarantineError(left)}
+	}
+	return nil
+}
+
+func quarantineError(left time.Duration) error {
+	return reason.Format("clients with other settings may hold locks on these nodes: no new lock for another %v, counted by clients that are "+
+		"connected; stop those clients", Readable(left))
+}
+
+// disagrees returns the reason of a node that has no vote because of node i.
+func (vs *Voters) disagrees(i int) error {
+	return reason.Format("no vote while node %s belongs to clients with other settings", vs.Nodes[i])
+}
+
+// setClaim stores what node i shows now.
+func (vs *Voters) setClaim(i int, c claim) {
+	vs.mu.Lock()
+	changed := vs.claims[i] != c
+	vs.allowForLocked(i) // the last claim may have been good until this moment
+	vs.claims[i] = c
+	vs.allowForLocked(i)
+	vs.mu.Unlock()
+	if changed {
+		vs.wake()
+	}
+}
+
+// allowForLocked makes the pool wait for the foreign locks that may be held under node i's claim. vs.mu must be held.
+func (vs *Voters) allowForLocked(i int) {
+	c := vs.claims[i]
+	if c.kind == foreignVote || c.kind == foreignNonce && vs.Clock.Mono() < vs.abandonedAtLocked() {
+		vs.disputed = max(vs.disputed, vs.Clock.Mono()+max(vs.watch, vs.foreignLocksLocked(i)))
+	}
+	switch {
+	case vs.claims.isRivalQuorum(i):
+		vs.quarantined.Store(max(vs.quarantined.Load(), int64(vs.Clock.Mono()+vs.longerWait(c))))
+	case c.kind == ownNonce && c.note.quarantine > 0:
+		vs.quarantined.Store(max(vs.quarantined.Load(), int64(c.since+c.note.quarantine)))
+	}
+}
+
+// foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool of one node renews its locks under its nonce, too,
+// and until its next inspection under ours. vs.mu must be held.
+func (vs *Voters) foreignLocksLocked(i int) time.Duration {
+	switch c := vs.claims[i]; {
+	case vs.claims.isRivalQuorum(i):
+		return vs.longerWait(c)
+	case c.terms.Nodes == 1 && vs.claims.founding():
+		return vs.longerWait(c) + inspectOthers + vs.Timeout
+	}
+	return 0
+}
+
+// longerWait returns our wait, or that of a foreign claim if it is longer.
+func (vs *Voters) longerWait(c claim) time.Duration {
+	return max(vs.watch, c.terms.wait(vs.Drift), c.note.quarantine)
+}
+
+// rule decides what may be done with node i's marker, which is not our vote in this run.
+func (vs *Voters) rule(i int) ruling {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	c := vs.claims[i]
+	switch why := vs.objection(c); {
+	case why != nil && vs.mayTakeOverLocked(i):
+		return ruling{action: takeOver, why: why, note: note{quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
+	case c.kind == foreignNonce:
+		return ruling{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
+			why, Readable(vs.abandonedAtLocked()-vs.Clock.Mono()))}
+	case why != nil:
+		return ruling{action: keepOut, why: why}
+	case vs.claims.founding():
+		return vs.ruleFounderLocked(i)
+	}
+	return ruling{action: proceed}
+}
+
+// ruleFounderLocked is rule for a founder's node that is not foreign. vs.mu must be held.
+func (vs *Voters) ruleFounderLocked(i int) ruling {
+	c, now := vs.claims[i], vs.Clock.Mono()
+	partly := c.kind == clearedForUs && c.note.nodes > 0 && c.note.nodes < len(vs.nodes) // Init does not speak for all nodes
+
+	// A node that hangs is waited for until its dial times out. After Init, where a caller waits for a lock at once, for a node timeout.
+	if !vs.allHeardLocked(i) && (c.kind != clearedForUs || partly || now < c.since+vs.Timeout) {
+		return ruling{action: listen, why: reasonUnheard}
+	}
+	r := ruling{action: proceed}
+	for j, other := range vs.claims {
+		switch {
+		case other.dissents(), other.kind == foreignNonce && now < vs.abandonedAtLocked():
+			return ruling{action: keepOut, why: vs.disagrees(j)}
+		case vs.nodes[j].state != waiting:
+		case other.kind == unclaimed: // our nonce is on its way there, and may come second
+			r.action = nonceOnly
+		case other.kind == ownNonce && partly:
+			r = ruling{action: nonceOnly, why: reasonDisputed, until: other.since + vs.watch}
+		}
+	}
+	if until := max(vs.disputed, time.Duration(vs.quarantined.Load())); now < until {
+		r = ruling{action: nonceOnly, why: reasonDisputed, until: until}
+	}
+	return r
+}
+
+// mayTakeOverLocked returns whether our nonce may replace the marker of node i, which is not ours. vs.mu must be held.
+func (vs *Voters) mayTakeOverLocked(i int) bool {
+	vote, _, _ := vs.countLocked()
+	established := min(vote, vs.claims.count(ownVote)) >= vs.majority
+	switch c := vs.claims[i]; {
+	case c.kind == damaged, c.kind == unknownFormat:
+		return false
+	case c.kind != foreignNonce:
+		return established && vs.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
+	case established:
+		return true
+	case vs.claims.dissenter() >= 0, !vs.allHeardLocked(i):
+		return false
+	case !vs.claims.founding() && !slices.ContainsFunc(vs.claims, claim.dissents) && vs.longerWait(c) == vs.watch:
+		return true // left alone, it would become a vote together with our own nonces
+	}
+	return vs.Clock.Mono() >= vs.abandonedAtLocked()
+}
+
+// abandonedAtLocked returns when the foreign nonces count as abandoned: their clients would have made votes of them by then. Two founders
+// may wait for each other. Then the one whose settings sort first acts first, and its new nonce makes the other wait again. vs.mu must be held.
+func (vs *Voters) abandonedAtLocked() (at time.Duration) {
+	for _, c := range vs.claims {
+		if c.kind != foreignNonce {
+			continue
+		}
+		grace := 2 * (inspectOthers + vs.Timeout)
+		if c.settings < vs.settings {
+			grace *= 2
+		}
+		at = max(at, c.since+vs.longerWait(c)+grace)
+	}
+	return at
+}
+
+// allHeardLocked returns whether all nodes but node i have answered or timed out. vs.mu must be held.
+func (vs *Voters) allHeardLocked(i int) bool {
+	for j := range vs.nodes {
+		if n := &vs.nodes[j]; j != i && (n.state == unseen || n.reconnecting) {
+			return false
+		}
+	}
+	return true
+}
+
+// Disagrees returns whether the node belongs to clients with other settings.
+func (f Finding) Disagrees() bool { return f.claim.isForeign() }
+
+// judgeTogether takes the vote from all nodes if one of them keeps a pool with our settings from new locks.
+func (vs *Voters) judgeTogether(findings []Finding) {
+	var all claims
+	for _, f := range findings {
+		all = append(all, f.claim)
+	}
+	var why error
+	for i, c := range all {
+		switch {
+		case c.isForeign() && all.founding(), all.isRivalQuorum(i):
+			why = vs.disagrees(i)
+		case c.kind == ownNonce && c.note.quarantine > 0:
+			why = quarantineError(c.note.quarantine)
+		}
+	}
+	for i := range findings {
+		if f := &findings[i]; why != nil && f.inspection != nil && (f.Why == nil || f.claim.kind == unclaimed && all.founding()) {
+			f.Why = why
+		}
+	}
+}
