@@ -30,6 +30,9 @@ func findCommand(args []string) (command, error) {
 	return command{path: path, args: args}, nil
 }
 
+// errStartedLate says that the time to kill the command had come before its start.
+var errStartedLate = exitf(exitLost, "the command was not started, because its lock was about to expire")
+
 // startError returns an error with the exit code that a shell would use.
 func startError(name string, err error) error {
 	var wrapped *exec.Error
@@ -78,23 +81,34 @@ func environment(ours []string, lock *redlock.Lock) []string {
 
 // status is how a command ended.
 type status struct {
-	code   int // its exit code, if signal is 0
-	signal syscall.Signal
+	Code   int // its exit code, if Signal is 0
+	Signal syscall.Signal
 }
 
 // exitCode returns the status as a shell shows it.
 func (s status) exitCode() int {
-	if s.signal != 0 {
-		return exitSignal + int(s.signal)
+	if s.Signal != 0 {
+		return exitSignal + int(s.Signal)
 	}
-	return s.code
+	return s.Code
 }
 
-// childEvent says that the command exited or was stopped.
+// stage is how much of a job has ended.
+type stage int
+
+const (
+	commandRuns   stage = iota
+	commandExited       // and has left processes behind
+	jobEnded
+)
+
+// childEvent says that the command was stopped, or that the job has reached a later stage.
 type childEvent struct {
-	exited  bool // false: it was stopped
-	status  status
-	stopped syscall.Signal
+	Stage     stage
+	Stopped   syscall.Signal // at commandRuns
+	Status    status         // at the later stages
+	Overdue   bool           // the watcher killed the command, because its time had come
+	Unwatched bool           // we killed the job, because its watcher had died
 }
 
 // stdio returns the files that the command inherits. redlock reads and writes nothing on its behalf.

@@ -1,19 +1,42 @@
 package main
 
 import (
+	"os"
+	"os/exec"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// groupAttr makes the command a process group. If redlock is killed, the kernel kills the command, too, because nobody watches the deadline
-// any more. It does not kill the command's children.
+// groupAttr makes the command a process group. If its parent is killed, the kernel kills the command, too, but not its children.
 func groupAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// adoptOrphans makes redlock the parent of processes whose parents die, so that it can wait for them. A dead process looks alive until its
-// parent waits for it, and in some containers the first process never does.
+// adoptOrphans makes this process the parent of its orphaned descendants, so that it can find them and wait for them. A dead process looks
+// alive until its parent waits for it, and in some containers the first process never does.
 func adoptOrphans() {
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+}
+
+// ownExecutable returns the path of this program. With /proc it stays right after an upgrade has replaced the file.
+func ownExecutable() (string, error) {
+	const self = "/proc/self/exe"
+	if _, err := os.Stat(self); err != nil {
+		return exec.LookPath(os.Args[0])
+	}
+	return self, nil
+}
+
+// setProcessName sets the name that top shows.
+func setProcessName(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
+
+// sharedClock is the same in all processes, and counts a suspend.
+func sharedClock() time.Duration {
+	var now unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) != nil {
+		return time.Duration(time.Now().UnixNano())
+	}
+	return time.Duration(now.Nano())
 }

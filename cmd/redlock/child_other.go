@@ -2,7 +2,10 @@
 
 package main
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
 // child is a started command. This system has no process groups, so redlock cannot end what the command started. It has no TERM either:
 // terminate and kill do the same.
@@ -12,7 +15,10 @@ type child struct {
 }
 
 // start starts the command.
-func start(c command) (*child, error) {
+func start(c command, killAt time.Time) (*child, error) {
+	if time.Until(killAt) <= 0 {
+		return nil, errStartedLate
+	}
 	p, err := os.StartProcess(c.path, c.args, &os.ProcAttr{Env: c.env, Files: stdio()})
 	if err != nil {
 		return nil, startError(c.args[0], err)
@@ -28,7 +34,7 @@ func (ch *child) wait() {
 	if s, err := ch.process.Wait(); err == nil {
 		code = s.ExitCode()
 	}
-	ch.events <- childEvent{exited: true, status: status{code: code}}
+	ch.events <- childEvent{Stage: jobEnded, Status: status{Code: code}}
 }
 
 func runsAsAnother(string) bool { return false }
@@ -38,5 +44,8 @@ func (ch *child) signal(os.Signal) error { return nil }
 func (ch *child) terminate() error       { return ch.process.Kill() }
 func (ch *child) kill() error            { return ch.process.Kill() }
 func (ch *child) resume() error          { return nil }
+func (ch *child) wake() error            { return nil }
 
-func (ch *child) groupEnded() bool { return true }
+// setKillTime does nothing: there is no watcher.
+func (ch *child) setKillTime(time.Time) {}
+func (ch *child) checkGroup()           {}

@@ -94,9 +94,12 @@ func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, c
 		}
 	}()
 
-	// 2. Run the command until its whole process group has ended.
+	// 2. Run the command until the whole job has ended.
 	cmd.env = environment(os.Environ(), lock)
 	s, err := r.supervise(lock, cmd, signals)
+	if errors.Is(err, errStartedLate) {
+		return errTermEnded
+	}
 	if err != nil {
 		return err
 	}
@@ -104,7 +107,7 @@ func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, c
 	// 3. Campaign again only after a loss.
 	lost := lock.Err()
 	switch {
-	case s.toldToStop, !s.exited, !s.child.groupEnded(): // the last two: KILL has not ended it, so no second one must run beside it
+	case s.toldToStop, s.stage != jobEnded: // the latter: KILL has not ended it, so no second one must run beside it
 		cancel(nil)
 	case lost != nil:
 		r.log.printf("%s; campaigning again", reasonText(lost))

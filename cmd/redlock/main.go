@@ -1,6 +1,6 @@
 // Command redlock runs a command under a lock, and shows in drills what locks do when nodes fail.
 //
-//	main           exit codes and messages
+//	main           exit codes; logger: messages
 //	root           the list of commands
 //	nodeflags      --nodes, --nodes-file, and the files for TLS
 //	nodelist       what these say; a pool, or clients, for these nodes
@@ -9,7 +9,9 @@
 //	acquire        the wait for the lock
 //	lead           redlock lead: the same again and again, on one host at a time
 //	supervisor     ends the command before its lock ends
-//	child, term    the command's process group, and its terminal (one file for each system)
+//	child, term    the command, and its terminal (one file for each system)
+//	job            the processes that the command has started
+//	watcher        a second process, which kills the job if redlock is killed or stopped
 //	init           redlock init: new nodes vote at once
 //	operator       what the next commands share: flags, clients, words
 //	list           redlock list and redlock inspect: who holds what, and who waits
@@ -31,7 +33,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync"
 )
 
 // Exit codes. redlock run also exits with the command's own code, so its codes avoid those that commands often use: 1 and 2, sysexits (64
@@ -69,6 +70,7 @@ func main() {
 // execute runs one command line and returns its exit code.
 func execute(args []string, stdout, stderr io.Writer) int {
 	log := newLogger(stderr)
+	defer log.flush(flushTimeout)
 	root := newRoot(stdout, log)
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -83,22 +85,6 @@ func execute(args []string, stdout, stderr io.Writer) int {
 		log.printf("%s", exit.text)
 	}
 	return exit.code
-}
-
-// logger writes messages to stderr, one line each.
-type logger struct {
-	mu sync.Mutex // held while a line is written
-	w  io.Writer
-}
-
-func newLogger(w io.Writer) *logger { return &logger{w: w} }
-
-// printf writes one line. It begins with "redlock: " once, although the library's errors begin with it, too.
-func (l *logger) printf(format string, args ...any) {
-	text := strings.TrimPrefix(fmt.Sprintf(format, args...), "redlock: ")
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_, _ = fmt.Fprintf(l.w, "redlock: %s\n", text)
 }
 
 // reasonText returns an error's text without "redlock: ", to be part of a sentence.

@@ -219,6 +219,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 	if err != nil {
 		return command{}, nil, err
 	}
+	r.log.detach()
 	r.interactive = isTerminal(os.Stderr)
 	pool, err := nodes.open(r.options()...)
 	if err != nil {
@@ -254,7 +255,7 @@ func (r *runner) run(keys, args []string) error {
 	}
 	acquired := time.Now()
 
-	// 3. Run the command until its whole process group has ended.
+	// 3. Run the command until the whole job has ended.
 	notifyUnlessIgnored(signals, otherSignals)
 	cmd.env = environment(os.Environ(), lock)
 	s, err := r.supervise(lock, cmd, signals)
@@ -363,29 +364,28 @@ func (r *runner) reason() string {
 	return "it was not renewed"
 }
 
-// supervise runs the command. It returns once the command's whole process group has ended.
+// supervise runs the command. It returns once the whole job has ended.
 func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Signal) (*supervisor, error) {
 	if err := lock.Err(); err != nil {
 		return nil, exitf(exitLost, "%s; the command was not started", reasonText(err))
 	}
-	ch, err := start(cmd)
-	if err != nil {
+	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, grace: r.grace, reason: r.reason, log: r.log}
+	var err error
+	if s.child, err = start(cmd, s.killTime(lock.ValidUntil())); err != nil {
 		return nil, err
 	}
-	s := &supervisor{lock: lock, child: ch, term: openTerminal(), signals: signals, grace: r.grace, reason: r.reason,
-		log: r.log}
 	s.watch()
 	return s, nil
 }
 
 // exitFor returns the error with redlock's exit code. lost is the lock's error when the last process ended.
 func exitFor(s *supervisor, lost error) error {
-	ending := fmt.Sprintf("it exited with %d", s.status.code)
-	if s.status.signal != 0 {
-		ending = fmt.Sprintf("signal %v ended it", s.status.signal)
+	ending := fmt.Sprintf("it exited with %d", s.status.Code)
+	if s.status.Signal != 0 {
+		ending = fmt.Sprintf("signal %v ended it", s.status.Signal)
 	}
 	switch {
-	case !s.exited:
+	case s.stage == commandRuns:
 		return exitf(exitLost, "%s; the command still runs", reasonText(lost))
 	case lost != nil:
 		return exitf(exitLost, "%s; the command has ended (%s)", reasonText(lost), ending)

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	groupInterval    = 10 * time.Millisecond // how often to check whether the group has ended, after the command has
+	jobInterval      = 10 * time.Millisecond // how often to check whether the job has ended, after the command has
 	deadlineInterval = time.Second           // how often to check the deadline: timers stop while the machine is suspended
-	killInterval     = 50 * time.Millisecond // how often to repeat KILL, because the group may have new processes
+	killInterval     = 50 * time.Millisecond // how often to repeat KILL, because the job may have new processes
 	killTimeout      = 10 * time.Second      // how long to wait after a loss for processes that KILL does not end
 )
 
-// supervisor ends a command's whole process group before the deadline of its lock.
+// supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or for stderr.
 type supervisor struct {
 	lock    *redlock.Lock // set by run, then read-only, like the others of this group
 	child   *child
@@ -25,7 +25,7 @@ type supervisor struct {
 	reason  func() string // why the lock is not renewed
 	log     *logger
 
-	exited            bool // the command has; processes of its group may be left
+	stage             stage
 	exitedAt          time.Time
 	status            status
 	toldToStop        bool      // it was sent TERM or INT from outside
@@ -35,7 +35,7 @@ type supervisor struct {
 	leftoversTermSent bool      // TERM was sent to processes that the command left behind
 }
 
-// watch returns once the whole group has ended. After a loss, it also returns if KILL does not end the group.
+// watch returns once the whole job has ended. After a loss, it also returns if KILL does not end the job.
 func (s *supervisor) watch() {
 	s.term.attach(s.child)
 	defer s.term.takeBack(s.child)
@@ -58,7 +58,7 @@ func (s *supervisor) watch() {
 
 // isDone returns whether watch may return.
 func (s *supervisor) isDone() bool {
-	if s.exited && s.child.groupEnded() {
+	if s.stage == jobEnded {
 		return true
 	}
 	if !s.killedAt.IsZero() && time.Since(s.killedAt) > killTimeout && s.lock.Err() != nil {
@@ -68,7 +68,7 @@ func (s *supervisor) isDone() bool {
 	return false
 }
 
-// action is what the supervisor does to the process group. Each action includes those before it.
+// action is what the supervisor does to the job. Each action includes those before it.
 type action int
 
 const (
@@ -95,20 +95,29 @@ func nextAction(left, grace time.Duration) (action, time.Duration) {
 // enforce does what is due now, and returns how long to wait before the next call.
 func (s *supervisor) enforce() time.Duration {
 	// 1. How long is the lock still held?
-	left := time.Until(s.lock.ValidUntil())
+	deadline := s.lock.ValidUntil()
+	left := time.Until(deadline)
 	next, wait := nextAction(left, s.grace)
+	if !s.killedAt.IsZero() {
+		next, wait = actKill, killInterval // a late renewal does not save the rest of a job
+	}
+	s.child.setKillTime(s.killTime(deadline))
+	if next != actKill {
+		wait = min(wait, left/8) // the watcher must learn of a renewal well before its old time to kill
+	}
 
-	// 2. The command has exited, and processes of its group are left. End them before the lock is released: the next owner must not meet
+	// 2. The command has exited, and processes of the job are left. End them before the lock is released: the next owner must not meet
 	// them. They have a whole grace, unless the lock ends earlier.
-	if s.exited {
-		wait = min(wait, groupInterval)
+	if s.stage == commandExited {
+		s.child.checkGroup()
+		wait = min(wait, jobInterval)
 		if next == actNone {
 			s.endLeftovers()
 			return wait
 		}
 	}
 
-	// 3. End the group before the deadline.
+	// 3. End the job before the deadline.
 	switch next {
 	case actNone:
 		s.termSent = false
@@ -120,28 +129,31 @@ func (s *supervisor) enforce() time.Duration {
 	return wait
 }
 
-// terminate sends TERM to the group, once for each deadline.
+// killTime returns when actKill begins.
+func (s *supervisor) killTime(deadline time.Time) time.Time { return deadline.Add(-s.grace / 3) }
+
+// terminate sends TERM to the job, once for each deadline.
 func (s *supervisor) terminate(left time.Duration) {
 	if s.termSent {
 		return
 	}
 	s.termSent = true
-	s.endedByUs = s.endedByUs || !s.exited
+	s.endedByUs = s.endedByUs || s.stage == commandRuns
 	s.log.printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
 	s.reportSignalError(s.child.terminate())
-	_ = s.child.resume() // a stopped process does not handle TERM
+	_ = s.child.wake() // a stopped process does not handle TERM
 }
 
-// kill sends KILL to the group. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
+// kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
 func (s *supervisor) kill(left time.Duration) {
 	first := s.killedAt.IsZero()
 	if first {
 		s.killedAt = time.Now()
-		s.endedByUs = s.endedByUs || !s.exited
+		s.endedByUs = s.endedByUs || s.stage == commandRuns
 	}
 	if !s.termSent {
 		s.termSent = true
-		s.reportSignalError(s.child.terminate())
+		_ = s.child.signal(syscall.SIGTERM) // only to the group: a search would delay KILL
 	}
 	err := s.child.kill()
 	switch lost := s.lock.Err(); {
@@ -156,37 +168,53 @@ func (s *supervisor) kill(left time.Duration) {
 	}
 }
 
-// endLeftovers ends what is left of the group after the command has exited.
+// endLeftovers ends what is left of the job after the command has exited.
 func (s *supervisor) endLeftovers() {
 	if !s.leftoversTermSent {
 		s.leftoversTermSent = true
 		s.log.printf("the command has exited and left processes behind: TERM to them now, KILL in %v", s.grace)
 		s.reportSignalError(s.child.terminate())
-		_ = s.child.resume()
+		_ = s.child.wake()
 	}
 	if time.Since(s.exitedAt) >= s.grace {
 		_ = s.child.kill()
 	}
 }
 
-// reportSignalError says that a signal could not be sent. It is no error if only some processes got it: groupEnded finds the others.
+// reportSignalError says that a signal could not be sent.
 func (s *supervisor) reportSignalError(err error) {
 	if err != nil {
 		s.log.printf("cannot signal the command: %v", err)
 	}
 }
 
-// handleEvent handles an exit or a stop of the command.
+// handleEvent handles a stop or the exit of the command, or the end of the job.
 func (s *supervisor) handleEvent(ev childEvent) {
-	if ev.exited {
-		s.exited, s.exitedAt, s.status = true, time.Now(), ev.status
-		s.term.takeBack(s.child)
+	if ev.Stage == commandRuns {
+		s.handleStop(ev.Stopped)
 		return
 	}
-	suspend, proceed := s.term.onStop(s.child, ev.stopped)
+	if ev.Unwatched {
+		s.log.printf("KILL to the command, because its parent process, job-watcher, has died")
+	}
+	if ev.Overdue && s.killedAt.IsZero() {
+		s.killedAt, s.endedByUs = time.Now(), true
+		s.log.printf("KILL to the command, because its lock was about to expire")
+	}
+	if s.stage == commandRuns {
+		s.exitedAt, s.status = time.Now(), ev.Status
+		s.term.takeBack(s.child)
+	}
+	s.stage = ev.Stage
+}
+
+// handleStop stops redlock with its command, if a shell expects that. Meanwhile only the watcher keeps the deadline.
+func (s *supervisor) handleStop(by syscall.Signal) {
+	suspend, proceed := s.term.onStop(s.child, by)
 	if suspend {
 		s.log.printf("the command is stopped, and its lock is not renewed: continue it within %v",
-			time.Until(s.lock.ValidUntil()).Round(time.Second))
+			time.Until(s.killTime(s.lock.ValidUntil())).Truncate(time.Second))
+		s.log.flush(killInterval)
 		s.term.suspend(s.child)
 		// The shell has continued redlock. If the lock was lost meanwhile, the command stays stopped, and enforce kills it.
 		if proceed = s.lock.Err() == nil; proceed {
@@ -198,7 +226,7 @@ func (s *supervisor) handleEvent(ev childEvent) {
 	}
 }
 
-// forward sends a signal to the whole group. The terminal sends Ctrl-C to the command's group only, so the command never gets it twice.
+// forward sends a signal to the command's group. The terminal sends Ctrl-C to that group only, so the command never gets it twice.
 func (s *supervisor) forward(sig os.Signal) {
 	if isContinue(sig) && s.lock.Err() != nil {
 		return // the command must not run without its lock

@@ -57,13 +57,13 @@ func (t *terminal) attach(ch *child) {
 
 // give puts the command's group into the foreground if redlock's group is there. It returns whether the command's group is there now.
 func (t *terminal) give(ch *child) bool {
-	return t != nil && t.transfer(t.ownGroup, ch.pid)
+	return t != nil && t.transfer(t.ownGroup, ch.job.group)
 }
 
 // takeBack puts redlock's group into the foreground again.
 func (t *terminal) takeBack(ch *child) {
 	if t != nil {
-		t.transfer(ch.pid, t.ownGroup)
+		t.transfer(ch.job.group, t.ownGroup)
 	}
 }
 
