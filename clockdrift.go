@@ -83,13 +83,13 @@ func (a *acquisition) moveDeadline(majority int, now func() clock.Instant) {
 }
 
 // expiryError returns why a lock whose deadline has passed is lost. a.mu must be held.
-func (a *acquisition) expiryError(now clock.Instant) *LostError {
+func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	byMaxHold := a.maxHold > 0 && remaining(a.maxHold, a.began, now) <= remaining(a.validity, a.confirmedAt, now)
 	switch {
 	case byMaxHold:
-		return a.lostError(LossMaxHold, nil)
+		return a.lostError(LossMaxHold, nil, c)
 	case a.lease:
-		return a.lostError(LossLease, nil)
+		return a.lostError(LossLease, nil, c)
 	}
-	return a.lostError(LossSilence, a.notRenewedBy)
+	return a.lostError(LossSilence, a.notRenewedBy, c)
 }

@@ -7,7 +7,9 @@
 //		return transfer(ctx) // ctx ends if the lock is lost
 //	})
 //
-// Make one [Pool] for each process with [Open] or [New], and close it at the end. [Pool.Do] runs a function under a lock. [Pool.Lock] and
+// Make one [Pool] for each process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close].
+//
+// [Pool.Do] runs a function under a lock. [Pool.Lock] and
 // [Pool.TryLock] return a [Lock], which you unlock yourself. [Pool.MultiLock] takes several resources or none. [Pool.Lead] runs a function in
 // one process of several.
 //

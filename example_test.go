@@ -477,3 +477,33 @@ func ExampleQuorumError() {
 
 	// Output: held by billing-7
 }
+
+// On SIGTERM, a service lets the work under its locks finish.
+func ExamplePool_Shutdown() {
+	pool := openPool()
+
+	working := make(chan struct{})
+	go func() {
+		err := pool.Do(context.Background(), "account:42", func(context.Context) error {
+			close(working)
+			time.Sleep(10 * time.Millisecond)
+			fmt.Println("the transfer is done")
+			return nil
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+	}()
+	<-working
+
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	if err := pool.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
+		fmt.Println("work still runs: its locks are left to expire")
+	}
+	_, err := pool.TryLock(ctx, "account:42")
+	fmt.Println(err)
+	// Output:
+	// the transfer is done
+	// redlock: pool closed
+}

@@ -40,6 +40,8 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	case q.voters.Guard == 0:
 		return "", errUnguardedHandoff
 	}
+	q.inUse.add()
+	defer q.inUse.done()
 	if err := l.Err(); err != nil {
 		return "", err
 	}
@@ -147,7 +149,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		select {
 		case <-time.After(rand.N((time.Millisecond + now - began) << min(req.attempt, 5))):
 		case <-ctx.Done():
-		case <-q.closing:
+		case <-q.stopping:
 		}
 		req.attempt++
 	}

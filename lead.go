@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"time"
 )
@@ -17,11 +16,17 @@ const firstPause = time.Second
 //
 // If the lock was lost before fn returned, another process may lead by now. Then Lead campaigns again after a pause, and calls fn once more. The
 // pause is about a second. It doubles after each short term, up to a TTL. Lead never calls fn twice at once. If the caller's ctx has ended, it
-// returns fn's result, joined with a *LostError if the lock was lost.
+// returns fn's result, joined with a *LostError if the lock was lost. Shutdown ends fn's ctx in the same way.
 //
 // Each term has a higher number than those before: FromContext(ctx).Fence(). Send it with each write, see Lock.Fence. Lead returns the same
 // errors as Do.
 func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	term, resign := context.WithCancel(ctx)
+	defer resign()
+	defer context.AfterFunc(p.leading, resign)()
 	var result error // of the last term; once there was one, no error may say that the work was not begun
 	for pause := firstPause; ; {
 		l, err := p.Lock(ctx, name, opts...)
@@ -29,8 +34,12 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return cmp.Or(result, err)
 		}
 		began := p.quorum.clock.Mono()
-		result = l.run(ctx, fn)
-		if !errors.Is(l.Err(), ErrLost) || ctx.Err() != nil {
+		err = l.run(term, fn)
+		if err == ErrClosed { // fn did not run
+			return cmp.Or(result, err)
+		}
+		result = err
+		if l.knownLoss() == nil || ctx.Err() != nil {
 			return result
 		}
 		longest := max(firstPause, l.acq.ttl)
@@ -41,7 +50,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		case <-ctx.Done():
 			return result
-		case <-p.quorum.closing:
+		case <-p.quorum.stopping:
 			return result
 		}
 		pause = min(2*pause, longest)

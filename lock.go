@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -160,26 +161,29 @@ func (l *Lock) Extend(ctx context.Context) error {
 // for longer only after thousands of other calls of this process. It works even if ctx has ended. If the lock has other handles (see
 // WithNested and RLock), or its WithMinHold is not over, Unlock ends only this handle and returns nil at once.
 //
+// Unlock says that the work is over, also if a function of Do still runs. Call it after a loss, too: a lost lock keeps the keys that it
+// still has until Unlock or its deadline, so that the work can stop before others begin.
+//
 // ErrNotReleased means: the lock was held until this call, but too few nodes have confirmed the release; it goes on in the background.
 // ErrLost means: the lock was lost before this call. A second Unlock returns nil after a success, and asks again after ErrNotReleased.
 func (l *Lock) Unlock(context.Context) error {
 	q, a := l.q, l.acq
+	q.inUse.add()
+	defer q.inUse.done()
 	q.checkDeadline(a)
 	q.unlocking.RLock()
 	a.mu.Lock()
-	first := l.err == nil
+	first := a.leave(l.user, ErrUnlocked)
 	if first {
-		a.leave(l.user, ErrUnlocked)
-		l.releases = !a.isKept(q.clock.Mono())
+		l.releases = a.phase == held && !a.isWanted(q.clock.Mono())
 	}
-	if err := l.err; !l.releases || a.released {
+	if loss := l.loss; !l.releases || a.released {
 		a.mu.Unlock()
 		q.unlocking.RUnlock()
-		if errors.Is(err, ErrLost) {
-			return err
+		if !q.releaseUnkept(a) {
+			q.watchdog.schedule(a) // it may have to release the lock later
 		}
-		q.watchdog.schedule(a) // it may have to release the lock later
-		return nil
+		return loss
 	}
 	a.end(ErrUnlocked)
 	ev := q.newEvent(evReleased, a)
@@ -191,16 +195,6 @@ func (l *Lock) Unlock(context.Context) error {
 		return q.awaitRelease(r, nil)
 	}
 	return q.finishRelease(r, ev, nil)
-}
-
-// Do runs fn with Context, and returns its error as Pool.Do does. So fn's ctx does not end with the ctx that Lock or Adopt got. Do does not
-// unlock. If the lock has already ended, Do returns Err and does not run fn.
-func (l *Lock) Do(fn func(ctx context.Context) error) error {
-	if err := l.Err(); err != nil {
-		return err
-	}
-	err := fn(l.Context())
-	return afterWork(err, l.Err())
 }
 
 // settings are the options of one lock.
@@ -233,10 +227,12 @@ type request struct {
 
 // acquisition is one token, what each node said about it, and until when that proves ownership.
 //
-//	asking --(K grants, time left)--> held --(not kept any longer, deadline, taken away)--> dead
-//	   \--(anything else)-----------------------------------------------------------------> dead
+//	asking --(K grants, time left)--> held --(not kept any longer, deadline)----------------------> dead
+//	   |                                \--(revoked, taken)--> draining --(last Unlock, deadline)--> dead
+//	   \--(anything else)--------------------------------------------------------------------------> dead
 //
-// It is kept while a handle uses it, and until its minimum hold is over. Once it is dead, releases are all that is sent for its token.
+// It is kept while a handle uses it, and until its minimum hold is over. While it drains it is lost, but its work may still run: nothing
+// is sent, and its keys stay. Once it is dead, releases are all that is sent for its token.
 type acquisition struct {
 	settings
 	resources []string // set by newAcquisition, then read-only, like the others of this group
@@ -254,7 +250,7 @@ type acquisition struct {
 	confirmedAt     clock.Instant // the deadline is validity later
 	grants          []grant
 	notRenewedBy    []*NodeError  // nodes that did not confirm the last renewal, if it failed
-	err             error         // why it is dead
+	err             error         // why it is not held
 	users           *user         // its handles: more than one if calls are nested
 	keepUntil       time.Duration // it is held until then, even without users; monotonic since the epoch
 	from            string        // the token from which it takes the keys; a round that fails gives them back. Empty once it is held
@@ -273,6 +269,7 @@ type phase uint8
 const (
 	asking phase = iota
 	held
+	draining
 	dead
 )
 
@@ -306,15 +303,17 @@ func (a *acquisition) end(err error) bool {
 	if a.phase == dead {
 		return false
 	}
-	a.phase, a.err = dead, err
+	a.phase, a.err = dead, cmp.Or(a.err, err)
 	for a.users != nil {
 		a.leave(a.users, err)
 	}
 	return true
 }
 
-func (a *acquisition) lostError(why LossReason, nodes []*NodeError) *LostError {
-	return &LostError{Reason: why, resources: a.resources, nodes: nodes}
+// lostError returns the error of a loss. a.mu must be held.
+func (a *acquisition) lostError(why LossReason, nodes []*NodeError, c clock.Clock) *LostError {
+	at := time.Now() // first: a pause between the two readings must not make the deadline later
+	return &LostError{Reason: why, Deadline: at.Add(a.remaining(c.Now())), resources: a.resources, nodes: nodes}
 }
 
 // defaultLabel is host:pid, cut to the length of a label.

@@ -8,6 +8,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
 )
@@ -34,44 +35,66 @@ func Outside(ctx context.Context) context.Context { return (*Lock)(nil).in(ctx) 
 // asks no node. Other options of this call are ignored. The last Unlock releases the lock, and a loss ends all handles. Without WithNested such
 // a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a sync.Mutex, or a lock on another resource.
 // Default off.
+//
+// With or without it, a call whose ctx has a lost lock on one of its resources returns ErrLost, and takes no new lock. See Outside.
 func WithNested() LockOption {
 	return lockOption(func(o *lockOptions) { o.nested = true })
 }
 
 // nested returns another handle of the lock in ctx that the call wants, if WithNested allows that. It returns nil if the call has to ask the
-// nodes, and ErrWithin if it would wait for itself.
+// nodes, and ErrWithin if it would wait for itself. Within a lost lock it returns the loss: a new lock's fence would take a write past the
+// store that rests on what was read under the old one.
 func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
 	for l := FromContext(ctx); l != nil; l = FromContext(l.ctx) {
-		if l.q != q || !l.Valid() {
+		if l.q != q {
 			continue
 		}
-		missing := slices.DeleteFunc(slices.Clone(r.resources), func(name string) bool {
-			_, held := slices.BinarySearch(l.acq.resources, name)
-			return held
-		})
-		switch {
-		case len(missing) == len(r.resources):
-		case len(missing) > 0:
-			return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources))
-		case l.acq.reads && !r.reads:
-			return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources))
-		case !r.nested:
-			return nil, fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
-				ErrWithin, reason.Names(r.resources))
-		default:
-			l.acq.mu.Lock()
-			inner := (*Lock)(nil)
-			if l.err == nil { // or else it has ended just now
-				inner = newLock(ctx, q, l.acq, r.at)
-			}
-			l.acq.mu.Unlock()
-			if inner != nil {
-				q.reportAcquired(inner, r)
-				return inner, nil
-			}
+		inner, err := l.nest(ctx, r)
+		if inner != nil {
+			q.reportAcquired(inner, r)
+		}
+		if inner != nil || err != nil {
+			return inner, err
 		}
 	}
 	return nil, nil
+}
+
+// nest is nested for one lock of ctx.
+func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
+	missing := slices.DeleteFunc(slices.Clone(r.resources), func(name string) bool {
+		_, held := slices.BinarySearch(l.acq.resources, name)
+		return held
+	})
+	if len(missing) == len(r.resources) {
+		return nil, nil
+	}
+	l.q.checkDeadline(l.acq)
+	ctxErr := ctx.Err()
+	l.acq.mu.Lock()
+	defer l.acq.mu.Unlock()
+	switch {
+	case l.loss != nil:
+		return nil, errors.Join(fmt.Errorf("%w; this call has that lock's ctx: to begin anew, unlock it and use Outside(ctx)", l.loss), ctxErr)
+	case l.err != nil || ctxErr != nil:
+		return nil, nil
+	case len(missing) > 0:
+		return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources))
+	case l.acq.reads && !r.reads:
+		return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources))
+	case !r.nested:
+		return nil, fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
+			ErrWithin, reason.Names(r.resources))
+	}
+	return newLock(ctx, l.q, l.acq, r.at), nil
+}
+
+// nestedOrClosed answers a call to a pool that takes no new locks. The work that Shutdown waits for may still need a reentrant one.
+func (q *quorum) nestedOrClosed(ctx context.Context, r *request) (*Lock, error) {
+	if l, _ := q.nested(ctx, r); l != nil {
+		return l, nil
+	}
+	return nil, ErrClosed
 }
 
 // user is what an acquisition knows of one of its handles. It must not point to the Lock: otherwise nobody could see that the caller has
@@ -84,22 +107,29 @@ type user struct {
 	err    error                   // why the handle ended; nil while it holds the lock
 	cancel context.CancelCauseFunc // of Context; nil until that is called
 	lost   chan struct{}           // nil until Lost is called
+
+	// A handle that has ended keeps the keys until it leaves.
+	inUse   *useCount // the pool's; nil once it has left
+	running int       // functions of Do and Lead under way
+	retired bool      // the last of them unlocks
+	loss    error     // why the lock was lost before the handle left. Unlike err, it may be found after the handle has ended
 }
 
 // newLock adds a handle to an acquisition. at is the line of code that takes it. a.mu must be held.
 func newLock(ctx context.Context, q *quorum, a *acquisition, at site.Line) *Lock {
-	l := &Lock{q: q, acq: a, ctx: ctx, user: &user{next: a.users, at: at}}
+	l := &Lock{q: q, acq: a, ctx: ctx, user: &user{next: a.users, at: at, inUse: q.inUse}}
+	q.inUse.add()
 	l.handle, a.users = l, l.user
 	return l
 }
 
-// leave ends a handle that holds the lock. a.mu must be held: nobody finds a handle that has ended and a ctx that has not.
-func (a *acquisition) leave(u *user, err error) {
-	at := &a.users
-	for *at != u {
-		at = &(*at).next
+// end tells the handle's caller that the lock has ended, unless it was told before. The acquisition's mu must be held: nobody finds a handle
+// that has ended and a ctx that has not.
+func (u *user) end(err error) {
+	if u.err != nil {
+		return
 	}
-	*at, u.next, u.err = u.next, nil, err
+	u.err = err
 	if u.cancel != nil {
 		u.cancel(err)
 	}
@@ -108,27 +138,49 @@ func (a *acquisition) leave(u *user, err error) {
 	}
 }
 
-// isKept returns whether the lock must not be released yet: it has a handle, or its minimum hold is not over. a.mu must be held.
-func (a *acquisition) isKept(now time.Duration) bool {
-	return a.phase == held && (a.users != nil || now < a.keepUntil)
+// leave ends a handle, which keeps the keys no longer. It returns false if it has left before. a.mu must be held.
+func (a *acquisition) leave(u *user, err error) bool {
+	if u.inUse == nil {
+		return false
+	}
+	at := &a.users
+	for *at != u {
+		at = &(*at).next
+	}
+	u.end(err)
+	u.inUse.done()
+	*at, u.next, u.inUse = u.next, nil, nil
+	return true
 }
 
-// releaseUnkept releases a lock without handles once its minimum hold is over. It returns false if that is not so.
+// isWanted returns whether the lock has a handle, or its minimum hold is not over. a.mu must be held.
+func (a *acquisition) isWanted(now time.Duration) bool { return a.users != nil || now < a.keepUntil }
+
+// isKept returns whether the keys must not be released yet. a.mu must be held.
+func (a *acquisition) isKept(now clock.Instant) bool {
+	if a.phase == draining {
+		return a.users != nil && a.remaining(now) > 0
+	}
+	return a.phase == held && a.isWanted(now.Mono)
+}
+
+// releaseUnkept releases a lock in the background once nothing keeps it. It returns false if something does.
 func (q *quorum) releaseUnkept(a *acquisition) bool {
 	q.unlocking.RLock()
 	defer q.unlocking.RUnlock()
 	a.mu.Lock()
-	if a.isKept(q.clock.Mono()) {
+	if a.isKept(q.clock.Now()) {
 		a.mu.Unlock()
 		return false
 	}
+	wasHeld := a.phase == held
 	ended, ev := a.end(ErrUnlocked), q.newEvent(evReleased, a)
 	a.mu.Unlock()
 	if ended {
 		q.startRelease(a, nil)
-		if !a.handsOver {
-			q.reportReleased(ev)
-		}
+	}
+	if wasHeld && !a.handsOver {
+		q.reportReleased(ev)
 	}
 	return true
 }

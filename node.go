@@ -270,7 +270,7 @@ func (q *quorum) connect(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			return
-		case <-q.closing:
+		case <-q.stopping:
 			return
 		case <-timer.C:
 		}
@@ -285,7 +285,7 @@ func (q *quorum) connect(ctx context.Context) {
 func (q *quorum) isDegraded(a *acquisition) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.allAnswered && !a.handsOver && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
+	return a.phase == held && a.allAnswered && !a.handsOver && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
 }
 
 // nodeStats returns what Stats shows of node i.

@@ -175,7 +175,7 @@ func TestAReadLockIsLostWithItsMajority(t *testing.T) {
 		}
 		<-l.Lost()
 		require.ErrorIs(t, l.Err(), ErrLost)
-		synctest.Wait()
+		require.ErrorIs(t, l.Unlock(bg), ErrLost)
 		time.Sleep(time.Second)
 		for _, x := range ps {
 			require.Empty(t, x.Tokens("lock:r"))

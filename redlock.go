@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
@@ -34,10 +34,15 @@ type Pool struct {
 	keyspace   string         // under which register found it first; empty: another pool was there
 	goroutines errgroup.Group // one goroutine per node, the watchdog's
 
-	mu     sync.Mutex // guards closed, and that no call begins after it is set
-	closed bool
-	calls  sync.WaitGroup // acquiring calls under way
-	ended  chan struct{}  // closed when Close is done
+	leading context.Context // ends when Shutdown tells leaders to resign
+	resign  context.CancelFunc
+
+	mu      sync.Mutex // guards stopped, and that no call begins after it is set
+	stopped bool
+	calls   sync.WaitGroup // acquiring calls under way
+
+	closed atomic.Bool   // Close was called
+	ended  chan struct{} // closed when Close is done
 }
 
 // New makes a pool from clients that the caller still owns. Any client that works for you works here. The pool makes its own connections,
@@ -98,7 +103,7 @@ func newPool(nodes []*redis.Options, servers []string, o *poolOptions) (*Pool, e
 // start builds a pool and starts its goroutines. Close ends them and waits.
 func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Pool {
 	q := &quorum{need: need, majority: majorityOf(len(nodes)), timeout: o.nodeTimeout, clock: c, closing: make(chan struct{}),
-		events: newEvents(o.observer, o.logger, o.silent)}
+		stopping: make(chan struct{}), inUse: newUseCount(), events: newEvents(o.observer, o.logger, o.silent)}
 	q.voters = voters.New(voters.Options{Nodes: nodeNames(nodes), State: o.prefix + voters.StateKey, Need: need, Guard: o.guard, Failover: o.failover,
 		EvictionAllowed: o.evicting, Timeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: poolHost{q}})
 	for i, settings := range nodes {
@@ -111,6 +116,7 @@ func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Poo
 	}
 	q.watchdog = newWatchdog(q)
 	p := &Pool{opts: o, quorum: q, ended: make(chan struct{})}
+	p.leading, p.resign = context.WithCancel(context.Background())
 	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Prefix: o.prefix + voters.Reserved, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
@@ -172,8 +178,8 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 }
 
 // Do waits for the resource and runs fn under its lock. fn's ctx ends when the caller's ctx ends, or when the lock is lost. Do unlocks when
-// fn returns or panics. Close unlocks while fn still runs, and ends fn's ctx. That is no loss, and no error tells of it, so end the work
-// before you close the pool.
+// fn returns or panics. Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and
+// it is a loss if fn returns later.
 //
 // If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
 // errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned. If fn's
@@ -185,16 +191,6 @@ func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Cont
 		return err
 	}
 	return l.run(ctx, fn)
-}
-
-// run is the part of Do that comes after Lock.
-func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
-	defer func() { err = afterWork(err, l.Unlock(ctx)) }() // Unlock decides whether the lock was lost before it asks a node
-	inner, cancel := context.WithCancelCause(l.in(ctx))
-	defer cancel(context.Canceled)
-	held := l.Context()
-	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
-	return fn(inner)
 }
 
 // acquire checks the arguments. Then it runs one round, or rounds until it has the lock.
@@ -209,22 +205,22 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if resources, err = checkResources(resources); err != nil {
 		return nil, err
 	}
-	if !p.beginCall() {
-		return nil, ErrClosed
-	}
-	defer p.calls.Done()
 	q := p.quorum
 	req := request{settings: t, resources: resources, since: q.clock.Mono(), attempt: 1}
-	defer func() { q.reportGaveUp(ctx, &req, err) }()
-	if ctx.Err() != nil {
-		return nil, &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
-			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
+	if !p.beginCall() {
+		return q.nestedOrClosed(ctx, &req)
 	}
+	defer p.calls.Done()
+	defer func() { q.reportGaveUp(ctx, &req, err) }()
 	if q.watchdog.dropped.Load() { // not before, as it costs a busy process 2 % of its locks
 		req.at = site.Caller(1)
 	}
 	if l, err := q.nested(ctx, &req); l != nil || err != nil {
 		return l, err
+	}
+	if ctx.Err() != nil {
+		return nil, &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
+			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
 	req.keys = p.keysOf(resources)
 	if !wait {
@@ -288,125 +284,4 @@ func checkResources(resources []string) ([]string, error) {
 	sorted := slices.Clone(resources)
 	slices.Sort(sorted)
 	return slices.Compact(sorted), nil
-}
-
-// beginCall begins a call that Close waits for. It returns false once the pool is closed.
-func (p *Pool) beginCall() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.closed {
-		p.calls.Add(1)
-	}
-	return !p.closed
-}
-
-// Close releases all locks of the pool (context.Cause is ErrUnlocked), ends waiting calls with ErrClosed, and waits for the pool's
-// goroutines. It takes at most two node timeouts. Releases that no node has confirmed by then are logged and returned as an error; those
-// keys expire with their TTL. Locks that were handed over, or whose WithMinHold is not over, last for one more TTL at most. A second Close
-// waits for the first and returns nil.
-func (p *Pool) Close() error {
-	p.mu.Lock()
-	first := !p.closed
-	p.closed = true
-	p.mu.Unlock()
-	if !first {
-		<-p.ended
-		return nil
-	}
-	defer close(p.ended)
-	firstMadeAt.Delete(p.keyspace) // another pool may take its place
-	q := p.quorum
-	giveUp := q.clock.Mono() + 2*p.opts.nodeTimeout
-
-	// 1. Calls under way end at once; then give back what is held.
-	close(q.closing)
-	q.lines.Close()
-	p.calls.Wait()
-	p.releaseAll()
-
-	// 2. Let the nodes finish their queues and undo lists, and end them.
-	left := p.endNodes(giveUp)
-	var err error
-	if left > 0 {
-		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL", left)
-		q.events.emit(evUndoPending, Event{Pending: left, Err: err})
-	}
-
-	// 3. End the other goroutines.
-	close(p.quorum.watchdog.stop)
-	_ = p.goroutines.Wait()
-	q.events.close(max(0, giveUp-q.clock.Mono()))
-	return err
-}
-
-// releaseAll unlocks everything at once and waits for one node timeout at most. A lock whose minimum hold is not over is renewed instead, for
-// the last time: its keys run out when that is over, or after a TTL.
-func (p *Pool) releaseAll() {
-	q := p.quorum
-	type ending struct {
-		r  *round
-		ev Event
-	}
-	var all []ending
-	q.unlocking.Lock()
-	for _, a := range q.watchdog.all() {
-		if !q.checkDeadline(a) {
-			continue
-		}
-		a.mu.Lock()
-		ev, left := q.newEvent(evReleased, a), a.keepUntil-q.clock.Mono()
-		for a.users != nil {
-			a.leave(a.users, ErrUnlocked)
-		}
-		ended := left <= 0 && a.end(ErrUnlocked)
-		a.mu.Unlock()
-		switch {
-		case ended:
-			all = append(all, ending{q.startRelease(a, make(chan struct{})), ev})
-		case left > 0:
-			r := q.newRenewal(a, min(left, a.ttl))
-			r.done = make(chan struct{})
-			r.enqueue(nil)
-			all = append(all, ending{r, ev})
-		}
-	}
-	q.unlocking.Unlock()
-	q.wakeNodes()
-	enough := make(chan struct{})
-	defer time.AfterFunc(p.opts.nodeTimeout, func() { close(enough) }).Stop()
-	for _, e := range all {
-		if e.r.Op == node.Release {
-			q.finishRelease(e.r, e.ev, enough)
-			continue
-		}
-		_ = e.r.await(context.Background(), enough)
-		q.watchdog.remove(e.r.acq)
-		e.r.acq.mu.Lock()
-		e.r.acq.end(ErrUnlocked)
-		e.r.acq.mu.Unlock()
-		if !e.r.acq.handsOver {
-			q.reportReleased(e.ev)
-		}
-	}
-}
-
-// endNodes returns how many releases are left unconfirmed.
-func (p *Pool) endNodes(giveUp time.Duration) (left int) {
-	q := p.quorum
-	for _, n := range q.nodes {
-		n.Close(giveUp)
-	}
-	abort := time.AfterFunc(max(0, giveUp-q.clock.Mono()), func() {
-		for _, n := range q.nodes {
-			n.Abort()
-		}
-	})
-	defer abort.Stop()
-	for _, n := range q.nodes {
-		<-n.Done()
-	}
-	for _, n := range q.nodes {
-		left += n.Counts().UndoPending
-	}
-	return left
 }

@@ -107,7 +107,7 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	a := r.acq
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r.Op.MayCreate() && (a.phase == dead || r.begun && a.phase == asking && a.remaining(now) <= 0) {
+	if r.Op.MayCreate() && (a.phase > held || r.begun && a.phase == asking && a.remaining(now) <= 0) {
 		return false
 	}
 	if !r.begun {

@@ -214,7 +214,7 @@ func (w *waiter) Share(won any) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.users != nil { // otherwise it has already ended
+	if a.phase == held && a.users != nil { // otherwise it has already ended
 		w.shared = newLock(w.ctx, w.q, a, w.at)
 	}
 	return w.shared != nil

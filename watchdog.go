@@ -35,7 +35,8 @@ type watchdog struct {
 	dropped atomic.Bool // a handle was lost: from now on locks remember the line that took them
 
 	mu     sync.Mutex     // guards the fields below, and the watch of every acquisition
-	list   []*acquisition // all that is held, also while run attends to it
+	list   []*acquisition // all that is held or draining, also while run attends to it
+	lost   int            // how many of them are draining
 	heap   watchHeap      // by when to attend to it
 	tick   time.Duration  // a tenth of the smallest TTL held
 	sleeps time.Duration  // until when run sleeps, monotonic since the epoch
@@ -46,7 +47,8 @@ type watchdog struct {
 
 // watch is the watchdog's part of an acquisition.
 type watch struct {
-	on         bool          // the lock is held
+	on         bool          // the lock is in the list
+	lost       bool          // it is draining
 	pos        int           // in the list
 	index      int           // in the heap; -1 while it is not there
 	next       time.Duration // when to attend to it, monotonic since the epoch
@@ -78,6 +80,16 @@ func tickFor(tick, ttl time.Duration) time.Duration {
 	return max(time.Millisecond, min(tick, ttl/10))
 }
 
+// markLost takes a lock that begins to drain out of count. a.mu must be held.
+func (w *watchdog) markLost(a *acquisition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if a.watch.on {
+		a.watch.lost = true
+		w.lost++
+	}
+}
+
 // remove ends the watch. A renewal that was not sent yet is dropped.
 func (w *watchdog) remove(a *acquisition) {
 	w.mu.Lock()
@@ -86,6 +98,9 @@ func (w *watchdog) remove(a *acquisition) {
 		return
 	}
 	a.watch.on = false
+	if a.watch.lost {
+		w.lost--
+	}
 	last := len(w.list) - 1
 	w.list[a.watch.pos] = w.list[last]
 	w.list[a.watch.pos].watch.pos = a.watch.pos
@@ -105,6 +120,7 @@ func (w *watchdog) schedule(a *acquisition) {
 	if a.users == nil {
 		end = min(end, a.keepUntil)
 	}
+	renews := a.phase == held
 	a.mu.Unlock()
 
 	w.mu.Lock()
@@ -117,7 +133,9 @@ func (w *watchdog) schedule(a *acquisition) {
 	if t.round != nil {
 		t.next = t.answersDue
 	}
-	t.next = min(t.next, end)
+	if !renews || end < t.next {
+		t.next = end
+	}
 	if t.index >= 0 {
 		heap.Fix(&w.heap, t.index)
 	} else {
@@ -135,17 +153,18 @@ func (w *watchdog) wakeUp() {
 	}
 }
 
-// all returns the locks that are held.
+// all returns the locks that are held or draining.
 func (w *watchdog) all() []*acquisition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.list)
 }
 
+// count returns how many locks are held.
 func (w *watchdog) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.list)
+	return len(w.list) - w.lost
 }
 
 // run is the watchdog's goroutine. It ends when stop is closed.
@@ -213,6 +232,8 @@ func (w *watchdog) recheck() {
 	for _, a := range w.all() {
 		if w.q.checkDeadline(a) {
 			w.renewSoon(a)
+		} else {
+			w.schedule(a)
 		}
 	}
 }
@@ -249,7 +270,12 @@ func (w *watchdog) renewSoon(a *acquisition) {
 // attend does what is due for a lock that was taken out of the heap.
 func (w *watchdog) attend(a *acquisition) {
 	// 1. The deadline ends it, whether or not any node answers. So does its minimum hold if nobody uses it.
-	if !w.q.checkDeadline(a) || w.q.releaseUnkept(a) {
+	isHeld := w.q.checkDeadline(a)
+	if w.q.releaseUnkept(a) {
+		return
+	}
+	if !isHeld {
+		w.schedule(a)
 		return
 	}
 
