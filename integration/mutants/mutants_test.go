@@ -1,0 +1,52 @@
+package mutants
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const checkout = "../.."
+
+var all = slices.Concat(libraryMutants, scriptMutants)
+
+func one(file, old, new string) []edit { return []edit{{file, old, new}} }
+
+// MUTANT is a regular expression for the names of the mutants to run.
+func TestEveryMutantIsKilled(t *testing.T) {
+	if os.Getenv("MUTANT") == "" {
+		t.Skip("run by make mutants")
+	}
+	only, err := regexp.Compile(os.Getenv("MUTANT"))
+	require.NoError(t, err)
+	chosen := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return !only.MatchString(m.name) })
+	require.NotEmpty(t, chosen, "no mutant's name matches MUTANT=%s", only)
+
+	// Whichever are chosen, all are built: then Go's build cache serves the next choice, too.
+	valid := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return m.validate(checkout) != nil })
+	r, err := newRunner(checkout, t.TempDir(), valid)
+	require.NoError(t, err)
+	for _, m := range chosen {
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
+			require.NoError(t, m.validate(checkout))
+			if err := r.kill(m); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+func TestEveryMutantFitsTheCode(t *testing.T) {
+	seen := map[string]bool{}
+	for _, m := range all {
+		require.False(t, seen[m.name], "two mutants are named %q", m.name)
+		seen[m.name] = true
+		if err := m.validate(checkout); err != nil {
+			t.Errorf("%s: %v", m.name, err)
+		}
+	}
+}
