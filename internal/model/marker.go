@@ -10,6 +10,10 @@ package main
 // master goes on for up to F, for clients that are connected to it or still find it. A server that is demoted and promoted again counts
 // as one more server with old data, because its last promotion is part of its run.
 //
+// An old master that was frozen goes on at any later time: it reads acknowledgements that have waited in its sockets, and believes that
+// its replicas follow. So a client counts a master only for F after it wrote a probe that the replicas have acknowledged. They receive
+// nothing that the master writes after the promotion.
+//
 // A lock lives for at most a guard. Here it is taken and renewed at one instant; the model of the lock in time covers rounds that take
 // time. Old data never bring the lock's key back here, because the key would only deny the rival.
 //
@@ -32,7 +36,11 @@ type markerRules struct {
 	inits      bool // an operator may clear the node while no lock is held
 	rollbacks  bool // the marker of an earlier time comes back in the same run
 	outlives   bool // an old master goes on for longer than F
+	freezes    bool // an old master may wake at any time, with or without its connections; clients send probes
 
+	trustsLag      bool // clients believe a master that says it has just heard its replicas
+	probesOnce     bool // an acknowledged probe counts for as long as its connection lasts
+	probeFromAck   bool // F is counted from when the acknowledgement is seen, not from when the probe was written
 	noFailover     bool // the nonce is watched for a guard, without F
 	seenFailover   bool // F is added only if the present run began with a promotion
 	healsEarly     bool // the nonce is watched for one tick too few
@@ -87,6 +95,8 @@ type markerView struct {
 	run     uint8 // of the server at the other end of its connection; 0: not connected
 	nonce   markerValue
 	watched uint8 // time since nonce was first seen, at most guard + F
+	probe   uint8 // for how long a probe that reached the replicas would let the server count; its acknowledgement is not seen yet
+	counts  uint8 // for how long the server counts, by the last acknowledgement that was seen
 }
 
 // initial returns two nodes: one that nobody has used, and one that is in use.
@@ -111,6 +121,9 @@ func (r markerRules) votes(s *markerState, at *markerServer) bool {
 		trusted := at.marker == markerValue{markerSteady, v.run, 0}
 		if r.guardPerClient {
 			trusted = v.watched >= r.guard+r.failover
+		}
+		if r.freezes && !r.trustsLag && v.counts == 0 {
+			continue
 		}
 		if v.run != 0 && r.server(s, v.run) == at && trusted {
 			return true
@@ -143,6 +156,9 @@ func (r markerRules) next(s markerState, step func(string, markerState)) {
 	for c := range r.clients {
 		r.connect(s, c, emit)
 		r.tend(s, c, emit)
+		if r.freezes {
+			r.probe(s, c, emit)
+		}
 	}
 	if r.inits {
 		r.clear(s, emit)
@@ -185,11 +201,20 @@ func (r markerRules) settle(s markerState) markerState {
 }
 
 func (r markerRules) tick(s markerState) markerState {
-	s.lock, s.serves = less(s.lock), less(s.serves)
+	s.lock = less(s.lock)
+	if !r.freezes {
+		s.serves = less(s.serves)
+	}
 	s.now.key, s.old.key = s.now.key && s.lock > 0, s.old.key && s.lock > 0
 	for c := range s.views {
 		if v := &s.views[c]; v.nonce.kind != markerMissing || r.guardPerClient && v.run != 0 {
 			v.watched = min(v.watched+1, r.guard+r.failover)
+		}
+		if !r.probeFromAck {
+			s.views[c].probe = less(s.views[c].probe)
+		}
+		if !r.probesOnce {
+			s.views[c].counts = less(s.views[c].counts)
 		}
 	}
 	return s

@@ -11,6 +11,11 @@ func markerFlushed() markerRules {
 	return markerRules{clients: 2, guard: 2, writes: 2, flushes: true}
 }
 
+// markerFrozen returns a replicated group whose old master may wake at any time.
+func markerFrozen() markerRules {
+	return markerRules{clients: 2, guard: 1, failover: 1, writes: 1, copies: true, promotions: true, freezes: true}
+}
+
 // markerRun returns a run with changed rules, and with the expected verdict.
 func markerRun(name string, convicted bool, says string, r markerRules, change func(*markerRules)) run {
 	change(&r)
@@ -19,7 +24,7 @@ func markerRun(name string, convicted bool, says string, r markerRules, change f
 }
 
 func markerRuns() []run {
-	base, flushed := markerBase(), markerFlushed()
+	base, flushed, frozen := markerBase(), markerFlushed(), markerFrozen()
 	return []run{
 		markerRun("safe", false, "first use, restarts, failovers, old data, FLUSHALL, clock steps, redlock init", base,
 			func(*markerRules) {}),
@@ -30,7 +35,15 @@ func markerRuns() []run {
 			func(r *markerRules) { r.failover = 3 }),
 		markerRun("safe/flushed", false, "FLUSHALL only, two writes, and redlock init", flushed,
 			func(r *markerRules) { r.inits = true }),
+		markerRun("safe/frozen", false, "an old master wakes at any time; it counts for F after an acknowledged probe", frozen,
+			func(*markerRules) {}),
 
+		markerRun("frozen/trusts-lag", true, "no probes: the lag in INFO is believed", frozen,
+			func(r *markerRules) { r.trustsLag = true }),
+		markerRun("frozen/probes-once", true, "one probe for each connection, which outlives a freeze", frozen,
+			func(r *markerRules) { r.probesOnce = true }),
+		markerRun("frozen/from-ack", true, "F is counted from the acknowledgement, which waited in a socket", frozen,
+			func(r *markerRules) { r.probeFromAck = true }),
 		markerRun("first-use-at-once", true, "a node without a marker votes at once", base,
 			func(r *markerRules) { r.firstUse = true }),
 		markerRun("no-failover", true, "the nonce is watched for the guard alone, without F", base,
@@ -62,7 +75,7 @@ func markerRuns() []run {
 
 		markerRun("limit/rollback", true, "old data in the same run, with its own marker", flushed,
 			func(r *markerRules) { r.copies, r.rollbacks = true, true }),
-		markerRun("limit/old-master", true, "an old master goes on for longer than F, and votes beside its successor", base,
+		markerRun("limit/old-master", true, "no min-replicas-to-write: an old master goes on for longer than F", base,
 			func(r *markerRules) { r.outlives = true }),
 	}
 }

@@ -63,6 +63,18 @@ func (r markerRules) connect(s markerState, c int, emit func(string, markerState
 	}
 }
 
+// probe lets client c write a probe, and see its acknowledgement at any later time. A probe on an old master reaches no replica.
+func (r markerRules) probe(s markerState, c int, emit func(string, markerState)) {
+	if to := s; s.views[c].run == s.now.run {
+		to.views[c].probe = r.failover + 1 // void when more than F has passed
+		emit(fmt.Sprintf("%c writes a probe, which the replicas receive", 'A'+c), to)
+	}
+	if v := &s.views[c]; v.probe > 0 {
+		v.counts, v.probe = v.probe, 0
+		emit(fmt.Sprintf("%c sees its probe acknowledged", 'A'+c), s)
+	}
+}
+
 // tend lets client c maintain the marker. It replaces a missing marker, or one of another run, by a nonce. It watches a nonce, and
 // replaces it by `steady` once it has watched it for long enough. It replaces a cleared marker by `steady` at once.
 func (r markerRules) tend(s markerState, c int, emit func(string, markerState)) {

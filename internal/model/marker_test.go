@@ -12,6 +12,13 @@ func TestANodeThatVotesHasForgottenNothing(t *testing.T) {
 	holdsNear(t, "marker/safe/long-failover")
 }
 
+func TestAFrozenMasterCountsOnlyAfterARecentProbe(t *testing.T) {
+	holdsNear(t, "marker/safe/frozen")
+	breaks(t, "marker/frozen/trusts-lag", forgotten)
+	breaks(t, "marker/frozen/probes-once", forgotten)
+	breaks(t, "marker/frozen/from-ack", forgotten)
+}
+
 func TestAMissingMarkerWasTakenForAFirstUse(t *testing.T) {
 	breaks(t, "marker/first-use-at-once", forgotten)
 }
