@@ -348,7 +348,9 @@ func (p *Pool) Stats() Stats {
 		}
 	}
 	for i := range p.quorum.nodes {
-		s.Nodes = append(s.Nodes, p.quorum.nodeStats(i))
+		n := p.quorum.nodeStats(i)
+		n.Steady = n.Votes
+		s.Nodes = append(s.Nodes, n)
 	}
 	return s
 }
@@ -391,6 +393,9 @@ type NodeStats struct {
 	UndoPending int           // tokens that it may hold although nobody wants them
 	Undone      uint64        // tokens taken back by the undo list
 	UndoDropped uint64        // tokens that the full undo list had to forget; they run out with their TTL
+
+	// Deprecated: Use Votes, which has the same value.
+	Steady bool
 }
 
 // ClockStats compares a node's clock with this machine's, by the last readings.
