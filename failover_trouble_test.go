@@ -191,6 +191,7 @@ func TestAnOldMasterThatWakesAfterAMinuteHasNoVote(t *testing.T) {
 		old.Do(func() {
 			old.Info = maps.Clone(old.Info)
 			old.Info["slave0"] = "ip=10.0.1.2,port=6379,state=online,offset=1,lag=60"
+			old.Info["slave1"] = "ip=10.0.1.3,port=6379,state=online,offset=1,lag=60,type=replica"
 		})
 		old.Thaw()
 		for range 10 {

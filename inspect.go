@@ -285,6 +285,7 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	}
 	s.Each(func(i int, c *node.Session) error {
 		inspections[i] = c.Inspection
+		h.Nodes[i].askReplicas(c, q.voters)
 		return h.Nodes[i].ask(c, p.opts.prefix+voters.Reserved, s)
 	})
 
@@ -305,6 +306,17 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 		n.Version, n.Role, n.Replicas, n.Uptime, n.Memory, n.MaxMemory = f.Version, f.Role, f.Replicas, f.Uptime, f.Memory, f.MaxMemory
 	}
 	return h, nil
+}
+
+// askReplicas checks that the replicas of a master follow it, and that its settings stop it if they do not.
+func (n *NodeHealth) askReplicas(c *node.Session, vs *voters.Voters) {
+	advice, why := vs.ExamineReplicas(c, c.Inspection)
+	if why != nil {
+		n.Problem = why.Error()
+	}
+	for _, what := range advice {
+		n.Advice = append(n.Advice, what.Error())
+	}
 }
 
 // ask measures the round trip and the clock, and tries the rights of our user.

@@ -27,6 +27,11 @@ func (e *engine) execute(c *server.Peer, s *session, cmd string, args []string) 
 	switch {
 	case cmd == "INFO":
 		e.answerSelf(c, s, cmd, func() { e.writeInfo(c, args) })
+	case cmd == "WAIT":
+		e.answerSelf(c, s, cmd, func() { c.WriteInt(e.stream.upToDate(e.group.replicas)) })
+	case cmd == "PUBLISH", cmd == "HSET":
+		e.stream.add()
+		e.dispatch(c, s, cmd, args)
 	case cmd == "CLIENT" && sub == "SETINFO":
 		e.answerSelf(c, s, cmd, func() { c.WriteOK() })
 	case cmd == "CLIENT" && sub == "ID":
@@ -190,6 +195,9 @@ func (e *engine) writeInfo(c *server.Peer, args []string) {
 			if value, ok := fields[f]; ok {
 				part += f + ":" + value + "\r\n"
 			}
+		}
+		if section.name == "Replication" {
+			part += e.stream.info(fields["connected_slaves"])
 		}
 		parts = append(parts, part)
 	}

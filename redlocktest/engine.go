@@ -26,6 +26,7 @@ type engine struct {
 	identified      *link // see identify
 	clock           *clock
 	group           replication
+	stream          stream
 	markedKeyspaces map[string]bool // see markUnused; nil after the node may have forgotten a lock
 
 	mu       sync.Mutex // guards the fields below; nothing is called under it

@@ -5,7 +5,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // Failover promotes a replica of the node. New connections to the address reach another server, with another run id and the data of the
@@ -20,6 +22,9 @@ import (
 //
 // The old master keeps its connections and accepts their writes until it is demoted or stopped. If it was frozen, it stays frozen until
 // [Node.Thaw]. All other methods of Node are about the new master. Only faults count for both.
+//
+// No replica acknowledges the old master's writes. If [Node.SetReplicas] says that writes need replicas, pools stop counting it within
+// WithFailover.
 //
 // A stopped node has lost its data, so Failover needs a snapshot from before. The next Failover, Stop or Restart of the node stops the old
 // master.
@@ -53,6 +58,9 @@ func (n *Node) Failover(replica *Snapshot) (*OldMaster, error) {
 	n.old.close()
 	n.old, n.group = master, promoted
 	master.detachClock()
+	if master != nil {
+		master.stream.deserted.Store(true)
+	}
 	n.engine.Store(e)
 	n.proxy.Thaw() // the old master itself stays frozen
 	return &OldMaster{node: n, engine: master}, n.proxy.Refuse(false)
@@ -119,6 +127,37 @@ type replication struct {
 	replicas int
 	needed   int    // min-replicas-to-write; 0: off
 	master   string // the address of its master; empty: it is a master itself
+}
+
+// stream is a master's replication stream, as far as a pool's probes see it: PUBLISH and HSET add to it, and replicas acknowledge at once.
+type stream struct {
+	offset, acknowledged int         // guarded by the engine's run
+	deserted             atomic.Bool // the replicas follow another master
+}
+
+func (s *stream) add() {
+	if s.offset++; !s.deserted.Load() {
+		s.acknowledged = s.offset
+	}
+}
+
+// upToDate returns how many of the replicas have acknowledged everything.
+func (s *stream) upToDate(replicas int) int {
+	if s.acknowledged < s.offset {
+		return 0
+	}
+	return replicas
+}
+
+// info returns the lines of INFO with the offsets of the master and of its connected replicas.
+func (s *stream) info(connected string) string {
+	var text strings.Builder
+	n, _ := strconv.Atoi(connected)
+	for i := range n {
+		fmt.Fprintf(&text, "slave%d:ip=127.0.0.1,port=0,state=online,offset=%d,lag=0\r\n", i, s.acknowledged)
+	}
+	fmt.Fprintf(&text, "master_repl_offset:%d\r\n", s.offset)
+	return text.String()
 }
 
 // noID is the master_replid2 before any promotion.

@@ -76,6 +76,7 @@ func TestInfoShowsAPromotion(t *testing.T) {
 
 	require.NoError(t, gone.Demote())
 	promoted["connected_slaves"], promoted["min_slaves_good_slaves"] = "2", "2"
+	promoted["slave1"] = promoted["slave0"]
 	require.Equal(t, promoted, group(t, kept(t, n)))
 	demoted := group(t, early)
 	require.Equal(t, old["run_id"], demoted["run_id"])

@@ -244,6 +244,12 @@ func (n *Node) Exchange(cmds ...redis.Cmder) bool {
 	return n.survives(err)
 }
 
+// ExchangeBlocking sends commands of the voter that may take so much longer than a node timeout.
+func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
+	defer n.conn.wire.allow(longer)()
+	return n.Exchange(cmds...)
+}
+
 // Redial replaces the connection, and looks up the node's name again.
 func (n *Node) Redial() { n.replaceConn() }
 

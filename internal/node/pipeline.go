@@ -149,7 +149,7 @@ func (n *Node) sendBatch(batch []*Request) {
 		case v.Kind == NoAnswer:
 			v.Why = cmp.Or(n.voters.Unfit(n.index), v.Why)
 		case !proven && r.Op.MayCreate():
-			v = Failed(reasonMoved)
+			v = Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
 		case v.Kind == Granted && !trusted:
 			v = Failed(reasonClock)
 		}

@@ -16,8 +16,9 @@ type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
 	Clock      voters.Sample
 
-	conn *conn
-	node *Node
+	conn   *conn
+	node   *Node
+	broken error // why ExchangeBlocking has failed; Do returns it from then on
 }
 
 // Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so does ctx; not the session.
@@ -34,7 +35,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		case made.err != nil:
 			return nil, reason.Of(made.err)
 		}
-		return &Session{made.found.inspection, made.found.clock, made.conn, n}, nil
+		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, conn: made.conn, node: n}, nil
 	case <-timer.C:
 		return nil, reasonNoConnection(n.opts.DialTimeout)
 	case <-ctx.Done():
@@ -51,6 +52,9 @@ func (s *Session) Close() { s.conn.close() }
 // Do sends commands in one pipeline. It returns an error if the connection breaks, or if the answer takes longer than a node timeout. The error
 // of a command that the server refuses stays with the command.
 func (s *Session) Do(cmds ...redis.Cmder) error {
+	if s.broken != nil {
+		return s.broken
+	}
 	err := s.conn.exchange(cmds)
 	switch {
 	case err != nil && isTimeout(err):
@@ -59,6 +63,13 @@ func (s *Session) Do(cmds ...redis.Cmder) error {
 		return reason.Of(err)
 	}
 	return nil
+}
+
+// ExchangeBlocking is Do for commands that may take so much longer than a node timeout. It returns whether the connection still works.
+func (s *Session) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
+	defer s.conn.wire.allow(longer)()
+	s.broken = s.Do(cmds...)
+	return s.broken == nil
 }
 
 // Micros returns the server's time at the pool's epoch, in microseconds since 1970.

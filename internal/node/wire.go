@@ -45,8 +45,9 @@ type wire struct {
 	connecting bool       // it is being made, which has a longer limit than an answer: whoever makes it closes it then
 	shape      replyShape // used by the reader alone, like the fields below
 	broken     bool
-	first      string    // the beginning of the first reply
-	deadline   time.Time // of reading
+	first      string        // the beginning of the first reply
+	deadline   time.Time     // of reading
+	longer     time.Duration // added to it, for a command that blocks
 }
 
 func (w *wire) Write(p []byte) (int, error) {
@@ -82,10 +83,18 @@ const (
 	maxBehind = time.Second
 )
 
+// allow gives replies so much longer, until undo is called.
+func (w *wire) allow(longer time.Duration) (undo func()) {
+	w.longer = longer
+	return func() { w.longer = 0 }
+}
+
 // SetReadDeadline is for the reader.
 func (w *wire) SetReadDeadline(t time.Time) error {
 	if w.connecting {
 		t = time.Time{}
+	} else if w.longer > 0 && !t.IsZero() {
+		t = t.Add(w.longer)
 	}
 	w.deadline = t
 	if !t.IsZero() {

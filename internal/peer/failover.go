@@ -18,6 +18,7 @@ func (s *Server) FailOver(run string, keys map[string]Value, fields map[string]s
 		old.Keys, old.Fields, old.Scripts, old.Queues, old.Subscribers = s.Keys, s.Fields, s.Scripts, s.Queues, s.Subscribers
 		old.Run, old.Promoted, old.Info = s.Run, s.Promoted, maps.Clone(s.Info)
 		old.Clock, old.Rate, old.Since = s.Clock, s.Rate, s.Since
+		old.stream, old.Deserted, s.Deserted = s.stream, s.Deserted, false
 		s.Run = cmp.Or(run, newRun())
 		s.Scripts, s.Queues, s.Subscribers = map[string]string{}, map[string]*Queue{}, map[string]map[*Session]bool{}
 	})

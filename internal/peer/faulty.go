@@ -141,6 +141,10 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 			}
 			p.toil(j.args)
 			reply, cut := p.Execute(&session, j.args, nil)
+			if j.args[0] == "wait" && string(reply) == ":0\r\n" { // an idle server notices the timeout up to 100 ms late
+				limit, _ := time.ParseDuration(j.args[2] + "ms")
+				time.Sleep(limit + 99*time.Millisecond)
+			}
 			if cut {
 				open = false
 				_ = server.Close()

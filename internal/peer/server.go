@@ -29,6 +29,9 @@ type Server struct {
 	Info     map[string]string // fields of INFO that replace or extend the usual ones
 	Counts   map[string]int    // commands and scripts that were called
 
+	Deserted bool // its replicas acknowledge nothing new, but INFO shows no lag: an old master that wakes from a freeze
+	stream   stream
+
 	Clock time.Duration // added to the time
 	Rate  float64       // how much faster than true time the clock runs, as a share
 	Since time.Time     // when the clock began to run at Rate
@@ -270,6 +273,17 @@ func (s *Server) reply(name string, args []string, out []byte) []byte {
 			out = s.field(name, out)
 		}
 		return out
+	case "hset":
+		if strings.HasSuffix(args[1], "redlock:node") { // it has no other hash
+			s.Fields[args[2]] = args[3]
+		}
+		s.replicate()
+		return number(out, 1)
+	case "publish":
+		s.replicate()
+		return number(out, 0)
+	case "wait":
+		return s.wait(out)
 	case "mark":
 		return s.mark(args[4:], out)
 	case "ping":
@@ -294,6 +308,7 @@ func scriptName(source string) string {
 func (s *Server) info() string {
 	fields := map[string]string{"run_id": s.Run, "master_replid2": s.Promoted, "role": "master", "connected_slaves": "0",
 		"maxmemory": "0", "maxmemory_policy": "noeviction", "cluster_enabled": "0", "redis_version": "7.0.15"}
+	s.describeReplicas(fields)
 	maps.Copy(fields, s.Info)
 	var text strings.Builder
 	text.WriteString("# Server\r\n")

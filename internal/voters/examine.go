@@ -95,15 +95,13 @@ func (vs *Voters) judge(f *Finding) error {
 	m := parseMarker(text)
 	s := parseInfo(info, vs.EvictionAllowed).keepRun(m)
 	f.claim = vs.claimOf(text, f.inspection[2].(*redis.StringCmd).Val(), s.run)
-	if advice := s.adviceOn(vs.Failover > 0); advice != nil {
-		f.Advice = append(f.Advice, advice)
-	}
+	f.Advice = append(f.Advice, s.adviceOn(vs.Failover)...)
 	wait := vs.watch.Truncate(time.Second) + time.Second
 	switch {
 	case s.fault != nil:
 		return s.fault
-	case s.isAbandoned(s.silence, vs.Failover):
-		return abandoned(s.silence)
+	case s.abandoned(vs.Failover) != nil:
+		return s.abandoned(vs.Failover)
 	case vs.objection(f.claim) != nil:
 		return vs.objection(f.claim)
 	case m.isLegacy():

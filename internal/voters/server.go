@@ -1,6 +1,7 @@
 package voters
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -14,11 +15,9 @@ type server struct {
 	promoted   string // master_replid2
 	moved      bool   // it is no master: the node's name may lead to another server by now
 	fault      error  // why it must not vote
-	replicated bool   // it has replicas, or was one
-	replicas   int    // now
-	bounded    bool   // an old master that its replicas have left stops by itself
-
-	silence time.Duration // for how long no replica has been heard; 0: one was a moment ago, or there is none
+	replicated bool   // it has replicas, was one, should have some, or does not say
+	replicas   replicas
+	major      int // of its Redis version; 0 if INFO does not say
 }
 
 // noPromotion is the master_replid2 of a server that was never promoted.
@@ -32,19 +31,20 @@ func parseInfo(text string, evictionAllowed bool) server {
 	if f["run_id"] != "" {
 		s.run = f["run_id"] + "-" + promoted
 	}
-	s.replicated = f["connected_slaves"] != "" && f["connected_slaves"] != "0" || promoted != "" && promoted != noPromotion
-	s.replicas, _ = strconv.Atoi(f["connected_slaves"])
-	_, s.bounded = f["min_slaves_good_slaves"]
-	s.bounded = s.bounded && majorVersion(f["redis_version"]) >= 7
-
-	s.silence = silence(f)
+	s.replicas, s.major = parseReplicas(f), majorVersion(f["redis_version"])
+	s.replicated = s.replicas.connected != 0 || s.replicas.required || promoted != "" && promoted != noPromotion
+	mode := cmp.Or(f["redis_mode"], f["server_mode"]) // the second is Valkey's
 
 	switch {
 	case s.run == "" || strings.ContainsAny(s.run, " ="):
 		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
+	case mode == "sentinel":
+		s.fault = reason.Text("it is a Sentinel, not a master: give a name that leads to the master")
+	case f["role"] == "":
+		s.fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
 	case s.moved:
 		s.fault = reason.Text("it is a " + reason.Short(f["role"]) + ", not a master: give a name that leads to the master")
-	case f["cluster_enabled"] == "1":
+	case f["cluster_enabled"] == "1", mode == "cluster":
 		s.fault = reason.Text("it is a cluster node: use servers with cluster-enabled no")
 	case !evictionAllowed:
 		s.fault = mayEvict(f["maxmemory"], f["maxmemory_policy"])
@@ -62,33 +62,13 @@ func infoFields(text string) map[string]string {
 	return f
 }
 
-// silence returns how long ago any connected replica was last heard.
-func silence(f map[string]string) time.Duration {
-	least := -1
-	for i := range maxReplicas {
-		row, ok := f["slave"+strconv.Itoa(i)]
-		if !ok {
-			break
-		}
-		_, lag, _ := strings.Cut(row, ",lag=")
-		if n, err := strconv.Atoi(lag); err == nil && strings.Contains(row, "state=online") && (least < 0 || n < least) {
-			least = n
-		}
+// abandoned returns an error if the replicas have been silent for so long that one may have been promoted more than F ago. A short lag
+// proves nothing, see mandate.
+func (s server) abandoned(failover time.Duration) error {
+	if silence, ok := s.replicas.silence(); ok && s.replicas.required && failover > 0 && silence > failover {
+		return reason.Format("its replicas have been silent for %v: one of them may have been promoted", silence)
 	}
-	return time.Duration(max(0, least)) * time.Second
-}
-
-// maxReplicas is how many replicas we look at.
-const maxReplicas = 64
-
-// isAbandoned returns whether the replicas have been silent for so long that one may have been promoted more than F ago. Redis then refuses
-// writes because too few replicas follow, but not in the first second after its machine was paused.
-func (s server) isAbandoned(silence, failover time.Duration) bool {
-	return s.bounded && failover > 0 && silence > failover
-}
-
-func abandoned(silence time.Duration) error {
-	return reason.Format("its replicas have been silent for %v: one of them may have been promoted", silence)
+	return nil
 }
 
 // keepRun returns s with the run of its marker, if only the promotion is missing. A master that has had no replica for repl-backlog-ttl (an
@@ -117,19 +97,4 @@ func majorVersion(version string) int {
 	major, _, _ := strings.Cut(version, ".")
 	n, _ := strconv.Atoi(major)
 	return n
-}
-
-// adviceOn returns the advice for a replicated server whose old master may go on for as long as it is cut off; nil if that time is limited,
-// or if there are no replicas.
-func (s server) adviceOn(replicasExpected bool) error {
-	switch {
-	case s.fault != nil || !s.replicated:
-		return nil
-	case !replicasExpected:
-		return reason.Text("it has replicas, but WithFailover(0) says that there are none: leave that option out for all clients")
-	case !s.bounded:
-		return reason.Format("it has replicas, and nothing stops an old master that is cut off from them, which could let two owners in: "+
-			"use Redis 7 or later, and set min-replicas-max-lag 10 and min-replicas-to-write %d", max(1, s.replicas-1))
-	}
-	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +44,7 @@ type Voter struct {
 	fails        int           // writes in a row that came after another client's
 	reportedLost bool          // the operator knows that it has no vote
 	advised      map[string]bool
+	mandate      mandate // of this run
 
 	clocks baselines     // readings of this run's clock
 	missed time.Duration // by our own, when they were made
@@ -57,6 +57,14 @@ type Conn interface {
 	Exchange(cmds ...redis.Cmder) bool
 	// Redial replaces the connection, and looks up the node's name again.
 	Redial()
+	Exchanger
+}
+
+// Exchanger is a node's connection, or an operator's.
+type Exchanger interface {
+	// ExchangeBlocking sends commands in one pipeline, and gives the server so much longer than a node timeout. It returns false if the
+	// connection broke.
+	ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool
 }
 
 //go:embed mark.lua
@@ -111,7 +119,7 @@ func (v *Voter) Proof(now time.Duration) redis.Cmder {
 	if !v.mayMove() || now-v.provenAt < tooShort/2 {
 		return nil
 	}
-	return redis.NewStringCmd(context.Background(), "info", "replication")
+	return replicationInfo()
 }
 
 // NeedsProof returns whether a batch without a proof took so long that it needs one after all.
@@ -122,12 +130,15 @@ func (v *Voter) mayMove() bool { return v.vs.Guard > 0 && v.server.replicated }
 
 // Proven returns whether the votes of a batch count. asked is when the proof left; a nil proof means that none was needed.
 func (v *Voter) Proven(proof redis.Cmder, asked time.Duration) bool {
+	if v.NoMandate() != nil {
+		return false
+	}
 	if proof == nil {
 		return true
 	}
 	// A master that has had no replica for an hour forgets its promotion. That is no new one.
 	s := parseInfo(proof.(*redis.StringCmd).Val(), true)
-	if s.moved || v.server.isAbandoned(s.silence, v.vs.Failover) || s.promoted != v.server.promoted && s.promoted != noPromotion {
+	if s.moved || s.abandoned(v.vs.Failover) != nil || s.promoted != v.server.promoted && s.promoted != noPromotion {
 		v.dueAt = 0
 		return false
 	}
@@ -155,7 +166,7 @@ func (v *Voter) Next() time.Duration {
 	if v.undecided || v.generation != v.vs.generation.Load() {
 		return 0
 	}
-	return v.nextInspection()
+	return min(v.nextInspection(), v.nextProbe())
 }
 
 // nextInspection returns when to inspect the server again. It is never at once, so nothing can make us ask without end.
@@ -193,10 +204,13 @@ func (v *Voter) Step(c Conn) {
 	}
 
 	// 3. Decide whether the node votes.
+	if !v.keepMandate(c) {
+		return
+	}
 	v.decide(c)
 
 	// 4. Give our counters to a node that lost its own.
-	if v.vs.wantsCounters(v.index) {
+	if v.vs.wantsCounters(v.index) && v.NoMandate() == nil {
 		v.sendCounters(c)
 	}
 }
@@ -225,7 +239,7 @@ func (v *Voter) readInspection(inspection []redis.Cmder) {
 }
 
 func infoRefused(err error) error {
-	if strings.HasPrefix(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command") {
+	if isForbidden(err) {
 		return reason.Text("may not call INFO (" + err.Error() + "): grant its user +info, or use WithRestartGuard(0)")
 	}
 	return reason.Text("INFO failed: " + err.Error())
@@ -235,13 +249,14 @@ func infoRefused(err error) error {
 func (v *Voter) setServer(s server) {
 	other := s.run != v.server.run
 	v.server, v.fault, v.redial = s, s.fault, s.moved
-	if v.fault == nil && s.isAbandoned(s.silence, v.vs.Failover) {
-		v.redial = true
-		v.fault = abandoned(s.silence)
+	if why := s.abandoned(v.vs.Failover); why != nil && v.fault == nil {
+		v.fault, v.redial = why, true
 	}
 	if other {
 		v.clocks = baselines{}
+		v.mandate = mandate{}
 	}
+	v.mandate.replicas = s.replicas
 	v.vs.update(v.index, func(n *status) {
 		if n.run = s.run; other {
 			n.excluded, n.clockFault, n.revoked = 0, nil, false
@@ -305,7 +320,12 @@ func (v *Voter) chooseMarker() {
 // setState stores whether the node votes, and tells the operator when that changes.
 func (v *Voter) setState(s state, why error, until time.Duration) {
 	vs := v.vs
-	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, false, why, until })
+	awaited := s == voting && v.mandate.isAwaited(vs) // acquires wait for its replicas as they wait for a connection
+	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, awaited, why, until })
+	if awaited {
+		vs.reopen()
+		return
+	}
 	soon := s == waiting && until <= vs.Clock.Mono()
 	switch {
 	case s == voting && v.reportedLost:
@@ -320,7 +340,9 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 // advise tells the operator once what to change on a server that votes.
 func (v *Voter) advise() {
 	if v.vs.Guard > 0 {
-		v.adviseOnce(v.server.adviceOn(v.vs.Failover > 0))
+		for _, what := range v.server.adviceOn(v.vs.Failover) {
+			v.adviseOnce(what)
+		}
 	}
 }
 

@@ -1,0 +1,50 @@
+package peer
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// stream is a master's replication stream. Only PUBLISH and HSET add to it, outside of scripts. The master has as many replicas as
+// Info["connected_slaves"] says. They acknowledge at every full second, and at once after WAIT.
+type stream struct {
+	offset, acknowledged int64
+	written              time.Time // when offset last rose
+}
+
+// replicate adds a write to the stream.
+func (s *Server) replicate() {
+	s.acknowledge(false)
+	s.stream.offset++
+	s.stream.written = time.Now()
+}
+
+// acknowledge reads what the replicas have sent since the last write.
+func (s *Server) acknowledge(asked bool) {
+	if !s.Deserted && (asked || time.Now().Unix() > s.stream.written.Unix()) {
+		s.stream.acknowledged = s.stream.offset
+	}
+}
+
+// wait answers WAIT, without blocking.
+func (s *Server) wait(out []byte) []byte {
+	if s.acknowledge(true); s.stream.acknowledged < s.stream.offset {
+		return number(out, 0)
+	}
+	return number(out, int64(s.connectedReplicas()))
+}
+
+func (s *Server) connectedReplicas() int {
+	n, _ := strconv.Atoi(s.Info["connected_slaves"])
+	return n
+}
+
+// describeReplicas adds the offsets to the fields of INFO.
+func (s *Server) describeReplicas(fields map[string]string) {
+	s.acknowledge(false)
+	fields["master_repl_offset"] = strconv.FormatInt(s.stream.offset, 10)
+	for i := range s.connectedReplicas() {
+		fields["slave"+strconv.Itoa(i)] = fmt.Sprintf("ip=10.0.2.%d,port=6379,state=online,offset=%d,lag=0", i+1, s.stream.acknowledged)
+	}
+}

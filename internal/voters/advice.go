@@ -1,0 +1,92 @@
+package voters
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// What an operator should change on a replicated server. Advice must be safe to follow as it stands: min-replicas-to-write stops all writes
+// of a master with too few replicas.
+
+// adviceOn returns what INFO shows to be missing for safe failovers.
+func (s server) adviceOn(failover time.Duration) (advice []error) {
+	r := s.replicas
+	switch {
+	case s.fault != nil, !s.replicated, failover == 0 && r.connected <= 0:
+		return nil
+	case failover == 0:
+		return []error{reason.Text("it has replicas, but WithFailover(0) says that there are none, so a failover could let two owners in: " +
+			`remove the replicas, or change that option as docs/operations.md says under "Changes"`)}
+	case r.required && s.major < 7:
+		advice = append(advice, reason.Text("its scripts may ignore min-replicas-to-write, so an old master goes on granting locks to clients "+
+			"of earlier versions of this library: use Redis 7 or later"))
+	case r.required:
+	case r.connected == unreadable, r.connected > 0 && r.garbled:
+		advice = append(advice, reason.Text("its INFO does not show the state of its replicas: if it has any, ask your provider for how long "+
+			"an old master can go on; WithFailover must be longer"))
+	case len(r.online) == 0:
+		advice = append(advice, reason.Text("it was promoted or is being copied, and no replica is online: if it stays alone, change nothing, "+
+			"for min-replicas-to-write would stop all locks; make sure that no former master is still in use"))
+	default:
+		advice = append(advice, reason.Text("it has replicas, and nothing stops an old master that is cut off from them, which could let two "+
+			"owners in: "+r.remedy(failover)))
+	}
+	if r.connected > 0 && s.promoted == "" {
+		advice = append(advice, reason.Text("it has replicas, but its INFO shows no master_replid2, so a proxy may hide a failover, which could "+
+			"let two owners in: connect to the server itself, or make sure that a failover changes run_id and closes all connections"))
+	}
+	return advice
+}
+
+// remedy returns the settings that stop an old master within F, and what they cost.
+func (r replicas) remedy(failover time.Duration) string {
+	const usualLag = 10 * time.Second
+	lag := max(time.Second, min(usualLag, failover-lagSlack))
+	text := fmt.Sprintf("set min-replicas-max-lag %d and min-replicas-to-write %d on the master and its replicas", lag/time.Second, r.advised())
+	if len(r.online) == 1 {
+		text = "add a second replica, or else all writes stop whenever one of the two servers is away; then " + text
+	}
+	if failover < minTerm {
+		text += fmt.Sprintf("; WithFailover must be at least %v", minTerm)
+	}
+	return text
+}
+
+// ExamineReplicas finds what Examine cannot see in an inspection: whether the master's replicas follow it, and whether its min-replicas
+// settings fit, if our user may read them. why says why it has no vote. It takes up to a few seconds, or until c breaks.
+func (vs *Voters) ExamineReplicas(c Exchanger, inspection []redis.Cmder) (advice []error, why error) {
+	s := parseInfo(inspection[0].(*redis.StringCmd).Val(), true)
+	if !vs.needsMandate(s) {
+		return nil, nil
+	}
+	m := mandate{replicas: s.replicas}
+	for m.renew(vs, c) && m.isAwaited(vs) {
+		time.Sleep(probeSoon)
+	}
+	if m.noWait != nil {
+		advice = append(advice, m.noWait)
+	}
+	why = m.fault(vs)
+	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
+	if why == nil && c.ExchangeBlocking(0, config) {
+		advice = append(advice, m.replicas.adviceOnConfig(config.Val(), vs.Failover)...)
+	}
+	return advice, why
+}
+
+// adviceOnConfig checks the values of the min-replicas settings, as far as config has them.
+func (r replicas) adviceOnConfig(config map[string]string, failover time.Duration) (advice []error) {
+	if n := parseCount(config["min-replicas-to-write"]); n != unreadable && n < r.advised() {
+		advice = append(advice, reason.Format("it has %d replicas, but min-replicas-to-write is %d, so an old master that keeps so many of them "+
+			"goes on, which could let two owners in: %s", len(r.online), n, r.remedy(failover)))
+	}
+	if lag := parseCount(config["min-replicas-max-lag"]); lag != unreadable && float64(lag) > (failover-lagSlack).Seconds() {
+		advice = append(advice, reason.Format("min-replicas-max-lag is %d, so an old master may accept writes for longer than WithFailover(%v): %s",
+			lag, failover, r.remedy(failover)))
+	}
+	return advice
+}

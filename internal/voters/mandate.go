@@ -1,0 +1,202 @@
+package voters
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// mandate is our evidence that a master with min-replicas-to-write was not replaced more than F ago.
+//
+// The master itself cannot tell. After a freeze it reads acknowledgements that have waited in its sockets, shows no lag, and accepts writes
+// for another min-replicas-max-lag. So we probe: we read our clock, then the master's replication offset, and then we write. A replica that
+// acknowledges a higher offset still followed this master after that reading.
+//
+//	probe --- acknowledged --- a promotion, at the earliest
+//	  |<------------- F -------------->|  the master's answers count
+//
+// A mandate belongs to a run, not to a connection: a connection may outlive a freeze, and a new one need not wait for a new probe.
+type mandate struct {
+	probes   []probe       // not acknowledged yet; the oldest first
+	given    bool          // a probe was acknowledged
+	from     clock.Instant // when the last of those began
+	replicas replicas      // as last seen
+
+	nextAt    time.Duration // when the next probe is due; monotonic
+	overdue   bool          // the last probe found little left of the mandate, or nothing
+	overdueAt time.Duration // since when; monotonic
+	hurried   bool          // WAIT was sent since then
+
+	noPublish bool  // the server refuses PUBLISH
+	noWait    error // advice, if it refuses WAIT
+}
+
+type probe struct {
+	began  clock.Instant
+	offset int64
+}
+
+const (
+	ackEvery      = time.Second // replicas acknowledge this often, unless WAIT asks them
+	probesPerTerm = 5
+	maxProbes     = 64
+	probeSoon     = 50 * time.Millisecond // between probes while acquires wait for an acknowledgement
+
+	// lagSlack is for how much longer than min-replicas-max-lag a master may accept writes: it counts whole seconds, once a second.
+	lagSlack = 2 * time.Second
+	// minTerm is the least F that a setting of the servers can keep.
+	minTerm = time.Second + lagSlack
+	// waitSlack is how late an idle server notices that WAIT has timed out, with the default hz of 10.
+	waitSlack = 100 * time.Millisecond
+)
+
+// term returns how long a mandate lasts.
+func (vs *Voters) term() time.Duration { return max(vs.Failover, minTerm) }
+
+// needsMandate returns whether a server counts only while its replicas follow. Without min-replicas-to-write it is meant to go on alone.
+func (vs *Voters) needsMandate(s server) bool {
+	return vs.Guard > 0 && vs.Failover > 0 && s.replicas.required && s.fault == nil
+}
+
+// left returns for how long the master's answers still count.
+func (m *mandate) left(vs *Voters) time.Duration {
+	if !m.given {
+		return 0
+	}
+	return vs.term() - clock.Elapsed(m.from, vs.Clock.Now())
+}
+
+// isAwaited returns whether an acknowledgement is overdue, but healthy replicas may not have sent it yet. One that has just copied the data
+// gets the stream only after its first acknowledgement, so it may take two.
+func (m *mandate) isAwaited(vs *Voters) bool {
+	return m.overdue && vs.Clock.Mono() < m.overdueAt+2*ackEvery+vs.Timeout
+}
+
+// fault returns why the master's answers do not count now; nil if they do.
+func (m *mandate) fault(vs *Voters) error {
+	switch {
+	case m.left(vs) > 0:
+		return nil
+	case m.replicas.garbled:
+		return reason.Text("its INFO does not show the offset and lag of its replicas, so it may be an old master: connect to the server itself, not to a proxy")
+	case len(m.replicas.online) == 0:
+		return reason.Text("min-replicas-to-write is set, but no replica is online (NOREPLICAS): one may have been promoted; check the replicas")
+	}
+	return reason.Text("its replicas have acknowledged no recent write: one may have been promoted; check the replicas")
+}
+
+// renew sends a probe, and looks which ones are acknowledged. It returns false if the connection broke.
+func (m *mandate) renew(vs *Voters, c Exchanger) bool {
+	ctx, began := context.Background(), vs.Clock.Now()
+	every := min(vs.term()/probesPerTerm, inspectVoting)
+	if began.Mono > m.nextAt+vs.term()/2 { // nobody has looked for long: the replicas get their time again
+		m.overdue, m.hurried = false, false
+	}
+
+	// 1. Probe. If acquires wait for the result, WAIT asks the replicas to acknowledge at once. Only their offsets are evidence.
+	before, write := replicationInfo(), m.write(vs)
+	cmds, after, blocks := []redis.Cmder{before, write}, before, time.Duration(0)
+	var wait *redis.Cmd
+	if !m.hurried && m.noWait == nil && len(m.replicas.online) > 0 && (m.overdue || m.left(vs) <= 0) {
+		limit := max(time.Millisecond, vs.Timeout/4)
+		wait, after = redis.NewCmd(ctx, "wait", m.replicas.needed(), limit.Milliseconds()), replicationInfo()
+		cmds, blocks, m.hurried = append(cmds, wait, after), limit+waitSlack, true
+	}
+	m.nextAt = began.Mono
+	if !c.ExchangeBlocking(blocks, cmds...) {
+		return false
+	}
+	if wait != nil && isForbidden(wait.Err()) {
+		m.noWait = reason.Text("it refuses WAIT, so a pool's first lock waits up to a second for its replicas: grant its user +wait")
+	}
+	if !m.noPublish && isForbidden(write.Err()) {
+		m.noPublish, m.hurried = true, false
+		return m.renew(vs, c)
+	}
+
+	// 2. Read the acknowledgements.
+	if offset := parseCount(infoFields(before.Val())["master_repl_offset"]); offset != unreadable {
+		m.probes = append(m.probes[:min(len(m.probes), maxProbes-1)], probe{began, offset})
+	}
+	m.replicas = parseReplicas(infoFields(after.Val()))
+	m.probes = slices.DeleteFunc(m.probes, func(p probe) bool {
+		if m.replicas.passed(p.offset) {
+			m.given, m.from = true, p.began
+			return true
+		}
+		return clock.Elapsed(p.began, began) > vs.term()
+	})
+
+	// 3. Plan the next probe.
+	now := vs.Clock.Mono()
+	switch ample := m.left(vs) >= 2*every; {
+	case ample:
+		m.overdue, m.hurried, m.nextAt = false, false, began.Mono+every
+	case len(m.replicas.online) == 0: // there is nobody to wait for
+		m.overdue, m.hurried, m.nextAt = false, false, now+ackEvery/2
+	case !m.overdue:
+		m.overdue, m.overdueAt, m.nextAt = true, now, now+probeSoon
+	case m.isAwaited(vs):
+		m.nextAt = now + probeSoon
+	default:
+		m.nextAt = now + ackEvery/2
+	}
+	return true
+}
+
+// write returns a command that adds to the replication stream. PUBLISH stores nothing, and works on a server whose memory is full. But locks
+// must work without that permission.
+func (m *mandate) write(vs *Voters) *redis.Cmd {
+	if m.noPublish {
+		return redis.NewCmd(context.Background(), "hset", vs.State, "probe", "")
+	}
+	return redis.NewCmd(context.Background(), "publish", strings.TrimSuffix(vs.State, StateKey)+Reserved+"turn:probe", "")
+}
+
+func replicationInfo() *redis.StringCmd {
+	return redis.NewStringCmd(context.Background(), "info", "replication")
+}
+
+// isForbidden returns whether our user may not call a command, or the server does not have it.
+func isForbidden(err error) bool {
+	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command"))
+}
+
+// nextProbe returns when the node's mandate is to be renewed; monotonic.
+func (v *Voter) nextProbe() time.Duration {
+	if !v.vs.needsMandate(v.server) {
+		return clock.Forever
+	}
+	return v.mandate.nextAt
+}
+
+// keepMandate renews the node's mandate if that is due, and takes the vote of a master without one. It returns false if the connection broke.
+func (v *Voter) keepMandate(c Conn) bool {
+	vs, m := v.vs, &v.mandate
+	if !vs.needsMandate(v.server) {
+		*m = mandate{}
+		return true
+	}
+	lapsed := v.fault == nil && !m.overdue && m.left(vs) <= 0 // a suspend does not show in nextAt
+	if (lapsed || vs.Clock.Mono() >= m.nextAt) && !m.renew(vs, c) {
+		return false
+	}
+	v.adviseOnce(m.noWait)
+	if fault := m.fault(vs); fault != nil && v.fault == nil && !m.isAwaited(vs) {
+		v.fault, v.redial = fault, true
+	}
+	return true
+}
+
+// NoMandate returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
+func (v *Voter) NoMandate() error {
+	if !v.vs.needsMandate(v.server) {
+		return nil
+	}
+	return v.mandate.fault(v.vs)
+}

@@ -1,0 +1,114 @@
+package voters
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// onRecordedServers runs a test on the INFO of each server in testdata, by role; see capture.sh there.
+func onRecordedServers(t *testing.T, test func(t *testing.T, info map[string]string)) {
+	files, _ := filepath.Glob("testdata/*.txt")
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		info := map[string]string{}
+		for _, part := range strings.Split(string(text), "== ")[1:] {
+			role, lines, _ := strings.Cut(part, "\n")
+			info[role] = strings.ReplaceAll(lines, "\n", "\r\n")
+		}
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) { test(t, info) })
+	}
+}
+
+func TestRealMastersAreReadInFull(t *testing.T) {
+	type read struct {
+		replicated, required bool
+		connected, online    int
+	}
+	onRecordedServers(t, func(t *testing.T, info map[string]string) {
+		for role, want := range map[string]read{
+			"alone":     {},
+			"copying":   {replicated: true, connected: 1},
+			"unbounded": {replicated: true, connected: 2, online: 2},
+			"master":    {replicated: true, required: true, connected: 2, online: 2},
+			"silent":    {replicated: true, required: true, connected: 1, online: 1},
+			"promoted":  {replicated: true},
+		} {
+			s := parseInfo(info[role], false)
+			r := s.replicas
+			require.NoError(t, s.fault, role)
+			require.Equal(t, want, read{s.replicated, r.required, int(r.connected), len(r.online)}, role)
+			require.False(t, r.garbled, role)
+			require.Regexp(t, `^[0-9a-f]{40}-[0-9a-f]{40}$`, s.run, role)
+			require.Equal(t, role == "promoted", s.promoted != noPromotion, role)
+			require.Equal(t, role == "silent", s.abandoned(3*time.Second) != nil, "the lag of %s", role)
+			require.Equal(t, want.online > 0, r.passed(0), role)
+			require.False(t, r.passed(r.offset), "%s: an old acknowledgement counts", role)
+		}
+		var f Finding
+		f.readServer(info["master"])
+		require.Equal(t, strings.Replace(filepath.Base(t.Name()), "-", " ", 1), f.Version)
+	})
+}
+
+func TestRealServersInOtherRolesAreRefused(t *testing.T) {
+	onRecordedServers(t, func(t *testing.T, info map[string]string) {
+		for role, want := range map[string]string{"replica": "it is a slave", "sentinel": "it is a Sentinel", "cluster": "it is a cluster node"} {
+			require.ErrorContains(t, parseInfo(info[role], false).fault, want)
+		}
+	})
+}
+
+func TestAdviceIsSafeToFollow(t *testing.T) {
+	const usual = 15 * time.Second
+	onRecordedServers(t, func(t *testing.T, info map[string]string) {
+		advice := func(text string, f time.Duration) error { return errors.Join(parseInfo(text, false).adviceOn(f)...) }
+		without := func(role, field string) string { return strings.Replace(info[role], field+":", "other:", 1) }
+		require.NoError(t, advice(info["alone"], usual))
+		require.NoError(t, advice(without("alone", "master_replid2"), usual))
+		require.NoError(t, advice(info["promoted"], 0))
+		for _, role := range []string{"promoted", "copying"} {
+			require.ErrorContains(t, advice(info[role], usual), "change nothing")
+			require.NotContains(t, advice(info[role], usual).Error(), "set min-replicas")
+		}
+		require.ErrorContains(t, advice(info["unbounded"], usual), "set min-replicas-max-lag 10 and min-replicas-to-write 1")
+		require.ErrorContains(t, advice(info["unbounded"], 5*time.Second), "set min-replicas-max-lag 3 ")
+		require.ErrorContains(t, advice(info["unbounded"], time.Second), "WithFailover must be at least 3s")
+		require.ErrorContains(t, advice(without("silent", "min_slaves_good_slaves"), usual), "add a second replica")
+		require.ErrorContains(t, advice(without("master", "master_replid2"), usual), "a proxy may hide a failover")
+		require.ErrorContains(t, advice(without("alone", "connected_slaves"), usual), "does not show")
+		require.Equal(t, strings.Contains(t.Name(), "redis-6"), advice(info["master"], usual) != nil)
+	})
+}
+
+// One replica may have stayed with an old master, while the acknowledgements of the others only look new.
+func TestAProbeNeedsAllReplicasButOne(t *testing.T) {
+	for _, row := range []struct {
+		offsets []int
+		good    string
+		passed  bool
+	}{
+		{nil, "0", false},
+		{[]int{5}, "0", false},
+		{[]int{6}, "1", true},
+		{[]int{5, 6}, "2", true},
+		{[]int{5, 5, 6}, "3", false},
+		{[]int{5, 5, 6}, "?", false},
+		{[]int{5, 6, 6}, "3", true},
+		{[]int{5, 5, 6}, "1", true},
+	} {
+		f := map[string]string{"connected_slaves": fmt.Sprint(len(row.offsets)), "min_slaves_good_slaves": row.good, "master_repl_offset": "6"}
+		for i, offset := range row.offsets {
+			f[fmt.Sprint("slave", i)] = fmt.Sprintf("lag=0,new=field,offset=%d,state=online", offset)
+		}
+		require.Equal(t, row.passed, parseReplicas(f).passed(5), "replicas that acknowledge: %v", row)
+	}
+}
