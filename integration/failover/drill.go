@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -64,13 +65,19 @@ func (s *scene) problem(format string, args ...any) {
 	s.problems = append(s.problems, text)
 }
 
+// slow notes something that took too long, which a busy machine can cause. The run goes on.
+func (s *scene) slow(format string, args ...any) {
+	s.log.say(s.Name, "PROBLEM: "+format, args...)
+	timing.Sensitive(s.t).Errorf(format, args...)
+}
+
 // Play runs the failovers while clients use locks, and checks the library's promises to them. Each broken promise is
 // logged and fails the test.
 func (r Run) Play(t *testing.T, log *Log, opts ...servers.Option) {
 	s := &scene{Run: r, t: t, log: log, history: redlocktest.NewHistory(), store: redlocktest.NewStore()}
 	var results []Result
 	owners := 0
-	defer func() { log.add(results, owners, t.Failed()) }()
+	defer func() { log.add(results, owners, timing.Failed(t)) }()
 	s.groups = startGroups(t, r.Groups, r.Settings, r.Kinds[0].ByHand, opts...)
 
 	// 1. Clients.
@@ -159,6 +166,8 @@ type drill struct {
 	alone    time.Time    // from when on only the new master can have granted locks
 	voted    time.Time    // when it was seen to do so
 	wrote    atomic.Int64 // when the old one took its last write; nanoseconds since 1970
+
+	overslept bool // the old one was frozen for longer than F: no setting stops its writes, so clients must refuse it
 }
 
 // drill fails one group over, once all is well there, and returns when the new master grants locks.

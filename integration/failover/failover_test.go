@@ -49,6 +49,14 @@ func (r Run) keeping(ttl time.Duration) Run {
 	return r
 }
 
+// processes skips the test unless servers can run as processes.
+func processes(t *testing.T) servers.Provider {
+	if !slices.Contains(servers.Providers(t), servers.Processes) {
+		t.Skip("needs redis-server")
+	}
+	return servers.Processes
+}
+
 // play runs all runs in parallel.
 func play(t *testing.T, p servers.Provider, runs []Run) {
 	log := NewLog(os.Stdout) // go test shows it if the test fails, or with -v
@@ -63,9 +71,10 @@ func play(t *testing.T, p servers.Provider, runs []Run) {
 }
 
 func TestFailoverNeverMakesTwoOwners(t *testing.T) {
+	t.Parallel()
 	k := Kinds()
 	var runs []Run
-	for _, kind := range k {
+	for _, kind := range k[:9] { // the next test has the others
 		runs = append(runs, short(1, kind))
 	}
 	runs = append(runs, short(1, k[0]).keeping(14*time.Second))
@@ -84,6 +93,17 @@ func TestFailoverNeverMakesTwoOwners(t *testing.T) {
 			}
 		})
 	}
+}
+
+// With REDLOCK_TEST_DEFAULTS=1 it has the default settings, and takes two minutes.
+func TestAnOldMasterThatWakesMakesNoSecondOwner(t *testing.T) {
+	t.Parallel()
+	p := processes(t)
+	run := short
+	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
+		run = long
+	}
+	play(t, p, []Run{run(1, Kinds()[9]), run(1, Kinds()[10])})
 }
 
 // TestManyFailovers is run by make failover.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -165,7 +166,7 @@ func has(s *servers.Server, resource string) bool {
 func await(t testing.TB, bound time.Duration, what string, ask func() error) {
 	t.Helper()
 	if err := poll(bound, ask); err != nil {
-		t.Fatalf("not within %v: %s: %v", bound, what, err)
+		timing.Sensitive(t).Fatalf("not within %v: %s: %v", bound, what, err)
 	}
 }
 

@@ -1,8 +1,10 @@
 package failover
 
 import (
+	"context"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
 )
 
@@ -25,6 +27,8 @@ func Kinds() []Kind {
 		{"replicas behind, replaced at once", true, unreplicated},
 		{"promoted by hand", true, promotedByHand},
 		{"there and back", true, thereAndBack},
+		{"cut off, then frozen for long", true, cutOffThenFrozen},
+		{"frozen for long, then cut off", true, frozenThenCutOff},
 	}
 }
 
@@ -119,6 +123,67 @@ func thereAndBack(d *drill) {
 	d.rivals[0].silent.Unlock()
 	d.say("back to %s", d.old.Addr())
 	d.awaitVote(d.old)
+}
+
+// cutOffThenFrozen: the master wakes when its successor grants locks. INFO shows how long its replicas have been silent,
+// but it accepts writes until it counts them again, up to a second later.
+func cutOffThenFrozen(d *drill) {
+	d.strike("%s is cut off from its replicas, and then frozen", d.old.Addr())
+	d.old.CutOff()
+	time.Sleep(100 * time.Millisecond) // it reads what was on its way
+	d.old.Freeze()
+	d.wakeBesideSuccessor()
+}
+
+// frozenThenCutOff: the same, but acknowledgements wait in the master's sockets. It takes them for new when it wakes, so
+// INFO shows no lag, and it accepts writes for another min-replicas-max-lag.
+func frozenThenCutOff(d *drill) {
+	d.strike("%s is frozen, and then cut off from its replicas", d.old.Addr())
+	d.old.Freeze()
+	time.Sleep(1500 * time.Millisecond) // replicas acknowledge once a second
+	d.old.CutOff()
+	d.wakeBesideSuccessor()
+}
+
+// wakeBesideSuccessor replaces the frozen master, takes a lock on the new one, and thaws the old one. A client that still
+// has the old address asks for the same lock, for as long as the old master may accept writes.
+func (d *drill) wakeBesideSuccessor() {
+	d.t.Helper()
+	d.replace()
+	next := d.awaitPromotion()
+	d.awaitVote(next)
+
+	const resource = "contested"
+	at := d.struck.Format("-15:04:05")
+	current := d.client("current"+at, d.masters())
+	defer current.close()
+	stale := d.client("stale"+at, func() (all []*redis.Client) {
+		for _, g := range d.groups {
+			all = append(all, redis.NewClient(&redis.Options{Addr: g.endpoint.at(d.struck).Addr()}))
+		}
+		return all
+	})
+	defer stale.close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	held := current.lock(ctx, resource)
+	if held == nil {
+		d.t.Fatalf("%s grants no lock to a new client", next.Addr())
+	}
+	defer unlock(held)
+
+	d.overslept = true
+	d.old.Thaw()
+	d.say("%s goes on", d.old.Addr())
+	for end := time.Now().Add(d.MaxLag + time.Second); time.Now().Before(end); time.Sleep(writeEvery) {
+		if l, err := stale.TryLock(ctx, stale.pool, resource); err == nil {
+			l.Check() // the history shows both owners
+			held.Check()
+			unlock(l)
+		}
+	}
+	d.old.Rejoin()
+	d.g.follow(d.old, next)
 }
 
 // promote makes a replica the master that the group's endpoint leads to.

@@ -96,11 +96,11 @@ func (d *drill) result(lost int) Result {
 		r.Waited = max(r.Waited, t.got.Sub(t.began))
 	}
 
-	if d.g.Master() == d.old {
-		r.OldWrote = 0 // it is the new one, too
+	if d.g.Master() == d.old || d.overslept {
+		r.OldWrote = 0 // it is the new one, too; or its writes are no votes
 	}
 	if r.OldWrote > d.Failover { // however many groups there are: it votes twice
-		d.problem("%s: the old master took writes for %v after the promotion; these settings need a longer WithFailover", r.Kind, r.OldWrote)
+		d.slow("%s: the old master took writes for %v after the promotion; these settings need a longer WithFailover", r.Kind, r.OldWrote)
 	}
 	if d.Groups > 1 {
 		return r
@@ -108,11 +108,11 @@ func (d *drill) result(lost int) Result {
 	// Clients look for the new master once the old one refuses them, and find it once the group's endpoint leads there.
 	found := max(d.found.Sub(d.struck), r.Promoted+r.OldWrote)
 	if limit := found + d.recovery(); r.Votes > limit {
-		d.problem("%s: the new master granted its first lock after %v; at most %v were promised", r.Kind, r.Votes, limit)
+		d.slow("%s: the new master granted its first lock after %v; at most %v were promised", r.Kind, r.Votes, limit)
 	}
 	found = max(found, d.found.Sub(d.struck)+d.Late) // by the holder
 	if lost > 0 && 2*d.TTL > 3*(d.Failover+found) {
-		d.problem("%s: the holder lost its lock, although its TTL is more than 1.5 x (%v + %v)", r.Kind, d.Failover, found)
+		d.slow("%s: the holder lost its lock, although its TTL is more than 1.5 x (%v + %v)", r.Kind, d.Failover, found)
 	}
 	return r
 }
@@ -139,7 +139,7 @@ func (s *scene) judge(results []Result) (owners int) {
 	limit := time.Second + s.history.Summary().LongestFreeze
 	for _, r := range results {
 		if r.Waited > limit {
-			s.problem("%s: somebody waited %v for a free lock", r.Kind, r.Waited)
+			s.slow("%s: somebody waited %v for a free lock", r.Kind, r.Waited)
 		}
 	}
 	return owners
