@@ -114,6 +114,7 @@ func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Poo
 	for _, n := range q.nodes {
 		q.fences.Clocks = append(q.fences.Clocks, n)
 	}
+	node.KeepAbreast(q.nodes)
 	q.watchdog = newWatchdog(q)
 	p := &Pool{opts: o, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())

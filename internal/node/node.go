@@ -41,7 +41,8 @@ type Node struct {
 	maxClockAge time.Duration // how old a reading of the clock may grow
 	events      Events
 	voters      *voters.Voters
-	state       string // key of the hash with the node's marker and fence counters
+	state       string  // key of the hash with the node's marker and fence counters
+	abreast     []*Node // all nodes of the pool; set by KeepAbreast
 	wake        chan struct{}
 	ended       chan struct{} // closed when Run has ended
 	dialers     chan struct{} // holds one for each that runs
@@ -49,6 +50,7 @@ type Node struct {
 	mu       sync.Mutex // guards the fields below
 	urgent   fifo       // what is about locks that are held, or were
 	acquires fifo
+	lead     int   // how many of them other nodes may send before this one does
 	down     error // why the node gets no requests; nil while it is up
 	closing  bool  // nothing new is accepted
 	closeBy  time.Duration
@@ -78,6 +80,7 @@ type Node struct {
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
 	lastUse      atomic.Int64         // when conn was last used, on the clock that counts suspension, since the epoch
 	live         atomic.Pointer[conn] // the same as conn, for those who may only close it
+	backlog      atomic.Int64         // acquires beyond the lead; written under mu
 	served       atomic.Uint64
 	pipelines    atomic.Uint64
 	reconnects   atomic.Uint64
@@ -107,6 +110,7 @@ func (n *Node) Submit(r *Request) {
 	default:
 		if r.Op == Acquire && r.From == "" { // a lock that goes on elsewhere is held: it keeps its order with renewals and releases
 			n.acquires.push(r)
+			n.noteBacklogLocked()
 		} else {
 			n.urgent.push(r)
 		}
@@ -224,10 +228,12 @@ func (n *Node) Run() {
 
 // untilNext returns how long there is nothing to do. ok is false once the node is closed and done.
 func (n *Node) untilNext() (time.Duration, bool) {
-	now := n.clock.Mono()
+	now, heldBack := n.clock.Mono(), n.heldBack()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	waiting := n.urgent.len()+n.acquires.len() > 0
+	n.lead = n.batchLimit
+	n.noteBacklogLocked()
+	waiting := n.urgent.len() > 0 || n.acquires.len() > heldBack
 	wait := clock.Forever
 	if n.closing {
 		if !waiting && n.undos.len() == 0 || now >= n.closeBy {

@@ -27,11 +27,11 @@ func (n *Node) take() []*Request {
 	n.batch = n.batch[:0]
 	var now clock.Instant
 	for size := 0; len(n.batch) < n.batchLimit && size < maxBatchBytes; {
-		at := len(n.batch)
+		at, heldBack := len(n.batch), n.heldBack()
 		n.mu.Lock()
 		for len(n.batch) < n.batchLimit && size < maxBatchBytes {
 			q := &n.urgent
-			if q.len() == 0 {
+			if q.len() == 0 && n.acquires.len() > heldBack {
 				q = &n.acquires
 			}
 			if q.len() == 0 {
@@ -43,6 +43,7 @@ func (n *Node) take() []*Request {
 			}
 			n.batch = append(n.batch, r)
 		}
+		n.noteBacklogLocked()
 		n.mu.Unlock()
 		if len(n.batch) == at {
 			break
