@@ -85,7 +85,9 @@ func (s *Server) share(c call, r request, place string, renews bool) (taken int,
 	if _, known := after.Readers[r.args[0]]; !known {
 		taken = 1
 	}
-	after.Readers[r.args[0]] = now.UnixMilli() + r.ttl().Milliseconds()
+	if until := now.UnixMilli() + r.ttl().Milliseconds(); renews || after.Readers[r.args[0]] < until {
+		after.Readers[r.args[0]] = until
+	}
 	s.Keys[key] = after
 	return taken, nil
 }

@@ -136,7 +136,13 @@ share = function(at, _, token, ttl, place)
   if first[2] and tonumber(first[2]) < now then
     pcall('ZREM', readers, first[1]) -- it died
   end
-  local new = first.err and first or pcall('ZADD', readers, string.format('%.0f', now + ttl), token)
+  -- As in claim, an acquire that comes late must not cut a renewal short. INCR reads the score: ZSCORE would need another ACL permission,
+  -- and GT needs Redis 6.2.
+  local ends = string.format('%.0f', now + ttl)
+  local new = first.err and first or place and pcall('ZADD', readers, 'NX', ends, token)
+  if not new or new == 0 and tonumber(call('ZADD', readers, 'INCR', '0', token)) < now + ttl then
+    new = pcall('ZADD', readers, ends, token)
+  end
   if type(new) == 'table' then
     return new.err, joins or call('DEL', key)
   end
