@@ -27,8 +27,7 @@ type Lock struct {
 	*user
 
 	// Guarded by acq.mu.
-	live     context.Context // nil until Context is called
-	releases bool            // its Unlock has to release the keys: it was the last handle, and no minimum hold was left
+	live context.Context // nil until Context is called
 }
 
 // newHandle makes the handle, and has the watchdog keep the lock.
@@ -157,46 +156,6 @@ func (l *Lock) Extend(ctx context.Context) error {
 	return l.Err()
 }
 
-// Unlock releases the lock. It returns nil once a quorum of nodes is free of it. If nodes are silent, it waits for a few node timeouts, and
-// for longer only after thousands of other calls of this process. It works even if ctx has ended. If the lock has other handles (see
-// WithNested and RLock), or its WithMinHold is not over, Unlock ends only this handle and returns nil at once.
-//
-// Unlock says that the work is over, also if a function of Do still runs. Call it after a loss, too: a lost lock keeps the keys that it
-// still has until Unlock or its deadline, so that the work can stop before others begin.
-//
-// ErrNotReleased means: the lock was held until this call, but too few nodes have confirmed the release; it goes on in the background.
-// ErrLost means: the lock was lost before this call. A second Unlock returns nil after a success, and asks again after ErrNotReleased.
-func (l *Lock) Unlock(context.Context) error {
-	q, a := l.q, l.acq
-	q.inUse.add()
-	defer q.inUse.done()
-	q.checkDeadline(a)
-	q.unlocking.RLock()
-	a.mu.Lock()
-	first := a.leave(l.user, ErrUnlocked)
-	if first {
-		l.releases = a.phase == held && !a.isWanted(q.clock.Mono())
-	}
-	if loss := l.loss; !l.releases || a.released {
-		a.mu.Unlock()
-		q.unlocking.RUnlock()
-		if !q.releaseUnkept(a) {
-			q.watchdog.schedule(a) // it may have to release the lock later
-		}
-		return loss
-	}
-	a.end(ErrUnlocked)
-	ev := q.newEvent(evReleased, a)
-	ev.Context = l.ctx
-	a.mu.Unlock()
-	r := q.startRelease(a, make(chan struct{}))
-	q.unlocking.RUnlock()
-	if !first {
-		return q.awaitRelease(r, nil)
-	}
-	return q.finishRelease(r, ev, nil)
-}
-
 // settings are the options of one lock.
 type settings struct {
 	ttl         time.Duration
@@ -254,6 +213,9 @@ type acquisition struct {
 	users           *user         // its handles: more than one if calls are nested
 	keepUntil       time.Duration // it is held until then, even without users; monotonic since the epoch
 	from            string        // the token from which it takes the keys; a round that fails gives them back. Empty once it is held
+	unlocker        *user         // the handle whose Unlock released it; nil if it ended in another way
+	unlocked        chan struct{} // closed when that release is decided
+	seenLoss        *LostError    // what answers have shown, even if nobody waited for them
 	released        bool          // K nodes are known to be free of the token
 	owned           bool          // it was held, and the queues do not know yet that it ended
 	place           string        // its call's place in the queues, until they know that it ended; empty if it did not wait

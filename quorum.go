@@ -288,62 +288,15 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 	ev.Granted, ev.Need, ev.Lateness, ev.Err = r.granted, r.need, r.lateness, (*unconfirmed)(failure)
 	q.events.emit(evRenewalFailed, ev)
 	if r.verdict == refused {
-		why := LossTaken
-		if slices.ContainsFunc(r.votes, func(b ballot) bool { return b.Revoked }) {
-			why, failure.Nodes = LossRevoked, nil // they say the same
-		}
 		a.mu.Lock()
-		lost := a.lostError(why, failure.Nodes, q.clock)
+		why, nodes := r.lossReason(), failure.Nodes
+		if why == LossRevoked {
+			nodes = nil // they say the same
+		}
+		lost := a.lostError(why, nodes, q.clock)
 		a.mu.Unlock()
 		q.lose(a, lost)
 		return false, lost
 	}
 	return true, (*unconfirmed)(failure)
-}
-
-// lose ends a held lock because it can no longer prove ownership. Before its deadline, its handles keep the keys that are left.
-func (q *quorum) lose(a *acquisition, why *LostError) {
-	a.mu.Lock()
-	if a.phase != held {
-		a.mu.Unlock()
-		return
-	}
-	q.watchdog.markLost(a)
-	kind, count := evLost, &q.counters.lost
-	if a.users == nil && (why.Reason == LossLease || why.Reason == LossMaxHold) { // kept for as long as agreed, after the work
-		kind, count = evReleased, &q.counters.released
-	}
-	a.phase, a.err = draining, why
-	for u := a.users; u != nil; u = u.next {
-		u.loss = why
-		u.end(why)
-	}
-	ended := !a.isKept(q.clock.Now()) && a.end(why)
-	ev := q.newEvent(kind, a)
-	a.mu.Unlock()
-	if ended {
-		q.startRelease(a, nil)
-	}
-	if a.handsOver {
-		return
-	}
-	count.Add(1)
-	if kind == evLost {
-		ev.Err = why
-	}
-	q.events.emit(kind, ev)
-}
-
-// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held.
-func (q *quorum) checkDeadline(a *acquisition) bool {
-	a.mu.Lock()
-	now := q.clock.Now()
-	if a.phase != held || a.remaining(now) > 0 {
-		defer a.mu.Unlock()
-		return a.phase == held
-	}
-	err := a.expiryError(now, q.clock)
-	a.mu.Unlock()
-	q.lose(a, err)
-	return false
 }

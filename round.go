@@ -33,6 +33,7 @@ type round struct {
 	unknown     int // no answer
 	outstanding int // requests without an answer
 	verdict     verdict
+	tally       lossTally     // renew, judged release
 	lateness    time.Duration // renew: how much later than planned it began
 	gaveUp      error         // renew: why its caller did not wait for the verdict; of that caller alone
 
@@ -154,11 +155,13 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 			a.moveDeadline(r.q.majority, r.q.clock.Now)
 		}
 	}
+	r.weigh(v)
 	r.outstanding--
 	if r.verdict == undecided && req.sent && r.timeLeftFor(req, r.q.clock.Mono()) < 0 {
 		v = node.Failed(reason.Timeout(r.Timeout))
 	}
 	decided := r.count(req.node, v)
+	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.allAnswered = a.allAnswered || complete
 	queue := v.Kind == node.NotSent && r.Place != "" && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
@@ -171,6 +174,9 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 	}
 	if v.NoQueues {
 		r.q.lines.Refuses(req.node)
+	}
+	if unclaimed != nil {
+		r.q.lose(a, unclaimed)
 	}
 	if decided {
 		r.announce()
@@ -197,12 +203,23 @@ func (r *round) count(i int, v node.Answer) bool {
 	default:
 		r.unknown++
 	}
+	return r.conclude()
+}
+
+// conclude decides the round if the answers so far allow that, and returns whether it did. a.mu must be held.
+func (r *round) conclude() bool {
 	n := len(r.q.nodes)
 	pending := n - r.granted - r.denied - r.unknown
+	if r.Judged && !r.judge(pending) {
+		return false
+	}
 	switch {
 	case r.granted >= r.need:
 		return r.decide(won)
 	case n-r.denied < r.need:
+		if pending > 0 && r.tally.revoked > 0 && r.lossReason() != LossRevoked {
+			return false // the others tell whether a rival can have it
+		}
 		return r.decide(refused)
 	case n-r.denied-r.unknown < r.need && n-r.denied-pending >= r.need:
 		// Out of reach, and those who have not answered cannot turn "nobody knows" into "held" any more.
@@ -258,6 +275,9 @@ func (r *round) decide(v verdict) bool {
 		return false
 	}
 	r.verdict = v
+	if r.Op == node.Release && v == won {
+		r.acq.released = true
+	}
 	return true
 }
 

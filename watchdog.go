@@ -24,7 +24,7 @@ const (
 //   - Its deadline passes, because too few nodes have confirmed it in time, or because its lease or WithMaxHold is over. checkDeadline finds
 //     that. The watchdog calls it at the deadline, and the lock's methods call it.
 //
-//   - So many nodes say that they no longer hold it that no majority is left. finishRenewal finds that.
+//   - So many nodes say that they no longer hold it that no majority is left. finishRenewal finds that, or Unlock.
 //
 //     add --> heap --> attend: deadline passed? renewal due? --> round --> renewalDone --> heap
 type watchdog struct {

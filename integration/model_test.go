@@ -71,7 +71,7 @@ func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 			p.compare()
 		}
 	})
-	for _, reply := range []string{"granted", "granted with another fence", "denied", "late", "not steady", "marker", "used up", "WRONGTYPE", "1", "2", "3", "0", "-2", "missing", "took an offer", "denied by an offer", "denied by a reader", "one more reader", "adopted", "not adopted", "prolonged", "not prolonged"} {
+	for _, reply := range []string{"granted", "granted with another fence", "denied", "late", "not steady", "marker", "used up", "WRONGTYPE", "1", "2", "3", "0", "-2", "missing", "took an offer", "denied by an offer", "denied by a reader", "one more reader", "adopted", "not adopted", "prolonged", "not prolonged", "unlocked", "absent"} {
 		require.Positive(t, calls[reply], "no call was answered with %q: %v", reply, calls)
 	}
 }
@@ -289,7 +289,7 @@ func subscribed(t *testing.T, addr string) *bufio.Reader {
 
 // request draws one request of a call. counters are the counters of its keys, if it needs any.
 func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
-	op = rapid.SampledFrom([]string{"acquire", "acquire", "adopt", "renew", "renew", "prolong", "release", "peek"}).Draw(rt, "op")
+	op = rapid.SampledFrom([]string{"acquire", "acquire", "adopt", "renew", "renew", "prolong", "release", "unlock", "peek"}).Draw(rt, "op")
 	keys = some(rt, modelKeys, "keys")
 	token := rapid.SampledFrom([]string{"ta", "tb", "&ra", "&rb", "&rc"}).Draw(rt, "token")
 	if op == "adopt" || op == "prolong" {
@@ -306,6 +306,8 @@ func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
 		if token[0] != '&' && rapid.IntRange(0, 4).Draw(rt, "gives back") == 0 {
 			return op, keys, nil, append(args, op, token, "<"+p.from(rt, keys))
 		}
+		return op, keys, nil, append(args, op, token, next(rt))
+	case "unlock":
 		return op, keys, nil, append(args, op, token, next(rt))
 	case "peek":
 		return op, keys, nil, append(args, op)
@@ -370,6 +372,10 @@ func (p *pair) call(rt *rapid.T, calls map[string]int) {
 	}
 	_, reply, isList := strings.Cut(strings.TrimSuffix(reply, "]"), " ") // after the time
 	switch {
+	case !isList && op == "unlock":
+		calls["unlocked"]++
+	case op == "unlock":
+		calls["absent"]++
 	case !isList && op == "renew":
 		calls["1"]++
 	case !isList && op == "adopt":
@@ -442,7 +448,7 @@ func (p *pair) data(rt *rapid.T) {
 		p.ask("HSET", key, "f", "v")
 		p.model.Keys[key] = peer.Value{Foreign: true}
 	case "for ever":
-		token := rapid.SampledFrom([]string{"ta", "tb", "", "1797564678000003@a", strings.Repeat("other", 50)}).Draw(rt, "token")
+		token := rapid.SampledFrom([]string{"ta", "tb", "", "!revoked", "!" + strings.Repeat("other", 5), "1797564678000003@a", strings.Repeat("other", 50)}).Draw(rt, "token")
 		p.ask("SET", key, token)
 		p.model.Keys[key] = peer.Value{S: token}
 	case "like an offer":

@@ -95,6 +95,8 @@ func (n *Node) call(i int, rs []*Request, latest *int64) *redis.Cmd {
 			args = append(args, "renew", &r.Token, &r.Millis, &r.Fence)
 		case r.Op == Peek:
 			args = append(args, "peek")
+		case r.Judged:
+			args = append(args, "unlock", &r.Token, &r.Next)
 		default:
 			args = append(args, "release", &r.Token, &r.Next)
 		}
@@ -117,6 +119,7 @@ func (n *Node) answer(i int, r *Request) (v Answer, ok bool) {
 	err := ref.cmd.Err()
 	switch {
 	case err != nil && !isServerError(err) || isRefusedCall(err) && !r.Resent:
+		r.unrun = isNoScript(err)
 		return Answer{}, false
 	case err != nil:
 		return Failed(reason.Of(err)), true
@@ -127,6 +130,9 @@ func (n *Node) answer(i int, r *Request) (v Answer, ok bool) {
 	}
 	if len(list) != ref.size {
 		return Failed(reason.Unexpected), true
+	}
+	if absence, ok := list[ref.index].([]any); ok && r.Judged {
+		return parseAbsence(r, absence, n.marker), true
 	}
 	micros, _ := list[0].(int64)
 	return parse(r, list[ref.index], micros), true

@@ -11,6 +11,7 @@
 --                'renew', token, TTL in milliseconds, fence
 --                'prolong', token, TTL in milliseconds, fence: a renewal that never sets a missing key, and counts only where the server votes
 --                'release', token, next
+--                'unlock', token, next: a release that also says whether the keys held the token
 --                'peek'
 --          A fence has 16 digits; all zero: none is proposed. For place and next see queue.lua. A release without a token is for
 --          keys that were offered to a call that does not want them. A token that begins with '&' shares its key with others of that
@@ -33,6 +34,8 @@
 --            -2          no vote (renew: and not ours)
 --   release  0           done: no key holds the token
 --            -1          the same, but the server refuses queues or messages
+--   unlock   0, -1       as release, and every key held the token
+--            {r, w, m}   one did not. r: as release; w: 4 if it is revoked, else 0; m: the marker, which tells whether the server votes
 --   peek     {ms, ...}   what PTTL says of each key
 --   any      text        the marker, where none was expected; or an error, after which nobody knows what was written
 --
@@ -115,8 +118,12 @@ while argv[at] do
   if not (reply or set or claim) then
     -- include queue.lua
   end
-  if op == 'release' then
-    reply = release(first, last, token, argv[at + 2])
+  if op == 'unlock' or op == 'release' then
+    local lacks
+    reply, lacks = release(first, last, token, argv[at + 2])
+    if lacks and op == 'unlock' then
+      reply = {reply, lacks, pcall('HMGET', state, 'marker')[1] or ''}
+    end
     at = at + 3
   elseif op == 'peek' then
     reply = {}

@@ -99,6 +99,24 @@ func parseDenial(r *Request, list []any) Answer {
 	return Failed(reason.Unexpected)
 }
 
+// parseAbsence reads the answer to a judged release whose token was not there. voting is the marker of a server that votes; empty: all do.
+// A resent release proves nothing: its first copy may have removed the token.
+func parseAbsence(r *Request, list []any, voting string) Answer {
+	if len(list) != 3 {
+		return Failed(reason.Unexpected)
+	}
+	reply, ok := list[0].(int64)
+	why, isNumber := list[1].(int64)
+	marker, isText := list[2].(string)
+	if !ok || !isNumber || !isText {
+		return Failed(reason.Unexpected)
+	}
+	v := parseNumber(r, reply, 0)
+	v.Absent = v.Kind == Granted && (voting == "" || marker == voting) && (!r.Resent || r.unrun)
+	v.Revoked = v.Absent && why == 4
+	return v
+}
+
 func parseNumber(r *Request, v, micros int64) Answer {
 	switch o := r.Op; {
 	case (o == Release || o == Pass) && (v == 0 || v == -1):

@@ -44,6 +44,8 @@ type Question struct {
 	// For waiting calls, see internal/waiting/queue.lua.
 	Place string // acquire: since when the call waits; empty: it does not
 	Next  string // release: what follows
+
+	Judged bool // release: the answer says whether the keys held the token
 }
 
 // Request is a Question on its way to one node.
@@ -52,6 +54,7 @@ type Request struct {
 	Handler Handler
 	latest  int64           // last second of the node's clock at which it may be applied; 0 until it is first sent
 	Resent  bool            // a first copy was cut off, and may still be applied
+	unrun   bool            // the server lacked the script for the first copy, so that had no effect
 	TTLs    []time.Duration // peek: how long each key will last; nil without an answer
 }
 
@@ -70,7 +73,8 @@ type Answer struct {
 	Key      int           // Denied: index of the key that is in the way, -1 if unknown
 	Left     time.Duration // Denied: how long it is in the way at most; negative: no expiry or unknown
 	Owner    string        // Denied, of an acquire: the beginning of what the key holds
-	Revoked  bool          // Denied, of a renewal: an operator has revoked the lock
+	Revoked  bool          // Denied, of a renewal, or Absent: an operator has revoked the lock
+	Absent   bool          // Granted, of a judged release: the node votes, and a key did not hold the token
 	Micros   int64         // Granted, of an acquire: the server's time, in microseconds since 1970
 	Fence    uint64        // Granted, of an acquire: the node's fence
 	NoQueues bool          // the server refuses queues or messages for waiting calls

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,12 +52,13 @@ func (s *Server) lock(args []string, out []byte) (_ []byte, cut bool) {
 			n, _ = strconv.Atoi(args[1])
 			args = args[2:]
 		}
-		op, size := args[0], map[string]int{"acquire": 5, "adopt": 5, "renew": 4, "prolong": 4, "release": 3, "peek": 1}[args[0]]
-		r := request{keys: keys[:n], args: args[1:size]}
+		op, size := args[0], map[string]int{"acquire": 5, "adopt": 5, "renew": 4, "prolong": 4, "release": 3, "unlock": 3, "peek": 1}[args[0]]
+		r := request{op: op, keys: keys[:n], args: args[1:size]}
 		keys, args = keys[n:], args[size:]
 		if size >= 4 {
 			r.stripes, stripes = stripes[:n], stripes[n:]
 		}
+		op = cmp.Or(variantOf[op], op)
 		s.Counts[op]++
 		if raw := s.Raw[op]; raw != "" {
 			return append(out, raw...), false
@@ -78,8 +80,12 @@ func (s *Server) lock(args []string, out []byte) (_ []byte, cut bool) {
 	return append(number(array(out, answers+1), micros), replies...), cut
 }
 
+// variantOf names operations that are counted, and fail, as another one.
+var variantOf = map[string]string{"unlock": "release"}
+
 // request is one request of a call.
 type request struct {
+	op            string
 	keys, stripes []string
 	args          []string // token, TTL, fence and place; or token and next
 	from          string   // adopt: the token that the keys must hold
@@ -88,6 +94,8 @@ type request struct {
 // serve appends the answer to a request.
 func (s *Server) serve(c call, op string, r request, out []byte) []byte {
 	switch {
+	case r.op == "unlock":
+		return s.unlock(c, r, out)
 	case op == "release":
 		return number(out, s.release(c, r))
 	case op == "peek":
@@ -112,6 +120,24 @@ func (s *Server) serve(c call, op string, r request, out []byte) []byte {
 		r.from, r.args[3] = r.args[3], ""
 	}
 	return s.acquire(c, r, out)
+}
+
+// unlock is a release that also says whether the keys held the token.
+func (s *Server) unlock(c call, r request, out []byte) []byte {
+	token, lacks, why := r.args[0], false, int64(0)
+	for _, k := range r.keys {
+		v, _ := s.get(k, c.now)
+		_, reads := v.Readers[token]
+		lacks = lacks || v.S != token && !(reads && v.S == Reading)
+		if isMarkOf(token, v.S) {
+			why = 4
+		}
+	}
+	reply := s.release(c, r)
+	if !lacks {
+		return number(out, reply)
+	}
+	return bulk(number(number(array(out, 3), reply), why), s.Fields["marker"])
 }
 
 func (s *Server) release(c call, r request) (reply int64) {
@@ -160,13 +186,23 @@ func (s *Server) acquire(c call, r request, out []byte) []byte {
 // isMarkOf returns whether value is what an operator has put in the token's place.
 func isMarkOf(token, value string) bool {
 	const bits = 22
-	return strings.HasPrefix(value, "!") && (strings.HasPrefix(token, "&") || len(value) >= bits && len(token) >= bits && value[bits:] == token[bits:])
+	return strings.HasPrefix(value, "!") && (strings.HasPrefix(token, "&") || value[min(bits, len(value)):] == token[min(bits, len(token)):])
+}
+
+// inTheWay returns the value of the first key that denies a renewal.
+func (s *Server) inTheWay(c call, r request) string {
+	for _, k := range r.keys {
+		if v, ok := s.get(k, c.now); v.S != r.args[0] && (r.from != "" || ok && !v.yields(held, c.now)) {
+			return v.S
+		}
+	}
+	return ""
 }
 
 func (s *Server) renew(c call, r request, votes bool) int64 {
 	taken, denial := s.take(c, r, held, true)
 	switch {
-	case denial != nil && votes && slices.ContainsFunc(r.keys, func(k string) bool { return isMarkOf(r.args[0], s.Keys[k].S) }):
+	case denial != nil && votes && isMarkOf(r.args[0], s.inTheWay(c, r)):
 		return 4
 	case denial != nil && votes:
 		return 0

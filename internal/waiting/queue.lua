@@ -158,15 +158,18 @@ end
 --   '+' place    put it into the queue first, for we still wait
 --   '>' place    our next acquire follows at once: leave the key free for it, unless another process has an earlier place
 --   '<' token    we took the key from this token, and give it back to that
--- It returns 0; -1 if the server refuses queues or messages; or the error because of which a key is still there.
+-- It returns 0; -1 if the server refuses queues or messages; or the error because of which a key is still there. If a key did not hold the
+-- token, it also returns what a renewal would answer to that: 4 if it is revoked, else 0.
 release = function(first, last, token, next)
-  local mode, place, reply = string.sub(next, 1, 1), string.sub(next, 2), 0
+  local mode, place, reply, lacks = string.sub(next, 1, 1), string.sub(next, 2), 0
   for i = first, last do
     local key = keys[i]
     local owner = pcall('GETRANGE', key, '0', '101')
     if type(owner) == 'table' and not string.find(owner.err, 'WRONGTYPE', 1, true) then
       return owner.err
-    elseif type(owner) ~= 'table' then
+    elseif type(owner) == 'table' then
+      lacks = lacks or 0
+    else
       if mode == '+' then
         enqueue(key, place)
       elseif mode == '-' then
@@ -175,7 +178,10 @@ release = function(first, last, token, next)
       if owner == '&readers' then
         local readers = own .. 'readers:' .. key
         local before = pcall('ZRANGE', readers, '-1', '-1', 'WITHSCORES')
-        if before[2] and pcall('ZREM', readers, token) == 1 then
+        local removed = before.err or before[2] and pcall('ZREM', readers, token) or 0
+        if removed == 0 then
+          lacks = lacks or 0
+        elseif removed == 1 then
           local last = pcall('ZRANGE', readers, '-1', '-1', 'WITHSCORES')
           local left = last[2] and call('PTTL', key) + last[2] - before[2] or 0
           if left <= 0 then
@@ -187,6 +193,9 @@ release = function(first, last, token, next)
         if owner ~= token and mode == '-' then
           pass(key, '&', place) -- readers may have waited behind us
         end
+      elseif owner ~= token then
+        local revoked = string.byte(owner) == 33 and (string.byte(token) == 38 or string.sub(owner, 23) == string.sub(token, 23)) -- as in claim
+        lacks = revoked and 4 or lacks or 0
       end
       local missing = owner == '' and call('PTTL', key) == -2
       if mode == '<' then
@@ -204,5 +213,5 @@ release = function(first, last, token, next)
       end
     end
   end
-  return reply
+  return reply, lacks
 end

@@ -1,0 +1,147 @@
+package redlock
+
+import "github.com/redlock/redlock/internal/node"
+
+// lossTally counts what the answers to one round say against a lock.
+type lossTally struct {
+	lacking int // nodes that vote, and did not have the token before the deadline
+	revoked int // those of them that had an operator's mark in its place
+}
+
+// isLost returns whether no majority of n nodes can have had the token.
+func (t lossTally) isLost(n int) bool { return n-t.lacking < majorityOf(n) }
+
+// isSettled returns whether a release need not wait for the answers that are pending: they cannot show a loss that is not known yet. So a
+// majority that had the token settles it. A node that a renewal has just refilled is not part of that majority: the other answers to that
+// renewal may still show a loss.
+func (t lossTally) isSettled(n, pending, refilled int) bool {
+	return pending == 0 || t.isLost(n) || n-t.lacking-pending-refilled >= majorityOf(n)
+}
+
+// reason returns LossRevoked only if the marks, and the nodes that still hold the lock, leave a rival fewer than need of n nodes.
+func (t lossTally) reason(n, need, holding int) LossReason {
+	if t.revoked > 0 && n-t.revoked-holding < need {
+		return LossRevoked
+	}
+	return LossTaken
+}
+
+// lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
+func (r *round) lossReason() LossReason {
+	holding := r.granted
+	if r.Op == node.Release { // it is granted with or without the token
+		holding = len(r.votes) - r.tally.lacking
+	}
+	return r.tally.reason(len(r.votes), r.q.need, holding)
+}
+
+// weigh adds an answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
+func (r *round) weigh(v node.Answer) {
+	a := r.acq
+	lacks := v.Absent || r.Op == node.Renew && !r.raising && !a.handsOver && (v.Kind == node.Denied || v.Kind == node.Refilled)
+	if !lacks || a.remaining(r.q.clock.Now()) <= 0 {
+		return
+	}
+	r.tally.lacking++
+	if v.Revoked {
+		r.tally.revoked++
+	}
+	if r.Op == node.Renew {
+		r.noteLoss()
+	}
+}
+
+func (r *round) noteLoss() {
+	if a := r.acq; a.seenLoss == nil && r.tally.isLost(len(r.votes)) {
+		a.seenLoss = a.lostError(r.lossReason(), nil, r.q.clock)
+	}
+}
+
+// unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that finishRenewal will not end the lock.
+func (r *round) unclaimedLoss() *LostError {
+	if r.Op != node.Renew || !r.tally.isLost(len(r.votes)) || r.verdict == undecided || r.verdict == refused && r.need == r.q.majority {
+		return nil
+	}
+	return r.acq.seenLoss
+}
+
+// beginJudging counts the nodes that get no release, because they are known not to have the token.
+func (r *round) beginJudging() {
+	for i, s := range r.acq.grants {
+		if !s.mayHold && r.q.voters.Votes(i) {
+			r.tally.lacking++
+		}
+	}
+}
+
+// judge returns whether the release of Unlock has enough answers to tell a loss. If there was one, the handle learns of it.
+func (r *round) judge(pending int) bool {
+	a, refilled := r.acq, 0
+	for i := range a.grants {
+		if s := &a.grants[i]; s.holds && !s.confirms && r.votes[i].cast {
+			refilled++
+		}
+	}
+	if r.noteLoss(); a.seenLoss != nil {
+		a.unlocker.loss = a.seenLoss
+		return true
+	}
+	return r.tally.isSettled(len(r.votes), pending, refilled)
+}
+
+// lose ends a held lock because it can no longer prove ownership. Before its deadline, its handles keep the keys that are left.
+func (q *quorum) lose(a *acquisition, why *LostError) {
+	a.mu.Lock()
+	if a.phase != held {
+		a.mu.Unlock()
+		return
+	}
+	q.watchdog.markLost(a)
+	kind, count := evLost, &q.counters.lost
+	if a.users == nil && (why.Reason == LossLease || why.Reason == LossMaxHold) { // kept for as long as agreed, after the work
+		kind, count = evReleased, &q.counters.released
+	}
+	a.phase, a.err = draining, why
+	for u := a.users; u != nil; u = u.next {
+		u.loss = why
+		u.end(why)
+	}
+	ended := !a.isKept(q.clock.Now()) && a.end(why)
+	ev := q.newEvent(kind, a)
+	a.mu.Unlock()
+	if ended {
+		q.startRelease(a, nil)
+	}
+	if a.handsOver {
+		return
+	}
+	count.Add(1)
+	if kind == evLost {
+		ev.Err = why
+	}
+	q.events.emit(kind, ev)
+}
+
+// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held.
+func (q *quorum) checkDeadline(a *acquisition) bool {
+	a.mu.Lock()
+	now := q.clock.Now()
+	if a.phase != held || a.remaining(now) > 0 {
+		defer a.mu.Unlock()
+		return a.phase == held
+	}
+	err := a.expiryError(now, q.clock)
+	a.mu.Unlock()
+	q.lose(a, err)
+	return false
+}
+
+// reportLost tells of a loss that was found when the lock was given up.
+func (q *quorum) reportLost(a *acquisition, why error) {
+	a.mu.Lock()
+	ev := q.newEvent(evLost, a)
+	a.mu.Unlock()
+	ev.Err = why
+	q.counters.lost.Add(1)
+	q.events.emit(evLost, ev)
+}
