@@ -5,13 +5,10 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
-	"math/rand/v2"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -27,7 +24,7 @@ import (
 // restart, and with five nodes two.
 //
 // Handoff refuses read locks, locks with other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a mistake in the
-// arguments, the lock is still held. After any other error it is released, or was lost before: then the error matches ErrLost.
+// arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches ErrLost.
 func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error) {
 	q, a := l.q, l.acq
 	switch {
@@ -46,20 +43,8 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 		return "", err
 	}
 
-	// 1. Give the lock to the nodes that lack it: later, nothing does. A round ends with the first node that lacked it, so the others may need
-	// one more.
-	for range len(q.nodes) - q.need {
-		a.mu.Lock()
-		full := a.holding(q.clock.Now(), q.voters.Votes) == len(a.grants)
-		a.mu.Unlock()
-		if full {
-			break
-		}
-		r := q.newRound(node.Renew, a, a.ttl, len(q.nodes))
-		r.done = make(chan struct{})
-		r.ask(nil)
-		_ = r.await(ctx, q.closing)
-	}
+	// 1. Make sure that the lock is still ours, on as many nodes as possible.
+	q.confirmEverywhere(ctx, a)
 
 	// 2. End the handle. That may end ctx, too, which is no reason to give up.
 	ctx, cancel := outlive(ctx, ErrHandedOver)
@@ -86,86 +71,63 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	// 3. Give the keys a new token: requests that are still under way, with the old one, can do nothing to it.
 	t := a.settings
 	t.lease, t.maxHold, t.minHold = false, 0, 0
-	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, from: a.token, handsOver: true})
+	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, from: a.token, handsOver: true, keepUntil: now.Mono + limit})
 	q.startRelease(a, nil)
+	if failed, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
+		return "", l.lostInHandoff(failed)
+	}
 	q.reportReleased(ev)
 	if err != nil {
 		return "", notHandedOver(err)
 	}
 
 	// 4. Keep them for the other process.
-	kept.mu.Lock()
-	kept.keepUntil = now.Mono + limit
-	kept.mu.Unlock()
 	q.watchdog.add(kept)
 	return writeHandoff(q.voters.State, kept.token, kept.resources), nil
 }
 
-// Adopt takes the lock that another process has passed on with Lock.Handoff. Its fence is higher than that of the other process. The options of
-// the other process do not go along: give your own. Both pools need the same nodes and WithKeyPrefix.
-//
-// A string works once. If several processes adopt it, one gets the lock. The others get ErrHandoffSpent, and so does a call that comes too late,
-// or for a message that comes twice. After ErrNoQuorum or ErrHeld, call Adopt again. After any other error, that is no use: the string may be
-// damaged, or from a pool with another key prefix.
-func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_ *Lock, err error) {
-	if ctx == nil {
-		return nil, errNilContext
-	}
-	q := p.quorum
-	t, _, err := p.opts.settings(opts)
-	if err != nil {
-		return nil, err
-	}
-	if q.voters.Guard == 0 {
-		return nil, errUnguardedHandoff
-	}
-	token, resources, err := readHandoff(q.voters.State, handoff)
-	if err != nil {
-		return nil, err
-	}
-	if !p.beginCall() {
-		return nil, ErrClosed
-	}
-	defer p.calls.Done()
-	req := request{settings: t, resources: resources, keys: p.keysOf(resources), from: token, since: q.clock.Mono(), attempt: 1}
-	defer func() { q.reportGaveUp(ctx, &req, err) }()
-	for {
-		began := q.clock.Mono()
-		a, err := q.acquire(ctx, &req)
-		if err == nil {
-			q.releaseToken(token, req.keys) // on nodes that have not granted: from there, the other process would keep it for a while
-			return p.newHandle(ctx, a, &req), nil
+// confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.
+// Such a round ends with the first node that lacked it, so the others may need one more. A lease is not prolonged.
+func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
+	for i := range 1 + len(q.nodes) - q.majority {
+		a.mu.Lock()
+		full, confirmed := a.holding(q.clock.Now(), q.voters.Votes) == len(a.grants), a.confirmedAt
+		a.mu.Unlock()
+		if !q.checkDeadline(a) || i > 0 && full {
+			return
 		}
-		q.reportDenied(err, &req)
-		failed, ok := err.(*QuorumError)
-		now := q.clock.Mono()
-		switch {
-		case ok && failed.spent:
-			return nil, fmt.Errorf("%w: %w", ErrHandoffSpent, errors.New(err.Error())) // not ErrHeld: to wait is no use
-		case !ok || !failed.contested || ctx.Err() != nil || now-req.since > adoptTimeouts*q.timeout:
-			return nil, err
+		r := q.newRenewal(a, a.ttl)
+		if r.done = make(chan struct{}); i > 0 {
+			r.need = len(q.nodes)
 		}
-		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses.
-		select {
-		case <-time.After(rand.N((time.Millisecond + now - began) << min(req.attempt, 5))):
-		case <-ctx.Done():
-		case <-q.stopping:
+		if a.lease {
+			r.countsFrom = &confirmed
 		}
-		req.attempt++
+		r.ask(nil)
+		if r.gaveUp = r.await(ctx, q.closing); i == 0 {
+			_, _ = q.finishRenewal(r)
+		}
 	}
+	q.checkDeadline(a)
 }
 
-const (
-	adoptTimeouts = 10 // for how many node timeouts Adopt asks again while other processes adopt the same string
-	tryTimeouts   = 4  // how many node timeouts a try takes at most; whoever has a key for longer keeps it
-)
+// limitExpiry lets the keys of a handoff expire at its limit, so that the limit holds without us.
+func (r *round) limitExpiry() {
+	r.Millis = max(1, min(r.Millis, millis(r.acq.keepUntil-r.q.clock.Mono())))
+}
 
-// releaseToken releases a token that is nobody's any more.
-func (q *quorum) releaseToken(token string, keys []string) {
-	for _, n := range q.nodes {
-		n.Submit(&node.Request{Question: &node.Question{Op: node.Release, Keys: keys, Token: token, TTL: q.voters.Guard, Timeout: q.timeout}, Handler: &pollRequest{}})
-		n.Wake()
+// lostInHandoff reports that too many nodes no longer had the token that Handoff wanted to replace.
+func (l *Lock) lostInHandoff(denied *QuorumError) error {
+	why := LossTaken
+	if denied.Holder != nil && denied.Holder.Revoked {
+		why = LossRevoked
 	}
+	l.acq.mu.Lock()
+	lost := l.acq.lostError(why, denied.Nodes, l.q.clock)
+	l.loss = lost
+	l.acq.mu.Unlock()
+	l.q.reportLost(l.acq, lost)
+	return lost
 }
 
 var errUnguardedHandoff = usageError("with WithRestartGuard(0) a lock cannot be handed over: a restarted node could give it to two processes")
@@ -192,23 +154,6 @@ func notHandedOver(err error) error {
 		return (*unconfirmed)(failed)
 	}
 	return usageError("not handed over, and released: the pool is closed")
-}
-
-// judgeAdoption notes what denials say about a token that was handed over: whether it is gone for good, or others are about to adopt it. A try
-// that will fail looks like a new owner at first. r.acq.mu must be held.
-func (e *QuorumError) judgeAdoption(r *round) {
-	gone, now := 0, r.q.fences.Time(r.q.clock.Mono())
-	for _, b := range r.votes {
-		if !b.cast || b.Kind != node.Denied {
-			continue
-		}
-		if b.Owner == "" {
-			gone++
-		}
-		o, ok := token.Read(b.Owner)
-		e.contested = e.contested || ok && now.Sub(o.Since) < tryTimeouts*r.q.timeout
-	}
-	e.spent = gone > len(r.votes)-r.need || r.verdict == refused && !e.contested
 }
 
 // A handed-over string has the keyspace, the token and the resources, with a checksum in front.

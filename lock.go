@@ -179,6 +179,7 @@ type request struct {
 	since           time.Duration // when the call began
 	from            string        // the token that the keys must hold; empty: they must be free
 	handsOver       bool          // see acquisition
+	keepUntil       time.Duration // the limit of a handoff; monotonic since the epoch
 	attempt         int           // number of the round that comes next, or that was won, from 1
 	holder          *Holder       // who was in the way in the last round; nil if nobody is known
 	at              site.Line     // the line of code that called; 0: unknown
@@ -240,7 +241,7 @@ func newAcquisition(r *request, value string, nodes int) *acquisition {
 		value = token.Reader + value
 	}
 	return &acquisition{settings: r.settings, resources: r.resources, keys: r.keys, token: value, stripes: fence.StripesOf(r.resources),
-		place: r.place, queued: r.queued, from: r.from, handsOver: r.handsOver, grants: make([]grant, nodes)}
+		place: r.place, queued: r.queued, from: r.from, handsOver: r.handsOver, keepUntil: r.keepUntil, grants: make([]grant, nodes)}
 }
 
 // holder returns the Holder that other calls of this process see in their errors.

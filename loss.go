@@ -51,9 +51,13 @@ func (r *round) weigh(v node.Answer) {
 	}
 }
 
+// noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.
 func (r *round) noteLoss() {
 	if a := r.acq; a.seenLoss == nil && r.tally.isLost(len(r.votes)) {
 		a.seenLoss = a.lostError(r.lossReason(), nil, r.q.clock)
+		for u := a.users; u != nil; u = u.next {
+			u.loss = a.seenLoss
+		}
 	}
 }
 

@@ -128,6 +128,10 @@ func (q *quorum) newAcquire(req *request) *round {
 	if r.Place, r.From = req.place, req.from; r.From != "" {
 		r.need = q.majority // as for a renewal: the lock is there already
 	}
+	if a.handsOver {
+		r.HandsOver = true
+		r.limitExpiry()
+	}
 	r.done = make(chan struct{})
 	return r
 }
@@ -225,6 +229,7 @@ func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
 	r := q.newRound(node.Renew, a, ttl, q.majority)
 	if a.handsOver {
 		r.From = a.token // a key that is missing was adopted, and released
+		r.limitExpiry()
 	}
 	return r
 }
@@ -244,7 +249,7 @@ func (q *quorum) topUp(a *acquisition) {
 		return
 	}
 	r := q.newRound(node.Acquire, a, left, q.need)
-	r.toppingUp, r.Place = true, waiting.Held
+	r.countsFrom, r.Place = &began, waiting.Held
 	r.ask(func(i int) bool { return free[i] })
 }
 

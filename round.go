@@ -17,12 +17,12 @@ import (
 // round is one question asked of all nodes at once.
 type round struct {
 	node.Question
-	q         *quorum
-	acq       *acquisition
-	requests  []nodeRequest
-	need      int
-	toppingUp bool // gives keys what is left of a lease, which counts from its acquire
-	raising   bool // part of an acquire: a renewal that counts who carries the fence
+	q          *quorum
+	acq        *acquisition
+	requests   []nodeRequest
+	need       int
+	countsFrom *clock.Instant // not nil: its grants count from then, so that it does not prolong a lease
+	raising    bool           // part of an acquire: a renewal that counts who carries the fence
 
 	// Guarded by acq.mu.
 	begun       bool          // a request has left
@@ -147,8 +147,8 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 			a.grants[req.node].unanswered--
 		}
 		at := req.sentAt
-		if r.toppingUp {
-			at = a.began
+		if r.countsFrom != nil {
+			at = *r.countsFrom
 		}
 		a.note(req.node, v, at, req.Resent || req.sent && v.Kind == node.NoAnswer)
 		if r.Op == node.Renew && a.phase == held {

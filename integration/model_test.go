@@ -173,7 +173,11 @@ func readReply(r *bufio.Reader) (string, error) {
 
 // compare requires that both hold the same data.
 func (p *pair) compare() {
+	keys := slices.Clone(modelKeys)
 	for _, k := range modelKeys {
+		keys = append(keys, "redlock:adopting:"+k)
+	}
+	for _, k := range keys {
 		kind := p.ask("TYPE", k)
 		v, ok := p.model.Get(k)
 		switch {
@@ -289,10 +293,10 @@ func subscribed(t *testing.T, addr string) *bufio.Reader {
 
 // request draws one request of a call. counters are the counters of its keys, if it needs any.
 func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
-	op = rapid.SampledFrom([]string{"acquire", "acquire", "adopt", "renew", "renew", "prolong", "release", "unlock", "peek"}).Draw(rt, "op")
+	op = rapid.SampledFrom([]string{"acquire", "acquire", "adopt", "adopt", "handoff", "renew", "renew", "prolong", "release", "unlock", "peek"}).Draw(rt, "op")
 	keys = some(rt, modelKeys, "keys")
 	token := rapid.SampledFrom([]string{"ta", "tb", "&ra", "&rb", "&rc"}).Draw(rt, "token")
-	if op == "adopt" || op == "prolong" {
+	if op == "adopt" || op == "handoff" || op == "prolong" {
 		token = strings.TrimPrefix(token, "&") // they are not for readers
 	}
 	if token[0] == '&' {
@@ -303,7 +307,7 @@ func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
 	}
 	switch op {
 	case "release":
-		if token[0] != '&' && rapid.IntRange(0, 4).Draw(rt, "gives back") == 0 {
+		if token[0] != '&' && rapid.IntRange(0, 2).Draw(rt, "gives back") == 0 {
 			return op, keys, nil, append(args, op, token, "<"+p.from(rt, keys))
 		}
 		return op, keys, nil, append(args, op, token, next(rt))
@@ -321,7 +325,7 @@ func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
 	switch op {
 	case "acquire":
 		args = append(args, maybe(rt))
-	case "adopt":
+	case "adopt", "handoff":
 		args = append(args, p.from(rt, keys))
 	}
 	return op, keys, counters, args
@@ -329,6 +333,9 @@ func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
 
 // from draws the token from which keys are taken: mostly the one that the first of them holds.
 func (p *pair) from(rt *rapid.T, keys []string) string {
+	if try, ok := p.model.Get("redlock:adopting:" + keys[0]); ok && rapid.Bool().Draw(rt, "tried") {
+		return try.S[1:]
+	}
 	if v, ok := p.model.Get(keys[0]); ok && strings.HasPrefix(v.S, "t") && rapid.IntRange(0, 3).Draw(rt, "right") > 0 {
 		return v.S
 	}
@@ -367,7 +374,7 @@ func (p *pair) call(rt *rapid.T, calls map[string]int) {
 	if reading && p.reads(keys[0]) && slices.Contains(requests, "acquire") && strings.HasPrefix(requests[1], "&") && !strings.HasPrefix(reply, "[") {
 		calls["one more reader"]++
 	}
-	if n > 1 || op == "release" {
+	if n > 1 || op == "release" || op == "handoff" {
 		return
 	}
 	_, reply, isList := strings.Cut(strings.TrimSuffix(reply, "]"), " ") // after the time

@@ -85,6 +85,8 @@ func (n *Node) call(i int, rs []*Request, latest *int64) *redis.Cmd {
 			args = append(args, "keys", len(r.Keys))
 		}
 		switch {
+		case r.HandsOver:
+			args = append(args, "handoff", &r.Token, &r.Millis, &r.Fence, &r.From)
 		case r.Op == Acquire && r.From != "":
 			args = append(args, "adopt", &r.Token, &r.Millis, &r.Fence, &r.From)
 		case r.Op == Acquire:

@@ -8,6 +8,7 @@
 --          ... the requests. One with several keys has 'keys' and their number in front
 --                'acquire', token, TTL in milliseconds, proposed fence, place
 --                'adopt', token, TTL in milliseconds, proposed fence, another token: an acquire of keys that hold this other token
+--                'handoff', the same: the owner changes its token for good, and the keys get this TTL even if they had more
 --                'renew', token, TTL in milliseconds, fence
 --                'prolong', token, TTL in milliseconds, fence: a renewal that never sets a missing key, and counts only where the server votes
 --                'release', token, next
@@ -19,10 +20,11 @@
 --
 -- Replies with this server's time in microseconds since 1970 (0 without counters), and then the answer to each request. If a single
 -- request is answered 1, or a single release 0, the reply is the time alone: Redis takes as long for a list as for a command.
---   acquire  1           granted with the proposed fence (adopt: the same answers; a missing key is denied with -2 ms)
+--   acquire  1           granted with the proposed fence (adopt, handoff: the same answers; a missing key is denied with -2 ms)
 --            f           granted with fence f: one more than the highest counter
 --            {i, ms, v}  denied: its key i holds v for another ms milliseconds (-1: without expiry). The place, if there is one, is in
---                        the key's queue. A fourth element is why the server refuses queues
+--                        the key's queue. A fourth element is why the server refuses queues; for adopt, 1 if v is an open
+--                        try that may give the key back, else 0
 --            -3          a counter is damaged, or used up
 --   renew    1           still ours: every key held the token
 --            2           refilled: some keys were missing, or offered to a waiting call, and are set again. This is no vote, for the
@@ -83,9 +85,9 @@ while argv[at] do
   local reply, set, place, from
 
   -- An acquire gets a fence above all that this server gave for its keys. A single key that is free costs one command.
-  if op == 'acquire' or op == 'adopt' then
+  if op == 'acquire' or op == 'adopt' or op == 'handoff' then
     place = argv[at + 4]
-    if op == 'adopt' then
+    if op ~= 'acquire' then
       from = place
       place = ''
     end
@@ -134,7 +136,7 @@ while argv[at] do
   else
     local taken
     if not (reply or set) then
-      reply, taken = (string.byte(token) == 38 and share or claim)(first, last, token, ttl, place, from)
+      reply, taken = (string.byte(token) == 38 and share or claim)(first, last, token, ttl, place, from, op == 'adopt')
     end
     if not reply then
       -- Only where every key is ours: raised elsewhere, counters would give two owners one fence.

@@ -82,7 +82,8 @@ func parseText(o Op, text string) Answer {
 	return Failed(why[:min(len(why), maxServerText)])
 }
 
-// parseDenial reads {index of the key, remaining milliseconds, its value}, and maybe why the server refuses queues.
+// parseDenial reads {index of the key, remaining milliseconds, its value}, and maybe why the server refuses queues, or whether a try
+// to adopt the key is open.
 func parseDenial(r *Request, list []any) Answer {
 	if len(list) == 3 || len(list) == 4 {
 		key, ok := list[0].(int64)
@@ -93,7 +94,17 @@ func parseDenial(r *Request, list []any) Answer {
 			if ms >= 0 {
 				left = time.Duration(min(ms, int64(clock.Forever/time.Millisecond))) * time.Millisecond
 			}
-			return Answer{Kind: Denied, Key: int(key) - 1, Left: left, Owner: owner, NoQueues: len(list) == 4}
+			v := Answer{Kind: Denied, Key: int(key) - 1, Left: left, Owner: owner}
+			switch {
+			case len(list) == 3:
+			case r.From == "":
+				v.NoQueues = true
+			case list[3] == int64(0):
+				v.Try = TryNone
+			default:
+				v.Try = TryOpen
+			}
+			return v
 		}
 	}
 	return Failed(reason.Unexpected)

@@ -35,11 +35,12 @@ type Question struct {
 	Timeout time.Duration // how long a node may take, from when its request leaves
 
 	// For requests that may create keys.
-	Millis   int64    // TTL as the nodes count it
-	Stripes  []string // the counter of each key
-	Fence    string   // acquire: the proposal; renew: what the counters must not be below
-	Proposed uint64   // acquire: the same as a number; 0: none
-	From     string   // acquire: the keys must hold this token, instead of being free; renew: not empty: a missing key is not set again
+	Millis    int64    // TTL as the nodes count it
+	Stripes   []string // the counter of each key
+	Fence     string   // acquire: the proposal; renew: what the counters must not be below
+	Proposed  uint64   // acquire: the same as a number; 0: none
+	From      string   // acquire: the keys must hold this token, instead of being free; renew: not empty: a missing key is not set again
+	HandsOver bool     // acquire with From: the keys are never given back, and may get a shorter expiry
 
 	// For waiting calls, see internal/waiting/queue.lua.
 	Place string // acquire: since when the call waits; empty: it does not
@@ -75,10 +76,21 @@ type Answer struct {
 	Owner    string        // Denied, of an acquire: the beginning of what the key holds
 	Revoked  bool          // Denied, of a renewal, or Absent: an operator has revoked the lock
 	Absent   bool          // Granted, of a judged release: the node votes, and a key did not hold the token
+	Try      Try           // Denied, of an adoption
 	Micros   int64         // Granted, of an acquire: the server's time, in microseconds since 1970
 	Fence    uint64        // Granted, of an acquire: the node's fence
 	NoQueues bool          // the server refuses queues or messages for waiting calls
 }
+
+// Try says whether a key's owner is an adopter that may still give it back.
+type Try uint8
+
+// What a server knows of a try.
+const (
+	TryUnknown Try = iota // it refuses the key that records tries
+	TryNone
+	TryOpen
+)
 
 // Kind is what an Answer says.
 type Kind uint8

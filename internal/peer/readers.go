@@ -20,7 +20,7 @@ func (v Value) owner() string {
 	return last
 }
 
-// Tokens returns who has a key with this value: its owner or its readers. An offer is nobody's.
+// Tokens returns who has a key with this value: its owner or its readers. An offer is nobody's, and so is the record of a try to adopt.
 func (v Value) Tokens(now time.Time) (all []string) {
 	switch {
 	case v.S == Reading:
@@ -30,7 +30,7 @@ func (v Value) Tokens(now time.Time) (all []string) {
 			}
 		}
 		slices.Sort(all)
-	case v.S != "" && !IsOffer(v.S):
+	case v.S != "" && v.S[0] != '<' && !IsOffer(v.S):
 		all = append(all, v.S)
 	}
 	return all

@@ -15,7 +15,8 @@ const (
 	fenceLen = 16           // digits
 	maxOwner = 102          // bytes of a value that a denial shows
 	cleared  = "redlock/2 cleared"
-	held     = "0" // the place of a lock that is held: it comes before all waiting calls
+	adopting = "adopting:" // in the name of the key that records an open try
+	held     = "0"         // the place of a lock that is held: it comes before all waiting calls
 )
 
 func fenceText(f uint64) string {
@@ -52,7 +53,7 @@ func (s *Server) lock(args []string, out []byte) (_ []byte, cut bool) {
 			n, _ = strconv.Atoi(args[1])
 			args = args[2:]
 		}
-		op, size := args[0], map[string]int{"acquire": 5, "adopt": 5, "renew": 4, "prolong": 4, "release": 3, "unlock": 3, "peek": 1}[args[0]]
+		op, size := args[0], map[string]int{"acquire": 5, "adopt": 5, "handoff": 5, "renew": 4, "prolong": 4, "release": 3, "unlock": 3, "peek": 1}[args[0]]
 		r := request{op: op, keys: keys[:n], args: args[1:size]}
 		keys, args = keys[n:], args[size:]
 		if size >= 4 {
@@ -81,7 +82,7 @@ func (s *Server) lock(args []string, out []byte) (_ []byte, cut bool) {
 }
 
 // variantOf names operations that are counted, and fail, as another one.
-var variantOf = map[string]string{"unlock": "release"}
+var variantOf = map[string]string{"unlock": "release", "handoff": "adopt"}
 
 // request is one request of a call.
 type request struct {
@@ -244,21 +245,24 @@ func (s *Server) claim(c call, r request, place string, renews bool) (taken int,
 			continue
 		case r.from != "" && ok && v.S == r.from:
 		case r.from != "" && !ok:
-			return 0, bulk(number(number(array(nil, 3), int64(i+1)), -2), "")
+			return 0, s.denial(c, r, i, -2, "")
 		case ok && (r.from != "" || !v.yields(place, c.now)):
 			s.enqueue(c.own+"queue:"+k, place, c.now)
 			left := int64(-1)
 			if !v.Expires.IsZero() {
 				left = v.left(c.now)
 			}
-			return 0, bulk(number(number(array(nil, 3), int64(i+1)), left), v.owner())
+			return 0, s.denial(c, r, i, left, v.owner())
 		}
 		offers[k] = v.S
 	}
 	for _, k := range r.keys {
 		offer, isTaken := offers[k]
 		v := s.Keys[k]
-		if r.from != "" && !v.Expires.IsZero() && v.left(c.now) > r.ttl().Milliseconds() {
+		if r.op == "adopt" && isTaken && !v.Expires.IsZero() && v.left(c.now) > 0 {
+			s.Keys[c.own+adopting+k] = Value{S: "<" + r.from, Expires: v.Expires}
+		}
+		if r.from != "" && r.op != "handoff" && !v.Expires.IsZero() && v.left(c.now) > r.ttl().Milliseconds() {
 			v.S = token // it may be given back, so it must not end earlier
 			s.Keys[k] = v
 		} else if isTaken || renews || v.Expires.IsZero() || v.left(c.now) < r.ttl().Milliseconds() {
@@ -269,6 +273,27 @@ func (s *Server) claim(c call, r request, place string, renews bool) (taken int,
 		}
 	}
 	return len(offers), nil
+}
+
+// denial returns the reply to a request whose key i is another's.
+func (s *Server) denial(c call, r request, i int, left int64, owner string) []byte {
+	if r.op != "adopt" {
+		return bulk(number(number(array(nil, 3), int64(i+1)), left), owner)
+	}
+	open := int64(0)
+	if try, _ := s.get(c.own+adopting+r.keys[i], c.now); try.S == "<"+r.from {
+		open = 1
+	}
+	return number(bulk(number(number(array(nil, 4), int64(i+1)), left), owner), open)
+}
+
+// giveBack returns a key to the token from which it was adopted if that try is still open, and otherwise deletes it.
+func (s *Server) giveBack(own, key, to string, now time.Time) {
+	delete(s.Keys, key)
+	if try, _ := s.get(own+adopting+key, now); try.S == "<"+to && try.left(now) > 0 {
+		delete(s.Keys, own+adopting+key)
+		s.Keys[key] = Value{S: to, Expires: try.Expires}
+	}
 }
 
 // raise raises counters to at least a fence.

@@ -163,10 +163,12 @@ func (s *Server) free(own, key, token, next string, now time.Time) (told int64, 
 		delete(q.Since, nameOf(place))
 	}
 	ours = there && v.S != "" && v.S == token
+	if !ours && v.S != Reading && s.Keys[own+adopting+key].S == "<"+token {
+		delete(s.Keys, own+adopting+key)
+	}
 	if mode == "<" {
 		if ours {
-			v.S = place
-			s.Keys[key] = v
+			s.giveBack(own, key, place, now)
 		}
 		return 0, ours
 	}

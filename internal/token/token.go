@@ -1,7 +1,7 @@
 // Package token says who holds a lock: a lock's keys have its token as their value.
 //
 //	bits                   when the acquire began   label, if there is one
-//	Jk3tN0p8RsyVdQ2aLxFh7w 1797564678123            host-7:4211
+//	Jk3tN0p8RsyVdQ2aLxFh7x 1797564678123            host-7:4211
 //	!!!!!!!!!!!!!!1f0c9a3e 1797564678123            host-7:4211               an operator has revoked the lock with this ID, see Revoke
 //
 // Only equality of the whole counts. The rest is for people.
@@ -40,11 +40,18 @@ func New(now time.Time, label string) string {
 	_, _ = rand.Read(bits[:])
 	b := make([]byte, 0, Max)
 	b = base64.RawURLEncoding.AppendEncode(b, bits[:])
+	b[bitsLen-1]++ // see RecordsTries
 	b = strconv.AppendInt(append(b, ' '), now.UnixMilli(), 10)
 	if label != "" {
 		b = append(append(b, ' '), label...)
 	}
 	return string(b)
+}
+
+// RecordsTries returns whether a token is of a client that records on the servers when it tries to adopt a lock. The last character of the
+// random bits has four bits to spare, which readers ignore. Such a client sets the lowest; older ones set none.
+func RecordsTries(token string) bool {
+	return len(token) >= bitsLen && !strings.Contains("AQgw", token[bitsLen-1:bitsLen])
 }
 
 // Owner is what a token says to people.

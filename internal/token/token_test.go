@@ -19,6 +19,7 @@ func TestTokensAreRandomAndSayWhoAndSinceWhen(t *testing.T) {
 			require.Equal(t, strings.TrimSpace(" 1797564678123 "+label), strings.TrimSpace(value[bitsLen:]))
 			require.False(t, seen[value[:bitsLen]])
 			seen[value[:bitsLen]] = true
+			require.True(t, RecordsTries(value))
 			o, ok := Read(value)
 			require.True(t, ok)
 			require.Equal(t, Owner{Since: now, Label: label}, o)

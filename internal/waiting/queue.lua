@@ -9,6 +9,8 @@
 --            '0', before all others and in no queue. Without it, calls that ask again and again would keep the lock off this server.
 --   readers  own .. 'readers:' .. key: a sorted set of the tokens that share a key, with the millisecond in which each ends as the
 --            score. It counts only while the key has the value '&readers'. The key ends with the last of them. Their tokens begin with '&'.
+--   try      own .. 'adopting:' .. key: '<' and the token from which an adopter has taken the key, until that token would have expired.
+--            Only while it is there can the key go back to that token. A release of that token removes it: the winner sends one.
 --
 -- The including script declares claim, share and release, and defines the rest that they use. A server that refuses these commands has no
 -- queues; locks still work.
@@ -59,9 +61,9 @@ local function pass(key, mode, place)
 end
 
 -- claim gives the keys from first to last to the token, or none of them. A place may overwrite later offers; without one, this is a
--- renewal, which may overwrite all. If from is given, each key must hold that token, or ours already. claim returns the reply of a request
--- that is refused, or nil and how many keys the token did not hold.
-claim = function(first, last, token, ttl, place, from)
+-- renewal, which may overwrite all. If from is given, each key must hold that token, or ours already; tries says that it may be given
+-- back. claim returns the reply of a request that is refused, or nil and how many keys the token did not hold.
+claim = function(first, last, token, ttl, place, from, tries)
   local taken, offers = 0, {}
   for i = first, last do
     local owner = pcall('GETRANGE', keys[i], '0', '101') -- one byte more than a token may have: values of others may have 512 MB
@@ -76,6 +78,10 @@ claim = function(first, last, token, ttl, place, from)
         if place then
           if owner == '&readers' then -- name the last of them
             owner = pcall('ZRANGE', own .. 'readers:' .. keys[i], '-1', '-1')[1] or owner
+          end
+          local try = tries and pcall('GETRANGE', own .. 'adopting:' .. keys[i], '0', '102')
+          if type(try) == 'string' then
+            return {i - first + 1, left, owner, try == '<' .. from and 1 or 0}
           end
           return {i - first + 1, left, owner, #place > 1 and enqueue(keys[i], place) or nil}
         end
@@ -97,8 +103,11 @@ claim = function(first, last, token, ttl, place, from)
     local offer, done = offers[i], nil
     if offer then
       -- Who takes it from another token may have to give it back, so it must not end earlier.
-      local ms = from and string.format('%.0f', math.max(call('PTTL', keys[i]), tonumber(ttl))) or ttl
-      done = pcall('SET', keys[i], token, 'PX', ms)
+      local left = tries and call('PTTL', keys[i])
+      done = pcall('SET', keys[i], token, 'PX', tries and string.format('%.0f', math.max(left, tonumber(ttl))) or ttl)
+      if tries and left > 0 and not done.err then
+        pcall('SET', own .. 'adopting:' .. keys[i], '<' .. from, 'PX', string.format('%.0f', left))
+      end
     elseif place and call('PTTL', keys[i]) < tonumber(ttl) then -- an acquire that comes late must not cut a renewal short
       done = pcall('PEXPIRE', keys[i], ttl)
     end
@@ -157,7 +166,7 @@ end
 --   '-' place    remove our name from the queue
 --   '+' place    put it into the queue first, for we still wait
 --   '>' place    our next acquire follows at once: leave the key free for it, unless another process has an earlier place
---   '<' token    we took the key from this token, and give it back to that
+--   '<' token    we took the key from this token, and give it back to that, with the expiry that it had, if the try is still open
 -- It returns 0; -1 if the server refuses queues or messages; or the error because of which a key is still there. If a key did not hold the
 -- token, it also returns what a renewal would answer to that: 4 if it is revoked, else 0.
 release = function(first, last, token, next)
@@ -196,10 +205,25 @@ release = function(first, last, token, next)
       elseif owner ~= token then
         local revoked = string.byte(owner) == 33 and (string.byte(token) == 38 or string.sub(owner, 23) == string.sub(token, 23)) -- as in claim
         lacks = revoked and 4 or lacks or 0
+        if token ~= '' and pcall('GETRANGE', own .. 'adopting:' .. key, '0', '102') == '<' .. token then
+          pcall('DEL', own .. 'adopting:' .. key)
+        end
       end
       local missing = owner == '' and call('PTTL', key) == -2
       if mode == '<' then
-        local done = owner ~= '' and owner == token and pcall('SET', key, place, 'KEEPTTL')
+        local try, done = own .. 'adopting:' .. key, nil
+        if owner ~= '' and owner == token then
+          local open = pcall('GETRANGE', try, '0', '102')
+          local left = open == next and call('PTTL', try) or 0
+          if type(open) == 'table' then -- the server keeps no tries for us
+            done = pcall('SET', key, place, 'KEEPTTL')
+          elseif left > 0 then
+            pcall('DEL', try)
+            done = pcall('SET', key, place, 'PX', string.format('%.0f', left))
+          else
+            done = pcall('DEL', key)
+          end
+        end
         if type(done) == 'table' and done.err then
           return done.err
         end
