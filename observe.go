@@ -59,6 +59,11 @@ type Observer struct {
 	ClockStepped  func(Event) // a node's clock, or, where Node is empty, our own, went wrong by more than the allowance
 	UndoPending   func(Event) // a node may hold tokens that nobody wants, and cannot be told yet
 	Warning       func(Event) // a configuration that works but promises less than it seems
+
+	// Deprecated: Use VoteLost. NodeUnsteady gets the same events after it, with the name "node_unsteady".
+	NodeUnsteady func(Event)
+	// Deprecated: Use VoteBack. NodeSteady gets the same events after it, with the name "node_steady".
+	NodeSteady func(Event)
 }
 
 // kind is an event's position in Observer, and its name and level in the log.

@@ -122,6 +122,6 @@ func (h *History) readLine(line []byte) error {
 		h.torn++
 		return nil
 	}
-	h.records = append(h.records, r)
+	h.records = append(h.records, r.upgraded())
 	return nil
 }

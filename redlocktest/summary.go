@@ -35,6 +35,15 @@ type Summary struct {
 	MaxDelay      time.Duration `json:"maxDelay"`      // of a process's timers
 	FrozenFor     time.Duration `json:"frozenFor"`     // the sum of all Frozen
 	LongestFreeze time.Duration `json:"longestFreeze"` // the longest of them
+
+	// Deprecated: Use Unconfirmed, which has the same value.
+	Unsure int `json:"unsure"`
+	// Deprecated: Use Leftovers, which has the same value.
+	Left int `json:"left"`
+	// Deprecated: Use NodeEvents. NodeSays has the same counts, with "unsteady" for "vote lost" and "steady" for "vote back".
+	NodeSays map[string]int `json:"nodeSays"`
+	// Deprecated: Use LongestFreeze, which has the same value.
+	LongestStill time.Duration `json:"longestStill"`
 }
 
 // Summary counts the records. If the history's file cannot be read, it returns zeros, and [History.Err] has the reason.
@@ -59,6 +68,7 @@ func (h *History) Summary() Summary {
 		s.LongestHold = max(s.LongestHold, sp.heldFor())
 		s.MaxLateness = max(s.MaxLateness, sp.lateness())
 	}
+	s.fillDeprecated()
 	return s
 }
 
