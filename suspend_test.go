@@ -78,7 +78,7 @@ func TestAClockSteppedBackAndForthCostsNothing(t *testing.T) {
 		c := &suspendClock{}
 		var readings atomic.Int64
 		c.hook = func() time.Duration { readings.Add(1); return 0 }
-		p := newPoolAt(t, newPeers(t, 3), c)
+		p := newPoolAt(t, newPeers(t, 3), c, WithRestartGuard(0)) // a clock that can be set is never compared with those of nodes
 		for _, step := range []time.Duration{time.Hour, -time.Hour, -time.Hour, time.Hour, 60 * time.Millisecond, -60 * time.Millisecond} {
 			c.jump(step)
 			time.Sleep(2 * time.Second)

@@ -3,6 +3,7 @@ package clock
 
 import (
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -28,6 +29,14 @@ type Clock struct {
 	epoch  time.Time
 	boot   func() time.Duration // the clock that counts suspension, since the epoch
 	missed *atomic.Int64        // what both clocks have missed, by most of the nodes' clocks
+
+	corrections *corrections
+}
+
+// corrections is the part of missed that Correct has added.
+type corrections struct {
+	mu  sync.Mutex // guards sum, and is held while Correct adds to missed
+	sum time.Duration
 }
 
 // Source is where a Clock has its time from, other than the monotonic clock.
@@ -53,7 +62,9 @@ func New() Clock {
 }
 
 // From makes a clock whose epoch is now, of a source.
-func From(s Source) Clock { return Clock{epoch: time.Now(), boot: s.Boot, missed: s.Missed} }
+func From(s Source) Clock {
+	return Clock{epoch: time.Now(), boot: s.Boot, missed: s.Missed, corrections: new(corrections)}
+}
 
 // Now reads both clocks. What decides over ownership asks it.
 func (c Clock) Now() Instant {
@@ -74,9 +85,22 @@ func (c Clock) Pace() Instant {
 
 // Correct puts the clock forward by what it missed while the machine was paused: everything that is measured from before
 // to after the pause is longer by that, at once.
-func (c Clock) Correct(missed time.Duration) { c.missed.Add(int64(min(missed, Forever))) }
+func (c Clock) Correct(missed time.Duration) {
+	missed = min(missed, Forever)
+	c.corrections.mu.Lock()
+	defer c.corrections.mu.Unlock()
+	c.corrections.sum += missed
+	c.missed.Add(int64(missed))
+}
 
-// Missed is by how much the clock was put forward so far.
+// Corrected is the sum of all corrections. If two calls return the same, none fell between instants that were read between them.
+func (c Clock) Corrected() time.Duration {
+	c.corrections.mu.Lock()
+	defer c.corrections.mu.Unlock()
+	return c.corrections.sum
+}
+
+// Missed is what is added to both clocks, see Source.
 func (c Clock) Missed() time.Duration { return time.Duration(c.missed.Load()) }
 
 // Drift is what two clocks may differ by over an interval: a share of it, plus a floor for the servers' milliseconds.

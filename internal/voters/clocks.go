@@ -1,138 +1,96 @@
 package voters
 
 import (
-	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/reason"
 )
 
-// Each reading of a server's clock is compared with earlier ones of the same run. If they differ by more than the drift allows, that clock
-// or ours is wrong. The other nodes' clocks say which. If they deviated from ours by as much, ours is wrong: the machine was paused, or its
-// clock runs at a wrong rate. If they did not deviate, that node's clock is wrong.
+// Each reading of a server's clock is compared with earlier ones of the same run (baselines.go). If they differ by more than the drift and
+// the round trips explain, that clock or ours is wrong. This pool then excludes the node, and asks the others which it is (clockcheck.go).
 
-// clockCheck asks all nodes for their clocks, because the clock of one of them deviated.
-type clockCheck struct {
-	opened time.Duration // monotonic
-	jump   time.Duration // by how much that one deviated
-	age    time.Duration // over which time
-
-	mu      sync.Mutex // guards the field below
-	answers map[int]answer
-}
-
-// answer is what one node's clock says in a check.
-type answer struct {
-	jump    time.Duration // by how much it deviated itself; 0: within the allowance
-	verdict verdict
-}
-
-type verdict uint8
-
-const (
-	cannotTell verdict = iota // not followed for long enough, or in between
-	agrees                    // with our clock: it did not deviate by half as much
-	deviates                  // from our clock alike
-)
-
-func (q *clockCheck) answered(i int) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	_, ok := q.answers[i]
-	return ok
-}
-
-func (q *clockCheck) answer(i int, a answer) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.answers[i] = a
-}
-
-// clockTries is how often a node's clock is read in a row while a check has no answer from it.
+// clockTries is how often a node's clock is read in a row while a check has no final answer from it.
 const clockTries = 3
-
-// judge says what a deviation between low and high means. extra is how much an honest clock may deviate in the additional time for which
-// this one was followed.
-func (q *clockCheck) judge(low, high, extra time.Duration) verdict {
-	j := q.jump
-	if j < 0 {
-		j, low, high = -j, -high, -low
-	}
-	switch {
-	case high < j/2 && low > -j/2:
-		return agrees
-	case low-extra > j/4 && high < 4*j+extra+grain:
-		return deviates
-	}
-	return cannotTell
-}
 
 // Compare compares a reading of the node's clock with earlier ones. If it returns false, the votes that came with the reading do not count:
 // that clock or ours is wrong.
 func (v *Voter) Compare(s Sample) bool {
-	vs := v.vs
+	vs, b := v.vs, &v.clocks
 	if vs.Guard == 0 || s.Micros == 0 {
 		return true
 	}
-	if missed := vs.Clock.Missed(); missed != v.missed {
-		v.missed, v.clocks = missed, baselines{} // our clock was put forward, perhaps after this reading
-		return true
+
+	// 1. Catch up with what has happened since the last reading.
+	if corrected := vs.Clock.Corrected(); corrected != v.missed {
+		b.shift(corrected - v.missed)
+		v.missed = corrected
+		return true // our clock was put forward, perhaps during this reading; the next one shows what this one would have
 	}
 	if vs.restartsClock(v.index) {
-		v.clocks = baselines{}
+		v.settleClock()
 	}
-	checks := vs.checks.Load()
-	jumped, age := v.clocks.compare(vs.Drift, s, vs.Guard)
-	check := vs.check.Load()
-	if jumped == 0 && check == nil {
-		oldest := v.clocks.oldest(s, vs.Guard)
-		v.clocks.keep(vs.Drift, s, vs.MaxClockAge(), vs.Guard)
-		v.updateStats(oldest, s)
-		return true
+	if clock.Elapsed(b.last.Heard, s.Asked) > vs.Guard {
+		*b = baselines{} // no lock of ours rests on what the node said that long ago
 	}
-	if jumped != 0 {
+
+	// 2. Compare.
+	jumped := b.compare(vs.Drift, s)
+	if b.keep(s, vs.MaxClockAge()/4) && !jumped {
+		v.updateStats(s)
+	}
+	if jumped {
 		v.wantedMarker = noMarker
-		vs.openCheck(v.index, jumped, age, checks)
+		vs.exclude(v.index, b.unsettled)
 	}
-	if check = vs.check.Load(); check != nil && s.Heard.Mono >= check.opened {
-		a := answer{jump: jumped}
-		if low, high, longer, ok := v.clocks.since(s, check.age+s.Asked.Mono-check.opened, vs.Guard); ok {
-			a.verdict = check.judge(low, high, vs.Drift.Allowance(longer)-vs.Drift.Floor)
+
+	// 3. Ask the other nodes, or answer them.
+	v.askWitnesses()
+	if check := vs.check.Load(); check != nil && check.suspect != v.index {
+		a := vs.testify(b, check)
+		if a.verdict == deviates {
+			b.check = check
 		}
-		if jumped != 0 && a.verdict == agrees {
-			a.verdict = cannotTell
-		}
-		if jumped == 0 {
-			v.clocks.keep(vs.Drift, s, vs.MaxClockAge(), vs.Guard)
-		}
-		if jumped == 0 && a.verdict == cannotTell && s.width() > distance(check.jump)/4 {
-			return true // the round trip was too long to tell, as under load: the next reading may be better
-		}
-		check.answer(v.index, a)
-		vs.closeCheck(check)
+		vs.answerCheck(check, v.index, a)
 	}
-	return jumped == 0
+	return !b.unsettled.proven()
+}
+
+// settleClock drops the readings that would show again what a check has settled.
+func (v *Voter) settleClock() {
+	b := &v.clocks
+	switch check := b.check; {
+	case check == nil || check.number+1 != v.vs.checks.Load():
+		*b = baselines{} // our own clock may have gone wrong after the last reading
+	case check.outcome == undecided && v.vs.isSmall(b.unsettled):
+		b.unsettled, b.check = jump{}, nil // a wrong rate adds up until the other nodes can tell
+	default:
+		b.restart()
+	}
+}
+
+// askWitnesses opens a check if this clock has jumped, and it is its turn.
+func (v *Voter) askWitnesses() {
+	if b := &v.clocks; b.unsettled.proven() {
+		if check := v.vs.openCheck(v.index, b.unsettled); check != nil {
+			b.check = check
+			v.vs.closeCheck(check) // there may be nobody to wait for
+		}
+	}
 }
 
 // clockWanted returns whether the node's clock must be read, for a check or after one.
 func (v *Voter) clockWanted() bool {
 	vs := v.vs
 	if check := vs.check.Load(); check != nil {
-		vs.closeCheck(check) // its time may be up
+		vs.closeCheck(check) // a node that it waits for may have gone away
 	}
-	if check := vs.check.Load(); check != nil {
-		v.dueAt = min(v.dueAt, check.opened+vs.Timeout)
-		if !check.answered(v.index) {
-			return true
-		}
-	}
+	v.askWitnesses()
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	return vs.nodes[v.index].compare
+	check := vs.check.Load()
+	return vs.nodes[v.index].compare || check != nil && !check.answers[v.index].final
 }
 
 // readClock reads the server's time. It returns false if the connection broke.
@@ -148,7 +106,7 @@ func (v *Voter) readClock(c Conn) bool {
 	return true
 }
 
-// restartsClock returns once whether earlier readings of this clock no longer tell anything.
+// restartsClock returns once that a check has settled what this clock showed.
 func (vs *Voters) restartsClock(i int) bool {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
@@ -167,105 +125,6 @@ func (vs *Voters) excludedUntil(i int) time.Duration {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	return vs.nodes[i].excluded
-}
-
-// openCheck takes the node's vote away in this pool, and opens a check if there is none. over is how many checks were over when the clock
-// was read: one that ended since then has settled the matter.
-func (vs *Voters) openCheck(i int, jump, age time.Duration, over uint64) {
-	check := &clockCheck{opened: vs.Clock.Mono(), jump: jump, age: age, answers: map[int]answer{}}
-	vs.mu.Lock()
-	opened := false
-	if vs.checks.Load() == over {
-		vs.nodes[i].excluded, vs.nodes[i].clockFault = check.opened+vs.watch, clockReason(jump)
-		opened = vs.check.CompareAndSwap(nil, check)
-	}
-	vs.mu.Unlock()
-	if opened {
-		vs.wake()
-	}
-}
-
-func clockReason(jump time.Duration) error {
-	if jump > 0 {
-		return reason.Text("its clock went ahead of ours by " + jump.Round(time.Millisecond).String())
-	}
-	return reason.Text("its clock fell behind ours by " + (-jump).Round(time.Millisecond).String())
-}
-
-// closeCheck ends a check as soon as its outcome is certain, or a node timeout after it was opened.
-func (vs *Voters) closeCheck(check *clockCheck) {
-	now := vs.Clock.Mono()
-	vs.mu.Lock()
-	ours, theirs, largest, over := vs.judgeLocked(check, now)
-	if !over || !vs.check.CompareAndSwap(check, nil) {
-		vs.mu.Unlock()
-		return
-	}
-	vs.checks.Add(1)
-	var events []Event
-	check.mu.Lock()
-	for i := range vs.nodes {
-		n, a := &vs.nodes[i], check.answers[i]
-		switch {
-		case ours:
-			n.excluded, n.clockFault, n.compare = 0, nil, true
-		case a.jump != 0: // theirs, or nobody's for certain: then it is left out by us alone
-			n.excluded, n.clockFault = now+vs.watch, clockReason(a.jump)
-			n.revoked, n.compare = theirs, true
-			if now >= n.quietUntil {
-				events = append(events, Event{Kind: ClockWrong, Node: vs.Nodes[i], Why: n.clockFault})
-			}
-			n.quietUntil = n.excluded
-		}
-	}
-	check.mu.Unlock()
-	vs.mu.Unlock()
-	if ours {
-		vs.correctOurClock(cmp.Or(largest, check.jump))
-	}
-	for _, e := range events {
-		vs.Pool.Report(e)
-	}
-	vs.wake()
-}
-
-// judgeLocked counts the answers so far. It returns whose clock is wrong, and by how much ours is at most. over is false while that is not
-// certain and there is still time. vs.mu must be held.
-func (vs *Voters) judgeLocked(check *clockCheck, now time.Duration) (ours, theirs bool, largest time.Duration, over bool) {
-	check.mu.Lock()
-	defer check.mu.Unlock()
-	agree, alike, open := 0, 0, false
-	for i := range vs.nodes {
-		a, answered := check.answers[i]
-		switch {
-		case !answered:
-			open = open || vs.nodes[i].state != unseen && vs.nodes[i].state != away
-		case a.verdict == agrees:
-			agree++
-		case a.verdict == deviates:
-			alike++
-		}
-		if (a.jump > 0) == (check.jump > 0) && distance(a.jump) > distance(largest) {
-			largest = a.jump
-		}
-	}
-	over = now-check.opened >= vs.Timeout || !open
-	// If nobody can tell, it may be ours. Believing that costs locks; not believing it may cost their safety.
-	ours = alike >= vs.majority || over && agree == 0
-	theirs = agree >= vs.majority || over && agree > 1 && agree > alike
-	return ours, theirs, largest, over || ours || theirs
-}
-
-// correctOurClock is called when our own clock stood still or ran at a wrong rate. It corrects the clock. For guard + F no new lock is
-// taken.
-func (vs *Voters) correctOurClock(jump time.Duration) {
-	vs.Pool.ClockMissed(max(0, jump))
-	vs.barred.Store(int64(vs.Clock.Mono() + vs.watch))
-	how := "stood still for " + jump.Round(time.Millisecond).String()
-	if jump < 0 {
-		how = "went ahead by " + (-jump).Round(time.Millisecond).String()
-	}
-	vs.Pool.Report(Event{Kind: ClockWrong, Why: reason.Text("our own clock " + how + ", by most of the nodes' clocks")})
 }
 
 // Now returns the time on clocks that can be compared with those of nodes. Without a guard nobody compares them, and one clock is enough.
@@ -293,14 +152,14 @@ type ClockStats struct {
 	RateBound float64       // by how much Rate may be wrong; 0 until Rate is known
 }
 
+// rateWindow is the longest time over which Stats measures a rate.
+const rateWindow = 30 * time.Second
+
 // updateStats stores what Stats shows of the clock. Its rate is counted from an earlier reading.
-func (v *Voter) updateStats(earlier, s Sample) {
-	if s != v.clocks.near[0] {
-		return // only a new baseline is worth a look at the wall clock
-	}
+func (v *Voter) updateStats(s Sample) {
 	c := v.ClockStats()
 	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.width()/2, s.width()/2
-	if share, bound, ok := rate(earlier, s); ok {
+	if share, bound, ok := rate(v.clocks.oldest(min(v.vs.Guard, rateWindow)), s); ok {
 		c.Rate, c.RateBound = share, bound
 	}
 	v.stats.Store(&c)

@@ -18,27 +18,35 @@ func reading(at, width, ahead time.Duration) Sample {
 	return Sample{Micros: base.Add(at + ahead).UnixMicro(), Asked: half(at - width/2), Heard: half(at + width/2)}
 }
 
+// provenJump returns the least deviation from a to b if it is proven, or 0.
+func provenJump(d clock.Drift, a, b Sample) time.Duration {
+	for _, dir := range []direction{ahead, behind} {
+		if j := measure(d, dir, a, b); j.proven() {
+			return j.least * time.Duration(dir)
+		}
+	}
+	return 0
+}
+
 func TestJumpIsWhatRateAndRoundTripsDoNotExplain(t *testing.T) {
 	d := clock.Drift{Factor: 0.01, Floor: ms(2)} // of a second: 10 ms, 2 ms, and 1 ms of grain
 	for name, row := range map[string]struct {
 		width time.Duration // of both readings
 		ahead time.Duration
 		jump  time.Duration
-		says  bool
 	}{
-		"no difference":               {0, 0, 0, true},
-		"within the allowance":        {0, ms(13), 0, true},
-		"beyond it":                   {0, ms(14), ms(14), true},
-		"behind, within it":           {0, -ms(13), 0, true},
-		"behind, beyond it":           {0, -ms(14), -ms(14), true},
-		"explained by the round trip": {ms(10), ms(23), 0, true},
-		"not explained by it":         {ms(10), ms(24), ms(14), true},
-		"an hour":                     {ms(1), time.Hour, time.Hour - ms(1), true},
-		"too wide to tell":            {ms(20), time.Hour, 0, false},
+		"no difference":               {0, 0, 0},
+		"within the allowance":        {0, ms(13), 0},
+		"beyond it":                   {0, ms(14), ms(14)},
+		"behind, within it":           {0, -ms(13), 0},
+		"behind, beyond it":           {0, -ms(14), -ms(14)},
+		"explained by the round trip": {ms(10), ms(23), 0},
+		"not explained by it":         {ms(10), ms(24), ms(14)},
+		"an hour":                     {ms(1), time.Hour, time.Hour - ms(1)},
+		"an hour, far away":           {ms(240), time.Hour, time.Hour - ms(240)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j, ok := jump(d, reading(0, row.width, 0), reading(time.Second, row.width, row.ahead))
-			require.Equal(t, row.says, ok)
+			j := provenJump(d, reading(0, row.width, 0), reading(time.Second, row.width, row.ahead))
 			require.InDelta(t, row.jump, j, float64(ms(1)))
 		})
 	}
@@ -64,7 +72,7 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 					Asked: clock.Instant{Mono: start, Boot: start}, Heard: clock.Instant{Mono: start + width, Boot: start + width}}
 			}
 			a, b := read(0, w1, at1), read(w1+gap, w2, at2)
-			j, _ := jump(d, a, b)
+			j := provenJump(d, a, b)
 			require.Zero(t, j)
 		}
 	})
@@ -79,40 +87,47 @@ func TestARateNeedsTimeToShow(t *testing.T) {
 	require.InDelta(t, 0.0002, bound, 1e-9)
 }
 
-func TestBaselinesShowStepsAndRates(t *testing.T) {
+func TestAWrongRateShowsOnceItsExcessIsARoundTrip(t *testing.T) {
+	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
+	for width, want := range map[time.Duration]time.Duration{0: 4 * time.Second, ms(20): 29 * time.Second, ms(240): 307 * time.Second} {
+		for _, perMille := range []time.Duration{11, -11} {
+			var b baselines
+			at := time.Duration(0)
+			for at < time.Hour && !b.compare(d, reading(at, width, at*perMille/1000)) {
+				at += ms(250)
+			}
+			require.InDelta(t, want.Seconds(), at.Seconds(), 1, width)
+		}
+	}
+}
+
+func TestSlowReadingsDoNotHideAStep(t *testing.T) {
 	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
 	var b baselines
-	ahead := time.Duration(0)
-	for at := time.Duration(0); at < 20*time.Second; at += ms(250) { // 1.1 %: too little for a second, not for four
-		j, _ := b.compare(d, reading(at, 0, ahead), time.Minute)
-		if at <= 3*time.Second {
-			require.Zero(t, j, at)
-		} else if j != 0 {
-			return
-		}
-		b.keep(d, reading(at, 0, ahead), time.Second, time.Minute)
-		ahead += ms(250) * 11 / 1000
+	require.False(t, b.compare(d, reading(0, ms(1), 0)))
+	for at := ms(250); at < 2*time.Second; at += ms(250) {
+		require.False(t, b.compare(d, reading(at, ms(200), ms(50))))
 	}
-	t.Fatal("a rate of 1.1 % was never seen")
+	require.True(t, b.compare(d, reading(2*time.Second, ms(1), ms(50))))
+	require.Equal(t, ms(49), b.unsettled.least)
+	require.Equal(t, ms(51), b.unsettled.most)
+}
+
+func TestHistoryIsSmallAndHasAReadingOfEveryAge(t *testing.T) {
+	var b baselines
+	const now = 2 * horizon
+	for at := time.Duration(0); at <= now; at += ms(250) {
+		b.last = reading(at, 0, 0)
+		b.keep(b.last, ms(250))
+	}
+	require.Less(t, len(b.history), 64)
+	for age := time.Second; age < horizon; age += age / 10 {
+		require.GreaterOrEqual(t, now-b.oldest(age).Heard.Mono, age*3/4)
+	}
 }
 
 func TestAReadingOlderThanTheGuardIsNoBaseline(t *testing.T) {
-	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
-	var b baselines
-	b.keep(d, reading(0, 0, 0), time.Second, time.Minute)
-	j, age := b.compare(d, reading(time.Minute+1, 0, time.Hour), time.Minute)
-	require.Zero(t, j)
-	require.Zero(t, age)
-	j, _ = b.compare(d, reading(59*time.Second, 0, time.Hour), time.Minute)
-	require.Positive(t, j)
-}
-
-func TestAWideReadingIsKeptOnlyForWantOfABetterOne(t *testing.T) {
-	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
-	var b baselines
-	b.keep(d, reading(0, ms(1), 0), time.Second, time.Minute)
-	b.keep(d, reading(2*time.Second, ms(100), 0), time.Second, time.Minute)
-	require.Equal(t, reading(0, ms(1), 0), b.near[0])
-	b.keep(d, reading(2*time.Minute, ms(100), 0), time.Second, time.Minute)
-	require.Equal(t, reading(2*time.Minute, ms(100), 0), b.near[0])
+	v := New(Options{Nodes: []string{"a"}, Need: 1, Guard: time.Minute, Clock: clock.New()}).Voter(0)
+	require.True(t, v.Compare(reading(0, 0, 0)))
+	require.True(t, v.Compare(reading(time.Minute+1, 0, time.Hour)))
 }
