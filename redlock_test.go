@@ -372,6 +372,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		}
 		time.Sleep(11 * time.Second)
 		requireLost(t, l.Err(), LossTaken)
+		requireLost(t, l.Unlock(bg), LossTaken)
 		synctest.Wait()
 		require.Zero(t, leftovers(ps))
 	})

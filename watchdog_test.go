@@ -99,6 +99,7 @@ func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
 		<-l.Lost()
 		require.LessOrEqual(t, time.Since(start), 10*time.Second)
 		requireLost(t, l.Err(), LossTaken)
+		requireLost(t, l.Unlock(bg), LossTaken)
 		synctest.Wait()
 		require.Zero(t, leftovers(ps), "what the renewal gave back is taken again")
 	})
