@@ -14,10 +14,11 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// acquire waits for the lock. It returns early if the time of --wait is over, or if a signal comes.
+// acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or if the nodes have other settings.
 func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
+	r.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
 	lock, err := r.lockKeys(ctx, pool, keys)
 	stop()
@@ -27,6 +28,13 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 	return lock, err
 }
 
+// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil the wait goes on.
+func (r *runner) onRefusal(giveUp context.CancelCauseFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.giveUp = giveUp
+}
+
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
 func (r *runner) notAcquired(ctx context.Context, err error) error {
 	var by signalError
@@ -34,9 +42,14 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 		number, _ := by.Signal.(syscall.Signal)
 		return exitf(exitSignal+int(number), "not acquired: %v while waiting", by.Signal)
 	}
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, redlock.ErrSettings) {
+		err = cause
+	}
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, redlock.ErrSettings):
+		return exitf(exitUsage, "not acquired: %s", explain(err))
 	case errors.Is(err, redlock.ErrHeld) && r.heldExit == exitOK:
 		return &exitError{} // no message, or cron would send a mail
 	case errors.Is(err, redlock.ErrHeld):

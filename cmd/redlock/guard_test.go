@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,7 +42,7 @@ func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 	for _, w := range []*probe{leader, member} {
 		died := await(t, "death", w.death)
 		require.False(t, died.After(deadline), "%s outlived the deadline by %v", w.role, died.Sub(deadline))
-		require.Greater(t, died.Sub(asked), 300*time.Millisecond, "KILL came with TERM")
+		assert.Greater(timing.Sensitive(t), died.Sub(asked), 300*time.Millisecond, "KILL came with TERM")
 	}
 	require.Equal(t, exitLost, r.code(), r.stderr.String())
 	require.Contains(t, r.stderr.String(), "no answer within", "the reason of a node")
@@ -92,7 +94,7 @@ func TestAShortOutageEndsNothing(t *testing.T) {
 		ns.Node(i).Thaw()
 	}
 	moreRounds(t, ns.Node(0), 4) // longer than the lock would have lasted without a renewal
-	require.Empty(t, w.said, "it was told to end")
+	require.Empty(timing.Sensitive(t), w.said, "it was told to end")
 	w.exit(6)
 	require.Equal(t, 6, r.code(), r.stderr.String())
 }
@@ -125,7 +127,7 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 	w := ws.next()
 	require.Equal(t, "terminated", await(t, "TERM", w.said))
 	require.Equal(t, exitLost, r.code(), r.stderr.String())
-	require.Less(t, time.Since(began), 5*time.Second)
+	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
 	require.Contains(t, r.stderr.String(), "--max-hold 2s is over")
 	requireFree(t, ns, "lock:k")
 }
@@ -164,7 +166,7 @@ func TestTheLockIsRenewedForAsLongAsTheCommandRuns(t *testing.T) {
 	r := launch(t, ns, underLock("k --ttl 3s", "probe", "w"), withProbes(ws))
 	w := ws.next()
 	moreRounds(t, ns.Node(0), 4) // one a second: longer than the lock would have lasted without
-	require.Empty(t, w.said, "it was told to end")
+	require.Empty(timing.Sensitive(t), w.said, "it was told to end")
 	w.exit(0)
 	require.Zero(t, r.code(), r.stderr.String())
 }

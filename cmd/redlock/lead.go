@@ -30,7 +30,7 @@ func newLead(log *logger) *cobra.Command {
 		Example:               `  redlock lead scheduler -- ./scheduler`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := checkArgs(cmd.ArgsLenAtDash(), args); err != nil {
+			if err := r.checkArgs(cmd.ArgsLenAtDash(), args); err != nil {
 				return err
 			}
 			if n := cmd.ArgsLenAtDash(); n > 1 {
@@ -59,10 +59,12 @@ func (r *runner) lead(name string, args []string) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	signals := catchSignals(endingSignals)
+	r.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
 	for err = errTermEnded; errors.Is(err, errTermEnded) && ctx.Err() == nil; {
 		err = pool.Lead(ctx, name, func(term context.Context) error {
 			stop()
+			r.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
 			defer func() { stop = endOnSignal(signals, cancel) }()
 			if ctx.Err() != nil {
 				return ctx.Err() // a signal came just before
@@ -104,8 +106,8 @@ func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, c
 		return err
 	}
 
-	// 3. Campaign again only after a loss.
-	lost := lock.Err()
+	// 3. Release the lock. Campaign again only after a loss.
+	lost := r.release(lock)
 	switch {
 	case s.toldToStop, s.stage != jobEnded: // the latter: KILL has not ended it, so no second one must run beside it
 		cancel(nil)

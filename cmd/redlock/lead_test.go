@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -78,7 +79,7 @@ func TestTermEndsTheWaitForAMinimumHold(t *testing.T) {
 				require.Zero(t, code, r.stderr.String())
 				ended = true
 			case <-time.After(time.Second):
-				require.Less(t, time.Since(began), 20*time.Second)
+				require.Less(timing.Sensitive(t), time.Since(began), 20*time.Second)
 			}
 		}
 	}

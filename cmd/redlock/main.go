@@ -2,7 +2,7 @@
 //
 //	main           exit codes; logger: messages
 //	root           the list of commands
-//	nodeflags      --nodes, --nodes-file, and the files for TLS
+//	nodeflags      --nodes, --nodes-file, and the files for TLS; nodesplit: a list that the shell has split
 //	nodelist       what these say; a pool, or clients, for these nodes
 //	run            redlock run: flags, the command, the exit code
 //	outer          whether a run around this one has the lock

@@ -38,7 +38,7 @@ Never delete lock:* keys in Redis instead: two processes would work at once, or 
 stop for 45 s.
 
 If several processes read, all of them lose the lock. If the lock has several keys, all of them
-are lost. redlock run ends its command at once, without the time of --grace.
+are lost. redlock run sends its command TERM, and KILL after --grace or before the lock expires.
 
 If the holder locks again after the loss, as redlock lead does, it may get the lock back. So stop it.
 

@@ -44,10 +44,11 @@ type runner struct {
 
 	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven bool // which flags were given
 
-	mu          sync.Mutex // guards the fields below, which the observer writes
-	renewalErr  error      // why the last renewals failed; nil if the last one succeeded
-	lastMessage time.Time  // when the last "waiting" message was written
-	interactive bool       // stderr is a terminal
+	mu          sync.Mutex              // guards the fields below, which the observer uses
+	giveUp      context.CancelCauseFunc // see onRefusal
+	renewalErr  error                   // why the last renewals failed; nil if the last one succeeded
+	lastMessage time.Time               // when the last "waiting" message was written
+	interactive bool                    // stderr is a terminal
 }
 
 func newRun(log *logger) *cobra.Command {
@@ -59,7 +60,7 @@ func newRun(log *logger) *cobra.Command {
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run -n account:1 account:2 -- transfer 1 2 100
   redlock run -E 0 --min-hold 1m nightly-report -- ./report.sh   # on several hosts: runs once`,
-		Args:                  func(cmd *cobra.Command, args []string) error { return checkArgs(cmd.ArgsLenAtDash(), args) },
+		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n := cmd.ArgsLenAtDash()
@@ -128,31 +129,32 @@ The command has redlock's stdin, stdout and stderr. Its environment has
 but not REDLOCK_NODES, because that may have passwords. If COMMAND runs redlock, too, give that a
 --nodes-file and another KEY: for the same KEY it would wait for itself, so it exits with 125.
 
-The command is a process group of its own. If the lock cannot be renewed, the group gets TERM
-before the deadline (--grace says how long before), and KILL after two thirds of that time. If
-the lock is lost earlier, it gets both at once. When the command exits, run ends the rest of its
-group before it releases the lock. Run does not watch processes that leave the group (setsid, a
-daemon). If redlock itself is killed, Linux kills the command, but not the command's children.
+The job is the command's process group and, on Linux, all its other descendants, except those
+that start a session of their own (setsid, a daemon). If the lock cannot be renewed, the job gets
+TERM before the deadline (--grace says how long before), and KILL after two thirds of that time.
+If the lock is revoked, it gets TERM, and KILL after --grace, but before the deadline. If the
+nodes no longer have the lock, or redlock is killed, it gets KILL at once; if redlock is stopped,
+before the deadline. When the command exits, run ends the rest of the job before it unlocks.
 Run may be unable to end a program that changes its user, so put sudo in front of redlock.
 
 With --min-hold, run keeps the lock for that time although the command has ended, and exits later:
 when no more than a TTL is left of it. On the other hosts run gives up after a second. While
 too few nodes answer, it asks for a third of that time, and for ten seconds at most.
 
-The group gets redlock's TERM, INT, HUP, QUIT, USR1, USR2, WINCH, TSTP and CONT. The first six
-also end the wait for the lock.
+The command's group gets redlock's TERM, INT, HUP, QUIT, USR1, USR2, WINCH, TSTP and CONT. The
+first six also end the wait for the lock.
 
 Exit codes: the command's own, 128 + n if signal n ended it, or
   117  not acquired: another client holds the lock (-E sets another code)
   118  not acquired: too few nodes answered
   119  the lock was lost, or the command was ended because it was about to be
-  125  wrong arguments or configuration
+  125  wrong arguments or configuration, or the nodes belong to clients with other settings
   126  the command cannot be executed
   127  the command was not found
   128 + n  signal n ended the wait for the lock`
 
 // checkArgs checks that the arguments are keys, --, and a command. dash is the number of arguments before the --, or -1 if there is none.
-func checkArgs(dash int, args []string) error {
+func (r *runner) checkArgs(dash int, args []string) error {
 	switch {
 	case dash < 0:
 		return exitf(exitUsage, "put -- between the keys and the command: redlock run KEY... -- COMMAND [ARG...]")
@@ -166,7 +168,7 @@ func checkArgs(dash int, args []string) error {
 			return exitf(exitUsage, "a key has a line break: remove it, because %s has one key on each line", envKeys)
 		}
 	}
-	return nil
+	return r.sources.checkSplitList(args[:dash])
 }
 
 // checkFlags sets the default grace, and returns an error if the flags do not fit together.
@@ -261,10 +263,7 @@ func (r *runner) run(keys, args []string) error {
 	s, err := r.supervise(lock, cmd, signals)
 
 	// 4. Release the lock, also if the command could not be started.
-	lost := lock.Err()
-	if e := lock.Unlock(context.Background()); errors.Is(e, redlock.ErrNotReleased) {
-		r.log.printf("others may have to wait up to %v for the lock: %s", r.ttl, reasonText(e))
-	}
+	lost := r.release(lock)
 	if err != nil {
 		return err
 	}
@@ -272,6 +271,20 @@ func (r *runner) run(keys, args []string) error {
 		r.keep(time.Until(acquired.Add(r.minHold)), signals)
 	}
 	return exitFor(s, lost)
+}
+
+// release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.
+func (r *runner) release(lock *redlock.Lock) (lost error) {
+	if r.minHoldGiven {
+		_ = lock.Extend(context.Background()) // Unlock may ask no node, but reports a loss that this finds
+	}
+	switch err := lock.Unlock(context.Background()); {
+	case errors.Is(err, redlock.ErrLost):
+		return err
+	case errors.Is(err, redlock.ErrNotReleased):
+		r.log.printf("others may have to wait up to %v for the lock: %s", r.ttl, reasonText(err))
+	}
+	return nil
 }
 
 // keep waits until no more than a TTL is left of the minimum hold: for so long the lock outlives us. An ending signal ends the wait.
@@ -324,6 +337,13 @@ func (r *runner) options() []redlock.Option {
 
 // denied says once a minute what the lock is held by, or which nodes fail. If another client holds the lock, it says so only on a terminal.
 func (r *runner) denied(ev redlock.Event) {
+	r.mu.Lock()
+	giveUp := r.giveUp
+	r.mu.Unlock()
+	if giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings) {
+		giveUp(ev.Err)
+		return
+	}
 	if r.triesOnce() || errors.Is(ev.Err, redlock.ErrHeld) && !r.interactive {
 		return
 	}
@@ -378,7 +398,7 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 	return s, nil
 }
 
-// exitFor returns the error with redlock's exit code. lost is the lock's error when the last process ended.
+// exitFor returns the error with redlock's exit code. lost is the lock's loss, if there was one.
 func exitFor(s *supervisor, lost error) error {
 	ending := fmt.Sprintf("it exited with %d", s.status.Code)
 	if s.status.Signal != 0 {
@@ -387,6 +407,8 @@ func exitFor(s *supervisor, lost error) error {
 	switch {
 	case s.stage == commandRuns:
 		return exitf(exitLost, "%s; the command still runs", reasonText(lost))
+	case s.stage == commandExited:
+		return exitf(exitLost, "%s; the command has ended (%s), but processes that it started still run", reasonText(lost), ending)
 	case lost != nil:
 		return exitf(exitLost, "%s; the command has ended (%s)", reasonText(lost), ending)
 	case s.endedByUs:

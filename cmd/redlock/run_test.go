@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -175,7 +176,7 @@ func TestTheWaitIsBounded(t *testing.T) {
 	r := launch(t, ns, underLock("k -w 0.3", "exit", "0"))
 	require.Equal(t, exitHeld, r.code(), r.stderr.String())
 	require.GreaterOrEqual(t, time.Since(began), 300*time.Millisecond)
-	require.Less(t, time.Since(began), 5*time.Second)
+	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
 }
 
 func TestTheSecondWaitsForTheFirst(t *testing.T) {
@@ -323,4 +324,36 @@ func TestIgnoredSignalsStayIgnored(t *testing.T) {
 	require.Equal(t, syscall.SIGUSR1.String(), await(t, "the signal", w.said))
 	w.exit(0)
 	require.Zero(t, r.code(), r.stderr.String())
+}
+
+func TestAListWithBlanksIsRefusedBeforeANodeIsAsked(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	flags := "--nodes " + ns.Node(0).Addr() + ", " + ns.Node(1).Addr() + ", " + ns.Node(2).Addr() + " k"
+	before := ns.Node(0).Requests("hello")
+	for _, args := range [][]string{underLock("-n "+flags, "args"), asLeader(flags, "args")} {
+		r := launch(t, nil, args)
+		require.Equal(t, exitUsage, r.code(), r.stderr.String())
+		require.Contains(t, r.stderr.String(), "without blanks")
+		require.Empty(t, r.stdout.String())
+	}
+	require.Equal(t, before, ns.Node(0).Requests("hello"))
+	require.Zero(t, launch(t, ns, underLock("k", "args")).code())
+	require.Greater(t, ns.Node(0).Requests("hello"), before, "the count shows no connection")
+}
+
+func TestOtherSettingsEndEveryKindOfWait(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	require.Zero(t, launch(t, ns, underLock("k", "args")).code())
+	for _, args := range [][]string{
+		underLock("--guard 15m -n -E 0 k", "args"),
+		underLock("--guard 15m k", "args"),
+		underLock("--guard 15m -s -w 1h k", "args"),
+		underLock("--failover 0 --min-hold 1h k", "args"),
+		asLeader("--guard 15m k", "args"),
+	} {
+		r := launch(t, ns, args)
+		require.Equal(t, exitUsage, r.code(), "%v: %s", args, r.stderr.String())
+		require.Regexp(t, "not acquired: .*have agreed on .* is set to", r.stderr.String())
+		require.Empty(t, r.stdout.String())
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"time"
@@ -31,6 +32,7 @@ type supervisor struct {
 	toldToStop        bool      // it was sent TERM or INT from outside
 	endedByUs         bool      // we ended it, because its lock had expired or was about to
 	termSent          bool      // TERM was sent, and the lock was not renewed since
+	revokedAt         time.Time // when we learned of a revocation
 	killedAt          time.Time // when KILL was first sent
 	leftoversTermSent bool      // TERM was sent to processes that the command left behind
 }
@@ -61,7 +63,8 @@ func (s *supervisor) isDone() bool {
 	if s.stage == jobEnded {
 		return true
 	}
-	if !s.killedAt.IsZero() && time.Since(s.killedAt) > killTimeout && s.lock.Err() != nil {
+	lost := s.loss() // until its deadline, the lock's remaining keys may keep others out
+	if !s.killedAt.IsZero() && time.Since(s.killedAt) > killTimeout && lost != nil && time.Now().After(lost.Deadline) {
 		s.log.printf("KILL has not ended all processes of the command within %v: end them by hand, because they run without a lock", killTimeout)
 		return true
 	}
@@ -95,14 +98,17 @@ func nextAction(left, grace time.Duration) (action, time.Duration) {
 // enforce does what is due now, and returns how long to wait before the next call.
 func (s *supervisor) enforce() time.Duration {
 	// 1. How long is the lock still held?
-	deadline := s.lock.ValidUntil()
+	deadline := s.deadline()
 	left := time.Until(deadline)
 	next, wait := nextAction(left, s.grace)
+	if !s.revokedAt.IsZero() {
+		next = max(next, actTerm)
+	}
 	if !s.killedAt.IsZero() {
 		next, wait = actKill, killInterval // a late renewal does not save the rest of a job
 	}
-	s.child.setKillTime(s.killTime(deadline))
 	if next != actKill {
+		s.child.setKillTime(s.killTime(deadline))
 		wait = min(wait, left/8) // the watcher must learn of a renewal well before its old time to kill
 	}
 
@@ -124,9 +130,31 @@ func (s *supervisor) enforce() time.Duration {
 	case actTerm:
 		s.terminate(left)
 	case actKill:
-		s.kill(left)
+		s.kill()
 	}
 	return wait
+}
+
+// deadline returns by when the job must have ended. The keys of a revoked lock keep others out until they expire, so its job has a whole
+// grace before killTime, if that fits.
+func (s *supervisor) deadline() time.Time {
+	valid := s.lock.ValidUntil() // first, or a revocation between the two readings would look like an expiry
+	lost := s.loss()
+	if lost == nil || lost.Reason != redlock.LossRevoked {
+		return valid
+	}
+	now := time.Now()
+	if s.revokedAt.IsZero() {
+		s.revokedAt = now
+	}
+	left := min(lost.Deadline.Sub(now), lost.Deadline.Round(0).Sub(now)) // only the wall clock counts a suspend
+	return now.Add(min(left, s.grace+s.grace/3-now.Sub(s.revokedAt)))
+}
+
+// loss returns nil unless the lock is lost.
+func (s *supervisor) loss() *redlock.LostError {
+	lost, _ := errors.AsType[*redlock.LostError](s.lock.Err())
+	return lost
 }
 
 // killTime returns when actKill begins.
@@ -139,33 +167,39 @@ func (s *supervisor) terminate(left time.Duration) {
 	}
 	s.termSent = true
 	s.endedByUs = s.endedByUs || s.stage == commandRuns
-	s.log.printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
+	if lost := s.loss(); lost != nil {
+		s.log.printf("TERM to the command, and KILL in %v: %s", (left - s.grace/3).Round(time.Millisecond), reasonText(lost))
+	} else {
+		s.log.printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
+	}
 	s.reportSignalError(s.child.terminate())
 	_ = s.child.wake() // a stopped process does not handle TERM
 }
 
 // kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
-func (s *supervisor) kill(left time.Duration) {
-	first := s.killedAt.IsZero()
-	if first {
-		s.killedAt = time.Now()
-		s.endedByUs = s.endedByUs || s.stage == commandRuns
-	}
+func (s *supervisor) kill() {
 	if !s.termSent {
 		s.termSent = true
 		_ = s.child.signal(syscall.SIGTERM) // only to the group: a search would delay KILL
 	}
-	err := s.child.kill()
-	switch lost := s.lock.Err(); {
-	case !first:
-	case lost != nil:
-		s.log.printf("KILL to the command: %s", reasonText(lost))
-	default:
-		s.log.printf("KILL to the command, because its lock ends in %v", left.Round(time.Millisecond))
-	}
-	if first {
+	if err := s.child.kill(); s.noteKill() {
 		s.reportSignalError(err)
 	}
+}
+
+// noteKill records a KILL, ours or the watcher's, and returns whether it is the first.
+func (s *supervisor) noteKill() bool {
+	if !s.killedAt.IsZero() {
+		return false
+	}
+	s.killedAt = time.Now()
+	s.endedByUs = s.endedByUs || s.stage == commandRuns
+	if lost := s.loss(); lost != nil {
+		s.log.printf("KILL to the command: %s", reasonText(lost))
+	} else {
+		s.log.printf("KILL to the command, because its lock was about to expire")
+	}
+	return true
 }
 
 // endLeftovers ends what is left of the job after the command has exited.
@@ -197,9 +231,8 @@ func (s *supervisor) handleEvent(ev childEvent) {
 	if ev.Unwatched {
 		s.log.printf("KILL to the command, because its parent process, job-watcher, has died")
 	}
-	if ev.Overdue && s.killedAt.IsZero() {
-		s.killedAt, s.endedByUs = time.Now(), true
-		s.log.printf("KILL to the command, because its lock was about to expire")
+	if ev.Overdue {
+		s.noteKill()
 	}
 	if s.stage == commandRuns {
 		s.exitedAt, s.status = time.Now(), ev.Status
