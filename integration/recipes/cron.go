@@ -22,8 +22,11 @@ func OnOneHost(pool *redlock.Pool, name string, minHold time.Duration, run func(
 			return // another host runs it
 		}
 		if err == nil {
-			defer lock.Unlock(context.Background())
+			defer lock.Unlock(ctx) // if run panics
 			err = lock.Do(run)
+			if lost := lock.Unlock(ctx); errors.Is(lost, redlock.ErrLost) && !errors.Is(err, lost) {
+				err = errors.Join(err, lost) // since the last renewal
+			}
 		}
 		if err != nil {
 			slog.Error("cron job failed", "job", name, "error", err)

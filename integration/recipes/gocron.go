@@ -27,12 +27,26 @@ func (l gocronLocker) Lock(ctx context.Context, job string) (gocron.Lock, error)
 	defer cancel()
 	lock, err := l.pool.Lock(ctx, "gocron:"+job, redlock.WithMinHold(l.minHold))
 	if err == nil {
-		return lock, nil
+		return gocronLock{lock, job}, nil
 	}
 	if !errors.Is(err, redlock.ErrHeld) { // or else another host runs the job
 		slog.Error("gocron job skipped", "job", job, "error", err)
 	}
 	return nil, err
+}
+
+type gocronLock struct {
+	lock *redlock.Lock
+	job  string
+}
+
+// Unlock logs a loss, because gocron drops its error.
+func (l gocronLock) Unlock(ctx context.Context) error {
+	err := l.lock.Unlock(ctx)
+	if errors.Is(err, redlock.ErrLost) {
+		slog.Error("gocron job ran without its lock", "job", l.job, "error", err)
+	}
+	return err
 }
 
 // GocronElector lets one scheduler of several run all jobs. Close it after the scheduler.
@@ -47,9 +61,13 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 	e := &GocronElector{stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(e.done)
-		err := pool.Lead(ctx, name, func(ctx context.Context) error {
-			e.lock.Store(redlock.FromContext(ctx))
-			<-ctx.Done()
+		err := pool.Lead(ctx, name, func(term context.Context) error {
+			lock := redlock.FromContext(term)
+			e.lock.Store(lock)
+			select { // not term, which also ends when the pool shuts down: jobs may still run then
+			case <-ctx.Done():
+			case <-lock.Lost():
+			}
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {
