@@ -76,7 +76,13 @@ func TestAnOldMasterThatNeverStopsCountsForFAtMost(t *testing.T) {
 	withEachPermission(t, func(t *testing.T, gs []*group, _ bool) {
 		p := pinned(t, gs[0].now())
 		l := mustLock(t, p)
-		time.Sleep(time.Minute)
+
+		// The master reads the acknowledgement of a probe before the promotion, and the pool after it.
+		probes := func() int { return gs[0].now().Count("publish") + gs[0].now().Count("hset") }
+		before := probes()
+		require.Eventually(t, func() bool { return probes() > before }, failover, 10*time.Millisecond)
+		time.Sleep(time.Second)
+		require.NoError(t, l.Extend(bg))
 		gs[0].promote(desert)
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(100 * time.Millisecond) {
 			if l.Extend(bg) == nil {
