@@ -145,6 +145,7 @@ func (n *Node) sendBatch(batch []*Request) {
 			continue
 		case r.Op == Release:
 			n.settleRelease(r, v)
+			v.Absent = v.Absent && proven
 		case v.Kind == NoVote, v.Kind == NoVoteOurs && proven: // the latter may count, see voters.RenewalCounts
 			v.Why = cmp.Or(v.Why, n.voters.Why(n.index), n.voters.Doubt())
 		case v.Kind == NoAnswer:
