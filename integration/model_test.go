@@ -293,9 +293,19 @@ func subscribed(t *testing.T, addr string) *bufio.Reader {
 
 // request draws one request of a call. counters are the counters of its keys, if it needs any.
 func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
-	op = rapid.SampledFrom([]string{"acquire", "acquire", "adopt", "adopt", "handoff", "renew", "renew", "prolong", "release", "unlock", "peek"}).Draw(rt, "op")
+	op = rapid.SampledFrom([]string{"acquire", "acquire", "acquire", "adopt", "adopt", "handoff", "renew", "renew", "prolong", "release", "unlock", "peek"}).Draw(rt, "op")
 	keys = some(rt, modelKeys, "keys")
 	token := rapid.SampledFrom([]string{"ta", "tb", "&ra", "&rb", "&rc"}).Draw(rt, "token")
+	// Chance alone would seldom let an owner ask again, or a reader meet another.
+	for _, k := range some(rt, modelKeys, "owned") {
+		v, _ := p.model.Get(k)
+		switch {
+		case v.S == peer.Reading && (op == "acquire" || op == "renew" || op == "unlock") && token[0] == '&':
+			keys = []string{k}
+		case strings.HasPrefix(v.S, "t") && op != "acquire" && op != "adopt" && rapid.IntRange(0, 3).Draw(rt, "owner") < 3:
+			keys, token = []string{k}, v.S
+		}
+	}
 	if op == "adopt" || op == "handoff" || op == "prolong" {
 		token = strings.TrimPrefix(token, "&") // they are not for readers
 	}

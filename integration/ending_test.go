@@ -1,0 +1,187 @@
+package integration_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// distantPool is a pool with default settings whose servers are 20 ms away, and a rival that is next to them.
+type distantPool struct {
+	*redlock.Pool
+	rival   *redlock.Pool
+	proxies []*redlocktest.Proxy
+	servers []*redis.Client
+}
+
+func newDistantPool(t *testing.T, r *rig) distantPool {
+	proxies, urls := r.behindProxies()
+	p := distantPool{proxies: proxies}
+	for i, proxy := range proxies {
+		proxy.Delay(20 * time.Millisecond)
+		p.servers = append(p.servers, r.Server(i).Client())
+		require.NoError(t, p.servers[i].FlushAll(bg).Err())
+	}
+	redlocktest.Init(t, p.servers...)
+	open := func(urls []string) *redlock.Pool {
+		pool, err := redlock.Open(urls, redlock.WithLogger(nil))
+		require.NoError(t, err)
+		r.pools = append(r.pools, pool)
+		warm(t, pool)
+		return pool
+	}
+	p.rival, p.Pool = open(r.URLs()), open(urls)
+	return p
+}
+
+func (p distantPool) revoke(t *testing.T, l *redlock.Lock) {
+	nodes, _, errs := token.Revoke(bg, p.servers, "lock:a", "lock:redlock:readers:lock:a", token.ID(l.Token()), 0, time.Minute)
+	require.Greater(t, nodes, len(p.servers)/2, errs)
+}
+
+func (p distantPool) delete(t *testing.T) {
+	for _, c := range p.servers {
+		require.NoError(t, c.Del(bg, "lock:a", "lock:redlock:readers:lock:a").Err())
+	}
+}
+
+func TestLocksEndSafelyAtADistance(t *testing.T) {
+	for name, claim := range map[string]func(t *testing.T, r *rig, p distantPool){
+		"Close releases nothing under work": func(t *testing.T, _ *rig, p distantPool) {
+			require.NoError(t, p.Do(bg, "a", func(ctx context.Context) error {
+				require.NoError(timing.Sensitive(t), p.Close())
+				<-ctx.Done()
+				_, err := p.rival.TryLock(bg, "a")
+				require.ErrorIs(t, err, redlock.ErrHeld)
+				return nil
+			}))
+		},
+		"Do tells of a rival, also if the script is gone": func(t *testing.T, r *rig, p distantPool) {
+			requireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
+				r.owned(redlock.FromContext(ctx), len(p.servers), patience)
+				p.delete(t)
+				mustLock(t, p.rival)
+				for _, c := range p.servers {
+					require.NoError(t, c.ScriptFlush(bg).Err())
+				}
+				return nil
+			}), redlock.LossTaken)
+		},
+		"Unlock tells a reader of its revocation": func(t *testing.T, _ *rig, p distantPool) {
+			l, err := p.RLock(bg, "a")
+			require.NoError(t, err)
+			p.revoke(t, l)
+			requireLost(t, l.Unlock(bg), redlock.LossRevoked)
+		},
+		"a revoked lock is not handed over, and keeps its other key": func(t *testing.T, _ *rig, p distantPool) {
+			l, err := p.MultiLock(bg, []string{"a", "b"})
+			require.NoError(t, err)
+			p.revoke(t, l)
+			_, err = l.Handoff(bg, time.Minute)
+			requireLost(t, err, redlock.LossRevoked)
+			ctx, cancel := context.WithTimeout(bg, 300*time.Millisecond)
+			defer cancel()
+			_, err = p.rival.Lock(ctx, "b")
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			requireLost(t, l.Unlock(bg), redlock.LossRevoked)
+			eventually(t, patience, "b is free", func() error { _, err := p.rival.TryLock(bg, "b"); return err })
+		},
+		"a string outlives an adopter that is cut off": func(t *testing.T, _ *rig, p distantPool) {
+			text, err := mustLock(t, p.rival).Handoff(bg, time.Minute)
+			require.NoError(t, err)
+			for _, proxy := range p.proxies {
+				proxy.BlackHoleReplies(true)
+			}
+			_, err = p.Adopt(bg, text)
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			_, err = p.rival.Adopt(bg, text)
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			for _, proxy := range p.proxies {
+				proxy.BlackHoleReplies(false)
+				proxy.Cut()
+			}
+			eventually(t, patience, "adopted", func() error {
+				_, err := p.rival.Adopt(bg, text)
+				require.NotErrorIs(t, err, redlock.ErrHandoffSpent)
+				return err
+			})
+			_, err = p.rival.Adopt(bg, text)
+			require.ErrorIs(t, err, redlock.ErrHandoffSpent)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onProcesses(t, func(t *testing.T, r *rig) {
+				p := newDistantPool(t, r)
+				claim(t, r, p)
+				_, _ = p.Close(), p.rival.Close()
+				p.delete(t) // what is left to expire
+			})
+		})
+	}
+}
+
+func TestALateAcquireShortensNoReader(t *testing.T) {
+	scripts(t, func(t *testing.T, s shell) {
+		for _, ttl := range []int64{1000, 60_000, 5000} {
+			_, err := s.as("0").create("acquire", []string{"a"}, "&first", ttl, s.second(5))
+			require.NoError(t, err)
+		}
+		_, err := s.create("acquire", []string{"a"}, "&second", 90_000, s.second(5))
+		require.NoError(t, err)
+		_, err = s.release("&second", "a")
+		require.NoError(t, err)
+		require.InDelta(t, 55, s.c.PTTL(bg, "a").Val().Seconds(), 6, "the key ends with its reader")
+	})
+}
+
+func TestAKeyIsGivenBackOnlyWhileItsTryIsOpen(t *testing.T) {
+	scripts(t, func(t *testing.T, s shell) {
+		adopt := func(token string) any {
+			reply, err := s.call([]string{"7"}, "", s.second(5), []string{"a"}, "adopt", token, 60_000, fence, "kept")
+			require.NoError(t, err)
+			return reply
+		}
+		free := func(token, next string) {
+			_, err := s.free(token, next, "a")
+			require.NoError(t, err)
+		}
+		require.NoError(t, s.c.Set(bg, "a", "kept", ten).Err())
+		adopt("first")
+		require.Equal(t, []any{"first", int64(1)}, adopt("second").([]any)[2:], "the try is open")
+		free("first", "<kept")
+		require.Equal(t, "kept", s.c.Get(bg, "a").Val())
+		require.LessOrEqual(t, s.c.PTTL(bg, "a").Val(), ten, "with the expiry that it had")
+
+		adopt("second")
+		free("kept", "")
+		require.Equal(t, []any{"second", int64(0)}, adopt("third").([]any)[2:], "the try is closed")
+		free("second", "<kept")
+		s.has(0)
+	})
+}
+
+func TestAKeyIsGivenBackWhereTheACLAllowsNoRecordOfTries(t *testing.T) {
+	onProcesses(t, func(t *testing.T, r *rig) {
+		admin := r.Server(0).Client()
+		require.NoError(t, admin.Do(bg, "ACL", "SETUSER", "narrow", "on", ">secret", "+@all", "~a", "~"+state).Err())
+		defer admin.Do(bg, "ACL", "DELUSER", "narrow")
+		s := shell{t: t, c: redis.NewClient(&redis.Options{Addr: r.Server(0).Addr(), Username: "narrow", Password: "secret"})}
+		defer s.c.Close()
+		require.NoError(t, admin.FlushAll(bg).Err())
+		require.NoError(t, admin.Set(bg, "a", "kept", ten).Err())
+		_, err := s.call([]string{"7"}, "", s.second(5), []string{"a"}, "adopt", "mine", 1000, fence, "kept")
+		require.NoError(t, err)
+		require.Equal(t, "mine", admin.Get(bg, "a").Val())
+		_, err = s.free("mine", "<kept", "a")
+		require.NoError(t, err)
+		require.Equal(t, "kept", admin.Get(bg, "a").Val())
+		require.NoError(t, admin.FlushAll(bg).Err())
+	})
+}
