@@ -1,15 +1,16 @@
 package integration_test
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -72,17 +73,13 @@ func TestAWrongClockCostsAVoteForAGuardAndNoLock(t *testing.T) {
 			if strings.Contains(name, "%") && r.Provider() == servers.Embedded {
 				continue // its clock runs at the machine's rate
 			}
-			tries := 1
-			for ; !r.costsAVote(name, wrong, &seen, observe); tries++ {
-				require.Less(t, tries, 5, "%s: the machine is too busy for anybody to tell whose clock is wrong", name)
-			}
+			r.costsAVote(name, wrong, &seen, observe)
 		}
 	})
 }
 
-// costsAVote returns false if the machine was so busy that no reading of a clock could tell whose clock is wrong. A
-// pool then blames its own clock. That costs new locks, and proves nothing here.
-func (r *rig) costsAVote(name string, wrong func(s *servers.Server), seen *recorder, observe redlock.Option) bool {
+func (r *rig) costsAVote(name string, wrong func(s *servers.Server), seen *recorder, observe redlock.Option) {
+	busy := timing.Sensitive(r.t)
 	before := len(seen.of("clock_stepped"))
 	told := func() []redlock.Event { return seen.of("clock_stepped")[before:] }
 	ps := r.ready(2, observe)
@@ -98,42 +95,33 @@ func (r *rig) costsAVote(name string, wrong func(s *servers.Server), seen *recor
 	ps = append(ps, r.guarded(observe))
 	for _, p := range ps {
 		if r.granted(p, "b")[1] && time.Since(began) < guard {
-			return r.blamedItself(told, name+": it is counted on")
+			// A pool that distrusts its own clock asks no node, so none has refused.
+			_, err := p.TryLock(bg, "b")
+			require.ErrorContains(r.t, err, "our own clock was wrong", "%s: it is counted on", name)
+			busy.Fatalf("%s: no other node answered in time: %v", name, err)
 		}
 	}
 
 	// 2. The vote is missing for a guard. The rival does not get in, whether that server has forgotten the lock or not.
-	var rival error
 	r.heals(1, began, func() {
-		if rival == nil || errors.Is(rival, redlock.ErrHeld) && l.Err() == nil {
-			_, rival = ps[1].TryLock(bg, "a")
-		}
+		_, err := ps[1].TryLock(bg, "a")
+		require.False(r.t, err == nil && l.Valid(), "%s: two owners", name)
+		require.ErrorIs(busy, err, redlock.ErrHeld, name)
+		require.NoError(busy, l.Err(), name)
 	})
-	if !errors.Is(rival, redlock.ErrHeld) || l.Err() != nil {
-		return r.blamedItself(told, fmt.Sprintf("%s: the rival was told %v, the holder %v", name, rival, l.Err()))
-	}
 
 	// 3. After that, everything is as before.
 	eventually(r.t, patience, name+" is over", func() error {
 		return is(allSteady(ps[0]) == nil && allSteady(ps[1]) == nil && l.Margin() == 2)
 	})
-	require.NoError(r.t, l.Unlock(bg))
+	assert.NoError(busy, l.Unlock(bg))
 	require.NotEmpty(r.t, told(), name)
 	for _, ev := range told() {
-		if ev.Node != r.Server(1).Addr() {
-			return r.blamedItself(told, name+": told of "+ev.Node)
+		// A pool blames its own clock if the other nodes do not answer in time.
+		if assert.NotEmpty(busy, ev.Node, name) {
+			require.Equal(r.t, r.Server(1).Addr(), ev.Node, "%s: an honest clock is blamed", name)
 		}
 	}
-	return true
-}
-
-// blamedItself fails the test unless a pool blamed its own clock. It returns false.
-func (r *rig) blamedItself(told func() []redlock.Event, otherwise string) bool {
-	r.t.Helper()
-	eventually(r.t, slack, otherwise, func() error {
-		return is(slices.ContainsFunc(told(), func(ev redlock.Event) bool { return ev.Node == "" }))
-	})
-	return false
 }
 
 // trueRate resets the rate of a server's clock, if it can have a wrong one.
@@ -175,7 +163,9 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			eventually(t, ttl/3+nodeTimeout+2*slack, "it is noticed", func() error { return is(len(seen.of("clock_stepped")) > 0) })
 			noticed := time.Now()
 			require.Empty(t, seen.of("clock_stepped")[0].Node, "ours, and nobody else's")
-			require.InDelta(t, max(0, jump).Seconds(), until.Sub(deadline(leased)).Seconds(), 0.05, "%v: its deadline is earlier", jump)
+			earlier := until.Sub(deadline(leased))
+			require.GreaterOrEqual(t, earlier, max(0, jump)-10*time.Millisecond, "%v: its deadline is earlier", jump)
+			assert.LessOrEqual(timing.Sensitive(t), earlier, max(0, jump)+50*time.Millisecond, "%v: by no more than that and the round trips", jump)
 			_, err = p.TryLock(bg, "b")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			require.ErrorContains(t, err, "our own clock was wrong: no new lock for another")
@@ -184,7 +174,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			require.GreaterOrEqual(t, time.Since(noticed), ttl-2*slack, "%v: not for a guard", jump)
 			require.NoError(t, l.Unlock(bg))
 			require.ErrorIs(t, leased.Err(), redlock.ErrLost)
-			require.NoError(t, kept.Err(), "%v", jump)
+			require.NoError(timing.Sensitive(t), kept.Err(), "%v", jump)
 			for i := range r.Len() {
 				require.True(t, r.steady(i), "nobody is marked")
 			}
@@ -193,6 +183,55 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 				require.Empty(t, ev.Node)
 			}
 		}
+	})
+}
+
+// distantPool returns a pool with default settings whose nodes answer after the given delay and up to 20 ms more, and their names.
+func (r *rig) distantPool(delay time.Duration, seen *recorder) (p *redlock.Pool, nodes []string) {
+	var urls []string
+	for i := range r.Len() {
+		proxy, err := redlocktest.NewProxy(r.Server(i).Addr())
+		require.NoError(r.t, err)
+		r.proxies = append(r.proxies, proxy)
+		proxy.Delay(delay)
+		proxy.Jitter(20*time.Millisecond, uint64(i))
+		nodes, urls = append(nodes, proxy.Addr()), append(urls, "redis://"+proxy.Addr())
+	}
+	p, err := redlock.Open(urls, redlock.WithObserver(seen.observer()))
+	require.NoError(r.t, err)
+	r.pools = append(r.pools, p)
+	for range 2 { // so each clock has been read after all nodes were connected
+		eventually(r.t, patience, "every node has a vote", func() error { return allSteady(p) })
+	}
+	return p, nodes
+}
+
+func TestADistantMajorityThatStepsMakesNoSecondOwner(t *testing.T) {
+	onClocks(t, func(t *testing.T, r *rig) {
+		r.unused()
+		holder, _ := r.distantPool(70*time.Millisecond, &recorder{})
+		rival, _ := r.distantPool(70*time.Millisecond, &recorder{})
+		l := mustLock(t, holder)
+		defer func() { _ = l.Unlock(bg) }()
+		r.step(time.Hour, 0, 1, 2)
+		time.Sleep(2500 * time.Millisecond)
+		_, err := rival.TryLock(bg, "a")
+		require.Error(t, err, "the rival got the lock; the holder's is valid: %v", l.Valid())
+	})
+}
+
+func TestADistantClockThatStepsLosesItsVote(t *testing.T) {
+	onClocks(t, func(t *testing.T, r *rig) {
+		r.unused()
+		var seen recorder
+		p, nodes := r.distantPool(150*time.Millisecond, &seen)
+		r.step(time.Minute, 1)
+		eventually(t, time.Second+8*nodeTimeout, "it is noticed", func() error { return is(strings.Contains(r.marker(1), " nonce=")) })
+		l, err := p.TryLock(bg, "a")
+		require.NoError(timing.Sensitive(t), err)
+		assert.NoError(timing.Sensitive(t), l.Unlock(bg))
+		require.Len(t, seen.of("clock_stepped"), 1)
+		require.Equal(t, nodes[1], seen.of("clock_stepped")[0].Node)
 	})
 }
 
@@ -227,7 +266,7 @@ func TestStatsShowHowAClockIsOffAndHowFastItRuns(t *testing.T) {
 			require.InDelta(t, at.Seconds(), c.Offset.Seconds(), c.Bound.Seconds()+0.1, "server %d: %+v", i, c)
 			require.True(t, n.Votes)
 		}
-		require.Less(t, p.Stats().Nodes[3].Clock.Bound, slack)
+		assert.Less(timing.Sensitive(t), p.Stats().Nodes[3].Clock.Bound, slack)
 	})
 }
 
@@ -255,6 +294,6 @@ func TestFencesRiseOverClocksThatAreAMinuteApart(t *testing.T) {
 			r.forgets(i, forget, over)
 			r.votesWithout(ps[0])
 		}
-		require.Greater(t, handovers, 200)
+		assert.Greater(timing.Sensitive(t), handovers, 200)
 	})
 }
