@@ -40,6 +40,7 @@ const (
 	needAOF
 	needSnapshot
 	needClock
+	needReplicas
 	needNetwork // only containers have a network that can be taken away
 )
 
@@ -66,6 +67,11 @@ var Kinds = []Kind{
 	{Name: "replay", scope: onNode, takes: true, inflict: replay},
 	{Name: "disconnect", scope: onNode, takes: true, needs: needNetwork, min: moment, max: while, inflict: disconnect},
 
+	// Replicated nodes.
+	{Name: "failover-killed", scope: onNode, takes: true, needs: needReplicas, min: moment, max: while, inflict: failover(masterKilled)},
+	{Name: "failover-frozen", scope: onNode, takes: true, needs: needReplicas, min: moment, max: while, inflict: failover(masterFrozen)},
+	{Name: "failover-cut-off", scope: onNode, takes: true, needs: needReplicas, min: moment, max: 2 * while, inflict: failover(masterCutOff)},
+
 	// Networks, between one client and some nodes.
 	{Name: "cut", scope: onLinks, takes: true, min: moment, max: while, inflict: links(Link.Cut)},
 	{Name: "cut-requests", scope: onLinks, takes: true, min: moment, max: while, inflict: links(Link.CutRequests)},
@@ -88,6 +94,7 @@ var Kinds = []Kind{
 	{Name: "kill-majority", Costly: true, scope: onNodes, takes: true, min: moment, max: while, inflict: kill},
 	{Name: "restart-majority-empty", Costly: true, scope: onNodes, takes: true, inflict: restartEmpty},
 	{Name: "flush-majority", Costly: true, scope: onNodes, takes: true, inflict: command("FLUSHALL")},
+	{Name: "failover-majority", Costly: true, scope: onNodes, takes: true, needs: needReplicas, min: moment, max: while, inflict: failover(masterKilled)},
 	{Name: "isolate-client", Costly: true, scope: onClientCut, takes: true, min: moment, max: while, inflict: links(Link.Cut)},
 }
 
@@ -113,11 +120,23 @@ func TakesMajority(kind string) bool {
 	return k != nil && k.Costly
 }
 
+// FailsOver returns whether this kind of fault promotes a replica.
+func FailsOver(kind string) bool {
+	k := find(kind)
+	return k != nil && k.needs == needReplicas
+}
+
+// ForgetsUnseen returns whether a node with this kind of fault may lose keys before it loses its vote.
+func ForgetsUnseen(kind string) bool {
+	k := find(kind)
+	return k != nil && k.alone
+}
+
 // Revives returns whether this kind of fault may bring back deleted keys, or make keys live longer.
 func Revives(kind string) bool {
 	switch kind {
 	case "restart-aof", "restart-rdb", "old-snapshot", "kill", "kill-majority", "clock-step", "clock-rate", "replay":
 		return true
 	}
-	return false
+	return FailsOver(kind)
 }

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
@@ -19,11 +18,41 @@ import (
 
 // World is what a nemesis may break.
 type World struct {
-	Servers []*servers.Server // the nodes
+	Servers []*servers.Server // the nodes; of a replicated one, its first master
+	Groups  map[int]*Group    // the replicated nodes, by index
 	Keeps   []Keeps           // what each of them keeps on disk
 	Clocks  bool              // the servers' clocks can be set
 	Links   [][]Link          // the network between client i and node j; may be nil
 	Clients []Client          // the client processes; may be nil
+}
+
+// Server returns the server of node i; of a replicated node, its current master.
+func (w *World) Server(i int) *servers.Server {
+	if g := w.Groups[i]; g != nil {
+		return g.Master()
+	}
+	return w.Servers[i]
+}
+
+// Addr returns the host:port at which clients reach node i.
+func (w *World) Addr(i int) string {
+	if g := w.Groups[i]; g != nil {
+		return g.Addr()
+	}
+	return w.Servers[i].Addr()
+}
+
+// suits returns whether node i has what a fault needs.
+func (w *World) suits(i int, n need) bool {
+	switch n {
+	case needAOF:
+		return w.Keeps[i] == AOF
+	case needSnapshot:
+		return w.Keeps[i] == Snapshot
+	case needReplicas:
+		return w.Groups[i] != nil
+	}
+	return true
 }
 
 // Keeps names the data that a server has on disk when it is started again.
@@ -148,13 +177,9 @@ func (r *run) end(s Step, err error) {
 // caused is undone at once, and only reported.
 func (n *Nemesis) step(ctx context.Context, s Step) error {
 	n.report(s, Begins, nil)
-	var repeated atomic.Int64
-	s.repeated = &repeated
+	s.effects = &effects{}
 	heal, err := inflict(&n.world, s)
-	s.repeated, s.Repeated = nil, repeated.Load()
-	if heal == nil {
-		heal = func() error { return nil }
-	}
+	s.Repeated, s.Lossy = s.effects.repeated.Load(), s.effects.lossy.Load()
 	if err != nil {
 		taken := heal()
 		n.report(s, Failed, errors.Join(err, taken))

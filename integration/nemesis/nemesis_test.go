@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -172,7 +173,7 @@ func TestEveryFaultIsMended(t *testing.T) {
 				n := New(w, func(s Step, _ Phase, err error) { require.NoError(t, err, "%v", s) })
 				require.NoError(t, n.Run(bg, now(s)), k.Name)
 				stop()
-				require.Eventually(t, func() bool { return check(w) == nil }, patience, 10*time.Millisecond, "%v: %v", s, check(w))
+				require.Eventually(timing.Sensitive(t), func() bool { return check(w) == nil }, patience, 10*time.Millisecond, "%v: %v", s, check(w))
 			}
 		})
 	}
@@ -190,7 +191,7 @@ func seenIn(t *testing.T, w World, name string) (during error) {
 	s.At, s.For = 0, time.Minute
 	asking := newCallers(w) // locks use lasting connections, too; a break while connecting would go unnoticed: the client connects again
 	defer asking.close()
-	require.NoError(t, asking.check())
+	require.NoError(timing.Sensitive(t), asking.check())
 	ctx, cancel := context.WithCancel(bg)
 	defer cancel()
 	var running sync.WaitGroup
@@ -200,7 +201,7 @@ func seenIn(t *testing.T, w World, name string) (during error) {
 	}
 	cancel() // mends it at once
 	running.Wait()
-	require.Eventually(t, func() bool { return check(w) == nil }, patience, 10*time.Millisecond, name)
+	require.Eventually(timing.Sensitive(t), func() bool { return check(w) == nil }, patience, 10*time.Millisecond, name)
 	return during
 }
 
@@ -249,7 +250,7 @@ func TestWhatIsForgottenIsGone(t *testing.T) {
 		// With an fsync each second, a write may be answered while the previous one is being synced. Such a write is
 		// not in the file.
 		for _, i := range s.Nodes {
-			require.Eventually(t, func() bool {
+			require.Eventually(timing.Sensitive(t), func() bool {
 				info := w.Servers[i].Client().Info(bg, "persistence").Val()
 				return !strings.Contains(info, "aof_enabled:1") ||
 					strings.Contains(info, "aof_pending_bio_fsync:0") && strings.Contains(info, "aof_buffer_length:0")
@@ -287,6 +288,7 @@ func TestProcessesAreFrozenStarvedAndReplaced(t *testing.T) {
 	}
 	s.seen = nil
 	require.NoError(t, New(w, func(Step, Phase, error) {}).Run(bg, now(Step{Kind: "starve-client", Clients: []int{0}, For: 500 * time.Millisecond})))
+	require.GreaterOrEqual(timing.Sensitive(t), len(s.seen), 4)
 	require.Equal(t, []string{"freeze", "thaw", "freeze", "thaw"}, s.seen[:4])
 	require.Equal(t, "thaw", s.seen[len(s.seen)-1])
 }
@@ -303,7 +305,7 @@ func TestAFaultThatCannotBeDoneIsTakenBackAndReportedAsThat(t *testing.T) {
 			phases = append(phases, what)
 			told = err
 		}).Run(bg, now(Step{Kind: kind, Clients: []int{0}, For: time.Minute}))
-		require.Less(t, time.Since(began), 30*time.Second, "it waits for nothing")
+		require.Less(timing.Sensitive(t), time.Since(began), 30*time.Second, "it waits for nothing")
 		require.Equal(t, []Phase{Begins, Failed}, phases, kind)
 		require.ErrorIs(t, told, os.ErrProcessDone)
 		require.ErrorIs(t, err, os.ErrProcessDone, "it could not be thawed")
@@ -326,7 +328,7 @@ func TestWhatDoesNotFitAnyMoreIsReported(t *testing.T) {
 		{ID: 3, Kind: "freeze-client", Clients: []int{0}, At: 6 * time.Millisecond},
 	}})
 	require.NoError(t, err)
-	require.Equal(t, []int{2, 3}, left)
+	require.Equal(timing.Sensitive(t), []int{2, 3}, left)
 }
 
 // A step may take longer than planned. Steps that the promise does not allow beside it then wait.
@@ -374,7 +376,7 @@ func TestFaultsOfAMomentAreFelt(t *testing.T) {
 			defer cancel()
 			return script.EvalSha(ctx, client, nil).Err()
 		}
-		require.NoError(t, call())
+		require.NoError(timing.Sensitive(t), call())
 		before := client.ClientID(bg).Val()
 		s.Kind = name
 		require.NoError(t, New(w, func(_ Step, _ Phase, err error) { require.NoError(t, err) }).Run(bg, now(s)))
@@ -383,7 +385,7 @@ func TestFaultsOfAMomentAreFelt(t *testing.T) {
 		}
 		if name != "script-flush" {
 			// The end of the connection may still be on its way through the proxy.
-			require.Eventually(t, func() bool { return client.Ping(bg).Err() == nil }, 5*time.Second, time.Millisecond, name)
+			require.Eventually(timing.Sensitive(t), func() bool { return client.Ping(bg).Err() == nil }, 5*time.Second, time.Millisecond, name)
 			require.NotEqual(t, before, client.ClientID(bg).Val(), name)
 		}
 		require.NoError(t, script.Load(bg, client).Err(), name)

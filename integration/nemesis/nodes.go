@@ -19,11 +19,23 @@ func inflict(w *World, s Step) (heal func() error, err error) {
 		heal, err = find(s.Kind).inflict(w, s)
 		return err
 	})
-	if heal == nil {
-		return nil, err
-	}
 	undo := heal
-	return func() error { return attempt(undo) }, err
+	return func() (err error) {
+		if undo != nil {
+			err = attempt(undo)
+		}
+		return errors.Join(err, regroup(w, s))
+	}, err
+}
+
+// regroup waits until the replicated nodes of a step have their replicas again. Until then they may refuse writes.
+func regroup(w *World, s Step) error {
+	return eachNode(s, func(i int) error {
+		if g := w.Groups[i]; g != nil {
+			return g.regroup()
+		}
+		return nil
+	})
 }
 
 // attempt returns the error with which f panics. So a testing.TB outside a test can report a failure, see [Failure].
@@ -43,9 +55,14 @@ func (f Failure) Error() string { return string(f) }
 
 // nodes calls f for each of a step's servers, all at once.
 func nodes(w *World, s Step, f func(s *servers.Server) error) error {
+	return eachNode(s, func(i int) error { return f(w.Server(i)) })
+}
+
+// eachNode calls f for each of a step's nodes, all at once.
+func eachNode(s Step, f func(i int) error) error {
 	errs := make(chan error, len(s.Nodes))
 	for _, i := range s.Nodes {
-		go func() { errs <- attempt(func() error { return f(w.Servers[i]) }) }()
+		go func() { errs <- attempt(func() error { return f(i) }) }()
 	}
 	var all error
 	for range s.Nodes {
@@ -69,20 +86,16 @@ func freeze(w *World, s Step) (func() error, error) {
 // kill ends servers. They come back with their data on disk, if they have any.
 func kill(w *World, s Step) (func() error, error) {
 	back := func() error {
-		return nodes(w, s, func(server *servers.Server) error { return again(w, server) })
+		return eachNode(s, func(i int) error {
+			if w.Keeps[i] == Nothing {
+				w.Server(i).Restart()
+			} else {
+				w.Server(i).RestartKeeping()
+			}
+			return nil
+		})
 	}
 	return back, nodes(w, s, done((*servers.Server).Kill))
-}
-
-func again(w *World, server *servers.Server) error {
-	for i, other := range w.Servers {
-		if other == server && w.Keeps[i] != Nothing {
-			server.RestartKeeping()
-			return nil
-		}
-	}
-	server.Restart()
-	return nil
 }
 
 func restartEmpty(w *World, s Step) (func() error, error) {

@@ -31,9 +31,12 @@ type Step struct {
 	Clients []int  // or the affected client processes
 	Chance  uint64 // seeds the fault's own random choices
 
-	Repeated int64         // once it is done: how many requests were sent again
-	repeated *atomic.Int64 // counts them
+	Repeated int64    // once it is done: how many requests were sent again
+	Lossy    int64    // and how many promoted replicas lacked writes
+	effects  *effects // counts both
 }
+
+type effects struct{ repeated, lossy atomic.Int64 }
 
 // Pair is a client and a node.
 type Pair struct{ Client, Node int }
@@ -148,13 +151,12 @@ func (p *planner) draw(k *Kind, now time.Duration) Step {
 	if k.Name == "flush-majority" {
 		many = n/2 + 1 // the promise does not cover FLUSHALL on all servers together with SCRIPT FLUSH
 	}
+	suits := func(i int) bool { return p.world.suits(i, k.needs) }
 	switch k.scope {
 	case onNode:
-		s.Nodes = p.some(few, n, func(i int) bool {
-			return (k.needs != needAOF || p.world.Keeps[i] == AOF) && (k.needs != needSnapshot || p.world.Keeps[i] == Snapshot)
-		})
+		s.Nodes = p.some(few, n, suits)
 	case onNodes:
-		s.Nodes = p.some(many, n, nil)
+		s.Nodes = p.some(many, n, suits)
 	case onLinks, onClientCut:
 		if k.scope == onClientCut {
 			few = many

@@ -9,7 +9,7 @@ import (
 
 func world() World {
 	return World{
-		Keeps: []Keeps{AOF, AOF, AOF, Snapshot, Snapshot}, Clocks: true,
+		Keeps: []Keeps{AOF, AOF, AOF, Snapshot, Snapshot}, Clocks: true, Groups: map[int]*Group{2: {}, 3: {}, 4: {}},
 		Links: make([][]Link, 4), Clients: make([]Client, 4),
 	}
 }
@@ -107,7 +107,7 @@ func TestAnUnknownFaultIsRefused(t *testing.T) {
 
 func TestAFaultThatCannotBeHadIsRefused(t *testing.T) {
 	bare := World{Keeps: make([]Keeps, 5)}
-	for _, name := range []string{"clock-step", "clock-rate", "disconnect", "restart-aof", "old-snapshot", "cut", "freeze-client"} {
+	for _, name := range []string{"clock-step", "clock-rate", "disconnect", "restart-aof", "old-snapshot", "cut", "freeze-client", "failover-killed"} {
 		cfg := hour
 		cfg.Only = []string{"freeze", name}
 		_, err := NewPlan(bare, cfg)

@@ -30,6 +30,8 @@ func (p *promise) has(k Kind) bool {
 		return slices.Contains(p.world.Keeps, AOF)
 	case needSnapshot:
 		return slices.Contains(p.world.Keeps, Snapshot)
+	case needReplicas:
+		return len(p.world.Groups) > 0 && (k.scope == onNode || len(p.world.Groups) > len(p.world.Keeps)/2)
 	case needClock:
 		return p.world.Clocks
 	case needNetwork:

@@ -46,8 +46,8 @@ func replay(w *World, s Step) (func() error, error) {
 			if err := do(server, r...); err != nil && !errors.As(err, &refused) {
 				return err
 			}
-			if s.repeated != nil {
-				s.repeated.Add(1)
+			if s.effects != nil {
+				s.effects.repeated.Add(1)
 			}
 		}
 		return nil

@@ -23,6 +23,7 @@ func TestALockThatKeepsNoPromiseIsConvictedOfAll(t *testing.T) {
 	}
 	o := short(t, servers.Processes)
 	o.lock, o.faults, o.duration, o.pace, o.resources, o.ttl = "broken", "script-flush", 3*time.Second, time.Second, 2, time.Second
+	o.replicas = false
 	kept, text := mustSoak(t, o)
 	require.False(t, kept)
 	for _, name := range []string{"exclusive", "fences", "store", "honest", "clean"} {

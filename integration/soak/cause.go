@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/nemesis"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -37,16 +38,16 @@ func (r *run) checkSteady(records []redlocktest.Record, s *summary) error {
 	troubles := r.troubles(records)
 	var errs []error
 	first := 0 // troubles are sorted by their beginning; the ones before first ended long ago
-	for _, rec := range records {
-		if rec.Kind != redlocktest.Lost || agreed(rec) {
-			continue
+	for _, rec := range lossesOf(records) {
+		if rec.Kind == redlocktest.Released {
+			s.AtUnlock++
 		}
-		since := rec.At - r.o.ttl - 100*time.Millisecond
+		since := cmp.Or(rec.Began, rec.At) - r.o.ttl - 100*time.Millisecond
 		for first < len(troubles) && troubles[first].from < since-longest {
 			first++
 		}
 		switch about := concern(troubles[first:], rec, since); {
-		case majorityAway(about, since):
+		case majorityAway(about, since), expiredEarly(about, rec):
 		case stoodStill(about, since, rec.At) >= r.stillFor():
 			s.ByStalls++
 		default:
@@ -88,6 +89,13 @@ func majorityAway(about []trouble, since time.Duration) bool {
 		}
 	}
 	return false
+}
+
+// expiredEarly returns whether a wrong clock explains that Unlock found the keys gone. A contended lock may have only three
+// keys. If one expires early on a node that still votes, a majority lacks it, and Unlock is right to say so.
+func expiredEarly(about []trouble, loss redlocktest.Record) bool {
+	return loss.Kind == redlocktest.Released && reports(loss, redlock.LossTaken) &&
+		slices.ContainsFunc(about, func(t trouble) bool { return nemesis.ForgetsUnseen(t.text) })
 }
 
 // stoodStill returns for how long, in total, the process did not run between since and to.

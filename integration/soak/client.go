@@ -30,6 +30,7 @@ type assignment struct {
 	Seed        uint64
 	TTL         time.Duration
 	NodeTimeout time.Duration
+	Failover    time.Duration
 	Workers     int
 	Resources   int
 	Calm        bool  // no special cases: take, hold, give back

@@ -47,6 +47,8 @@ type notes struct {
 	Repeated    int64
 	Crashed     []string
 	Finals      map[string]int64
+	Replicas    bool
+	Lossy       int64
 }
 
 const notesFile = "run.json"
@@ -54,7 +56,7 @@ const notesFile = "run.json"
 func (r *run) writeNotes() error {
 	text, err := json.MarshalIndent(notes{
 		r.o.seed, r.o.lock, r.o.provider, r.o.duration, r.o.ttl, r.o.nodeTimeout, r.o.clients, r.o.workers, r.o.resources, r.o.faults,
-		r.ended, r.notDone, r.notMended, r.leftOut, r.kinds, r.repeated, r.crashed, r.finals,
+		r.ended, r.notDone, r.notMended, r.leftOut, r.kinds, r.repeated, r.crashed, r.finals, r.o.replicas, r.lossy,
 	}, "", "  ")
 	if err != nil {
 		return err
@@ -73,10 +75,10 @@ func again(dir string, out io.Writer) (kept bool, err error) {
 		return false, err
 	}
 	r := &run{out: out, ended: n.Ended, notDone: n.NotDone, notMended: n.NotMended, leftOut: n.LeftOut, kinds: n.Kinds,
-		repeated: n.Repeated, crashed: n.Crashed, finals: n.Finals}
+		repeated: n.Repeated, crashed: n.Crashed, finals: n.Finals, lossy: n.Lossy}
 	r.o = options{
 		seed: n.Seed, lock: n.Lock, provider: n.Provider, duration: n.Duration, ttl: n.TTL, nodeTimeout: n.NodeTimeout,
-		clients: n.Clients, workers: n.Workers, resources: n.Resources, faults: n.Faults, out: dir,
+		clients: n.Clients, workers: n.Workers, resources: n.Resources, faults: n.Faults, out: dir, replicas: n.Replicas,
 	}
 	return r.judge()
 }
@@ -173,6 +175,9 @@ func (r *run) checks(all *redlocktest.History, s *summary) []check {
 	} else {
 		checks = append(checks, outcome("store", "a store that trusts the lock lost no update", none(s.LostUpdates)))
 	}
+	if r.o.lock == "redlock" {
+		checks = append(checks, outcome("unlock", "no Unlock returned nil for a lock that was known to be lost", checkUnlock(records)))
+	}
 	checks = append(checks, outcome("alive", "no client process ended by itself", r.checkAlive()))
 	if r.o.faults == "none" {
 		checks = append(checks, outcome("calm", "without faults no loss was told", checkCalm(records)))
@@ -221,10 +226,8 @@ func (r *run) checkBack(records []redlocktest.Record) error {
 // checkCalm returns an error for each loss that was not agreed upon.
 func checkCalm(records []redlocktest.Record) error {
 	var errs []error
-	for _, rec := range records {
-		if rec.Kind == redlocktest.Lost && !agreed(rec) {
-			errs = append(errs, fmt.Errorf("%s lost %v at %v: %s", rec.Client, rec.Resources, rec.At, rec.Text))
-		}
+	for _, rec := range lossesOf(records) {
+		errs = append(errs, fmt.Errorf("%s lost %v at %v: %s", rec.Client, rec.Resources, rec.At, rec.Text))
 	}
 	return errors.Join(errs...)
 }

@@ -40,8 +40,8 @@ type redlockLocker struct {
 
 // newRedlock makes a pool with a guard as long as the TTL: nodes forget often here.
 func newRedlock(a assignment, rec *redlocktest.Recorder) (locker, error) {
-	pool, err := redlock.Open(a.Nodes, redlock.WithTTL(a.TTL), redlock.WithRestartGuard(a.TTL), redlock.WithFailover(0), redlock.WithNodeTimeout(a.NodeTimeout), redlock.WithLabel(a.Name),
-		redlock.WithObserver(named(rec.Observer(), a.Nodes)))
+	pool, err := redlock.Open(a.Nodes, redlock.WithTTL(a.TTL), redlock.WithRestartGuard(a.TTL), redlock.WithFailover(a.Failover),
+		redlock.WithNodeTimeout(a.NodeTimeout), redlock.WithLabel(a.Name), redlock.WithObserver(named(rec.Observer(), a.Nodes)))
 	return &redlockLocker{pool, rec}, err
 }
 

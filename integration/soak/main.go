@@ -1,5 +1,5 @@
 // Command soak tests whether the library keeps its promises while things break. Several client processes contend for a
-// few resources on five real Redis servers, while a nemesis breaks servers, networks and the clients themselves. Every
+// few resources on five real Redis nodes, while a nemesis breaks servers, networks and the clients themselves. Every
 // process records its history, and soak checks the histories afterwards. docs/soak.md says how to run it and what it
 // checks.
 //
@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/integration/nemesis"
 )
 
 // options are the settings from the command line.
@@ -35,6 +36,7 @@ type options struct {
 	ttl       time.Duration
 	holds     int64
 	clocks    bool // the servers get their own clocks, if that is possible
+	replicas  bool // a majority of the nodes is replicated
 
 	nodeTimeout time.Duration
 }
@@ -61,6 +63,7 @@ func main() {
 	flag.DurationVar(&o.ttl, "ttl", o.ttl, "TTL of the locks; the restart guard is as long")
 	flag.DurationVar(&o.nodeTimeout, "node-timeout", o.nodeTimeout, "of the clients; default a sixth of the TTL, as 250 ms of 1.5 s")
 	flag.Int64Var(&o.holds, "holds", o.holds, "with -faults none: end after so many locks")
+	flag.BoolVar(&o.replicas, "replicas", o.replicas, "three of the five nodes have replicas, and fail over")
 	judge := flag.String("judge", "", "do not run: judge the histories that an earlier run left in this directory")
 	flag.Parse()
 
@@ -92,7 +95,7 @@ func (quiet) Printf(context.Context, string, ...any) {}
 func defaults() options {
 	return options{
 		duration: 2 * time.Minute, seed: 1, provider: "processes", lock: "redlock", faults: "all", pace: time.Second,
-		clients: 4, workers: 6, resources: 12, ttl: 1500 * time.Millisecond, clocks: true,
+		clients: 4, workers: 6, resources: 12, ttl: 1500 * time.Millisecond, clocks: true, replicas: true,
 	}
 }
 
@@ -121,6 +124,14 @@ func (o *options) prepare() error {
 		return fmt.Errorf("%s has histories of an earlier run: name another directory with -out, or remove it", o.out)
 	}
 	return err
+}
+
+// failover returns the clients' WithFailover.
+func (o *options) failover() time.Duration {
+	if o.replicas {
+		return nemesis.FailoverWindow
+	}
+	return 0
 }
 
 // only returns the faults that were asked for; nil means all.

@@ -27,6 +27,9 @@ type summary struct {
 	Costly  int            `json:"costly"`  // faults that took a majority
 	NotDone []string       `json:"notDone"` // faults that could not be caused, and why
 
+	Failovers int   `json:"failovers"` // replicas that were promoted
+	Lossy     int64 `json:"lossy"`     // those that lacked the last writes
+
 	NotMended []string `json:"notMended"` // faults that could not be mended, and why
 	LeftOut   []string `json:"leftOut"`   // faults for which no time remained
 	Repeated  int64    `json:"repeated"`  // requests that were sent again
@@ -58,6 +61,7 @@ type summary struct {
 	ToldLate    int           `json:"toldLate"`    // after it
 	NeverTold   int           `json:"neverTold"`   // not at all, by a process that ran after it
 	ByStalls    int           `json:"byStalls"`    // losses that only a stall of the process explains
+	AtUnlock    int           `json:"atUnlock"`    // further losses, which only Unlock reported
 	MedianLate  time.Duration `json:"medianLate"`  // after the deadline, by processes that did not stand still at that time
 	P99Late     time.Duration `json:"p99Late"`     // 99 % were no later
 	MaxLate     time.Duration `json:"maxLate"`     // the worst, by a process that did not stand still at that time
@@ -78,6 +82,7 @@ type held struct {
 	ended        bool          // given back, told lost, or its process gone
 
 	fence uint64
+	reads bool
 	told  bool          // the holder was told of its loss
 	bound time.Duration // the latest moment at which the lock itself claimed to be held
 	last  time.Duration // the last moment at which the holder is known to have lived without having given the lock back
@@ -87,6 +92,7 @@ func (r *run) measure(records []redlocktest.Record) *summary {
 	s := &summary{
 		Seed: r.o.seed, Lock: r.o.lock, Provider: r.o.provider, Duration: r.o.duration, TTL: r.o.ttl, Clients: r.o.clients,
 		Workers: r.o.workers, Kinds: map[string]int{}, NotDone: r.notDone, NotMended: r.notMended, LeftOut: r.leftOut, Repeated: r.repeated,
+		Lossy: r.lossy,
 	}
 	s.faults(records)
 	s.count(records)
@@ -100,10 +106,13 @@ func (r *run) measure(records []redlocktest.Record) *summary {
 	return s
 }
 
-// faults counts each step once, however many nodes it affected.
+// faults counts each step once, however many nodes it affected, and the failovers of all nodes.
 func (s *summary) faults(records []redlocktest.Record) {
 	steps := map[int64]bool{}
 	for _, rec := range records {
+		if rec.Kind == redlocktest.Fault && nemesis.FailsOver(rec.Text) {
+			s.Failovers++
+		}
 		if rec.Kind != redlocktest.Fault || steps[rec.Value] {
 			continue
 		}
@@ -263,7 +272,7 @@ func holdsOf(records []redlocktest.Record) (all []*held) {
 		switch rec.Kind {
 		case redlocktest.Acquired:
 			h = &held{client: rec.Client, hold: rec.Hold, resources: rec.Resources, from: rec.At, until: rec.Deadline,
-				fence: rec.Fence, bound: max(rec.At, rec.Deadline)}
+				fence: rec.Fence, reads: rec.Reads, bound: max(rec.At, rec.Deadline)}
 			all = append(all, h)
 			open[key{rec.Client, rec.Hold}] = h
 		case redlocktest.Extended:
@@ -306,19 +315,25 @@ func holdsOf(records []redlocktest.Record) (all []*held) {
 // overlaps counts the holds that began while another holder still believed in its lock on the same resource. It also
 // sums up how long both did.
 func (s *summary) overlaps(holds []*held) {
-	last := map[string]*held{} // by resource: the one that lasts longest
+	last, lastWriter := map[string]*held{}, map[string]*held{} // by resource: the one that lasts longest
 	for _, h := range holds {
 		if h.until <= h.from {
 			continue // it had expired before the caller got it
 		}
 		for _, resource := range h.resources {
 			before := last[resource]
+			if h.reads { // readers together are one owner
+				before = lastWriter[resource]
+			}
 			if before != nil && h.from < before.until {
 				s.Overlaps++
 				s.OverlapTime += min(h.until, before.until) - h.from
 			}
-			if before == nil || h.until > before.until {
+			if l := last[resource]; l == nil || h.until > l.until {
 				last[resource] = h
+			}
+			if l := lastWriter[resource]; !h.reads && (l == nil || h.until > l.until) {
+				lastWriter[resource] = h
 			}
 		}
 	}

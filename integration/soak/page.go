@@ -23,12 +23,14 @@ func (s *summary) lines() []line {
 		{"locks handed out", fmt.Sprintf("%d (%.1f per second), %d of them of several resources", s.Acquired, s.PerSecond, s.Multi)},
 		{"calls that got none", fmt.Sprint(s.Failed)},
 		{"faults", fmt.Sprintf("%d of %d kinds, %d of them took a majority away; recorded once for each node, link or client that was hit", s.Faults, len(s.Kinds), s.Costly)},
+		{"failovers", fmt.Sprintf("%d, in %d of them the promoted replica lacked the last writes", s.Failovers, s.Lossy)},
 		{"faults that were not done", fmt.Sprintf("%d could not be brought about, %d did not fit any more", len(s.NotDone), len(s.LeftOut))},
 		{"requests sent again", fmt.Sprint(s.Repeated)},
 		{"overlapping holds", fmt.Sprintf("%d, together %v", s.Overlaps, s.OverlapTime.Round(time.Millisecond))},
 		{"writes", fmt.Sprintf("%d taken, %d refused for their fence, %d unknown", s.Writes, s.Refused, s.UnknownEnd)},
 		{"updates lost in the store", fmt.Sprint(s.LostUpdates)},
-		{"losses", fmt.Sprintf("%d (%d only by a process that stood still), and %d ends that were agreed upon", s.Losses, s.ByStalls, s.Agreed)},
+		{"losses", fmt.Sprintf("%d and %d that only Unlock reported (%d only by a process that stood still), and %d ends that were agreed upon",
+			s.Losses, s.AtUnlock, s.ByStalls, s.Agreed)},
 		{"losses told", fmt.Sprintf("%d before the deadline, %d at it or a moment later, %d never", s.ToldEarly, s.ToldLate, s.NeverTold)},
 		{"latest after the deadline", fmt.Sprintf("%v by a process that ran (median %v, 99 %% within %v), %v by one that stood still meanwhile",
 			ms(s.MaxLate), ms(s.MedianLate), ms(s.P99Late), ms(s.MaxLateAny))},
@@ -88,7 +90,7 @@ func shortened(text string) string {
 func writePage(path string, s *summary, all *redlocktest.History) error {
 	opts := report.Options{
 		Title: fmt.Sprintf("Soak of %s, seed %d", s.Lock, s.Seed),
-		Text: fmt.Sprintf("%d client processes with %d workers each on five servers (%s), TTL and guard %v, %v of faults.",
+		Text: fmt.Sprintf("%d client processes with %d workers each on five nodes (%s), TTL and guard %v, %v of faults.",
 			s.Clients, s.Workers, s.Provider, s.TTL, s.Duration),
 	}
 	for _, l := range append(s.lines(), s.kinds()...) {

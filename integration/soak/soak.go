@@ -81,14 +81,15 @@ type run struct {
 	notMended []string              // steps that could not be mended
 	leftOut   []string              // steps for which no time remained
 	repeated  int64                 // requests that were sent again
+	lossy     int64                 // promoted replicas that lacked writes
 }
 
 // ourselves is the name of this process in the history.
 const ourselves = "nemesis"
 
-// recovery returns the longest time for which a mended node may have no vote: the guard, plus the time to notice that
+// recovery returns the longest time for which a mended node may have no vote: guard + F, plus the time to notice that
 // it is over.
-func (r *run) recovery() time.Duration { return r.o.ttl + 2*time.Second }
+func (r *run) recovery() time.Duration { return r.o.ttl + r.o.failover() + 2*time.Second }
 
 // makePlan plans the faults before the clients start, so that none of them has to wait for the plan.
 func (r *run) makePlan() (err error) {
@@ -162,6 +163,7 @@ func (r *run) report(s nemesis.Step, what nemesis.Phase, err error) {
 		r.done++
 		r.active++
 		r.repeated += s.Repeated
+		r.lossy += s.Lossy
 		r.record(s, redlocktest.Record{At: r.begun[s.ID], Kind: redlocktest.Fault})
 	case nemesis.Healed:
 		r.active--

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -60,6 +62,26 @@ func mustSoak(t *testing.T, o options) (kept bool, text string) {
 	return kept, out.String()
 }
 
+// assertKept fails the test for each check that a run has failed. Only two are a matter of timing: that the faults could be
+// caused, and that locks were available again in time. The others allow for the delays that the processes measured.
+func assertKept(t *testing.T, o options) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(o.out, "summary.json"))
+	require.NoError(t, err)
+	var sum summary
+	require.NoError(t, json.Unmarshal(text, &sum))
+	require.NotEmpty(t, sum.Checks)
+	for _, c := range sum.Checks {
+		switch {
+		case c.Broken == "":
+		case c.Name == "felt", c.Name == "back":
+			timing.Sensitive(t).Errorf("%s: %s", c.Name, c.Broken)
+		default:
+			t.Errorf("%s: %s", c.Name, c.Broken)
+		}
+	}
+}
+
 func TestAMinuteOfFaultsBreaksNoPromise(t *testing.T) {
 	lengths := map[servers.Provider]time.Duration{servers.Processes: 20 * time.Second, servers.Containers: 15 * time.Second}
 	for _, p := range onServers(t) {
@@ -68,11 +90,11 @@ func TestAMinuteOfFaultsBreaksNoPromise(t *testing.T) {
 			o.duration, o.seed = lengths[p], uint64(time.Now().UnixNano())
 			o.pace = 600 * time.Millisecond
 			if p == servers.Containers { // starting a container takes seconds, and longer on a busy machine
-				o.ttl, o.pace = 6*time.Second, 2*time.Second
+				o.ttl, o.pace, o.replicas = 6*time.Second, 2*time.Second, false
 			}
-			kept, text := mustSoak(t, o)
+			_, text := mustSoak(t, o)
 			t.Log(text)
-			require.True(t, kept, text)
+			assertKept(t, o)
 		})
 	}
 }

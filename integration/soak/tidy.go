@@ -48,8 +48,8 @@ func (r *run) watchKeys(ctx context.Context) error {
 	lines := json.NewEncoder(out)
 	for tick := time.NewTicker(keysEvery); ctx.Err() == nil; {
 		var looking sync.WaitGroup
-		found := make([][]seenKey, len(r.w.nodes))
-		for i := range r.w.nodes {
+		found := make([][]seenKey, nodeCount)
+		for i := range nodeCount {
 			looking.Go(func() { found[i] = r.keysOn(i) })
 		}
 		looking.Wait()
@@ -70,7 +70,7 @@ func (r *run) watchKeys(ctx context.Context) error {
 func (r *run) keysOn(i int) (found []seenKey) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookingFor)
 	defer cancel()
-	c := r.w.looks[i]
+	c := r.w.looks[r.w.nemesis.Server(i)]
 	keys, err := c.Keys(ctx, "*").Result()
 	if err != nil || len(keys) == 0 {
 		return nil

@@ -53,7 +53,7 @@ func (r *run) checkTold(records []redlocktest.Record, s *summary) error {
 func (r *run) mustHaveLost(records []redlocktest.Record, holds []*held) (*held, trouble) {
 	for _, f := range r.troubles(records) {
 		over := f.from + r.o.ttl + toldSlack
-		if !nemesis.TakesMajority(f.text) || f.healed < over {
+		if !nemesis.TakesMajority(f.text) || nemesis.FailsOver(f.text) || f.healed < over { // in a failover the old masters answer at first
 			continue
 		}
 		for _, h := range holds {

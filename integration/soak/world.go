@@ -21,17 +21,16 @@ const (
 // world holds everything that a soak runs on.
 type world struct {
 	host    *host
-	nodes   []*servers.Server
-	store   *servers.Server // the nemesis never touches it
-	looks   []*redis.Client // clients of the nodes whose calls end with their contexts
+	store   *servers.Server                   // the nemesis never touches it
+	looks   map[*servers.Server]*redis.Client // clients whose calls end with their contexts
 	nemesis nemesis.World
 	members []*member
 }
 
-// build starts the servers and puts a network between each client and each node. Three servers keep an append-only
-// file, two their last snapshot.
+// build starts the servers and puts a network between each client and each node. Three nodes keep an append-only
+// file, two their last snapshot. The last three are replicated.
 func build(h *host, o options, history *redlocktest.History) (*world, error) {
-	w := &world{host: h}
+	w := &world{host: h, looks: map[*servers.Server]*redis.Client{}}
 	err := attempt(func() { w.start(h, o) })
 	if err != nil {
 		return w, err
@@ -39,14 +38,14 @@ func build(h *host, o options, history *redlocktest.History) (*world, error) {
 	for i := range o.clients {
 		a := assignment{
 			Name: clientName(i), Lock: o.lock, Store: w.store.Addr(), Seed: o.seed + uint64(i), TTL: o.ttl, NodeTimeout: o.nodeTimeout,
-			Workers: o.workers, Resources: o.resources, Calm: o.faults == "none",
+			Workers: o.workers, Resources: o.resources, Calm: o.faults == "none", Failover: o.failover(),
 		}
 		if o.holds > 0 {
 			a.Holds = (o.holds + int64(o.clients) - 1) / int64(o.clients)
 		}
 		var links []nemesis.Link
-		for _, s := range w.nodes {
-			p, err := redlocktest.NewProxy(s.Addr())
+		for node := range nodeCount {
+			p, err := redlocktest.NewProxy(w.nemesis.Addr(node))
 			if err != nil {
 				return w, err
 			}
@@ -70,21 +69,24 @@ func (w *world) start(h *host, o options) {
 	if w.nemesis.Clocks {
 		with = append(with, servers.WithClock())
 	}
-	aof := servers.Start(h, 3, append(with, servers.WithAOF())...)
-	rdb := servers.Start(h, nodeCount-3, append(with, servers.WithRDB())...)
-	for i := range aof.Len() {
-		w.nodes = append(w.nodes, aof.Server(i))
-		w.nemesis.Keeps = append(w.nemesis.Keeps, nemesis.AOF)
-	}
-	for i := range rdb.Len() {
-		w.nodes = append(w.nodes, rdb.Server(i))
-		w.nemesis.Keeps = append(w.nemesis.Keeps, nemesis.Snapshot)
-	}
-	w.nemesis.Servers = w.nodes
-	for _, s := range w.nodes {
-		c := redis.NewClient(&redis.Options{Addr: s.Addr(), ContextTimeoutEnabled: true, MaxRetries: -1})
-		h.Cleanup(func() { _ = c.Close() })
-		w.looks = append(w.looks, c)
+	w.nemesis.Keeps = []nemesis.Keeps{nemesis.AOF, nemesis.AOF, nemesis.AOF, nemesis.Snapshot, nemesis.Snapshot}
+	w.nemesis.Groups = map[int]*nemesis.Group{}
+	persistence := map[nemesis.Keeps]servers.Option{nemesis.AOF: servers.WithAOF(), nemesis.Snapshot: servers.WithRDB()}
+	for i, keeps := range w.nemesis.Keeps {
+		opts := append(slices.Clone(with), persistence[keeps])
+		var members []*servers.Server
+		if o.replicas && i >= nodeCount/2 {
+			w.nemesis.Groups[i] = nemesis.StartGroup(h, opts...)
+			members = w.nemesis.Groups[i].Members
+		} else {
+			members = append(members, servers.Start(h, 1, opts...).Server(0))
+		}
+		w.nemesis.Servers = append(w.nemesis.Servers, members[0])
+		for _, s := range members {
+			c := redis.NewClient(&redis.Options{Addr: s.Addr(), ContextTimeoutEnabled: true, MaxRetries: -1})
+			h.Cleanup(func() { _ = c.Close() })
+			w.looks[s] = c
+		}
 	}
 	w.store = servers.Start(h, 1, servers.WithProvider(p)).Server(0)
 }
@@ -110,7 +112,8 @@ func (w *world) tally() (all tally) {
 func (w *world) left(history *redlocktest.History) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	for i, s := range w.nodes {
+	for i := range nodeCount {
+		s := w.nemesis.Server(i)
 		keys, err := s.Client().Keys(ctx, "*").Result()
 		if err != nil {
 			return fmt.Errorf("looking at %s: %w", nodeName(i), err)
