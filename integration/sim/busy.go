@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 )
 
 // rush makes a client's callers come all at once, again and again until the schedule ends. Each locks a resource that nobody else wants,
@@ -33,23 +32,18 @@ func (c *client) rush() {
 func (c *client) keep(holding *sync.WaitGroup, resource string) bool {
 	ctx, cancel := context.WithTimeout(c.w.ctx, 4*c.w.plan.TTL) // a first use takes its time
 	defer cancel()
-	h := &hold{c: c, began: c.w.now()}
-	var err error
-	if h.Lock, err = c.pool.Load().Lock(ctx, resource); err != nil {
-		c.refused(resource, h.began, err)
-		return false
-	}
-	c.w.check.took(h)
+	got, began := make(chan bool), c.w.now()
 	holding.Go(func() {
-		select {
-		case <-h.Lost():
-			c.w.check.lost(h)
-		case <-c.w.ctx.Done():
+		err := c.with(ctx, call{method: byLock, names: []string{resource}}, func(h *hold) {
+			got <- true
+			c.stay(h, c.w.plan.Time)
+		})
+		if err != nil {
+			c.refused(resource, began, err)
+			got <- false
 		}
-		c.w.check.gave(h)
-		_ = h.Unlock(context.Background())
 	})
-	return true
+	return <-got
 }
 
 // hurry locks and unlocks a resource.
@@ -65,13 +59,5 @@ func (c *client) hurry(resource string, times int) {
 			return
 		}
 		_ = l.Unlock(context.Background())
-	}
-}
-
-// refused notes that a client did not get a free resource.
-func (c *client) refused(resource string, began time.Duration, err error) {
-	c.w.stats.failed()
-	if c.w.ctx.Err() == nil {
-		c.w.check.report(ruleRefused, "%s asked for %s at %v: %v", c.name, resource, began, err)
 	}
 }

@@ -27,6 +27,11 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 	dead := x.rng.IntN(2) == 0
 	unnoticed := between(x.rng, 0, p.TTL/8)
 	goesOn := pick(x.rng, []time.Duration{between(x.rng, 0, p.Failover), p.Failover})
+	var frozen time.Duration // an old master that wakes does not know for how long its replicas have been gone
+	if p.Bounded && x.rng.IntN(2) == 0 {
+		frozen = between(x.rng, 0, 2*p.Failover)
+		goesOn += frozen
+	}
 
 	// 1. Copy the last data that the replicas get.
 	got := map[*node]replica{}
@@ -57,6 +62,7 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 		}
 		x.logf("%s fails over without the last %v, and the old master goes on for %v", n.name, lag, goesOn)
 		old := n.promote(r)
+		old.frozen.shut(frozen)
 		for _, c := range x.w.clients {
 			if x.rng.IntN(3) == 0 {
 				c.links[n.index].old.Store(old)
@@ -109,6 +115,8 @@ func (n *node) promote(r replica) (old *process) {
 		n.end(former)
 	}
 	old.at.Store(n.FailOver(run, r.keys, r.fields))
+	old.replaced.in(0)
+	old.server().Do(func() { old.server().Deserted = true })
 	var back time.Duration
 	n.Do(func() {
 		before := n.Now()

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strconv"
 	"strings"
 	"time"
 )
@@ -23,7 +24,7 @@ type suspect struct {
 func (k *checker) suspects() {
 	now := k.w.now()
 	wanted := map[string]bool{}
-	for h := range k.held {
+	for _, h := range k.held {
 		wanted[h.Token()] = true
 	}
 	there := map[suspect]time.Duration{}
@@ -38,7 +39,7 @@ func (k *checker) suspects() {
 			if !ok {
 				since = now
 			}
-			since = max(since, n.trouble, k.w.clientOf(token).trouble)
+			since = max(since, n.trouble, k.poolOf(token).c.trouble)
 			if there[s] = since; now-since > k.w.plan.NodeTimeout+3*time.Second {
 				k.violate(ruleLeft, "%s on %s: %s, since %v", key, n.name, token, since)
 			}
@@ -47,20 +48,23 @@ func (k *checker) suspects() {
 	k.seen = there
 }
 
-// excused returns whether a key may stay until it runs out. It may if its lock was handed over, if its process is dead, if the network has sent its request again, or
-// if a failover has undone its release. It also may if the server's clock was set back, because the server then accepts late requests.
+// excused returns whether a key may stay until it expires. k.mu must be held.
 func (k *checker) excused(n *node, token string) bool {
-	return k.kepts[token] > k.w.now() || k.copies[token] || n.votes.said(token).back || n.wasSetBack() || k.w.clientOf(token).gone()
+	p := k.poolOf(token)
+	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
+		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
+		k.copies[token] || n.votes.said(token).back || // a replay or a failover has undone its release
+		n.wasSetBack() // the server accepts late requests
 }
 
-// clientOf returns the client of a token, by the token's label.
-func (w *world) clientOf(token string) *client {
-	for _, c := range w.clients {
-		if strings.HasSuffix(token, " "+c.name) {
-			return c
-		}
+// poolOf returns the pool that made a token, by the token's label. k.mu must be held.
+func (k *checker) poolOf(token string) *pool {
+	_, number, _ := strings.Cut(token, "#")
+	i, err := strconv.Atoi(number)
+	if err != nil {
+		panic("a token of nobody: " + token)
 	}
-	panic("a token of nobody: " + token)
+	return k.w.pools[i]
 }
 
 // leftovers checks that the nodes hold no key that nobody wants, a node timeout and three seconds after the last call.

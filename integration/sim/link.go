@@ -24,6 +24,7 @@ type link struct {
 	there gate                    // nothing gets through to the node
 	back  gate                    // ... to the client
 	slow  atomic.Int64            // an extra delay
+	lag   atomic.Int64            // an exact extra delay of replies
 	worse atomic.Int64            // how many of 10 000 packets have an accident
 	asked atomic.Int64            // packets under way whose reply has not come back
 	old   atomic.Pointer[process] // new connections lead to this old master, while it goes on
@@ -42,6 +43,7 @@ func (l *link) mend() {
 		l.back.open()
 	}
 	l.slow.Store(0)
+	l.lag.Store(0)
 	l.worse.Store(0)
 }
 
@@ -61,11 +63,11 @@ func (l *link) fate() (f fate) {
 	slow := time.Duration(l.slow.Load())
 	f.there = time.Duration(r.ExpFloat64()*float64(p.Delay)/2) + p.Delay/2
 	f.back = time.Duration(r.ExpFloat64()*float64(p.Delay)/2) + p.Delay/2
-	if most := p.NodeTimeout / 3; slow == 0 {
+	if most := 2 * p.farthest(); slow == 0 {
 		f.there, f.back = min(f.there, most), min(f.back, most)
 	}
 	f.there += time.Duration(r.Int64N(int64(slow) + 1))
-	f.back += time.Duration(r.Int64N(int64(slow) + 1))
+	f.back += time.Duration(r.Int64N(int64(slow)+1) + l.lag.Load())
 	if l.c.w.quiet.Load() || r.Int64N(10_000) >= l.worse.Load() {
 		return f
 	}
@@ -229,10 +231,16 @@ func (l *link) carry(p *process, s *peer.Session, packet [][]string, reply []byt
 }
 
 func (l *link) execute(p *process, s *peer.Session, packet [][]string, reply []byte) (_ []byte, cut bool) {
+	if l.c.isStranger() {
+		defer l.c.w.check.unchanged(l, p.server())()
+	}
 	for _, args := range packet {
-		var c bool
+		c, before := false, len(reply)
 		reply, c = p.server().Execute(s, args, reply)
 		cut = cut || c
+		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
+			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
+		}
 		if len(args) > 5 && strings.HasSuffix(args[5], votesWord) { // the new marker: the node gets its vote
 			l.c.w.check.look()
 		}

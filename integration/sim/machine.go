@@ -24,10 +24,15 @@ type machine struct {
 
 func newMachine(w *world) *machine { return &machine{w: w, disturbed: -time.Hour, paused: -time.Hour} }
 
-// clocks returns the machine's clocks for a pool that is made now.
+// clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an earlier pool has missed.
 func (m *machine) clocks() clock.Source {
-	epoch := time.Now()
+	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(0))))
 	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: &m.missed}
+}
+
+// now reads the clock by which the machine's locks end.
+func (m *machine) now() time.Duration {
+	return m.w.now() + time.Duration(m.ahead.Load()+m.missed.Load())
 }
 
 // boot reads the clock, and then stands still if the process is frozen. The worst place to stop is between the reading and its use. boot

@@ -30,13 +30,15 @@ func newNemesis(w *world) *nemesis {
 	switch w.plan.Class {
 	case minority:
 		x.victims = x.some()
-		x.kinds = append(x.kinds, nodeFaults...)
+		x.kinds = slices.Concat(nodeFaults, []fault{stranger})
 	case storm:
-		x.kinds = slices.Concat(nodeFaults, machineFaults, clockFaults[:2])
+		x.kinds = slices.Concat(nodeFaults, machineFaults, clockFaults[:2], operatorFaults)
 	case isolation:
-		x.kinds = append(x.kinds, machineFaults...)
+		x.kinds = slices.Concat(machineFaults, operatorFaults, []fault{stranger})
+	case operator:
+		x.kinds = slices.Concat(operatorFaults, []fault{deletion, stranger})
 	case amnesia:
-		x.kinds = slices.Concat(crowdFaults, forgetFaults, linkFaults)
+		x.kinds = slices.Concat(crowdFaults, forgetFaults, linkFaults, operatorFaults)
 	case clocks:
 		x.victims = x.some()
 		x.kinds = append(x.kinds, clockFaults...)

@@ -43,10 +43,12 @@ type node struct {
 
 // process is one server process. Packets to a process that is over are lost.
 type process struct {
-	lapsed atomic.Int64                // when it began, or was flushed: it may have forgotten what was there before
-	at     atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
-	over   atomic.Bool
-	conns  []net.Conn // in order of arrival, because they are cut in it: the order of a map differs in each process. Guarded by node.mu
+	lapsed   atomic.Int64                // when it began, or was flushed: it may have forgotten what was there before
+	at       atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
+	replaced moment                      // a replica was promoted in its place
+	frozen   gate                        // it alone stands still
+	over     atomic.Bool
+	conns    []net.Conn // in order of arrival, because they are cut in it: the order of a map differs in each process. Guarded by node.mu
 }
 
 func newProcess(s *peer.Server, lapsed time.Duration) *process {
@@ -71,7 +73,12 @@ func newNode(w *world, i int) *node {
 			n.Fields[strconv.Itoa(int(stripe(name)))] = fmt.Sprintf("%016d", w.epoch.Add(3*time.Hour).UnixMicro())
 		}
 	}
-	n.Clear() // nothing is held yet
+	if w.plan.Bounded {
+		n.Info["connected_slaves"], n.Info["min_slaves_good_slaves"] = "2", "2"
+	}
+	if i < w.plan.Nodes {
+		n.Clear() // nothing is held yet
+	}
 	n.keys, n.fields = n.Server.Snapshot()
 	return n
 }
@@ -79,6 +86,7 @@ func newNode(w *world, i int) *node {
 // wait waits until the process runs. It returns false if the process is over.
 func (n *node) wait(p *process) bool {
 	n.frozen.pass(always)
+	p.frozen.pass(always)
 	return !p.over.Load()
 }
 
@@ -154,6 +162,7 @@ func (n *node) crash() {
 // end ends a process.
 func (n *node) end(p *process) {
 	p.over.Store(true)
+	p.frozen.open()
 	n.cut(p)
 }
 

@@ -9,7 +9,9 @@ import (
 type plan struct {
 	Seed        uint64
 	Class       class
+	Scenario    *scenario // plays in place of random callers and faults; nil in most schedules
 	Nodes, Need int
+	Unused      int // empty servers beside the nodes, which only a longer list names
 	Clients     int
 	Workers     int // of each client
 	TTL         time.Duration
@@ -19,6 +21,7 @@ type plan struct {
 	Delay       time.Duration // one way, on average
 	Calm        time.Duration // between faults, on average
 	Failover    time.Duration // for how long an old master may go on; 0: the nodes have no replicas
+	Bounded     bool          // the masters have min-replicas-to-write, so clients can tell an old one, however long it goes on
 	Clocks      time.Duration // by how much the nodes' clocks are wrong, at most
 	Ahead       bool          // the counters are ahead of the nodes' clocks, which were wrong once
 	Callers     int           // of each client, beside the workers: they come all at once
@@ -39,13 +42,15 @@ const (
 	clocks    class = "clocks"    // nodes' clocks step and run at wrong rates
 	amnesia   class = "amnesia"   // many nodes forget, at once or one after the other
 	alone     class = "alone"     // the only node fails over, again and again: no lock is lost
+	operator  class = "operator"  // locks are revoked and deleted, pools end, clients have other settings; nodes and machines are well
 	busy      class = "busy"      // nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails
 )
 
 func newPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, actorPlan<<32))
 	p := plan{Seed: seed}
-	p.Class = pick(r, []class{calm, minority, minority, storm, storm, storm, storm, isolation, isolation, isolation, clocks, amnesia, amnesia, amnesia, amnesia, alone})
+	p.Class = pick(r, []class{calm, minority, minority, storm, storm, storm, storm, isolation, isolation, isolation, clocks, amnesia, amnesia, amnesia, amnesia, alone,
+		operator, operator})
 	p.Nodes = pick(r, []int{1, 3, 3, 4, 5, 5, 5, 5})
 	if p.Class == minority || p.Class == clocks { // a single node may never be away
 		p.Nodes = max(3, p.Nodes)
@@ -74,16 +79,23 @@ func newPlan(seed uint64) plan {
 	if p.Class == alone {
 		p.Calm = 2 * p.TTL
 	}
-	switch seed % 17 { // so that the schedules of all other seeds stay as they are
+	switch seed % 17 {
 	case 9:
 		p.burden(r)
-	case 3:
-		p.Reads = true
-	case 8:
-		p.HandsOver = true
+	case 3, 8:
+		return scenarios[(seed/17*2+seed%17/8)%uint64(len(scenarios))].plan(seed, r)
+	default:
+		p.Reads, p.HandsOver = r.IntN(2) == 0, r.IntN(3) == 0
+		p.Bounded = p.Failover >= 3*time.Second && r.IntN(3) > 0 // no setting of the servers keeps a shorter F
+		if r.IntN(4) == 0 || p.Class == clocks && r.IntN(2) == 0 {
+			p.Delay = between(r, p.Delay, p.farthest())
+		}
 	}
 	return p
 }
+
+// farthest returns the longest delay at which the nodes answer in time, also for a lock with half the TTL.
+func (p plan) farthest() time.Duration { return min(p.NodeTimeout, p.TTL/8) / 6 }
 
 // burden turns p into a plan of class busy. A node answers in time, even behind a full pipeline of another client.
 func (p *plan) burden(r *rand.Rand) {
@@ -101,13 +113,40 @@ func (p *plan) burden(r *rand.Rand) {
 
 // gentle returns whether no holder of a lock may notice any of the faults.
 func (p plan) gentle() bool {
-	return p.Class == calm || p.Class == minority || p.Class == clocks || p.Class == alone || p.Class == busy
+	return p.steady() || p.Class == minority || p.Class == clocks || p.Class == alone || p.Class == busy
 }
+
+// steady returns whether every request is answered in time.
+func (p plan) steady() bool { return p.Class == calm || p.Class == operator }
+
+// durable returns whether the nodes keep every key for as long as they were told to.
+func (p plan) durable() bool { return p.steady() || p.Class == isolation || p.Class == busy }
+
+// config returns the settings of the keyspace's clients.
+func (p plan) config() config {
+	return config{nodes: p.Nodes, need: p.Need, guard: p.TTL, failover: p.Failover}
+}
+
+// name returns what the report counts the schedule as.
+func (p plan) name() class {
+	if p.Scenario != nil {
+		return p.Scenario.name
+	}
+	return p.Class
+}
+
+// directed stands for all scenarios.
+const directed class = "directed"
+
+func (p plan) is(c class) bool { return p.name() == c || c == directed && p.Scenario != nil }
 
 // spare returns how many nodes may be away without anybody noticing.
 func (p plan) spare() int { return p.Nodes - p.Need }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// fork returns a source of randomness for another goroutine.
+func fork(r *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
 
 // between returns a random duration, at least low and less than high.
 func between(r *rand.Rand, low, high time.Duration) time.Duration {

@@ -27,7 +27,7 @@ func play(t *testing.T, seed uint64, tr *trace) outcome {
 	}
 	p := newPlan(seed)
 	o := outcome{Seed: seed, Stats: NewStats()}
-	o.Stats.Classes[p.Class]++
+	o.Stats.Classes[p.name()]++
 	cryptotest.SetGlobalRandom(t, seed) // tokens and the names in queues: their order decides now and then
 	// A collection in the middle would be another source of chance.
 	runtime.GC()

@@ -23,11 +23,10 @@ const (
 	envSeed      = "SEED"      // of the first schedule; default 1
 	envSchedules = "SCHEDULES" // how many; default 20
 	envDuration  = "DURATION"  // go on for that long instead
-	envTrace     = "TRACE"     // print what happened
-	envClass     = "CLASS"     // schedules of this class alone
+	envTrace     = "TRACE"     // print what happened; 2: with every script call
+	envClass     = "CLASS"     // schedules of this class or scenario alone
 	envWorker    = "SIM_WORKER"
 	envStep      = "SIM_STEP"
-	envOverlay   = "SIM_OVERLAY" // what makes a mutant's simulator exact
 )
 
 func number(env string, other uint64) uint64 {
@@ -41,10 +40,11 @@ func number(env string, other uint64) uint64 {
 type settings struct {
 	first, count uint64
 	duration     time.Duration // 0: all of them
+	class        class         // of these seeds, only those of a class or scenario; empty: all
 }
 
 func fromEnvironment(t *testing.T) settings {
-	s := settings{first: number(envSeed, 1), count: number(envSchedules, 20)}
+	s := settings{first: number(envSeed, 1), count: number(envSchedules, 20), class: class(os.Getenv(envClass))}
 	if d := os.Getenv(envDuration); d != "" {
 		var err error
 		s.duration, err = time.ParseDuration(d)
@@ -62,7 +62,7 @@ func TestSimulation(t *testing.T) {
 	}
 	if os.Getenv(envTrace) != "" {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a worker, or the schedule would be another
-		tr := &trace{}
+		tr := &trace{scripts: number(envTrace, 1) > 1}
 		o := play(t, number(envSeed, 1), tr)
 		for _, l := range tr.lines {
 			fmt.Println(l)
@@ -77,15 +77,16 @@ func TestSimulation(t *testing.T) {
 	})
 	fmt.Print(stats.Report(time.Since(began), found))
 	require.Empty(t, found)
+	require.Positive(t, stats.Schedules, "no seed in the range has that class")
 }
 
 // playAll spreads seeds over worker processes and calls tell every ten seconds.
 func playAll(t *testing.T, s settings, tell func(*Stats, []Violation)) (*Stats, []Violation) {
-	workers := min(uint64(runtime.NumCPU()), s.count)
+	workers := min(uint64(runtime.GOMAXPROCS(0)), s.count)
 	outcomes := make(chan outcome)
 	var running sync.WaitGroup
 	for i := range workers {
-		running.Go(func() { worker(t, os.Args[0], s, i, workers, outcomes, nil) })
+		running.Go(func() { worker(t, s, i, workers, outcomes) })
 	}
 	go func() { running.Wait(); close(outcomes) }()
 	stats := NewStats()
@@ -115,8 +116,8 @@ func playAll(t *testing.T, s settings, tell func(*Stats, []Violation)) (*Stats, 
 // too.
 const stuckAfter = 3 * time.Minute
 
-// worker plays every step-th seed in a process of the given simulator until stop is closed, and reads the outcomes.
-func worker(t *testing.T, exe string, s settings, i, step uint64, outcomes chan<- outcome, stop <-chan struct{}) {
+// worker plays every step-th seed in a process of its own, and reads the outcomes.
+func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	read, write, err := os.Pipe()
@@ -124,9 +125,10 @@ func worker(t *testing.T, exe string, s settings, i, step uint64, outcomes chan<
 		t.Error(err)
 		return
 	}
-	cmd := exec.CommandContext(ctx, exe, "-test.run", "^TestWorker$", "-test.timeout", "0")
+	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run", "^TestWorker$", "-test.timeout", "0")
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", envWorker+"=1", envSeed+"="+strconv.FormatUint(s.first+i, 10),
-		envStep+"="+strconv.FormatUint(step, 10), envSchedules+"="+strconv.FormatUint((s.count-i+step-1)/step, 10), envDuration+"="+s.duration.String())
+		envStep+"="+strconv.FormatUint(step, 10), envSchedules+"="+strconv.FormatUint((s.count-i+step-1)/step, 10), envDuration+"="+s.duration.String(),
+		envClass+"="+string(s.class))
 	cmd.ExtraFiles = []*os.File{write}
 	var said beginning
 	cmd.Stdout, cmd.Stderr = &said, &said
@@ -149,13 +151,6 @@ func worker(t *testing.T, exe string, s settings, i, step uint64, outcomes chan<
 		}
 		next = o.Seed + step
 		outcomes <- o
-		select {
-		case <-stop:
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-			return
-		default:
-		}
 	}
 	stuck.Stop()
 	if err := cmd.Wait(); err != nil {
@@ -184,7 +179,7 @@ func TestWorker(t *testing.T) {
 	began := time.Now()
 	only := class(os.Getenv(envClass))
 	for i := range count {
-		if only != "" && newPlan(number(envSeed, 1)+i*step).Class != only {
+		if only != "" && !newPlan(number(envSeed, 1)+i*step).is(only) {
 			continue
 		}
 		if duration > 0 && time.Since(began) > duration {

@@ -50,7 +50,7 @@ func (r *record) said(token string) votes {
 }
 
 // listen records the answers of a process. A vote vouches for nothing if the process may have forgotten keys less than a guard and F
-// earlier, whatever the node's marker said.
+// earlier, whatever the node's marker said, or if it was replaced more than F earlier.
 func (n *node) listen(process *process) {
 	p, s := n.w.plan, process.server()
 	isOld := s != n.Server
@@ -61,7 +61,7 @@ func (n *node) listen(process *process) {
 				lowest = min(lowest, counter(s, stripe))
 			}
 			n.votes.change(token, func(v *votes) {
-				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover {
+				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
 					v.until = max(v.until, now+ttl)
 				}
 				if fence > 0 && (v.answer == 0 || fence < v.answer) {
@@ -102,7 +102,7 @@ func (k *checker) vouched(h *hold, now time.Time) {
 			vouch++
 		}
 	}
-	if vouch < k.w.plan.Nodes/2+1 {
+	if vouch < h.c.majority() {
 		k.violate(ruleVouched, "%v, by %d nodes", h, vouch)
 	}
 }
@@ -116,9 +116,9 @@ func (k *checker) carried(h *hold) {
 			carry++
 		}
 	}
-	need := k.w.plan.Need
-	if h.adopted { // a majority meets every later owner, too
-		need = k.w.plan.Nodes/2 + 1
+	need := h.c.need
+	if h.method == byAdopt { // a majority meets every later owner, too
+		need = h.c.majority()
 	}
 	if carry < need {
 		k.violate(ruleCarried, "%v, carried by %d nodes", h, carry)

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
@@ -18,21 +19,25 @@ type waiting struct {
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 }
 
-func (k *checker) waits(c *client, resources []string, fair, reads bool) *waiting {
+// asks notes that a call begins. Call answered when it has its lock or has given up; only the first time counts.
+func (k *checker) asks(c *client, what call) (answered func(got bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	w := &waiting{c: c, resources: resources, fair: fair, reads: reads, began: k.w.now()}
-	k.calls[w] = true
-	return w
-}
-
-// waited notes that a call has its lock, or has given up.
-func (k *checker) waited(w *waiting, got bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.calls, w)
-	if got {
-		k.inOrder(w)
+	c.calls.Add(1)
+	w := &waiting{c: c, resources: what.names, fair: what.fair, reads: what.reads, began: k.w.now()}
+	shares := what.outer != nil && what.outer.valid(time.Now())
+	if what.method != byTry && what.method != byAdopt && !shares && !c.isStranger() {
+		k.calls[w] = true
+	}
+	var once sync.Once
+	return func(got bool) {
+		once.Do(func() { c.calls.Add(-1) })
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		waited := k.calls[w]
+		if delete(k.calls, w); waited && got {
+			k.inOrder(w)
+		}
 	}
 }
 

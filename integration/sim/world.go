@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/redlock/redlock"
 )
 
 // world is one schedule: nodes, machines with clients, the network between them, and what goes wrong.
@@ -17,16 +15,18 @@ type world struct {
 	epoch   time.Time
 	nodes   []*node
 	clients []*client
+	pools   []*pool // all that ever were; guarded by the checker's mutex
 	check   *checker
 	stats   *Stats
 	trace   *trace
 
-	ctx    context.Context // ends with the schedule's time
-	stop   context.CancelFunc
-	quiet  atomic.Bool    // the network does no harm any more
-	wrong  atomic.Bool    // a node's clock was set, or ran at a wrong rate
-	behind sync.WaitGroup // what happens later: ends of faults, replays
-	wires  sync.WaitGroup // connections
+	ctx     context.Context // ends with the schedule's time
+	stop    context.CancelFunc
+	quiet   atomic.Bool    // the network does no harm any more
+	wrong   atomic.Bool    // a node's clock was set, or ran at a wrong rate
+	callers sync.WaitGroup // whoever uses a pool
+	behind  sync.WaitGroup // what happens later: ends of faults, replays
+	wires   sync.WaitGroup // connections
 }
 
 // now returns the virtual time since the schedule began.
@@ -54,29 +54,23 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	w.ctx, w.stop = context.WithTimeout(context.Background(), p.Time)
 	defer w.stop()
 	w.check = newChecker(w)
-	for i := range p.Nodes {
+	for i := range p.Nodes + p.Unused {
 		w.nodes = append(w.nodes, newNode(w, i))
 	}
 	for i := range p.Clients {
-		w.clients = append(w.clients, newClient(w, i))
+		w.clients = append(w.clients, newClient(w, i, p.config()))
 	}
 	w.logf("plan %+v", p)
 
-	// 1. Clients work while the nemesis breaks things.
-	var work sync.WaitGroup
-	for _, c := range w.clients {
-		for i := range p.Workers {
-			work.Go(func() { c.work(c.index*p.Workers + i) })
-		}
+	// 1. Clients work while things break.
+	w.callers.Go(w.check.watch)
+	if p.Scenario != nil {
+		p.Scenario.play(newStage(w))
+		w.stop()
+	} else {
+		w.improvise()
 	}
-	if w.plan.Class == busy {
-		for _, c := range w.clients {
-			work.Go(c.rush)
-		}
-	}
-	work.Go(func() { newNemesis(w).run() })
-	work.Go(w.check.watch)
-	work.Wait()
+	w.callers.Wait()
 
 	// 2. Repair everything. Then all leftover keys must go.
 	w.quiet.Store(true)
@@ -86,10 +80,8 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	w.check.leftovers()
 
 	// 3. The end.
-	for _, c := range w.clients {
-		for _, p := range c.pools {
-			_ = p.Close()
-		}
+	for _, p := range w.pools {
+		_ = p.Close()
 	}
 	for _, n := range w.nodes {
 		n.crash()
@@ -102,6 +94,19 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	stats.Simulated += w.now()
 	stats.Schedules++
 	return w.check.found
+}
+
+// improvise starts random callers, and lets the nemesis draw faults until the time is up.
+func (w *world) improvise() {
+	for _, c := range w.clients {
+		for i := range w.plan.Workers {
+			w.callers.Go(func() { c.work(c.index*w.plan.Workers + i) })
+		}
+		if w.plan.Class == busy {
+			w.callers.Go(c.rush)
+		}
+	}
+	newNemesis(w).run()
 }
 
 // mend repairs everything that the nemesis left broken.
@@ -138,6 +143,8 @@ func (w *world) logf(format string, args ...any) {
 
 // trace keeps the events of a schedule, for somebody who examines it.
 type trace struct {
+	scripts bool // also every script call, and its reply
+
 	mu    sync.Mutex
 	lines []string
 }
@@ -146,13 +153,6 @@ func (t *trace) add(at time.Duration, text string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines = append(t.lines, fmt.Sprintf("%12.6f  %s", at.Seconds(), text))
-}
-
-// options returns the settings of a client's pool.
-func (w *world) options(c *client) []redlock.Option {
-	p := w.plan
-	return []redlock.Option{redlock.WithTTL(p.TTL), redlock.WithNodeTimeout(p.NodeTimeout), redlock.WithQuorum(redlock.AtLeast(p.Need)),
-		redlock.WithRestartGuard(p.TTL), redlock.WithFailover(p.Failover), redlock.WithRetry(p.Retry, 10*p.Retry), redlock.WithLabel(c.name), redlock.WithLogger(nil)}
 }
 
 // clocksAgree returns whether the nodes' clocks differ by less than a guard, and always did. Then they keep fences in order even if the

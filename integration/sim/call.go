@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redlock/redlock"
+)
+
+// call is one request for a lock. Its parts are drawn independently, so every option meets every kind of lock.
+type call struct {
+	terms
+	method  method
+	names   []string
+	reads   bool
+	works   bool     // the caller works inside Lock.Do; Pool.Do and Pool.Lead imply it
+	insists bool     // it calls Unlock again after ErrNotReleased
+	outer   *hold    // the lock in the call's ctx, which it shares by WithNested
+	handoff *handoff // what it adopts
+}
+
+// method is how a call asks.
+type method string
+
+const (
+	byLock  method = "Lock"
+	byTry   method = "TryLock"
+	byDo    method = "Do"
+	byLead  method = "Lead"
+	byAdopt method = "Adopt"
+)
+
+// terms are the options of a call. Zero leaves an option out.
+type terms struct {
+	ttl, lease, maxHold, minHold, retry time.Duration
+	fair, nested                        bool
+}
+
+// drawCall returns any call for these resources that the API can express.
+func (p plan) drawCall(r *rand.Rand, names []string) call {
+	k := call{terms: p.drawTerms(r), names: names, method: pick(r, []method{byLock, byLock, byLock, byTry})}
+	k.works, k.insists = r.IntN(3) == 0, r.IntN(10) == 0
+	switch {
+	case len(names) > 1:
+	case p.Reads && r.IntN(2) == 0:
+		k.reads = true
+	case r.IntN(3) == 0:
+		k.method = pick(r, []method{byDo, byDo, byLead})
+	}
+	return k
+}
+
+// drawTerms returns any combination of options that the library accepts.
+func (p plan) drawTerms(r *rand.Rand) terms {
+	t := terms{fair: r.IntN(4) == 0, nested: r.IntN(8) == 0}
+	life := p.TTL
+	if r.IntN(8) == 0 && p.Class != alone { // there it must outlast a failover
+		life = p.TTL / 2
+		t.ttl = life
+	}
+	longest := 2 * p.TTL
+	switch r.IntN(8) {
+	case 0:
+		t.lease, longest = life, life*9/10
+	case 1:
+		t.maxHold = between(r, p.TTL/2, 2*p.TTL)
+		longest = t.maxHold
+	}
+	if r.IntN(12) == 0 {
+		t.minHold = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8}))
+	}
+	if r.IntN(8) == 0 {
+		t.retry = between(r, p.Retry, 2*p.Retry)
+	}
+	return t
+}
+
+func (t terms) options() (all []redlock.LockOption) {
+	add := func(given bool, o redlock.LockOption) {
+		if given {
+			all = append(all, o)
+		}
+	}
+	add(t.ttl > 0, redlock.WithTTL(t.ttl))
+	add(t.lease > 0, redlock.WithLease(t.lease))
+	add(t.maxHold > 0, redlock.WithMaxHold(t.maxHold))
+	add(t.minHold > 0, redlock.WithMinHold(t.minHold))
+	add(t.retry > 0, redlock.WithRetry(t.retry, 5*t.retry))
+	add(t.fair, redlock.WithFair())
+	add(t.nested, redlock.WithNested())
+	return all
+}
+
+func (t terms) String() string {
+	return fmt.Sprintf("ttl %v lease %v max %v min %v fair %v", t.ttl, t.lease, t.maxHold, t.minHold, t.fair)
+}
+
+// limited returns whether the lock ends by itself.
+func (t terms) limited() bool { return t.lease > 0 || t.maxHold > 0 }
+
+// with makes a call, runs body under its lock, and unlocks. The checker sees every step. It returns an error only if body did not run.
+func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
+	check, pool, began := c.w.check, c.pool.Load(), c.w.now()
+	var outerLost bool
+	if k.outer != nil {
+		pool, outerLost = k.outer.pool, k.outer.isLost()
+	}
+	answered := check.asks(c, k)
+
+	// 1. What happens under the lock. Lead may do it several times.
+	var h *hold
+	k.works = k.works || k.method == byDo || k.method == byLead
+	under := func(l *redlock.Lock) {
+		answered(true)
+		h = &hold{Lock: l, call: k, c: c, pool: pool, began: began}
+		if outerLost {
+			check.report(ruleNested, "%s got %v within %v", c.name, k.names, k.outer)
+		}
+		if check.took(h) {
+			c.machine.thaw()
+			body(h)
+			c.machine.thaw()
+		}
+		check.gave(h)
+		began = c.w.now()
+	}
+	fn := func(ctx context.Context) error { under(redlock.FromContext(ctx)); return nil }
+
+	// 2. The call.
+	var err error
+	switch k.method {
+	case byDo:
+		err = pool.Do(ctx, k.names[0], fn, k.options()...)
+	case byLead:
+		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
+	default:
+		var l *redlock.Lock
+		if l, err = k.acquire(ctx, pool.Pool); err != nil {
+			break
+		}
+		var result error
+		if k.works {
+			result = l.Do(fn)
+		}
+		if h == nil { // also if the lock had ended before Do could begin
+			k.works = false
+			under(l)
+		}
+		err = errors.Join(result, l.Unlock(ctx))
+		if errors.Is(err, redlock.ErrNotReleased) && k.insists {
+			_ = l.Unlock(ctx)
+		}
+	}
+
+	// 3. Its result.
+	if h != nil {
+		check.result(h, err)
+		return nil
+	}
+	answered(false)
+	c.w.stats.failed()
+	c.w.logf("%s did not get %v by %s, asked at %v: %v", c.name, k.names, k.method, began, err)
+	if outerLost && !errors.Is(err, redlock.ErrLost) && !errors.Is(err, redlock.ErrClosed) {
+		check.report(ruleNested, "%s asked for %v within %v: %v", c.name, k.names, k.outer, err)
+	}
+	return err
+}
+
+// acquire makes a call that returns a handle.
+func (k call) acquire(ctx context.Context, p *redlock.Pool) (*redlock.Lock, error) {
+	switch opts := k.options(); {
+	case k.method == byAdopt:
+		return p.Adopt(ctx, k.handoff.text, opts...)
+	case k.reads && k.method == byTry:
+		return p.TryRLock(ctx, k.names[0], opts...)
+	case k.reads:
+		return p.RLock(ctx, k.names[0], opts...)
+	case k.method == byTry:
+		return p.TryMultiLock(ctx, k.names, opts...)
+	default:
+		return p.MultiLock(ctx, k.names, opts...)
+	}
+}

@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock"
+)
+
+// These checks are about how a lock ends: a loss is reported in time, has a cause, and is never hidden.
+
+// gave notes that the caller is done with a handle, right before it is unlocked or handed off.
+func (k *checker) gave(h *hold) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if h.ended {
+		return
+	}
+	k.covered(h)
+	if h.works && h.pool.isClosed() { // Close leaves the keys of running work to expire
+		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+k.w.plan.TTL)
+	}
+	h.owesLoss, h.ended = k.evidentLoss(h), true
+	k.w.logf("%s gives back %v fence %d", h.c.name, h.resources, h.fence)
+}
+
+// evidentLoss returns why the call that ends h now cannot miss that the lock is lost; "" if it can, or if it is not. k.mu must be held.
+func (k *checker) evidentLoss(h *hold) string {
+	p := k.w.plan
+	isShared := slices.ContainsFunc(k.held, func(other *hold) bool { return other != h && other.Token() == h.Token() && !other.ended })
+	switch how := k.tampered[h.Token()]; {
+	case h.isLost():
+		return "it was lost before"
+	case h.pool.isClosed():
+		if h.works && !h.clouded() && h.pool.closed.ago() > p.TTL {
+			return "its work outlasted the pool by more than a TTL"
+		}
+	case !p.steady() || isShared || h.root.minHold > 0: // no release is sent, or its answers may be lost
+	case how == revoked:
+		return "it was revoked"
+	case how == deleted:
+		return "its key was deleted"
+	}
+	return ""
+}
+
+// result checks what Unlock, Do, Lead or Handoff returned for a handle that was used.
+func (k *checker) result(h *hold, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var lost *redlock.LostError
+	switch {
+	case h.c.gone():
+	case errors.Is(err, redlock.ErrHeld), errors.Is(err, redlock.ErrNoQuorum), errors.Is(err, redlock.ErrClosed):
+		k.violate(ruleBegun, "%v: %v", h, err)
+	case errors.As(err, &lost):
+		k.caused(h, lost)
+	case h.owesLoss != "":
+		k.violate(ruleHidden, "%v: %s, but the result is %v", h, h.owesLoss, err)
+	}
+}
+
+// interrupted checks the end of a lock at the moment in which its holder learns of it.
+func (k *checker) interrupted(h *hold) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var lost *redlock.LostError
+	switch cause := context.Cause(h.Context()); {
+	case h.ended:
+	case errors.As(cause, &lost):
+		k.w.stats.Lost++
+		k.w.logf("%s lost %v fence %d: %v", h.c.name, h.resources, h.fence, lost)
+		k.punctual(h)
+		k.caused(h, lost)
+	case !h.pool.isClosed():
+		k.violate(ruleCause, "%v, though its pool is open", h)
+	}
+}
+
+// punctual checks that a loss that is reported now is not late. k.mu must be held.
+func (k *checker) punctual(h *hold) {
+	now, disturbed := k.w.now(), k.since(h)
+	allowed := time.Millisecond
+	if now-disturbed < 2*k.tick() {
+		allowed = k.tick()
+	}
+	if late := now - max(now+time.Until(h.ValidUntil()), disturbed); late > allowed && !h.late && !h.clouded() && !h.corrected() {
+		k.violate(ruleTold, "%v, told %v late", h, late)
+	}
+}
+
+// caused checks a loss in a schedule that should lose no lock. k.mu must be held.
+func (k *checker) caused(h *hold, lost *redlock.LostError) {
+	p := k.w.plan
+	rivals := strings.Contains(lost.Error(), "is not ours there any more") || strings.Contains(lost.Error(), "did not hold the key")
+	switch {
+	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
+	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
+	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
+	case rivals && (p.Class == clocks || lost.Reason != redlock.LossTaken): // nodes were taken away, and rivals occupied the spare ones
+	default:
+		k.violate(ruleCause, "%v: %v", h, lost)
+	}
+}
+
+// told checks that a holder learns of the end of its lock in time: within a tick of that end, or of the moment in which its process went
+// on.
+func (k *checker) told(h *hold, now time.Time) {
+	if h.ended || h.late || h.clouded() || h.pool.isClosed() || h.c.machine.standing() > 0 {
+		return
+	}
+	select {
+	case <-h.Lost():
+		return
+	default:
+	}
+	over := k.w.now() - max(k.w.now()+h.ValidUntil().Sub(now), k.since(h))
+	if over > k.tick() {
+		h.late = true
+		k.violate(ruleTold, "%v, over for %v", h, over)
+	}
+}
+
+// since returns when the holder's process last went on after it stood still.
+func (k *checker) since(h *hold) time.Duration {
+	disturbed, paused := h.c.machine.since()
+	return max(disturbed, paused)
+}
+
+// tick returns how late a process may notice the end of a lock if it did not run at that moment: a tick of the pool's longest TTL.
+func (k *checker) tick() time.Duration {
+	return max(time.Millisecond, min(time.Second, k.w.plan.TTL/10)) + 2*time.Millisecond
+}

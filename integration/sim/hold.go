@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock"
+)
+
+// hold is a handle that a client has got.
+type hold struct {
+	*redlock.Lock
+	call
+	c        *client
+	pool     *pool
+	began    time.Duration // when the call began; of a nested handle, the outermost call
+	extended moment        // Extend was last called
+
+	// Set by checker.took, then read-only.
+	root      *hold // the outermost handle of its lock: nested handles are one owner
+	resources []string
+	got       time.Duration // when the call returned
+	fence     uint64
+	missed    int64 // how much time the machine's clocks had missed by then
+
+	// Guarded by the checker's mutex.
+	deadline  time.Duration // the latest that the handle has shown, by its machine's clock
+	keepUntil time.Duration // the end of its minimum hold, by the same clock
+	ended     bool          // its caller is done with it, or its process is gone
+	late      bool          // its lateness was reported
+	over      bool          // a check has found that its time was up
+	owesLoss  string        // why the call that ends it must return ErrLost; empty if it need not
+}
+
+// clouded returns whether the machine's clocks have stood still since the lock was asked for. Until the pool learns of that, it believes
+// in its lock for too long. Its documentation says so.
+func (h *hold) clouded() bool {
+	_, paused := h.c.machine.since()
+	return h.began < paused
+}
+
+// corrected returns whether the pool has put its clocks forward since it got the lock. Then its locks ended earlier by that much, at
+// once. The pool also does so if nobody can tell whose clock went wrong.
+func (h *hold) corrected() bool { return h.c.machine.missed.Load() > h.missed }
+
+// valid returns whether the holder has a right to believe in its lock. The question has no effect on the lock.
+func (h *hold) valid(now time.Time) bool {
+	return !h.ended && !h.clouded() && h.ValidUntil().After(now)
+}
+
+// isLost returns whether the pool has reported a loss, or the deadline has passed. Unlike Err, it does not end the lock.
+func (h *hold) isLost() bool {
+	if cause := context.Cause(h.Context()); cause != nil {
+		return errors.Is(cause, redlock.ErrLost)
+	}
+	return !h.ValidUntil().After(time.Now())
+}
+
+func (h *hold) String() string {
+	return fmt.Sprintf("%s %s %s fence %d (asked %v, got %v, valid for %v, ended by %v)", h.c.name, h.method, strings.Join(h.resources, "+"),
+		h.fence, h.began, h.got, time.Until(h.ValidUntil()), context.Cause(h.Context()))
+}

@@ -1,0 +1,103 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/token"
+)
+
+// operatorFaults end locks and pools under running work. They cost no safety, whatever else goes wrong.
+var operatorFaults = []fault{
+	{"lock revoked", 3, func(x *nemesis) bool { return x.revoke(x.shuffled()) }},
+	{"revocation interrupted", 1, func(x *nemesis) bool { return x.revoke(x.shuffled()[:x.rng.IntN(x.w.plan.Nodes)]) }},
+	{"pool closed", 1, func(x *nemesis) bool { return x.client().redeploy(0) }},
+	{"pool shut down", 1, func(x *nemesis) bool { return x.client().redeploy(1 + x.spell()) }},
+}
+
+// deletion lets a rival in, so the lock is no owner from then on. But its holder must learn of the loss.
+var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
+	h := x.w.check.anyValid(x.rng)
+	if h == nil {
+		return false
+	}
+	key := keyOf(pick(x.rng, h.resources))
+	x.logf("%s of %.6s is deleted", key, h.Token())
+	for _, n := range x.w.nodes {
+		if owners := n.Tokens(key); slices.Contains(owners, h.Token()) {
+			x.w.check.tamper(shaken, owners...)
+			n.Do(func() { delete(n.Keys, key) })
+		}
+	}
+	x.w.check.tamper(deleted, h.Token())
+	return true
+}}
+
+// tampering is what an operator has done to a token, from the least to the worst.
+type tampering int
+
+const (
+	untouched tampering = iota
+	marked              // revoked on some nodes: it may be lost
+	revoked             // on all that had it: it is lost, but still keeps others out
+	shaken              // deleted on some nodes: it may be lost, and others may get in
+	deleted             // on all
+)
+
+// tamper notes what has happened to tokens.
+func (k *checker) tamper(how tampering, tokens ...string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, t := range tokens {
+		k.tampered[t] = max(k.tampered[t], how)
+	}
+}
+
+// revoke does to one key of a held lock what token.Revoke does: it marks the nodes one by one, and then makes all marks last equally long.
+func (x *nemesis) revoke(nodes []*node) bool {
+	h := x.w.check.anyValid(x.rng)
+	if h == nil || len(nodes) == 0 {
+		return false
+	}
+	key := keyOf(pick(x.rng, h.resources))
+	x.logf("%s of %.6s is revoked on %d nodes", key, h.Token(), len(nodes))
+	var longest time.Duration
+	for _, n := range x.w.nodes {
+		longest = max(longest, n.keepsOut(key, h.Token()))
+	}
+	var done []*node
+	for _, n := range nodes {
+		time.Sleep(between(x.rng, 0, x.w.plan.Delay))
+		if owners := n.Tokens(key); !n.isDown() && slices.Contains(owners, h.Token()) {
+			x.w.check.tamper(marked, owners...)
+			longest, done = max(longest, n.mark(key, h.Token(), longest)), append(done, n)
+		}
+	}
+	if len(nodes) < x.w.plan.Nodes {
+		return true
+	}
+	for _, n := range done {
+		if isMark(n.value(key)) {
+			n.mark(key, h.Token(), longest)
+		}
+	}
+	if len(done) > x.w.plan.Nodes/2 {
+		x.w.check.tamper(revoked, h.Token())
+	}
+	return true
+}
+
+// mark puts the token's revocation mark into a key, and returns how long it lasts: no longer than the guard.
+func (n *node) mark(key, value string, least time.Duration) (lasts time.Duration) {
+	id := token.ID(value)
+	bits, rest, _ := strings.Cut(strings.TrimPrefix(value, token.Reader), " ")
+	n.Do(func() {
+		lasts = min(max(least, n.Keys[key].Expires.Sub(n.Now())), n.w.plan.TTL)
+		n.Keys[key] = peer.Value{S: strings.Repeat("!", len(bits)-len(id)) + id + " " + rest, Expires: n.Now().Add(lasts)}
+	})
+	return lasts
+}
+
+func isMark(value string) bool { return strings.HasPrefix(value, "!") }

@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/peer"
+)
+
+// owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An owner is a valid handle, work that the
+// library has started and whose deadline has not passed, or a minimum hold. k.mu must be held.
+func (k *checker) owns(h *hold) time.Duration {
+	if h.clouded() || h.c.gone() || k.tampered[h.Token()] >= shaken {
+		return 0
+	}
+	now := h.c.machine.now()
+	if left := time.Until(h.ValidUntil()); left > 0 && !h.ended {
+		h.deadline = now + left
+		return left
+	}
+	switch {
+	case h.works && !h.ended:
+		return h.deadline - now
+	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched: // a minimum hold ends with a loss, which no handle shows
+		return 0
+	case k.w.plan.Class == calm && !h.limited(): // every renewal succeeds, so it is an owner at this moment
+		return min(time.Nanosecond, h.keepUntil-now)
+	}
+	return min(h.deadline, h.keepUntil) - now
+}
+
+// overlaps checks that nobody else owns one of h's resources. k.mu must be held.
+func (k *checker) overlaps(h *hold) {
+	if k.owns(h) <= 0 {
+		return
+	}
+	for _, other := range k.held {
+		if other.root == h.root || h.reads && other.reads {
+			continue
+		}
+		for _, r := range h.resources {
+			if slices.Contains(other.resources, r) && k.owns(other) > 0 {
+				k.violate(ruleOwners, "%q: %v and %v", r, other, h)
+				return
+			}
+		}
+	}
+}
+
+// covered checks that a majority keeps others out for as long as h counts as an owner. It needs no rival to find a key that was released
+// or shortened too early. k.mu must be held.
+func (k *checker) covered(h *hold) {
+	left := k.owns(h)
+	if left <= 0 || !k.w.plan.durable() {
+		return
+	}
+	for _, r := range h.resources {
+		covering := 0
+		for _, n := range k.w.nodes {
+			if n.keepsOut(keyOf(r), h.Token()) >= left {
+				covering++
+			}
+		}
+		if covering < h.c.majority() {
+			k.violate(ruleCovered, "%v owns %q for another %v, but only %d nodes keep it for so long", h, r, left, covering)
+			return
+		}
+	}
+}
+
+// keepsOut returns for how long a key keeps the token's rivals out. A revocation mark does that, too.
+func (n *node) keepsOut(key, token string) (left time.Duration) {
+	n.Do(func() {
+		v, ok := n.Get(key)
+		ends := v.Expires.UnixMilli()
+		switch {
+		case !ok:
+			return
+		case v.S == peer.Reading:
+			ends = min(ends, v.Readers[token])
+		case v.S != token && !isMark(v.S):
+			return
+		}
+		left = time.UnixMilli(ends + 1).Sub(n.Now())
+	})
+	return left
+}

@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// pool is one of the pools that a client has in its life.
+type pool struct {
+	*redlock.Pool
+	c *client
+
+	refuses     moment      // Close or Shutdown is called
+	closes      moment      // from then on it may end its locks
+	closed      moment      // that call has returned
+	unconfirmed atomic.Bool // ... with an error: keys may stay until they expire
+	sawClock    moment      // it has last reported a wrong clock
+}
+
+// moment is a point in virtual time. The zero moment never comes.
+type moment struct{ at atomic.Pointer[time.Time] }
+
+func (m *moment) in(d time.Duration) { at := time.Now().Add(d); m.at.Store(&at) }
+
+// ago is negative while the moment has not come.
+func (m *moment) ago() time.Duration {
+	if at := m.at.Load(); at != nil {
+		return time.Since(*at)
+	}
+	return -clock.Forever
+}
+
+func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
+
+// begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps its locks.
+func (c *client) begin() {
+	var clients []*redis.Client
+	for _, l := range c.links[:c.nodes] {
+		r := redis.NewClient(&redis.Options{Addr: l.n.name, Dialer: l.dial})
+		defer r.Close() // the pool makes its own connections
+		clients = append(clients, r)
+	}
+	w, p := c.w, &pool{c: c}
+	w.check.mu.Lock() // also for clock.Simulate
+	defer w.check.mu.Unlock()
+	clock.Simulate = c.machine.clocks
+	defer func() { clock.Simulate = nil }()
+	var err error
+	p.Pool, err = redlock.New(clients, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
+		redlock.WithQuorum(redlock.AtLeast(c.need)), redlock.WithRestartGuard(c.guard), redlock.WithFailover(c.failover),
+		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(fmt.Sprintf("%s#%d", c.name, len(w.pools))), redlock.WithLogger(nil),
+		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
+			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)
+			p.sawClock.in(0)
+		}}))
+	if err != nil {
+		panic(err)
+	}
+	w.pools = append(w.pools, p)
+	c.pool.Store(p)
+}
+
+// redeploy ends the client's pool in the background, and then makes a new one. It returns false if that is not possible now.
+func (c *client) redeploy(grace time.Duration) bool {
+	p := c.pool.Load()
+	if p.refuses.ago() >= 0 || c.machine.standing() > 0 || c.gone() {
+		return false
+	}
+	p.refuses.in(0)
+	c.w.callers.Go(func() {
+		p.end(grace)
+		c.machine.thaw()
+		c.begin()
+	})
+	return true
+}
+
+// end calls Shutdown with a grace period, or Close if there is none.
+func (p *pool) end(grace time.Duration) {
+	w := p.c.w
+	w.logf("  ! %s ends its pool within %v", p.c.name, grace)
+	w.check.look() // the last deadlines that its handles show
+	p.closes.in(grace)
+	var err error
+	if grace > 0 {
+		ctx, cancel := context.WithTimeout(always, grace)
+		defer cancel()
+		err = p.Shutdown(ctx)
+	} else {
+		err = p.Close()
+	}
+	w.logf("%s has closed its pool: %v", p.c.name, err)
+	p.closed.in(0)
+	p.unconfirmed.Store(err != nil)
+	if took := p.closes.ago(); w.plan.steady() && took > 2*w.plan.NodeTimeout {
+		w.check.report(ruleClose, "%s took %v to close", p.c.name, took)
+	}
+	w.check.look()
+}
