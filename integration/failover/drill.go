@@ -276,7 +276,7 @@ func (d *drill) awaitVote(next *servers.Server) {
 	})
 	d.voted = time.Now()
 	if err != nil {
-		d.problem("%s: %s grants no locks", d.kind.Name, next.Addr())
+		d.slow("%s: %s grants no locks; margin %d, nodes %+v", d.kind.Name, next.Addr(), d.early.margin(), d.early.pool.Stats().Nodes)
 		return
 	}
 	d.say("%s grants locks", next.Addr())
