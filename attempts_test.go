@@ -74,7 +74,7 @@ func TestUnlockAdmitsExactlyOneWaitingWriter(t *testing.T) {
 // Once an offer has expired, any call could take the key out of order.
 func TestAFairMultiLockPassesOnAnOfferThatItCannotUse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
+		ps := newPeers(t, 1)
 		slowly(ps)
 		holder, several, next := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		a := mustLock(t, holder)

@@ -34,12 +34,13 @@ func TestHandedOverKeyScript(t *testing.T) {
 			require.NotEqual(t, "handoff", s.c.Get(bg, "a").Val())
 			require.Equal(t, int64(0), reply)
 		},
-		"is given back only where it was adopted": func(t *testing.T, s shell) {
+		"is not given back where it is missing": func(t *testing.T, s shell) {
 			require.NoError(t, s.c.Set(bg, "a", "handoff", ten).Err())
 			require.True(t, adopts(s))
-			_, err := s.free("mine", "<handoff", "a", "missing")
+			require.NoError(t, s.c.Del(bg, "a").Err())
+			_, err := s.free("mine", "<handoff", "a")
 			require.NoError(t, err)
-			s.has(ten, "a", "handoff")
+			s.has(0)
 		},
 	} {
 		t.Run(name, func(t *testing.T) { scripts(t, claim) })

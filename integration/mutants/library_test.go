@@ -1,18 +1,20 @@
 package mutants
 
 const (
-	lines   = "internal/waiting/waiting.go"
-	voter   = "internal/voters/voter.go"
-	restore = "internal/voters/restore.go"
-	voters  = "internal/voters/voters.go"
-	serving = "internal/voters/server.go"
+	lines    = "internal/waiting/waiting.go"
+	voter    = "internal/voters/voter.go"
+	restore  = "internal/voters/restore.go"
+	voters   = "internal/voters/voters.go"
+	serving  = "internal/voters/server.go"
+	founding = "internal/voters/founding.go"
+	mandate  = "internal/voters/mandate.go"
 )
 
 // libraryMutants edit the library's Go code.
 var libraryMutants = []mutant{
 	// Validity.
 	{"no check of the time that an acquire took",
-		one("quorum.go", "if r.verdict == won && left > 0 && why != ErrClosed {", "if r.verdict == won && left > -clock.Forever && why != ErrClosed {"),
+		one("quorum.go", "won && left > 0", "won && left > -clock.Forever"),
 		check{".", "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"clock read before the last reply",
 		one("quorum.go", "	now := q.clock.Now()\n	left := a.remaining(now)\n	if r.verdict == won", "	now := r.start\n	left := a.remaining(now)\n	if r.verdict == won"),
@@ -49,10 +51,10 @@ var libraryMutants = []mutant{
 		one("quorum.go", "token.New(q.fences.Time(now), req.label)", `"the call of "+req.since.String()`),
 		check{".", "TestEachAttemptHasANewToken", "a token was reused"}},
 	{"no undo of unanswered nodes",
-		one("quorum.go", "if may[i] = s.mayHold; s.mayHold {", "if may[i] = s.holds; s.holds {"),
+		one("release.go", "if may[i] = s.mayHold; s.mayHold {", "if may[i] = s.holds; s.holds {"),
 		check{".", "TestARequestThatLandsLateIsUndone", "require.Zero(t, leftovers(ps))"}},
 	{"written again after Unlock",
-		one("round.go", "(a.phase == dead || r.begun", "(r.begun"),
+		one("round.go", "(a.phase > held || r.begun", "(r.begun"),
 		check{".", "TestAnAcquireStillQueuedAtUnlockIsDropped", "written after Unlock"}},
 	{"undone before its latest second",
 		one("internal/node/undo.go", "case v.Kind == Granted && second > u.latest:", "case v.Kind == Granted && second > 0:"),
@@ -78,7 +80,7 @@ var libraryMutants = []mutant{
 		one("internal/node/node.go", "		if r.Op == Acquire && r.From == \"\" {", "		if r.Op != Release {"),
 		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:4]"}},
 	{"lost lock not given back",
-		one("quorum.go", "	q.startRelease(a, nil)\n	if a.handsOver {", "	if a.handsOver {"),
+		one("loss.go", "q.startRelease(a, nil)", ""),
 		check{".", "TestMaxHoldEndsALock", "Zero(t, leftovers(ps))"}},
 
 	// Fences.
@@ -120,7 +122,7 @@ var libraryMutants = []mutant{
 		one(restore, "	case now < over:\n", "	case now < over && false:\n"),
 		check{".", "TestAnotherRestartBeginsTheGuardAnew", "[]bool{false, true, true, true, true}, grants("}},
 	{"F not added to the guard",
-		one(voters, "o.Drift.Stretch(min(o.Guard, clock.Forever) + min(o.Failover, clock.Forever))", "o.Drift.Stretch(min(o.Guard, clock.Forever))"),
+		one("internal/voters/agreement.go", " + min(a.Failover, clock.Forever)", ""),
 		check{".", "TestPromotedReplicasThatDoNotKnowALockGiveItToNobody/3", "a promoted replica votes after"}},
 	{"run_id alone taken for the run",
 		one(serving, `f["run_id"] + "-" + promoted`, `f["run_id"] + "-" + noPromotion`),
@@ -129,10 +131,10 @@ var libraryMutants = []mutant{
 		one(voter, "first step\n	v.chooseMarker()\n", "first step\n"),
 		check{".", "TestAnAcquireResentToARestartedServerGetsNoVote", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"missing marker taken for a new keyspace",
-		one(restore, "	case forgot:\n		v.writeNonce(c)\n", "	case v.found == \"\":\n		v.replace(c, v.votingMarker(), nil)\n	case forgot:\n		v.writeNonce(c)\n"),
+		one(restore, "case m.isLegacy():", `case v.found == "": v.replace(c, v.votingMarker(), note{}, nil); case m.isLegacy():`),
 		check{".", "TestAFlushOfAMajorityIsNotAFirstUse", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"counters not given to a node that lost its own",
-		one(restore, "		if ok {\n			v.replace(c, v.votingMarker(), counters)\n", "		if ok {\n			clear(counters)\n			v.replace(c, v.votingMarker(), counters)\n"),
+		one(restore, "note{}, counters)", "note{}, nil)"),
 		check{".", "TestANodeIsHealedWithTheHighestCountersOfAMajority", "any three of the four others"}},
 	{"counters that nobody can tell do not leap",
 		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()/2) {", "	if highest <= fence.Max+micros {"),
@@ -143,4 +145,93 @@ var libraryMutants = []mutant{
 	{"the only node's renewals do not count while it waits",
 		one(voters, "len(vs.nodes) > 1 || left <=", "len(vs.nodes) > 0 || left <="),
 		check{".", "TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster/found out soon", "row.kept, l.Valid()"}},
+
+	// Clients that disagree.
+	{"a pool founds beside a dissenting node",
+		one(founding, "case other.dissents(), other.kind", "case other.kind"),
+		check{".", "TestAListThatGrewIsRefusedAndWritesNothing", "a refused pool wrote a marker"}},
+	{"a pool founds before all nodes have answered",
+		one(founding, "if !vs.allHeardLocked(i) && (", "if false && ("),
+		check{".", "TestAStrayClientChangesNothingOnNodesThatRestarted", "a refused pool wrote a marker"}},
+	{"init of some nodes speaks for all",
+		one(founding, "case other.kind == ownNonce && partly:", "case false && partly:"),
+		check{".", "TestInitOfSomeNodesDoesNotSpeakForOneThatLostItsData", "two owners"}},
+	{"a foreign nonce that vanishes is forgotten",
+		one(founding, "max(vs.disputed, time.Duration(vs.quarantined", "max(0, time.Duration(vs.quarantined"),
+		check{".", "TestAFounderWaitsAgainWhereAForeignNonceVanishes", "two owners"}},
+	{"a foreign nonce is replaced after the shorter wait",
+		one(founding, "c.since+vs.longerWait(c)+grace", "c.since+vs.watch+grace"),
+		check{".", "TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait", "replaced before the longer wait"}},
+	{"another process's quarantine is ignored",
+		one(founding, "case c.kind == ownNonce && c.note.quarantine > 0:\n\t\tvs.quarantined", "case false:\n\t\tvs.quarantined"),
+		check{".", "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
+	{"an acquire under way ignores the quarantine",
+		one("quorum.go", " && !q.isQuarantined(a.from)", ""),
+		check{".", "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
+	{"fewer nodes than init had are accepted",
+		one("internal/voters/claim.go", "c.note.nodes > len(vs.nodes)", "false"),
+		check{".", "TestAPoolWithFewerNodesThanInitHadIsRefused", "a part of the list got a lock"}},
+	{"migrated to a shorter guard",
+		one("internal/voters/claim.go", " && terms.Guard <= vs.Guard", ""),
+		check{".", "TestAMigrationThatCannotWorkChangesNothing", "migrated"}},
+
+	// Old masters.
+	{"an open connection needs no mandate",
+		one(voter, "if v.NoMandate() != nil {", "if false {"),
+		check{".", "TestAConnectionThatOutlivesAFreezeGetsNoVote", "an old master votes after F"}},
+	{"a mandate outlasts F",
+		one(mandate, "return vs.term() - clock.Elapsed(", "return 2*vs.term() - clock.Elapsed("),
+		check{".", "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
+	{"a mandate counts from the acknowledgement",
+		one(mandate, "m.given, m.from = true, p.began", "m.given, m.from = true, began"),
+		check{".", "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
+	{"no master needs a mandate",
+		one(mandate, "&& s.replicas.required && s.fault == nil", "&& s.replicas.required && false"),
+		check{".", "TestAnOldMasterThatWakesWithoutLagHasNoVote", "two owners"}},
+	{"an acknowledgement from before the probe counts",
+		one("internal/voters/replicas.go", "each.offset > offset", "each.offset >= offset"),
+		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
+	{"one replica of many is enough",
+		one("internal/voters/replicas.go", "return n >= r.needed()", "return n >= 1"),
+		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
+
+	// How a lock ends.
+	{"Close releases under running work",
+		one("work.go", "if u.running > 0 {", "if u.running < 0 {"),
+		check{".", "TestCloseReleasesNothingUnderRunningWork", "released under running work"}},
+	{"Do releases under other work of its handle",
+		one("work.go", "l.retired && l.running == 0", "l.retired"),
+		check{".", "TestDoUnlocksAfterTheLastWorkOfItsHandle", "released under running work"}},
+	{"a lost lock frees its other keys at once",
+		one("nested.go", "return a.users != nil && a.remaining(now) > 0", "return false"),
+		check{".", "TestALostLockKeepsItsOtherKeysUntilTheLastUnlock", "released under running work"}},
+	{"a call within a lost lock gets a new one",
+		one("nested.go", "case l.loss != nil:", "case false:"),
+		check{".", "TestACallWithinALostLockGetsNoNewOne", "work ran within a lost lock"}},
+	{"Unlock ignores the answers to its release",
+		one("release.go", "r.Judged = owned && a.unlocker != nil;", "r.Judged = false;"),
+		check{".", "TestUnlockFindsALossSinceTheLastRenewal", "lock lost"}},
+	{"Unlock ignores nodes that never had the lock",
+		one("loss.go", "if !s.mayHold && r.q.voters.Votes(i) {", "if false && !s.mayHold && r.q.voters.Votes(i) {"),
+		check{".", "TestDoTellsThatARivalHadTheLock", "lock lost"}},
+	{"a renewal that nobody awaits hides a loss",
+		one("round.go", "if unclaimed != nil {", "if unclaimed != nil && false {"),
+		check{".", "TestARenewalThatNobodyAwaitsHidesNoLoss", "pause == 0, l.Valid()"}},
+	{"one mark makes a loss a revocation",
+		one("loss.go", "t.revoked > 0 && n-t.revoked-holding < need", "t.revoked > 0"),
+		check{".", "TestALossIsARevocationOnlyIfRivalsStayOut", "an operator has revoked it"}},
+	{"a resent release proves a loss",
+		one("internal/node/reply.go", "(!r.Resent || r.unrun)", "true"),
+		check{".", "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
+
+	// Handoff.
+	{"a handoff is spent while a try is open",
+		one("adopt.go", "\t\t\topen++", "\t\t\tgone++"),
+		check{".", "TestAStringIsNotSpentWhileATryIsOpen", "the handoff is spent"}},
+	{"a handoff restarts the lock's validity",
+		one("handoff.go", "r.countsFrom = &confirmed", "_ = confirmed"),
+		check{".", "TestEveryLimitHoldsThroughAHandoff", "ErrHandoffSpent, fault"}},
+	{"a handoff's keys outlast its limit",
+		one("handoff.go", "r.Millis = max(1,", "_ = max(1,"),
+		check{".", "TestEveryLimitHoldsThroughAHandoff", "ErrHandoffSpent, fault"}},
 }

@@ -97,8 +97,8 @@ var scriptMutants = []mutant{
 		one(queueLua, "not (from or err)", "not err"),
 		check{"integration", "TestHandedOverKeyScript/is not prolonged over an offer", "NotEqual("}},
 	{"who did not get it sets it where it is missing",
-		one(queueLua, "owner ~= '' and owner == token and pcall('SET'", "(missing or owner == token) and pcall('SET'"),
-		check{"integration", "TestHandedOverKeyScript/is given back only where it was adopted", "s.has(ten"}},
+		one(queueLua, "if owner ~= '' and owner == token then", "if missing or owner == token then"),
+		check{"integration", "TestHandedOverKeyScript/is not given back where it is missing", "s.has(0)"}},
 
 	// Markers.
 	{"marker replaced without comparing",
@@ -124,4 +124,20 @@ var scriptMutants = []mutant{
 	{"marks of a revoked lock end at different times",
 		one(revokeLua, "tonumber(ARGV[2])", "0"),
 		check{"integration", "TestAllMarksOfARevokedLockLastAsLongAsTheLongest", "40, c.PTTL("}},
+
+	// Requests that arrive late.
+	{"a late acquire shortens a reader's lease",
+		one(queueLua, "'NX', ends, token)", "ends, token)"),
+		check{"integration", "TestALateAcquireShortensNoReader", "the key ends with its reader"}},
+	{"a key is given back with the adopter's expiry",
+		one(queueLua, "pcall('SET', key, place, 'PX', string.format('%.0f', left))", "pcall('SET', key, place, 'KEEPTTL')"),
+		check{"integration", "TestAKeyIsGivenBackOnlyWhileItsTryIsOpen", "with the expiry that it had"}},
+
+	// Losses.
+	{"unlock hides that the key is another's",
+		one(queueLua, "lacks = revoked and 4 or lacks or 0", ""),
+		check{"integration", "TestUnlockScriptReportsAMissingToken/writer", "the loss is hidden"}},
+	{"unlock hides that a reader is gone",
+		one(queueLua, "if removed == 0 then", "if false then"),
+		check{"integration", "TestUnlockScriptReportsAMissingToken/reader", "the loss is hidden"}},
 }
