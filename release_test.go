@@ -100,6 +100,7 @@ func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
 		ps := newPeers(t, 3)
 		l := mustLock(t, handoffPool(t, ps, WithLogger(nil)))
 		time.Sleep(time.Second)
+		synctest.Wait() // no node is busy reading its clock, so the renewal leaves for all
 		deleteOn(ps[:2], l, "a")
 		far(ps[:1], 50*time.Millisecond)
 		ctx, cancel := context.WithTimeout(bg, time.Millisecond)
@@ -108,7 +109,6 @@ func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
 		time.Sleep(pause)
 		require.Equal(t, pause == 0, l.Valid())
 		requireLost(t, l.Unlock(bg), LossTaken)
-		synctest.Wait()
 	})
 }
 

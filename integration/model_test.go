@@ -52,7 +52,7 @@ func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	ear := subscribed(t, server.Addr())
 	calls := map[string]int{}
-	rapid.Check(t, func(rt *rapid.T) {
+	agree := func(rt *rapid.T) {
 		p := &pair{t: rt, conn: conn, r: bufio.NewReader(conn), ear: ear, model: peer.NewServer(), digest: map[string]string{}}
 		p.begin()
 		for range rapid.IntRange(1, 100).Draw(rt, "steps") {
@@ -70,10 +70,13 @@ func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 			}
 			p.compare()
 		}
-	})
-	for _, reply := range []string{"granted", "granted with another fence", "denied", "late", "not steady", "marker", "used up", "WRONGTYPE", "1", "2", "3", "0", "-2", "missing", "took an offer", "denied by an offer", "denied by a reader", "one more reader", "adopted", "not adopted", "prolonged", "not prolonged", "unlocked", "absent"} {
-		require.Positive(t, calls[reply], "no call was answered with %q: %v", reply, calls)
 	}
+	unseen := []string{"granted", "granted with another fence", "denied", "late", "not steady", "marker", "used up", "WRONGTYPE", "1", "2", "3", "0", "-2", "missing", "took an offer", "denied by an offer", "denied by a reader", "one more reader", "adopted", "not adopted", "prolonged", "not prolonged", "unlocked", "absent"}
+	for i := 0; i < 5 && len(unseen) > 0 && !t.Failed(); i++ { // some replies are rare
+		rapid.Check(t, agree)
+		unseen = slices.DeleteFunc(unseen, func(reply string) bool { return calls[reply] > 0 })
+	}
+	require.Empty(t, unseen, "no call was answered with these: %v", calls)
 }
 
 const stateName = "redlock:node"

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,7 +41,7 @@ func TestReadersOfSeveralProcessesKeepAWriterOut(t *testing.T) {
 		}
 		w := awaits(t, c)
 		r.eachHears(1)
-		require.Less(t, w.takes(first), promptly)
+		assert.Less(timing.Sensitive(t), w.takes(first), promptly)
 		for _, i := range all {
 			require.Empty(t, r.readers(i))
 		}
