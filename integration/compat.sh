@@ -1,75 +1,75 @@
 #!/usr/bin/env bash
 # Runs the tests of this package and of failovers on the servers of several Debian releases, one server after the other. It writes the table
-# in docs/operations.md and takes half an hour. With SHORT=1 it runs a few tests on the oldest and the newest server, and writes nothing.
+# in docs/operations.md and takes half an hour. With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
+# ./runner says which failures get a second try.
+#
+# A server that cannot be fetched is reported as not tested. That fails the full run, and a short one that has tested no server at all.
 set -euo pipefail
 cd "$(dirname "$0")"
 servers=("bullseye redis-server" "bookworm redis-server" "trixie redis-server" "trixie valkey-server" "forky valkey-server")
-packages=(. ./failover)
-tests=.
-if [ -n "${SHORT:-}" ]; then
-	servers=("${servers[0]}" "${servers[-1]}")
-	packages=(.)
-	tests='^Test((Acquire|Renew|Release)Script|QueuesInTheScripts|AUserWithTheLeastRightsCanDoEverything|WaitingEndsWithTheReleaseElsewhere)$'
-fi
+[ -z "${SHORT:-}" ] || servers=("${servers[0]}" "${servers[-1]}")
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
-for server in "${servers[@]}"; do ./fetch.sh $server >/dev/null & done
-go test -race -c -o "$bin/" .
-[ -n "${SHORT:-}" ] || go test -c -o "$bin/" ./failover # failovers are timed
+for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
+go build -o "$bin/" ./runner
+go test -vet=off -race -c -o "$bin/" .
+go test -vet=off -c -o "$bin/" ./failover # failovers are timed
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 wait
 
-# run PACKAGE TEST... runs these tests, and keeps what they say in $logs.
-run() {
-	cd "$1" && shift
-	local IFS='|'
-	"$bin/$(basename "$PWD").test" -test.v -test.timeout 10m -test.run "^($*)\$" >"$(mktemp "$logs/XXXXXX")" 2>&1 || true
+# plan SERVER prints the runner's plan. In the short one each test has its own line, so that one that was renamed is missed.
+plan() {
+	echo "stage 3"
+	if [ -z "${SHORT:-}" ]; then
+		"$bin/integration.test" -test.list ^Test | xargs -n 10 | sed -E 's/ /|/g; s/.*/processes . ^(&)$/'
+		echo "stage 1"
+		echo "processes ./failover ."
+		return
+	fi
+	if [[ $1 = *valkey* ]]; then
+		printf 'processes ./failover ^Test%s$\n' AnOldMasterThatWakesMakesNoSecondOwner ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked
+	fi
+	printf 'processes . ^Test%s$\n' {Acquire,Renew,Release}Script QueuesInTheScripts AUserWithTheLeastRightsCanDoEverything WaitingEndsWithTheReleaseElsewhere
 }
-export -f run
 
-# remaining lists the tests that have neither passed nor been skipped, each behind its package.
-remaining() {
-	for package in "${packages[@]}"; do
-		(cd "$package" && "$bin/$(basename "$PWD").test" -test.list "$tests" | sed -n "s|^Test|$package &|p")
-	done | grep -vwFf <(grep -ohP '^--- (PASS|SKIP): \K\w+' -r "$logs") || true
-}
+# tests PATTERN lists the tests that have such a line in the runner's results.
+tests() { awk -F'\t' "/$1/ { print \$2 }" "$bin/results" | sort -u; }
 
 table='| server | Debian | tests passed | what differs, or was not tested |\n|---|---|---|---|\n'
+differs='this server differs: '
 failed=
+untested=0
 for server in "${servers[@]}"; do
-	if ! REDLOCK_REDIS_SERVER=$(./fetch.sh $server); then
-		echo "$server: this mirror does not have it, so it was not tested"
-		[ -n "${SHORT:-}" ] || exit 1
+	binary=$(cat "$bin/$server")
+	if [ -z "$binary" ]; then
+		untested=$((untested + 1))
+		table+="| ${server#* } | ${server% *} | none | **not tested:** it could not be fetched |\n"
 		continue
 	fi
-	logs=$bin/${server/ /-}
-	mkdir "$logs"
-	export bin logs REDLOCK_REDIS_SERVER REDLOCK_TEST_PROVIDER=processes
 
-	# 1. Tests wait most of the time, so two processes share them. A test that failed runs again, alone, up to three times: another process may
-	# have taken its time. A broken promise is never a matter of time.
-	remaining | sed -n 's/^\. //p' | xargs -n 10 -P 2 bash -c 'run . "$@"' run
-	remaining | sed -n 's/^\.\/failover //p' | xargs -r -n 1 bash -c 'run ./failover "$@"' run
-	for _ in 1 2 3; do
-		if grep -rqE 'TWO OWNERS|DATA RACE|^panic|^fatal error' "$logs"; then break; fi
-		remaining | xargs -r -L 1 bash -c 'run "$@"' run
-	done
+	# 1. Run.
+	version=$("$binary" --version | sed -E 's/ server v=([^ ]*).*/ \1/')
+	echo "$version"
+	plan "$server" >"$bin/plan"
+	: >"$bin/results"
+	failures=
+	if ! REDLOCK_REDIS_SERVER=$binary "$bin/runner" -bin "$bin" -results "$bin/results" <"$bin/plan"; then
+		failed=1
+		failures=" **fails:** $(tests ^FAIL | xargs)"
+	fi
 
 	# 2. What came of it. A test that left something out has not passed.
-	failures=$(remaining | cut -d' ' -f2)
-	differences=$(cat "$logs"/* | sed -n 's/.*this server differs: //p' | sort -u | paste -sd';' | sed 's/;/; /g')
-	partly=$(cat "$logs"/* | awk '/^=== RUN/ { split($3, name, "/") } /this server differs: / { print name[1] }' | sort -u)
-	all=$({ cat "$logs"/* | grep -oP '^--- (PASS|FAIL): \K\w+'; echo "$partly"; } | sort -u | wc -w)
-	if [ -n "$failures" ]; then
-		failed=1
-		grep -rlE '^--- FAIL|^panic' "$logs" | xargs ls -t | head -n "$(wc -w <<<"$failures")" | xargs cat
-		differences+=" **fails:** $(xargs <<<"$failures")"
-	fi
-	version=$("$REDLOCK_REDIS_SERVER" --version | sed -E 's/ server v=([^ ]*).*/ \1/')
-	row="| $version | ${server% *} | $((all - $(wc -w <<<"$partly $failures"))) of $all | $differences |"
-	table+="$row\n"
-	echo "$row"
+	differences=$(sed -n "s/.*$differs//p" "$bin/results" | sort -u | paste -sd';' | sed 's/;/; /g')
+	all=$(tests "^PASS|^FAIL|$differs" | wc -l)
+	table+="| $version | ${server% *} | $((all - $(tests "^FAIL|$differs" | wc -l))) of $all | $differences$failures |\n"
 done
+printf '\n%b' "$table"
+
+if [ $untested -gt 0 ]; then
+	echo "NOT TESTED: $untested of ${#servers[@]} servers could not be fetched"
+	if [ -z "${SHORT:-}" ] || [ $untested -eq ${#servers[@]} ]; then exit 1; fi
+fi
 
 # 3. The table, between its two marks.
 if [ -z "${SHORT:-}" ]; then
