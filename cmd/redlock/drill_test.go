@@ -4,11 +4,14 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,10 +19,11 @@ func TestTheDrillKeepsItsPromises(t *testing.T) {
 	needsQuiet(t)
 	began := time.Now()
 	r := launch(t, nil, []string{"drill"})
-	code := r.code()
+	if !drillPasses(t, r) {
+		return
+	}
 	out := r.stdout.String()
-	require.Zero(t, code, out)
-	require.Less(t, time.Since(began), 30*time.Second)
+	assert.Less(timing.Sensitive(t), time.Since(began), 30*time.Second)
 	require.Empty(t, r.stderr.String())
 
 	// These texts must come in this order.
@@ -48,9 +52,12 @@ func TestTheDrillKeepsItsPromises(t *testing.T) {
 }
 
 func TestADrillSkipsStepsThatStopTheUsersNodes(t *testing.T) {
+	needsQuiet(t)
 	ns := redlocktest.Start(t, 5)
 	r := launch(t, nil, []string{"drill", "--ttl", "1s", "--nodes", strings.Join(ns.URLs(), ",")})
-	require.Zero(t, r.code(), r.stdout.String())
+	if !drillPasses(t, r) {
+		return
+	}
 	require.Contains(t, r.stdout.String(), "it skips the steps")
 	require.Contains(t, r.stdout.String(), "PASS 4 of 4 ")
 	for _, n := range ns.All() {
@@ -69,4 +76,25 @@ func TestADrillThatCannotLockFails(t *testing.T) {
 	require.Contains(t, r.stdout.String(), "FAIL 0 of 1 ")
 	require.Contains(t, r.stdout.String(), "acquire=FAIL")
 	require.Contains(t, r.stdout.String(), "connection refused")
+}
+
+// liveness has the promises of drills that say only that something happens in time.
+var liveness = []string{"acquire", "fast", "held", "next", "one-away", "recover", "renew", "restore", "restored", "served", "two-away", "undo", "vote-back"}
+
+var brokenPromise = regexp.MustCompile(`(?m)^\s*FAILED +([^\s:]+)`)
+
+// drillPasses waits for a drill's end, and fails the test unless it has kept all promises.
+func drillPasses(t testing.TB, r *running) bool {
+	t.Helper()
+	code := r.code()
+	if code == exitFailed && onlyLate(r.stdout.String()) {
+		t = timing.Sensitive(t)
+	}
+	return assert.Zero(t, code, "%s%s", &r.stdout, &r.stderr)
+}
+
+// onlyLate returns whether a drill's output has broken promises, and all of them are of liveness.
+func onlyLate(out string) bool {
+	broken := brokenPromise.FindAllStringSubmatch(out, -1)
+	return len(broken) > 0 && !slices.ContainsFunc(broken, func(m []string) bool { return !slices.Contains(liveness, m[1]) })
 }

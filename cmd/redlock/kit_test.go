@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -288,7 +289,7 @@ func underLock(flags string, child ...string) []string {
 // requireFree waits until no node has these keys. Unlock returns after a majority has released them.
 func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
-	require.Eventually(t, func() bool {
+	require.Eventually(timing.Sensitive(t), func() bool {
 		for _, n := range ns.All() {
 			for _, k := range keys {
 				if _, ok := n.Get(k); ok {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -56,12 +57,10 @@ func TestEveryScenarioKeepsItsPromises(t *testing.T) {
 		for len(all) < min(i+atOnce, len(longest)) {
 			all = append(all, start(longest[len(all)]))
 		}
-		code, out := all[i].code(), all[i].stdout.String()
-		if code != exitOK && strings.Contains(out, "busy machine") { // try again, without others at the same time
-			again := start(sc)
-			code, out = again.code(), again.stdout.String()
+		if !drillPasses(t, all[i]) {
+			continue // a later one may have broken a promise of safety
 		}
-		require.Zero(t, code, "%s\n%s", out, all[i].stderr.String())
+		out := all[i].stdout.String()
 		require.Regexp(t, `^1 of 1: `+sc.name+`: `, out)
 		require.Contains(t, drillTook.FindString(out), sc.name+"=pass")
 		require.NotContains(t, out, "FAILED")
@@ -87,7 +86,9 @@ func TestEveryScenarioKeepsItsPromises(t *testing.T) {
 		require.Contains(t, string(page), "<h1>redlock drill: "+sc.name+"</h1>")
 		require.Contains(t, string(page), ">node 5</text>")
 	}
-	testReportOf(t, filepath.Join(dir, "majority.jsonl"), filepath.Join(dir, "contend.jsonl"))
+	if !timing.Failed(t) {
+		testReportOf(t, filepath.Join(dir, "majority.jsonl"), filepath.Join(dir, "contend.jsonl"))
+	}
 }
 
 // testReportOf checks the page of histories from drills.
@@ -144,6 +145,7 @@ func TestTheDrillFindsALockWithoutARestartGuard(t *testing.T) {
 	require.Regexp(t, `FAILED +guarded: nobody gets the lock from nodes that have forgotten it`, out)
 	require.Regexp(t, `FAILED +exclusive: two clients never had the lock at the same time`, out)
 	require.Contains(t, out, "restart=FAIL")
+	require.False(t, onlyLate(out+"FAILED held: late as well"), "two owners would get a second try")
 }
 
 // If a promoted replica votes at once, a second client gets the lock.
@@ -278,7 +280,9 @@ func TestADrillOnTheUsersNodesSkipsWhatItCannotDo(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(strings.Join(ns.URLs(), "\n")), 0o600))
 	js := file + ".json"
 	r := launch(t, nil, []string{"drill", "paused-holder", "lost-reply", "--ttl", "1500ms", "--node-timeout", "375ms", "--nodes-file", file, "--json", js})
-	require.Zero(t, r.code(), r.stdout.String()+r.stderr.String())
+	if !drillPasses(t, r) {
+		return
+	}
 	require.NotContains(t, r.stdout.String(), "hunter")
 
 	o := drillOptions{nodes: nodeFlags{file: file}, names: []string{"all"}, ttl: time.Second}

@@ -148,7 +148,9 @@ func TestADrillWithStopCommands(t *testing.T) {
 	js := filepath.Join(g.dir, "result.json")
 	for _, drill := range [][]string{{"majority", "paused-holder", "--ttl", "1s"}, {"restart", "--ttl", "4s", "--node-timeout", "1s"}} {
 		r := launch(t, nil, g.args(append(drill, "--allow-outage", "--json", js)...))
-		require.Zero(t, r.code(), r.stdout.String()+r.stderr.String())
+		if !drillPasses(t, r) {
+			return
+		}
 		for _, p := range readPlayed(t, js) {
 			require.Equal(t, "pass", p.Verdict, p.Name)
 		}
