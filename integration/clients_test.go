@@ -11,6 +11,8 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -82,7 +84,7 @@ func TestAnyClientsGiveTheSameOutcomes(t *testing.T) {
 					}
 					return nil
 				})
-				require.Less(t, awaitLoss(t, l), slack)
+				assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
 				requireLost(t, l.Err(), redlock.LossSilence)
 			})
 		})
@@ -194,6 +196,7 @@ func TestPoolsThatCannotBeSafeAreRefused(t *testing.T) {
 func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		for n, failures := range map[int]int{1: 0, 2: 0, 4: 1} {
+			r.startOver()
 			var rec recorder
 			p := r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.observer()))
 			warm(t, p)
@@ -210,6 +213,7 @@ func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 			r.gone()
 		}
 		for _, n := range []int{3, 5} {
+			r.startOver()
 			var rec recorder
 			warm(t, r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.observer())))
 			require.Empty(t, rec.of("warning"))

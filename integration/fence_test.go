@@ -187,7 +187,8 @@ func (r *rig) counter(i int) uint64 {
 }
 
 // Three processes pass a lock around. The servers' counters begin an hour ahead of the clocks, so the fences that the
-// processes propose are useless. Only the counters keep the order, whichever server forgets them.
+// processes propose are useless. Only the counters keep the order, whichever server forgets them. There is no guard, so
+// a server that forgot votes at once, without the counters of the others.
 func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	onReal(t, func(t *testing.T, outer *rig) {
 		const ttl, each = 5 * time.Second, 400
@@ -197,7 +198,8 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		for i := range r.Len() {
 			require.NoError(t, r.Server(i).Client().HSet(bg, "lock:"+stateKey, stripeOf("a"), ahead).Err())
 		}
-		p := outer.poolOf(r.URLs(), redlock.WithTTL(ttl))
+		p := outer.open(r.URLs(), redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
+		t.Setenv(holderGuardEnv, "0s")
 		var holders []*process
 		for range 3 {
 			h := r.holder(r.URLs(), ttl)

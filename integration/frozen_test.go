@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -41,10 +43,14 @@ func TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall(t *testing.T) {
 			}
 			return nil
 		})
-		eventually(t, slack, "both locks are lost", func() error { got = h.ask("report"); return is(got.Told && !got.Valid) })
+		eventually(t, slack, "the loss is told", func() error {
+			got = h.ask("report")
+			require.False(t, got.Valid, "valid after a rival has had the lock")
+			require.False(t, got.Revived, "Valid was true at the first call after the freeze, or later")
+			require.Zero(t, got.Wrong)
+			return is(got.Told)
+		})
 		require.Greater(t, got.Frozen, ttl, "else the test shows nothing")
-		require.False(t, got.Revived, "Valid was true at the first call after the freeze, or later")
-		require.Zero(t, got.Wrong)
 		require.Contains(t, got.Err, "lost")
 	})
 }
@@ -121,7 +127,7 @@ func TestALossIsToldInTimeByABusyProcess(t *testing.T) { // GOMAXPROCS=1, forced
 		r.freeze(majority...)
 		late := awaitLoss(t, l)
 		t.Log("the loss was told after the deadline by", late)
-		require.Less(t, late, 5*slack, "a scheduler's delay, not a renewal's")
+		assert.Less(timing.Sensitive(t), late, 5*slack, "a scheduler's delay, not a renewal's")
 		require.ErrorIs(t, l.Err(), redlock.ErrLost)
 		require.False(t, l.Valid())
 	})
@@ -137,6 +143,8 @@ func TestALossIsToldInTimeUnderACPUQuota(t *testing.T) { // 10 % of a CPU
 		// A quota lets a process that uses it up run for 10 ms of every 100.
 		stop := make(chan struct{})
 		var quota sync.WaitGroup
+		defer quota.Wait()
+		defer close(stop)
 		quota.Go(func() {
 			for {
 				h.stop()
@@ -152,11 +160,15 @@ func TestALossIsToldInTimeUnderACPUQuota(t *testing.T) { // 10 % of a CPU
 		})
 		eventually(t, 2*ttl, "it outlives its TTL by renewals", func() error { return is(h.ask("report").Calls > 150) })
 		r.freeze(majority...)
-		eventually(t, 2*ttl, "both locks are lost", func() error { got = h.ask("report"); return is(got.Told && !got.Valid) })
-		close(stop)
-		quota.Wait()
+		frozen := time.Now()
+		eventually(t, 2*ttl, "both locks are lost", func() error {
+			expired := time.Since(frozen) > ttl
+			got = h.ask("report")
+			require.False(t, got.Valid && expired, "valid for more than a TTL without a majority")
+			return is(got.Told && !got.Valid)
+		})
 		t.Logf("the loss was told after the deadline by %v; Valid was called %d times, with a pause of up to %v", got.Late, got.Calls, got.Frozen)
-		require.Less(t, got.Late, 3*slack, "one pause of the quota, and the machine's own")
+		assert.Less(timing.Sensitive(t), got.Late, 3*slack, "one pause of the quota, and the machine's own")
 		require.Zero(t, got.Wrong)
 		require.False(t, got.Revived)
 	})

@@ -30,7 +30,7 @@ func (r *rig) guarded(opts ...redlock.Option) *redlock.Pool {
 
 func (r *rig) guardedOf(urls []string, opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
-	return r.poolOf(urls, append([]redlock.Option{redlock.WithTTL(guardTTL), redlock.WithRestartGuard(guard)}, opts...)...)
+	return r.open(urls, append([]redlock.Option{redlock.WithTTL(guardTTL), redlock.WithRestartGuard(guard)}, opts...)...)
 }
 
 // unused turns the servers into those of a new keyspace without locks.
@@ -77,12 +77,7 @@ func (r *rig) marker(i int) string {
 
 // runID returns the id of a server's current run.
 func (r *rig) runID(i int) string {
-	for line := range strings.Lines(r.Server(i).Client().Info(bg, "server").Val()) {
-		if id, ok := strings.CutPrefix(strings.TrimSpace(line), "run_id:"); ok {
-			return id
-		}
-	}
-	return ""
+	return infoField(r.Server(i).Client().Info(bg, "server").Val(), "run_id")
 }
 
 // steady returns whether a server's marker gives it a vote, for all clients alike.
@@ -149,7 +144,7 @@ func (r *rig) granted(p *redlock.Pool, resource string) []bool {
 		}
 		got[i] = answered && r.Server(i).Client().Get(bg, "lock:"+resource).Val() == l.Token()
 	}
-	require.NoError(r.t, l.Unlock(bg))
+	succeeds(r.t, l.Unlock(bg))
 	return got
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,7 +17,7 @@ import (
 
 const shortGuard = time.Second
 
-// allSteady returns a pool with a short guard once each server has its vote. The servers were flushed before.
+// allSteady returns a pool with a short guard once each server has its vote.
 func (r *rig) allSteady(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	p := r.pool(append([]redlock.Option{redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard)}, opts...)...)
@@ -93,21 +94,21 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 
 				// 1. A minority has the trouble: a held lock stays, and others can be taken.
 				held, err := p.TryLock(bg, "held")
-				require.NoError(t, err)
+				succeeds(t, err)
 				for _, i := range minority {
 					begin(i)
 				}
 				l := mustLock(t, p)
-				require.NoError(t, l.Extend(bg))
-				require.NoError(t, l.Unlock(bg))
-				require.NoError(t, held.Err())
-				require.NoError(t, held.Unlock(bg))
+				succeeds(t, l.Extend(bg))
+				succeeds(t, l.Unlock(bg))
+				succeeds(t, held.Err())
+				succeeds(t, held.Unlock(bg))
 
 				// 2. A majority has it: there is no quorum, the error names the reasons, and no request is repeated all
 				// the time.
 				begin(0)
 				if name == "NOPERM of info" { // checked every ten seconds, and with each connection
-					require.NoError(t, mustLock(t, p).Unlock(bg))
+					succeeds(t, mustLock(t, p).Unlock(bg))
 				} else {
 					_, err = p.TryLock(bg, "a")
 					require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -125,7 +126,7 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 				// 3. The trouble is over.
 				end()
 				r.awaitSteady(p, all...)
-				require.NoError(t, mustLock(t, p).Unlock(bg))
+				succeeds(t, mustLock(t, p).Unlock(bg))
 			})
 		})
 	}
@@ -149,8 +150,8 @@ func TestAMarkerThatCannotBeWrittenIsThatNodesReason(t *testing.T) {
 			return nil
 		})
 		quiet(t, p, all...)
-		require.NoError(t, l.Err())
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Err())
+		succeeds(t, l.Unlock(bg))
 		for _, i := range minority {
 			oom.end(r, r.Server(i))
 		}
@@ -165,7 +166,7 @@ func TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote(t *testing.T) {
 		p := r.poolOf(append(r.URLs()[:3:3], cluster.URL(), "redis://"+closed.Addr()),
 			redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard))
 		r.awaitSteady(p, 0, 1, 2)
-		require.NoError(t, mustLock(t, p).Unlock(bg))
+		succeeds(t, mustLock(t, p).Unlock(bg))
 		nodes := p.Stats().Nodes
 		require.Contains(t, nodes[3].NoVote, "it is a cluster node")
 		eventually(t, patience, "the server has refused us", func() error { return is(strings.Contains(p.Stats().Nodes[4].Down, "NOAUTH")) })
@@ -178,11 +179,12 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
 		p := r.allSteady(redlock.WithTTL(shortGuard))
 		held, err := p.TryLock(bg, "held")
-		require.NoError(t, err)
+		succeeds(t, err)
 		require.NoError(t, r.Server(0).Client().FlushAll(bg).Err()) // the pool must restore it meanwhile
 
 		var inside, done atomic.Int64
 		var over atomic.Bool
+		defer over.Store(true)
 		failed := make(chan error, 8)
 		for range cap(failed) {
 			go func() {
@@ -190,7 +192,7 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 					l, err := p.Lock(bg, "a", redlock.WithRetry(time.Millisecond, 5*time.Millisecond))
 					if err == nil {
 						if inside.Add(1) != 1 {
-							err = fmt.Errorf("not alone")
+							t.Error("two holders of a")
 						}
 						inside.Add(-1)
 						done.Add(1)
@@ -219,11 +221,12 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 		}
 		over.Store(true)
 		for range cap(failed) {
-			require.NoError(t, <-failed)
+			err := <-failed
+			assert.NoError(ifSlow(t, err), err)
 		}
 		require.Greater(t, done.Load(), int64(100))
-		require.NoError(t, held.Err())
-		require.NoError(t, held.Unlock(bg))
+		succeeds(t, held.Err())
+		succeeds(t, held.Unlock(bg))
 		r.awaitSteady(p, all...)
 	})
 }
@@ -251,7 +254,7 @@ func TestServersWithTooManyClientsRefuseNewPoolsOnly(t *testing.T) {
 		})
 		quiet(t, late, all...)
 		renewals(t, p, 2) // existing connections stay
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		for _, i := range majority {
 			full.end(r, r.Server(i))
 		}
@@ -280,7 +283,7 @@ func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 		eventually(t, patience, "the reason is LOADING", func() error {
 			l, err := p.TryLock(bg, "a")
 			require.NoError(t, err, "the others decide")
-			require.NoError(t, l.Unlock(bg))
+			succeeds(t, l.Unlock(bg))
 			if down := p.Stats().Nodes[4].Down; !strings.Contains(down, "LOADING") {
 				return fmt.Errorf("%q", down)
 			}

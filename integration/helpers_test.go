@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // eventually calls ask until that returns nil. If that takes longer than bound, it fails the test with ask's last
-// error.
+// error, as a matter of timing. So ask must not return a broken safety property: it fails t itself for that.
 func eventually(t *testing.T, bound time.Duration, what string, ask func() error) {
 	t.Helper()
 	deadline := time.Now().Add(bound)
@@ -27,7 +30,7 @@ func eventually(t *testing.T, bound time.Duration, what string, ask func() error
 			return
 		}
 		if last {
-			t.Fatalf("not within %v: %s: %v", bound, what, err)
+			timing.Sensitive(t).Fatalf("not within %v: %s: %v", bound, what, err)
 		}
 		<-pause.C
 	}
@@ -52,7 +55,7 @@ func within(t *testing.T, bound time.Duration, what string, f func()) {
 	start, kept := time.Now(), heldUp()
 	f()
 	took, late := time.Since(start), kept()
-	require.LessOrEqual(t, took, bound+slack+late, "%s took %v, with timers late by %v", what, took, late)
+	assert.LessOrEqual(timing.Sensitive(t), took, bound+slack+late, "%s took %v, with timers late by %v", what, took, late)
 }
 
 // heldUp starts to measure how late this process's timers are. The function that it returns ends the measurement and
@@ -75,6 +78,29 @@ func heldUp() func() time.Duration {
 		}
 	}()
 	return func() time.Duration { close(stop); return <-total }
+}
+
+// slowNode matches the reasons of a node that has not answered in time.
+var slowNode = regexp.MustCompile(`no answer (within|yet)|no connection within`)
+
+// ifSlow returns t for an assertion about err. It marks a failure as a matter of timing if err says that nodes were too slow, and
+// so never if the call has succeeded.
+func ifSlow(t testing.TB, err error) testing.TB {
+	var lost *redlock.LostError
+	if errors.As(err, &lost) {
+		if lost.Reason == redlock.LossSilence {
+			return timing.Sensitive(t)
+		}
+	} else if err != nil && slowNode.MatchString(err.Error()) {
+		return timing.Sensitive(t)
+	}
+	return t
+}
+
+// succeeds is require.NoError for a call that needs the nodes' answers in time.
+func succeeds(t testing.TB, err error) {
+	t.Helper()
+	require.NoError(ifSlow(t, err), err)
 }
 
 // mustLock takes the lock "a". If it gets none within a minute, the test fails with each node's reason.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,7 +24,7 @@ import (
 
 const holderEnv = "REDLOCK_TEST_HOLDER" // the URLs, separated by spaces
 const holderTTLEnv = "REDLOCK_TEST_HOLDER_TTL"
-const holderGuardEnv = "REDLOCK_TEST_HOLDER_GUARD" // none if it is not set
+const holderGuardEnv = "REDLOCK_TEST_HOLDER_GUARD" // the default if it is not set
 
 // report is a holder's state, and that of its lock.
 type report struct {
@@ -47,8 +48,11 @@ type report struct {
 // holder is the main function of a holder process.
 func holder() {
 	ttl, _ := time.ParseDuration(os.Getenv(holderTTLEnv))
-	guard, _ := time.ParseDuration(os.Getenv(holderGuardEnv))
-	p, err := redlock.Open(strings.Fields(os.Getenv(holderEnv)), redlock.WithTTL(ttl), redlock.WithRestartGuard(guard), redlock.WithFailover(0))
+	opts := []redlock.Option{redlock.WithTTL(ttl)}
+	if guard, err := time.ParseDuration(os.Getenv(holderGuardEnv)); err == nil {
+		opts = append(opts, redlock.WithRestartGuard(guard))
+	}
+	p, err := redlock.Open(strings.Fields(os.Getenv(holderEnv)), withoutReplicas(opts)...)
 	if err != nil {
 		panic(err)
 	}
@@ -186,6 +190,7 @@ type process struct {
 func (r *rig) holder(urls []string, ttl time.Duration) *process {
 	t := r.t
 	t.Helper()
+	r.initOnce()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), holderEnv+"="+strings.Join(urls, " "), holderTTLEnv+"="+ttl.String())
 	cmd.Stderr = os.Stderr
@@ -246,7 +251,7 @@ func (h *process) hear() report {
 		require.True(h.t, ok, "the holder has ended")
 		return r
 	case <-time.After(patience):
-		h.t.Fatal("the holder does not answer")
+		timing.Sensitive(h.t).Fatal("the holder does not answer")
 		return report{}
 	}
 }

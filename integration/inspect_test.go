@@ -161,6 +161,7 @@ func TestAHolderIsNotToldThatItWasRevokedWhenAnotherWas(t *testing.T) {
 		var lost *redlock.LostError
 		require.ErrorAs(t, l.Extend(bg), &lost)
 		require.Equal(t, redlock.LossTaken, lost.Reason, "%v", lost)
+		requireLost(t, l.Unlock(bg), redlock.LossTaken)
 		for i := range 3 {
 			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
 		}
@@ -232,9 +233,9 @@ func TestCheckNamesTheRightsThatAreMissing(t *testing.T) {
 
 func TestAHungNodeHidesTheOthersFromNobodyWhoIsInAHurry(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
+		p := r.pool()
 		r.freeze(4)
 		defer r.thaw(4)
-		p := r.pool()
 		hurry := func() context.Context {
 			ctx, cancel := context.WithTimeout(bg, time.Second)
 			t.Cleanup(cancel)

@@ -26,11 +26,13 @@ func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 		require.NoError(t, l.Unlock(bg))
 
 		// 2. A pool of only that server needs it. So does a pool that needs every server.
+		r.startOver()
+		_, err := r.pool(redlock.WithKeyPrefix(""), redlock.WithQuorum(redlock.All)).TryLock(bg, "a")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		r.startOver()
 		alone := r.poolOn([]*redis.Client{one}, redlock.WithKeyPrefix(""))
-		for _, p := range []*redlock.Pool{alone, r.pool(redlock.WithKeyPrefix(""), redlock.WithQuorum(redlock.All))} {
-			_, err := p.TryLock(bg, "a")
-			require.ErrorIs(t, err, redlock.ErrHeld)
-		}
+		_, err = alone.TryLock(bg, "a")
+		require.ErrorIs(t, err, redlock.ErrHeld)
 
 		// 3. Nobody sends a message when the other library releases the lock. A waiting call finds out by its poll.
 		time.AfterFunc(100*time.Millisecond, func() { one.Del(bg, "a") })

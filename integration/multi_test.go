@@ -42,7 +42,7 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 					}
 					l, err := pools[w%len(pools)].MultiLock(bg, names)
 					if err != nil {
-						t.Error(err)
+						ifSlow(t, err).Error(err)
 						return
 					}
 					touch(l, 1)
@@ -51,7 +51,7 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 					}
 					touch(l, -1)
 					if err := l.Unlock(bg); err != nil {
-						t.Error(err)
+						ifSlow(t, err).Error(err)
 					}
 				}
 			})
@@ -113,6 +113,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		}
 		eventually(t, time.Second, "lost", func() error { return is(!l.Valid()) })
 		requireLost(t, l.Err(), redlock.LossTaken)
+		requireLost(t, l.Unlock(bg), redlock.LossTaken)
 		r.gone()
 	})
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,7 +34,7 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 		urls := append(r.URLs()[:4:4], // of seven, four are well
 			"redis://"+closedPort(t),
 			"redis://guarded:"+secret+"@"+r.Server(4).Addr(),
-			"redis://no-such-host.invalid:6379",
+			"redis://no-such-host..invalid:6379", // malformed, so no name server is asked
 		)
 		l := mustLock(t, r.poolOf(urls))
 		require.NoError(t, l.Unlock(bg))
@@ -40,8 +42,9 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 		// One URL uses TLS, but its server does not. One pool needs every node, so that its error names each of them.
 		urls = append(urls, "rediss://"+r.Server(3).Addr())
 		urls = slices.Delete(urls, 3, 4)
+		r.startOver()
 		all := r.poolOf(urls, redlock.WithQuorum(redlock.All))
-		want := map[int]string{3: "connection refused", 4: "WRONGPASS", 5: "no-such-host.invalid", 6: "tls"}
+		want := map[int]string{3: "connection refused", 4: "WRONGPASS", 5: "no-such-host..invalid", 6: "tls"}
 		_, err := all.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.NotContains(t, err.Error(), secret)
@@ -107,7 +110,7 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types and huge rep
 
 func TestLockWaitsForNodesToComeBack(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool(redlock.WithRetry(20*time.Millisecond, 200*time.Millisecond))
+		p := r.guarded(redlock.WithRetry(20*time.Millisecond, 200*time.Millisecond))
 		r.each(all, (*servers.Server).Kill)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -127,7 +130,7 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 		r.each(all, (*servers.Server).Restart)
 		restarted := time.Now()
 		require.NoError(t, <-waiting)
-		require.Less(t, (<-back).Sub(restarted), nodeTimeout+200*time.Millisecond+slack, "within a probe and a pause")
+		assert.Less(timing.Sensitive(t), (<-back).Sub(restarted), nodeTimeout+guardOver+200*time.Millisecond+slack, "within a probe, the guard and a pause")
 	})
 }
 

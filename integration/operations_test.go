@@ -80,7 +80,7 @@ func TestIdleConnectionsOutliveAServersTimeout(t *testing.T) {
 			short.begin(r, r.Server(i))
 			defer short.end(r, r.Server(i))
 		}
-		p := r.pool() // without a guard, only the reading of the clock keeps them busy
+		p := r.pool() // between two inspections, only the reading of the clock keeps them busy
 		warm(t, p)
 		before := p.Stats().Nodes
 		<-time.After(6 * time.Second)
@@ -103,6 +103,7 @@ func TestADatabaseAndAClientNameNeedARightMore(t *testing.T) {
 				o.Username, o.Password = "redlock", leastPassword
 				return o
 			})
+			initialize(t, r.clients(func(int) redis.Options { return redis.Options{DB: options.DB} })...)
 			p := r.poolOn(clients)
 			_, err := p.TryLock(bg, "a")
 			require.ErrorContains(t, err, "NOPERM", right)

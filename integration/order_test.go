@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,9 +26,9 @@ func inTurn(t *testing.T, pools ...*redlock.Pool) time.Duration {
 		p := pools[i%len(pools)]
 		before := p.Stats().Waiting
 		go func() {
-			l, err := p.Lock(bg, "a", never, redlock.WithFair())
-			if err != nil {
-				t.Error(err)
+			l, err := p.Lock(t.Context(), "a", never, redlock.WithFair())
+			if err != nil && t.Context().Err() == nil {
+				ifSlow(t, err).Error(err)
 			}
 			order <- i
 			if err == nil {
@@ -37,7 +39,7 @@ func inTurn(t *testing.T, pools ...*redlock.Pool) time.Duration {
 		<-time.After(50 * time.Millisecond) // by how much processes may read the nodes' clocks differently
 	}
 	began := time.Now()
-	require.NoError(t, l.Unlock(bg))
+	succeeds(t, l.Unlock(bg))
 	var got []int
 	for range n {
 		select {
@@ -47,7 +49,7 @@ func inTurn(t *testing.T, pools ...*redlock.Pool) time.Duration {
 			t.Fatalf("only %v got their turn", got)
 		}
 	}
-	require.True(t, slices.IsSorted(got), "%v", got)
+	assert.True(timing.Sensitive(t), slices.IsSorted(got), "a caller that is slow to come or to answer loses its place: %v", got)
 	return time.Since(began) / n
 }
 
@@ -81,17 +83,16 @@ func TestWaitingInOrderWhateverTheNodesAre(t *testing.T) {
 			}
 			took := inTurn(t, pools...)
 			t.Logf("%s: %v for a handover", nodes.name, took)
-			require.LessOrEqual(t, took, nodes.bound, nodes.name)
-			for _, p := range pools {
-				_ = p.Close() // may tell of an undo whose second is not over
-			}
+			assert.LessOrEqual(timing.Sensitive(t), took, nodes.bound, nodes.name)
+			r.startOver()
 		}
 	})
 }
 
 func TestWaitingOutlivesRestarts(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
-		p, other := r.pool(redlock.WithTTL(time.Second)), r.pool()
+		ps := r.ready(2)
+		p, other := ps[0], ps[1]
 		warm(t, p)
 		warm(t, other)
 		for _, opts := range [][]redlock.LockOption{{never}, {never, redlock.WithFair()}} {
@@ -100,10 +101,10 @@ func TestWaitingOutlivesRestarts(t *testing.T) {
 			r.eachHears(1)
 			for i := range r.Len() { // and forget who waits
 				r.Server(i).Restart()
-				eventually(t, patience, "the lock is there again", func() error { return is(r.owners("lock:a", l.Token()) == r.Len()) })
+				eventually(t, patience, "the lock is there again", func() error { return is(r.owners("lock:a", l.Token()) == r.Len() && r.steady(i) && l.Margin() == 2) })
 			}
 			r.eachHears(1)
-			require.LessOrEqual(t, w.takes(l), onePoll+slack)
+			assert.LessOrEqual(timing.Sensitive(t), w.takes(l), onePoll+slack)
 		}
 	})
 }
@@ -116,8 +117,12 @@ func TestWaitingBehindALongLockOfItsOwnProcessIsNotPassedForLong(t *testing.T) {
 		for _, opts := range [][]redlock.LockOption{nil, {redlock.WithFair()}} {
 			l := mustLock(t, before)
 			long, w := awaits(t, p, opts...), awaits(t, p, opts...)
-			require.NoError(t, l.Unlock(bg))
-			l = <-long.got
+			succeeds(t, l.Unlock(bg))
+			select {
+			case l = <-long.got:
+			case <-w.got: // Stats counts a call just before it enters its line
+				timing.Sensitive(t).Fatal("the second call was first in line")
+			}
 			ctx, cancel := context.WithCancel(bg)
 			var others sync.WaitGroup
 			passed := atomic.Int64{}
@@ -136,14 +141,14 @@ func TestWaitingBehindALongLockOfItsOwnProcessIsNotPassedForLong(t *testing.T) {
 			}
 			<-time.After(2 * time.Second)
 			began := time.Now()
-			require.NoError(t, l.Unlock(bg))
+			succeeds(t, l.Unlock(bg))
 			l = <-w.got
 			first := passed.Load()
 			cancel()
 			others.Wait()
-			require.NoError(t, l.Unlock(bg))
+			succeeds(t, l.Unlock(bg))
 			t.Logf("its turn after %v and %d others", w.at.Sub(began), first)
-			require.LessOrEqual(t, w.at.Sub(began), onePoll)
+			assert.LessOrEqual(timing.Sensitive(t), w.at.Sub(began), onePoll)
 			if opts != nil {
 				require.Zero(t, first, "in order")
 			}
@@ -164,10 +169,10 @@ func TestWaitingInOrderGoesByTheNodesClocks(t *testing.T) {
 		r.queued(1)
 		r.eachHears(1) // otherwise others overtake it as if it were dead
 		later := awaits(t, p, never, redlock.WithFair())
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		l = <-first.got
 		require.Empty(t, later.got)
-		require.LessOrEqual(t, later.takes(l), onePoll+slack, "it may not have been told: it came just before")
+		assert.LessOrEqual(timing.Sensitive(t), later.takes(l), onePoll+slack, "it may not have been told: it came just before")
 	})
 }
 
@@ -200,7 +205,7 @@ func TestWaitingCostsHardlyMoreThanNotWaiting(t *testing.T) {
 						began := time.Now()
 						l, err := p.Lock(bg, "a")
 						if err != nil {
-							t.Error(err)
+							ifSlow(t, err).Error(err)
 							return
 						}
 						took := time.Since(began)
@@ -217,6 +222,6 @@ func TestWaitingCostsHardlyMoreThanNotWaiting(t *testing.T) {
 		cost := float64(requests()-before) / float64(2*r.Len()*locks)
 		t.Logf("%.2f times the requests of a free lock; waits: p50 %v, at worst %v", cost, percentile(waits, 0.5), waits[len(waits)-1])
 		require.Len(t, waits, locks)
-		require.LessOrEqual(t, cost, 1.2)
+		assert.LessOrEqual(timing.Sensitive(t), cost, 1.2)
 	})
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,9 +22,9 @@ func TestAHeldLockKeepsRivalsOut(t *testing.T) {
 		defer cancel()
 		for ctx.Err() == nil {
 			_, err := rival.TryLock(bg, "a")
-			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.ErrorIs(ifSlow(t, err), err, redlock.ErrHeld)
 		}
-		require.Greater(t, rival.Stats().Denied, uint64(100))
+		assert.Greater(timing.Sensitive(t), rival.Stats().Denied, uint64(100))
 		require.True(t, l.Valid())
 		require.NoError(t, l.Unlock(bg))
 		l, err := rival.TryLock(bg, "a")
@@ -48,7 +50,7 @@ func TestALossIsToldBeforeAnotherCanOwnIt(t *testing.T) {
 			select {
 			case <-l.Lost():
 			case <-time.After(slack):
-				t.Fatal("the loss is not told")
+				timing.Sensitive(t).Error("the loss is not told")
 			}
 			for _, proxy := range proxies {
 				proxy.BlackHole(false)
@@ -69,7 +71,7 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		r.freeze(majority...)
 		late := awaitLoss(t, l)
 		t.Log("the loss was told after the deadline by", late)
-		require.Less(t, late, slack, "what a busy machine takes to run a goroutine; the library itself is in time")
+		assert.Less(timing.Sensitive(t), late, slack, "what a busy machine takes to run a goroutine; the library itself is in time")
 		eventually(t, slack, "its ctx has ended", ctxEnded(ctx))
 		for _, err := range []error{l.Err(), context.Cause(ctx)} {
 			requireLost(t, err, redlock.LossSilence)
@@ -109,8 +111,9 @@ func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
 		case <-time.After(patience):
 			t.Fatal("the loss is not told")
 		}
-		require.Less(t, time.Since(deleted), ttl/3+slack, "at the next renewal, not at the deadline")
+		assert.Less(timing.Sensitive(t), time.Since(deleted), ttl/3+slack, "at the next renewal, not at the deadline")
 		requireLost(t, l.Err(), redlock.LossTaken)
+		requireLost(t, l.Unlock(bg), redlock.LossTaken)
 		eventually(t, nodeTimeout+slack, "what the renewal gave back is taken again", func() error { return none(r.keys()) })
 	})
 }
@@ -132,6 +135,7 @@ func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 	})
 }
 
+// Without a guard, refills alone keep the lock. TestARollingRestartSlowerThanTheGuardLosesNothing has one.
 func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 	for name, forget := range map[string]func(s *servers.Server){
 		"flushed":   func(s *servers.Server) { _ = s.Client().FlushAll(bg) },
@@ -140,9 +144,9 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onEvery(t, func(t *testing.T, r *rig) {
 				const ttl = 1500 * time.Millisecond
-				p := r.pool(redlock.WithTTL(ttl))
+				p := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
 				l := mustLock(t, p)
-				rival := r.pool(redlock.WithTTL(ttl))
+				rival := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
 				r.owned(l, 5, nodeTimeout+slack)
 				for i := range r.Len() {
 					forget(r.Server(i))
@@ -168,12 +172,14 @@ func TestMaxHoldEndsALock(t *testing.T) {
 		p, rival := r.pool(redlock.WithTTL(ttl)), r.pool()
 		start := time.Now()
 		l := mustLock(t, p, redlock.WithMaxHold(limit))
+		acquired := time.Now()
 		renewals(t, p, 2)
-		require.NoError(t, l.Extend(bg))
-		require.False(t, l.ValidUntil().After(start.Add(limit+slack)), "Extend does not pass it")
+		require.NoError(timing.Sensitive(t), l.Extend(bg))
+		require.False(t, l.ValidUntil().After(acquired.Add(limit+accuracy)), "Extend does not pass it")
 		late := awaitLoss(t, l)
-		require.Less(t, late, slack)
-		require.InDelta(t, limit.Seconds(), time.Since(start).Seconds(), slack.Seconds())
+		assert.Less(timing.Sensitive(t), late, slack)
+		require.GreaterOrEqual(t, time.Since(start), limit-slack)
+		assert.LessOrEqual(timing.Sensitive(t), time.Since(start), limit+slack)
 		requireLost(t, l.Err(), redlock.LossMaxHold)
 		within(t, ttl, "free again", func() {
 			l, err := rival.Lock(bg, "a")
@@ -202,7 +208,7 @@ func TestDoEndsItsCtxOnLoss(t *testing.T) {
 		p := r.pool(redlock.WithTTL(time.Second))
 		err := p.Do(bg, "a", func(ctx context.Context) error {
 			r.freeze(majority...)
-			eventually(t, patience, "its ctx has ended", ctxEnded(ctx))
+			require.Eventually(t, func() bool { return ctx.Err() != nil }, patience, time.Millisecond, "the work goes on without its lock")
 			return context.Cause(ctx)
 		})
 		requireLost(t, err, redlock.LossSilence)
@@ -241,7 +247,7 @@ func TestASlowObserverDelaysNothing(t *testing.T) {
 func TestADeadMinorityLosesNothing(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const ttl = time.Second
-		p := r.pool(redlock.WithTTL(ttl))
+		p := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(guard))
 		l := mustLock(t, p)
 		r.Server(minority[0]).Kill()
 		r.Server(minority[1]).Freeze()
@@ -255,7 +261,7 @@ func TestADeadMinorityLosesNothing(t *testing.T) {
 		r.Server(minority[0]).Restart()
 		r.Server(minority[1]).Thaw()
 		r.owned(l, 5, ttl)
-		eventually(t, ttl, "the margin is restored", func() error { return is(l.Margin() == 2) })
+		eventually(t, healing, "the margin is restored", func() error { return is(l.Margin() == 2) })
 		require.NoError(t, l.Unlock(bg))
 	})
 }

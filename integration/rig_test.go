@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -90,6 +91,7 @@ type rig struct {
 	pools   []*redlock.Pool
 	proxies []*redlocktest.Proxy
 	lasts   []func()
+	inUse   bool // the test has made a client of its servers
 }
 
 // last makes f run after the test's pools are closed.
@@ -181,7 +183,7 @@ func (r *rig) finish(before int) {
 			s.Restart()
 		}
 	}
-	if !t.Failed() {
+	if !timing.Failed(t) {
 		eventually(t, undoBound+slack, "no key of ours is left", func() error { return none(r.keys()) })
 	}
 	for _, p := range r.pools {
@@ -193,7 +195,7 @@ func (r *rig) finish(before int) {
 	for _, f := range slices.Backward(r.lasts) {
 		f()
 	}
-	if !t.Failed() {
+	if !timing.Failed(t) {
 		eventually(t, patience, "all goroutines have ended", func() error { return strays(before) })
 	}
 }
@@ -226,13 +228,12 @@ func goroutines() (stacks []string) {
 	return stacks
 }
 
-// unguarded returns options for servers that were just started, or flushed between two tests. With a restart guard they
-// would have no vote yet, so tests of the guard set their own. The servers have no replicas.
-func unguarded() []redlock.Option {
-	return []redlock.Option{redlock.WithRestartGuard(0), redlock.WithFailover(0)}
+// withoutReplicas is the only way in which test pools differ from the defaults: they have the restart guard, as users' pools do.
+func withoutReplicas(opts []redlock.Option) []redlock.Option {
+	return append([]redlock.Option{redlock.WithFailover(0)}, opts...)
 }
 
-// pool returns a pool of all servers. It is closed with the test.
+// pool returns a pool of all servers. It is closed with the test. The test's first pool finds the servers initialized.
 func (r *rig) pool(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	return r.poolOf(r.URLs(), opts...)
@@ -240,19 +241,73 @@ func (r *rig) pool(opts ...redlock.Option) *redlock.Pool {
 
 func (r *rig) poolOf(urls []string, opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
-	p, err := redlock.Open(urls, append(unguarded(), opts...)...)
+	r.initOnce()
+	return r.open(urls, opts...)
+}
+
+// open is like poolOf, but leaves the servers as they are: empty ones have no vote until the guard is over.
+func (r *rig) open(urls []string, opts ...redlock.Option) *redlock.Pool {
+	r.t.Helper()
+	p, err := redlock.Open(urls, withoutReplicas(opts)...)
 	require.NoError(r.t, err)
-	r.pools = append(r.pools, p)
+	r.pools, r.inUse = append(r.pools, p), true
 	return p
 }
 
 // poolOn is like poolOf, but takes clients. They are closed after the pool.
 func (r *rig) poolOn(clients []*redis.Client, opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
-	p, err := redlock.New(clients, append(unguarded(), opts...)...)
+	r.initOnce()
+	p, err := redlock.New(clients, withoutReplicas(opts)...)
 	require.NoError(r.t, err)
 	r.pools = append(r.pools, p)
 	return p
+}
+
+// initOnce lets the servers vote at once, unless the test has had a client: from then on, a server that forgets must wait.
+func (r *rig) initOnce() {
+	r.t.Helper()
+	if !r.inUse {
+		r.inUse = true
+		initialize(r.t, r.Clients()...)
+	}
+}
+
+// prefixes are the key prefixes that tests use.
+var prefixes = []string{"lock:", ""}
+
+// initialize writes the marker of `redlock init` where there is none. Unlike init it accepts keys that a test has planted, and
+// fixes no number of nodes.
+func initialize(t *testing.T, clients ...*redis.Client) {
+	t.Helper()
+	for _, c := range clients {
+		info, err := c.Info(bg).Result()
+		require.NoError(t, err)
+		marker := "redlock/2 cleared run=" + infoField(info, "run_id") + "-" + infoField(info, "master_replid2")
+		for _, prefix := range prefixes {
+			require.NoError(t, c.HSetNX(bg, prefix+stateKey, "marker", marker).Err())
+		}
+	}
+}
+
+func infoField(info, name string) string {
+	_, rest, _ := strings.Cut(info, "\n"+name+":")
+	value, _, _ := strings.Cut(rest, "\r")
+	return value
+}
+
+// startOver closes the test's pools and deletes the markers, so that the next pool may have other nodes or settings.
+func (r *rig) startOver() {
+	r.t.Helper()
+	for _, p := range r.pools {
+		_ = p.Close() // may return an error about an undo whose second is not over
+	}
+	for _, c := range r.Clients() {
+		for _, prefix := range prefixes {
+			require.NoError(r.t, c.Del(bg, prefix+stateKey).Err())
+		}
+	}
+	r.pools, r.inUse = nil, false
 }
 
 // warm connects a pool to all its nodes, so that the test begins with nodes that are up.

@@ -151,7 +151,7 @@ func TestAUserWhoMayNotCallInfoIsToldWhatToGrant(t *testing.T) {
 		require.ErrorContains(t, err, "+info")
 		require.ErrorContains(t, err, "WithRestartGuard(0)")
 		require.NotContains(t, err.Error(), "secret")
-		l := mustLock(t, r.poolOf(urls), redlock.WithTTL(guardTTL))
+		l := mustLock(t, r.poolOf(urls, redlock.WithRestartGuard(0)), redlock.WithTTL(guardTTL))
 		require.NoError(t, l.Unlock(bg), "without a guard it may")
 
 		for i := range r.Len() {

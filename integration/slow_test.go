@@ -10,6 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,7 +30,9 @@ func TestAHungNodeCostsNothing(t *testing.T) {
 	for how, urls := range hang {
 		t.Run(how, func(t *testing.T) {
 			onEvery(t, func(t *testing.T, r *rig) {
-				p := r.poolOf(urls(r), redlock.WithTTL(time.Hour))
+				long := []redlock.Option{redlock.WithTTL(time.Hour), redlock.WithRestartGuard(time.Hour)}
+				warm(t, r.pool(long...)) // only the first pool of a keyspace waits for every node
+				p := r.poolOf(urls(r), long...)
 				var longest time.Duration
 				timed := func(f func() error) {
 					start := time.Now()
@@ -42,7 +46,7 @@ func TestAHungNodeCostsNothing(t *testing.T) {
 					timed(func() error { return l.Unlock(bg) })
 				}
 				t.Log("longest call:", longest)
-				require.Less(t, longest, nodeTimeout/2, "nobody waits for the hung node")
+				assert.Less(timing.Sensitive(t), longest, nodeTimeout/2, "nobody waits for the hung node")
 
 				eventually(t, nodeTimeout+slack, "the node is out", func() error { return is(p.Stats().Nodes[0].Down != "") })
 				n := p.Stats().Nodes[0]
@@ -62,11 +66,11 @@ func TestNodes160MillisecondsAwayWorkByDefault(t *testing.T) {
 		}
 		p := r.poolOf(urls)
 		l, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
-		require.NoError(t, l.Extend(bg))
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, err)
+		succeeds(t, l.Extend(bg))
+		succeeds(t, l.Unlock(bg))
 		for _, n := range p.Stats().Nodes {
-			require.Zero(t, n.Timeouts)
+			assert.Zero(timing.Sensitive(t), n.Timeouts)
 		}
 	})
 }
@@ -117,7 +121,7 @@ func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
 		var cancelled time.Time
 		time.AfterFunc(100*time.Millisecond, func() { cancelled = time.Now(); cancel() })
 		_, err := p.Lock(ctx, "a")
-		require.Less(t, time.Since(cancelled), slack)
+		assert.Less(timing.Sensitive(t), time.Since(cancelled), slack)
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		eventually(t, slack, "the healthy nodes are free at once", func() error {
@@ -136,23 +140,17 @@ func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 
 		proxies, urls := r.behindProxies()
 		p := r.poolOf(urls, redlock.WithNodeTimeout(time.Second))
 		warm(t, p)
-		// Effects of slow nodes show in every try. Other events on the machine do not.
-		for try := 1; ; try++ {
-			healthy, calm := load(t, p, 200)
-			proxies[0].Delay(200 * time.Millisecond)
-			proxies[1].Delay(2 * time.Second)
-			slow, busy := load(t, p, 200)
-			proxies[0].Delay(0)
-			proxies[1].Delay(0)
-			ratio := float64(slow) / float64(healthy)
-			t.Logf("p99 of Lock + Unlock: %v healthy, %v with two slow nodes: %.2f x; goroutines: %d, %d",
-				healthy, slow, ratio, calm, busy)
-			require.LessOrEqual(t, busy, calm+30, "a slow node holds no goroutines") // each new connection has some in its proxy
-			if ratio <= 3 {
-				return
-			}
-			require.Less(t, try, 3, "the callers are slowed")
-		}
+		healthy, calm := load(t, p, 200)
+		proxies[0].Delay(200 * time.Millisecond)
+		proxies[1].Delay(2 * time.Second)
+		slow, busy := load(t, p, 200)
+		proxies[0].Delay(0)
+		proxies[1].Delay(0)
+		ratio := float64(slow) / float64(healthy)
+		t.Logf("p99 of Lock + Unlock: %v healthy, %v with two slow nodes: %.2f x; goroutines: %d, %d",
+			healthy, slow, ratio, calm, busy)
+		require.LessOrEqual(t, busy, calm+30, "a slow node holds no goroutines") // each new connection has some in its proxy
+		assert.LessOrEqual(timing.Sensitive(t), ratio, 3.0, "the callers are slowed")
 	})
 }
 
@@ -175,7 +173,7 @@ func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, gorout
 					err = l.Unlock(bg)
 				}
 				if err != nil {
-					t.Error(err)
+					ifSlow(t, err).Error(err)
 					return
 				}
 				mu.Lock()

@@ -38,7 +38,8 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 	echo "stage 2"
 	echo "any ../cmd/redlock ."
 	for provider; do echo "$provider . Clock"; done
-	echo "any ../redlocktest ."
+	# The checks of random histories only compute: make test runs them, without the race detector.
+	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
 	for provider; do echo "$provider ./failover ."; done
 } >"$bin/plan"
 "$bin/runner" -bin "$bin" <"$bin/plan"

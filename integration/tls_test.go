@@ -10,6 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -61,21 +63,21 @@ func TestEverythingWorksOverTLS(t *testing.T) {
 				renewals(t, p, 2)
 				r.each(all, func(s *servers.Server) { s.Client().Do(bg, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes") })
 				_, err := rival.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrHeld)
-				require.NoError(t, l.Extend(bg))
-				require.NoError(t, l.Unlock(bg))
+				require.ErrorIs(ifSlow(t, err), err, redlock.ErrHeld)
+				succeeds(t, l.Extend(bg))
+				succeeds(t, l.Unlock(bg))
 				l, err = rival.TryLock(bg, "a")
-				require.NoError(t, err)
+				succeeds(t, err)
 				r.owned(l, 5, ttl) // a release on a new connection may come behind it, and it is topped up
 
 				// 3. Lose, and take again.
 				r.freeze(majority...)
-				require.Less(t, awaitLoss(t, l), slack)
+				assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
 				requireLost(t, l.Err(), redlock.LossSilence)
 				r.thaw(majority...)
 				warm(t, p)
 				warm(t, rival)
-				require.NoError(t, mustLock(t, rival).Unlock(bg))
+				succeeds(t, mustLock(t, rival).Unlock(bg))
 				r.gone()
 			})
 		})

@@ -10,6 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -102,6 +104,7 @@ func endBusy(r *rig, s *servers.Server) {
 // than the pause between two readings of an idle node's clock.
 const calm = 1500 * time.Millisecond
 
+// Without a guard only the replies to requests tell. TestServerErrorsDoNoMoreWithAGuard has one.
 func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 	for name, trouble := range troubles {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +112,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 				if name == "NOREPLICAS" {
 					r.Server(0).NeedsMinReplicas(t)
 				}
-				p := r.pool()
+				p := r.pool(redlock.WithRestartGuard(0))
 				warm(t, p)
 
 				// 1. A minority has the trouble: locks work as before.
@@ -118,8 +121,8 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 					defer trouble.end(r, r.Server(i))
 				}
 				l := mustLock(t, p)
-				require.NoError(t, l.Extend(bg))
-				require.NoError(t, l.Unlock(bg))
+				succeeds(t, l.Extend(bg))
+				succeeds(t, l.Unlock(bg))
 
 				// A release makes room: an acquire that leaves in the same call may be granted by a full server.
 				eventually(t, slack, "the releases have left", func() error {
@@ -160,7 +163,7 @@ func TestALockIsKeptAndReleasedByServersOutOfMemory(t *testing.T) {
 		require.True(t, l.Valid())
 		_, err := p.TryLock(bg, "b")
 		require.ErrorContains(t, err, "OOM")
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		eventually(t, slack, "released", func() error { return none(r.keys()) })
 	})
 }
@@ -175,7 +178,7 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 			defer misconf.end(r, r.Server(i))
 		}
 		late := awaitLoss(t, l)
-		require.Less(t, late, slack)
+		assert.Less(timing.Sensitive(t), late, slack)
 		requireLost(t, l.Err(), redlock.LossSilence)
 		for _, i := range majority {
 			require.Contains(t, reasons(t, l.Err())[r.Server(i).Addr()], "MISCONF")
@@ -183,6 +186,7 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 	})
 }
 
+// Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
 		own := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithRDB(), slowLoad(t, r.Server(0)))
@@ -195,9 +199,9 @@ func TestALoadingServerSaysSo(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, s.Client().Save(bg).Err())
 
-		p := r.poolOf(append(r.URLs()[:4:4], s.URL()))
+		p := r.poolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithRestartGuard(0))
 		warm(t, p)
-		alone := r.poolOf([]string{s.URL()})
+		alone := r.poolOf([]string{s.URL()}, redlock.WithRestartGuard(0))
 		warm(t, alone)
 		restarted := make(chan struct{})
 		go func() { // returns when all is loaded
@@ -213,18 +217,19 @@ func TestALoadingServerSaysSo(t *testing.T) {
 			return nil
 		})
 		l := mustLock(t, p)
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		<-restarted
 		l = mustLock(t, alone)
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		warm(t, p)
 	})
 }
 
+// Without a guard only the replies to requests tell. TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote has one.
 func TestAClusterNodeSaysSo(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
 		own := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithArgs("--cluster-enabled", "yes"))
-		p := r.poolOf([]string{r.Server(0).URL(), r.Server(1).URL(), own.Server(0).URL()}, redlock.WithQuorum(redlock.All))
+		p := r.poolOf([]string{r.Server(0).URL(), r.Server(1).URL(), own.Server(0).URL()}, redlock.WithQuorum(redlock.All), redlock.WithRestartGuard(0))
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Regexp(t, "CLUSTERDOWN|CROSSSLOT", reasons(t, err)[own.Server(0).Addr()])
@@ -249,8 +254,8 @@ func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 		}
 		foreign(minority...)
 		l := mustLock(t, p)
-		require.NoError(t, l.Extend(bg))
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Extend(bg))
+		succeeds(t, l.Unlock(bg))
 		untouched(minority...)
 
 		for _, i := range minority {
@@ -281,15 +286,15 @@ func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 		}
 		flush()
 		l, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		succeeds(t, err)
 		r.owned(l, 5, nodeTimeout+slack)
 		flush()
 		renewals(t, p, 1)
 		flush()
-		require.NoError(t, l.Extend(bg))
-		require.Equal(t, 2, l.Margin())
+		succeeds(t, l.Extend(bg))
+		assert.Equal(timing.Sensitive(t), 2, l.Margin())
 		flush()
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		eventually(t, nodeTimeout+slack, "released", func() error { return none(r.keys()) })
 		require.Zero(t, p.Stats().RenewalsFailed)
 	})
@@ -304,10 +309,10 @@ func TestKilledConnectionsRefuseNobody(t *testing.T) {
 		for range 50 {
 			r.each(all, func(s *servers.Server) { s.Client().Do(bg, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes") })
 			l, err := p.TryLock(bg, "a")
-			require.NoError(t, err)
-			require.NoError(t, l.Unlock(bg))
+			succeeds(t, err)
+			succeeds(t, l.Unlock(bg))
 		}
-		require.NoError(t, held.Extend(bg))
-		require.NoError(t, held.Unlock(bg))
+		succeeds(t, held.Extend(bg))
+		succeeds(t, held.Unlock(bg))
 	})
 }

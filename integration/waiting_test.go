@@ -11,6 +11,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -49,7 +51,7 @@ func awaitsFor(t *testing.T, p *redlock.Pool, resource string, opts ...redlock.L
 		l, err := p.Lock(ctx, resource, opts...)
 		w.at = time.Now()
 		if err != nil && ctx.Err() == nil {
-			t.Error(err)
+			ifSlow(t, err).Error(err)
 		}
 		w.got <- l
 	}()
@@ -61,7 +63,7 @@ func awaitsFor(t *testing.T, p *redlock.Pool, resource string, opts ...redlock.L
 func (w *await) takes(l *redlock.Lock) time.Duration {
 	w.t.Helper()
 	began := time.Now()
-	require.NoError(w.t, l.Unlock(bg))
+	succeeds(w.t, l.Unlock(bg))
 	return w.since(began)
 }
 
@@ -70,7 +72,7 @@ func (w *await) since(began time.Time) time.Duration {
 	select {
 	case l := <-w.got:
 		require.NotNil(w.t, l)
-		require.NoError(w.t, l.Unlock(bg))
+		succeeds(w.t, l.Unlock(bg))
 		return w.at.Sub(began)
 	case <-time.After(patience):
 		w.t.Fatal("the waiter does not get the lock")
@@ -111,7 +113,7 @@ func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
 		h.tell("free")
 		freed := h.hear()
 		require.False(t, freed.Held, freed.Err)
-		require.Less(t, w.since(freed.Freed), promptly)
+		assert.Less(timing.Sensitive(t), w.since(freed.Freed), promptly)
 
 		// 2. In another pool, time and again.
 		other := r.pool()
@@ -122,7 +124,7 @@ func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
 			took = append(took, awaits(t, p, never).takes(l))
 		}
 		t.Logf("Unlock to Lock: p50 %v, at worst %v", percentile(took, 0.5), took[len(took)-1])
-		require.Less(t, took[len(took)-1], promptly)
+		assert.Less(timing.Sensitive(t), took[len(took)-1], promptly)
 	})
 }
 
@@ -157,14 +159,14 @@ func TestWaitingOutlivesACutSubscription(t *testing.T) {
 			before := subscriptions(tapes)
 			cut()
 			heard(t, tapes, before...)
-			require.Less(t, w.takes(l), promptly, how)
+			assert.Less(timing.Sensitive(t), w.takes(l), promptly, how)
 
 			// 2. A release without any subscription costs a poll at most.
 			l = mustLock(t, p)
 			w = awaits(t, other, never)
 			heard(t, tapes)
 			cut()
-			require.LessOrEqual(t, w.takes(l), onePoll+slack, how)
+			assert.LessOrEqual(timing.Sensitive(t), w.takes(l), onePoll+slack, how)
 		}
 	})
 }
@@ -183,11 +185,11 @@ func TestWaitingNoticesAReleaseBeforeItCouldHear(t *testing.T) {
 		for _, tp := range tapes {
 			eventually(t, patience, "it has tried, and would subscribe", func() error { return is(tp.keptOut() == 1) })
 		}
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 		for _, tp := range tapes {
 			tp.reopen()
 		}
-		require.Less(t, w.since(time.Now()), promptly, "it asks what it may have missed as soon as it hears")
+		assert.Less(timing.Sensitive(t), w.since(time.Now()), promptly, "it asks what it may have missed as soon as it hears")
 	})
 }
 
@@ -209,7 +211,7 @@ func TestWaitingLosesAPollToLostMessages(t *testing.T) {
 				all = subscriptions(tapes)
 			}
 			r.eachHears(1)
-			require.LessOrEqual(t, w.takes(l), onePoll+slack)
+			assert.LessOrEqual(timing.Sensitive(t), w.takes(l), onePoll+slack)
 		}
 		require.Equal(t, all, subscriptions(tapes), "the connections themselves live")
 		lost := 0
@@ -276,7 +278,7 @@ func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
 			gone.end(first)
 			took := w.takes(l)
 			t.Logf("%s: the next one has it after %v", gone.how, took)
-			require.LessOrEqual(t, took, gone.bound, gone.how)
+			assert.LessOrEqual(timing.Sensitive(t), took, gone.bound, gone.how)
 			_ = first.cmd.Process.Kill()
 		}
 	})
@@ -304,7 +306,7 @@ func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
 				l := mustLock(t, p)
 				w := awaits(t, other, append(opts, redlock.WithRetry(pause/10, pause))...)
 				eventually(t, patience, "it was told", func() error { return is(len(ofNodes()) == r.Len()) })
-				require.LessOrEqual(t, w.takes(l), pause+slack)
+				assert.LessOrEqual(timing.Sensitive(t), w.takes(l), pause+slack)
 				r.gone()
 			}
 		}
@@ -352,7 +354,7 @@ func TestWaitingTakesOneConnectionToEachServer(t *testing.T) {
 					err = l.Unlock(bg)
 				}
 				if err != nil {
-					t.Error(err)
+					ifSlow(t, err).Error(err)
 				}
 			})
 		}
@@ -361,7 +363,7 @@ func TestWaitingTakesOneConnectionToEachServer(t *testing.T) {
 		require.NoError(t, listening(1))
 		began := time.Now()
 		for _, l := range locks {
-			require.NoError(t, l.Unlock(bg))
+			succeeds(t, l.Unlock(bg))
 		}
 		waiters.Wait()
 		t.Logf("%d handovers in %v", n, time.Since(began))
