@@ -267,7 +267,10 @@ func TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck(t *testing.T) {
 		ps[1].SetBlackHole(true)
 		ps[2].SetBlackHole(true)
 		ourPause(ps, time.Minute)
-		time.AfterFunc(10*time.Millisecond, ps[0].Refuse)
+		time.AfterFunc(10*time.Millisecond, func() {
+			ps[0].Refuse()
+			_, _ = p.TryLock(bg, "c") // so the pool knows that first
+		})
 		_, err := p.TryLock(bg, "b")
 		require.Error(t, err)
 		time.Sleep(2 * time.Second)
