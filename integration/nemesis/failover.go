@@ -13,9 +13,9 @@ const (
 	// downAfter is how long a master that may be alive is out of its replicas' reach before one is promoted.
 	downAfter = 2 * time.Second
 
-	// FailoverWindow is how long an old master may take writes after the promotion: the clients' WithFailover. Redis counts
-	// the lag in whole seconds, and checks it once a second.
-	FailoverWindow = maxLag + 2*time.Second - downAfter
+	// FailoverWindow is the clients' WithFailover, the least that the library supports with replicas. It is enough: Redis
+	// counts the lag in whole seconds and checks it once a second, so an old master stops within maxLag + 2 s of the cut.
+	FailoverWindow = 3 * time.Second
 )
 
 // fate is what happens to the old master in a failover.
