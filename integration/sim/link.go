@@ -242,6 +242,9 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, reply []b
 			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
 		}
 		if len(args) > 5 && strings.HasSuffix(args[5], votesWord) { // the new marker: the node gets its vote
+			if p.replaced.ago() >= 0 && hasVote(p.server()) {
+				l.n.restored.Store(p)
+			}
 			l.c.w.check.look()
 		}
 	}

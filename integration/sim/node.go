@@ -27,7 +27,8 @@ type node struct {
 
 	trouble time.Duration // until when a fault is felt; guarded by the checker's mutex
 
-	votes record
+	votes    record
+	restored atomic.Pointer[process] // the last old master that was given its vote
 
 	mu      sync.Mutex // guards the fields below
 	present *process
@@ -222,12 +223,25 @@ func (n *node) mend() {
 }
 
 // mayVote returns whether the node's marker gives it a vote in its present run.
-func (n *node) mayVote() (yes bool) {
-	n.Do(func() {
-		marker := n.Fields["marker"]
-		yes = strings.HasSuffix(marker, votesWord) && strings.Contains(marker, " run="+n.Run+"-"+n.Promoted+" ")
+func (n *node) mayVote() bool { return hasVote(n.Server) }
+
+func hasVote(s *peer.Server) (yes bool) {
+	s.Do(func() {
+		marker := s.Fields["marker"]
+		yes = strings.HasSuffix(marker, votesWord) && strings.Contains(marker, " run="+s.Run+"-"+s.Promoted+" ")
 	})
 	return yes
+}
+
+// voter returns the server that votes for the node: the master, or an old one whose wait ended after it was replaced; nil if neither does.
+func (n *node) voter() *peer.Server {
+	if n.mayVote() {
+		return n.Server
+	}
+	if p := n.restored.Load(); p != nil && !p.over.Load() && p.replaced.ago() <= n.w.plan.Failover {
+		return p.server()
+	}
+	return nil
 }
 
 func (n *node) setRefuse(on bool) {

@@ -202,10 +202,10 @@ func usedHandoff(s *stage) {
 	}
 	s.rival.adopt(s.r, o, func(*hold) {})
 	s.pass(2*s.plan.TTL, 3*s.plan.TTL) // beyond any minimum hold
-	for _, c := range []*client{s.holder, s.holder} {
+	for range 2 {
 		s.callers.Go(func() {
 			for s.ctx.Err() == nil {
-				s.hold(c, exclusive(), func(h *hold) { c.stay(h, s.plan.NodeTimeout) })
+				s.hold(s.holder, exclusive(), func(h *hold) { s.holder.stay(h, s.plan.NodeTimeout) })
 			}
 		})
 	}

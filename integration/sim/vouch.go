@@ -133,12 +133,13 @@ func (k *checker) kept() {
 	}
 	lower := map[string]int{}
 	for _, n := range k.w.nodes {
-		if !n.mayVote() {
+		s := n.voter()
+		if s == nil {
 			continue
 		}
-		n.Do(func() {
+		s.Do(func() {
 			for r, h := range k.last {
-				if counter(n.Server, strconv.Itoa(int(stripe(r)))) < h.fence {
+				if counter(s, strconv.Itoa(int(stripe(r)))) < h.fence {
 					lower[r]++
 				}
 			}

@@ -17,6 +17,7 @@ type waiting struct {
 	reads     bool
 	began     time.Duration
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
+	backoff   time.Duration // how much later than usual it may ask, see longest
 }
 
 // asks notes that a call begins. Call answered when it has its lock or has given up; only the first time counts.
@@ -86,7 +87,7 @@ func (k *checker) patient() {
 			w.free = 0
 		case w.free == 0:
 			w.free = now
-		case now-w.free > limit:
+		case now-w.free > limit+w.backoff:
 			k.violate(ruleWaits, "%s for %v (fair: %v), free since %v", w.c.name, w.resources, w.fair, w.free)
 		}
 	}
@@ -97,6 +98,9 @@ func (k *checker) patient() {
 // A key that is given back is offered at once to the first call in its queue. If fewer than K nodes agree on that call, the calls with an
 // offer ask after 20 ms. If they were in each other's way, they ask again after 40 ms more. By then all nodes know all waiting calls, and
 // agree. The rest of the limit is for the ways to the nodes and back.
+//
+// These pauses also double while a fair call for several resources keeps its offers on some of the nodes. Calls that it has held up may
+// therefore ask later, by as long as it may keep them.
 //
 // If nodes are away, a fair call for several resources may keep an offer for half of the offer's time, although it could have the rest.
 //
@@ -145,7 +149,7 @@ func (k *checker) blocked() map[*waiting]bool {
 			for other := range k.calls {
 				keeps := func(r string) bool { return kept[r] && slices.Contains(other.resources, r) }
 				if !all[w] && all[other] && other.fair && slices.ContainsFunc(w.resources, keeps) {
-					all[w], again = true, true
+					all[w], again, w.backoff = true, true, peer.OfferLasts/2
 				}
 			}
 		}
