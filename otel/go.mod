@@ -2,10 +2,11 @@ module github.com/redlock/redlock/otel
 
 go 1.26.0
 
+// Only for work in this repository. Users get the version that is required below, so it must be published: see make install-check.
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0
+	github.com/redlock/redlock v0.0.0-20261225021942-1dc7be87c37f
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
