@@ -1,0 +1,143 @@
+package releases
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRunKeepsItsExitCodesAndItsJobsEnvironment(t *testing.T) {
+	forReleases(t, anyRelease, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.guard = 0 // no markers, so the format does not matter
+		both := []release{old, checkout}
+		notExecutable := filepath.Join(t.TempDir(), "text")
+		require.NoError(t, os.WriteFile(notExecutable, nil, 0o600))
+		for _, r := range both {
+			k.run(r, "--", "sh", "-c", "exit 7").expect(7)
+			k.run(r, "--", "sh", "-c", "kill -TERM $$").expect(128 + 15)
+			k.run(r, "--max-hold", "600ms", "--grace", "100ms", "--", "sleep", "10").expect(exitLost)
+			k.run(r, "--no-such-flag", "--", "true").expect(exitUsage)
+			k.run(r, "--", notExecutable).expect(126)
+			k.run(r, "--", notExecutable+"-missing").expect(127)
+		}
+
+		variables := func(r release) []string {
+			return regexp.MustCompile(`(?m)^REDLOCK_\w+`).FindAllString(k.run(r, "--", "env").expect(0), -1)
+		}
+		assert.Empty(t, missing(variables(old), variables(checkout)))
+
+		holder := k.startJob(old)
+		holder.acquired()
+		for _, r := range both {
+			k.requireRefused(r, exitHeld)
+		}
+		holder.expect(0)
+		for i := range 3 {
+			k.Server(i).Kill()
+		}
+		for _, r := range both {
+			k.requireRefused(r, exitNoQuorum)
+		}
+	})
+}
+
+func TestListAndInspectKeepTheirJSONFields(t *testing.T) {
+	forReleases(t, release.coexists, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.redlock(old, "init", "--yes").expect(0)
+		k.startJob(old).acquired()
+		k.startJob(old, "--label", "waiter")
+		k.awaitWaiter(old, "waiter")
+		for _, args := range [][]string{{"list", "-o", "json"}, {"inspect", resource, "-o", "json"}} {
+			fields := func(r release) []string { return shape("", decode(t, []byte(k.redlock(r, args...).expect(0)))) }
+			assert.Empty(t, missing(fields(old), fields(checkout)), args)
+		}
+	})
+}
+
+func TestDrillKeepsItsScenariosAndJSONFields(t *testing.T) {
+	forReleases(t, anyRelease, func(t *testing.T, old release) {
+		scenarios := func(r release) []string {
+			return regexp.MustCompile(`(?m)^\S+`).FindAllString(output(t, buildDir, r.command(t), "drill", "list"), -1)
+		}
+		assert.Empty(t, missing(scenarios(old), scenarios(checkout)))
+
+		byChance := regexp.MustCompile(`\.numbers\.\w+\.`) // the keys of these maps say what happened in one run
+		fields := slices.DeleteFunc(shape("", drill(t, old).results), byChance.MatchString)
+		assert.Empty(t, missing(fields, shape("", drill(t, checkout).results)))
+	})
+}
+
+func TestTheHistoryOfEveryReleaseMeansTheSameToday(t *testing.T) {
+	forReleases(t, anyRelease, func(t *testing.T, old release) {
+		d := drill(t, old)
+		h, err := redlocktest.ReadHistory(d.history)
+		require.NoError(t, err)
+		require.NoError(t, h.CheckExclusive())
+		require.NoError(t, h.CheckFences())
+		assert.Contains(t, h.Summary().NodeEvents, "vote lost")
+
+		summary, err := json.Marshal(h.Summary())
+		require.NoError(t, err)
+		numbers := d.results["scenarios"].([]any)[0].(map[string]any)["numbers"]
+		require.NotEmpty(t, numbers)
+		assert.Subset(t, decode(t, summary), numbers)
+
+		report := func(r release) int {
+			page := filepath.Join(t.TempDir(), "page.html")
+			got := start(t, nil, r.command(t), "report", d.history, "-o", page).finish()
+			require.FileExists(t, page, got.stderr)
+			return got.code
+		}
+		assert.Equal(t, report(old), report(checkout), "the verdict of redlock report")
+	})
+}
+
+type drillOutput struct {
+	results map[string]any
+	history string // a path
+}
+
+// drill returns what a release writes about the crash of an embedded node. The verdict is a matter for the command's own tests.
+func drill(t *testing.T, r release) drillOutput {
+	base := buildOnce(t, r.revision+"/drill", func(base string) {
+		got := start(t, nil, r.command(t), "drill", "one-node", "--ttl", "1s", "--json", base+".json", "--history", base+".history").finish()
+		require.FileExists(t, base+".json", got.stderr)
+	})
+	text, err := os.ReadFile(base + ".json")
+	require.NoError(t, err)
+	results := decode(t, text)
+	require.NotContains(timing.Sensitive(t), shape("", results), ".scenarios[].reason string", "the drill was not finished: %s", text)
+	return drillOutput{results, base + ".history"}
+}
+
+func decode(t *testing.T, text []byte) (object map[string]any) {
+	require.NoError(t, json.Unmarshal(text, &object), "%s", text)
+	return object
+}
+
+// shape lists the path and type of everything in a decoded JSON value.
+func shape(path string, value any) []string {
+	list := []string{fmt.Sprintf("%s %T", path, value)}
+	switch value := value.(type) {
+	case map[string]any:
+		for name, field := range value {
+			list = append(list, shape(path+"."+name, field)...)
+		}
+	case []any:
+		for _, element := range value {
+			list = append(list, shape(path+"[]", element)...)
+		}
+	}
+	return list
+}

@@ -1,0 +1,38 @@
+package releases
+
+import "testing"
+
+// releases has every release that users may upgrade from. A new one needs a line here, and nothing else.
+var releases = []release{
+	{revision: "59011bf", format: 1, exceptions: []string{
+		"NodeStats.Subscribed: changed from int to bool",
+		"redlock drill --settle defaults to 30s",
+	}},
+	{revision: "675668d", format: 2},
+}
+
+// currentFormat is the stored format of this checkout. Releases with the same one run beside it; an older one is migrated.
+const currentFormat = 2
+
+type release struct {
+	revision   string   // a commit or tag
+	format     int      // of its markers: redlock/1, ...
+	exceptions []string // what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see docs/upgrading.md
+}
+
+func (r release) coexists() bool   { return r.format == currentFormat }
+func (r release) isMigrated() bool { return r.format < currentFormat }
+func anyRelease(release) bool      { return true }
+
+// forReleases runs a parallel subtest for each release that is wanted.
+func forReleases(t *testing.T, wanted func(release) bool, test func(t *testing.T, old release)) {
+	t.Parallel()
+	for _, r := range releases {
+		if wanted(r) {
+			t.Run(r.revision, func(t *testing.T) {
+				t.Parallel()
+				test(t, r)
+			})
+		}
+	}
+}

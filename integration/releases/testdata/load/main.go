@@ -1,0 +1,58 @@
+// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per second and their p50 in microseconds.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redlock/redlock"
+)
+
+func main() {
+	prefix := flag.String("prefix", "lock:", "the key prefix")
+	callers := flag.Int("callers", 1, "how many goroutines lock")
+	flag.Parse()
+	pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithKeyPrefix(*prefix))
+	check(err)
+	defer pool.Close()
+
+	load(pool, *callers, 300*time.Millisecond) // connect and warm up
+	began := time.Now()
+	times := load(pool, *callers, 1500*time.Millisecond)
+	perSecond := float64(len(times)) / time.Since(began).Seconds()
+	slices.Sort(times)
+	fmt.Println(perSecond, times[len(times)/2].Seconds()*1e6)
+}
+
+// load returns how long each pair took.
+func load(pool *redlock.Pool, callers int, d time.Duration) []time.Duration {
+	ctx, end := context.Background(), time.Now().Add(d)
+	times := make([][]time.Duration, callers)
+	var wg sync.WaitGroup
+	for i := range callers {
+		wg.Go(func() {
+			resource := fmt.Sprint("account:", i)
+			for began := time.Now(); began.Before(end); began = time.Now() {
+				lock, err := pool.Lock(ctx, resource)
+				check(err)
+				check(lock.Unlock(ctx))
+				times[i] = append(times[i], time.Since(began))
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Concat(times...)
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
