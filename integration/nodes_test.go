@@ -78,7 +78,7 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types and huge rep
 		t.Run(name, func(t *testing.T) {
 			onEvery(t, func(t *testing.T, r *rig) {
 				tapes, urls := r.behindTapes()
-				p := r.poolOf(urls)
+				p := r.poolOf(urls, redlock.WithTTL(2*guard), redlock.WithRestartGuard(2*guard)) // garbage may look like a clock step
 				warm(t, p)
 
 				// 1. A minority sends wrong replies: nothing happens.

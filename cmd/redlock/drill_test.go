@@ -87,7 +87,10 @@ var brokenPromise = regexp.MustCompile(`(?m)^\s*FAILED +([^\s:]+)`)
 func drillPasses(t testing.TB, r *running) bool {
 	t.Helper()
 	code := r.code()
-	if code == exitFailed && onlyLate(r.stdout.String()) {
+	out := r.stdout.String()
+	notBegun := code == exitIncomplete && strings.Contains(out, "busy machine") && !brokenPromise.MatchString(out) &&
+		strings.Contains(r.stderr.String(), "the drill has not begun")
+	if notBegun || code == exitFailed && onlyLate(out) {
 		t = timing.Sensitive(t)
 	}
 	return assert.Zero(t, code, "%s%s", &r.stdout, &r.stderr)
