@@ -171,3 +171,15 @@ func refused(t *testing.T, p *redlock.Pool) error {
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	return err
 }
+
+// awaitGuard makes a pool try until it names the server's guard as a reason. A pool that dialled during a restart has to reconnect first.
+// Every try must be refused.
+func awaitGuard(t *testing.T, p *redlock.Pool, s *servers.Server) {
+	t.Helper()
+	eventually(t, patience, "the guard is its reason", func() error {
+		if why := reasons(t, refused(t, p))[s.Addr()]; !strings.Contains(why, "no vote for ") {
+			return fmt.Errorf("it says %q", why)
+		}
+		return nil
+	})
+}

@@ -37,7 +37,7 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 			began := time.Now()
 			forget(r.Server(2))
 
-			assert.ErrorContains(timing.Sensitive(t), refused(t, ps[1]), "no vote for ", name) // or it has not reconnected yet
+			awaitGuard(t, ps[1], r.Server(2))
 			next, err := ps[1].Lock(bg, "a")
 			got := time.Now()
 			require.NoError(t, err)
@@ -84,7 +84,7 @@ func TestTheFirstBatchAfterARestartFromAnAOFHasNoVote(t *testing.T) {
 
 		began := time.Now()
 		own.Server(0).RestartKeeping()
-		assert.Contains(timing.Sensitive(t), reasons(t, refused(t, p))[own.Server(0).Addr()], "no vote for ")
+		awaitGuard(t, p, own.Server(0))
 		require.Empty(t, own.keysOn(0), "nothing is written")
 		own.heals(0, began, func() {
 			if l, err := p.TryLock(bg, "a"); err == nil {
