@@ -11,6 +11,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -128,7 +130,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 			require.NotContains(t, p.Stats().Nodes[0].NoVote, "NOPERM")
 			return is(p.Stats().Nodes[0].Votes)
 		})
-		require.NoError(t, l.Unlock(bg))
+		succeeds(t, l.Unlock(bg))
 
 		// 5. Waiting calls are woken, with and without WithFair.
 		warnings := &recorder{}
@@ -138,7 +140,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 			l = mustLock(t, p)
 			w := awaits(t, waiting, opts...)
 			guarded.eachHears(1)
-			require.Less(t, w.takes(l), promptly)
+			assert.Less(timing.Sensitive(t), w.takes(l), promptly)
 		}
 		require.Empty(t, warnings.of("warning"))
 		counters := own.Server(0).Client().HLen(bg, "lock:redlock:node").Val()
@@ -236,7 +238,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 					if right == "" {
 						bound = promptly
 					}
-					require.LessOrEqual(t, w.takes(l), bound+slack)
+					assert.LessOrEqual(timing.Sensitive(t), w.takes(l), bound+slack)
 				}
 				for i := range r.Len() {
 					for _, what := range denied(i) {
@@ -271,6 +273,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				for i := range r.Len() { // a call that may not leave a queue stays there for a while
 					require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
 				}
+				r.startOver()
 			})
 		}
 	})

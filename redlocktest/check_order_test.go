@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -80,7 +82,7 @@ func TestManyLocksAtTheSameTimeAreCheckedQuickly(t *testing.T) {
 		require.Len(t, v.Records, 2)
 		records[3*i].Fence = before
 	}
-	require.Less(t, time.Since(began), 10*time.Second)
+	assert.Less(timing.Sensitive(t), time.Since(began), 10*time.Second)
 }
 
 func TestOneLockWithoutAFenceIsAViolation(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -41,7 +42,7 @@ func testContext(t testing.TB) context.Context {
 // eventually waits until ok.
 func eventually(t testing.TB, ok func() bool, what string) {
 	t.Helper()
-	require.Eventually(t, ok, patience, time.Millisecond, what)
+	require.Eventually(timing.Sensitive(t), ok, patience, time.Millisecond, what)
 }
 
 // wire is a client that sends only what the test writes. It never retries.

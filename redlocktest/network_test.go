@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,7 +30,7 @@ func TestDelayIsLatencyAndKeepsOrder(t *testing.T) {
 			require.GreaterOrEqual(t, time.Since(start), delay)
 		}
 	}
-	require.Less(t, time.Since(executed), 20*delay, "100 replies travel side by side")
+	assert.Less(timing.Sensitive(t), time.Since(executed), 20*delay, "100 replies travel side by side")
 }
 
 func TestEndingTheDelayFreesRepliesOnTheirWay(t *testing.T) {

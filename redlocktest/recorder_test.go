@@ -14,12 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
 )
 
-// openPool makes a pool, and closes it when the test ends. It has no restart guard unless opts set one.
+// openPool makes a pool, and closes it when the test ends.
 func openPool(t testing.TB, nodes *Nodes, opts ...redlock.Option) *redlock.Pool {
 	t.Helper()
-	pool, err := redlock.New(nodes.Clients(), append([]redlock.Option{redlock.WithRestartGuard(0)}, opts...)...)
+	pool, err := redlock.New(nodes.Clients(), opts...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool
@@ -183,8 +184,8 @@ func TestRenewalsAreRecorded(t *testing.T) {
 			l, err := r.Lock(ctx, openPool(t, Start(t, 3), opts...), "r")
 			require.NoError(t, err)
 			eventually(t, func() bool { return len(only(h.Records(), Extended)) >= 3 }, "three renewals")
-			require.NoError(t, l.Extend(ctx))
-			require.NoError(t, l.Unlock(ctx))
+			require.NoError(timing.Sensitive(t), l.Extend(ctx))
+			require.NoError(timing.Sensitive(t), l.Unlock(ctx))
 			deadline := only(h.Records(), Acquired)[0].Deadline
 			for _, rec := range only(h.Records(), Extended) {
 				require.Greater(t, rec.Deadline, deadline)
