@@ -2,7 +2,7 @@
 MODULES := . otel integration integration/recipes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes compat lint vuln model bench fuzz image drill failover soak soak-calm sim mutants
+.PHONY: help test test-all test-servers test-race test-virtual test-recipes compat releases install-check bench-release lint vuln model bench fuzz image drill failover soak soak-calm sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -38,6 +38,12 @@ test-servers: ## tests in real time, on real servers where redis-server or Docke
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
 
+releases: ## test against builds of earlier releases: API, flags, stored state; test-servers includes it
+	cd integration && go test -count=1 -timeout 20m ./releases
+
+install-check: ## go get and go install the last commit outside the checkout, from a git URL and from module zips
+	.ci/install-check
+
 lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module
 	@! grep -nE '^(replace|exclude)' go.mod || { echo "go install .../cmd/redlock@latest refuses a module with these lines"; exit 1; }
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
@@ -54,6 +60,11 @@ vuln: ## govulncheck for every module; says so where its database cannot be reac
 
 bench: ## the figures of docs/performance.md; about six minutes, on redis-server processes
 	cd integration && go test -run '^$$' -bench . -benchtime 1x -timeout 30m ./bench
+
+TURNS := 10
+
+bench-release: ## throughput and p50 as ratios to a release, 8 s a turn; make bench-release RELEASE=675668d TURNS=10
+	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
 fuzz: ## each fuzz test for a while; make fuzz FUZZTIME=10m
 	@grep -ro --include='*_test.go' 'func Fuzz[A-Za-z]*' . | sed -E 's|(.*)/.*:func (.*)|\1 \2|' | while read -r package test; do \
