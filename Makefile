@@ -2,7 +2,7 @@
 MODULES := . otel integration integration/recipes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes compat releases install-check bench-release lint vuln model bench fuzz image drill failover soak soak-calm sim mutants
+.PHONY: help test test-all test-servers test-race test-virtual test-recipes compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance failover soak soak-calm sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -75,6 +75,9 @@ image: ## build the container image for tests from this machine's redis-server; 
 
 drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
+
+acceptance: ## Do and redlock run hold locks through faults on five real nodes, with default settings; four minutes
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -v ./acceptance
 
 FAILOVERS := 20
 

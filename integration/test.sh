@@ -14,7 +14,7 @@ trap 'rm -rf "$bin"' EXIT
 go build -o "$bin/" ./runner
 go test -vet=off -race -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
 (cd .. && go test -vet=off -race -c -o "$bin/" ./cmd/redlock ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases                        # failovers are timed
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance           # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                               # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
@@ -41,6 +41,7 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 	# The checks of random histories only compute: make test runs them, without the race detector.
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
 	for provider; do echo "$provider ./failover ."; done
+	echo "$1 ./acceptance ."
 
 	# 3. Beside earlier releases, which these tests compile.
 	echo "stage 1"
