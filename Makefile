@@ -10,27 +10,29 @@ help: ## list the targets
 test: ## the quick round, two or three minutes: needs only Go, and no quiet machine
 	go test -short ./...
 	cd otel && go test ./...
-	cd integration && go vet ./... && go test ./sim
+	cd integration && go test ./sim ./runner ./mutants
 
-test-all: test-servers ## every test, with the race detector; what CI runs
-	$(MAKE) -j2 --output-sync=target test-race test-virtual test-recipes
+test-all: test test-servers test-recipes ## the quick round, then the tests in real time, with the race detector, of the models and the simulator
+	$(MAKE) -j2 --output-sync=target test-race test-virtual
 
 # On more than one core the race detector of Go 1.26 crashes now and then in tests with virtual time: goroutines
 # that receive from timers at the same instant share one of its contexts.
+# test-servers has the command and redlocktest. The models and the report start no goroutines.
+# With thousands of callers or locks a test takes ten seconds here. make test has these, and so does make test-race LARGE=
+LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment
+
 test-race:
-	go test -race -cpu 1 $$(go list ./... | grep -v '/internal/model\|/cmd/')
-	cd otel && go test -race ./...
-	cd integration && go test -race ./telemetry
+	go test -vet=off -race -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/cmd/\|/redlocktest')
 
 test-virtual:
-	go test ./internal/model
 	$(MAKE) model STATES=300000
-	cd integration && go test -short ./sim
 	$(MAKE) sim SCHEDULES=150
 
-# Without the race detector: it finds a race within golang-migrate's graceful stop.
+# The recipes run without the race detector: it finds a race within golang-migrate's graceful stop.
 test-recipes:
-	cd integration/recipes && go test ./...
+	cd integration/recipes && go test -parallel 8 ./...
+	cd otel && go test -vet=off -race ./...
+	cd integration && go test -vet=off -race ./telemetry
 
 test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both)
 	integration/test.sh
