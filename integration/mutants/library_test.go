@@ -6,6 +6,7 @@ const (
 	restore  = "internal/voters/restore.go"
 	voters   = "internal/voters/voters.go"
 	serving  = "internal/voters/server.go"
+	clocks   = "internal/voters/clockcheck.go"
 	founding = "internal/voters/founding.go"
 	mandate  = "internal/voters/mandate.go"
 )
@@ -234,4 +235,24 @@ var libraryMutants = []mutant{
 	{"a handoff's keys outlast its limit",
 		one("handoff.go", "r.Millis = max(1,", "_ = max(1,"),
 		check{".", "TestEveryLimitHoldsThroughAHandoff", "ErrHandoffSpent, fault"}},
+
+	// Clocks.
+	{"clock steps of distant nodes are ignored",
+		one("internal/voters/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
+		check{".", "TestAStepCostsItsNodeTheVoteAtEveryDistance", "the step is noticed"}},
+	{"our own pause is underestimated",
+		one(clocks, "min(most, a.jump.most)", "least"),
+		check{".", "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},
+	{"an imprecise reading refutes a step",
+		one(clocks, "most < j.least/2 && most+vs.Drift.Allowance(longer)-vs.Drift.Floor < j.least", "most+longer < clock.Forever"),
+		check{".", "TestAStepOfAboutARoundTripBlamesNoHonestClock", "an honest clock is blamed"}},
+	{"a majority of sound clocks does not clear ours",
+		one(clocks, "t.sound >= majority", "false"),
+		check{".", "TestAWrongRateCostsOnlyItsNodeAtEveryDistance", "a free lock is refused"}},
+	{"a clock check has no deadline",
+		one(clocks, "check.deadline-now", "clock.Forever"),
+		check{".", "TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck", "its keys have expired"}},
+	{"a reading from before a step refutes it",
+		one(clocks, "b.last.Asked.Mono >= j.to.Heard.Mono", "b.last.Heard.Mono >= j.to.Heard.Mono"),
+		check{"internal/voters", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
 }

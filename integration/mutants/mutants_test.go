@@ -3,6 +3,7 @@ package mutants
 import (
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 const checkout = "../.."
 
-var all = slices.Concat(libraryMutants, scriptMutants)
+var all = slices.Concat(libraryMutants, scriptMutants, commandMutants)
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
 
@@ -22,7 +23,7 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 	only, err := regexp.Compile(os.Getenv("MUTANT"))
 	require.NoError(t, err)
-	chosen := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return !only.MatchString(m.name) })
+	chosen := slices.DeleteFunc(candidates(), func(m mutant) bool { return !only.MatchString(m.name) })
 	require.NotEmpty(t, chosen, "no mutant's name matches MUTANT=%s", only)
 
 	// Whichever are chosen, all are built: then Go's build cache serves the next choice, too.
@@ -38,6 +39,25 @@ func TestEveryMutantIsKilled(t *testing.T) {
 			}
 		})
 	}
+}
+
+// candidates returns the mutants that can run here. With -short, these are the library's and every third one of each script.
+func candidates() []mutant {
+	if testing.Short() {
+		share, seen := slices.Clone(libraryMutants), map[string]int{}
+		for _, m := range scriptMutants {
+			script := m.edits[0].file
+			if seen[script]%3 == 0 {
+				share = append(share, m)
+			}
+			seen[script]++
+		}
+		return share
+	}
+	if runtime.GOOS != "linux" {
+		return slices.Concat(libraryMutants, scriptMutants)
+	}
+	return slices.Clone(all)
 }
 
 func TestEveryMutantFitsTheCode(t *testing.T) {
