@@ -264,6 +264,7 @@ func TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt(t *testing.T) {
 				p := guarded(t, ps)
 				own, err := p.TryLock(bg, "b")
 				require.NoError(t, err)
+				time.Sleep(time.Millisecond) // until all three are connected
 				markPeers(ps[:1], 1, 2*guard, "votes")
 				foreign, err := guarded(t, ps[:1], WithRestartGuard(2*guard)).TryLock(bg, "a", WithTTL(2*guard))
 				require.NoError(t, err)

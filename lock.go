@@ -208,6 +208,7 @@ type acquisition struct {
 	phase           phase
 	began           clock.Instant // read before the first request left; the earliest moment at which a node may count from
 	confirmedAt     clock.Instant // the deadline is validity later
+	refilledAt      time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
 	grants          []grant
 	notRenewedBy    []*NodeError  // nodes that did not confirm the last renewal, if it failed
 	err             error         // why it is not held

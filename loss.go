@@ -35,9 +35,15 @@ func (r *round) lossReason() LossReason {
 	return r.tally.reason(len(r.votes), r.q.need, holding)
 }
 
-// weigh adds an answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
-func (r *round) weigh(v node.Answer) {
+// weigh adds node i's answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
+func (r *round) weigh(i int, v node.Answer) {
 	a := r.acq
+	if v.Kind == node.Refilled {
+		a.refilledAt = max(a.refilledAt, r.start.Mono)
+	}
+	if s := &a.grants[i]; r.Judged && s.holds && !s.confirms && a.confirmedAt.Mono < a.refilledAt {
+		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
+	}
 	lacks := v.Absent || r.Op == node.Renew && !r.raising && !a.handsOver && (v.Kind == node.Denied || v.Kind == node.Refilled)
 	if !lacks || a.remaining(r.q.clock.Now()) <= 0 {
 		return

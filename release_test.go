@@ -112,6 +112,27 @@ func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
 	})
 }
 
+func TestUnlockCountsWhatAFailedRenewalRefilled(t *testing.T) {
+	inBubbles(t, map[string]bool{"the renewal failed": false, "a majority confirmed it": true}, func(t *testing.T, _ string, confirmed bool) {
+		ps := newPeers(t, 3)
+		l := mustLock(t, handoffPool(t, ps, WithLogger(nil)))
+		time.Sleep(time.Second)
+		deleteOn(ps[1:2], l, "a")
+		if !confirmed {
+			ps[0].Do(func() { ps[0].Errs["lock"] = "BUSY Redis is busy running a script" })
+		}
+		require.Equal(t, confirmed, l.Extend(bg) == nil)
+		synctest.Wait()
+		ps[0].Do(func() { clear(ps[0].Errs) })
+		deleteOn(ps[:1], l, "a")
+		if confirmed {
+			require.NoError(t, l.Unlock(bg), "they lacked it one after the other")
+		} else {
+			requireLost(t, l.Unlock(bg), LossTaken)
+		}
+	})
+}
+
 func TestTheTallyOfARelease(t *testing.T) {
 	for name, c := range map[string]struct {
 		n, lacking, pending, refilled int

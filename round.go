@@ -155,7 +155,7 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 			a.moveDeadline(r.q.majority, r.q.clock.Now)
 		}
 	}
-	r.weigh(v)
+	r.weigh(req.node, v)
 	r.outstanding--
 	if r.verdict == undecided && req.sent && r.timeLeftFor(req, r.q.clock.Mono()) < 0 {
 		v = node.Failed(reason.Timeout(r.Timeout))
