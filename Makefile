@@ -106,6 +106,5 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 	cd integration && SEED=$(or $(SEED),1) SCHEDULES=$(or $(SCHEDULES),400) DURATION=$(if $(findstring command,$(origin DURATION)),$(DURATION)) TRACE=$(TRACE) \
 		go test -overlay "$(EXACT)" -run '^TestSimulation$$' -count=1 -timeout 0 -v ./sim
 
-mutants: ## rules of the library taken out one by one: the simulator must convict each; make mutants MUTANT=guard
-	cd integration && overlay="$(EXACT)" && SIM_OVERLAY="$$overlay" MUTANTS=1 MUTANT='$(MUTANT)' SEARCH=$(SEARCH) \
-		go test -overlay "$$overlay" -run '^TestEveryMutantIsConvicted$$' -count=1 -timeout 0 -v ./sim
+mutants: ## remove safety rules one by one: the assertion that each names must fail; needs redis-server. MUTANT=regexp, SHORT=1 for CI's share
+	cd integration && MUTANT="$${MUTANT:-.}" go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=1 -timeout 30m -v ./mutants
