@@ -15,8 +15,8 @@ type child struct {
 }
 
 // start starts the command.
-func start(c command, killAt time.Time) (*child, error) {
-	if time.Until(killAt) <= 0 {
+func start(c command, killAt func() time.Time) (*child, error) {
+	if time.Until(killAt()) <= 0 {
 		return nil, errStartedLate
 	}
 	p, err := os.StartProcess(c.path, c.args, &os.ProcAttr{Env: c.env, Files: stdio()})

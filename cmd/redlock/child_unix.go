@@ -20,15 +20,12 @@ type child struct {
 }
 
 // start starts the command under a watcher, which kills the job at killAt.
-func start(c command, killAt time.Time) (*child, error) {
+func start(c command, killAt func() time.Time) (*child, error) {
 	w, err := startWatcher(c.env)
 	if err != nil {
 		return nil, exitf(exitCannotExec, "%s was not started, because redlock cannot start its %s: %v", c.args[0], watcherName, err)
 	}
-	var started startReport
-	if err = w.out.Encode(watchOrder{Path: c.path, Args: c.args, KillAt: onSharedClock(killAt)}); err == nil {
-		err = w.in.Decode(&started)
-	}
+	started, err := w.order(c, killAt)
 	if started.PID != 0 {
 		ch := &child{job: job{group: started.PID, root: w.process}, events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1)}
 		go ch.send(w)
@@ -150,6 +147,19 @@ func startWatcher(env []string) (*watcherProcess, error) {
 		}
 	}()
 	return w, nil
+}
+
+// order has the watcher start the command. It reads killAt once the watcher is ready: on a busy machine the lock may have been renewed
+// or lost by then.
+func (w *watcherProcess) order(c command, killAt func() time.Time) (started startReport, err error) {
+	var ready bool
+	if err = w.in.Decode(&ready); err != nil {
+		return started, err
+	}
+	if err = w.out.Encode(watchOrder{Path: c.path, Args: c.args, KillAt: onSharedClock(killAt())}); err == nil {
+		err = w.in.Decode(&started)
+	}
+	return started, err
 }
 
 // close returns once the watcher has exited.

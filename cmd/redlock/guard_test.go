@@ -123,12 +123,12 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	ws := startProbes(t)
 	began := time.Now()
-	r := launch(t, ns, underLock("k --ttl 20s --max-hold 2s --grace 1500ms", "probe", "w"), withProbes(ws))
+	r := launch(t, ns, underLock("k --ttl 20s --max-hold 3s --grace 1500ms", "probe", "w"), withProbes(ws))
 	w := ws.next()
 	require.Equal(t, "terminated", await(t, "TERM", w.said))
 	require.Equal(t, exitLost, r.code(), r.stderr.String())
 	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
-	require.Contains(t, r.stderr.String(), "--max-hold 2s is over")
+	require.Contains(t, r.stderr.String(), "--max-hold 3s is over")
 	requireFree(t, ns, "lock:k")
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -214,4 +215,25 @@ func TestAProcessNameHidesNoProcess(t *testing.T) {
 	w := ws.next()
 	r.signal(syscall.SIGKILL)
 	requireEndedBy(t, time.Now().Add(5*time.Second), w)
+}
+
+const envWatcherDelay = "REDLOCK_TEST_WATCHER_DELAY"
+
+// Variables are initialized before init runs the watcher.
+var _ = func() bool {
+	if delay, err := time.ParseDuration(os.Getenv(envWatcherDelay)); err == nil && os.Args[0] == watcherName {
+		time.Sleep(delay)
+	}
+	return true
+}()
+
+func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
+	t.Parallel()
+	ns, slow := redlocktest.Start(t, 3), env(envWatcherDelay+"=2s")
+	renewed := launch(t, ns, shellJob("run a --ttl 2s", "echo ran"), slow)
+	expired := launch(t, ns, shellJob("run b --max-hold 2s", "echo ran"), slow)
+	require.Equal(t, exitLost, expired.code(), expired.stderr.String())
+	require.Contains(t, expired.stderr.String(), "not started")
+	require.Empty(t, expired.stdout.String())
+	require.Zero(timing.Sensitive(t), renewed.code(), renewed.stderr.String())
 }

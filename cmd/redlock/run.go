@@ -391,7 +391,7 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 	}
 	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, grace: r.grace, reason: r.reason, log: r.log}
 	var err error
-	if s.child, err = start(cmd, s.killTime(lock.ValidUntil())); err != nil {
+	if s.child, err = start(cmd, func() time.Time { return s.killTime(lock.ValidUntil()) }); err != nil {
 		return nil, err
 	}
 	s.watch()

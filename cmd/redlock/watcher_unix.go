@@ -16,7 +16,7 @@ import (
 // The watcher is a second process of this program. It kills the job if redlock cannot, because redlock was killed or stopped.
 //
 //	redlock --- watchOrder, then each new time to kill ---> watcher ---> command ---> ...
-//	        <-- startReport, then childEvents -------------
+//	        <-- ready, startReport, then childEvents ------
 //
 // It is the command's parent and adopts the job's orphans, so its descendants are exactly the job. redlock's own are not: it inherits
 // the children of a shell that execs it. The watcher has a process group and a name of its own, so that a signal for redlock misses it.
@@ -29,7 +29,7 @@ type watchOrder struct {
 	KillAt time.Duration // by sharedClock
 }
 
-// startReport is the watcher's first message.
+// startReport is the watcher's answer.
 type startReport struct {
 	PID   int // 0: not started
 	Errno unix.Errno
@@ -62,6 +62,7 @@ func (w *watcher) run() int {
 	catchSignals(endingSignals) // and drop them: systemd, for one, signals all processes of a service
 	setProcessName(watcherName)
 	adoptOrphans()
+	_ = w.out.Encode(true) // ready
 	var order watchOrder
 	if w.in.Decode(&order) != nil {
 		return exitUsage
