@@ -113,12 +113,17 @@ func (k *keyspace) requireRefused(r release, code int, flags ...string) string {
 	return got.stderr
 }
 
-// advanceCounters puts all fence counters an hour ahead. Otherwise the clock alone would make fences rise.
+// advanceCounters puts the fence counters that are in use an hour ahead. Otherwise the clock would make fences rise even for a client
+// that lost them, or reads other ones.
 func (k *keyspace) advanceCounters() (to uint64) {
 	to = uint64(time.Now().Add(time.Hour).UnixMicro())
 	counters := map[string]any{}
-	for stripe := range stripes {
-		counters[strconv.Itoa(stripe)] = to
+	for _, fields := range k.state() {
+		for stripe := range stripes {
+			if field := strconv.Itoa(stripe); fields[field] != "" {
+				counters[field] = to
+			}
+		}
 	}
 	for _, c := range k.Clients() {
 		require.NoError(k.t, c.HSet(k.t.Context(), stateKey, counters).Err())
