@@ -39,6 +39,7 @@ func (k *checker) evidentLoss(h *hold) string {
 			return "its work outlasted the pool by more than a TTL"
 		}
 	case !p.steady() || isShared || h.root.minHold > 0: // no release is sent, or its answers may be lost
+	case time.Until(h.ValidUntil()) < p.NodeTimeout: // they may come after the deadline, when a missing key proves nothing
 	case how == revoked:
 		return "it was revoked"
 	case how == deleted:

@@ -112,7 +112,7 @@ func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
 		return nil, ctx.Err()
 	}
-	near, far := net.Pipe()
+	near, far := newPipe()
 	p, err := l.n.admit(far, l.old.Load())
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10
 
 // serve carries packets and replies until the connection ends. A packet that has left the client arrives even if the client has closed
 // its end meanwhile. So the bytes of an old connection may land behind those of a new one.
-func (l *link) serve(far net.Conn, p *process) {
+func (l *link) serve(far *farEnd, p *process) {
 	defer l.n.dismiss(p, far)
 	r := readers.Get().(*bufio.Reader)
 	r.Reset(far)
@@ -160,7 +160,7 @@ func (l *link) serve(far net.Conn, p *process) {
 	}()
 	var reply []byte
 	for {
-		packet, err := readPacket(r)
+		packet, err := readPacket(r, far)
 		if err != nil {
 			return
 		}
@@ -263,13 +263,13 @@ func (l *link) replay(packet [][]string, after time.Duration) {
 }
 
 // readPacket reads the commands that arrived together.
-func readPacket(r *bufio.Reader) (packet [][]string, err error) {
+func readPacket(r *bufio.Reader, far *farEnd) (packet [][]string, err error) {
 	for {
 		args, err := peer.ReadCommand(r)
 		if err != nil {
 			return nil, err
 		}
-		if packet = append(packet, args); r.Buffered() == 0 {
+		if packet = append(packet, args); r.Buffered() == 0 && far.unread.Load() == 0 {
 			return packet, nil
 		}
 	}

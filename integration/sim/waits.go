@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
 )
 
@@ -17,6 +18,7 @@ type waiting struct {
 	reads     bool
 	began     time.Duration
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
+	blur      time.Duration // calls that come so much later may overtake it
 	backoff   time.Duration // how much later than usual it may ask, see longest
 }
 
@@ -26,6 +28,9 @@ func (k *checker) asks(c *client, what call) (answered func(got bool)) {
 	defer k.mu.Unlock()
 	c.calls.Add(1)
 	w := &waiting{c: c, resources: what.names, fair: what.fair, reads: what.reads, began: k.w.now()}
+	if w.fair && k.w.plan.Class == calm {
+		w.blur = c.blur()
+	}
 	shares := what.outer != nil && what.outer.valid(time.Now())
 	if what.method != byTry && what.method != byAdopt && !shares && !c.isStranger() {
 		k.calls[w] = true
@@ -40,6 +45,16 @@ func (k *checker) asks(c *client, what call) (answered func(got bool)) {
 			k.inOrder(w)
 		}
 	}
+}
+
+// blur returns how exact the place of a fair call is that begins now. Nodes skip a process that is not subscribed, and it takes a new pool a
+// dozen round trips to connect, be denied and subscribe.
+func (c *client) blur() time.Duration {
+	trips := time.Duration(2)
+	if slices.ContainsFunc(c.pool.Load().Stats().Nodes, func(n redlock.NodeStats) bool { return !n.Subscribed }) {
+		trips = 12
+	}
+	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
 }
 
 // inOrder checks that a fair call did not get its lock before another fair call that came earlier. The clocks and the way to the nodes
@@ -59,7 +74,7 @@ func (k *checker) inOrder(w *waiting) {
 		}
 	}
 	for _, other := range first {
-		if other.fair && !other.reads && w.began-other.began > 20*time.Millisecond {
+		if other.fair && !other.reads && w.began-other.began > other.blur {
 			k.violate(ruleOrder, "%s got %v, asked for at %v; %s waits for it since %v", w.c.name, w.resources, w.began, other.c.name, other.began)
 		}
 	}
