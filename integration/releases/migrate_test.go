@@ -23,14 +23,29 @@ func afterOldFormat(t *testing.T, test func(t *testing.T, k *keyspace, old relea
 	})
 }
 
-func TestMigrationKeepsTheCountersAndNeverSharesALock(t *testing.T) {
+// No old client runs meanwhile: its renewals would write its counter again.
+func TestMigrationKeepsTheCounters(t *testing.T) {
 	afterOldFormat(t, func(t *testing.T, k *keyspace, old release) {
 		ahead := k.advanceCounters()
+		fence := k.lockOnce(old)
+		require.Greater(t, fence, ahead)
+		before := k.state()
+
+		require.Greater(t, k.lockOnce(checkout), fence)
+		for i, after := range k.state() {
+			for stripe := range stripes {
+				field := strconv.Itoa(stripe)
+				require.GreaterOrEqual(t, after[field], before[i][field], "counter %s of node %d", field, i)
+			}
+		}
+	})
+}
+
+func TestMigrationNeverSharesALockWithAnOldClient(t *testing.T) {
+	afterOldFormat(t, func(t *testing.T, k *keyspace, old release) {
 		holder := k.startJob(old)
 		fence := holder.acquired()
-		require.Greater(t, fence, ahead)
 		require.True(t, holder.isRunning())
-		before := k.state()
 
 		began := time.Now()
 		successor := k.startJob(checkout)
@@ -40,13 +55,6 @@ func TestMigrationKeepsTheCountersAndNeverSharesALock(t *testing.T) {
 		holder.expect(exitLost)
 		k.awaitMarkers("votes")
 		successor.expect(0)
-
-		for i, after := range k.state() {
-			for stripe := range stripes {
-				field := strconv.Itoa(stripe)
-				require.GreaterOrEqual(t, after[field], before[i][field], "counter %s of node %d", field, i)
-			}
-		}
 		assert.Contains(timing.Sensitive(t), k.requireRefused(old, exitNoQuorum), fmt.Sprint("redlock/", currentFormat))
 	})
 }
