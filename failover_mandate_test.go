@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -199,4 +200,43 @@ func TestAMasterWhoseReplicasCannotBeReadHasNoVote(t *testing.T) {
 			require.ErrorContains(t, err, "its INFO does not show", "%v", info)
 		})
 	}
+}
+
+func TestAShortDialTimeoutStillWaitsForTheFirstAcknowledgement(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGroups(t, 1)[0]
+		g.now().Errs["wait"] = "NOPERM this user has no permissions"
+		o, need := poolSettings(t, 1, nil)
+		client := redis.NewClient(&redis.Options{Addr: g.name, Dialer: g.dial, DialTimeout: 200 * time.Millisecond})
+		require.NoError(t, client.Close())
+		p := start([]*redis.Options{client.Options()}, o, need, new(suspendClock).clock())
+		defer p.Close()
+		_, err := p.TryLock(bg, "a")
+		require.NoError(t, err)
+	})
+}
+
+func TestNoAcquireWaitsForReplicasWhileTheMandateLasts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		gs := newGroups(t, 1)
+		p := groupPool(t, gs)
+		warm(t, p)
+		time.Sleep(5900 * time.Millisecond)
+		desert(gs[0].now())
+		for range 20 {
+			began := time.Now()
+			lockAndUnlock(t, p, "a")
+			require.Less(t, time.Since(began), defaultNodeTimeout)
+			time.Sleep(400 * time.Millisecond)
+		}
+	})
+}
+
+func TestAProxyThatRefusesPublishIsProbedByAWrite(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		gs := newGroups(t, 1)
+		gs[0].now().Errs["publish"] = "ERR command not allowed"
+		_, err := groupPool(t, gs).TryLock(bg, "a")
+		require.NoError(t, err)
+	})
 }

@@ -301,3 +301,43 @@ func TestAMarkerThatCannotBeReadIsNeverReplaced(t *testing.T) {
 		})
 	}
 }
+
+func TestAMajorityThatRestartsWithItsDataKeepsItsKeyspace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := blankPeers(t, 3)
+		markPeers(ps[:2], 3, guard, "votes")
+		markPeers(ps[2:], 3, 2*guard, "votes")
+		ps[0].Reboot(true)
+		ps[1].Reboot(true)
+		_, err := lockWithin(guarded(t, ps), guardOver+2*time.Second)
+		require.NoError(t, err)
+	})
+}
+
+func TestANameThatLeadsToAForeignReplicaCostsOneVote(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := blankPeers(t, 3)
+		markPeers(ps[:1], 1, guard, "votes")
+		markPeers(ps[1:], 3, guard, "votes")
+		demote(ps[0])
+		p := guarded(t, ps)
+		for range 2 {
+			require.Equal(t, []bool{false, true, true}, grants(t, p, "a"))
+		}
+	})
+}
+
+func TestASingleNodeThatRestartedMayStillHoldForeignLocks(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := blankPeers(t, 3)
+		markPeers(ps[:1], 1, guard, "votes")
+		markPeers(ps[1:], 3, guard, "votes")
+		far(ps[1:], time.Millisecond)
+		held := mustLock(t, guarded(t, ps[:1]))
+		ps[0].Reboot(true)
+		time.Sleep(guard / 2)
+		_, err := lockWithin(guarded(t, ps), 2*guardOver)
+		require.NoError(t, err)
+		require.False(t, held.Valid(), "two owners")
+	})
+}

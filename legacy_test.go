@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -53,4 +54,16 @@ func TestAMigrationThatCannotWorkChangesNothing(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		})
 	}
+}
+
+func TestNoNodeIsMigratedIfOneOfThemCannotBe(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := legacyPeers(t, "n=3 k=2 guard=30000", "steady")
+		ps[2].Fields["marker"] = strings.Replace(ps[2].Marker(), "guard=30000", "guard=60000", 1)
+		far(ps[2:], 20*time.Millisecond)
+		before := markersOf(ps)
+		_, err := lockWithin(guarded(t, ps), 3*time.Second)
+		require.Equal(t, before, markersOf(ps), "the old clients are shut out")
+		require.ErrorIs(t, err, ErrSettings)
+	})
 }

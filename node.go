@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -262,8 +263,8 @@ func (q *quorum) connect(ctx context.Context) {
 	q.voters.Start()
 	q.wakeNodes()
 	known := q.voters.Known()
-	for _, patience := range [...]time.Duration{q.timeout, q.connectTimeout} {
-		timer := time.NewTimer(patience)
+	for _, patience := range [...]time.Duration{q.timeout, q.connectTimeout, 0} {
+		timer := time.NewTimer(cmp.Or(patience, q.voters.ReplicaWait())) // last: replicas do not hurry for a short dial timeout
 		defer timer.Stop()
 		select {
 		case <-known:

@@ -13,6 +13,8 @@ type claim struct {
 	settings string    // as the marker has them
 	terms    Agreement // of a foreign vote or nonce
 	note     note
+	used     bool          // its marker has replaced an earlier one
+	replica  bool          // the server only has a copy, and grants nothing
 	since    time.Duration // when this pool first saw the marker; monotonic
 }
 
@@ -36,20 +38,20 @@ func (c claim) isForeign() bool { return c.kind >= foreignNonce }
 // dissents returns whether the node forbids us to found a keyspace, however long we wait.
 func (c claim) dissents() bool { return c.kind >= foreignVote }
 
-// claimOf reads the marker and the note of a server in the given run. A vote of an earlier run still says whose node it is.
-func (vs *Voters) claimOf(text, noteText, run string) claim {
+// claimOf reads the marker and the note of a server. A vote of an earlier run still says whose node it is.
+func (vs *Voters) claimOf(text, noteText string, s server) claim {
 	m := parseMarker(text)
-	c := claim{settings: m.settings, note: parseNote(noteText, text)}
+	c := claim{settings: m.settings, note: parseNote(noteText, text), used: !m.isNew() && !m.isLegacy(), replica: s.moved}
 	terms, known := parseAgreement(m.settings)
 	own := m.settings == vs.settings || known && vs.terms.succeeds(terms) && terms.Guard <= vs.Guard
 	switch {
-	case text == "", m.settings == cleared && m.run != run:
+	case text == "", m.settings == cleared && m.run != s.run:
 		c.kind = unclaimed
 	case m.isCleared() && c.note.nodes > len(vs.nodes):
 		c.kind = clearedForMore
 	case m.isCleared():
 		c.kind = clearedForUs
-	case own && m.votes():
+	case own && m.votes() && !m.isLegacy(): // a migration founds the keyspace anew: on all nodes, or on none
 		c.kind = ownVote
 	case own, m.settings == cleared: // the second: Init is under way, or was interrupted
 		c.kind = ownNonce
@@ -96,14 +98,33 @@ func (cs claims) count(kind claimKind) (n int) {
 	return n
 }
 
-// founding returns whether no node votes under our settings.
-func (cs claims) founding() bool { return cs.count(ownVote) == 0 }
+// founding returns whether no node votes under our settings. One exception: a majority that waits for its votes again keeps the keyspace
+// against foreign votes for a list of the same length, as every quorum of theirs needs one of our nodes.
+func (cs claims) founding() bool {
+	if cs.count(ownVote) > 0 {
+		return false
+	}
+	returning := 0
+	for _, c := range cs {
+		switch {
+		case c.kind == ownNonce && c.used:
+			returning++
+		case c.isForeign() && c.terms.Nodes != len(cs):
+			return true
+		}
+	}
+	return returning <= len(cs)/2 || cs.count(foreignVote) == 0
+}
 
-// isRivalQuorum returns whether node i is one of enough foreign voters to grant locks without the other nodes.
+// isRivalQuorum returns whether node i is one of enough foreign voters to grant locks without the other nodes. A pool of one node keeps its
+// locks while that node waits, too.
 func (cs claims) isRivalQuorum(i int) bool {
+	if c := cs[i]; c.kind == foreignNonce {
+		return c.terms.Nodes == 1 && c.used && !c.replica
+	}
 	same := 0
 	for _, c := range cs {
-		if c.kind == foreignVote && c.terms == cs[i].terms {
+		if c.kind == foreignVote && c.terms == cs[i].terms && !c.replica {
 			same++
 		}
 	}

@@ -94,7 +94,7 @@ func (vs *Voters) judge(f *Finding) error {
 	}
 	m := parseMarker(text)
 	s := parseInfo(info, vs.EvictionAllowed).keepRun(m)
-	f.claim = vs.claimOf(text, f.inspection[2].(*redis.StringCmd).Val(), s.run)
+	f.claim = vs.claimOf(text, f.inspection[2].(*redis.StringCmd).Val(), s)
 	f.Advice = append(f.Advice, s.adviceOn(vs.Failover)...)
 	wait := vs.watch.Truncate(time.Second) + time.Second
 	switch {

@@ -63,15 +63,21 @@ func (vs *Voters) Conflict() *Conflict {
 	if i := vs.claims.dissenter(); i >= 0 {
 		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(vs.claims[i])), Final: true}
 	}
-	if left := vs.Quarantine(); left > 0 {
-		return &Conflict{Why: quarantineError(left)}
+	left := vs.Quarantine()
+	if left <= 0 {
+		return nil
 	}
-	return nil
+	for i, c := range vs.claims {
+		if vs.claims.isRivalQuorum(i) { // it has not been taken over yet, or cannot be
+			return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(c))}
+		}
+	}
+	return &Conflict{Why: quarantineError(left)}
 }
 
 func quarantineError(left time.Duration) error {
-	return reason.Format("clients with other settings may hold locks on these nodes: no new lock for another %v, counted by clients that are "+
-		"connected; stop those clients", Readable(left))
+	return reason.Format("clients with other settings may hold locks on these nodes: no new lock for another %v; stop those clients, and keep "+
+		"one of ours connected for that long (redlock run --wait)", Readable(left))
 }
 
 // disagrees returns the reason of a node that has no vote because of node i.
@@ -109,11 +115,11 @@ func (vs *Voters) allowForLocked(i int) {
 // foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool of one node renews its locks under its nonce, too,
 // and until its next inspection under ours. vs.mu must be held.
 func (vs *Voters) foreignLocksLocked(i int) time.Duration {
-	switch c := vs.claims[i]; {
-	case vs.claims.isRivalQuorum(i):
-		return vs.longerWait(c)
-	case c.terms.Nodes == 1 && vs.claims.founding():
+	switch c, rival := vs.claims[i], vs.claims.isRivalQuorum(i); {
+	case c.kind == foreignNonce && c.terms.Nodes == 1 && (rival || vs.claims.founding()):
 		return vs.longerWait(c) + inspectOthers + vs.Timeout
+	case rival:
+		return vs.longerWait(c)
 	}
 	return 0
 }

@@ -74,7 +74,21 @@ func (m *mandate) left(vs *Voters) time.Duration {
 // isAwaited returns whether an acknowledgement is overdue, but healthy replicas may not have sent it yet. One that has just copied the data
 // gets the stream only after its first acknowledgement, so it may take two.
 func (m *mandate) isAwaited(vs *Voters) bool {
-	return m.overdue && vs.Clock.Mono() < m.overdueAt+2*ackEvery+vs.Timeout
+	return m.overdue && vs.Clock.Mono() < m.acksDue(vs)
+}
+
+func (m *mandate) acksDue(vs *Voters) time.Duration { return m.overdueAt + 2*ackEvery + vs.Timeout }
+
+// ReplicaWait returns for how long acquires should still wait for the replicas of masters that are connected.
+func (vs *Voters) ReplicaWait() (longest time.Duration) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	for i := range vs.nodes {
+		if n := &vs.nodes[i]; n.reconnecting {
+			longest = max(longest, n.acksDue-vs.Clock.Mono())
+		}
+	}
+	return longest
 }
 
 // fault returns why the master's answers do not count now; nil if they do.
@@ -114,7 +128,7 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 	if wait != nil && isForbidden(wait.Err()) {
 		m.noWait = reason.Text("it refuses WAIT, so a pool's first lock waits up to a second for its replicas: grant its user +wait")
 	}
-	if !m.noPublish && isForbidden(write.Err()) {
+	if !m.noPublish && (isForbidden(write.Err()) || write.Err() != nil && strings.HasPrefix(write.Err().Error(), "ERR")) {
 		m.noPublish, m.hurried = true, false
 		return m.renew(vs, c)
 	}

@@ -83,6 +83,7 @@ func (v *Voter) migrate(c Conn) {
 	case redis.HasErrorPrefix(probe.Err(), "NOPERM"):
 		v.markUnfit("it is not migrated from "+legacyFormat+" until its user has +getrange", probe.Err())
 	default:
+		v.adviseOnce(reason.Format("it is being migrated from %s, whose clients are refused from now on: it waits as after a restart", legacyFormat))
 		v.writeNonce(c, note{})
 	}
 }

@@ -270,7 +270,7 @@ func (v *Voter) setMarker(text, note string) {
 		v.found, v.since = text, v.vs.Clock.Mono()
 		v.vs.update(v.index, func(n *status) { n.revoked = false })
 	}
-	c := v.vs.claimOf(text, note, v.server.run)
+	c := v.vs.claimOf(text, note, v.server)
 	v.note, c.since = note, v.since
 	v.vs.setClaim(v.index, c)
 }
@@ -320,9 +320,11 @@ func (v *Voter) chooseMarker() {
 // setState stores whether the node votes, and tells the operator when that changes.
 func (v *Voter) setState(s state, why error, until time.Duration) {
 	vs := v.vs
-	awaited := s == voting && v.mandate.isAwaited(vs) // acquires wait for its replicas as they wait for a connection
+	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
+	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout
 	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, awaited, why, until })
 	if awaited {
+		vs.update(v.index, func(n *status) { n.acksDue = v.mandate.acksDue(vs) })
 		vs.reopen()
 		return
 	}

@@ -104,6 +104,7 @@ type status struct {
 	until        time.Duration // waiting: when it may vote; monotonic
 	why          error         // unfit: why; waiting: what it waits for, if not for time or counters
 	isNew        bool          // waiting: it had no marker
+	acksDue      time.Duration // until then acquires may wait for its replicas; monotonic
 
 	wanted     *collection   // waiting: the counters that it needs
 	excluded   time.Duration // until then this pool does not count its vote, whatever its marker says; monotonic
