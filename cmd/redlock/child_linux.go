@@ -3,6 +3,8 @@ package main
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -23,7 +25,7 @@ func adoptOrphans() {
 // ownExecutable returns the path of this program. With /proc it stays right after an upgrade has replaced the file.
 func ownExecutable() (string, error) {
 	const self = "/proc/self/exe"
-	if _, err := os.Stat(self); err != nil {
+	if path, err := os.Readlink(self); err != nil || strings.HasPrefix(filepath.Base(path), "ld-") { // the second: started through the dynamic loader
 		return exec.LookPath(os.Args[0])
 	}
 	return self, nil
