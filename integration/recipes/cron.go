@@ -24,6 +24,7 @@ func OnOneHost(pool *redlock.Pool, name string, minHold time.Duration, run func(
 		if err == nil {
 			defer lock.Unlock(ctx) // if run panics
 			err = lock.Do(run)
+			_ = lock.Extend(context.Background()) // within minHold, Unlock asks no node, but reports a loss that this finds
 			if lost := lock.Unlock(ctx); errors.Is(lost, redlock.ErrLost) && !errors.Is(err, lost) {
 				err = errors.Join(err, lost) // since the last renewal
 			}

@@ -42,6 +42,7 @@ type gocronLock struct {
 
 // Unlock logs a loss, because gocron drops its error.
 func (l gocronLock) Unlock(ctx context.Context) error {
+	_ = l.lock.Extend(context.WithoutCancel(ctx)) // within minHold, Unlock asks no node, but reports a loss that this finds
 	err := l.lock.Unlock(ctx)
 	if errors.Is(err, redlock.ErrLost) {
 		slog.Error("gocron job ran without its lock", "job", l.job, "error", err)
@@ -49,7 +50,7 @@ func (l gocronLock) Unlock(ctx context.Context) error {
 	return err
 }
 
-// GocronElector lets one scheduler of several run all jobs. Close it after the scheduler.
+// GocronElector lets one scheduler of several run all jobs. Close it after the scheduler, and before the pool.
 type GocronElector struct {
 	lock atomic.Pointer[redlock.Lock] // of the last term; nil before the first one
 	stop context.CancelFunc

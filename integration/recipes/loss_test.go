@@ -80,8 +80,8 @@ func TestAGocronElectorKeepsOthersOutUntilItIsClosed(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-func TestCronAndGocronLogALossThatOnlyTheReleaseShows(t *testing.T) {
-	const minHold = time.Second
+func TestCronAndGocronLogALossSinceTheLastRenewal(t *testing.T) {
+	const minHold = time.Minute
 	var logged strings.Builder
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
@@ -89,7 +89,6 @@ func TestCronAndGocronLogALossThatOnlyTheReleaseShows(t *testing.T) {
 	lock, err := NewGocronLocker(pool, minHold).Lock(t.Context(), "invoice")
 	require.NoError(t, err)
 	OnOneHost(pool, "report", minHold, func(context.Context) error {
-		time.Sleep(minHold)
 		rob("report")
 		rob("gocron:invoice")
 		return nil
