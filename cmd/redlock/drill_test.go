@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
@@ -99,5 +100,6 @@ func drillPasses(t testing.TB, r *running) bool {
 // onlyLate returns whether a drill's output has broken promises, and all of them are of liveness.
 func onlyLate(out string) bool {
 	broken := brokenPromise.FindAllStringSubmatch(out, -1)
-	return len(broken) > 0 && !slices.ContainsFunc(broken, func(m []string) bool { return !slices.Contains(liveness, m[1]) })
+	taken := strings.Contains(out, string(redlock.LossTaken)) && slices.ContainsFunc(broken, func(m []string) bool { return m[1] == "held" || m[1] == "renew" })
+	return len(broken) > 0 && !taken && !slices.ContainsFunc(broken, func(m []string) bool { return !slices.Contains(liveness, m[1]) })
 }

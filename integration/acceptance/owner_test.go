@@ -108,7 +108,8 @@ func holdWithDo(s *site, pool *redlock.Pool) *holder {
 
 func holdWithRun(s *site) *holder {
 	cmd := s.run("--wait=20s", jobKey, "--", "sh", "-c", `echo $$ "$REDLOCK_FENCE"; exec cat`)
-	cmd.Stderr = s.t.Output()
+	var said strings.Builder
+	cmd.Stderr = &said
 	in, err := cmd.StdinPipe()
 	require.NoError(s.t, err)
 	out, err := cmd.StdoutPipe()
@@ -116,11 +117,18 @@ func holdWithRun(s *site) *holder {
 	require.NoError(s.t, cmd.Start())
 	var pid int
 	h := &holder{key: jobKey,
-		works:  func() bool { return syscall.Kill(pid, 0) == nil },
-		finish: sync.OnceValue(func() error { _ = in.Close(); return cmd.Wait() })}
+		works: func() bool { return syscall.Kill(pid, 0) == nil },
+		finish: sync.OnceValue(func() error {
+			_ = in.Close()
+			if err := cmd.Wait(); err != nil {
+				return fmt.Errorf("%w: %s", err, &said)
+			}
+			return nil
+		})}
 	s.t.Cleanup(func() { _ = h.finish() })
-	_, err = fmt.Fscan(out, &pid, &h.fence)
-	require.NoError(s.t, err)
+	if _, err = fmt.Fscan(out, &pid, &h.fence); err != nil {
+		s.t.Fatalf("the job has not begun: %v", h.finish())
+	}
 	return h
 }
 
@@ -191,7 +199,11 @@ func (c *contest) awaitWhole() {
 	c.await("all nodes vote and have the keys", func() bool {
 		for _, h := range c.holders {
 			if !h.works() {
-				timing.Sensitive(c.t).Fatalf("the holder of %s has given up: %v", h.key, h.finish())
+				t, why := testing.TB(c.t), fmt.Sprint(h.finish())
+				if timing.IsExpiry(why) {
+					t = timing.Sensitive(t)
+				}
+				t.Fatalf("the holder of %s has given up: %s", h.key, why)
 			}
 		}
 		for node := range c.masters {

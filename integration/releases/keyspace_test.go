@@ -206,7 +206,7 @@ func (p *process) expect(code int) string {
 
 func (r result) requireCode(t testing.TB, want int) {
 	t.Helper()
-	if r.code == exitNoQuorum || r.code == exitIncomplete || r.code == exitLost { // servers that answer late look like this
+	if r.code == exitNoQuorum || r.code == exitIncomplete || r.code == exitLost && timing.IsExpiry(r.stderr) { // servers that answer late look like this
 		t = timing.Sensitive(t)
 	}
 	require.Equal(t, want, r.code, "exit code after\n%s%s", r.stdout, r.stderr)
