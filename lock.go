@@ -86,7 +86,8 @@ func (l *Lock) Context() context.Context {
 	return l.live
 }
 
-// Lost returns a channel that is closed when the lock is lost, at its deadline at the latest. Unlock never closes it.
+// Lost returns a channel that is closed when the lock is lost, at its deadline at the latest. It is never closed after Unlock or Pool.Close:
+// work that has to stop then, too, watches Context.
 func (l *Lock) Lost() <-chan struct{} {
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
