@@ -105,7 +105,7 @@ func (k *checker) took(h *hold) bool {
 	}
 	if h.minHold > 0 {
 		h.keepUntil = h.c.machine.now() + h.minHold*99/100 - time.Millisecond // after Close, the nodes' clocks measure it
-		k.kepts[h.Token()] = h.got + h.minHold
+		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
 	}
 	if h.reads {
 		k.reads[h.Token()] = true
@@ -196,7 +196,7 @@ func (k *checker) look() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.held = slices.DeleteFunc(k.held, func(h *hold) bool { return h.ended && k.owns(h) <= 0 })
+	k.held = slices.DeleteFunc(k.held, func(h *hold) bool { return h.ended && !h.isOpen() && k.owns(h) <= 0 })
 	for _, h := range k.held {
 		k.overlaps(h)
 		k.covered(h)

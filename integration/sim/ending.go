@@ -30,7 +30,7 @@ func (k *checker) gave(h *hold) {
 // evidentLoss returns why the call that ends h now cannot miss that the lock is lost; "" if it can, or if it is not. k.mu must be held.
 func (k *checker) evidentLoss(h *hold) string {
 	p := k.w.plan
-	isShared := slices.ContainsFunc(k.held, func(other *hold) bool { return other != h && other.Token() == h.Token() && !other.ended })
+	isShared := slices.ContainsFunc(k.held, func(other *hold) bool { return other != h && other.Token() == h.Token() && other.isOpen() })
 	switch how := k.tampered[h.Token()]; {
 	case h.isLost():
 		return "it was lost before"

@@ -51,6 +51,9 @@ func (h *hold) valid(now time.Time) bool {
 	return !h.ended && !h.clouded() && h.ValidUntil().After(now)
 }
 
+// isOpen returns whether the handle still has a part in its lock. It may after its caller is done, while Handoff is under way.
+func (h *hold) isOpen() bool { return h.Context().Err() == nil }
+
 // isLost returns whether the pool has reported a loss, or the deadline has passed. Unlike Err, it does not end the lock.
 func (h *hold) isLost() bool {
 	if cause := context.Cause(h.Context()); cause != nil {

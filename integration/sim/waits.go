@@ -18,6 +18,7 @@ type waiting struct {
 	reads     bool
 	began     time.Duration
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
+	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
 	backoff   time.Duration // how much later than usual it may ask, see longest
 }
@@ -97,15 +98,27 @@ func (k *checker) patient() {
 	}
 	blocked := k.blocked()
 	for w := range k.calls {
+		w.detours = max(w.detours, k.multiRivals(w))
 		switch {
 		case blocked[w] || now < k.unwell(w.c):
 			w.free = 0
 		case w.free == 0:
-			w.free = now
-		case now-w.free > limit+w.backoff:
+			w.free, w.detours = now, k.multiRivals(w)
+		case now-w.free > limit+w.backoff+time.Duration(w.detours)*8*k.w.plan.Delay:
 			k.violate(ruleWaits, "%s for %v (fair: %v), free since %v", w.c.name, w.resources, w.fair, w.free)
 		}
 	}
+}
+
+// multiRivals counts the other calls for several resources that want one of w's. Each may be offered it first, and takes up to four round
+// trips to be denied another one and pass the offer on. k.mu must be held.
+func (k *checker) multiRivals(w *waiting) (n int) {
+	for other := range k.calls {
+		if other != w && len(other.resources) > 1 && slices.ContainsFunc(w.resources, func(r string) bool { return slices.Contains(other.resources, r) }) {
+			n++
+		}
+	}
+	return n
 }
 
 // longest returns how long a call may wait for a free resource; 0: without a limit.
