@@ -197,7 +197,9 @@ func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 				return true // it waits to write, and may have come earlier
 			}
 		}
-		return false
+		// A round with a split vote waits for the last node, however slow. As for a writer, its own grants show that.
+		undecided := func(token string) bool { return !k.reads[token] && k.poolOf(token).c == w.c }
+		return k.w.plan.Class != calm && slices.ContainsFunc(n.Tokens(keyOf(resource)), undecided)
 	}
 	if k.w.plan.Class != calm {
 		return value != "" && !peer.IsOffer(value)
