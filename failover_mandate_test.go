@@ -240,3 +240,17 @@ func TestAProxyThatRefusesPublishIsProbedByAWrite(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestNobodyWaitsForReplicasThatTheMasterHasGivenUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		old := newGroups(t, 1)[0].now()
+		desert(old)
+		old.Do(func() { old.Info["min_slaves_good_slaves"] = "0" })
+		began := time.Now()
+		_, err := pinned(t, old).TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		time.Sleep(time.Until(began.Add(600 * time.Millisecond)))
+		require.Less(t, time.Since(began), time.Second)
+		old.Do(func() { require.Greater(t, old.Dials, 1, "its name may lead to the new master by now") })
+	})
+}

@@ -31,6 +31,7 @@ type mandate struct {
 	overdue   bool          // the last probe found little left of the mandate, or nothing
 	overdueAt time.Duration // since when; monotonic
 	hurried   bool          // WAIT was sent since then
+	redials   int           // for lack of a mandate, since it was last ample
 
 	noPublish bool  // the server refuses PUBLISH
 	noWait    error // advice, if it refuses WAIT
@@ -45,6 +46,7 @@ const (
 	ackEvery      = time.Second // replicas acknowledge this often, unless WAIT asks them
 	probesPerTerm = 5
 	maxProbes     = 64
+	quickRedials  = 12                    // a failover is most often over within so many; further ones come once a second
 	probeSoon     = 50 * time.Millisecond // between probes while acquires wait for an acknowledgement
 
 	// lagSlack is for how much longer than min-replicas-max-lag a master may accept writes: it counts whole seconds, once a second.
@@ -151,7 +153,8 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 	switch ample := m.left(vs) >= 2*every; {
 	case ample:
 		m.overdue, m.hurried, m.nextAt = false, false, began.Mono+every
-	case len(m.replicas.online) == 0: // there is nobody to wait for
+		m.redials = 0
+	case len(m.replicas.online) == 0, m.replicas.good == 0: // there is nobody to wait for
 		m.overdue, m.hurried, m.nextAt = false, false, now+ackEvery/2
 	case !m.overdue:
 		m.overdue, m.overdueAt, m.nextAt = true, now, now+probeSoon
@@ -203,6 +206,9 @@ func (v *Voter) keepMandate(c Conn) bool {
 	v.adviseOnce(m.noWait)
 	if fault := m.fault(vs); fault != nil && v.fault == nil && !m.isAwaited(vs) {
 		v.fault, v.redial = fault, true
+		if m.redials++; m.redials <= quickRedials {
+			v.dueAt = 0
+		}
 	}
 	return true
 }
