@@ -77,6 +77,7 @@ type quorum struct {
 	lastUse        atomic.Int64   // when a lock was last asked for or given back; monotonic since the epoch
 	timers         sync.Pool      // of stopped timers, for rounds last far shorter than their timers
 
+	queueing  sync.Mutex   // held while an acquire joins the nodes' queues, so that all have the same order
 	unlocking sync.RWMutex // shared by each Unlock until its releases are queued, for Close to wait for them
 }
 

@@ -95,6 +95,11 @@ func (r *round) enqueue(to func(i int) bool) {
 		}
 	}
 	r.outstanding = len(r.requests)
+	if r.Op == node.Acquire {
+		// Preempted between two nodes, a caller would be first in one queue and last in the others, and its validity would run out there.
+		r.q.queueing.Lock()
+		defer r.q.queueing.Unlock()
+	}
 	for i := range r.requests {
 		req := &r.requests[i]
 		req.Handler = req
