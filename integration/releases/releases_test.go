@@ -9,6 +9,7 @@ var releases = []release{
 		"redlock drill --settle defaults to 30s",
 	}},
 	{revision: "675668d", format: 2},
+	{revision: "6f35dfa", format: 2},
 }
 
 // currentFormat is the stored format of this checkout. Releases with the same one run beside it; an older one is migrated.
