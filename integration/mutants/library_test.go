@@ -1,18 +1,21 @@
 package mutants
 
-const (
-	lines    = "internal/waiting/waiting.go"
-	voter    = "internal/voters/voter.go"
-	restore  = "internal/voters/restore.go"
-	voters   = "internal/voters/voters.go"
-	serving  = "internal/voters/server.go"
-	clocks   = "internal/voters/clockcheck.go"
-	founding = "internal/voters/founding.go"
-	mandate  = "internal/voters/mandate.go"
-)
+import "slices"
 
 // libraryMutants edit the library's Go code.
-var libraryMutants = []mutant{
+var libraryMutants = withBlackBoxTests(slices.Concat(rootMutants, voterMutants, transportMutants))
+
+// withBlackBoxTests lets "." stand for both packages that test the root package.
+func withBlackBoxTests(mutants []mutant) []mutant {
+	for i, m := range mutants {
+		if m.killer.dir == "." && m.killer.validate(checkout) != nil {
+			mutants[i].killer.dir = "internal/locktest"
+		}
+	}
+	return mutants
+}
+
+var rootMutants = []mutant{
 	// Validity.
 	{"no check of the time that an acquire took",
 		one("quorum.go", "won && left > 0", "won && left > -clock.Forever"),
@@ -57,9 +60,6 @@ var libraryMutants = []mutant{
 	{"written again after Unlock",
 		one("round.go", "(a.phase > held || r.begun", "(r.begun"),
 		check{".", "TestAnAcquireStillQueuedAtUnlockIsDropped", "written after Unlock"}},
-	{"undone before its latest second",
-		one("internal/node/undo.go", "case v.Kind == Granted && second > u.latest:", "case v.Kind == Granted && second > 0:"),
-		check{"internal/node", "TestAnUndoOfADoubtfulRequestOutlivesItsSecond", `Empty(t, p.Owner("a"))`}},
 
 	// Renewals.
 	{"heap order wrong",
@@ -74,12 +74,6 @@ var libraryMutants = []mutant{
 	{"refill counted as a vote",
 		one("node.go", "s.confirmedAt, s.holds, s.confirms, s.mayHold, s.everHeld = start, true, false, true, true", "s.confirmedAt, s.holds, s.confirms, s.mayHold, s.everHeld = start, true, true, true, true"),
 		check{".", "TestARefillIsNoVote", "one was given the key back"}},
-	{"renewals count on nodes without a vote",
-		one(voters, "len(vs.nodes) > 1 || left <= vs.Drift", "left <= vs.Drift"),
-		check{".", "TestARenewalNeedsAMajorityOfVotingNodes", "ErrNotExtended"}},
-	{"renewals wait behind acquires",
-		one("internal/node/node.go", "		if r.Op == Acquire && r.From == \"\" {", "		if r.Op != Release {"),
-		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:4]"}},
 	{"lost lock not given back",
 		one("loss.go", "q.startRelease(a, nil)", ""),
 		check{".", "TestMaxHoldEndsALock", "Zero(t, leftovers(ps))"}},
@@ -102,12 +96,6 @@ var libraryMutants = []mutant{
 	{"a fair MultiLock lets its offers run out",
 		one("wait.go", "time.AfterFunc(waiting.OfferLasts/2, ", "time.AfterFunc(time.Hour+waiting.OfferLasts, "),
 		check{".", "TestAFairMultiLockPassesOnAnOfferThatItCannotUse", "the offer was not passed on"}},
-	{"next call not woken by Unlock",
-		one(lines, "	release(\">\" + c.place)\n", "	if release(\">\" + c.place); true {\n		return\n	}\n"),
-		check{".", "TestUnlockAdmitsExactlyOneWaitingWriter", "nobody was woken"}},
-	{"nobody polls",
-		one("internal/waiting/poll.go", "			ls.inspect(lines[:n], keys[:n])\n", ""),
-		check{".", "TestALostMessageCostsOnePollNotATTL", "onePoll"}},
 
 	// Readers.
 	{"calls that write share a lock",
@@ -118,83 +106,10 @@ var libraryMutants = []mutant{
 		},
 		check{".", "TestUnlockAdmitsExactlyOneWaitingWriter", "two writers"}},
 
-	// Who may vote.
-	{"no guard",
-		one(restore, "	case now < over:\n", "	case now < over && false:\n"),
-		check{".", "TestAnotherRestartBeginsTheGuardAnew", "[]bool{false, true, true, true, true}, grants("}},
-	{"F not added to the guard",
-		one("internal/voters/agreement.go", " + min(a.Failover, clock.Forever)", ""),
-		check{".", "TestPromotedReplicasThatDoNotKnowALockGiveItToNobody/3", "a promoted replica votes after"}},
-	{"run_id alone taken for the run",
-		one(serving, `f["run_id"] + "-" + promoted`, `f["run_id"] + "-" + noPromotion`),
-		check{".", "TestAMasterThatIsPromotedAgainIsANewRun/its clients are cut off, as a Sentinel does", "ErrorIs(t, err, ErrNoQuorum)"}},
-	{"new connection asks for the vote of the run before",
-		one(voter, "first step\n	v.chooseMarker()\n", "first step\n"),
-		check{".", "TestAnAcquireResentToARestartedServerGetsNoVote", "ErrorIs(t, err, ErrNoQuorum)"}},
-	{"missing marker taken for a new keyspace",
-		one(restore, "case m.isLegacy():", `case v.found == "": v.replace(c, v.votingMarker(), note{}, nil); case m.isLegacy():`),
-		check{".", "TestAFlushOfAMajorityIsNotAFirstUse", "ErrorIs(t, err, ErrNoQuorum)"}},
-	{"counters not given to a node that lost its own",
-		one(restore, "note{}, counters)", "note{}, nil)"),
-		check{".", "TestANodeIsHealedWithTheHighestCountersOfAMajority", "any three of the four others"}},
-	{"counters that nobody can tell do not leap",
-		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()/2) {", "	if highest <= fence.Max+micros {"),
-		check{".", "TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway", "last.Fence()"}},
-	{"the only node's renewals count to the end",
-		one(voters, "left <= vs.Drift.Stretch(vs.Failover)", "left <= 0"),
-		check{".", "TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster/found out late", "row.kept, l.Valid()"}},
-	{"the only node's renewals do not count while it waits",
-		one(voters, "len(vs.nodes) > 1 || left <=", "len(vs.nodes) > 0 || left <="),
-		check{".", "TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster/found out soon", "row.kept, l.Valid()"}},
-
 	// Clients that disagree.
-	{"a pool founds beside a dissenting node",
-		one(founding, "case other.dissents(), other.kind", "case other.kind"),
-		check{".", "TestAListThatGrewIsRefusedAndWritesNothing", "a refused pool wrote a marker"}},
-	{"a pool founds before all nodes have answered",
-		one(founding, "if !vs.allHeardLocked(i) && (", "if false && ("),
-		check{".", "TestAStrayClientChangesNothingOnNodesThatRestarted", "a refused pool wrote a marker"}},
-	{"init of some nodes speaks for all",
-		one(founding, "case other.kind == ownNonce && partly:", "case false && partly:"),
-		check{".", "TestInitOfSomeNodesDoesNotSpeakForOneThatLostItsData", "two owners"}},
-	{"a foreign nonce that vanishes is forgotten",
-		one(founding, "max(vs.disputed, time.Duration(vs.quarantined", "max(0, time.Duration(vs.quarantined"),
-		check{".", "TestAFounderWaitsAgainWhereAForeignNonceVanishes", "two owners"}},
-	{"a foreign nonce is replaced after the shorter wait",
-		one(founding, "c.since+vs.longerWait(c)+grace", "c.since+vs.watch+grace"),
-		check{".", "TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait", "replaced before the longer wait"}},
-	{"another process's quarantine is ignored",
-		one(founding, "case c.kind == ownNonce && c.note.quarantine > 0:\n\t\tvs.quarantined", "case false:\n\t\tvs.quarantined"),
-		check{".", "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
 	{"an acquire under way ignores the quarantine",
 		one("quorum.go", " && !q.isQuarantined(a.from)", ""),
 		check{".", "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
-	{"fewer nodes than init had are accepted",
-		one("internal/voters/claim.go", "c.note.nodes > len(vs.nodes)", "false"),
-		check{".", "TestAPoolWithFewerNodesThanInitHadIsRefused", "a part of the list got a lock"}},
-	{"migrated to a shorter guard",
-		one("internal/voters/claim.go", " && terms.Guard <= vs.Guard", ""),
-		check{".", "TestAMigrationThatCannotWorkChangesNothing", "migrated"}},
-
-	// Old masters.
-	{"an open connection needs no mandate",
-		one(voter, "if v.NoMandate() != nil {", "if false {"),
-		check{".", "TestAConnectionThatOutlivesAFreezeGetsNoVote", "an old master votes after F"}},
-	{"a mandate outlasts F",
-		one(mandate, "return vs.term() - clock.Elapsed(", "return 2*vs.term() - clock.Elapsed("),
-		check{".", "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
-	{"a mandate counts from the acknowledgement",
-		one(mandate, "m.given, m.from = true, p.began", "m.given, m.from = true, began"),
-		check{".", "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
-	{"no master needs a mandate",
-		one(mandate, "&& s.replicas.required && s.fault == nil", "&& s.replicas.required && false"),
-		check{".", "TestAnOldMasterThatWakesWithoutLagHasNoVote", "two owners"}},
-	{"an acknowledgement from before the probe counts",
-		one("internal/voters/replicas.go", "each.offset > offset", "each.offset >= offset"),
-		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
-	{"one replica of many is enough",
-		one("internal/voters/replicas.go", "return n >= r.needed()", "return n >= 1"),
-		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
 
 	// How a lock ends.
 	{"Close releases under running work",
@@ -224,9 +139,6 @@ var libraryMutants = []mutant{
 	{"one mark makes a loss a revocation",
 		one("loss.go", "t.revoked > 0 && n-t.revoked-holding < need", "t.revoked > 0"),
 		check{".", "TestALossIsARevocationOnlyIfRivalsStayOut", "an operator has revoked it"}},
-	{"a resent release proves a loss",
-		one("internal/node/reply.go", "(!r.Resent || r.unrun)", "true"),
-		check{".", "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
 
 	// Handoff.
 	{"a handoff is spent while a try is open",
@@ -238,24 +150,4 @@ var libraryMutants = []mutant{
 	{"a handoff's keys outlast its limit",
 		one("handoff.go", "r.Millis = max(1,", "_ = max(1,"),
 		check{".", "TestEveryLimitHoldsThroughAHandoff", "ErrHandoffSpent, fault"}},
-
-	// Clocks.
-	{"clock steps of distant nodes are ignored",
-		one("internal/voters/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
-		check{".", "TestAStepCostsItsNodeTheVoteAtEveryDistance", "the step is noticed"}},
-	{"our own pause is underestimated",
-		one(clocks, "min(most, a.jump.most)", "least"),
-		check{".", "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},
-	{"an imprecise reading refutes a step",
-		one(clocks, "most < j.least/2 && most+vs.Drift.Allowance(longer)-vs.Drift.Floor < j.least", "most+longer < clock.Forever"),
-		check{".", "TestAStepOfAboutARoundTripBlamesNoHonestClock", "an honest clock is blamed"}},
-	{"a majority of sound clocks does not clear ours",
-		one(clocks, "t.sound >= majority", "false"),
-		check{".", "TestAWrongRateCostsOnlyItsNodeAtEveryDistance", "a free lock is refused"}},
-	{"a clock check has no deadline",
-		one(clocks, "check.deadline-now", "clock.Forever"),
-		check{".", "TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck", "its keys have expired"}},
-	{"a reading from before a step refutes it",
-		one(clocks, "b.last.Asked.Mono >= j.to.Heard.Mono", "b.last.Heard.Mono >= j.to.Heard.Mono"),
-		check{"internal/voters", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
 }
