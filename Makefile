@@ -46,11 +46,13 @@ releases: ## test against builds of earlier releases: API, flags, stored state; 
 install-check: ## go get and go install the last commit outside the checkout, from a git URL and from module zips
 	.ci/install-check
 
-lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module
+lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module; cross-builds what users get for macOS and Windows
 	@! grep -nE '^(replace|exclude)' go.mod || { echo "go install .../cmd/redlock@latest refuses a module with these lines"; exit 1; }
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
 	@for m in $(MODULES); do echo "lint $$m"; \
 		(cd $$m && go vet ./... && go run $(STATICCHECK) ./... && go mod tidy -diff) || exit 1; done
+	@for target in darwin/arm64 windows/amd64; do for m in . otel; do echo "build $$m for $$target"; \
+		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build ./...) || exit 1; done; done
 
 STATES := 3000000
 
