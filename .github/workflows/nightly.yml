@@ -1,0 +1,45 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        target: # each night has other seeds; the job's name shows them
+          - acceptance
+          - bench
+          - compat
+          - failover
+          - fuzz FUZZTIME=2m
+          - model STATES=100000000
+          - mutants
+          - sim DURATION=1h SEED=${{ github.run_number }}000000
+          - soak DURATION=1h SEED=${{ github.run_number }}
+          - soak-calm
+          - test-race LARGE=
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Run the target through .ci/run on Debian
+        run: .ci/debian ${{ matrix.target }}
+      - name: Keep histories and failing inputs
+        if: failure()
+        uses: actions/upload-artifact@v5
+        with:
+          name: evidence-${{ strategy.job-index }}
+          if-no-files-found: ignore
+          path: |
+            soak-*
+            **/testdata/fuzz
