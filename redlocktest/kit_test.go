@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/timing"
 )
 
 // patience is how long a test waits for something that must happen, even on a slow machine.
@@ -67,15 +69,11 @@ func newWire(t testing.TB, conn net.Conn) *wire {
 // send writes commands, given as words, in one piece.
 func (w *wire) send(commands ...string) {
 	w.t.Helper()
-	var b strings.Builder
+	var piece []byte
 	for _, c := range commands {
-		words := strings.Fields(c)
-		b.WriteString("*" + itoa(len(words)) + "\r\n")
-		for _, word := range words {
-			b.WriteString("$" + itoa(len(word)) + "\r\n" + word + "\r\n")
-		}
+		piece = resp.AppendCommand(piece, strings.Fields(c)...)
 	}
-	_, err := w.Write([]byte(b.String()))
+	_, err := w.Write(piece)
 	require.NoError(w.t, err)
 }
 

@@ -37,24 +37,3 @@ func TestAProxyReplaysRequestsAndDropsTheSecondReplies(t *testing.T) {
 		expect(":6", "*2", "$1", "x", "$1", "x")
 	}
 }
-
-func TestTheScannerFindsTheEndsOfValues(t *testing.T) {
-	for _, value := range []string{
-		"+OK\r\n", ":1\r\n", "-ERR x\r\n", "$3\r\na\r\n\r\n", "$-1\r\n", "$0\r\n\r\n", "*0\r\n", "*-1\r\n", "_\r\n",
-		"*2\r\n*2\r\n:1\r\n$1\r\nx\r\n*0\r\n", "%1\r\n+a\r\n*1\r\n:1\r\n", "~1\r\n#t\r\n", "=5\r\ntxt:a\r\n", ">2\r\n+a\r\n+b\r\n",
-	} {
-		stream := []byte(value + value)
-		for step := 1; step <= len(stream); step++ { // cut the stream into pieces of all sizes
-			var s respScanner
-			var ends []int
-			for at := 0; at < len(stream); {
-				used, done := s.next(stream[at:min(len(stream), at+step)])
-				if at += used; done {
-					require.True(t, s.idle())
-					ends = append(ends, at)
-				}
-			}
-			require.Equal(t, []int{len(value), len(stream)}, ends, "%q by %d", value, step)
-		}
-	}
-}

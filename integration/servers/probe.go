@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/resp"
 )
 
 // errEnded is returned by await if the process that it waits for has ended.
@@ -68,40 +69,16 @@ func (p probe) ask(ctx context.Context, command ...string) (string, error) {
 	return exchange(conn, replies, command...)
 }
 
-func request(command ...string) string {
-	text := fmt.Sprintf("*%d\r\n", len(command))
-	for _, word := range command {
-		text += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
-	}
-	return text
-}
-
-// exchange sends a command and reads a simple string, an error or a bulk string.
+// exchange sends a command and returns the text of its reply.
 func exchange(w io.Writer, replies *bufio.Reader, command ...string) (string, error) {
-	if _, err := io.WriteString(w, request(command...)); err != nil {
+	if _, err := w.Write(resp.AppendCommand(nil, command...)); err != nil {
 		return "", err
 	}
-	line, err := replies.ReadString('\n')
-	if err != nil {
-		return "", err
+	reply, err := resp.Read(replies)
+	if reply.Kind == resp.Error {
+		return "", errors.New(reply.Text)
 	}
-	kind, rest := line[0], strings.TrimSpace(line[1:])
-	switch kind {
-	case '+':
-		return rest, nil
-	case '-':
-		return "", errors.New(rest)
-	case '$':
-		size, err := strconv.Atoi(rest)
-		if err != nil || size < 0 {
-			return "", fmt.Errorf("unexpected reply %q", line)
-		}
-		bulk := make([]byte, size)
-		_, err = io.ReadFull(replies, bulk)
-		return string(bulk), err
-	default:
-		return "", fmt.Errorf("unexpected reply %q", line)
-	}
+	return reply.Text, err
 }
 
 // awaitRefusal returns once nobody accepts connections at addr.

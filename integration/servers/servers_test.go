@@ -3,7 +3,6 @@ package servers
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"runtime"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock/redlock/internal/resp"
 )
 
 // onEvery runs a claim about n servers on every available kind of server that supports the options.
@@ -288,7 +289,7 @@ func dial(t *testing.T, s *Server) rawConn {
 
 func (c rawConn) send(t *testing.T, command string) {
 	t.Helper()
-	_, err := io.WriteString(c, request(strings.Fields(command)...))
+	_, err := c.Write(resp.AppendCommand(nil, strings.Fields(command)...))
 	require.NoError(t, err)
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/resp"
 )
 
 // link is the network between one client and one node. The packets of each connection arrive in order and late. Some get lost or stuck,
@@ -265,7 +266,7 @@ func (l *link) replay(packet [][]string, after time.Duration) {
 // readPacket reads the commands that arrived together.
 func readPacket(r *bufio.Reader, far *farEnd) (packet [][]string, err error) {
 	for {
-		args, err := peer.ReadCommand(r)
+		args, err := resp.ReadCommand(r)
 		if err != nil {
 			return nil, err
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock/redlock/internal/resp"
 )
 
 // Faulty is a Server whose faults a test can choose. Clients reach it through net.Pipe. It works in virtual time.
@@ -117,7 +119,7 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		defer jobs.close()
 		r := bufio.NewReader(server)
 		for {
-			args, err := ReadCommand(r)
+			args, err := resp.ReadCommand(r)
 			if err != nil {
 				return
 			}

@@ -1,57 +1,8 @@
 package peer
 
 import (
-	"bufio"
-	"errors"
-	"io"
 	"strconv"
 )
-
-var errShape = errors.New("peer: not a RESP command")
-
-// ReadCommand reads one command, an array of strings.
-func ReadCommand(r *bufio.Reader) ([]string, error) {
-	n, err := readSize(r, '*')
-	if err != nil {
-		return nil, err
-	}
-	args := make([]string, n)
-	for i := range args {
-		size, err := readSize(r, '$')
-		if err != nil {
-			return nil, err
-		}
-		if p, err := r.Peek(size + 2); err == nil {
-			args[i] = string(p[:size])
-			_, _ = r.Discard(size + 2)
-			continue
-		}
-		long := make([]byte, size+2)
-		if _, err := io.ReadFull(r, long); err != nil {
-			return nil, err
-		}
-		args[i] = string(long[:size])
-	}
-	return args, nil
-}
-
-func readSize(r *bufio.Reader, kind byte) (int, error) {
-	line, err := r.ReadSlice('\n')
-	if err != nil {
-		return 0, err
-	}
-	if len(line) < 4 || line[0] != kind {
-		return 0, errShape
-	}
-	n := 0
-	for _, c := range line[1 : len(line)-2] {
-		if c < '0' || c > '9' || n > 1<<24 {
-			return 0, errShape
-		}
-		n = n*10 + int(c-'0')
-	}
-	return n, nil
-}
 
 func bulk(out []byte, s string) []byte {
 	out = append(out, '$')
