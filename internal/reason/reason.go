@@ -117,3 +117,8 @@ func Names(names []string) string {
 
 // Short cuts a word that a server has made up.
 func Short(word string) string { return word[:min(len(word), longestName)] }
+
+// IsForbidden returns whether our user may not call a command, or the server does not have it.
+func IsForbidden(err error) bool {
+	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command"))
+}

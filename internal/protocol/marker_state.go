@@ -1,0 +1,106 @@
+package protocol
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// The fields of a node's state hash, beside the fence counters. Clients compare the marker's text, so new state needs a field of its own,
+// which earlier clients ignore.
+const (
+	MarkerField = "marker"
+	NoteField   = "note"
+	ProbeField  = "probe" // always empty: writing it advances the replication offset
+)
+
+// State is what the hash says about a node's vote.
+type State struct {
+	Marker Marker
+	note   string
+}
+
+// ReadState returns the commands that read the hash with this key.
+func ReadState(key string) []redis.Cmder {
+	return []redis.Cmder{readField(key, MarkerField), readField(key, NoteField)}
+}
+
+func readField(key, field string) *redis.StringCmd {
+	return redis.NewStringCmd(context.Background(), "hget", key, field)
+}
+
+// ParseState reads the replies to ReadState. It returns an error if the marker cannot be read.
+func ParseState(replies []redis.Cmder) (State, error) {
+	marker, err := replies[0].(*redis.StringCmd).Result()
+	if err != nil && err != redis.Nil {
+		return State{}, err
+	}
+	return State{Marker(marker), replies[1].(*redis.StringCmd).Val()}, nil
+}
+
+// Note is what a marker has no room for. It counts only for the marker that it names:
+//
+//	nodes=3 quarantine=0 for <marker>
+type Note struct {
+	Nodes      int           // of a cleared marker: how many nodes redlock init was given
+	Quarantine time.Duration // of a nonce: foreign locks may be held for that long
+}
+
+const (
+	noteLayout = "nodes=%d quarantine=%d"
+	noteInfix  = " for "
+)
+
+// With returns the state that has m and its note.
+func (m Marker) With(n Note) State {
+	if n == (Note{}) {
+		return State{Marker: m}
+	}
+	return State{m, fmt.Sprintf(noteLayout, n.Nodes, (n.Quarantine+time.Millisecond-1).Milliseconds()) + noteInfix + string(m)}
+}
+
+// Note returns the marker's note; none if the stored one is about another marker.
+func (s State) Note() (n Note) {
+	if text, ok := strings.CutSuffix(s.note, noteInfix+string(s.Marker)); ok {
+		var ms int64
+		_, _ = fmt.Sscanf(text, noteLayout, &n.Nodes, &ms)
+		n.Quarantine = time.Duration(min(max(0, ms), clock.Forever.Milliseconds())) * time.Millisecond
+	}
+	return n
+}
+
+// Mark is a call of MarkScript: a compare-and-set of the marker.
+type Mark struct {
+	Key      string // of the hash
+	From, To State
+	Counters map[string]string // by stripe: what the fence counters are raised to first
+}
+
+// markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that is there.
+const markReplaced = 1
+
+// Commands returns the call, and a read of what its reply leaves out. The script must be loaded.
+func (m Mark) Commands() []redis.Cmder {
+	args := []any{"evalsha", MarkScript.Digest, 1, m.Key, string(m.From.Marker), string(m.To.Marker)}
+	for stripe, counter := range m.Counters {
+		args = append(args, stripe, counter)
+	}
+	if m.To.note != m.From.note {
+		args = append(args, NoteField, m.To.note)
+	}
+	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField)}
+}
+
+// Result reads the replies to Commands. It returns the state after the call, and whether the call wrote it.
+func (m Mark) Result(replies []redis.Cmder) (now State, replaced bool, err error) {
+	reply, err := replies[0].(*redis.Cmd).Result()
+	if err == nil && reply == int64(markReplaced) {
+		return m.To, true, nil
+	}
+	there, _ := reply.(string)
+	return State{Marker(there), replies[1].(*redis.StringCmd).Val()}, false, err
+}

@@ -1,0 +1,30 @@
+package protocol
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A revoked lock's keys hold a mark: its token, with RevokedPrefix and the token's ID in place of the random bits.
+const (
+	RevokedPrefix = "!!!!!!!!!!!!!!"
+	TokenIDLen    = 8 // hexadecimal digits of the token's SHA-1
+)
+
+// Revocation is a call of RevokeScript.
+type Revocation struct {
+	Key, Readers string        // of the lock, and of the list of its readers
+	ID           string        // of the token; empty: only a mark that is there already is prolonged
+	Least, Most  time.Duration // bounds for how long the mark lasts
+}
+
+// Run makes the call on one server. It returns how long the mark lasts there; 0 if there is neither the token nor a mark.
+func (r Revocation) Run(ctx context.Context, c redis.Scripter) (time.Duration, error) {
+	if err := c.ScriptLoad(ctx, RevokeScript.Source).Err(); err != nil {
+		return 0, err
+	}
+	ms, err := c.EvalSha(ctx, RevokeScript.Digest, []string{r.Key, r.Readers}, r.ID, r.Least.Milliseconds(), r.Most.Milliseconds()).Int64()
+	return time.Duration(ms) * time.Millisecond, err
+}
