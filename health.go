@@ -1,0 +1,131 @@
+package redlock
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/survey"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// Health is what Check has found.
+type Health struct {
+	Need  int           // how many nodes must grant a lock
+	Nodes []*NodeHealth // in the pool's order
+}
+
+// Votes returns how many nodes vote. If they are fewer than Need, nobody gets a new lock.
+func (h *Health) Votes() (n int) {
+	for _, node := range h.Nodes {
+		if node.Problem == "" {
+			n++
+		}
+	}
+	return n
+}
+
+// NodeHealth is what Check has found about one node.
+type NodeHealth struct {
+	Node    string   // address
+	Problem string   // why it has no vote, and what to do; empty: it votes
+	Advice  []string // what to change although it votes
+
+	Disagrees bool // it belongs to clients with another list of nodes or other settings; Problem names both
+
+	// Zero if the node does not answer.
+	RoundTrip time.Duration
+	Clock     time.Duration // how far its clock is ahead of this machine's
+	Version   string        // "redis 7.0.15"
+	Role      string        // "master"
+	Replicas  int
+	Uptime    time.Duration
+	Memory    int64 // bytes in use
+	MaxMemory int64 // bytes that it may use; 0: no limit
+}
+
+// maxClockOffset is how far a node's clock may be from the others' without advice.
+const maxClockOffset = 2 * time.Second
+
+// Check returns for each node whether it votes, and if not, why and what to do. It waits for nodes that cannot be reached as long as their
+// clients' DialTimeout (5 s by default), or until ctx ends. It asks on connections of its own, and starts nothing: new nodes begin to count the
+// time until their first vote when a lock is asked for. So if your service gets no work before Check is content, call TryLock once at its start.
+func (p *Pool) Check(ctx context.Context) (*Health, error) {
+	q := p.quorum
+	s, err := p.openSurvey(ctx, q.connectTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+
+	// 1. Ask every node.
+	h := &Health{Need: q.need, Nodes: make([]*NodeHealth, len(q.nodes))}
+	inspections := make([][]redis.Cmder, len(q.nodes))
+	for i, name := range q.voters.Nodes {
+		h.Nodes[i] = &NodeHealth{Node: name}
+	}
+	s.Each(func(i int, c *node.Session) error {
+		inspections[i] = c.Inspection
+		h.Nodes[i].askReplicas(c, q.voters)
+		return h.Nodes[i].ask(c, p.opts.prefix+voters.Reserved, s)
+	})
+
+	// 2. Judge them together.
+	for i, f := range q.voters.Examine(inspections) {
+		n := h.Nodes[i]
+		n.Disagrees = f.Disagrees()
+		switch {
+		case s.Silent[i] != nil:
+			n.Problem = s.Silent[i].Error()
+			continue
+		case f.Why != nil && n.Problem == "":
+			n.Problem = f.Why.Error()
+		}
+		for _, advice := range f.Advice {
+			n.Advice = append(n.Advice, advice.Error())
+		}
+		n.Version, n.Role, n.Replicas, n.Uptime, n.Memory, n.MaxMemory = f.Version, f.Role, f.Replicas, f.Uptime, f.Memory, f.MaxMemory
+	}
+	return h, nil
+}
+
+// askReplicas checks that the replicas of a master follow it, and that its settings stop it if they do not.
+func (n *NodeHealth) askReplicas(c *node.Session, vs *voters.Voters) {
+	advice, why := vs.ExamineReplicas(c, c.Inspection)
+	if why != nil {
+		n.Problem = why.Error()
+	}
+	for _, what := range advice {
+		n.Advice = append(n.Advice, what.Error())
+	}
+}
+
+// ask measures the round trip and the clock, and tries the rights of our user.
+func (n *NodeHealth) ask(c *node.Session, own string, s *survey.Survey) error {
+	now := redis.NewTimeCmd(context.Background(), "time")
+	asked := time.Now()
+	if err := c.Do(now); err != nil {
+		return err
+	}
+	n.RoundTrip = time.Since(asked)
+	n.Clock = now.Val().Sub(asked.Add(n.RoundTrip / 2))
+	if ahead := now.Val().Sub(s.Time()).Round(time.Second / 10); ahead.Abs() > maxClockOffset {
+		side := " ahead of"
+		if ahead < 0 {
+			side = " behind"
+		}
+		n.Advice = append(n.Advice, "its clock is "+ahead.Abs().String()+side+" most nodes' clocks: repair its time synchronisation, or fences may fall if a majority loses its data")
+	}
+	locks, queues := c.CheckRights(own)
+	if locks != nil {
+		n.Problem = locks.Error()
+	}
+	if queues != nil {
+		n.Advice = append(n.Advice, queues.Error()+"; without them, waiting calls ask again and again")
+	}
+	return nil
+}
