@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -75,7 +76,7 @@ const (
 // releaseToken releases a token that is nobody's any more.
 func (q *quorum) releaseToken(token string, keys []string) {
 	for _, n := range q.nodes {
-		n.Submit(&node.Request{Question: &node.Question{Op: node.Release, Keys: keys, Token: token, TTL: q.voters.Guard, Timeout: q.timeout}, Handler: &pollRequest{}})
+		n.Submit(&node.Request{Question: &protocol.Question{Op: protocol.Release, Keys: keys, Token: token, TTL: q.voters.Guard, Timeout: q.timeout}, Handler: &pollRequest{}})
 		n.Wake()
 	}
 }
@@ -87,15 +88,15 @@ func (e *QuorumError) judgeAdoption(r *round) {
 	gone, unsure, open := 0, 0, 0
 	now := r.q.fences.Time(r.q.clock.Mono())
 	for _, b := range r.votes {
-		if !b.cast || b.Kind != node.Denied {
+		if !b.cast || b.Kind != protocol.Denied {
 			continue
 		}
 		switch o, ok := token.Read(b.Owner); {
 		case !ok || o.Reads || o.Revoked:
 			gone++
-		case b.Try == node.TryOpen:
+		case b.Try == protocol.TryOpen:
 			open++
-		case b.Try == node.TryNone && token.RecordsTries(b.Owner), now.Sub(o.Since) >= tryTimeouts*r.q.timeout:
+		case b.Try == protocol.TryNone && token.RecordsTries(b.Owner), now.Sub(o.Since) >= tryTimeouts*r.q.timeout:
 			gone++
 		default:
 			unsure++

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/waiting"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -86,7 +86,7 @@ func TestAFairMultiLockPassesOnAnOfferThatItCannotUse(t *testing.T) {
 		go func() { _, err := next.Lock(t.Context(), "a", WithFair()); ended <- err }()
 		time.Sleep(time.Second)
 		require.NoError(t, a.Unlock(bg))
-		time.Sleep(waiting.OfferLasts * 3 / 4)
+		time.Sleep(protocol.OfferLasts * 3 / 4)
 		require.NotEmpty(t, ended, "the offer was not passed on")
 		require.NoError(t, <-ended)
 	})

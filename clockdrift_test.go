@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -80,15 +80,15 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 		a.phase = held
 		now := time.Duration(0)
 		for i := range majority {
-			a.note(i, node.Answer{Kind: node.Granted}, clock.Instant{}, false)
+			a.note(i, protocol.Answer{Kind: protocol.Granted}, clock.Instant{}, false)
 		}
 		for i := 0; i+1 < len(script); i += 2 {
 			now += time.Duration(script[i] % 64)
 			at := now - time.Duration(script[i]/64)
-			kind := []node.Kind{node.Granted, node.Granted, node.NoAnswer, node.Refilled, node.Denied, node.TooLate}[script[i+1]/8%6]
+			kind := []protocol.Kind{protocol.Granted, protocol.Granted, protocol.NoAnswer, protocol.Refilled, protocol.Denied, protocol.TooLate}[script[i+1]/8%6]
 			before := a.confirmedAt.Mono
 			over := a.remaining(clock.Instant{Mono: now, Boot: now}) <= 0
-			a.note(int(script[i+1])%n, node.Answer{Kind: kind}, clock.Instant{Mono: max(0, at), Boot: max(0, at)}, false)
+			a.note(int(script[i+1])%n, protocol.Answer{Kind: kind}, clock.Instant{Mono: max(0, at), Boot: max(0, at)}, false)
 			a.moveDeadline(majority, func() clock.Instant { return clock.Instant{Mono: now, Boot: now} })
 			require.GreaterOrEqual(t, a.confirmedAt.Mono, before)
 			if over {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -126,7 +125,7 @@ func (q *quorum) endLocks(enough <-chan struct{}) {
 	q.unlocking.Unlock()
 	q.wakeNodes()
 	for _, e := range all {
-		if e.r.Op == node.Release {
+		if e.r.Op.Releases() {
 			_ = q.finishRelease(e.r, e.ev, enough)
 			continue
 		}

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/waiting"
 )
 
 // Holding is what the nodes say about one resource. It is a snapshot, and no permission: when you read it, the lock may have another owner.
@@ -167,7 +167,7 @@ func (h *Holding) note(k survey.Key, now time.Time, found map[string]*candidate)
 		}
 	}
 	switch {
-	case !k.Exists, waiting.IsOffer(k.Value):
+	case !k.Exists, protocol.IsOffer(k.Value):
 	case k.Value == token.Readers:
 		for _, z := range k.Readers {
 			if left := time.UnixMilli(int64(z.Score)).Sub(now); left > 0 {
@@ -207,9 +207,9 @@ func (h *Holding) list(places []string) {
 		}
 		named[name] = true
 		since, _ := strconv.ParseInt(micros, 10, 64)
-		label, reads := waiting.ReadName(name)
+		label, reads := protocol.Waiter(name).Label(), protocol.Waiter(name).Reads()
 		if slices.ContainsFunc(h.Holders, func(who *Holder) bool {
-			return waiting.Plain(who.Label) == label && micros < fence.Text(uint64(who.Since.UnixMicro()))
+			return protocol.WaiterLabel(who.Label) == label && micros < fence.Text(uint64(who.Since.UnixMicro()))
 		}) {
 			continue // it has got what it waited for: a free key is taken without a look at the queue
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/token"
 )
@@ -175,15 +176,15 @@ type settings struct {
 type request struct {
 	settings
 	resources, keys []string
-	place           string        // its place in the queues, see internal/waiting; empty: it does not wait
-	queued          bool          // nodes may know the place: the last round was denied
-	since           time.Duration // when the call began
-	from            string        // the token that the keys must hold; empty: they must be free
-	handsOver       bool          // see acquisition
-	keepUntil       time.Duration // the limit of a handoff; monotonic since the epoch
-	attempt         int           // number of the round that comes next, or that was won, from 1
-	holder          *Holder       // who was in the way in the last round; nil if nobody is known
-	at              site.Line     // the line of code that called; 0: unknown
+	place           protocol.Place // its place in the queues, see internal/waiting; empty: it does not wait
+	queued          bool           // nodes may know the place: the last round was denied
+	since           time.Duration  // when the call began
+	from            string         // the token that the keys must hold; empty: they must be free
+	handsOver       bool           // see acquisition
+	keepUntil       time.Duration  // the limit of a handoff; monotonic since the epoch
+	attempt         int            // number of the round that comes next, or that was won, from 1
+	holder          *Holder        // who was in the way in the last round; nil if nobody is known
+	at              site.Line      // the line of code that called; 0: unknown
 }
 
 // acquisition is one token, what each node said about it, and until when that proves ownership.
@@ -211,20 +212,20 @@ type acquisition struct {
 	confirmedAt     clock.Instant // the deadline is validity later
 	refilledAt      time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
 	grants          []grant
-	notRenewedBy    []*NodeError  // nodes that did not confirm the last renewal, if it failed
-	err             error         // why it is not held
-	users           *user         // its handles: more than one if calls are nested
-	keepUntil       time.Duration // it is held until then, even without users; monotonic since the epoch
-	from            string        // the token from which it takes the keys; a round that fails gives them back. Empty once it is held
-	unlocker        *user         // the handle whose Unlock released it; nil if it ended in another way
-	unlocked        chan struct{} // closed when that release is decided
-	seenLoss        *LostError    // what answers have shown, even if nobody waited for them
-	released        bool          // K nodes are known to be free of the token
-	owned           bool          // it was held, and the queues do not know yet that it ended
-	place           string        // its call's place in the queues, until they know that it ended; empty if it did not wait
-	queued          bool          // some nodes know that place, because they denied an acquire of its call
-	allAnswered     bool          // every node has answered the acquire
-	reportedMissing int           // how many nodes did not hold it, as last reported
+	notRenewedBy    []*NodeError   // nodes that did not confirm the last renewal, if it failed
+	err             error          // why it is not held
+	users           *user          // its handles: more than one if calls are nested
+	keepUntil       time.Duration  // it is held until then, even without users; monotonic since the epoch
+	from            string         // the token from which it takes the keys; a round that fails gives them back. Empty once it is held
+	unlocker        *user          // the handle whose Unlock released it; nil if it ended in another way
+	unlocked        chan struct{}  // closed when that release is decided
+	seenLoss        *LostError     // what answers have shown, even if nobody waited for them
+	released        bool           // K nodes are known to be free of the token
+	owned           bool           // it was held, and the queues do not know yet that it ended
+	place           protocol.Place // its call's place in the queues, until they know that it ended; empty if it did not wait
+	queued          bool           // some nodes know that place, because they denied an acquire of its call
+	allAnswered     bool           // every node has answered the acquire
+	reportedMissing int            // how many nodes did not hold it, as last reported
 
 	watch watch // the watchdog's
 }

@@ -1,6 +1,6 @@
 package redlock
 
-import "github.com/redlock/redlock/internal/node"
+import "github.com/redlock/redlock/internal/protocol"
 
 // lossTally counts what the answers to one round say against a lock.
 type lossTally struct {
@@ -29,22 +29,22 @@ func (t lossTally) reason(n, need, holding int) LossReason {
 // lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
 func (r *round) lossReason() LossReason {
 	holding := r.granted
-	if r.Op == node.Release { // it is granted with or without the token
+	if r.Op.Releases() { // it is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
 	return r.tally.reason(len(r.votes), r.q.need, holding)
 }
 
 // weigh adds node i's answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
-func (r *round) weigh(i int, v node.Answer) {
+func (r *round) weigh(i int, v protocol.Answer) {
 	a := r.acq
-	if v.Kind == node.Refilled {
+	if v.Kind == protocol.Refilled {
 		a.refilledAt = max(a.refilledAt, r.start.Mono)
 	}
-	if s := &a.grants[i]; r.Judged && s.holds && !s.confirms && a.confirmedAt.Mono < a.refilledAt {
+	if s := &a.grants[i]; r.Op == protocol.Unlock && s.holds && !s.confirms && a.confirmedAt.Mono < a.refilledAt {
 		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
 	}
-	lacks := v.Absent || r.Op == node.Renew && !r.raising && !a.handsOver && (v.Kind == node.Denied || v.Kind == node.Refilled)
+	lacks := v.Absent || r.Op.Renews() && !r.raising && !a.handsOver && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
 	if !lacks || a.remaining(r.q.clock.Now()) <= 0 {
 		return
 	}
@@ -52,7 +52,7 @@ func (r *round) weigh(i int, v node.Answer) {
 	if v.Revoked {
 		r.tally.revoked++
 	}
-	if r.Op == node.Renew {
+	if r.Op.Renews() {
 		r.noteLoss()
 	}
 }
@@ -69,7 +69,7 @@ func (r *round) noteLoss() {
 
 // unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that finishRenewal will not end the lock.
 func (r *round) unclaimedLoss() *LostError {
-	if r.Op != node.Renew || !r.tally.isLost(len(r.votes)) || r.verdict == undecided || r.verdict == refused && r.need == r.q.majority {
+	if !r.Op.Renews() || !r.tally.isLost(len(r.votes)) || r.verdict == undecided || r.verdict == refused && r.need == r.q.majority {
 		return nil
 	}
 	return r.acq.seenLoss

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/voters"
@@ -39,26 +39,26 @@ func (a *acquisition) noteSent(i int) {
 
 // note stores node i's answer to an acquire or a renewal. A grant holds for at least one TTL from start. inDoubt says that a copy of the
 // request may still be applied. a.mu must be held.
-func (a *acquisition) note(i int, v node.Answer, start clock.Instant, inDoubt bool) {
+func (a *acquisition) note(i int, v protocol.Answer, start clock.Instant, inDoubt bool) {
 	s := &a.grants[i]
 	s.inDoubt = s.inDoubt || inDoubt
 	switch v.Kind {
-	case node.Granted:
+	case protocol.Granted:
 		if s.mayHold, s.everHeld = true, true; !s.holds || s.confirmedAt.Mono <= start.Mono {
 			s.confirmedAt, s.holds, s.confirms = start, true, true
 		}
 		if a.phase == asking {
 			s.fence = max(s.fence, v.Fence)
 		}
-	case node.Refilled:
+	case protocol.Refilled:
 		s.confirmedAt, s.holds, s.confirms, s.mayHold, s.everHeld = start, true, false, true, true
-	case node.Denied: // one key is another's; others that it took before may still be ours
+	case protocol.Denied: // one key is another's; others that it took before may still be ours
 		a.queued = true
 		s.holds, s.confirms, s.mayHold = false, false, s.inDoubt || s.unanswered > 0 || s.everHeld && len(a.keys) > 1
 	// TooLate changes nothing: what the node holds from before counts until it expires.
-	case node.NoVote: // what it was given before is still there
+	case protocol.NoVote: // what it was given before is still there
 		s.holds, s.confirms, s.mayHold = false, false, s.inDoubt || s.unanswered > 0 || s.everHeld
-	case node.NoVoteOurs: // it may have forgotten another client's lock, so this counts for nothing
+	case protocol.NoVoteOurs: // it may have forgotten another client's lock, so this counts for nothing
 		s.holds, s.confirms, s.mayHold, s.everHeld = false, false, true, true
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/internal/voters"
@@ -110,11 +111,11 @@ func (q *quorum) acquire(ctx context.Context, req *request) (*acquisition, error
 func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 	q.ensureConnected(ctx)
 	if bar := q.voters.Barred(); bar > 0 {
-		return nil, &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum,
+		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum,
 			note: "our own clock was wrong: no new lock for another " + voters.Readable(bar).String()}
 	}
 	if q.isQuarantined(req.from) {
-		err := &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum}
+		err := &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum}
 		q.explainConflict(err)
 		return nil, err
 	}
@@ -125,12 +126,12 @@ func (q *quorum) newAcquire(req *request) *round {
 	now := q.clock.Mono()
 	q.lastUse.Store(int64(now))
 	a := newAcquisition(req, token.New(q.fences.Time(now), req.label), len(q.nodes))
-	r := q.newRound(node.Acquire, a, req.ttl, q.need)
+	r := q.newRound(protocol.Acquire, a, req.ttl, q.need)
 	if r.Place, r.From = req.place, req.from; r.From != "" {
-		r.need = q.majority // as for a renewal: the lock is there already
+		r.Op, r.need = protocol.Adopt, q.majority // as for a renewal: the lock is there already
 	}
 	if a.handsOver {
-		r.HandsOver = true
+		r.Op = protocol.Handoff
 		r.limitExpiry()
 	}
 	r.done = make(chan struct{})
@@ -195,27 +196,27 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 		a.mu.Unlock()
 		return nil
 	}
-	r := q.newRound(node.Renew, a, a.ttl, acquire.need)
+	r := q.newRound(protocol.Renew, a, a.ttl, acquire.need)
 	r.raising, r.done = true, make(chan struct{})
 	if a.from != "" {
-		r.From = a.token
+		r.Op = protocol.Prolong
 	}
 	to := make([]bool, len(a.grants))
 	for i, s := range a.grants {
 		switch {
 		case s.holds && s.fence == a.fence:
-			r.votes[i] = ballot{node.Answer{Kind: node.Granted}, true}
+			r.votes[i] = ballot{protocol.Answer{Kind: protocol.Granted}, true}
 			r.granted++
 		case s.holds && a.mayCarry(i), s.unanswered > 0:
 			to[i] = true // behind its acquire, where that has not been answered
 		case s.holds:
-			r.votes[i] = ballot{node.Failed(reasonMore), true}
+			r.votes[i] = ballot{protocol.Failed(reasonMore), true}
 			r.unknown++
-		case acquire.votes[i].Kind == node.Denied:
+		case acquire.votes[i].Kind == protocol.Denied:
 			r.votes[i] = acquire.votes[i]
 			r.denied++
 		default:
-			r.votes[i] = ballot{node.Failed(cmp.Or(acquire.votes[i].Why, error(reasonPending))), true}
+			r.votes[i] = ballot{protocol.Failed(cmp.Or(acquire.votes[i].Why, error(reasonPending))), true}
 			r.unknown++
 		}
 	}
@@ -227,9 +228,9 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 
 // newRenewal makes a renewal round for all nodes.
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
-	r := q.newRound(node.Renew, a, ttl, q.majority)
+	r := q.newRound(protocol.Renew, a, ttl, q.majority)
 	if a.handsOver {
-		r.From = a.token // a key that is missing was adopted, and released
+		r.Op = protocol.Prolong // a key that is missing was adopted, and released
 		r.limitExpiry()
 	}
 	return r
@@ -249,8 +250,8 @@ func (q *quorum) topUp(a *acquisition) {
 	if left <= 0 {
 		return
 	}
-	r := q.newRound(node.Acquire, a, left, q.need)
-	r.countsFrom, r.Place = &began, waiting.Held
+	r := q.newRound(protocol.Acquire, a, left, q.need)
+	r.countsFrom, r.Place = &began, protocol.HeldPlace
 	r.ask(func(i int) bool { return free[i] })
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/voters"
@@ -118,7 +119,7 @@ func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Poo
 	q.watchdog = newWatchdog(q)
 	p := &Pool{opts: o, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
-	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Prefix: o.prefix + voters.Reserved, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
+	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: protocol.Keyspace(o.prefix), Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
@@ -223,7 +224,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return l, err
 	}
 	if ctx.Err() != nil {
-		return nil, &QuorumError{Op: node.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
+		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
 	req.keys = p.keysOf(resources)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Unlock releases the lock. It returns nil once a quorum of nodes is free of it. If nodes are silent, it waits for a few node timeouts, and
@@ -66,7 +66,7 @@ func (l *Lock) unlockAgain() error {
 func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	// 1. Which nodes have to be asked?
 	a.mu.Lock()
-	r := q.newRound(node.Release, a, a.ttl, q.need)
+	r := q.newRound(protocol.Release, a, a.ttl, q.need)
 	q.lastUse.Store(int64(q.clock.Mono()))
 	r.done = done
 	may := make([]bool, len(a.grants)) // nodes that may hold our keys
@@ -79,7 +79,8 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	r.granted = len(a.grants) - targets
 	owned, place, queued, from, why := a.owned, a.place, a.queued, a.from, a.err
 	a.owned, a.place = false, "" // a second release must not change the queues again
-	if r.Judged = owned && a.unlocker != nil; r.Judged {
+	if owned && a.unlocker != nil {
+		r.Op = protocol.Unlock
 		r.beginJudging()
 	}
 	decided := r.conclude()
@@ -92,7 +93,7 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	}
 
 	// 2. Ask them. The others may have offered us the keys since they denied them. With all, they are asked to pass these on.
-	release := func(next string, all bool) {
+	release := func(next protocol.Action, all bool) {
 		r.Next = next
 		r.enqueue(func(i int) bool { return may[i] })
 		for i := range may {
@@ -101,26 +102,26 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 			}
 		}
 	}
-	leave := ""
+	var leave protocol.Action
 	if queued = queued && place != ""; queued { // or else no node knows the place
-		leave = "-" + place
+		leave = protocol.Leave(place)
 	}
 	switch {
 	case owned:
-		q.lines.Ended(a.keys, a.reads, leave, func(next string) { release(next, queued) })
+		q.lines.Ended(a.keys, a.reads, leave, func(next protocol.Action) { release(next, queued) })
 	case from != "" && !a.handsOver:
-		release("<"+from, false)
+		release(protocol.GiveBack(from), false)
 	case place == "":
-		release("", false)
+		release(protocol.Action{}, false)
 	case !errors.Is(why, ErrHeld): // Too few nodes answer. At the head of a queue, this call would only delay others.
 		release(leave, queued)
 	case len(a.keys) == 1:
-		release("+"+place, false) // it still waits
+		release(protocol.Join(place), false) // it still waits
 	default:
 		var denied *QuorumError
 		errors.As(why, &denied)
 		q.waitsOn(a, place, denied.key, may)
-		release("="+place, !a.fair)
+		release(protocol.Stay(place), !a.fair)
 	}
 	q.wakeNodes()
 	return r
@@ -132,7 +133,7 @@ func (q *quorum) awaitRelease(r *round, enough <-chan struct{}) error {
 	_ = r.await(context.Background(), enough)
 	r.acq.mu.Lock()
 	defer r.acq.mu.Unlock()
-	if r.Judged && r.acq.unlocker.loss != nil {
+	if r.Op == protocol.Unlock && r.acq.unlocker.loss != nil {
 		return r.acq.unlocker.loss
 	}
 	if !r.acq.released {

@@ -9,14 +9,14 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
-	"github.com/redlock/redlock/internal/waiting"
 )
 
 // round is one question asked of all nodes at once.
 type round struct {
-	node.Question
+	protocol.Question
 	q          *quorum
 	acq        *acquisition
 	requests   []nodeRequest
@@ -43,7 +43,7 @@ type round struct {
 
 // ballot is what one node said in one round.
 type ballot struct {
-	node.Answer
+	protocol.Answer
 	cast bool
 }
 
@@ -66,12 +66,12 @@ type nodeRequest struct {
 }
 
 func (r *nodeRequest) Sending(now clock.Instant) bool { return r.round.sending(r, now) }
-func (r *nodeRequest) Answered(v node.Answer)         { r.round.answered(r, v) }
+func (r *nodeRequest) Answered(v protocol.Answer)     { r.round.answered(r, v) }
 
 // newRound is a round that begins when its first request leaves.
-func (q *quorum) newRound(o node.Op, a *acquisition, ttl time.Duration, need int) *round {
+func (q *quorum) newRound(o protocol.Op, a *acquisition, ttl time.Duration, need int) *round {
 	return &round{
-		Question: node.Question{Op: o, Keys: a.keys, Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
+		Question: protocol.Question{Op: o, Keys: a.keys, Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
 			Millis: millis(ttl), Stripes: a.stripes, Fence: a.fenceText, Proposed: a.fence},
 		q: q, acq: a, need: need, votes: make([]ballot, len(q.nodes)),
 	}
@@ -95,7 +95,7 @@ func (r *round) enqueue(to func(i int) bool) {
 		}
 	}
 	r.outstanding = len(r.requests)
-	if r.Op == node.Acquire {
+	if r.Op.Acquires() {
 		// Preempted between two nodes, a caller would be first in one queue and last in the others, and its validity would run out there.
 		r.q.queueing.Lock()
 		defer r.q.queueing.Unlock()
@@ -118,7 +118,7 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	}
 	if !r.begun {
 		r.begun, r.start = true, now
-		if r.Op == node.Acquire && a.phase == asking {
+		if r.Op.Acquires() && a.phase == asking {
 			a.began, a.confirmedAt = now, now
 			a.setFence(r.q.fences.Next(now.Mono))
 			r.Fence, r.Proposed = a.fenceText, a.fence
@@ -135,17 +135,17 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 
 // answered counts an answer. One that comes after the node timeout cannot decide the round. But a late grant still counts for the margin,
 // and for the deadline.
-func (r *round) answered(req *nodeRequest, v node.Answer) {
+func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	a := r.acq
 	if v.Fence > 0 {
 		if r.q.fences.TooFar(v.Fence, r.q.clock.Mono()) {
-			v = node.Failed(voters.Damaged(r.q.voters.State))
+			v = protocol.Failed(voters.Damaged(r.q.voters.State))
 		}
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
-	if v.Kind == node.NoVoteOurs && a.phase == held && r.q.voters.RenewalCounts(req.node, a.remaining(r.q.clock.Now())) {
-		v.Kind = node.Granted
+	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.q.voters.RenewalCounts(req.node, a.remaining(r.q.clock.Now())) {
+		v.Kind = protocol.Granted
 	}
 	if r.Op.MayCreate() {
 		if req.sent {
@@ -155,26 +155,26 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 		if r.countsFrom != nil {
 			at = *r.countsFrom
 		}
-		a.note(req.node, v, at, req.Resent || req.sent && v.Kind == node.NoAnswer)
-		if r.Op == node.Renew && a.phase == held {
+		a.note(req.node, v, at, req.Resent || req.sent && v.Kind == protocol.NoAnswer)
+		if r.Op.Renews() && a.phase == held {
 			a.moveDeadline(r.q.majority, r.q.clock.Now)
 		}
 	}
 	r.weigh(req.node, v)
 	r.outstanding--
 	if r.verdict == undecided && req.sent && r.timeLeftFor(req, r.q.clock.Mono()) < 0 {
-		v = node.Failed(reason.Timeout(r.Timeout))
+		v = protocol.Failed(reason.Timeout(r.Timeout))
 	}
 	decided := r.count(req.node, v)
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.allAnswered = a.allAnswered || complete
-	queue := v.Kind == node.NotSent && r.Place != "" && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
+	queue := v.Kind == protocol.NotSent && r.Place != "" && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
 	a.mu.Unlock()
 	if queue { // enough others denied it before this node was asked, but those who wait stand in every queue
-		r.q.PassOn(req.node, r.Keys, "+"+r.Place)
+		r.q.PassOn(req.node, r.Keys, protocol.Join(r.Place))
 	}
-	if v.Kind == node.Refilled {
+	if v.Kind == protocol.Refilled {
 		r.q.counters.refilled.Add(1)
 	}
 	if v.NoQueues {
@@ -192,18 +192,18 @@ func (r *round) answered(req *nodeRequest, v node.Answer) {
 }
 
 // count adds an answer to the tally. It returns whether that decided the round. a.mu must be held.
-func (r *round) count(i int, v node.Answer) bool {
+func (r *round) count(i int, v protocol.Answer) bool {
 	if r.verdict != undecided || r.votes[i].cast {
 		return false
 	}
 	r.votes[i] = ballot{v, true}
 	switch {
-	case v.Kind == node.Granted && r.raising && !r.acq.mayCarry(i):
-		r.votes[i] = ballot{node.Failed(reasonMore), true}
+	case v.Kind == protocol.Granted && r.raising && !r.acq.mayCarry(i):
+		r.votes[i] = ballot{protocol.Failed(reasonMore), true}
 		r.unknown++
-	case v.Kind == node.Granted:
+	case v.Kind == protocol.Granted:
 		r.granted++
-	case v.Kind == node.Denied, v.Kind == node.Refilled:
+	case v.Kind == protocol.Denied, v.Kind == protocol.Refilled:
 		r.denied++
 	default:
 		r.unknown++
@@ -215,7 +215,7 @@ func (r *round) count(i int, v node.Answer) bool {
 func (r *round) conclude() bool {
 	n := len(r.q.nodes)
 	pending := n - r.granted - r.denied - r.unknown
-	if r.Judged && !r.judge(pending) {
+	if r.Op == protocol.Unlock && !r.judge(pending) {
 		return false
 	}
 	switch {
@@ -255,7 +255,7 @@ func (r *round) expireAnswers() time.Duration {
 		if left := r.timeLeftFor(req, now); left > 0 {
 			next = min(next, left)
 		} else {
-			decided = r.count(req.node, node.Failed(reason.Timeout(r.Timeout))) || decided
+			decided = r.count(req.node, protocol.Failed(reason.Timeout(r.Timeout))) || decided
 		}
 	}
 	r.acq.mu.Unlock()
@@ -280,7 +280,7 @@ func (r *round) decide(v verdict) bool {
 		return false
 	}
 	r.verdict = v
-	if r.Op == node.Release && v == won {
+	if r.Op.Releases() && v == won {
 		r.acq.released = true
 	}
 	return true
@@ -333,15 +333,15 @@ func (r *round) await(ctx context.Context, closed <-chan struct{}) error {
 
 // failure returns why the round was not won, node by node. a.mu must be held.
 func (r *round) failure() *QuorumError {
-	o := r.Op
+	o := r.Op.Family()
 	if r.raising {
-		o = node.Acquire
+		o = protocol.Acquire
 	}
 	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources), Need: r.need, Granted: r.granted, verdict: ErrNoQuorum}
 	switch {
-	case o == node.Renew:
+	case o == protocol.Renew:
 		e.verdict = ErrNotExtended
-	case o == node.Release:
+	case o == protocol.Release:
 		e.verdict = ErrNotReleased
 	case r.verdict == refused:
 		e.verdict = ErrHeld
@@ -355,29 +355,29 @@ func (r *round) failure() *QuorumError {
 			queued++
 		}
 	}
-	if r.Op == node.Acquire && !r.begun && queued >= r.need {
+	if r.Op.Acquires() && !r.begun && queued >= r.need {
 		e.verdict = errQueued
 	}
 	for i, b := range r.votes {
 		why := b.Why
 		switch {
-		case b.Kind == node.Granted && b.cast, !asked[i] && !b.cast:
+		case b.Kind == protocol.Granted && b.cast, !asked[i] && !b.cast:
 			continue
 		case !b.cast:
 			why = cmp.Or(r.q.voters.Why(i), pending[i])
-		case b.Kind == node.Denied:
+		case b.Kind == protocol.Denied:
 			why, e.key = r.deniedBecause(b.Answer), max(e.key, b.Key) // a renewal does not name its key
 		case why == nil:
 			why = reason.Unexpected
 		}
 		e.Nodes = append(e.Nodes, &NodeError{Node: r.q.voters.Nodes[i], Err: why})
 	}
-	if r.From != "" {
+	if r.Op.NeedsKey() {
 		e.judgeAdoption(r)
 	}
 	e.Holder, e.at = mostNamed(e.Nodes), time.Now()
 	switch {
-	case o != node.Acquire:
+	case o != protocol.Acquire:
 	case r.verdict == refused:
 		e.expiry = r.nextExpiry()
 	default:
@@ -390,7 +390,7 @@ func (r *round) failure() *QuorumError {
 func (r *round) nextExpiry() time.Duration {
 	var left []time.Duration
 	for _, b := range r.votes {
-		if b.cast && b.Kind == node.Denied && b.Left >= 0 {
+		if b.cast && b.Kind == protocol.Denied && b.Left >= 0 {
 			left = append(left, b.Left)
 		}
 	}
@@ -402,17 +402,17 @@ func (r *round) nextExpiry() time.Duration {
 	return left[missing-1] + time.Millisecond // the nodes count whole milliseconds, rounded down
 }
 
-func (r *round) deniedBecause(v node.Answer) error {
+func (r *round) deniedBecause(v protocol.Answer) error {
 	if v.Revoked {
 		return reason.Text("an operator has revoked it")
 	}
 	if v.Key < 0 {
 		return reason.Text("is not ours there any more")
 	}
-	if r.From != "" && v.Owner == "" {
+	if r.Op.NeedsKey() && v.Owner == "" {
 		return reason.Text("is not there any more")
 	}
-	if waiting.IsOffer(v.Owner) {
+	if protocol.IsOffer(v.Owner) {
 		return reason.Text("another call waits for " + reason.Quote(r.acq.resources[v.Key]) + ", and comes first")
 	}
 	d := &denial{Resource: r.acq.resources[v.Key], Left: v.Left}

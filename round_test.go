@@ -13,6 +13,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,7 +33,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 		} {
 			terms.nodeTimeout = c.timeout
 			a := newAcquisition(&request{settings: terms, resources: []string{"a"}, keys: []string{"a"}}, "token", 3)
-			r := q.newRound(node.Acquire, a, terms.ttl, 2)
+			r := q.newRound(protocol.Acquire, a, terms.ttl, 2)
 			r.done = make(chan struct{})
 			r.outstanding = 3
 			reqs := make([]nodeRequest, 3)
@@ -42,7 +43,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 			}
 			time.Sleep(c.wait) // nobody's timer fires: the caller is frozen, say
 			for i := range 2 {
-				r.answered(&reqs[i], node.Answer{Kind: node.Granted})
+				r.answered(&reqs[i], protocol.Answer{Kind: protocol.Granted})
 			}
 			<-r.done
 			require.Equal(t, c.want, r.verdict)
@@ -144,18 +145,18 @@ func TestAMajorityIsMoreThanHalf(t *testing.T) {
 func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
 	a := newAcquisition(&request{settings: settings{}}, "token", 2)
 	for _, c := range []struct {
-		first, then node.Answer
+		first, then protocol.Answer
 		resent      bool
 		release     bool
 	}{
-		{first: node.Answer{Kind: node.Denied}},
-		{first: node.Answer{Kind: node.NoAnswer}, then: node.Answer{Kind: node.Denied}, release: true},
-		{first: node.Answer{Kind: node.Denied}, resent: true, release: true},
-		{first: node.Answer{Kind: node.Granted}, then: node.Answer{Kind: node.Denied}},
+		{first: protocol.Answer{Kind: protocol.Denied}},
+		{first: protocol.Answer{Kind: protocol.NoAnswer}, then: protocol.Answer{Kind: protocol.Denied}, release: true},
+		{first: protocol.Answer{Kind: protocol.Denied}, resent: true, release: true},
+		{first: protocol.Answer{Kind: protocol.Granted}, then: protocol.Answer{Kind: protocol.Denied}},
 	} {
 		a.grants[0] = grant{mayHold: true}
-		a.note(0, c.first, clock.Instant{}, c.resent || c.first.Kind == node.NoAnswer)
-		if c.then.Kind != node.NoAnswer {
+		a.note(0, c.first, clock.Instant{}, c.resent || c.first.Kind == protocol.NoAnswer)
+		if c.then.Kind != protocol.NoAnswer {
 			a.grants[0].mayHold = true // a renewal left
 			a.note(0, c.then, clock.Instant{}, false)
 		}
@@ -194,19 +195,19 @@ func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
 	a.noteSent(0) // two renewals leave; the first finds a rival, the second finds the key gone and sets it
 	a.noteSent(0)
 	a.grants[0].unanswered--
-	a.note(0, node.Answer{Kind: node.Denied}, clock.Instant{}, false)
+	a.note(0, protocol.Answer{Kind: protocol.Denied}, clock.Instant{}, false)
 	require.True(t, a.grants[0].mayHold)
 	a.grants[0].unanswered--
-	a.note(0, node.Answer{Kind: node.Refilled}, clock.Instant{}, false)
+	a.note(0, protocol.Answer{Kind: protocol.Refilled}, clock.Instant{}, false)
 	require.True(t, a.grants[0].mayHold)
-	a.note(0, node.Answer{Kind: node.Denied}, clock.Instant{}, false)
+	a.note(0, protocol.Answer{Kind: protocol.Denied}, clock.Instant{}, false)
 	require.False(t, a.grants[0].mayHold)
 }
 
 func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
 	a := newAcquisition(&request{settings: settings{ttl: 100, validity: 99}}, "token", 1)
-	a.note(0, node.Answer{Kind: node.Granted}, clock.Instant{Mono: 50, Boot: 50}, false)
-	a.note(0, node.Answer{Kind: node.Granted}, clock.Instant{Mono: 20, Boot: 20}, false)
+	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 50, Boot: 50}, false)
+	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 20, Boot: 20}, false)
 	require.Equal(t, clock.Instant{Mono: 50, Boot: 50}, a.grants[0].confirmedAt)
 }
 

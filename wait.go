@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/waiting"
 )
 
@@ -25,7 +26,7 @@ type waiter struct {
 }
 
 // Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
-func (w *waiter) Ask(place string) {
+func (w *waiter) Ask(place protocol.Place) {
 	if w.place = place; w.q.isReady() {
 		w.round = w.q.newAcquire(&w.request)
 		w.round.ask(nil)
@@ -100,7 +101,7 @@ func (w *waiter) pause() time.Duration {
 func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	last, behind := w.Last()
 	w.Leave()
-	e := &QuorumError{Op: node.Acquire.String(), Resources: w.resources, Need: w.q.need, verdict: errQueued}
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources, Need: w.q.need, verdict: errQueued}
 	switch known := last.(type) {
 	case *QuorumError:
 		e = known
@@ -121,16 +122,16 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 
 // waitsOn puts a MultiLock that was denied into the queues of the key that was held, on all nodes. It reserves nothing. Only a fair one
 // keeps what it is offered for a while. It passes that on before the offers expire: after that, any call could take the keys out of order.
-func (q *quorum) waitsOn(a *acquisition, place string, key int, may []bool) {
+func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
 	for i := range may {
 		if may[i] { // the nodes that denied it have put it into that queue themselves
-			q.PassOn(i, a.keys[key:key+1], "+"+place)
+			q.PassOn(i, a.keys[key:key+1], protocol.Join(place))
 		}
 	}
 	if a.fair {
-		time.AfterFunc(waiting.OfferLasts/2, func() {
+		time.AfterFunc(protocol.OfferLasts/2, func() {
 			for i := range q.nodes {
-				q.PassOn(i, a.keys, "="+place)
+				q.PassOn(i, a.keys, protocol.Stay(place))
 			}
 		})
 	}
@@ -142,9 +143,9 @@ func (q *quorum) waitsOn(a *acquisition, place string, key int, may []bool) {
 func (q *quorum) Micros(at time.Duration) uint64 { return q.fences.Micros(at) }
 
 // PassOn has a node offer the keys to the next process, if it had offered them to us.
-func (q *quorum) PassOn(i int, keys []string, next string) {
+func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {
 	n := q.nodes[i]
-	n.Submit(&node.Request{Question: &node.Question{Op: node.Pass, Keys: keys, Next: next, Timeout: q.timeout}, Handler: &pollRequest{}})
+	n.Submit(&node.Request{Question: &protocol.Question{Op: protocol.Pass, Keys: keys, Next: next, Timeout: q.timeout}, Handler: &pollRequest{}})
 	n.Wake()
 }
 
@@ -154,7 +155,7 @@ func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration))
 	if !n.IsUp() {
 		return false
 	}
-	r := &pollRequest{Request: node.Request{Question: &node.Question{Op: node.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}
+	r := &pollRequest{Request: node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}
 	r.Handler = r
 	n.Submit(&r.Request)
 	n.Wake()
@@ -174,9 +175,9 @@ type pollRequest struct {
 
 func (*pollRequest) Sending(clock.Instant) bool { return true }
 
-func (r *pollRequest) Answered(node.Answer) {
-	if r.done != nil && r.TTLs != nil {
-		r.done(r.TTLs)
+func (r *pollRequest) Answered(v protocol.Answer) {
+	if r.done != nil && v.TTLs != nil {
+		r.done(v.TTLs)
 	}
 }
 

@@ -27,7 +27,7 @@ var rootMutants = []mutant{
 		one("quorum.go", "		a.phase, a.owned, a.from = held, !a.handsOver, \"\"\n", "		a.phase, a.owned, a.from, a.confirmedAt = held, !a.handsOver, \"\", now\n"),
 		check{".", "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"deadline counted from the last request",
-		one("round.go", "	if !req.sent {\n", "	if r.Op == node.Acquire && a.phase == asking {\n		a.began, a.confirmedAt = now, now\n	}\n	if !req.sent {\n"),
+		one("round.go", "	if !req.sent {\n", "	if r.Op.Acquires() && a.phase == asking {\n		a.began, a.confirmedAt = now, now\n	}\n	if !req.sent {\n"),
 		check{".", "TestValidityCountsFromTheFirstRequest", "l.ValidUntil()"}},
 	{"drift not subtracted",
 		one("options.go", "t.validity = validity(o.drift, t.ttl); t.validity", "t.validity = t.ttl; t.validity"),
@@ -83,7 +83,7 @@ var rootMutants = []mutant{
 		one("quorum.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if a.setFence(a.fence); true {\n		a.mu.Unlock()\n		return nil"),
 		check{".", "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},
 	{"denial counted while the fence is raised",
-		one("round.go", "	case v.Kind == node.Granted:\n		r.granted++\n", "	case v.Kind == node.Granted, r.raising && v.Kind == node.Denied, r.raising && v.Kind == node.Refilled:\n		r.granted++\n"),
+		one("round.go", "	case v.Kind == protocol.Granted:\n		r.granted++\n", "	case v.Kind == protocol.Granted, r.raising && v.Kind == protocol.Denied, r.raising && v.Kind == protocol.Refilled:\n		r.granted++\n"),
 		check{".", "TestAWaiterOutlivesADenialWhileItsFenceIsRaised", "it was denied first"}},
 	{"answers above the fence counted",
 		one("node.go", "return s.fence > 0 && s.fence <= a.fence && !s.inDoubt", "return !s.inDoubt"),
@@ -91,10 +91,10 @@ var rootMutants = []mutant{
 
 	// Waiting.
 	{"an offer counted as a grant",
-		one("round.go", "	if v.Kind == node.NoVoteOurs && a.phase == held", "	if v.Kind == node.Denied && waiting.IsOffer(v.Owner) {\n		v = node.Answer{Kind: node.Granted, Fence: r.Proposed}\n	}\n	if v.Kind == node.NoVoteOurs && a.phase == held"),
+		one("round.go", "	if v.Kind == protocol.NoVoteOurs && a.phase == held", "	if v.Kind == protocol.Denied && protocol.IsOffer(v.Owner) {\n		v = protocol.Answer{Kind: protocol.Granted, Fence: r.Proposed}\n	}\n	if v.Kind == protocol.NoVoteOurs && a.phase == held"),
 		check{".", "TestAKeyThatIsOfferedToAnotherIsNobodysLock", "ErrorIs(t, err, ErrHeld)"}},
 	{"a fair MultiLock lets its offers run out",
-		one("wait.go", "time.AfterFunc(waiting.OfferLasts/2, ", "time.AfterFunc(time.Hour+waiting.OfferLasts, "),
+		one("wait.go", "time.AfterFunc(protocol.OfferLasts/2, ", "time.AfterFunc(time.Hour+protocol.OfferLasts, "),
 		check{".", "TestAFairMultiLockPassesOnAnOfferThatItCannotUse", "the offer was not passed on"}},
 
 	// Readers.
@@ -125,7 +125,7 @@ var rootMutants = []mutant{
 		one("nested.go", "case l.loss != nil:", "case false:"),
 		check{".", "TestACallWithinALostLockGetsNoNewOne", "work ran within a lost lock"}},
 	{"Unlock ignores the answers to its release",
-		one("release.go", "r.Judged = owned && a.unlocker != nil;", "r.Judged = false;"),
+		one("release.go", "if owned && a.unlocker != nil {", "if false {"),
 		check{".", "TestUnlockFindsALossSinceTheLastRenewal", "lock lost"}},
 	{"Unlock ignores nodes that never had the lock",
 		one("loss.go", "if !s.mayHold && r.q.voters.Votes(i) {", "if false && !s.mayHold && r.q.voters.Votes(i) {"),

@@ -5,13 +5,13 @@ const lines = "internal/waiting/waiting.go"
 // transportMutants edit how requests reach a server, and how waiters are woken.
 var transportMutants = []mutant{
 	{"undone before its latest second",
-		one("internal/node/undo.go", "case v.Kind == Granted && second > u.latest:", "case v.Kind == Granted && second > 0:"),
+		one("internal/node/undo.go", "case v.Kind == protocol.Granted && second > u.latest:", "case v.Kind == protocol.Granted && second > 0:"),
 		check{"internal/node", "TestAnUndoOfADoubtfulRequestOutlivesItsSecond", `Empty(t, p.Owner("a"))`}},
 	{"renewals wait behind acquires",
-		one("internal/node/node.go", "		if r.Op == Acquire && r.From == \"\" {", "		if r.Op != Release {"),
+		one("internal/node/node.go", "		if r.Op == protocol.Acquire {", "		if !r.Op.Releases() {"),
 		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:4]"}},
 	{"next call not woken by Unlock",
-		one(lines, "	release(\">\" + c.place)\n", "	if release(\">\" + c.place); true {\n		return\n	}\n"),
+		one(lines, "	release(protocol.Retake(c.place))\n", "	if release(protocol.Retake(c.place)); true {\n		return\n	}\n"),
 		check{".", "TestUnlockAdmitsExactlyOneWaitingWriter", "nobody was woken"}},
 	{"nobody polls",
 		one("internal/waiting/poll.go", "			ls.inspect(lines[:n], keys[:n])\n", ""),

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -21,8 +22,9 @@ type replyRef struct {
 // pack appends the script calls for a batch to n.cmds, in its order.
 func (n *Node) pack(batch []*Request) {
 	n.replies = n.replies[:0]
-	for _, args := range n.calls {
-		clear(args) // of the last pipeline
+	for _, c := range n.calls {
+		clear(c.Questions)
+		clear(c.args) // of the last pipeline
 	}
 	for i := 0; len(batch) > 0; i++ {
 		k, latest := together(batch)
@@ -58,82 +60,49 @@ func together(batch []*Request) (k int, latest *int64) {
 	return k, latest
 }
 
-// call is a call of the script, see lock.lua. Its arguments point into the requests, and the list of them is used again, so that a request
-// costs no memory here. i is how many calls the pipeline has already.
-func (n *Node) call(i int, rs []*Request, latest *int64) *redis.Cmd {
-	if i == len(n.calls) {
-		n.calls = append(n.calls, nil)
-	}
-	args := append(n.calls[i][:0], "evalsha", digest, 0)
-	for _, r := range rs {
-		args = appendPointers(args, r.Keys)
-	}
-	args = append(args, &n.state, 0)
-	counters := len(args)
-	args[2] = counters - 4
-	for _, r := range rs {
-		if r.Op.MayCreate() {
-			args = appendPointers(args, r.Stripes)
-		}
-	}
-	if len(args) > counters {
-		args[counters-1] = len(args) - counters
-		args = append(args, &n.marker, latest)
-	}
-	for _, r := range rs {
-		if len(r.Keys) > 1 {
-			args = append(args, "keys", len(r.Keys))
-		}
-		switch {
-		case r.HandsOver:
-			args = append(args, "handoff", &r.Token, &r.Millis, &r.Fence, &r.From)
-		case r.Op == Acquire && r.From != "":
-			args = append(args, "adopt", &r.Token, &r.Millis, &r.Fence, &r.From)
-		case r.Op == Acquire:
-			args = append(args, "acquire", &r.Token, &r.Millis, &r.Fence, &r.Place)
-		case r.Op == Renew && r.From != "":
-			args = append(args, "prolong", &r.Token, &r.Millis, &r.Fence)
-		case r.Op == Renew:
-			args = append(args, "renew", &r.Token, &r.Millis, &r.Fence)
-		case r.Op == Peek:
-			args = append(args, "peek")
-		case r.Judged:
-			args = append(args, "unlock", &r.Token, &r.Next)
-		default:
-			args = append(args, "release", &r.Token, &r.Next)
-		}
-	}
-	n.calls[i] = args
-	return redis.NewCmd(context.Background(), args...)
+// scriptCall is a call of the script. Its lists are used again, so that a request costs no memory here.
+type scriptCall struct {
+	protocol.Call
+	args []any
 }
 
-func appendPointers(args []any, texts []string) []any {
-	for i := range texts {
-		args = append(args, &texts[i])
+// call returns the command for some requests. i is how many calls the pipeline has already.
+func (n *Node) call(i int, rs []*Request, latest *int64) *redis.Cmd {
+	if i == len(n.calls) {
+		n.calls = append(n.calls, new(scriptCall))
 	}
-	return args
+	c := n.calls[i]
+	c.Call = protocol.Call{Questions: c.Questions[:0], State: n.state, Marker: n.marker}
+	if latest != nil {
+		c.Latest = *latest
+	}
+	for _, r := range rs {
+		c.Questions = append(c.Questions, r.Question)
+	}
+	c.args = c.AppendArgs(append(c.args[:0], "evalsha", digest))
+	return redis.NewCmd(context.Background(), c.args...)
 }
 
 // answer returns the answer to request i of the batch. ok is false if there is none, or if the request must be sent again because the
 // server has refused the whole call.
-func (n *Node) answer(i int, r *Request) (v Answer, ok bool) {
+func (n *Node) answer(i int, r *Request) (v protocol.Answer, ok bool) {
 	ref := n.replies[i]
 	err := ref.cmd.Err()
 	switch {
 	case err != nil && !isServerError(err) || isRefusedCall(err) && !r.Resent:
 		r.unrun = isNoScript(err)
-		return Answer{}, false
+		return protocol.Answer{}, false
 	case err != nil:
-		return Failed(reason.Of(err)), true
+		return protocol.Failed(reason.Of(err)), true
 	}
 	list, _ := ref.cmd.Val().([]any)
 	if micros, ok := ref.cmd.Val().(int64); ok { // one request, and all went as asked
 		list = []any{micros, min(micros, 1)}
 	}
 	if len(list) != ref.size {
-		return Failed(reason.Unexpected), true
+		return protocol.Failed(reason.Unexpected), true
 	}
-	if absence, ok := list[ref.index].([]any); ok && r.Judged {
+	if absence, ok := list[ref.index].([]any); ok && r.Op == protocol.Unlock {
 		return parseAbsence(r, absence, n.marker), true
 	}
 	micros, _ := list[0].(int64)

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/voters"
@@ -120,7 +121,7 @@ func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection [
 // micros is the server's time by the TIME of the last exchange, in microseconds since 1970.
 func (c *conn) micros() (int64, bool) {
 	micros := c.time.Val().UnixMicro()
-	return micros, c.time.Err() == nil && micros > 0 && micros <= maxMicros
+	return micros, c.time.Err() == nil && micros > 0 && micros <= protocol.MaxMicros
 }
 
 // exchange sends commands in one pipeline and reads their replies. Its error is that of the connection, nil where every

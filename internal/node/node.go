@@ -26,6 +26,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -68,13 +69,13 @@ type Node struct {
 	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
 	dialing         *dialing      // nil while no connection is being made
 	reportedLost    bool          // the operator knows that it is out of reach
-	calls           [][]any       // argument lists of the script calls
+	calls           []*scriptCall
 	cmds            []redis.Cmder
 	replies         []replyRef // of the batch
 	batch           []*Request
 	batchLimit      int           // requests that the next pipeline may take
 	emptyRTT        time.Duration // how long the last one with next to nothing in it took, or one since then that took less
-	answers         []Answer
+	answers         []protocol.Answer
 	voterDue        bool // there is something to do for the node's vote
 
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
@@ -108,7 +109,7 @@ func (n *Node) Submit(r *Request) {
 	case n.down != nil:
 		why = n.down
 	default:
-		if r.Op == Acquire && r.From == "" { // a lock that goes on elsewhere is held: it keeps its order with renewals and releases
+		if r.Op == protocol.Acquire { // a lock that goes on elsewhere is held: it keeps its order with renewals and releases
 			n.acquires.push(r)
 			n.noteBacklogLocked()
 		} else {
@@ -117,11 +118,11 @@ func (n *Node) Submit(r *Request) {
 		n.mu.Unlock()
 		return
 	}
-	if r.Op == Release {
+	if r.Op.Releases() {
 		n.undoLaterLocked(r)
 	}
 	n.mu.Unlock()
-	r.Handler.Answered(Failed(why))
+	r.Handler.Answered(protocol.Failed(why))
 }
 
 // Wake wakes the node's goroutine, if there is something to send.

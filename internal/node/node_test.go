@@ -15,6 +15,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
@@ -22,7 +23,7 @@ import (
 // voter remembers its votes in their order.
 type voter struct {
 	mu    sync.Mutex
-	votes []Answer
+	votes []protocol.Answer
 	of    []string // the tokens voted on
 	want  bool
 }
@@ -35,7 +36,7 @@ type ballotOf struct {
 
 func (b ballotOf) Sending(clock.Instant) bool { return b.want }
 
-func (b ballotOf) Answered(got Answer) {
+func (b ballotOf) Answered(got protocol.Answer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.votes = append(b.votes, got)
@@ -43,10 +44,10 @@ func (b ballotOf) Answered(got Answer) {
 }
 
 // all are the votes so far.
-func (v *voter) all() []Answer {
+func (v *voter) all() []protocol.Answer {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return append([]Answer(nil), v.votes...)
+	return append([]protocol.Answer(nil), v.votes...)
 }
 
 // nobody is a pool that wants nothing, and listens to no events.
@@ -84,8 +85,8 @@ func startNode(t *testing.T, p *peer.Faulty) *Node {
 	return n
 }
 
-func (n *Node) ask(v *voter, o Op, key, token string) {
-	n.Submit(&Request{Handler: ballotOf{v, token}, Question: &Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
+func (n *Node) ask(v *voter, o protocol.Op, key, token string) {
+	n.Submit(&Request{Handler: ballotOf{v, token}, Question: &protocol.Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
 		Timeout: n.timeout}})
 	n.Wake()
 }
@@ -96,11 +97,11 @@ func TestWhatWaitsGoesIntoOnePipeline(t *testing.T) {
 		p.Delay = 10 * time.Millisecond
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "a0", "t0")
+		n.ask(v, protocol.Acquire, "a0", "t0")
 		time.Sleep(25 * time.Millisecond) // the handshake is over, the first is on its way
 		before := n.pipelines.Load()
 		for i := range 1000 {
-			n.ask(v, Acquire, fmt.Sprint("k", i), "t")
+			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 		}
 		time.Sleep(time.Second / 2)
 		require.Len(t, v.all(), 1001)
@@ -114,13 +115,13 @@ func TestRenewalsAndReleasesLeaveBeforeAcquires(t *testing.T) {
 		p.Delay = 10 * time.Millisecond
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "a0", "first")
+		n.ask(v, protocol.Acquire, "a0", "first")
 		time.Sleep(25 * time.Millisecond) // the handshake is over, the first is on its way
 		for i := range 5 * MaxBatch {
-			n.ask(v, Acquire, fmt.Sprint("k", i), "t")
+			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 		}
-		n.ask(v, Renew, "a0", "first")
-		n.ask(v, Release, "a0", "first")
+		n.ask(v, protocol.Renew, "a0", "first")
+		n.ask(v, protocol.Release, "a0", "first")
 		time.Sleep(time.Second)
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -134,11 +135,11 @@ func TestWhatNobodyWantsIsDroppedUnsent(t *testing.T) {
 		n := startNode(t, p)
 		v := &voter{}
 		for range 600 {
-			n.ask(v, Acquire, "k", "t")
+			n.ask(v, protocol.Acquire, "k", "t")
 		}
 		synctest.Wait()
 		require.Len(t, v.all(), 600)
-		require.Equal(t, NotSent, v.all()[0].Kind)
+		require.Equal(t, protocol.NotSent, v.all()[0].Kind)
 		require.Zero(t, p.Count("acquire"))
 	})
 }
@@ -149,25 +150,25 @@ func TestADownNodeGetsProbesAlone(t *testing.T) {
 		p.BlackHole = true
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t")
+		n.ask(v, protocol.Acquire, "k", "t")
 		time.Sleep(300 * time.Millisecond)
 		require.Len(t, v.all(), 1)
 		for range 1000 {
-			n.ask(v, Acquire, "k", "t")
-			n.ask(v, Renew, "k", "t")
+			n.ask(v, protocol.Acquire, "k", "t")
+			n.ask(v, protocol.Renew, "k", "t")
 		}
 		require.Len(t, v.all(), 2001, "at once")
 		require.ErrorContains(t, v.all()[2000].Why, "still connecting")
-		n.ask(v, Release, "k", "t")
+		n.ask(v, protocol.Release, "k", "t")
 		require.Equal(t, 1, n.Counts().UndoPending)
 		time.Sleep(10 * time.Second)
 		p.SetBlackHole(false)
 		time.Sleep(time.Second)
 		require.Zero(t, n.Counts().UndoPending)
 		require.Equal(t, 1, p.Count("release"))
-		n.ask(v, Acquire, "k", "t")
+		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
-		require.Equal(t, Granted, v.all()[len(v.all())-1].Kind)
+		require.Equal(t, protocol.Granted, v.all()[len(v.all())-1].Kind)
 	})
 }
 
@@ -176,7 +177,7 @@ func TestACutConnectionRefusesNobody(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t0")
+		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		for i := range 20 {
 			if i%2 == 0 {
@@ -184,13 +185,13 @@ func TestACutConnectionRefusesNobody(t *testing.T) {
 			} else {
 				p.Do(func() { p.Drop = "acquire" })
 			}
-			n.ask(v, Acquire, fmt.Sprint("k", i), "t")
+			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 			synctest.Wait()
 			time.Sleep(30 * time.Millisecond)
 		}
 		require.Len(t, v.all(), 21)
 		for _, got := range v.all() {
-			require.Equal(t, Granted, got.Kind, got.Why)
+			require.Equal(t, protocol.Granted, got.Kind, got.Why)
 		}
 		require.Empty(t, n.Counts().Down)
 	})
@@ -201,18 +202,18 @@ func TestAServerThatForgotTheScriptsGetsThemBack(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t")
+		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
 		p.Do(func() { clear(p.Scripts) })
-		n.ask(v, Release, "k", "t")
-		n.ask(v, Acquire, "k", "t2")
+		n.ask(v, protocol.Release, "k", "t")
+		n.ask(v, protocol.Acquire, "k", "t2")
 		synctest.Wait()
 		require.Len(t, v.all(), 3)
 		v.mu.Lock()
 		require.Equal(t, []string{"t", "t", "t2"}, v.of)
 		v.mu.Unlock()
 		for _, got := range v.all() {
-			require.Equal(t, Granted, got.Kind, got.Why)
+			require.Equal(t, protocol.Granted, got.Kind, got.Why)
 		}
 		require.Zero(t, n.reconnects.Load())
 	})
@@ -223,13 +224,13 @@ func TestAnUndoOfADoubtfulRequestOutlivesItsSecond(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t0")
+		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		// The request is cut off unread; its copy is granted, released, and only then does the first one land.
 		p.Do(func() { p.Drop = "acquire" })
-		n.ask(v, Acquire, "a", "t")
+		n.ask(v, protocol.Acquire, "a", "t")
 		time.Sleep(50 * time.Millisecond)
-		n.ask(v, Release, "a", "t")
+		n.ask(v, protocol.Release, "a", "t")
 		synctest.Wait()
 		require.Equal(t, 1, n.Counts().UndoPending, "the first copy may still come")
 		time.Sleep(time.Second)
@@ -245,16 +246,16 @@ func TestALateAnswerMakesUsReadTheClock(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t0")
+		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		p.Do(func() { p.Clock = time.Hour })
-		n.ask(v, Acquire, "k1", "t1")
+		n.ask(v, protocol.Acquire, "k1", "t1")
 		synctest.Wait()
-		n.ask(v, Acquire, "k2", "t2")
+		n.ask(v, protocol.Acquire, "k2", "t2")
 		synctest.Wait()
 		got := v.all()
-		require.Equal(t, TooLate, got[1].Kind)
-		require.Equal(t, Granted, got[2].Kind, "no second one is refused")
+		require.Equal(t, protocol.TooLate, got[1].Kind)
+		require.Equal(t, protocol.Granted, got[2].Kind, "no second one is refused")
 	})
 }
 
@@ -263,7 +264,7 @@ func TestAServerThatRefusesTIMEIsAskedNoMoreOften(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t")
+		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
 		p.Do(func() { p.Errs["time"] = "NOPERM this user has no permissions to run the 'time' command" })
 		before := n.pipelines.Load()
@@ -277,11 +278,11 @@ func TestAGrantBringsTheServersTime(t *testing.T) {
 		p := newServer(t)
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, Acquire, "k", "t0")
+		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		asked := n.server.asked
 		time.Sleep(100 * time.Millisecond)
-		n.ask(v, Acquire, "k1", "t1")
+		n.ask(v, protocol.Acquire, "k1", "t1")
 		synctest.Wait()
 		require.Equal(t, asked+100*time.Millisecond, n.server.asked)
 	})
@@ -360,15 +361,15 @@ func FuzzParse(f *testing.F) {
 	f.Add(uint8(0), int64(1), int64(1))
 	f.Add(uint8(1), int64(-1), int64(-9223372036854775808))
 	f.Fuzz(func(t *testing.T, o uint8, a, b int64) {
-		r := &Request{Question: &Question{Op: Op(o) % opCount, Keys: []string{"k"}}}
+		r := &Request{Question: &protocol.Question{Op: protocol.Op(o) % (protocol.Peek + 1), Keys: []string{"k"}}}
 		for _, val := range []any{a, []any{a, b}, []any{a, b, a}, []any{a, "x"}, []any{}, []any{nil}, nil, "x"} {
 			v := parse(r, val, 1)
-			if v.Kind == Granted && r.Op == Acquire {
+			if v.Kind == protocol.Granted && r.Op.Acquires() {
 				require.Positive(t, v.Fence)
 				require.LessOrEqual(t, v.Fence, fence.Max)
 			}
-			if _, isList := val.([]any); isList && v.Kind == Granted {
-				require.Equal(t, Peek, r.Op)
+			if _, isList := val.([]any); isList && v.Kind == protocol.Granted {
+				require.Equal(t, protocol.Peek, r.Op)
 			}
 		}
 	})
@@ -376,24 +377,24 @@ func FuzzParse(f *testing.F) {
 
 // A patient caller's request is not refused for the sake of an impatient one's that left with it.
 func TestRequestsAreAskedTogetherWhereTheyEndTogether(t *testing.T) {
-	ask := func(o Op, latest int64, keys ...string) *Request {
-		return &Request{Question: &Question{Op: o, Keys: keys}, latest: latest}
+	ask := func(o protocol.Op, latest int64, keys ...string) *Request {
+		return &Request{Question: &protocol.Question{Op: o, Keys: keys}, latest: latest}
 	}
 	for name, c := range map[string]struct {
 		batch []*Request
 		want  int // how many of them go into the first call
 	}{
-		"one second":                  {[]*Request{ask(Acquire, 100, "a"), ask(Renew, 100, "b")}, 2},
-		"a second later":              {[]*Request{ask(Acquire, 100, "a"), ask(Acquire, 101, "b")}, 2},
-		"a second earlier":            {[]*Request{ask(Acquire, 101, "a"), ask(Acquire, 100, "b")}, 1},
-		"two seconds later":           {[]*Request{ask(Acquire, 100, "a"), ask(Acquire, 102, "b")}, 1},
-		"two seconds earlier":         {[]*Request{ask(Renew, 102, "a"), ask(Acquire, 100, "b")}, 1},
-		"two in two steps":            {[]*Request{ask(Acquire, 100, "a"), ask(Acquire, 101, "b"), ask(Acquire, 102, "c")}, 2},
-		"releases have no end":        {[]*Request{ask(Release, 0, "a"), ask(Acquire, 100, "b"), ask(Release, 0, "c")}, 3},
-		"behind a release":            {[]*Request{ask(Release, 0, "a"), ask(Acquire, 100, "b"), ask(Acquire, 102, "c")}, 2},
-		"several keys for each":       {[]*Request{ask(Acquire, 100, "a"), ask(Acquire, 100, "b", "c")}, 2},
-		"more keys than one may have": {[]*Request{ask(Acquire, 100, make([]string, maxTogether)...), ask(Acquire, 100, "a")}, 1},
-		"one with more than that":     {[]*Request{ask(Acquire, 100, make([]string, maxTogether+1)...), ask(Acquire, 100, "a")}, 1},
+		"one second":                  {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Renew, 100, "b")}, 2},
+		"a second later":              {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Acquire, 101, "b")}, 2},
+		"a second earlier":            {[]*Request{ask(protocol.Acquire, 101, "a"), ask(protocol.Acquire, 100, "b")}, 1},
+		"two seconds later":           {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Acquire, 102, "b")}, 1},
+		"two seconds earlier":         {[]*Request{ask(protocol.Renew, 102, "a"), ask(protocol.Acquire, 100, "b")}, 1},
+		"two in two steps":            {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Acquire, 101, "b"), ask(protocol.Acquire, 102, "c")}, 2},
+		"releases have no end":        {[]*Request{ask(protocol.Release, 0, "a"), ask(protocol.Acquire, 100, "b"), ask(protocol.Release, 0, "c")}, 3},
+		"behind a release":            {[]*Request{ask(protocol.Release, 0, "a"), ask(protocol.Acquire, 100, "b"), ask(protocol.Acquire, 102, "c")}, 2},
+		"several keys for each":       {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Acquire, 100, "b", "c")}, 2},
+		"more keys than one may have": {[]*Request{ask(protocol.Acquire, 100, make([]string, maxTogether)...), ask(protocol.Acquire, 100, "a")}, 1},
+		"one with more than that":     {[]*Request{ask(protocol.Acquire, 100, make([]string, maxTogether+1)...), ask(protocol.Acquire, 100, "a")}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k, _ := together(c.batch)
@@ -423,8 +424,8 @@ func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
 
 // Where many requests are asked together the refusal is part of the answer, not an error of its own.
 func TestARefusalToManyRequestsAtOnceShowsThatTheMasterIsNone(t *testing.T) {
-	for _, o := range []Op{Acquire, Renew, Release} {
-		v := parse(&Request{Question: &Question{Op: o}}, "READONLY You can't write against a read only replica.", 1)
+	for _, o := range []protocol.Op{protocol.Acquire, protocol.Renew, protocol.Release} {
+		v := parse(&Request{Question: &protocol.Question{Op: o}}, "READONLY You can't write against a read only replica.", 1)
 		require.True(t, movedAway(v.Why), o)
 	}
 }
@@ -460,12 +461,12 @@ func TestAServerThatRefusesReleasesIsNotFloodedWithThem(t *testing.T) {
 		n := startNode(t, p)
 		v := &voter{want: true}
 		for i := range 500 {
-			n.ask(v, Acquire, fmt.Sprint("k", i), fmt.Sprint("t", i))
+			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), fmt.Sprint("t", i))
 		}
 		synctest.Wait()
 		p.Do(func() { p.Errs["release"] = "NOPERM this user has no permissions to run the 'evalsha' command" })
 		for i := range 500 {
-			n.ask(v, Release, fmt.Sprint("k", i), fmt.Sprint("t", i))
+			n.ask(v, protocol.Release, fmt.Sprint("k", i), fmt.Sprint("t", i))
 		}
 		synctest.Wait()
 		before := p.Count("release")
@@ -487,13 +488,13 @@ func TestAForbiddenKeyFailsNoOtherRequest(t *testing.T) {
 		n := startNode(t, p)
 		v := &voter{want: true}
 		for _, key := range []string{"a", "forbidden", "b"} {
-			n.ask(v, Acquire, key, key)
+			n.ask(v, protocol.Acquire, key, key)
 		}
 		synctest.Wait()
-		got := map[string]Kind{}
+		got := map[string]protocol.Kind{}
 		for i, answer := range v.all() {
 			got[v.of[i]] = answer.Kind
 		}
-		require.Equal(t, map[string]Kind{"a": Granted, "forbidden": NoAnswer, "b": Granted}, got)
+		require.Equal(t, map[string]protocol.Kind{"a": protocol.Granted, "forbidden": protocol.NoAnswer, "b": protocol.Granted}, got)
 	})
 }

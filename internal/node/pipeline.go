@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -21,6 +22,9 @@ const (
 	maxBatchBytes = 1 << 20 // of keys: long names must not make their neighbours late
 	workShare     = 4       // the part of what the way there and back leaves of the node timeout
 )
+
+// unanswered marks a request inside sendBatch that is to be sent again, or whose fate is unknown.
+const unanswered = ^protocol.Kind(0)
 
 // take removes the next batch from the queues. It leaves out what nobody wants any more.
 func (n *Node) take() []*Request {
@@ -56,7 +60,7 @@ func (n *Node) take() []*Request {
 			if r.Handler.Sending(now) {
 				kept = append(kept, r)
 			} else {
-				r.Handler.Answered(Answer{Kind: NotSent, Why: reasonNeverSent})
+				r.Handler.Answered(protocol.Answer{Kind: protocol.NotSent, Why: reasonNeverSent})
 			}
 		}
 		clear(n.batch[len(kept):])
@@ -111,9 +115,9 @@ func (n *Node) sendBatch(batch []*Request) {
 			refused = refused || isRefusedCall(n.replies[i].cmd.Err())
 		}
 		micros = max(micros, v.Micros)
-		noVote = noVote || v.Kind == NoVote || v.Kind == NoVoteOurs
-		n.clockStale = n.clockStale || v.Kind == TooLate
-		granted = granted || r.Op.MayCreate() && (v.Kind == Granted || v.Kind == NoVoteOurs)
+		noVote = noVote || v.Kind == protocol.NoVote || v.Kind == protocol.NoVoteOurs
+		n.clockStale = n.clockStale || v.Kind == protocol.TooLate
+		granted = granted || r.Op.MayCreate() && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs)
 		n.answers = append(n.answers, v)
 	}
 	proofAsked := asked.Mono
@@ -143,17 +147,17 @@ func (n *Node) sendBatch(batch []*Request) {
 		case v.Kind == unanswered:
 			rest = append(rest, r)
 			continue
-		case r.Op == Release:
+		case r.Op.Releases():
 			n.settleRelease(r, v)
 			v.Absent = v.Absent && proven
-		case v.Kind == NoVote, v.Kind == NoVoteOurs && proven: // the latter may count, see voters.RenewalCounts
+		case v.Kind == protocol.NoVote, v.Kind == protocol.NoVoteOurs && proven: // the latter may count, see voters.RenewalCounts
 			v.Why = cmp.Or(v.Why, n.voters.Why(n.index), n.voters.Doubt())
-		case v.Kind == NoAnswer:
+		case v.Kind == protocol.NoAnswer:
 			v.Why = cmp.Or(n.voters.Unfit(n.index), v.Why)
 		case !proven && r.Op.MayCreate():
-			v = Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
-		case v.Kind == Granted && !trusted:
-			v = Failed(reasonClock)
+			v = protocol.Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
+		case v.Kind == protocol.Granted && !trusted:
+			v = protocol.Failed(reasonClock)
 		}
 		r.Handler.Answered(v)
 	}
@@ -220,7 +224,7 @@ func (n *Node) stillWanted(rs []*Request) []*Request {
 		if r.Handler.Sending(now) {
 			kept = append(kept, r)
 		} else {
-			r.Handler.Answered(Failed(reasonNeverSent))
+			r.Handler.Answered(protocol.Failed(reasonNeverSent))
 		}
 	}
 	return kept
@@ -266,12 +270,12 @@ var reconnectPauses = []time.Duration{0, 2 * time.Millisecond, 8 * time.Millisec
 func (n *Node) fail(rs []*Request, wrote bool, why error) {
 	for _, r := range rs {
 		n.noteDoubt(r, wrote)
-		if r.Op == Release {
+		if r.Op.Releases() {
 			n.mu.Lock()
 			n.undoLaterLocked(r)
 			n.mu.Unlock()
 		}
-		r.Handler.Answered(Failed(why))
+		r.Handler.Answered(protocol.Failed(why))
 	}
 }
 

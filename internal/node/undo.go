@@ -2,11 +2,11 @@ package node
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -44,7 +44,7 @@ func (n *Node) maintain() {
 	n.cmds = append(n.cmds[:0], n.conn.time)
 	releases := make([]*Request, len(due))
 	for i, u := range due {
-		releases[i] = &Request{Question: &Question{Op: Release, Keys: u.keys, Token: u.token, Next: u.next}, Resent: true} // each in a call of its own
+		releases[i] = &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Resent: true} // each in a call of its own
 	}
 	n.pack(releases)
 	err, _ := n.exchange(asked)
@@ -61,13 +61,13 @@ func (n *Node) maintain() {
 	n.mu.Lock()
 	for i, u := range due {
 		switch v, ok := n.answer(i, releases[i]); {
-		case v.Kind == Granted && second > u.latest:
+		case v.Kind == protocol.Granted && second > u.latest:
 			n.undos.remove(u)
 			n.undone.Add(1)
-		case v.Kind == Granted && second > 0:
+		case v.Kind == protocol.Granted && second > 0:
 			n.undos.retry(u, asked+max(n.server.untilPast(u.latest, asked), time.Millisecond))
 		default: // refused or unanswered; never at once, for a server that chokes on it would be asked without end
-			if ok && v.Kind != Granted {
+			if ok && v.Kind != protocol.Granted {
 				n.undoPausedUntil = asked + undoRetry
 			}
 			n.undos.retry(u, asked+undoRetry)
@@ -82,10 +82,10 @@ func (n *Node) maintain() {
 
 // settleRelease puts a release on the undo list if it did not settle the matter: the server refused it, or a request with the same token
 // is in doubt and may still be applied after it.
-func (n *Node) settleRelease(r *Request, v Answer) {
+func (n *Node) settleRelease(r *Request, v protocol.Answer) {
 	n.mu.Lock()
 	latest, doubt := n.undos.uncertain[r.Token]
-	if v.Kind != Granted || doubt && n.server.micros/1_000_000 <= latest {
+	if v.Kind != protocol.Granted || doubt && n.server.micros/1_000_000 <= latest {
 		n.undoLaterLocked(r)
 	}
 	n.mu.Unlock()
@@ -100,12 +100,8 @@ func (n *Node) undoLaterLocked(r *Request) {
 	if latest > 0 {
 		due += min(n.server.untilPast(latest, now), clock.Forever)
 	}
-	next := ""
-	if strings.HasPrefix(r.Next, "<") {
-		next = r.Next
-	}
 	dropped := n.undos.add(&undo{
-		keys: r.Keys, token: r.Token, next: next, latest: latest,
+		keys: r.Keys, token: r.Token, next: r.Next.Deferred(), latest: latest,
 		due:    min(due, now+undoRetry), // once at once: most often nothing of it is left
 		expiry: due + min(r.TTL, clock.Forever) + time.Second,
 	})

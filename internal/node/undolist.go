@@ -3,6 +3,8 @@ package node
 import (
 	"container/heap"
 	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // maxUndoList bounds the undo list of a node: some 20 MB with names of usual length, after minutes of failed rounds.
@@ -19,7 +21,7 @@ const undoBatch = 64
 type undo struct {
 	keys   []string
 	token  string
-	next   string        // the release's; only "<" and the token to which the keys are given back
+	next   protocol.Action
 	latest int64         // the server's clock must have left this second when the release runs; 0: any time will do
 	due    time.Duration // when to ask next, monotonic since the epoch
 	expiry time.Duration // when the key is gone by itself, monotonic since the epoch

@@ -1,11 +1,10 @@
 package waiting
 
 import (
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // The line of calls for one key in this process.
@@ -13,20 +12,20 @@ import (
 // line is the calls for the same key, or one call for several. They are served in the order in which they came, and only the first one asks
 // the nodes. A line without calls is deleted.
 type line struct {
-	id     string // its key; its name if it has several; both if it reads
-	name   string // in the nodes' queues
-	reads  bool   // its calls may have the key together
+	id     string          // its key; its name if it has several; both if it reads
+	name   protocol.Waiter // in the nodes' queues
+	reads  bool            // its calls may have the key together
 	keys   []string
 	calls  []*Call
-	room   [1]*Call      // saves an allocation: most lines have one call
-	known  string        // the place that was last sent to the nodes
-	busy   bool          // one of its calls has the lock
-	locks  int           // since the place was drawn
-	since  time.Duration // when the first of them was acquired
-	guess  bool          // the first call's place is by our own clock, as the nodes' time is unknown
-	rivals bool          // the last offer followed another process's release
-	last   any           // why the last round failed, or who has the lock
-	denied int           // index of the key that was held in that round
+	room   [1]*Call       // saves an allocation: most lines have one call
+	known  protocol.Place // the place that was last sent to the nodes
+	busy   bool           // one of its calls has the lock
+	locks  int            // since the place was drawn
+	since  time.Duration  // when the first of them was acquired
+	guess  bool           // the first call's place is by our own clock, as the nodes' time is unknown
+	rivals bool           // the last offer followed another process's release
+	last   any            // why the last round failed, or who has the lock
+	denied int            // index of the key that was held in that round
 
 	offers []int         // nodes that have offered the key since the last round began
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
@@ -112,18 +111,5 @@ func (ls *Lines) draw(c *Call, now time.Duration) {
 	if l.guess = micros == 0; l.guess {
 		micros = uint64(max(0, time.Now().UnixMicro()))
 	}
-	c.place, l.locks = place(micros, l.name), 0
-}
-
-const digits = 16
-
-// place returns a time in 16 digits, and the name. A sorted set's score holds up to 9e15 exactly.
-func place(micros uint64, name string) string {
-	var buf [64]byte
-	return string(append(strconv.AppendUint(buf[:0], 1e16+min(micros, 9e15), 10)[1:], name...))
-}
-
-// IsOffer says whether a key's value is an offer, and not a lock.
-func IsOffer(value string) bool {
-	return len(value) > digits && value[digits] == '@' && strings.Trim(value[:digits], "0123456789") == ""
+	c.place, l.locks = protocol.NewPlace(micros, l.name), 0
 }

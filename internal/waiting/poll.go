@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // The subscriptions to the nodes' messages, and the poll. It is needed because messages get lost, holders die, and nodes forget.
@@ -61,7 +62,7 @@ func (ls *Lines) Refuses(node int) { ls.setSubscribed(node, ls.Clock.Mono()+refu
 // subscribe keeps a subscription to the offers of one node until ctx ends.
 func (ls *Lines) subscribe(ctx context.Context, node int) {
 	for again := false; ctx.Err() == nil; again = true {
-		_ = ls.Nodes.Subscribe(ctx, node, ls.Prefix+"turn:"+ls.name, func() {
+		_ = ls.Nodes.Subscribe(ctx, node, ls.Keyspace.Channel(ls.name), func() {
 			ls.setSubscribed(node, 0)
 			if again {
 				ls.queueAgain(node)
@@ -82,7 +83,7 @@ func (ls *Lines) queueAgain(node int) {
 	defer ls.mu.Unlock()
 	for _, l := range ls.lines {
 		if ls.isSubscribed() && l.known != "" && !l.busy && !l.calls[0].asking {
-			ls.Nodes.PassOn(node, l.keys[l.denied:l.denied+1], "+"+l.known)
+			ls.Nodes.PassOn(node, l.keys[l.denied:l.denied+1], protocol.Join(l.known))
 		}
 	}
 }

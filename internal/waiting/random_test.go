@@ -13,16 +13,17 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
 // Processes that wait for one key, on nodes that have queue.lua in Go. Requests arrive in order on each connection.
 
 const (
-	latency    = time.Millisecond // one way, and up to twice that
-	ttl        = 2 * time.Second
-	offerLasts = 200 * time.Millisecond
-	lull       = 20 * time.Millisecond // before the trouble ends: nobody gives up any more, and whoever is served comes again much later
+	latency = time.Millisecond // one way, and up to twice that
+	ttl     = 2 * time.Second
+	digits  = protocol.PlaceDigits
+	lull    = 20 * time.Millisecond // before the trouble ends: nobody gives up any more, and whoever is served comes again much later
 )
 
 // world is the nodes, and what happened to the lock.
@@ -60,13 +61,11 @@ func (s *server) holds() string {
 	return s.value
 }
 
-func isOffer(value string) bool { return len(value) > digits && value[digits] == '@' }
-
 func (s *server) acquire(token, place string) (granted bool, left time.Duration) {
 	value := s.holds()
 	switch {
 	case value == "":
-	case isOffer(value) && (place < value || value[digits:] == place[digits:]):
+	case protocol.IsOffer(value) && (place < value || value[digits:] == place[digits:]):
 		if value[digits:] != place[digits:] {
 			s.queue[value[digits:]] = value[:digits]
 		}
@@ -85,12 +84,12 @@ func (w *world) release(s *server, token, next string) {
 	}
 	name := place[min(len(place), digits):]
 	switch mode {
-	case "+":
+	case protocol.JoinMark:
 		s.queue[name] = place[:digits]
-	case "-":
+	case protocol.LeaveMark:
 		delete(s.queue, name)
 	}
-	if value := s.holds(); value != "" && value != token && !(isOffer(value) && value[digits:] == name) {
+	if value := s.holds(); value != "" && value != token && !(protocol.IsOffer(value) && value[digits:] == name) {
 		return
 	}
 	s.value = ""
@@ -101,19 +100,19 @@ func (w *world) release(s *server, token, next string) {
 				first = since + name
 			}
 		}
-		if mode == ">" && place < first {
+		if mode == protocol.RetakeMark && place < first {
 			return
 		}
 		to := first[digits:]
 		delete(s.queue, to)
-		if mode == ">" && to == name {
+		if mode == protocol.RetakeMark && to == name {
 			continue
 		}
 		if tell := s.channel[to]; tell != nil {
 			if !w.trouble(w.loss) {
 				time.AfterFunc(latency, func() { tell(to + " " + name + " a") })
 			}
-			s.value, s.until = first, time.Now().Add(offerLasts)
+			s.value, s.until = first, time.Now().Add(protocol.OfferLasts)
 			return
 		}
 	}
@@ -150,8 +149,8 @@ func (p *process) send(node int, do func(s *server)) {
 
 func (p *process) Micros(time.Duration) uint64 { return uint64(time.Now().UnixMicro()) }
 
-func (p *process) PassOn(node int, _ []string, next string) {
-	p.send(node, func(s *server) { p.w.release(s, "nobody's", next) })
+func (p *process) PassOn(node int, _ []string, next protocol.Action) {
+	p.send(node, func(s *server) { p.w.release(s, "nobody's", next.String()) })
 }
 
 func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) bool {
@@ -166,8 +165,8 @@ func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) boo
 }
 
 func (p *process) Subscribe(ctx context.Context, node int, _ string, ready func(), message func(string)) error {
-	p.send(node, func(s *server) { s.channel[p.name] = message; time.AfterFunc(latency, ready) })
-	defer p.send(node, func(s *server) { delete(s.channel, p.name) })
+	p.send(node, func(s *server) { s.channel[string(p.name)] = message; time.AfterFunc(latency, ready) })
+	defer p.send(node, func(s *server) { delete(s.channel, string(p.name)) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -187,29 +186,29 @@ func (p *process) Subscribe(ctx context.Context, node int, _ string, ready func(
 type request struct {
 	Call
 	p     *process
-	place string // of its round, like the fields below
+	place protocol.Place // of its round, like the fields below
 	token string
 	votes chan time.Duration // 0: granted; or else how long the key is there
 }
 
 func (*request) Share(any) bool { return false }
 
-func (r *request) Ask(place string) {
+func (r *request) Ask(place protocol.Place) {
 	r.place, r.token, r.votes = place, "token "+strconv.FormatUint(rand.Uint64(), 36), make(chan time.Duration, n)
 	token, votes := r.token, r.votes
 	for i := range n {
 		r.p.send(i, func(s *server) {
-			_, left := s.acquire(token, place)
+			_, left := s.acquire(token, string(place))
 			time.AfterFunc(latency, func() { votes <- left })
 		})
 	}
 }
 
 // release gives the round's keys back.
-func (r *request) release(next string) {
+func (r *request) release(next protocol.Action) {
 	token := r.token
 	for i := range n {
-		r.p.send(i, func(s *server) { r.p.w.release(s, token, next) })
+		r.p.send(i, func(s *server) { r.p.w.release(s, token, next.String()) })
 	}
 }
 
@@ -253,16 +252,16 @@ func (p *process) lock(ctx context.Context, fair bool, hold time.Duration) bool 
 			p.w.own(r.token, came)
 			time.Sleep(hold)
 			if p.w.disown() {
-				p.Ended([]string{"a"}, false, "-"+r.place, r.release)
+				p.Ended([]string{"a"}, false, protocol.Leave(r.place), r.release)
 			} else {
-				p.Ended([]string{"a"}, false, "-"+r.place, func(string) {})
+				p.Ended([]string{"a"}, false, protocol.Leave(r.place), func(protocol.Action) {})
 			}
 			return true
 		case errDenied:
-			r.release("+" + r.place)
+			r.release(protocol.Join(r.place))
 			r.Refused(Refusal{Held: true, Left: left, Pause: 100 * time.Millisecond})
 		default:
-			r.release("-" + r.place)
+			r.release(protocol.Leave(r.place))
 			r.Leave()
 			return false
 		}
@@ -332,7 +331,7 @@ func TestNobodyIsForgottenWhateverGotLost(t *testing.T) {
 				}
 			}
 			calls.Wait()
-			require.LessOrEqual(t, w.idle, pollEvery+offerLasts+endJitter+10*latency, "free, and nobody took it; seed %d", seed)
+			require.LessOrEqual(t, w.idle, pollEvery+protocol.OfferLasts+endJitter+10*latency, "free, and nobody took it; seed %d", seed)
 			require.LessOrEqual(t, w.waited, askAgain+5*time.Second, "others went before it; seed %d", seed)
 			time.Sleep(time.Second)
 			w.mu.Lock()

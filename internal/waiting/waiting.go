@@ -23,30 +23,19 @@ import (
 	"context"
 	"crypto/rand"
 	_ "embed"
-	"encoding/base64"
 	"errors"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Script is the part that runs on the nodes. The node's script includes it.
 //
 //go:embed queue.lua
 var Script string
-
-// Held is the place of a lock that is already held: before all that wait, and in no queue.
-const Held = "0"
-
-// readers is the end of the name that a process has in the queues for its calls that read.
-const readers = "&"
-
-// OfferLasts is how long a node's offer of a key is valid.
-const OfferLasts = 200 * time.Millisecond
 
 const (
 	turnLocks = 8                     // A process takes this many locks in a row,
@@ -60,7 +49,7 @@ type Nodes interface {
 	Micros(at time.Duration) uint64
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us. For next see free in
 	// queue.lua.
-	PassOn(node int, keys []string, next string)
+	PassOn(node int, keys []string, next protocol.Action)
 	// Poll asks a node how long the keys will last. It returns false if the node is not connected. Otherwise it calls answered once if an
 	// answer comes.
 	Poll(node int, keys []string, answered func(left []time.Duration)) bool
@@ -72,25 +61,25 @@ type Nodes interface {
 // Asker is a waiting call, as its caller sees it. Its methods must not block.
 type Asker interface {
 	// Ask queues an acquire for all nodes, behind the requests that are already queued.
-	Ask(place string)
+	Ask(place protocol.Place)
 	// Share gives a call that reads the lock that another one has won. It returns false if the call needs a lock of its own.
 	Share(won any) bool
 }
 
 // Options are set by New, then read-only.
 type Options struct {
-	Nodes  Nodes
-	N, K   int    // nodes, and how many of them an acquire needs
-	Prefix string // of the channels' names
-	Label  string // tells operators who waits
-	Most   int    // calls that may wait for one key; 0: no limit
-	Clock  clock.Clock
+	Nodes    Nodes
+	N, K     int // nodes, and how many of them an acquire needs
+	Keyspace protocol.Keyspace
+	Label    string // tells operators who waits
+	Most     int    // calls that may wait for one key; 0: no limit
+	Clock    clock.Clock
 }
 
 // Lines are the waiting calls of a pool.
 type Lines struct {
 	Options
-	name   string // of this process in the nodes' queues
+	name   protocol.Waiter // of this process in the nodes' queues
 	ctx    context.Context
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
@@ -112,7 +101,7 @@ type Call struct {
 	asker  Asker
 	fair   bool // it has a place of its own
 	came   time.Duration
-	place  string
+	place  protocol.Place
 	asking bool          // a round is under way, or the call is leaving: do not begin another one
 	open   bool          // its last round may have been cut short
 	shares bool          // it has the lock of another call, and is not in line any more
@@ -124,28 +113,10 @@ type Call struct {
 func New(o Options) *Lines {
 	var bits [8]byte
 	_, _ = rand.Read(bits[:]) // does not fail
-	ls := &Lines{Options: o, name: "@" + base64.RawURLEncoding.EncodeToString(bits[:]) + "." + Plain(o.Label), lines: map[string]*line{}, crowd: map[string]int{},
+	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, o.Label), lines: map[string]*line{}, crowd: map[string]int{},
 		subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
 	ls.ctx, ls.cancel = context.WithCancel(context.Background())
 	return ls
-}
-
-// Plain returns a label without what separates a name from others.
-func Plain(label string) string {
-	return strings.Map(func(r rune) rune {
-		if r <= ' ' || r >= 127 || r == '/' || r == '&' {
-			return '_'
-		}
-		return r
-	}, label[:min(len(label), 48)])
-}
-
-// ReadName returns what a name in a queue says: the label of its process, and whether the process waits to read.
-func ReadName(name string) (label string, reads bool) {
-	name, reads = strings.CutSuffix(name, readers)
-	_, label, _ = strings.Cut(name, ".")
-	label, _, _ = strings.Cut(label, "/")
-	return label, reads
 }
 
 // ErrClosed is returned to waiting calls when the pool closes.
@@ -183,12 +154,12 @@ func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
 	id, name := keys[0], ls.name
 	switch {
 	case want.Reads:
-		name += readers
-		id = name + keys[0]
+		name = name.Reading()
+		id = string(name) + keys[0]
 	case len(keys) > 1: // a line of its own, for it waits in the queues of several keys
 		ls.sets++
-		name += "/" + strconv.Itoa(ls.sets)
-		id = name
+		name = name.Call(ls.sets)
+		id = string(name)
 	}
 	l := ls.lines[id]
 	if l == nil {
@@ -307,7 +278,7 @@ func (c *Call) Leave() {
 	l.next(ls)
 	if len(l.calls) == 0 && l.known != "" {
 		for i := range ls.N {
-			ls.Nodes.PassOn(i, l.keys, "-"+l.known)
+			ls.Nodes.PassOn(i, l.keys, protocol.Leave(l.known))
 		}
 	}
 }
@@ -343,12 +314,12 @@ func (c *Call) Last() (last any, behind bool) {
 // Ended must be called when a lock of this process ends. It calls release with the argument next for the releases (see release in queue.lua):
 // leave, if no other call waits. Otherwise the acquire of the next call is queued right behind them. Readers that wait do so for a process
 // that writes, so they keep their place.
-func (ls *Lines) Ended(keys []string, reads bool, leave string, release func(next string)) {
+func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release func(next protocol.Action)) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if reads {
-		if ls.lines[ls.name+readers+keys[0]] != nil {
-			leave = ""
+		if ls.lines[string(ls.name.Reading())+keys[0]] != nil {
+			leave = protocol.Action{}
 		}
 		release(leave)
 		return
@@ -361,7 +332,7 @@ func (ls *Lines) Ended(keys []string, reads bool, leave string, release func(nex
 	l.busy = false
 	c, now := l.calls[0], ls.Clock.Mono()
 	if c.asking {
-		release("")
+		release(protocol.Action{})
 		return
 	}
 	ls.draw(c, now)
@@ -371,11 +342,11 @@ func (ls *Lines) Ended(keys []string, reads bool, leave string, release func(nex
 		if unsubscribed {
 			l.due = now + turnTime
 		}
-		release("+" + c.place)
+		release(protocol.Join(c.place))
 		l.next(ls)
 		return
 	}
-	release(">" + c.place)
+	release(protocol.Retake(c.place))
 	l.start(ls)
 }
 
@@ -383,27 +354,25 @@ func (ls *Lines) Ended(keys []string, reads bool, leave string, release func(nex
 // key, and the key. Readers get the same message when they may join others. With a ? in front, readers have the key, and the node asks whether
 // we still wait to write.
 func (ls *Lines) offered(node int, text string) {
-	text, asks := strings.CutPrefix(text, "?")
-	name, text, _ := strings.Cut(text, " ")
-	from, key, _ := strings.Cut(text, " ")
-	id := key
+	m := protocol.ParseWakeUp(text)
+	id := m.Key
 	switch {
-	case strings.HasSuffix(name, readers):
-		id = name + key
-	case name != ls.name:
-		id = name
+	case m.To.Reads():
+		id = string(m.To) + m.Key
+	case m.To != ls.name:
+		id = string(m.To)
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l := ls.lines[id]
 	if l == nil {
-		ls.Nodes.PassOn(node, []string{key}, "-"+place(0, name)) // no call waits for it any more
+		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(protocol.NewPlace(0, m.To))) // no call waits for it any more
 		return
 	}
-	if asks {
+	if m.Probe {
 		return
 	}
-	l.rivals = from != ls.name
+	l.rivals = m.From != ls.name
 	if !slices.Contains(l.offers, node) {
 		l.offers = append(l.offers, node)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,7 +41,7 @@ func inPool(t *testing.T, most int, test func(t *testing.T, p *pool)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pool{t: t, events: make(chan string, 1000), micros: 1e15}
 		p.lasts(clock.Forever, 0, 1, 2, 3, 4)
-		p.Lines = New(Options{Nodes: p, N: n, K: k, Prefix: "redlock:", Most: most,
+		p.Lines = New(Options{Nodes: p, N: n, K: k, Most: most,
 			Clock: clock.From(clock.Source{Boot: func() time.Duration { return 0 }, Missed: new(atomic.Int64)})})
 		defer p.Close()
 		test(t, p)
@@ -72,11 +73,12 @@ func (p *pool) quiet(d time.Duration) {
 }
 
 // plain is a place without its digits and random bits.
-func (p *pool) plain(next string) string {
+func (p *pool) plain(action protocol.Action) string {
+	next := action.String()
 	if next == "" {
 		return "nothing"
 	}
-	return next[:1] + strings.Replace(next[1+digits:], p.name, "@us", 1)
+	return next[:1] + strings.Replace(next[1+protocol.PlaceDigits:], string(p.name), "@us", 1)
 }
 
 func (p *pool) Micros(at time.Duration) uint64 {
@@ -96,9 +98,9 @@ func (p *pool) tells() {
 	}
 }
 
-func (p *pool) PassOn(node int, keys []string, next string) {
+func (p *pool) PassOn(node int, keys []string, next protocol.Action) {
 	p.tells()
-	if strings.HasPrefix(next, "+") {
+	if strings.HasPrefix(next.String(), protocol.JoinMark) {
 		return // back into a queue: shown where there are queues
 	}
 	p.events <- fmt.Sprintf("node %d: pass on %s %s", node, strings.Join(keys, "+"), p.plain(next))
@@ -114,7 +116,7 @@ func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) boo
 }
 
 func (p *pool) Subscribe(ctx context.Context, node int, channel string, ready func(), _ func(string)) error {
-	require.Equal(p.t, "redlock:turn:"+p.name, channel)
+	require.Equal(p.t, "redlock:turn:"+string(p.name), channel)
 	p.mu.Lock()
 	p.subscriptions++
 	ctx, p.drop[node] = context.WithCancel(ctx)
@@ -147,19 +149,19 @@ func (p *pool) lasts(d time.Duration, nodes ...int) {
 }
 
 // offer has nodes offer the key to us, after a release by whoever that is.
-func (p *pool) offer(from string, nodes ...int) {
+func (p *pool) offer(from protocol.Waiter, nodes ...int) {
 	for _, i := range nodes {
-		p.offered(i, p.name+" "+from+" a")
+		p.offered(i, string(p.name+" "+from+" a"))
 	}
 }
 
 // unlock ends a lock on "a" and writes down what the releases say.
-func (p *pool) unlock(place string) {
-	leave := ""
+func (p *pool) unlock(place protocol.Place) {
+	var leave protocol.Action
 	if place != "" {
-		leave = "-" + place
+		leave = protocol.Leave(place)
 	}
-	p.Ended([]string{"a"}, false, leave, func(next string) {
+	p.Ended([]string{"a"}, false, leave, func(next protocol.Action) {
 		p.tells()
 		p.events <- "release " + p.plain(next)
 	})
@@ -172,13 +174,13 @@ type caller struct {
 	name   string
 	cancel context.CancelFunc
 	ctx    context.Context
-	turn   chan error // what Turn returned
-	places []string   // one for each time it asked
+	turn   chan error       // what Turn returned
+	places []protocol.Place // one for each time it asked
 }
 
 func (*caller) Share(any) bool { return false }
 
-func (c *caller) Ask(place string) {
+func (c *caller) Ask(place protocol.Place) {
 	c.places = append(c.places, place)
 	c.p.events <- c.name + " asks"
 }
@@ -341,7 +343,7 @@ func TestALockGoesFromCallToCallUntilItsProcessHasHadItsTurn(t *testing.T) {
 func TestWhatReleasesSay(t *testing.T) {
 	for name, test := range map[string]struct {
 		line  func(p *pool)
-		place string // of the lock that ends
+		place protocol.Place // of the lock that ends
 		want  string
 	}{
 		"nobody waits":              {func(*pool) {}, "1797564678123456@us", "-@us"},
@@ -391,7 +393,7 @@ func TestNobodyKeepsAPlaceOrAnOfferThatNobodyWants(t *testing.T) {
 		}
 		p.offer("@them", 3)
 		p.next("node 3: pass on a -@us")
-		p.offered(4, p.name+"/7 @them c")
+		p.offered(4, string(p.name)+"/7 @them c")
 		p.next("node 4: pass on c -@us/7")
 	})
 }
@@ -438,7 +440,7 @@ func TestACallWhosePlaceIsAGuessPausesToo(t *testing.T) {
 		p.mu.Unlock()
 		p.offer("@them", 0)
 		require.Zero(t, p.next("a asks"), "now it has its right place")
-		require.Equal(t, place(1e15, p.name), a.place)
+		require.Equal(t, protocol.NewPlace(1e15, p.name), a.place)
 	})
 }
 

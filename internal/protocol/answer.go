@@ -1,0 +1,47 @@
+package protocol
+
+import "time"
+
+// Answer is a node's answer to one question.
+type Answer struct {
+	Kind     Kind
+	Revoked  bool            // Denied, of a renewal, or Absent: an operator has revoked the lock
+	Absent   bool            // Granted, of Unlock: the node votes, and a key did not hold the token
+	NoQueues bool            // the server refuses queues or messages for waiting calls
+	Try      Try             // Denied, of Adopt
+	Why      error           // why it is no grant, unless it is Denied
+	Key      int             // Denied: index of the key that is in the way, -1 if unknown
+	Left     time.Duration   // Denied: how long it is in the way at most; negative: no expiry or unknown
+	Owner    string          // Denied, of an acquire: the beginning of what the key holds
+	Micros   int64           // Granted, of an acquire: the server's time, in microseconds since 1970
+	Fence    uint64          // Granted, of an acquire: the node's fence
+	TTLs     []time.Duration // Granted, of Peek: how long each key will last
+}
+
+// Failed is the Answer of a node that did not give one.
+func Failed(why error) Answer { return Answer{Kind: NoAnswer, Why: why} }
+
+// Kind is what an Answer says.
+type Kind uint8
+
+// The kinds of answers.
+const (
+	NoAnswer   Kind = iota // nobody knows what the node did
+	Granted                // acquired; still ours; released
+	Denied                 // another's; nothing was written
+	Refilled               // Renew: the key was missing and is set again
+	NotSent                // the request never left: nothing was written
+	TooLate                // it arrived after its latest second: nothing was written
+	NoVote                 // the node has no vote: nothing was written
+	NoVoteOurs             // Renew: the node has no vote; the keys are ours there, set again where they were missing
+)
+
+// Try says whether a key's owner is an adopter that may still give it back.
+type Try uint8
+
+// What a server knows of a try.
+const (
+	TryUnknown Try = iota // it refuses the key that records tries
+	TryNone
+	TryOpen
+)

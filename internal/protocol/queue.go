@@ -1,0 +1,152 @@
+package protocol
+
+import (
+	"encoding/base64"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Waiter is a name in the queues.
+//
+//	@Jk3tN0p8RsY.host-7:4211      a process: random bits and its label
+//	@Jk3tN0p8RsY.host-7:4211&     its calls that read
+//	@Jk3tN0p8RsY.host-7:4211/3    one of its calls for several keys
+type Waiter string
+
+// The separators in a Waiter, besides ReaderMark.
+const (
+	WaiterMark = "@"
+	CallMark   = "/"
+	labelMark  = "."
+)
+
+const maxWaiterLabel = 48 // bytes
+
+// NewWaiter returns the name of a process.
+func NewWaiter(random [8]byte, label string) Waiter {
+	return Waiter(WaiterMark + base64.RawURLEncoding.EncodeToString(random[:]) + labelMark + WaiterLabel(label))
+}
+
+// WaiterLabel returns a label as a Waiter has it: short, printable, and without separators.
+func WaiterLabel(label string) string {
+	return strings.Map(func(r rune) rune {
+		if r <= ' ' || r > '~' || strings.ContainsRune(CallMark+ReaderMark, r) {
+			return '_'
+		}
+		return r
+	}, label[:min(len(label), maxWaiterLabel)])
+}
+
+// Reading returns the name under which a process waits to read.
+func (w Waiter) Reading() Waiter { return w + ReaderMark }
+
+// Call returns the name of a process's nth call for several keys.
+func (w Waiter) Call(n int) Waiter { return w + CallMark + Waiter(strconv.Itoa(n)) }
+
+// Reads returns whether w waits to read.
+func (w Waiter) Reads() bool { return strings.HasSuffix(string(w), ReaderMark) }
+
+// Label returns the label of w's process.
+func (w Waiter) Label() string {
+	_, label, _ := strings.Cut(strings.TrimSuffix(string(w), ReaderMark), labelMark)
+	label, _, _ = strings.Cut(label, CallMark)
+	return label
+}
+
+// Place is a position in a queue: a time in microseconds, and a Waiter. Places compare as text, so the earliest is the first.
+//
+//	1797564678123456@Jk3tN0p8RsY.host-7:4211
+type Place string
+
+const (
+	// NoPlace is the place of a call that does not wait. It takes no offered key.
+	NoPlace Place = ""
+	// HeldPlace is the place of a lock that is held on other nodes: before all that wait, and in no queue.
+	HeldPlace Place = "0"
+	// PlaceDigits is the width of a place's time.
+	PlaceDigits = 16
+)
+
+// NewPlace returns the place of w, which has waited since the given time.
+func NewPlace(micros uint64, w Waiter) Place {
+	var buf [64]byte
+	padded := strconv.AppendUint(buf[:0], 1e16+min(micros, MaxMicros), 10)[1:]
+	return Place(append(padded, w...))
+}
+
+// Since returns the time of a place that NewPlace made.
+func (p Place) Since() time.Time {
+	micros, _ := strconv.ParseInt(string(p[:PlaceDigits]), 10, 64)
+	return time.UnixMicro(micros)
+}
+
+// Waiter returns the name of a place that NewPlace made.
+func (p Place) Waiter() Waiter { return Waiter(p[PlaceDigits:]) }
+
+// OfferLasts is how long a node keeps a released key for the first waiter. Meanwhile the key's value is that waiter's place: an offer.
+const OfferLasts = 200 * time.Millisecond
+
+// IsOffer returns whether a key's value is an offer, and not a lock.
+func IsOffer(value string) bool {
+	rest := strings.TrimLeft(value, "0123456789")
+	return len(value)-len(rest) == PlaceDigits && strings.HasPrefix(rest, WaiterMark)
+}
+
+// Action is what a release does about the queue of each key, and so about who gets the key next. The zero value is for a caller without
+// a place.
+type Action struct{ text string }
+
+// An Action is one of these marks, and then its argument.
+const (
+	StayMark     = "="
+	LeaveMark    = "-"
+	JoinMark     = "+"
+	RetakeMark   = ">"
+	GiveBackMark = "<"
+)
+
+// Stay leaves the queue as it is. Like every action with a place, it passes on what was offered to that place.
+func Stay(p Place) Action { return Action{StayMark + string(p)} }
+
+// Leave removes p's waiter from the queue.
+func Leave(p Place) Action { return Action{LeaveMark + string(p)} }
+
+// Join puts p into the queue before the key is offered: its call still waits.
+func Join(p Place) Action { return Action{JoinMark + string(p)} }
+
+// Retake leaves the key free for an acquire with p that follows at once, unless another waiter has an earlier place.
+func Retake(p Place) Action { return Action{RetakeMark + string(p)} }
+
+// GiveBack returns the key to the token from which Adopt took it, if that try is still open.
+func GiveBack(token string) Action { return Action{GiveBackMark + token} }
+
+// Deferred returns the action for a release that is repeated later. A place is out of date by then, but a key must still be given back.
+func (a Action) Deferred() Action {
+	if strings.HasPrefix(a.text, GiveBackMark) {
+		return a
+	}
+	return Action{}
+}
+
+// String returns the action as the script reads it.
+func (a Action) String() string { return a.text }
+
+// WakeUp is a node's message to a waiter: the key is offered to it, or it may join the key's readers.
+type WakeUp struct {
+	To    Waiter
+	From  Waiter // who released the key; empty if that one had no place
+	Key   string
+	Probe bool // nothing is offered: readers have the key, and the node asks whether To still waits to write
+}
+
+// ProbeMark begins a message that is a probe. To, From and Key follow, with a space between them.
+const ProbeMark = "?"
+
+// ParseWakeUp decodes a message.
+func ParseWakeUp(text string) WakeUp {
+	text, probe := strings.CutPrefix(text, ProbeMark)
+	to, text, _ := strings.Cut(text, " ")
+	from, key, _ := strings.Cut(text, " ")
+	return WakeUp{To: Waiter(to), From: Waiter(from), Key: key, Probe: probe}
+}
