@@ -145,13 +145,3 @@ func (q *quorum) checkDeadline(a *acquisition) bool {
 	q.lose(a, err)
 	return false
 }
-
-// reportLost tells of a loss that was found when the lock was given up.
-func (q *quorum) reportLost(a *acquisition, why error) {
-	a.mu.Lock()
-	ev := q.newEvent(evLost, a)
-	a.mu.Unlock()
-	ev.Err = why
-	q.counters.lost.Add(1)
-	q.events.emit(evLost, ev)
-}

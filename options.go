@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"log/slog"
 	"math"
+	"os"
+	"strconv"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -405,3 +408,22 @@ func (o *lockOptions) override(call *lockOptions) {
 }
 
 var forReading = lockOption(func(o *lockOptions) { o.reads = true })
+
+// defaultLabel is host:pid, cut to the length of a label.
+var defaultLabel = func() string {
+	host, err := os.Hostname()
+	if err != nil || !utf8.ValidString(host) || !printable(host) {
+		host = "unknown"
+	}
+	pid := ":" + strconv.Itoa(os.Getpid())
+	return host[:min(len(host), token.MaxLabel-len(pid))] + pid
+}()
+
+func printable(s string) bool {
+	for _, r := range s {
+		if !unicode.IsPrint(r) {
+			return false
+		}
+	}
+	return true
+}

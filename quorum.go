@@ -82,14 +82,6 @@ type quorum struct {
 	unlocking sync.RWMutex // shared by each Unlock until its releases are queued, for Close to wait for them
 }
 
-// counters are what Stats shows of locks.
-type counters struct {
-	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
-	refilled, raised                                                    atomic.Uint64
-	waiting                                                             atomic.Int64
-	maxLateness                                                         atomic.Int64
-}
-
 // wakeNodes wakes the nodes that have something to send.
 func (q *quorum) wakeNodes() {
 	for _, n := range q.nodes {
@@ -183,49 +175,6 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	return nil, err
 }
 
-// raiseFence starts the second half of an acquire whose nodes answered different fences. The lock gets the lowest fence that K of them can
-// carry, and nodes that answered less are raised to it. Both halves share one node timeout. It returns nil if there is nothing to raise.
-func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
-	a.mu.Lock()
-	if acquire.verdict != won {
-		a.mu.Unlock()
-		return nil
-	}
-	a.setFence(a.lowestFence(acquire.need))
-	if a.carriers() >= acquire.need || a.handsOver { // nobody writes with the fence of a lock that has no handle
-		a.mu.Unlock()
-		return nil
-	}
-	r := q.newRound(protocol.Renew, a, a.ttl, acquire.need)
-	r.raising, r.done = true, make(chan struct{})
-	if a.from != "" {
-		r.Op = protocol.Prolong
-	}
-	to := make([]bool, len(a.grants))
-	for i, s := range a.grants {
-		switch {
-		case s.holds && s.fence == a.fence:
-			r.votes[i] = ballot{protocol.Answer{Kind: protocol.Granted}, true}
-			r.granted++
-		case s.holds && a.mayCarry(i), s.unanswered > 0:
-			to[i] = true // behind its acquire, where that has not been answered
-		case s.holds:
-			r.votes[i] = ballot{protocol.Failed(reasonMore), true}
-			r.unknown++
-		case acquire.votes[i].Kind == protocol.Denied:
-			r.votes[i] = acquire.votes[i]
-			r.denied++
-		default:
-			r.votes[i] = ballot{protocol.Failed(cmp.Or(acquire.votes[i].Why, error(reasonPending))), true}
-			r.unknown++
-		}
-	}
-	a.mu.Unlock()
-	q.counters.raised.Add(1)
-	r.ask(func(i int) bool { return to[i] })
-	return r
-}
-
 // newRenewal makes a renewal round for all nodes.
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
 	r := q.newRound(protocol.Renew, a, ttl, q.majority)
@@ -307,3 +256,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 	}
 	return true, (*unconfirmed)(failure)
 }
+
+// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. One that takes the keys from another
+// token makes no new lock.
+func (q *quorum) isQuarantined(from string) bool { return from == "" && q.voters.Quarantine() > 0 }

@@ -153,8 +153,3 @@ func (q *quorum) finishRelease(r *round, ev Event, enough <-chan struct{}) error
 	}
 	return err
 }
-
-func (q *quorum) reportReleased(ev Event) {
-	q.counters.released.Add(1)
-	q.events.emit(evReleased, ev)
-}

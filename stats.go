@@ -1,6 +1,9 @@
 package redlock
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Stats returns the pool's counters. It never waits for a node.
 func (p *Pool) Stats() Stats {
@@ -73,4 +76,36 @@ type ClockStats struct {
 	Bound     time.Duration // by how much Offset may be wrong: half a round trip
 	Rate      float64       // how much faster than ours it runs, as a share: 0.01 is 1 %
 	RateBound float64       // by how much Rate may be wrong; 0 until Rate is known
+}
+
+// counters are what Stats shows of locks.
+type counters struct {
+	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
+	refilled, raised                                                    atomic.Uint64
+	waiting                                                             atomic.Int64
+	maxLateness                                                         atomic.Int64
+}
+
+// isDegraded returns whether a node lacks a held lock although it had time to get it.
+func (q *quorum) isDegraded(a *acquisition) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.phase == held && a.allAnswered && !a.handsOver && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
+}
+
+// nodeStats returns what Stats shows of node i.
+func (q *quorum) nodeStats(i int) NodeStats {
+	n := q.nodes[i].Counts()
+	s := NodeStats{
+		Node: q.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
+		Timeouts: n.Timeouts, RoundTrip: n.RoundTrip, UndoPending: n.UndoPending, Undone: n.Undone, UndoDropped: n.UndoDropped,
+		Clock: ClockStats(q.voters.Voter(i).ClockStats()), Votes: q.voters.Votes(i), Subscribed: q.lines.Subscribed(i),
+	}
+	if n.Down != nil {
+		s.Down = n.Down.Error()
+	}
+	if why := q.voters.Why(i); why != nil {
+		s.NoVote = why.Error()
+	}
+	return s
 }

@@ -181,28 +181,6 @@ func (r *pollRequest) Answered(v protocol.Answer) {
 	}
 }
 
-// reportDenied counts a round that did not get the lock, and tells the observer.
-func (q *quorum) reportDenied(err error, req *request) {
-	failed, ok := err.(*QuorumError)
-	if !ok {
-		return
-	}
-	if errors.Is(err, ErrHeld) {
-		q.counters.denied.Add(1)
-	} else {
-		q.counters.noQuorum.Add(1)
-	}
-	q.events.emit(evDenied, Event{Resources: req.resources, Label: req.label, Attempt: req.attempt,
-		Wait: q.clock.Mono() - req.since, Granted: failed.Granted, Need: failed.Need, Nodes: len(q.nodes), Err: err})
-}
-
-// reportGaveUp tells the observer how a call ended that got no lock. If err is nil, it got one.
-func (q *quorum) reportGaveUp(ctx context.Context, req *request, err error) {
-	if err != nil {
-		q.events.emit(evGaveUp, Event{Context: ctx, Resources: req.resources, Label: req.label, Wait: q.clock.Mono() - req.since, Err: err})
-	}
-}
-
 // retry is the range of a waiter's pauses.
 type retry struct{ min, max time.Duration }
 

@@ -80,13 +80,13 @@ var rootMutants = []mutant{
 
 	// Fences.
 	{"different answers are not raised",
-		one("quorum.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if a.setFence(a.fence); true {\n		a.mu.Unlock()\n		return nil"),
+		one("fence.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if a.setFence(a.fence); true {\n		a.mu.Unlock()\n		return nil"),
 		check{".", "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},
 	{"denial counted while the fence is raised",
 		one("round.go", "	case v.Kind == protocol.Granted:\n		r.granted++\n", "	case v.Kind == protocol.Granted, r.raising && v.Kind == protocol.Denied, r.raising && v.Kind == protocol.Refilled:\n		r.granted++\n"),
 		check{".", "TestAWaiterOutlivesADenialWhileItsFenceIsRaised", "it was denied first"}},
 	{"answers above the fence counted",
-		one("node.go", "return s.fence > 0 && s.fence <= a.fence && !s.inDoubt", "return !s.inDoubt"),
+		one("fence.go", "return s.fence > 0 && s.fence <= a.fence && !s.inDoubt", "return !s.inDoubt"),
 		check{".", "TestANodeThatAnsweredAHigherFenceDoesNotCarryIt", "only one node carries"}},
 
 	// Waiting.
@@ -119,7 +119,7 @@ var rootMutants = []mutant{
 		one("work.go", "l.retired && l.running == 0", "l.retired"),
 		check{".", "TestDoUnlocksAfterTheLastWorkOfItsHandle", "released under running work"}},
 	{"a lost lock frees its other keys at once",
-		one("nested.go", "return a.users != nil && a.remaining(now) > 0", "return false"),
+		one("handle.go", "return a.users != nil && a.remaining(now) > 0", "return false"),
 		check{".", "TestALostLockKeepsItsOtherKeysUntilTheLastUnlock", "released under running work"}},
 	{"a call within a lost lock gets a new one",
 		one("nested.go", "case l.loss != nil:", "case false:"),

@@ -1,0 +1,117 @@
+package redlock
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// failure returns why the round was not won, node by node. a.mu must be held.
+func (r *round) failure() *QuorumError {
+	o := r.Op.Family()
+	if r.raising {
+		o = protocol.Acquire
+	}
+	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources), Need: r.need, Granted: r.granted, verdict: ErrNoQuorum}
+	switch {
+	case o == protocol.Renew:
+		e.verdict = ErrNotExtended
+	case o == protocol.Release:
+		e.verdict = ErrNotReleased
+	case r.verdict == refused:
+		e.verdict = ErrHeld
+	}
+	asked, pending, queued := make([]bool, len(r.votes)), make([]error, len(r.votes)), 0
+	for i := range r.requests {
+		req := &r.requests[i]
+		asked[req.node], pending[req.node] = true, reasonPending
+		if !req.sent && r.q.nodes[req.node].IsCrowded() {
+			pending[req.node] = reasonQueued
+			queued++
+		}
+	}
+	if r.Op.Acquires() && !r.begun && queued >= r.need {
+		e.verdict = errQueued
+	}
+	for i, b := range r.votes {
+		why := b.Why
+		switch {
+		case b.Kind == protocol.Granted && b.cast, !asked[i] && !b.cast:
+			continue
+		case !b.cast:
+			why = cmp.Or(r.q.voters.Why(i), pending[i])
+		case b.Kind == protocol.Denied:
+			why, e.key = r.deniedBecause(b.Answer), max(e.key, b.Key) // a renewal does not name its key
+		case why == nil:
+			why = reason.Unexpected
+		}
+		e.Nodes = append(e.Nodes, &NodeError{Node: r.q.voters.Nodes[i], Err: why})
+	}
+	if r.Op.NeedsKey() {
+		e.judgeAdoption(r)
+	}
+	e.Holder, e.at = mostNamed(e.Nodes), time.Now()
+	switch {
+	case o != protocol.Acquire:
+	case r.verdict == refused:
+		e.expiry = r.nextExpiry()
+	default:
+		e.note = r.q.voters.NotYet()
+	}
+	return e
+}
+
+// nextExpiry returns when enough of the keys in the way will have expired for a quorum to be within reach; 0 if unknown.
+func (r *round) nextExpiry() time.Duration {
+	var left []time.Duration
+	for _, b := range r.votes {
+		if b.cast && b.Kind == protocol.Denied && b.Left >= 0 {
+			left = append(left, b.Left)
+		}
+	}
+	slices.Sort(left)
+	missing := r.need - (len(r.votes) - r.denied)
+	if missing < 1 || missing > len(left) {
+		return 0
+	}
+	return left[missing-1] + time.Millisecond // the nodes count whole milliseconds, rounded down
+}
+
+func (r *round) deniedBecause(v protocol.Answer) error {
+	if v.Revoked {
+		return reason.Text("an operator has revoked it")
+	}
+	if v.Key < 0 {
+		return reason.Text("is not ours there any more")
+	}
+	if r.Op.NeedsKey() && v.Owner == "" {
+		return reason.Text("is not there any more")
+	}
+	if protocol.IsOffer(v.Owner) {
+		return reason.Text("another call waits for " + reason.Quote(r.acq.resources[v.Key]) + ", and comes first")
+	}
+	d := &denial{Resource: r.acq.resources[v.Key], Left: v.Left}
+	(*Holder)(d).identify(v.Owner, r.q.fences.Time(r.q.clock.Mono()))
+	return d
+}
+
+// explainConflict adds to the error of an acquire that clients with other settings are in the way, if they are.
+func (q *quorum) explainConflict(e *QuorumError) {
+	if e.verdict != ErrNoQuorum {
+		return
+	}
+	c := q.voters.Conflict()
+	if c == nil {
+		return
+	}
+	if c.Final {
+		e.cause = ErrSettings
+	}
+	if e.note = ""; !strings.Contains(listNodes(e.Nodes), c.Why.Error()) {
+		e.note = c.Why.Error()
+	}
+}
