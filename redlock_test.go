@@ -3,465 +3,160 @@ package redlock
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/stretchr/testify/require"
 )
 
-// bubble runs a test in virtual time: a goroutine left behind fails it.
-func bubble(t *testing.T, f func(t *testing.T)) {
-	t.Helper()
-	synctest.Test(t, f)
-}
+// The tests of this package need its internals. Those of the public API are in internal/locktest.
 
 var bg = context.Background()
 
-func mustLock(t *testing.T, p *Pool, opts ...LockOption) *Lock {
+// testPool returns a pool over peers, in virtual time.
+func testPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
 	t.Helper()
-	l, err := p.Lock(bg, "a", opts...)
-	require.NoError(t, err)
-	return l
+	return locktest.StartPool(t, New, locktest.ClientOptions(ps), new(locktest.Clock), opts...)
 }
 
-// warm connects every node and waits until nothing is under way.
-func warm(t *testing.T, p *Pool) {
-	t.Helper()
-	require.NoError(t, mustLock(t, p).Unlock(bg))
-	synctest.Wait()
-}
-
-// nodeReasons collects the per-node reasons of an error.
-func nodeReasons(t *testing.T, err error) map[string]string {
-	t.Helper()
-	several, ok := err.(interface{ Unwrap() []error })
-	require.True(t, ok, "%v", err)
-	m := map[string]string{}
-	for _, e := range several.Unwrap() {
-		if n, ok := e.(*NodeError); ok {
-			m[n.Node] = n.Err.Error()
+func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps := locktest.NewPeers(t, 5)
+		p := testPool(t, ps)
+		l, err := p.Lock(bg, "a")
+		require.NoError(t, err)
+		for _, x := range ps {
+			x.Do(func() { x.Delay = 100 * time.Millisecond })
 		}
-	}
-	return m
-}
-
-// requireLost checks that err tells of a loss, and of nothing else that a caller decides by.
-func requireLost(t *testing.T, err error, why LossReason) {
-	t.Helper()
-	require.ErrorIs(t, err, ErrLost)
-	for _, other := range append(notBegun, ErrNotExtended, ErrNotReleased, ErrUnlocked) {
-		require.NotErrorIs(t, err, other)
-	}
-	var lost *LostError
-	require.ErrorAs(t, err, &lost)
-	require.Equal(t, why, lost.Reason)
-	var q *QuorumError
-	require.False(t, errors.As(err, &q))
-}
-
-func TestALockExcludesAndUnlockFrees(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		a, b := testPool(t, ps), testPool(t, ps)
-		l := mustLock(t, a)
+		require.True(t, p.beginCall()) // a call that Close waits for, so that the lock is still held
+		extended, closed := make(chan error), make(chan error)
+		go func() { extended <- l.Extend(bg) }()
 		synctest.Wait()
-		require.Equal(t, 5, owners(ps, "lock:a", l.Token()))
-		require.True(t, l.Valid())
-		require.NoError(t, l.Err())
+		go func() { closed <- p.Close() }()
+		err = <-extended
+		p.calls.Done()
+		require.NoError(t, <-closed)
+		require.ErrorIs(t, err, ErrNotExtended)
+		for _, e := range notBegun {
+			require.NotErrorIs(t, err, e)
+		}
+		require.NotErrorAs(t, err, new(*QuorumError))
+	})
+}
 
-		_, err := b.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrHeld)
-		require.NotErrorIs(t, err, ErrNoQuorum)
-		require.Contains(t, err.Error(), ", for at most another 30s unless renewed")
+// The inner handle ends while another call looks for it.
+func TestHandlesComeAndGoWhileOthersNest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := testPool(t, locktest.NewPeers(t, 3), WithNested())
+		outer, err := p.Lock(bg, "a")
+		require.NoError(t, err)
+		var calls sync.WaitGroup
+		for range 4 {
+			calls.Go(func() {
+				for range 1000 {
+					inner, err := p.Lock(outer.Context(), "a")
+					require.NoError(t, err)
+					ctx := context.WithoutCancel(inner.Context())
+					calls.Go(func() { _ = inner.Unlock(bg) })
+					again, err := p.Lock(ctx, "a")
+					require.NoError(t, err)
+					require.NoError(t, again.Unlock(bg))
+				}
+			})
+		}
+		calls.Wait()
+		require.True(t, outer.Valid())
+		require.Equal(t, outer.user, outer.acq.users, "handles that have ended are forgotten")
+		require.Nil(t, outer.next)
+	})
+}
 
-		require.NoError(t, l.Unlock(bg))
+// It is won, and not watched yet, when our own pause is found out.
+func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps := locktest.NewPeers(t, 5)
+		p := testPool(t, ps, WithFailover(0))
+		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
+		terms, _, err := p.opts.settings(nil)
+		require.NoError(t, err)
+		a, err := p.quorum.acquire(bg, &request{settings: terms, resources: []string{"a"}, keys: []string{"lock:a"}})
+		require.NoError(t, err)
+		poolHost{p.quorum}.ClockMissed(31 * time.Second) // all nodes' replies say so
+		l := p.newHandle(bg, a, &request{})
 		require.False(t, l.Valid())
-		require.ErrorIs(t, l.Err(), ErrUnlocked)
-		require.ErrorIs(t, context.Cause(l.Context()), ErrUnlocked)
-		select {
-		case <-l.Lost():
-			t.Fatal("Unlock is not a loss")
-		default:
-		}
-		mustLock(t, b)
 	})
 }
 
-func TestValidityIsTTLLessElapsedLessDrift(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		for _, p := range ps {
-			p.Delay = 40 * time.Millisecond
-		}
-		p := testPool(t, ps, WithTTL(10*time.Second), WithLease(10*time.Second))
-		warm(t, p)
-		start := time.Now()
-		l := mustLock(t, p)
-		validity := 10*time.Second - 100*time.Millisecond - 2*time.Millisecond
-		require.Equal(t, start.Add(validity), l.ValidUntil())
-
-		time.Sleep(time.Until(l.ValidUntil()) - time.Nanosecond)
-		require.True(t, l.Valid())
-		time.Sleep(time.Nanosecond)
-		require.False(t, l.Valid())
-		requireLost(t, l.Err(), LossLease)
-		<-l.Lost()
-	})
-}
-
-func TestAHungMinorityCostsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		for _, p := range ps {
-			p.Delay = time.Millisecond
-		}
-		ps[0].BlackHole, ps[1].BlackHole = true, true
-		p := testPool(t, ps, WithTTL(time.Hour), WithRestartGuard(time.Hour))
-		for range 20 {
-			start := time.Now()
-			l := mustLock(t, p)
-			require.NoError(t, l.Extend(bg))
-			require.NoError(t, l.Unlock(bg))
-			// The first round also connects: handshake and check are three more round trips.
-			require.LessOrEqual(t, time.Since(start), 8*time.Millisecond)
-		}
+// Where few nodes can be reached, their clocks are believed against our own and may be wrong: what is to be undone elsewhere is
+// not taken for run out.
+func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps := locktest.NewPeers(t, 5)
+		p := testPool(t, ps, WithFailover(0))
+		l, err := p.Lock(bg, "a")
+		require.NoError(t, err)
 		time.Sleep(time.Second)
-		for _, n := range p.Stats().Nodes[:2] {
-			require.Contains(t, n.Down, "still connecting")
-			require.Zero(t, n.Queued)
-		}
-	})
-}
-
-func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		for _, p := range ps[:3] {
-			p.BlackHole = true
-		}
-		p := testPool(t, ps)
-		for _, lock := range []func(context.Context) error{
-			func(ctx context.Context) error { _, err := p.TryLock(ctx, "a"); return err },
-			func(ctx context.Context) error { _, err := p.Lock(ctx, "a"); return err },
-		} {
-			ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
-			start := time.Now()
-			err := lock(ctx)
-			require.LessOrEqual(t, time.Since(start), 200*time.Millisecond)
-			require.ErrorIs(t, err, ErrNoQuorum)
-			require.NotErrorIs(t, err, ErrHeld)
-			why := nodeReasons(t, err)
-			for _, p := range ps[:3] {
-				require.Contains(t, why[p.Name], "answer")
-			}
-			cancel()
-		}
-		time.Sleep(time.Second)
-		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-		defer cancel()
-		_, err := p.Lock(ctx, "a")
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		for _, p := range ps[:3] {
-			p.BlackHole = true
-		}
-		p := testPool(t, ps)
-		ctx, cancel := context.WithCancel(bg)
-		start := time.Now()
-		time.AfterFunc(100*time.Millisecond, cancel)
-		_, err := p.Lock(ctx, "a")
-		require.Equal(t, 100*time.Millisecond, time.Since(start))
-		require.ErrorIs(t, err, context.Canceled)
-		require.ErrorIs(t, err, ErrNoQuorum)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestEachNodeSaysWhyItFailed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 7)
-		ps[0].Refusing = true
-		ps[1].Errs["hello"], ps[1].Errs["time"] = "WRONGPASS invalid username-password pair", "NOAUTH Authentication required."
-		ps[2].Errs["acquire"] = "OOM command not allowed when used memory > 'maxmemory'."
-		p := testPool(t, ps)
-		l := mustLock(t, p)
+		ps[0].Refuse()
 		require.NoError(t, l.Unlock(bg))
-
-		ps[3].Do(func() { ps[3].Raw["acquire"] = "$3\r\nwat\r\n" })
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
-		why := nodeReasons(t, err)
-		require.Contains(t, why[ps[0].Name], "connection refused")
-		require.Contains(t, why[ps[1].Name], "NOAUTH")
-		require.Contains(t, why[ps[2].Name], "OOM")
-		require.Contains(t, why[ps[3].Name], "an unexpected reply")
+		time.Sleep(time.Second)
+		poolHost{p.quorum}.ClockMissed(time.Minute)
+		time.Sleep(time.Second)
+		require.NotEmpty(t, ps[0].Owner("lock:a"))
+		ps[0].Accept()
+		time.Sleep(2 * time.Second)
+		require.Empty(t, ps[0].Owner("lock:a"))
 	})
 }
 
-func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
-	for _, reply := range []string{
-		"OOM command not allowed", "MISCONF Redis is configured to save", "READONLY You can't write", "LOADING Redis is loading",
-		"BUSY Redis is busy", "NOPERM no permissions", "MOVED 1 10.0.0.1:6379", "CLUSTERDOWN Hash slot not served", "ERR script failed",
-	} {
-		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := newPeers(t, 5)
-				for _, p := range ps[:2] {
-					p.Errs["acquire"] = reply
-				}
-				p := testPool(t, ps)
-				l := mustLock(t, p)
-				require.NoError(t, l.Unlock(bg))
-
-				ps[2].Do(func() { ps[2].Errs["acquire"] = reply })
-				before := ps[2].Count("acquire")
-				_, err := p.TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrNoQuorum)
-				require.Contains(t, nodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
-				require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
-				synctest.Wait()
-				require.Zero(t, leftovers(ps))
-			})
-		})
+func TestPausesGrowToTheirLimit(t *testing.T) {
+	w := waiter{retry: retry{20 * time.Millisecond, time.Second}}
+	var longest [8]time.Duration
+	for range 2000 {
+		w.limit = 0
+		for i := range longest {
+			d := w.pause()
+			require.GreaterOrEqual(t, d, time.Duration(0))
+			longest[i] = max(longest[i], d)
+		}
+	}
+	limit := 20 * time.Millisecond
+	for i, d := range longest {
+		require.LessOrEqual(t, d, limit, "round %d", i)
+		require.Greater(t, d, limit*9/10, "round %d: the whole range is used", i)
+		limit = min(limit*2, time.Second)
 	}
 }
 
-func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types, nested and huge replies
-	for name, reply := range map[string]string{
-		"nil": "$-1\r\n", "array": "*3\r\n:1\r\n:2\r\n:3\r\n", "huge bulk": "$9999999999\r\n", "huge array": "*999999999\r\n",
-		"deep": strings.Repeat("*1\r\n", 10_000), "noise": "\x00\xff\x17\r\n", "negative": ":-77\r\n", "double": ",1.5\r\n",
-		"map with array key": "%1\r\n*1\r\n:1\r\n:2\r\n", "key out of range": "*2\r\n:9\r\n:1\r\n", "endless line": "+" + strings.Repeat("x", 1<<20),
-		"min int": ":-9223372036854775808\r\n", "denied without number": "*2\r\n:1\r\n$1\r\nx\r\n", "empty array": "*0\r\n",
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := newPeers(t, 5)
-				ps[0].Raw["acquire"], ps[0].Raw["renew"], ps[0].Raw["release"] = reply, reply, reply
-				ps[1].Raw["time"] = reply
-				p := testPool(t, ps)
-				for range 3 {
-					l := mustLock(t, p)
-					require.NoError(t, l.Extend(bg))
-					require.NoError(t, l.Unlock(bg))
-					time.Sleep(time.Second)
-				}
-			})
-		})
+func TestAHolderDoesNotWaitForItsOwnLock(t *testing.T) {
+	since := time.UnixMilli(1_797_564_678_000)
+	place := func(at time.Time, name string) string { return fence.Text(uint64(at.UnixMicro())) + name }
+	h := &Holding{Holders: []*Holder{{Label: "host-a", Since: since}}}
+	h.list([]string{place(since.Add(-time.Second), "@Jk3tN0p8RsY.host-a"), place(since.Add(-time.Millisecond), "@Kk3tN0p8RsY.host-b"), place(since.Add(time.Second), "@Jk3tN0p8RsY.host-a&")})
+	require.Len(t, h.Waiting, 2)
+	require.Equal(t, "host-b", h.Waiting[0].Label)
+	require.True(t, h.Waiting[1].Reads, "another call of the same process")
+}
+
+func TestQuorumErrorSpeaksForTheRoundAlone(t *testing.T) {
+	e := &QuorumError{Op: "acquire", Resources: []string{"a"}, Need: 3, verdict: ErrNoQuorum, Nodes: []*NodeError{
+		{"n1", reason.Of(context.DeadlineExceeded)}, {"n2", reason.Of(fmt.Errorf("x: %w", ErrHeld))}, {"n3", reason.Of(redis.Nil)},
+		{"n4", reason.Of(context.Canceled)}, {"n5", reason.Of(nil)},
+	}}
+	require.ErrorIs(t, e, ErrNoQuorum)
+	for _, other := range []error{ErrHeld, ErrLost, context.DeadlineExceeded, context.Canceled} {
+		require.NotErrorIs(t, e, other)
 	}
-}
-
-func undoPending(p *Pool) int {
-	n := 0
-	for _, s := range p.Stats().Nodes {
-		n += s.UndoPending
-	}
-	return n
-}
-
-func TestLockWaitsForNodesToComeBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		for _, x := range ps {
-			x.Refusing = true
-		}
-		p := testPool(t, ps)
-		time.AfterFunc(10*time.Second, func() {
-			for _, x := range ps {
-				x.Accept()
-			}
-		})
-		start := time.Now()
-		mustLock(t, p)
-		require.InDelta(t, 10, time.Since(start).Seconds(), 1.3)
-	})
-}
-
-func TestALostReplyCountsAsOurs(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps {
-			x.Do(func() { x.Drop = "acquire" })
-		}
-		l, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
-		synctest.Wait()
-		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))
-		require.NoError(t, l.Unlock(bg))
-		time.Sleep(4 * time.Second)
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock after a loss
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		p := testPool(t, ps)
-		l := mustLock(t, p)
-		require.NoError(t, l.Unlock(bg))
-		require.NoError(t, l.Unlock(bg))
-		renews := ps[0].Count("renew")
-		require.ErrorIs(t, l.Extend(bg), ErrUnlocked)
-		require.Equal(t, renews, ps[0].Count("renew"))
-
-		l = mustLock(t, p, WithLease(time.Second))
-		time.Sleep(time.Second)
-		require.ErrorIs(t, l.Unlock(bg), ErrLost)
-		require.ErrorIs(t, l.Unlock(bg), ErrLost)
-		require.ErrorIs(t, l.Extend(bg), ErrLost)
-		require.Zero(t, l.Margin())
-		mustLock(t, p)
-	})
-}
-
-func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		// A frozen process sees its replies and its timer late. Here the clock jumps between the votes and the count.
-		c := &suspendClock{}
-		c.hook = func() time.Duration {
-			if leftovers(ps) >= 2 {
-				return 2 * time.Second
-			}
-			return 0
-		}
-		p := newPoolAt(t, ps, c, WithTTL(time.Second))
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestMultiLockIsAllOrNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		p := testPool(t, ps)
-		b, err := p.Lock(bg, "b")
-		require.NoError(t, err)
-		_, err = p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
-		require.ErrorIs(t, err, ErrHeld)
-		require.Contains(t, err.Error(), `, for at most another 30s unless renewed: "b" (granted by 0, needed 3)`)
-		synctest.Wait()
-		for _, x := range ps {
-			require.Empty(t, x.Owner("lock:a"))
-			require.Empty(t, x.Owner("lock:c"))
-		}
-		require.NoError(t, b.Unlock(bg))
-
-		l, err := p.MultiLock(bg, []string{"c", "a", "b", "c"})
-		require.NoError(t, err)
-		require.Equal(t, []string{"a", "b", "c"}, l.Resources())
-		synctest.Wait()
-		for _, key := range []string{"lock:a", "lock:b", "lock:c"} {
-			require.Equal(t, 5, owners(ps, key, l.Token()))
-		}
-		for _, x := range ps[:3] { // one key on a majority
-			x.Do(func() { delete(x.Keys, "lock:b") })
-		}
-		time.Sleep(11 * time.Second)
-		requireLost(t, l.Err(), LossTaken)
-		requireLost(t, l.Unlock(bg), LossTaken)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		p := testPool(t, ps, WithTTL(time.Second))
-		work := errors.New("work")
-		require.ErrorIs(t, p.Do(bg, "a", func(context.Context) error { return work }), work)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-
-		err := p.Do(bg, "a", func(ctx context.Context) error {
-			for _, x := range ps[:3] {
-				x.Freeze()
-			}
-			<-ctx.Done()
-			return context.Cause(ctx)
-		})
-		requireLost(t, err, LossSilence)
-		for _, x := range ps[:3] {
-			x.Thaw()
-		}
-		time.Sleep(4 * time.Second)
-		require.Zero(t, leftovers(ps))
-
-		ctx, cancel := context.WithCancel(bg)
-		err = p.Do(ctx, "a", func(ctx context.Context) error {
-			cancel()
-			<-ctx.Done()
-			return ctx.Err()
-		})
-		require.ErrorIs(t, err, context.Canceled)
-		require.NotErrorIs(t, err, ErrLost)
-	})
-}
-
-func TestAPanicInDoReleasesAndGoesOn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		p := testPool(t, ps)
-		require.PanicsWithValue(t, "boom", func() {
-			_ = p.Do(bg, "a", func(context.Context) error { panic("boom") })
-		})
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestOverlappingMultiLocksAllFinish(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		for i, x := range ps {
-			x.Delay = time.Duration(i+1) * time.Millisecond
-		}
-		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
-		sets := [][]string{{"a", "b"}, {"b", "c"}, {"c", "a"}, {"a", "b", "c", "a"}, {"c"}, {"b", "a"}}
-		busy := map[string]int{}
-		var mu sync.Mutex
-		var wg sync.WaitGroup
-		for i := range 50 {
-			wg.Go(func() {
-				set := sets[i%len(sets)]
-				l, err := pools[i%len(pools)].MultiLock(bg, set)
-				if !errors.Is(err, nil) {
-					t.Error(err)
-					return
-				}
-				touch := func(d int) {
-					mu.Lock()
-					defer mu.Unlock()
-					for _, r := range l.Resources() {
-						if busy[r] += d; busy[r] > 1 {
-							t.Errorf("two holders of %s", r)
-						}
-					}
-				}
-				touch(1)
-				time.Sleep(3 * time.Millisecond)
-				touch(-1)
-				if err := l.Unlock(bg); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		time.Sleep(time.Second)
-		require.Zero(t, leftovers(ps))
-	})
+	require.ErrorIs(t, e.withContext(context.Canceled), context.Canceled)
+	var n *NodeError
+	require.ErrorAs(t, e, &n)
+	require.Equal(t, "n1", n.Node)
+	require.False(t, errors.Is(n, context.DeadlineExceeded))
 }

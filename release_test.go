@@ -1,137 +1,10 @@
 package redlock
 
 import (
-	"context"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
-
-func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
-		for _, take := range []func(p *Pool) (*Lock, error){
-			func(p *Pool) (*Lock, error) { return p.Lock(bg, "a") },
-			func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithLease(time.Minute/2)) },
-			func(p *Pool) (*Lock, error) { return p.RLock(bg, "a") },
-			func(p *Pool) (*Lock, error) { return p.MultiLock(bg, []string{"0", "a", "b"}) },
-		} {
-			for _, n := range []int{1, 3, 4, 5} {
-				ps := newPeers(t, n)
-				p := handoffPool(t, ps, WithLogger(nil))
-				l, err := take(p)
-				require.NoError(t, err)
-				time.Sleep(time.Second)
-				lose(ps[:(n+1)/2], l, "a")
-				far(ps[:1], 100*time.Millisecond) // the answer that decides comes last
-				other := resultOf(t, func() error { return l.Unlock(bg) })
-				requireLost(t, l.Unlock(bg), why)
-				requireLost(t, <-other, why)
-				require.EqualValues(t, 1, p.Stats().Lost)
-				require.Zero(t, p.Stats().Released)
-				require.Equal(t, 1, ps[0].Count("release"))
-				require.NoError(t, p.Close())
-			}
-		}
-	})
-}
-
-func TestDoTellsThatARivalHadTheLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		p, rival := handoffPool(t, ps, WithLogger(nil)), handoffPool(t, ps)
-		ps[2].Do(func() { ps[2].Keys["lock:a"] = peer.Value{S: "another's"} }) // this node denies it, so it gets no release
-		requireLost(t, p.Do(bg, "a", func(context.Context) error {
-			time.Sleep(time.Second)
-			deleteOn(ps[1:], nil, "a")
-			return unlocked(rival.TryLock(bg, "a"))
-		}), LossTaken)
-	})
-}
-
-func TestUnlockReportsNoLossWithoutProof(t *testing.T) {
-	inBubbles(t, map[string]func(ps []*peer.Faulty, l *Lock){
-		"a minority lacks the key": func(ps []*peer.Faulty, l *Lock) { deleteOn(ps[:1], l, "a") },
-		"the nodes have no vote":   func(ps []*peer.Faulty, _ *Lock) { ps[0].Flush(); ps[1].Flush() },
-		"the releases are resent": func(ps []*peer.Faulty, _ *Lock) {
-			for _, x := range ps {
-				x.Do(func() { x.Drop = "release" })
-			}
-		},
-		"the keys expire on the way": func(ps []*peer.Faulty, l *Lock) {
-			time.Sleep(time.Until(l.ValidUntil()) - time.Millisecond)
-			far(ps, 100*time.Millisecond)
-		},
-		"the node that could tell hangs": func(ps []*peer.Faulty, l *Lock) { deleteOn(ps[:1], l, "a"); ps[1].Freeze() },
-	}, func(t *testing.T, _ string, fault func([]*peer.Faulty, *Lock)) {
-		ps := newPeers(t, 3)
-		l := mustLock(t, handoffPool(t, ps, WithLogger(nil)), WithLease(2*time.Second))
-		time.Sleep(time.Second)
-		fault(ps, l)
-		began := time.Now()
-		other := resultOf(t, func() error { return l.Unlock(bg) })
-		require.NoError(t, l.Unlock(bg), "a loss without proof")
-		require.NoError(t, <-other)
-		require.Less(t, time.Since(began), defaultNodeTimeout+50*time.Millisecond)
-	})
-}
-
-func TestASlowMinorityDelaysNoUnlock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 5)
-		p := handoffPool(t, ps)
-		warm(t, p)
-		far(ps[:2], 200*time.Millisecond)
-		for _, hold := range []time.Duration{time.Second, 0, 0, 100 * time.Millisecond} {
-			l := mustLock(t, p)
-			time.Sleep(hold)
-			began := time.Now()
-			require.NoError(t, l.Unlock(bg))
-			require.Zero(t, time.Since(began))
-		}
-	})
-}
-
-// A renewal sets missing keys again, so whatever follows it finds nothing wrong.
-func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
-	inBubbles(t, map[string]time.Duration{"answered before Unlock": time.Second, "under way at Unlock": 0}, func(t *testing.T, _ string, pause time.Duration) {
-		ps := newPeers(t, 3)
-		l := mustLock(t, handoffPool(t, ps, WithLogger(nil)))
-		time.Sleep(time.Second)
-		synctest.Wait() // no node is busy reading its clock, so the renewal leaves for all
-		deleteOn(ps[:2], l, "a")
-		far(ps[:1], 50*time.Millisecond)
-		ctx, cancel := context.WithTimeout(bg, time.Millisecond)
-		defer cancel()
-		require.ErrorIs(t, l.Extend(ctx), ErrNotExtended)
-		time.Sleep(pause)
-		require.Equal(t, pause == 0, l.Valid())
-		requireLost(t, l.Unlock(bg), LossTaken)
-	})
-}
-
-func TestUnlockCountsWhatAFailedRenewalRefilled(t *testing.T) {
-	inBubbles(t, map[string]bool{"the renewal failed": false, "a majority confirmed it": true}, func(t *testing.T, _ string, confirmed bool) {
-		ps := newPeers(t, 3)
-		l := mustLock(t, handoffPool(t, ps, WithLogger(nil)))
-		time.Sleep(time.Second)
-		deleteOn(ps[1:2], l, "a")
-		if !confirmed {
-			ps[0].Do(func() { ps[0].Errs["lock"] = "BUSY Redis is busy running a script" })
-		}
-		require.Equal(t, confirmed, l.Extend(bg) == nil)
-		synctest.Wait()
-		ps[0].Do(func() { clear(ps[0].Errs) })
-		deleteOn(ps[:1], l, "a")
-		if confirmed {
-			require.NoError(t, l.Unlock(bg), "they lacked it one after the other")
-		} else {
-			requireLost(t, l.Unlock(bg), LossTaken)
-		}
-	})
-}
 
 func TestTheTallyOfARelease(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -154,19 +27,4 @@ func TestTheTallyOfARelease(t *testing.T) {
 		require.Equal(t, c.lost, tally.isLost(c.n), name)
 		require.Equal(t, c.settled, tally.isSettled(c.n, c.pending, c.refilled), name)
 	}
-}
-
-// One node has the mark and one lacks the key. The third answers last.
-func TestALossIsARevocationOnlyIfRivalsStayOut(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
-		ps := newPeers(t, 3)
-		l := mustLock(t, testPool(t, ps, WithLogger(nil)))
-		time.Sleep(time.Second)
-		revokeOn(ps[:1], l, "a")
-		deleteOn(ps[1:2], l, "a")
-		lose(ps[2:], l, "a")
-		far(ps[2:], 50*time.Millisecond)
-		<-l.Lost()
-		requireLost(t, l.Err(), why)
-	})
 }

@@ -1,25 +1,20 @@
 package redlock
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/node"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
 func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		q := testPool(t, newPeers(t, 3)).quorum
+	synctest.Test(t, func(t *testing.T) {
+		q := testPool(t, locktest.NewPeers(t, 3)).quorum
 		terms, _, err := (&poolOptions{drift: clock.Drift{Factor: 0.01, Floor: 0}}).settings(nil)
 		require.NoError(t, err)
 		for _, c := range []struct {
@@ -48,83 +43,6 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 			<-r.done
 			require.Equal(t, c.want, r.verdict)
 			require.Equal(t, 2, a.holding(q.clock.Now(), everyNode), "late or not, they hold it")
-		}
-	})
-}
-
-func TestACallThatGivesUpBeforeItsTurnBlamesNoNode(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 100 * time.Millisecond })
-		}
-		ctx, cancel := context.WithTimeout(bg, 20*time.Millisecond)
-		defer cancel()
-		var wg sync.WaitGroup
-		var early atomic.Int64
-		for i := range 4 * node.MaxBatch {
-			wg.Go(func() {
-				_, err := p.TryLock(ctx, fmt.Sprint("r", i))
-				require.ErrorIs(t, err, context.DeadlineExceeded)
-				if !errors.Is(err, ErrNoQuorum) {
-					require.ErrorContains(t, err, "other calls of this process were before it")
-					early.Add(1)
-				}
-			})
-		}
-		wg.Wait()
-		require.Greater(t, early.Load(), int64(2*node.MaxBatch))
-		time.Sleep(4 * time.Second)
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestALocksNodeTimeoutIsAQuarterOfItsTTL(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps {
-			x.Freeze()
-		}
-		start := time.Now()
-		_, err := p.TryLock(bg, "a", WithTTL(400*time.Millisecond))
-		require.ErrorIs(t, err, ErrNoQuorum)
-		require.Equal(t, 100*time.Millisecond, time.Since(start), "not the pool's 250 ms")
-		for _, x := range ps {
-			x.Thaw()
-		}
-		time.Sleep(4 * time.Second)
-		require.Zero(t, leftovers(ps))
-	})
-}
-
-func TestHeldIsOnlyWhatTheDenialsProve(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		for _, c := range []struct {
-			held, down int
-			want, not  error
-		}{{3, 0, ErrHeld, ErrNoQuorum}, {3, 2, ErrHeld, ErrNoQuorum}, {2, 3, ErrNoQuorum, ErrHeld}, {1, 3, ErrNoQuorum, ErrHeld}, {0, 3, ErrNoQuorum, ErrHeld}} {
-			ps := newPeers(t, 5)
-			for _, x := range ps[:c.held] {
-				x.Keys["lock:a"] = peer.Value{S: "another's", Expires: time.Now().Add(time.Hour)}
-			}
-			for _, x := range ps[5-c.down:] {
-				x.Refusing = true
-			}
-			p := testPool(t, ps)
-			warmOthers(t, p)
-			_, err := p.TryLock(bg, "a")
-			require.ErrorIs(t, err, c.want, "%+v", c)
-			require.NotErrorIs(t, err, c.not, "%+v", c)
-			for _, x := range ps[c.held : 5-c.down] {
-				x.Freeze()
-			}
-			_, err = p.TryLock(bg, "a") // nothing but the denials until the node timeout
-			require.ErrorIs(t, err, c.want, "%+v", c)
-			require.NotErrorIs(t, err, c.not, "%+v", c)
 		}
 	})
 }
@@ -164,32 +82,6 @@ func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
 	}
 }
 
-// warmOthers connects the nodes whatever they say.
-func warmOthers(t *testing.T, p *Pool) {
-	t.Helper()
-	_, _ = p.TryLock(bg, "another", WithLease(time.Second))
-	synctest.Wait()
-}
-
-func TestARefillIsNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := newPeers(t, 3)
-		p := testPool(t, ps, WithTTL(9*time.Second))
-		l := mustLock(t, p)
-		time.Sleep(time.Second)
-		until := l.ValidUntil()
-		ps[1].Freeze()
-		dropKeys(ps[2])
-		for ps[2].Owner("lock:a") == "" {
-			time.Sleep(time.Millisecond)
-		}
-		synctest.Wait()
-		require.Equal(t, until, l.ValidUntil(), "one node confirms, one was given the key back, one is silent")
-		time.Sleep(2 * time.Second)
-		require.True(t, l.ValidUntil().After(until), "at the next renewal it has a vote again")
-	})
-}
-
 func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
 	a := newAcquisition(&request{settings: settings{}}, "token", 1)
 	a.noteSent(0) // two renewals leave; the first finds a rival, the second finds the key gone and sets it
@@ -209,35 +101,6 @@ func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
 	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 50, Boot: 50}, false)
 	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 20, Boot: 20}, false)
 	require.Equal(t, clock.Instant{Mono: 50, Boot: 50}, a.grants[0].confirmedAt)
-}
-
-func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		for _, n := range []int{1, 2, 3, 4, 5} {
-			need := majorityOf(n)
-			// won by the fastest need nodes
-			ps := newPeers(t, n)
-			p := testPool(t, ps)
-			warm(t, p)
-			for i, x := range ps {
-				x.Do(func() { x.Delay = time.Duration(i+1) * time.Millisecond })
-			}
-			start := time.Now()
-			l := mustLock(t, p)
-			require.Equal(t, time.Duration(need)*time.Millisecond, time.Since(start), "%d nodes", n)
-			require.NoError(t, l.Unlock(bg))
-			time.Sleep(time.Second)
-
-			// out of reach once n-need+1 have denied
-			for _, x := range ps {
-				x.Do(func() { x.Keys["lock:a"] = peer.Value{S: "another's"} })
-			}
-			start = time.Now()
-			_, err := p.TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrHeld)
-			require.Equal(t, time.Duration(n-need+1)*time.Millisecond, time.Since(start), "%d nodes", n)
-		}
-	})
 }
 
 func everyNode(int) bool { return true }

@@ -1,0 +1,167 @@
+package locktest
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// cutOffInItsTry has a pool take the keys of a string without learning of it. It gives them back once reconnect is called.
+func cutOffInItsTry(t *testing.T, ps []*peer.Faulty, text string) (reconnect func()) {
+	t.Helper()
+	var links []*peer.Faulty // to the same servers, with faults of their own
+	for i, x := range ps {
+		link := NewPeer(t, i)
+		link.Server = x.Server
+		links = append(links, link)
+	}
+	p := testPool(t, links, WithLogger(nil))
+	require.NoError(t, unlocked(p.TryLock(bg, "to connect")))
+	time.Sleep(time.Millisecond)
+	for _, x := range links {
+		x.Do(func() { x.Lag, x.Refusing = 400*time.Millisecond, true })
+	}
+	require.ErrorIs(t, unlocked(p.Adopt(bg, text)), ErrNoQuorum)
+	time.Sleep(time.Second)
+	return func() {
+		for _, x := range links {
+			x.Do(func() { x.Lag, x.Refusing = 0, false })
+		}
+		time.Sleep(2 * time.Second)
+	}
+}
+
+func mustHandOff(t *testing.T, l *Lock, limit time.Duration) string {
+	t.Helper()
+	text, err := l.Handoff(bg, limit)
+	require.NoError(t, err)
+	return text
+}
+
+func TestAStringIsNotSpentWhileATryIsOpen(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps)
+		text := mustHandOff(t, mustLock(t, p), time.Minute)
+		reconnect := cutOffInItsTry(t, ps, text)
+		require.ErrorIs(t, unlocked(p.Adopt(bg, text)), ErrHeld)
+		reconnect()
+		require.NoError(t, unlocked(p.Adopt(bg, text)))
+		time.Sleep(time.Millisecond)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestAFailedTryGivesAStringNoMoreTime(t *testing.T) {
+	inBubbles(t, map[string]time.Duration{"back before the limit": 0, "back after it": 5 * time.Second}, func(t *testing.T, _ string, away time.Duration) {
+		ps := NewPeers(t, 3)
+		giver := testPool(t, ps)
+		text := mustHandOff(t, mustLock(t, giver), 5*time.Second)
+		require.NoError(t, giver.Close())
+		reconnect := cutOffInItsTry(t, ps, text)
+		time.Sleep(away)
+		reconnect()
+		time.Sleep(2 * time.Second)
+		require.ErrorIs(t, unlocked(testPool(t, ps).Adopt(bg, text)), ErrHandoffSpent)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestAUsedStringIsSpentAtOnceWhoeverHasTheResource(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := testPool(t, NewPeers(t, 3))
+		text := mustHandOff(t, mustLock(t, p), time.Minute)
+		l, err := p.Adopt(bg, text)
+		require.NoError(t, err)
+		for range 3 {
+			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
+			defer cancel()
+			require.ErrorIs(t, unlocked(p.Adopt(ctx, text)), ErrHandoffSpent)
+			require.NoError(t, l.Unlock(bg))
+			l = mustLock(t, p)
+		}
+	})
+}
+
+// Older clients do not record their tries, so any new token of theirs may be one.
+func TestAdoptWaitsOutWhatMayBeTheTryOfAnOlderClient(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps)
+		text := mustHandOff(t, mustLock(t, p), time.Minute)
+		time.Sleep(time.Millisecond)
+		kept := ps[0].Owner("lock:a")
+		set := func(value string) {
+			for _, x := range ps {
+				x.Do(func() { x.Keys["lock:a"] = peer.Value{S: value, Expires: x.Now().Add(defaultTTL)} })
+			}
+		}
+		older := func() { set("Jk3tN0p8RsyVdQ2aLxFh7w " + strconv.FormatInt(time.Now().UnixMilli(), 10)) }
+		older()
+		time.AfterFunc(500*time.Millisecond, func() { set(kept) })
+		require.NoError(t, unlocked(p.Adopt(bg, text)))
+
+		older()
+		result := resultOf(t, func() error { return unlocked(p.Adopt(bg, text)) })
+		for range 30 { // they lock the resource again and again
+			time.Sleep(100 * time.Millisecond)
+			older()
+		}
+		require.ErrorIs(t, <-result, ErrHandoffSpent)
+	})
+}
+
+func TestEveryLimitHoldsThroughAHandoff(t *testing.T) {
+	const life = 20 * time.Second
+	inBubbles(t, map[string]LockOption{"limit": nil, "lease": WithLease(life), "max hold": WithMaxHold(life)}, func(t *testing.T, _ string, opt LockOption) {
+		for _, fault := range []string{"a node is down", "the giver closes"} {
+			ps := NewPeers(t, 3)
+			giver, other := testPool(t, ps, WithLogger(nil)), testPool(t, ps, WithLogger(nil))
+			if fault == "a node is down" {
+				ps[0].Refuse()
+			}
+			l, limit := mustLock(t, giver, opt), time.Hour
+			if opt == nil {
+				limit = life / 2
+			}
+			time.Sleep(life / 2)
+			text := mustHandOff(t, l, limit)
+			time.Sleep(life/2 - time.Second)
+			if fault == "the giver closes" {
+				require.NoError(t, giver.Close())
+			}
+			require.ErrorIs(t, unlocked(other.TryLock(bg, "a")), ErrHeld, fault)
+			time.Sleep(time.Second + 10*time.Millisecond)
+			require.ErrorIs(t, unlocked(other.Adopt(bg, text)), ErrHandoffSpent, fault)
+			require.NoError(t, unlocked(other.TryLock(bg, "a")), fault)
+		}
+	})
+}
+
+func TestALostLockIsNotHandedOver(t *testing.T) {
+	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+		for _, after := range []time.Duration{0, 15 * time.Millisecond} { // before the first round trip of Handoff, and before the second
+			ps := NewPeers(t, 3)
+			far(ps, 10*time.Millisecond)
+			p := testPool(t, ps, WithLogger(nil))
+			requireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
+				l := FromContext(ctx)
+				time.Sleep(time.Second)
+				time.AfterFunc(after, func() { lose(ps, l, "a") })
+				_, err := l.Handoff(ctx, time.Minute)
+				requireLost(t, err, why)
+				if after == 0 {
+					requireLost(t, l.Err(), why)
+				}
+				return nil
+			}), why)
+			require.EqualValues(t, 1, p.Stats().Lost)
+			require.Zero(t, p.Stats().Released)
+		}
+	})
+}

@@ -1,0 +1,331 @@
+package locktest
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// dialedBy has a pool's clients dial in their own way.
+func dialedBy(t *testing.T, ps []*peer.Faulty, opts func(i int) redis.Options, more ...Option) *Pool {
+	t.Helper()
+	var clients []*redis.Client
+	for i, x := range ps {
+		o := opts(i)
+		o.Addr = x.Name
+		if o.Dialer == nil {
+			o.Dialer = x.Dial
+		}
+		c := redis.NewClient(&o)
+		t.Cleanup(func() { _ = c.Close() })
+		clients = append(clients, c)
+	}
+	p, err := New(clients, more...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = p.Close() })
+	return p
+}
+
+// slowDialer takes its time, as TCP, TLS and name servers do at a distance.
+func slowDialer(x *peer.Faulty, d time.Duration) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		select {
+		case <-time.After(d):
+			return x.Dial(ctx, network, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func TestTheFirstTryLockWaitsForConnectionsThatTakeTheirTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		away    time.Duration // there and back
+		options func(x *peer.Faulty) redis.Options
+	}{
+		"nodes 160 ms away": {160 * time.Millisecond, func(x *peer.Faulty) redis.Options {
+			return redis.Options{Dialer: slowDialer(x, 160*time.Millisecond)}
+		}},
+		"TLS at 100 ms": {100 * time.Millisecond, func(x *peer.Faulty) redis.Options {
+			return redis.Options{Dialer: slowDialer(x, 300*time.Millisecond)}
+		}},
+		"a name whose first address is dead": {0, func(x *peer.Faulty) redis.Options {
+			return redis.Options{Dialer: slowDialer(x, 2500*time.Millisecond)}
+		}},
+		"credentials that take half a second": {0, func(*peer.Faulty) redis.Options {
+			return redis.Options{CredentialsProviderContext: func(ctx context.Context) (string, string, error) {
+				time.Sleep(time.Second / 2)
+				return "joe", "secret", ctx.Err()
+			}}
+		}},
+		"credentials of the older kind": {0, func(*peer.Faulty) redis.Options {
+			return redis.Options{CredentialsProvider: func() (string, string) {
+				time.Sleep(time.Second / 2)
+				return "joe", "secret"
+			}}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				far(ps, c.away)
+				p := dialedBy(t, ps, func(i int) redis.Options { return c.options(ps[i]) })
+				for range 3 {
+					l, err := p.TryLock(bg, "a")
+					require.NoError(t, err)
+					require.NoError(t, l.Unlock(bg))
+				}
+				for _, n := range p.Stats().Nodes {
+					require.Zero(t, n.Timeouts)
+					require.Zero(t, n.Reconnects)
+				}
+			})
+		})
+	}
+}
+
+func TestAMinorityThatHangsInConnectingHoldsUpNobody(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		markFounded(t, ps, nil)
+		p := dialedBy(t, ps, func(i int) redis.Options {
+			if i < 2 {
+				return redis.Options{Dialer: slowDialer(ps[i], time.Hour)}
+			}
+			return redis.Options{}
+		})
+		start := time.Now()
+		for range 100 {
+			require.NoError(t, mustLock(t, p).Unlock(bg))
+		}
+		require.Less(t, time.Since(start), 10*time.Millisecond)
+	})
+}
+
+func TestAMajorityThatHangsInConnectingEndsWithTheDialTimeoutOrTheCtx(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := dialedBy(t, ps, func(i int) redis.Options {
+			return redis.Options{Dialer: slowDialer(ps[i], time.Hour), DialTimeout: 3 * time.Second}
+		})
+		start := time.Now()
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		_, err := p.TryLock(ctx, "a")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, time.Second, time.Since(start))
+		_, err = p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.InDelta(t, 3, time.Since(start).Seconds(), 0.3)
+		start = time.Now()
+		_, err = p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.Zero(t, time.Since(start), "known by now")
+	})
+}
+
+func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps[:3] {
+			x.Refuse()
+		}
+		p := dialedBy(t, ps, func(i int) redis.Options {
+			if i == 4 {
+				return redis.Options{Dialer: slowDialer(ps[i], time.Hour)}
+			}
+			return redis.Options{}
+		})
+		start := time.Now()
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.LessOrEqual(t, time.Since(start), 250*time.Millisecond)
+	})
+}
+
+// However long the dial timeout, a node is back soon after the network is: what was sent before that may be lost.
+func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := dialedBy(t, ps, func(int) redis.Options { return redis.Options{DialTimeout: time.Hour} })
+		warm(t, p)
+		for _, x := range ps {
+			x.SetBlackHole(true)
+		}
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		time.Sleep(20 * time.Second)
+		for _, x := range ps {
+			x.SetBlackHole(false)
+		}
+		time.Sleep(300 * time.Millisecond)
+		_, err = p.TryLock(bg, "b")
+		require.NoError(t, err)
+	})
+}
+
+// A dialer that ignores its ctx is not called again and again.
+func TestDialersThatHangDoNotPileUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var calls atomic.Int32
+		hang := make(chan struct{})
+		p := dialedBy(t, ps, func(int) redis.Options {
+			return redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+				calls.Add(1)
+				<-hang
+				return nil, errors.New("at last")
+			}}
+		})
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 6, calls.Load())
+		start := time.Now()
+		require.NoError(t, p.Close())
+		require.LessOrEqual(t, time.Since(start), time.Second)
+		close(hang)
+	})
+}
+
+func TestANodeThatRefusesWhileADialHangsIsAskedOnceInANodeTimeout(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var calls atomic.Int32
+		p := dialedBy(t, NewPeers(t, 1), func(int) redis.Options {
+			return redis.Options{Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				if calls.Add(1) == 1 {
+					<-ctx.Done()
+				}
+				return nil, errors.New("connection refused")
+			}}
+		})
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.LessOrEqual(t, calls.Load(), int32(5*time.Second/(250*time.Millisecond)+2))
+	})
+}
+
+// tunnel is a connection that knows no deadlines. Where it refuses them, as one of SSH does, closing it ends nothing that hangs in it.
+type tunnel struct {
+	net.Conn
+	refuses error     // what it says to a deadline
+	closed  *sync.Map // connections that the other end is still to close
+}
+
+func (t tunnel) SetDeadline(time.Time) error      { return t.refuses }
+func (t tunnel) SetReadDeadline(time.Time) error  { return t.refuses }
+func (t tunnel) SetWriteDeadline(time.Time) error { return t.refuses }
+
+func (t tunnel) Close() error {
+	if t.refuses == nil {
+		return t.Conn.Close()
+	}
+	t.closed.Store(t.Conn, true)
+	return nil
+}
+
+func TestConnectionsWithoutDeadlinesWorkAndHangForANodeTimeoutAtMost(t *testing.T) {
+	for name, refuses := range map[string]error{"they refuse them": errors.New("deadline not supported"), "they ignore them": nil} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 3)
+				var closed sync.Map
+				defer closed.Range(func(c, _ any) bool { return c.(net.Conn).Close() == nil })
+				p := dialedBy(t, ps, func(i int) redis.Options {
+					return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+						nc, err := ps[i].Dial(ctx, network, addr)
+						return tunnel{nc, refuses, &closed}, err
+					}}
+				})
+				l := mustLock(t, p)
+				require.NoError(t, l.Extend(bg))
+				for _, x := range ps {
+					x.SetBlackHole(true)
+				}
+				start := time.Now()
+				_, err := p.TryLock(bg, "b")
+				require.ErrorIs(t, err, ErrNoQuorum)
+				require.Equal(t, 250*time.Millisecond, time.Since(start))
+				for _, x := range ps {
+					x.SetBlackHole(false)
+				}
+				time.Sleep(4 * time.Second) // nothing is to be undone any more
+				_, err = p.TryLock(bg, "c")
+				require.NoError(t, err)
+				require.NoError(t, l.Err())
+				start = time.Now()
+				require.NoError(t, p.Close())
+				require.Less(t, time.Since(start), 10*time.Millisecond)
+			})
+		})
+	}
+}
+
+// counted is a connection that refuses deadlines, and is counted until it is closed.
+type counted struct {
+	net.Conn
+	open *atomic.Int64
+	once *sync.Once
+}
+
+func (c counted) SetReadDeadline(time.Time) error { return errors.New("deadline not supported") }
+
+func (c counted) Close() error {
+	c.once.Do(func() { c.open.Add(-1) })
+	return c.Conn.Close()
+}
+
+func TestTunnelsThatTakeNothingAnyMoreDoNotPileUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var open atomic.Int64
+		p := dialedBy(t, NewPeers(t, 1), func(int) redis.Options {
+			return redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+				near, _ := net.Pipe() // nobody reads
+				open.Add(1)
+				return counted{near, &open, new(sync.Once)}, nil
+			}}
+		}, WithLogger(nil))
+		_, err := p.TryLock(bg, "a")
+		require.Error(t, err)
+		time.Sleep(20 * time.Second)
+		require.LessOrEqual(t, open.Load(), int64(4)) // each closes one while it makes the next
+	})
+}
+
+func TestANodeThatAnswersSlowlyButInTimeKeepsItsConnection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps, WithNodeTimeout(7*time.Second))
+		mustLock(t, p)
+		far(ps, 5500*time.Millisecond)
+		for range 3 {
+			l, err := p.TryLock(bg, "b")
+			require.NoError(t, err)
+			require.NoError(t, l.Unlock(bg))
+		}
+		require.Zero(t, p.Stats().Nodes[0].Reconnects)
+	})
+}
+
+func TestNobodyWaitsForNodesThatCannotVoteSoon(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		lockAndUnlock(t, guarded(t, ps), "a")
+		ps[0].Reboot(false) // no vote for half a minute
+		ps[1].Refuse()
+		start := time.Now()
+		_, err := guarded(t, ps).TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorContains(t, err, "no vote for another")
+		require.Less(t, time.Since(start), 100*time.Millisecond)
+	})
+}

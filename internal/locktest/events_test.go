@@ -1,0 +1,216 @@
+package locktest
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// acquiring are the calls that end in acquired or gave_up. The lock is given back at once.
+var acquiring = map[string]func(ctx context.Context, p *Pool) error{
+	"Lock":         func(ctx context.Context, p *Pool) error { return unlocked(p.Lock(ctx, "a")) },
+	"TryLock":      func(ctx context.Context, p *Pool) error { return unlocked(p.TryLock(ctx, "a")) },
+	"MultiLock":    func(ctx context.Context, p *Pool) error { return unlocked(p.MultiLock(ctx, []string{"a", "b"})) },
+	"TryMultiLock": func(ctx context.Context, p *Pool) error { return unlocked(p.TryMultiLock(ctx, []string{"a", "b"})) },
+	"RLock":        func(ctx context.Context, p *Pool) error { return unlocked(p.RLock(ctx, "a")) },
+	"TryRLock":     func(ctx context.Context, p *Pool) error { return unlocked(p.TryRLock(ctx, "a")) },
+	"Do":           func(ctx context.Context, p *Pool) error { return p.Do(ctx, "a", nothing) },
+	"Lead":         func(ctx context.Context, p *Pool) error { return p.Lead(ctx, "a", nothing) },
+}
+
+func nothing(context.Context) error { return nil }
+
+// ending returns the one event in which a call ended since the last look.
+func (r *recorder) ending(t *testing.T) Event {
+	t.Helper()
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := append(r.events["acquired"], r.events["gave_up"]...)
+	clear(r.events)
+	require.Len(t, all, 1)
+	return all[0]
+}
+
+type testKey struct{}
+
+func TestEachCallThatAcquiresEndsInOneEventWithItsCtx(t *testing.T) {
+	for name, call := range acquiring {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 3)
+				var r recorder
+				p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
+				ctx, cancel := context.WithTimeout(context.WithValue(bg, testKey{}, name), time.Second)
+				defer cancel()
+				require.NoError(t, call(ctx, p))
+				e := r.ending(t)
+				require.Equal(t, "acquired", e.Name)
+				require.NotNil(t, e.Context)
+				require.Equal(t, name, e.Context.Value(testKey{}))
+
+				mustLock(t, rival)
+				start := time.Now()
+				err := call(ctx, p)
+				require.ErrorIs(t, err, ErrHeld)
+				e = r.ending(t)
+				require.Equal(t, "gave_up", e.Name)
+				require.Equal(t, name, e.Context.Value(testKey{}))
+				require.Equal(t, err.Error(), e.Err.Error())
+				require.Equal(t, "rival", e.Holder.Label)
+				require.Equal(t, time.Since(start), e.Wait)
+			})
+		})
+	}
+}
+
+func TestACallThatNeverGotItsTurnEndsInOneEvent(t *testing.T) {
+	for name, c := range map[string]struct {
+		want error
+		end  func(p *Pool, ps []*peer.Faulty, cancel func())
+	}{
+		"the ctx is cancelled": {context.Canceled, func(_ *Pool, _ []*peer.Faulty, cancel func()) { cancel() }},
+		"the pool is closed":   {ErrClosed, func(p *Pool, _ []*peer.Faulty, _ func()) { _ = p.Close() }},
+		"the nodes fall silent": {ErrNoQuorum, func(_ *Pool, ps []*peer.Faulty, cancel func()) {
+			for _, x := range ps {
+				x.Freeze()
+			}
+			time.Sleep(time.Minute) // the rival's lock may have run out by now, but nobody can know
+			cancel()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 3)
+				var r recorder
+				p := testPool(t, ps, WithObserver(r.observer()))
+				mustLock(t, testPool(t, ps))
+				ctx, cancel := context.WithCancel(bg)
+				defer cancel()
+				failed := make(chan error)
+				go func() { failed <- unlocked(p.Lock(ctx, "a")) }()
+				time.Sleep(time.Second)
+				require.Empty(t, r.of("gave_up"))
+				go c.end(p, ps, cancel)
+				require.ErrorIs(t, <-failed, c.want)
+				e := r.ending(t)
+				require.ErrorIs(t, e.Err, c.want)
+				require.GreaterOrEqual(t, e.Wait, time.Second)
+			})
+		})
+	}
+}
+
+func TestACallThatIsTurnedAwayEndsInOneEvent(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var r recorder
+		p := testPool(t, ps, WithObserver(r.observer()), WithMaxWaiters(1))
+		held := mustLock(t, p)
+		require.Equal(t, "acquired", r.ending(t).Name)
+
+		// 1. It would wait for itself.
+		require.ErrorIs(t, unlocked(p.Lock(held.Context(), "a")), ErrWithin)
+		require.ErrorIs(t, r.ending(t).Err, ErrWithin)
+
+		// 2. Its ctx has ended.
+		ended, cancel := context.WithCancel(bg)
+		cancel()
+		require.ErrorIs(t, unlocked(p.Lock(ended, "a")), context.Canceled)
+		require.ErrorIs(t, r.ending(t).Err, context.Canceled)
+
+		// 3. Another call waits already.
+		waits := make(chan error)
+		go func() { waits <- unlocked(p.Lock(bg, "a")) }()
+		synctest.Wait()
+		require.ErrorIs(t, unlocked(p.Lock(bg, "a")), ErrTooManyWaiters)
+		require.ErrorIs(t, r.ending(t).Err, ErrTooManyWaiters)
+
+		require.NoError(t, held.Unlock(bg))
+		require.NoError(t, <-waits)
+		require.Equal(t, "acquired", r.ending(t).Name)
+	})
+}
+
+func TestEachHandleOfOneLockHasItsEvent(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var r recorder
+		p := testPool(t, ps, WithObserver(r.observer()))
+
+		// 1. Nested handles.
+		outer := mustLock(t, p)
+		require.Equal(t, "acquired", r.ending(t).Name)
+		inner, err := p.Lock(outer.Context(), "a", WithNested())
+		require.NoError(t, err)
+		e := r.ending(t)
+		require.Equal(t, "acquired", e.Name)
+		require.Same(t, outer, FromContext(e.Context))
+
+		// 2. Readers that wait together.
+		read := make(chan error)
+		for range 3 {
+			go func() { read <- unlocked(p.RLock(bg, "a")) }()
+		}
+		synctest.Wait()
+		require.NoError(t, inner.Unlock(bg))
+		require.NoError(t, outer.Unlock(bg))
+		for range 3 {
+			require.NoError(t, <-read)
+		}
+		synctest.Wait()
+		require.Len(t, r.of("acquired"), 3)
+		require.Empty(t, r.of("gave_up"))
+		require.EqualValues(t, 5, p.Stats().Acquired)
+	})
+}
+
+func TestAdoptEndsInOneEvent(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var r recorder
+		giver, p := testPool(t, ps), testPool(t, ps, WithObserver(r.observer()))
+		handoff, err := mustLock(t, giver).Handoff(bg, time.Minute)
+		require.NoError(t, err)
+		require.NoError(t, unlocked(p.Adopt(bg, handoff)))
+		require.Equal(t, "acquired", r.ending(t).Name)
+		require.ErrorIs(t, unlocked(p.Adopt(bg, handoff)), ErrHandoffSpent)
+		require.ErrorIs(t, r.ending(t).Err, ErrHandoffSpent)
+	})
+}
+
+func TestALockThatWasWaitedForSaysWhoHadIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var r recorder
+		p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
+		held := mustLock(t, rival)
+		time.AfterFunc(3*time.Second, func() { _ = held.Unlock(bg) })
+		mustLock(t, p)
+		e := r.ending(t)
+		require.NotNil(t, e.Holder)
+		require.Equal(t, "rival", e.Holder.Label)
+		require.InDelta(t, 3, e.Wait.Seconds(), 0.1)
+	})
+}
+
+func TestStatsCountTheLocksThatANodeLacks(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps)
+		mustLock(t, p)
+		time.Sleep(time.Second)
+		require.Zero(t, p.Stats().Degraded)
+		ps[0].Freeze()
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, p.Stats().Degraded)
+		ps[0].Thaw()
+		time.Sleep(time.Minute)
+		require.Zero(t, p.Stats().Degraded)
+	})
+}

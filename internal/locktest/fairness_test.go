@@ -1,0 +1,316 @@
+package locktest
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// queueUp puts a process that is gone, or frozen, in front of everybody else who wants "a".
+func queueUp(ps []*peer.Faulty, name string) {
+	for _, x := range ps {
+		x.Do(func() {
+			x.Queues["lock:redlock:queue:lock:a"] = &peer.Queue{Since: map[string]string{name: "0000000000000001"}, Expires: x.Now().Add(time.Minute)}
+		})
+	}
+}
+
+func TestFairWaitersAreServedInTheOrderInWhichTheyCame(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
+		for _, p := range pools {
+			warm(t, p)
+		}
+		l := mustLock(t, pools[0])
+		const n = 30
+		order := make(chan int, n)
+		for i := range n {
+			go func() {
+				l, err := pools[(i*i+i/7)%3].Lock(bg, "a", WithFair())
+				require.NoError(t, err)
+				order <- i
+				time.Sleep(time.Millisecond)
+				require.NoError(t, l.Unlock(bg))
+			}()
+			time.Sleep(5 * time.Millisecond)
+		}
+		before := counts(ps, "acquire")
+		require.NoError(t, l.Unlock(bg))
+		var got []int
+		for range n {
+			got = append(got, <-order)
+		}
+		require.True(t, slices.IsSorted(got), "%v", got)
+		time.Sleep(time.Second)
+		require.LessOrEqual(t, counts(ps, "acquire")-before, n*5*3/2, "only the first asks")
+		synctest.Wait()
+		require.Zero(t, places(ps))
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+// A process that waited was killed, or froze: a connection of its own still listens.
+func TestAWaiterThatIsGoneCostsMillisecondsAndAFrozenOneAPoll(t *testing.T) {
+	for _, frozen := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			slowly(ps)
+			p, next := testPool(t, ps), testPool(t, ps)
+			warm(t, next)
+			l := mustLock(t, p)
+			queueUp(ps, "@gone")
+			limit := 10 * time.Millisecond
+			if frozen {
+				limit = onePoll + 10*time.Millisecond
+				for _, x := range ps {
+					x.Do(func() {
+						x.Subscribers["lock:redlock:turn:@gone"] = map[*peer.Session]bool{{Push: func([]byte) {}}: true}
+					})
+				}
+			}
+			require.Less(t, waitsFor(t, l, next, never, WithFair()), limit, "frozen: %v", frozen)
+			synctest.Wait()
+			require.Zero(t, places(ps))
+		})
+	}
+}
+
+func TestAFairWaiterThatGivesUpLeavesTheQueues(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		l := mustLock(t, p)
+		synctest.Wait() // a lock is there before all have answered
+		ctx, cancel := context.WithCancel(bg)
+		ended := make(chan error)
+		go func() { _, err := other.Lock(ctx, "a", WithFair()); ended <- err }()
+		time.Sleep(100 * time.Millisecond)
+		next := make(chan *Lock)
+		go func() { l, err := p.Lock(bg, "a", WithFair(), never); require.NoError(t, err); next <- l }()
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, 2*5, places(ps))
+		cancel()
+		require.ErrorIs(t, <-ended, context.Canceled)
+		synctest.Wait()
+		require.Equal(t, 1*5, places(ps))
+		require.Less(t, func() time.Duration {
+			start := time.Now()
+			require.NoError(t, l.Unlock(bg))
+			l = <-next
+			return time.Since(start)
+		}(), 10*time.Millisecond)
+		require.NoError(t, l.Unlock(bg))
+		synctest.Wait()
+		require.Zero(t, places(ps))
+	})
+}
+
+// The order is on a majority: nodes that are away, restarted or differ do not decide it.
+func TestFairQueuesSurviveNodesThatForgetThem(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, p, other := slowPools(t)
+		warm(t, other)
+		l := mustLock(t, p)
+		order := make(chan int, 2)
+		for i := range 2 {
+			go func() {
+				l, err := []*Pool{other, p}[i].Lock(bg, "a", WithFair())
+				require.NoError(t, err)
+				order <- i
+				require.NoError(t, l.Unlock(bg))
+			}()
+			time.Sleep(10 * time.Millisecond)
+		}
+		ps[0].Refuse()
+		for _, x := range ps[1:3] {
+			x.Do(func() { clear(x.Queues) })
+		}
+		time.Sleep(2 * time.Second)
+		require.NoError(t, l.Unlock(bg))
+		require.Equal(t, 0, <-order)
+		require.Equal(t, 1, <-order)
+	})
+}
+
+// Nobody has to let others go first who is behind them anyway.
+func TestFairCallersOfSeveralProcessesDoNotPause(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		var all [9]int
+		var wg sync.WaitGroup
+		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
+		for i := range all {
+			warm(t, pools[i%3])
+			wg.Go(func() { all[i], _ = loop(t, ctx, pools[i%3], 0, WithFair()) })
+		}
+		wg.Wait()
+		sum := 0
+		for _, n := range all {
+			sum += n
+		}
+		require.Greater(t, sum, 3000, "a handover takes well below a millisecond")
+		require.Less(t, slices.Max(all[:])-slices.Min(all[:]), sum/9/10)
+	})
+}
+
+// Two callers of which each is the first on two of four nodes would keep each other out.
+func TestAFairCallThatTooFewNodesKnowKeepsNobodyOut(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, away := NewPeers(t, 4), NewPeers(t, 4)
+		slowly(ps)
+		p, cutOff := testPool(t, ps), testPool(t, append(ps[:2:2], away[2:]...))
+		warm(t, p)
+		warm(t, cutOff)
+		away[2].Refuse()
+		away[3].Refuse()
+		ctx, cancel := context.WithCancel(bg)
+		ended := make(chan error, 1)
+		go func() { _, err := cutOff.Lock(ctx, "a", WithFair()); ended <- err }()
+		time.Sleep(5 * time.Second)
+		slow := 0
+		bounded, release := context.WithTimeout(bg, time.Minute)
+		defer release()
+		for range 50 {
+			start := time.Now()
+			l, err := p.Lock(bounded, "a", WithFair(), never)
+			require.NoError(t, err)
+			require.NoError(t, l.Unlock(bg))
+			if time.Since(start) > 10*time.Millisecond {
+				slow++
+			}
+			require.Less(t, time.Since(start), 50*time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.Less(t, slow, 5, "while it tries again")
+		cancel()
+		require.ErrorIs(t, <-ended, ErrNoQuorum)
+		synctest.Wait()
+		require.Zero(t, places(ps))
+	})
+}
+
+// All nodes are well, and somebody has the lock.
+func TestAFairCallThatGivesUpSaysThatItIsHeld(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, p, other := slowPools(t)
+		warm(t, p)
+		l, err := other.Lock(bg, "a", WithFair())
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		_, err = p.Lock(ctx, "a", WithFair())
+		require.NoError(t, l.Unlock(bg))
+		require.ErrorIs(t, err, ErrHeld)
+		require.Zero(t, p.Stats().NoQuorum)
+	})
+}
+
+// A place in the queues is by the nodes' clocks, from the first call on.
+func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
+	for name, ahead := range map[string]func(ps []*peer.Faulty, p *Pool){
+		"at its first call": func(ps []*peer.Faulty, _ *Pool) {
+			for _, x := range ps {
+				x.Step(-10 * time.Minute) // so that ours is ahead
+			}
+		},
+		"after a pause of the machine": func(ps []*peer.Faulty, p *Pool) {
+			warm(t, p)
+			time.Sleep(2 * time.Second)
+			ourPause(ps, 10*time.Minute)
+			time.Sleep(1010 * time.Millisecond) // a reading shows it
+			l, err := p.Lock(bg, "b", WithFair())
+			if err == nil {
+				require.NoError(t, l.Unlock(bg))
+			}
+			time.Sleep(guardOver)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				p := guarded(t, ps)
+				ahead(ps, p)
+				holder := testPool(t, ps, WithRestartGuard(guard), WithFailover(0))
+				l := mustLock(t, holder)
+				order := make(chan string, 2)
+				for _, each := range []struct {
+					name string
+					p    *Pool
+				}{{"first", p}, {"second", holder}} {
+					go func() {
+						l, err := each.p.Lock(bg, "a", WithFair())
+						require.NoError(t, err)
+						order <- each.name
+						require.NoError(t, l.Unlock(bg))
+					}()
+					time.Sleep(100 * time.Millisecond)
+				}
+				require.NoError(t, l.Unlock(bg))
+				require.Equal(t, "first", <-order)
+				require.Equal(t, "second", <-order)
+			})
+		})
+	}
+}
+
+// If that ran out, whoever asks first would be next, and those who have been told nothing would ask after a second.
+func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 1)
+		slowly(ps)
+		p, set, other, late := testPool(t, ps), testPool(t, ps), testPool(t, ps), testPool(t, ps)
+		warm(t, other)
+		warm(t, late)
+		a := mustLock(t, p)
+		_, err := p.Lock(bg, "b")
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(bg)
+		ended := make(chan error, 2)
+		go func() { _, err := set.MultiLock(ctx, []string{"a", "b"}, WithFair()); ended <- err }()
+		time.Sleep(100 * time.Millisecond)
+		time.AfterFunc(1050*time.Millisecond, func() { _, err := late.Lock(ctx, "a", WithFair()); ended <- err })
+		took := waitsFor(t, a, other, never, WithFair())
+		require.Greater(t, took, 90*time.Millisecond)
+		require.Less(t, took, 110*time.Millisecond)
+		cancel()
+		<-ended
+		<-ended
+	})
+}
+
+// Some nodes had granted what it wants, and it gave that back: there, too, it is told when the others are free.
+func TestAMultiLockWaitsOnAllNodesForWhatWasInItsWay(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 4)
+		slowly(ps)
+		p := testPool(t, ps)
+		for _, x := range ps[:2] {
+			x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(time.Minute)} })
+		}
+		ctx, cancel := context.WithTimeout(bg, 5*time.Second)
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() { _, err := p.MultiLock(ctx, []string{"a", "b"}); ended <- err }()
+		time.Sleep(100 * time.Millisecond)
+		for _, x := range ps {
+			x.Do(func() {
+				b, _ := x.Get("lock:b")
+				require.Equal(t, 1, x.Waiting()+strings.Count(b.S, "@"), "it is in the queue, or is offered the key")
+			})
+		}
+		require.ErrorIs(t, <-ended, ErrHeld)
+	})
+}

@@ -1,0 +1,182 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAnIdlePoolFallsSilentAndTheFirstLockAfterThatIsHad(t *testing.T) {
+	for name, c := range map[string]struct {
+		away time.Duration
+		opts []Option
+	}{
+		"near":            {0, nil},
+		"160 ms away":     {160 * time.Millisecond, nil},
+		"without a guard": {0, []Option{WithRestartGuard(0)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				far(ps, c.away)
+				p, rival := testPool(t, ps, c.opts...), testPool(t, ps, c.opts...)
+				l := mustLock(t, p)
+				ctx, cancel := context.WithTimeout(bg, time.Second)
+				defer cancel()
+				_, err := rival.Lock(ctx, "a") // it also subscribes
+				require.ErrorIs(t, err, ErrHeld)
+				time.Sleep(10 * time.Minute)
+				require.True(t, l.Valid(), "a pool that holds a lock is not idle")
+				_ = l.Unlock(bg) // at a distance its answer may be late
+				for range 3 {
+					time.Sleep(restAfter + 10*time.Second)
+					require.Zero(t, connections(ps))
+					before := commands(ps)
+					time.Sleep(24 * time.Hour)
+					require.Equal(t, before, commands(ps))
+
+					start := time.Now()
+					l, err := p.TryLock(bg, "a")
+					require.NoError(t, err)
+					require.LessOrEqual(t, time.Since(start), 4*c.away, "the handshake, the checks and the lock")
+					_ = l.Unlock(bg)
+				}
+			})
+		})
+	}
+}
+
+func TestAnIdlePoolWithDeadNodesFallsSilentAndFindsThemBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := testPool(t, ps, WithRestartGuard(guard))
+		warm(t, p)
+		for i, x := range ps {
+			if i%2 == 0 {
+				x.Refuse()
+			} else {
+				x.SetBlackHole(true)
+			}
+		}
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		time.Sleep(3 * time.Minute) // what was not undone has run out by itself
+		tries := dials(ps)
+		for _, x := range ps {
+			x.SetBlackHole(false)
+			x.Accept()
+		}
+		time.Sleep(time.Hour)
+		require.Equal(t, tries, dials(ps))
+		_, err = p.TryLock(bg, "a")
+		require.NoError(t, err)
+	})
+}
+
+// What happened to the nodes meanwhile is seen before they vote.
+func TestANodeThatRestartedWhileThePoolWasIdleHasNoVote(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := testPool(t, ps, WithRestartGuard(guard))
+		warm(t, p)
+		time.Sleep(time.Hour)
+		other := testPool(t, ps, WithRestartGuard(guard))
+		l := mustLock(t, other)
+		for _, x := range ps[:3] { // they forget the lock of the other
+			x.Reboot(false)
+		}
+		_, err := p.TryLock(bg, "a")
+		require.Error(t, err)
+		require.True(t, l.Valid())
+	})
+}
+
+// A machine that sleeps keeps connections that nobody else knows any more.
+func TestNoLockFailsForConnectionsThatVanishedWhileTheMachineSlept(t *testing.T) {
+	for name, away := range map[string]time.Duration{"near": 0, "160 ms away": 160 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				far(ps, away)
+				var c Clock
+				p := newPoolAt(t, ps, &c)
+				for range 5 {
+					warm(t, p)
+					for _, x := range ps {
+						x.Vanish()
+					}
+					c.Suspend(5*time.Second, ps)
+					l, err := p.TryLock(bg, "a")
+					require.NoError(t, err)
+					require.NoError(t, l.Unlock(bg))
+				}
+			})
+		})
+	}
+}
+
+func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		var c Clock
+		p, other := newPoolAt(t, ps, &c), testPool(t, ps)
+		l := mustLock(t, other)
+		go func() { lockAndUnlock(t, p, "a") }()
+		time.Sleep(30 * time.Second)
+		for _, x := range ps {
+			x.Vanish()
+		}
+		c.Suspend(5*time.Second, ps)
+		time.Sleep(4*time.Second + 200*time.Millisecond)
+		for _, x := range ps {
+			x.Do(func() {
+				for _, subscribers := range x.Subscribers {
+					require.Len(t, subscribers, 2, "the one that vanished, and its successor")
+				}
+			})
+		}
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+	})
+}
+
+func TestAnIdlePoolHoldsLittleMemory(t *testing.T) {
+	heap := func() int {
+		runtime.GC()
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		clients := newClients(t, ClientOptions(ps)) // shared, because their memory is not the pools'
+		idle := func(n int) int {
+			for range n {
+				p, err := New(clients)
+				require.NoError(t, err)
+				t.Cleanup(func() { _ = p.Close() })
+				var wg sync.WaitGroup
+				for i := range 100 { // what a burst needs is not kept
+					wg.Go(func() {
+						l, err := p.TryLock(bg, fmt.Sprint(i))
+						assert.NoError(t, err)
+						assert.NoError(t, l.Unlock(bg))
+					})
+				}
+				wg.Wait()
+			}
+			time.Sleep(3 * restAfter)
+			return heap()
+		}
+		before := idle(1) // with what the peers keep
+		require.Less(t, (idle(10)-before)/10, 100<<10)
+	})
+}

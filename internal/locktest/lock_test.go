@@ -1,0 +1,300 @@
+package locktest
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+func TestALockExcludesAndUnlockFrees(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		a, b := testPool(t, ps), testPool(t, ps)
+		l := mustLock(t, a)
+		synctest.Wait()
+		require.Equal(t, 5, owners(ps, "lock:a", l.Token()))
+		require.True(t, l.Valid())
+		require.NoError(t, l.Err())
+
+		_, err := b.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrHeld)
+		require.NotErrorIs(t, err, ErrNoQuorum)
+		require.Contains(t, err.Error(), ", for at most another 30s unless renewed")
+
+		require.NoError(t, l.Unlock(bg))
+		require.False(t, l.Valid())
+		require.ErrorIs(t, l.Err(), ErrUnlocked)
+		require.ErrorIs(t, context.Cause(l.Context()), ErrUnlocked)
+		select {
+		case <-l.Lost():
+			t.Fatal("Unlock is not a loss")
+		default:
+		}
+		mustLock(t, b)
+	})
+}
+
+func TestValidityIsTTLLessElapsedLessDrift(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, p := range ps {
+			p.Delay = 40 * time.Millisecond
+		}
+		p := testPool(t, ps, WithTTL(10*time.Second), WithLease(10*time.Second))
+		warm(t, p)
+		start := time.Now()
+		l := mustLock(t, p)
+		validity := 10*time.Second - 100*time.Millisecond - 2*time.Millisecond
+		require.Equal(t, start.Add(validity), l.ValidUntil())
+
+		time.Sleep(time.Until(l.ValidUntil()) - time.Nanosecond)
+		require.True(t, l.Valid())
+		time.Sleep(time.Nanosecond)
+		require.False(t, l.Valid())
+		requireLost(t, l.Err(), LossLease)
+		<-l.Lost()
+	})
+}
+
+func TestAHungMinorityCostsNothing(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, p := range ps {
+			p.Delay = time.Millisecond
+		}
+		ps[0].BlackHole, ps[1].BlackHole = true, true
+		p := testPool(t, ps, WithTTL(time.Hour), WithRestartGuard(time.Hour))
+		for range 20 {
+			start := time.Now()
+			l := mustLock(t, p)
+			require.NoError(t, l.Extend(bg))
+			require.NoError(t, l.Unlock(bg))
+			// The first round also connects: handshake and check are three more round trips.
+			require.LessOrEqual(t, time.Since(start), 8*time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		for _, n := range p.Stats().Nodes[:2] {
+			require.Contains(t, n.Down, "still connecting")
+			require.Zero(t, n.Queued)
+		}
+	})
+}
+
+func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, p := range ps[:3] {
+			p.BlackHole = true
+		}
+		p := testPool(t, ps)
+		for _, lock := range []func(context.Context) error{
+			func(ctx context.Context) error { _, err := p.TryLock(ctx, "a"); return err },
+			func(ctx context.Context) error { _, err := p.Lock(ctx, "a"); return err },
+		} {
+			ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
+			start := time.Now()
+			err := lock(ctx)
+			require.LessOrEqual(t, time.Since(start), 200*time.Millisecond)
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.NotErrorIs(t, err, ErrHeld)
+			why := nodeReasons(t, err)
+			for _, p := range ps[:3] {
+				require.Contains(t, why[p.Name], "answer")
+			}
+			cancel()
+		}
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
+		defer cancel()
+		_, err := p.Lock(ctx, "a")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, p := range ps[:3] {
+			p.BlackHole = true
+		}
+		p := testPool(t, ps)
+		ctx, cancel := context.WithCancel(bg)
+		start := time.Now()
+		time.AfterFunc(100*time.Millisecond, cancel)
+		_, err := p.Lock(ctx, "a")
+		require.Equal(t, 100*time.Millisecond, time.Since(start))
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, ErrNoQuorum)
+		synctest.Wait()
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestEachNodeSaysWhyItFailed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 7)
+		ps[0].Refusing = true
+		ps[1].Errs["hello"], ps[1].Errs["time"] = "WRONGPASS invalid username-password pair", "NOAUTH Authentication required."
+		ps[2].Errs["acquire"] = "OOM command not allowed when used memory > 'maxmemory'."
+		p := testPool(t, ps)
+		l := mustLock(t, p)
+		require.NoError(t, l.Unlock(bg))
+
+		ps[3].Do(func() { ps[3].Raw["acquire"] = "$3\r\nwat\r\n" })
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		why := nodeReasons(t, err)
+		require.Contains(t, why[ps[0].Name], "connection refused")
+		require.Contains(t, why[ps[1].Name], "NOAUTH")
+		require.Contains(t, why[ps[2].Name], "OOM")
+		require.Contains(t, why[ps[3].Name], "an unexpected reply")
+	})
+}
+
+func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
+	for _, reply := range []string{
+		"OOM command not allowed", "MISCONF Redis is configured to save", "READONLY You can't write", "LOADING Redis is loading",
+		"BUSY Redis is busy", "NOPERM no permissions", "MOVED 1 10.0.0.1:6379", "CLUSTERDOWN Hash slot not served", "ERR script failed",
+	} {
+		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				for _, p := range ps[:2] {
+					p.Errs["acquire"] = reply
+				}
+				p := testPool(t, ps)
+				l := mustLock(t, p)
+				require.NoError(t, l.Unlock(bg))
+
+				ps[2].Do(func() { ps[2].Errs["acquire"] = reply })
+				before := ps[2].Count("acquire")
+				_, err := p.TryLock(bg, "a")
+				require.ErrorIs(t, err, ErrNoQuorum)
+				require.Contains(t, nodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
+				require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
+				synctest.Wait()
+				require.Zero(t, leftovers(ps))
+			})
+		})
+	}
+}
+
+func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types, nested and huge replies
+	for name, reply := range map[string]string{
+		"nil": "$-1\r\n", "array": "*3\r\n:1\r\n:2\r\n:3\r\n", "huge bulk": "$9999999999\r\n", "huge array": "*999999999\r\n",
+		"deep": strings.Repeat("*1\r\n", 10_000), "noise": "\x00\xff\x17\r\n", "negative": ":-77\r\n", "double": ",1.5\r\n",
+		"map with array key": "%1\r\n*1\r\n:1\r\n:2\r\n", "key out of range": "*2\r\n:9\r\n:1\r\n", "endless line": "+" + strings.Repeat("x", 1<<20),
+		"min int": ":-9223372036854775808\r\n", "denied without number": "*2\r\n:1\r\n$1\r\nx\r\n", "empty array": "*0\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				ps[0].Raw["acquire"], ps[0].Raw["renew"], ps[0].Raw["release"] = reply, reply, reply
+				ps[1].Raw["time"] = reply
+				p := testPool(t, ps)
+				for range 3 {
+					l := mustLock(t, p)
+					require.NoError(t, l.Extend(bg))
+					require.NoError(t, l.Unlock(bg))
+					time.Sleep(time.Second)
+				}
+			})
+		})
+	}
+}
+
+func TestLockWaitsForNodesToComeBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps {
+			x.Refusing = true
+		}
+		p := testPool(t, ps)
+		time.AfterFunc(10*time.Second, func() {
+			for _, x := range ps {
+				x.Accept()
+			}
+		})
+		start := time.Now()
+		mustLock(t, p)
+		require.InDelta(t, 10, time.Since(start).Seconds(), 1.3)
+	})
+}
+
+func TestALostReplyCountsAsOurs(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps)
+		warm(t, p)
+		for _, x := range ps {
+			x.Do(func() { x.Drop = "acquire" })
+		}
+		l, err := p.TryLock(bg, "a")
+		require.NoError(t, err)
+		synctest.Wait()
+		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(4 * time.Second)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock after a loss
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := testPool(t, ps)
+		l := mustLock(t, p)
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, l.Unlock(bg))
+		renews := ps[0].Count("renew")
+		require.ErrorIs(t, l.Extend(bg), ErrUnlocked)
+		require.Equal(t, renews, ps[0].Count("renew"))
+
+		l = mustLock(t, p, WithLease(time.Second))
+		time.Sleep(time.Second)
+		require.ErrorIs(t, l.Unlock(bg), ErrLost)
+		require.ErrorIs(t, l.Unlock(bg), ErrLost)
+		require.ErrorIs(t, l.Extend(bg), ErrLost)
+		require.Zero(t, l.Margin())
+		mustLock(t, p)
+	})
+}
+
+func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		// A frozen process sees its replies and its timer late. Here the clock jumps between the votes and the count.
+		c := &Clock{}
+		c.Hook = func() time.Duration {
+			if leftovers(ps) >= 2 {
+				return 2 * time.Second
+			}
+			return 0
+		}
+		p := newPoolAt(t, ps, c, WithTTL(time.Second))
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		synctest.Wait()
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestLocksWhereOnlyApprovedCryptographyMayRun(t *testing.T) {
+	if os.Getenv("ONLY_APPROVED") != "" {
+		lockAndUnlock(t, testPool(t, NewPeers(t, 3), WithRestartGuard(guard)), "a") // in real time: that mode measures it for its random bits
+		return
+	}
+	c := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
+	c.Env = append(os.Environ(), "ONLY_APPROVED=1", "GODEBUG=fips140=only")
+	out, err := c.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "--- PASS: "+t.Name())
+}

@@ -1,0 +1,105 @@
+// Package locktest tests package redlock through its public API, on fake servers and in virtual time: a file for each feature.
+//
+// It exports the set-up that redlock's own tests need as well. That is why only its test files import redlock.
+package locktest
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// NewPeer starts fake server number i, until the test ends. It is as `redlock init` leaves a server.
+func NewPeer(t *testing.T, i int) *peer.Faulty {
+	p := peer.NewFaulty(fmt.Sprintf("10.0.0.%d:6379", i+1))
+	t.Cleanup(p.Stop)
+	return p
+}
+
+// NewPeers starts n fake servers, until the test ends.
+func NewPeers(t *testing.T, n int) []*peer.Faulty {
+	ps := make([]*peer.Faulty, n)
+	for i := range ps {
+		ps[i] = NewPeer(t, i)
+	}
+	t.Cleanup(func() { // once the pools are closed: what a server was still to answer is no goroutine of theirs
+		var slowest time.Duration
+		for _, x := range ps {
+			x.Do(func() { slowest = max(slowest, x.Delay+x.Lag) })
+		}
+		time.Sleep(slowest)
+	})
+	return ps
+}
+
+// ClientOptions returns the options that a user's clients of the peers would have.
+func ClientOptions(ps []*peer.Faulty) []*redis.Options {
+	var all []*redis.Options
+	for _, p := range ps {
+		all = append(all, &redis.Options{Addr: p.Name, Dialer: p.Dial})
+	}
+	return all
+}
+
+var starting sync.Mutex // guards clock.Simulate
+
+// StartPool returns a pool that reads the clock c, and closes it when the test ends. newPool is redlock.New.
+func StartPool[P io.Closer, O any](t *testing.T, newPool func([]*redis.Client, ...O) (P, error), nodes []*redis.Options, c *Clock, opts ...O) P {
+	t.Helper()
+	starting.Lock()
+	defer starting.Unlock()
+	clock.Simulate = c.source
+	defer func() { clock.Simulate = nil }()
+	p, err := newPool(newClients(t, nodes), opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = p.Close() })
+	return p
+}
+
+func newClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
+	var clients []*redis.Client
+	for _, o := range nodes {
+		client := redis.NewClient(o)
+		t.Cleanup(func() { _ = client.Close() })
+		clients = append(clients, client)
+	}
+	return clients
+}
+
+// Clock is a pool's boot clock, which counts suspension. It follows virtual time, and a test can move it on its own.
+type Clock struct {
+	Hook  func() time.Duration // if set, its result is added to every reading
+	ahead atomic.Int64
+}
+
+// Jump steps the clock by d.
+func (c *Clock) Jump(d time.Duration) { c.ahead.Add(int64(d)) }
+
+// Suspend is a jump during which the peers' clocks run on, as they do while a client's machine sleeps.
+func (c *Clock) Suspend(d time.Duration, ps []*peer.Faulty) {
+	synctest.Wait() // no reading of the clocks falls between the steps
+	c.Jump(d)
+	for _, p := range ps {
+		p.Step(d)
+	}
+}
+
+func (c *Clock) source() clock.Source {
+	epoch := time.Now()
+	return clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration {
+		d := time.Since(epoch) + time.Duration(c.ahead.Load())
+		if c.Hook != nil {
+			d += c.Hook()
+		}
+		return d
+	}}
+}

@@ -1,0 +1,316 @@
+package locktest
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// guardOver is when a node whose nonce is written now has its vote again: the nonce was watched for long enough, and
+// nodes that became steady at the same time have told each other their counters.
+const guardOver = guard + guard/100 + time.Second
+
+// steadies counts the peers whose marker says steady, in their present run.
+func steadies(ps []*peer.Faulty) int {
+	n := 0
+	for _, p := range ps {
+		if m := p.Marker(); strings.Contains(m, " run="+p.Run+"-") && strings.HasSuffix(m, " votes") {
+			n++
+		}
+	}
+	return n
+}
+
+func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := foundingPool(t, ps)
+		began := time.Now()
+		l, err := p.TryLock(bg, "a")
+		require.NoError(t, err)
+		require.Less(t, time.Since(began), 50*time.Millisecond)
+		synctest.Wait()
+		require.Equal(t, 5, steadies(ps))
+		require.NoError(t, l.Unlock(bg))
+
+		// Another pool finds everything done.
+		lockAndUnlock(t, foundingPool(t, ps), "a")
+	})
+}
+
+func TestPoolsThatStartTogetherShareAClearedKeyspace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for i, p := range ps {
+			p.Delay = time.Duration(i) * time.Millisecond
+		}
+		errs := make(chan error)
+		for i := range 4 {
+			p := guarded(t, ps)
+			go func() {
+				_, err := p.TryLock(bg, fmt.Sprint(i))
+				errs <- err
+			}()
+		}
+		for range 4 {
+			require.NoError(t, <-errs)
+		}
+		time.Sleep(time.Second)
+		require.Equal(t, 5, steadies(ps))
+	})
+}
+
+// Nobody can tell new servers from those that forgot: not even old ones, and not with one of them away.
+func TestANewKeyspaceWaitsOnceAndSaysSoFirst(t *testing.T) {
+	for _, n := range []int{1, 3, 5} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, n)
+			for _, x := range ps {
+				x.Flush()
+			}
+			if n > 1 {
+				ps[n-1].Refuse()
+			}
+			var log strings.Builder
+			p := testPool(t, ps, WithRestartGuard(guard), WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.ErrorContains(t, err, "new keyspace")
+			require.ErrorContains(t, err, "first lock in 45")
+			require.ErrorContains(t, err, "redlock init")
+			began := time.Now()
+			l, err := p.Lock(bg, "a")
+			require.NoError(t, err)
+			require.InDelta(t, 46, time.Since(began).Seconds(), 1, "guard, failover and drift, once")
+			require.NoError(t, l.Unlock(bg))
+			require.NoError(t, p.Close())
+			lines := strings.Split(log.String(), "\n")
+			told := slices.IndexFunc(lines, func(l string) bool { return strings.Contains(l, "new keyspace") })
+			vote := slices.IndexFunc(lines, func(l string) bool { return strings.Contains(l, "vote_lost") })
+			require.GreaterOrEqual(t, told, 0)
+			require.Less(t, told, vote, log.String())
+		})
+	}
+}
+
+func TestARestartedNodeHasNoVoteUntilTheGuardIsOver(t *testing.T) {
+	for name, keeping := range map[string]bool{"empty": false, "with its data": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				p := guarded(t, ps)
+				rival := guarded(t, ps)
+				lockAndUnlock(t, p, "a")
+				lockAndUnlock(t, rival, "a")
+				ps[2].Reboot(keeping)
+				want := []bool{true, true, false, true, true}
+				require.Equal(t, want, grants(t, p, ps, "b"), "the first batch after the restart")
+				ps[2].Do(func() { ps[2].Clock = time.Hour }) // its clock does not count
+				for range 10 {
+					time.Sleep(guard / 11)
+					require.Equal(t, want, grants(t, p, ps, "b"))
+					require.Equal(t, want, grants(t, rival, ps, "b"))
+				}
+				_, err := testPool(t, ps[2:3], WithRestartGuard(guard)).TryLock(bg, "b")
+				require.Error(t, err)
+				time.Sleep(5 * time.Second)
+				require.Equal(t, 5, steadies(ps))
+				require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
+				require.Equal(t, []bool{true, true, true, true, true}, grants(t, rival, ps, "b"))
+			})
+		})
+	}
+}
+
+// A holds 1, 2 and 3; node 3 forgets; B asks 3, 4 and 5.
+func TestANodeThatForgotDoesNotLetARivalIn(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, rival := guarded(t, ps, WithLease(20*time.Second)), guarded(t, ps, WithLease(20*time.Second))
+		lockAndUnlock(t, p, "warm")
+		lockAndUnlock(t, rival, "warm")
+		time.Sleep(time.Second)
+		for _, x := range ps[3:] {
+			x.Do(func() { x.Errs["acquire"] = "OOM" })
+		}
+		l := mustLock(t, p)
+		synctest.Wait() // until nodes 4 and 5 have refused too
+		for _, x := range ps[3:] {
+			x.Do(func() { x.Errs["acquire"] = "" })
+		}
+		ps[2].Reboot(false)
+		_, err := rival.TryLock(bg, "a")
+		require.Error(t, err)
+		require.ErrorContains(t, err, "no vote for ")
+		require.True(t, l.Valid())
+	})
+}
+
+func TestAFlushOfAMajorityIsNotAFirstUse(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := guarded(t, ps)
+		lockAndUnlock(t, p, "a")
+		for _, x := range ps {
+			x.Flush()
+		}
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		_, err = guarded(t, ps).TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorContains(t, err, "first lock in 30.3")
+		require.Zero(t, steadies(ps))
+		time.Sleep(guardOver + time.Second)
+		require.Equal(t, 5, steadies(ps))
+	})
+}
+
+// A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A alive.
+func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := guarded(t, ps, WithTTL(9*time.Second))
+		l := mustLock(t, p)
+		time.Sleep(time.Second)
+		for _, x := range ps[3:] {
+			x.Do(func() { x.Refusing = true })
+			x.Cut()
+		}
+		ps[2].Reboot(false)
+		time.Sleep(5 * time.Second)
+		require.Equal(t, l.Token(), ps[2].Owner("lock:a"), "it is refilled")
+		<-l.Lost()
+		requireLost(t, l.Err(), LossSilence)
+		require.ErrorContains(t, l.Err(), "no vote for another")
+		time.Sleep(5 * time.Second)
+		require.Zero(t, leftovers(ps[:3]))
+	})
+}
+
+func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, rival := guarded(t, ps), guarded(t, ps)
+		l := mustLock(t, p)
+		for _, x := range ps {
+			x.Reboot(false)
+			time.Sleep(guardOver + 11*time.Second)
+			_, err := rival.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrHeld)
+		}
+		require.True(t, l.Valid())
+		require.Equal(t, 2, l.Margin())
+		fence := l.Fence()
+		require.NoError(t, l.Unlock(bg))
+		next, err := rival.Lock(bg, "a")
+		require.NoError(t, err)
+		require.Greater(t, next.Fence(), fence)
+	})
+}
+
+// The node comes back with a snapshot in which a released lock is held, a held one is missing, and its marker is old.
+func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := guarded(t, ps)
+		old := mustLock(t, p)
+		time.Sleep(time.Second)
+		keys, fields := map[string]peer.Value{}, map[string]string{}
+		ps[0].Do(func() {
+			for k, v := range ps[0].Keys {
+				keys[k] = v
+			}
+			for f, v := range ps[0].Fields {
+				fields[f] = v
+			}
+		})
+		require.NoError(t, old.Unlock(bg))
+		next, err := p.Lock(bg, "a")
+		require.NoError(t, err)
+		require.Greater(t, next.Fence(), old.Fence())
+		ps[0].Reboot(false)
+		ps[0].Do(func() { ps[0].Keys, ps[0].Fields = keys, fields })
+		require.Equal(t, []bool{false, true, true, true, true}, grants(t, p, ps, "b"))
+		require.NoError(t, next.Unlock(bg))
+		time.Sleep(guardOver + 2*time.Second)
+		require.Equal(t, 5, steadies(ps))
+		require.GreaterOrEqual(t, counter(ps[0], "a"), next.Fence(), "healed with the others' counters")
+		require.Empty(t, ps[0].Owner("lock:a"), "the revived key died by its TTL")
+	})
+}
+
+func TestANodeIsHealedWithTheHighestCountersOfAMajority(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := guarded(t, ps)
+		lockAndUnlock(t, p, "a")
+		ps[0].Reboot(false)
+		time.Sleep(guard)
+		high := uint64(time.Now().Add(time.Hour).UnixMicro())
+		for i, x := range ps[1:4] { // now, and not when the node was lost
+			setCounter(x, "a", high+uint64(i))
+		}
+		time.Sleep(guardOver - guard + 2*time.Second)
+		require.Equal(t, 5, steadies(ps))
+		require.GreaterOrEqual(t, counter(ps[0], "a"), high+1, "any three of the four others include one of these")
+	})
+}
+
+// A restart while the nonce is watched begins the guard anew.
+func TestAnotherRestartBeginsTheGuardAnew(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := guarded(t, ps)
+		lockAndUnlock(t, p, "a")
+		ps[0].Reboot(false)
+		time.Sleep(guard - time.Second)
+		for _, again := range []func(){func() { ps[0].Reboot(true) }, ps[0].Flush} {
+			again()
+			time.Sleep(guard - time.Second)
+			require.Equal(t, []bool{false, true, true, true, true}, grants(t, p, ps, "b"))
+		}
+		time.Sleep(4 * time.Second)
+		require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
+	})
+}
+
+func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps, WithRestartGuard(0))
+		lockAndUnlock(t, p, "a")
+		time.Sleep(time.Minute)
+		for _, x := range ps {
+			require.Zero(t, x.Count("hget")+x.Count("mark"))
+			require.Equal(t, 1, x.Count("info"), "at first, for one server must not vote twice")
+		}
+		for _, n := range p.Stats().Nodes {
+			require.True(t, n.Votes)
+		}
+		ps[0].Reboot(false)
+		require.Equal(t, []bool{true, true, true}, grants(t, p, ps, "a"))
+	})
+}
+
+// What looks after markers must not cost the hot path anything.
+func TestASteadyNodeIsRarelyLookedAt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := guarded(t, ps)
+		lockAndUnlock(t, p, "a")
+		before := ps[0].Count("hget")
+		for range 600 {
+			lockAndUnlock(t, p, "a")
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.LessOrEqual(t, ps[0].Count("hget")-before, 2*7, "the marker and its note, once in ten seconds")
+	})
+}

@@ -1,0 +1,89 @@
+package locktest
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAPauseEndsWhenTheHoldersKeysRunOut(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for i, x := range ps { // three of five have to run out, the third does after 300 ms
+			x.Keys["lock:a"] = peer.Value{S: "dead holder's", Expires: time.Now().Add(time.Duration(i+1) * 100 * time.Millisecond)}
+		}
+		p := testPool(t, ps)
+		start := time.Now()
+		_, err := p.Lock(bg, "a", WithRetry(time.Hour, time.Hour))
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, time.Since(start), 300*time.Millisecond)
+		require.Less(t, time.Since(start), 700*time.Millisecond)
+	})
+}
+
+func TestACtxThatEndsInARoundKeepsTheReasonOfTheOneBefore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p, rival := testPool(t, ps), testPool(t, ps)
+		mustLock(t, p)
+		warmOthers(t, rival)
+		for _, x := range ps {
+			x.Do(func() { x.Delay = 10 * time.Millisecond })
+		}
+		for i := range 20 {
+			ctx, cancel := context.WithTimeout(bg, time.Duration(40+i)*time.Millisecond)
+			_, err := rival.Lock(ctx, "a", WithRetry(time.Microsecond, time.Microsecond))
+			require.ErrorIs(t, err, ErrHeld)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			cancel()
+		}
+		time.Sleep(time.Second)
+	})
+}
+
+func TestCallsThatGiveUpTogetherAllLearnThatTheLockIsHeld(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p, rival := testPool(t, ps), testPool(t, ps)
+		mustLock(t, p)
+		warmOthers(t, rival)
+		for _, x := range ps {
+			x.Do(func() { x.Delay = 10 * time.Millisecond })
+		}
+		ctx, cancel := context.WithTimeout(bg, 5*time.Second)
+		defer cancel()
+		var calls sync.WaitGroup
+		for range 5 { // the next in line begins to ask when the one before it gives up, and has no time for that
+			calls.Go(func() {
+				_, err := rival.Lock(ctx, "a")
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				require.ErrorIs(t, err, ErrHeld)
+			})
+		}
+		calls.Wait()
+	})
+}
+
+// With one token, the late undo of a failed attempt would remove what the next attempt was granted.
+func TestEachAttemptHasANewToken(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var tokens []string
+		ps[0].Voted = func(token string, _ []string, _ time.Duration, _ uint64) { tokens = append(tokens, token) }
+		for _, x := range ps[1:] {
+			x.Delay = time.Millisecond
+			x.Keys["lock:a"] = peer.Value{S: "another's", Expires: time.Now().Add(time.Second)}
+		}
+		mustLock(t, testPool(t, ps))
+		ps[0].Do(func() {
+			require.Greater(t, len(tokens), 1)
+			require.Len(t, slices.Compact(slices.Sorted(slices.Values(tokens))), len(tokens), "a token was reused")
+		})
+	})
+}

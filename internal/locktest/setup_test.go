@@ -1,0 +1,235 @@
+package locktest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// The documented defaults and limits.
+const (
+	defaultTTL         = 30 * time.Second
+	defaultNodeTimeout = 250 * time.Millisecond
+	guard              = 30 * time.Second
+	restAfter          = time.Minute          // an idle pool closes its connections
+	longest            = 365 * 24 * time.Hour // of every duration in an option
+)
+
+var bg = context.Background()
+
+// bubble runs a test in virtual time: a goroutine left behind fails it.
+func bubble(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	synctest.Test(t, f)
+}
+
+// inBubbles runs a subtest in virtual time for each case.
+func inBubbles[K ~string, V any](t *testing.T, cases map[K]V, f func(*testing.T, K, V)) {
+	for name, c := range cases {
+		t.Run(string(name), func(t *testing.T) { bubble(t, func(t *testing.T) { f(t, name, c) }) })
+	}
+}
+
+// testPool returns a pool over peers. New peers get a keyspace that is already in use.
+func testPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+	t.Helper()
+	return newPoolAt(t, ps, new(Clock), opts...)
+}
+
+// newPoolAt is testPool with a clock that the test can move.
+func newPoolAt(t *testing.T, ps []*peer.Faulty, c *Clock, opts ...Option) *Pool {
+	t.Helper()
+	markFounded(t, ps, opts)
+	return StartPool(t, New, ClientOptions(ps), c, opts...)
+}
+
+// foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give them their votes.
+func foundingPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+	t.Helper()
+	return poolOf(t, ClientOptions(ps), opts...)
+}
+
+// guarded is a pool that looks after its nodes' memory. They have no replicas.
+func guarded(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+	return foundingPool(t, ps, append([]Option{WithRestartGuard(guard), WithFailover(0)}, opts...)...)
+}
+
+// poolOf is foundingPool for a test that sets client options.
+func poolOf(t *testing.T, nodes []*redis.Options, opts ...Option) *Pool {
+	t.Helper()
+	return StartPool(t, New, nodes, new(Clock), opts...)
+}
+
+// markFounded makes new peers vote, as if a pool with these options had used them before. It changes nothing unless all of them are new.
+// The marker comes from spare peers, so the test's own see no request, and may have faults already.
+func markFounded(t *testing.T, ps []*peer.Faulty, opts []Option) {
+	t.Helper()
+	const cleared = "redlock/2 cleared"
+	if slices.ContainsFunc(ps, func(p *peer.Faulty) bool { return !strings.HasPrefix(p.Marker(), cleared) }) {
+		return
+	}
+	spare := NewPeers(t, len(ps))
+	founder := foundingPool(t, spare, append(slices.Clip(opts), WithLogger(nil), WithObserver(Observer{}))...)
+	mustLock(t, founder)
+	_ = founder.Close()
+	voter := slices.IndexFunc(spare, func(p *peer.Faulty) bool { return strings.HasSuffix(p.Marker(), " votes") })
+	if voter < 0 { // a pool without a restart guard writes no marker
+		return
+	}
+	settings, _, _ := strings.Cut(spare[voter].Marker(), " run=")
+	for _, p := range ps {
+		if run, ok := strings.CutPrefix(p.Marker(), cleared); ok { // a peer may be listed twice
+			p.Do(func() { p.Fields["marker"] = settings + run + " votes" })
+		}
+	}
+}
+
+func mustLock(t *testing.T, p *Pool, opts ...LockOption) *Lock {
+	t.Helper()
+	l, err := p.Lock(bg, "a", opts...)
+	require.NoError(t, err)
+	return l
+}
+
+// lockWithin waits for "a".
+func lockWithin(p *Pool, d time.Duration, opts ...LockOption) (*Lock, error) {
+	ctx, cancel := context.WithTimeout(bg, d)
+	defer cancel()
+	return p.Lock(ctx, "a", append(opts, WithRetry(time.Second/2, time.Second))...)
+}
+
+func lockAndUnlock(t *testing.T, p *Pool, resource string) {
+	t.Helper()
+	l, err := p.Lock(context.Background(), resource)
+	require.NoError(t, err)
+	require.NoError(t, l.Unlock(context.Background()))
+}
+
+func unlocked(l *Lock, err error) error {
+	if err != nil {
+		return err
+	}
+	return l.Unlock(bg)
+}
+
+// warm connects every node and waits until nothing is under way.
+func warm(t *testing.T, p *Pool) {
+	t.Helper()
+	require.NoError(t, mustLock(t, p).Unlock(bg))
+	synctest.Wait()
+}
+
+// warmOthers connects the nodes whatever they say.
+func warmOthers(t *testing.T, p *Pool) {
+	t.Helper()
+	_, _ = p.TryLock(bg, "another", WithLease(time.Second))
+	synctest.Wait()
+}
+
+func undoPending(p *Pool) int {
+	n := 0
+	for _, s := range p.Stats().Nodes {
+		n += s.UndoPending
+	}
+	return n
+}
+
+// grants returns which of p's nodes, ps, grant a free resource.
+func grants(t *testing.T, p *Pool, ps []*peer.Faulty, resource string) (granted []bool) {
+	t.Helper()
+	l, err := p.TryLock(bg, resource)
+	if err != nil {
+		require.ErrorAs(t, err, new(*QuorumError))
+		refused := nodeReasons(t, err)
+		for _, n := range p.Stats().Nodes {
+			granted = append(granted, refused[n.Node] == "")
+		}
+		return granted
+	}
+	time.Sleep(10 * time.Millisecond) // for the last votes
+	counted := 0
+	for i, n := range p.Stats().Nodes {
+		granted = append(granted, ps[i].Owner("lock:"+resource) == l.Token())
+		if granted[i] && n.Votes {
+			counted++
+		}
+	}
+	require.Equal(t, counted-(len(ps)+1)/2, l.Margin(), "the pool counts these grants: %v", granted)
+	require.NoError(t, l.Unlock(bg))
+	time.Sleep(10 * time.Millisecond)
+	return granted
+}
+
+// notBegun are the errors which promise that no work ran under the lock.
+var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed}
+
+// requireBegun checks that nobody can take err for one that says that no work was done.
+func requireBegun(t *testing.T, err error) {
+	t.Helper()
+	for _, e := range notBegun {
+		require.NotErrorIs(t, err, e)
+	}
+	var q *QuorumError
+	require.False(t, errors.As(err, &q), "%v", err)
+}
+
+// requireLost checks that err tells of a loss, and of nothing else that a caller decides by.
+func requireLost(t *testing.T, err error, why LossReason) {
+	t.Helper()
+	require.ErrorIs(t, err, ErrLost)
+	for _, other := range append(notBegun, ErrNotExtended, ErrNotReleased, ErrUnlocked) {
+		require.NotErrorIs(t, err, other)
+	}
+	var lost *LostError
+	require.ErrorAs(t, err, &lost)
+	require.Equal(t, why, lost.Reason)
+	var q *QuorumError
+	require.False(t, errors.As(err, &q))
+}
+
+// nodeReasons collects the per-node reasons of an error.
+func nodeReasons(t *testing.T, err error) map[string]string {
+	t.Helper()
+	several, ok := err.(interface{ Unwrap() []error })
+	require.True(t, ok, "%v", err)
+	m := map[string]string{}
+	for _, e := range several.Unwrap() {
+		if n, ok := e.(*NodeError); ok {
+			m[n.Node] = n.Err.Error()
+		}
+	}
+	return m
+}
+
+// recorder keeps the events of a pool by name.
+type recorder struct {
+	mu     sync.Mutex
+	events map[string][]Event
+}
+
+func (r *recorder) observer() Observer {
+	r.events = map[string][]Event{}
+	note := func(e Event) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.events[e.Name] = append(r.events[e.Name], e)
+	}
+	return Observer{Acquired: note, GaveUp: note, Denied: note, Renewed: note, RenewalFailed: note, Degraded: note, Restored: note,
+		Lost: note, Released: note, NodeLost: note, NodeBack: note, UndoPending: note, Warning: note}
+}
+
+func (r *recorder) of(name string) []Event {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]Event(nil), r.events[name]...)
+}

@@ -1,0 +1,82 @@
+package locktest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+func TestShutdownRenewsHeldLocksUntilTheyAreUnlocked(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		var r recorder
+		p := testPool(t, ps, WithObserver(r.observer()))
+		l := mustLock(t, p)
+		waiter := resultOf(t, func() error { return p.Do(bg, "a", nothing) })
+		time.Sleep(time.Second)
+		first, second := resultOf(t, func() error { return p.Shutdown(bg) }), resultOf(t, func() error { return p.Shutdown(bg) })
+		require.ErrorIs(t, <-waiter, ErrClosed)
+		for name, call := range acquiring {
+			require.ErrorIs(t, call(bg, p), ErrClosed, name)
+		}
+
+		time.Sleep(5 * time.Minute)
+		require.Empty(t, first)
+		require.NoError(t, l.Extend(bg))
+		require.NoError(t, p.Do(l.Context(), "a", nothing, WithNested()))
+		require.NoError(t, l.Unlock(bg))
+		began := time.Now()
+		require.NoError(t, <-first)
+		require.NoError(t, <-second)
+		require.Zero(t, time.Since(began))
+		require.Zero(t, leftovers(ps))
+		require.Len(t, r.of("released"), 1)
+	})
+}
+
+func TestShutdownTellsALeaderToResignAndWaitsForIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps)
+		leader := resultOf(t, func() error { return p.Lead(bg, "a", stopsAfter(time.Minute)) })
+		time.Sleep(time.Second)
+		began := time.Now()
+		require.NoError(t, p.Shutdown(bg))
+		require.Equal(t, time.Minute, time.Since(began))
+		require.NoError(t, <-leader)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+func TestShutdownClosesThePoolWhenItsCtxEnds(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		p := testPool(t, ps, WithLogger(nil))
+		work := resultOf(t, func() error { return p.Do(bg, "a", stopsAfter(time.Second)) })
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		require.ErrorIs(t, p.Shutdown(ctx), context.DeadlineExceeded)
+		require.Equal(t, 3, leftovers(ps), "released under running work")
+		require.NoError(t, <-work)
+		require.NoError(t, testPool(t, ps).Shutdown(ctx), "it had nothing to wait for")
+	})
+}
+
+func TestALockIsHandedOverDuringShutdown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 3)
+		far(ps, 20*time.Millisecond)
+		p := testPool(t, ps)
+		l := mustLock(t, p)
+		shutdown := resultOf(t, func() error { return p.Shutdown(bg) })
+		time.Sleep(time.Minute)
+		text, err := l.Handoff(bg, time.Hour)
+		require.NoError(t, err)
+		require.NoError(t, <-shutdown)
+		require.NoError(t, unlocked(testPool(t, ps).Adopt(bg, text)))
+	})
+}

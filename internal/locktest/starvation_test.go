@@ -1,0 +1,323 @@
+package locktest
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// loop locks and unlocks a resource until ctx ends, and says how often, and how long the longest wait was.
+func loop(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, opts ...LockOption) (n int, longest time.Duration) {
+	for ctx.Err() == nil {
+		began := time.Now()
+		l, err := p.Lock(ctx, "a", opts...)
+		if err != nil {
+			break
+		}
+		longest = max(longest, time.Since(began))
+		n++
+		time.Sleep(hold)
+		require.NoError(t, l.Unlock(bg))
+	}
+	return n, longest
+}
+
+// 4 callers of one process hand a lock to each other, a fifth is in another.
+func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		busy, other := testPool(t, ps), testPool(t, ps)
+		warm(t, busy)
+		warm(t, other)
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		var locals [4]int
+		var wg sync.WaitGroup
+		for i := range locals {
+			wg.Go(func() { locals[i], _ = loop(t, ctx, busy, 0) })
+		}
+		lone, longest := loop(t, ctx, other, 0)
+		wg.Wait()
+		all := lone
+		for _, n := range locals {
+			all += n
+		}
+		require.GreaterOrEqual(t, lone, all/10, "of %d", all)
+		require.Less(t, longest, 100*time.Millisecond)
+	})
+}
+
+// A lone caller that locks again and again keeps nobody out either.
+func TestACallerThatLocksInALoopLetsOthersGoFirst(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		busy, other := testPool(t, ps), testPool(t, ps)
+		warm(t, busy)
+		warm(t, other)
+		ctx, cancel := context.WithCancel(bg)
+		var wg sync.WaitGroup
+		wg.Go(func() { loop(t, ctx, busy, 0) })
+		time.Sleep(100 * time.Millisecond)
+		for range 20 {
+			start := time.Now()
+			lockAndUnlock(t, other, "a")
+			require.Less(t, time.Since(start), 100*time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
+		}
+		cancel()
+		wg.Wait()
+	})
+}
+
+// However many callers there are, and for however long they hold the lock.
+func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
+	for _, callers := range []int{1, 2, 3} {
+		for _, hold := range []time.Duration{time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond} {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				slowly(ps)
+				busy, other := testPool(t, ps), testPool(t, ps)
+				warm(t, busy)
+				warm(t, other)
+				ctx, cancel := context.WithCancel(bg)
+				var wg sync.WaitGroup
+				for range callers {
+					wg.Go(func() { loop(t, ctx, busy, hold) })
+				}
+				for range 5 {
+					time.Sleep(200 * time.Millisecond)
+					denied, start := busy.Stats().Denied, time.Now()
+					within, stop := context.WithTimeout(bg, time.Minute)
+					l, err := other.Lock(within, "a")
+					stop()
+					require.NoError(t, err, "%d callers that hold it for %v", callers, hold)
+					require.Less(t, time.Since(start), 20*time.Millisecond+2*hold+10*time.Millisecond, "%d callers that hold it for %v", callers, hold)
+					require.LessOrEqual(t, busy.Stats().Denied, denied+2, "only the first asks, and seldom in vain")
+					require.NoError(t, l.Unlock(bg))
+				}
+				cancel()
+				wg.Wait()
+				time.Sleep(time.Second) // for what is still under way
+			})
+		}
+	}
+}
+
+func TestBusyProcessesTakeTurns(t *testing.T) {
+	for _, hold := range []time.Duration{0, 100 * time.Millisecond} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			slowly(ps)
+			ctx, cancel := context.WithTimeout(bg, time.Second+100*hold)
+			defer cancel()
+			var counts [5]int
+			var longest [20]time.Duration
+			var wg sync.WaitGroup
+			for i := range counts {
+				p := testPool(t, ps)
+				warm(t, p)
+				var mu sync.Mutex
+				for k := range 4 {
+					wg.Go(func() {
+						n, most := loop(t, ctx, p, hold)
+						mu.Lock()
+						defer mu.Unlock()
+						counts[i] += n
+						longest[4*i+k] = most
+					})
+				}
+			}
+			wg.Wait()
+			require.Greater(t, 2*slices.Min(counts[:]), slices.Max(counts[:]), "%v: %d", hold, counts)
+			require.Less(t, slices.Max(longest[:]), 500*time.Millisecond+40*hold)
+		})
+	}
+}
+
+// Where every node is needed, a rival that had one for a moment is in the way of nearly every handover: the one in front must
+// let others go first all the same.
+func TestProcessesThatNeedEveryNodeTakeTurns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for i, x := range ps {
+			x.Do(func() { x.Delay = time.Duration(100+10*i) * time.Microsecond })
+		}
+		ctx, cancel := context.WithTimeout(bg, 3*time.Second)
+		defer cancel()
+		var counts [2]int
+		var wg sync.WaitGroup
+		for i := range counts {
+			p := testPool(t, ps, WithQuorum(All))
+			warm(t, p)
+			wg.Go(func() { counts[i], _ = loop(t, ctx, p, 10*time.Millisecond) })
+		}
+		wg.Wait()
+		time.Sleep(time.Second) // for what is still under way
+		require.Greater(t, 2*slices.Min(counts[:]), slices.Max(counts[:]), "%d", counts)
+	})
+}
+
+// At 10 ms a round trip nobody has the lock nearly for himself either.
+func TestProcessesFarFromTheNodesTakeTurns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for i, x := range ps {
+			x.Do(func() { x.Delay = time.Duration(10+i) * time.Millisecond })
+		}
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		var got [6]int
+		var wg sync.WaitGroup
+		for i := range got {
+			p := testPool(t, ps)
+			lockAndUnlock(t, p, "warm")
+			wg.Go(func() { got[i], _ = loop(t, ctx, p, 200*time.Millisecond) })
+		}
+		wg.Wait()
+		time.Sleep(time.Second)
+		require.Greater(t, 2*slices.Min(got[:]), slices.Max(got[:]), "%d", got)
+	})
+}
+
+// One process is next to the nodes, the other 5 ms away: it hears of each release later, and its requests come later.
+func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		near, far := testPool(t, ps), farPool(t, ps, 5*time.Millisecond)
+		lockAndUnlock(t, near, "warm")
+		lockAndUnlock(t, far, "warm")
+		ctx, cancel := context.WithTimeout(bg, 20*time.Second)
+		defer cancel()
+		var mine, others int
+		var wg sync.WaitGroup
+		wg.Go(func() { others, _ = loop(t, ctx, near, 200*time.Millisecond) })
+		mine, _ = loop(t, ctx, far, 200*time.Millisecond)
+		wg.Wait()
+		time.Sleep(time.Second)
+		require.Greater(t, 2*mine, others, "%d and %d", mine, others)
+	})
+}
+
+// farPool is a pool whose every byte needs so long each way.
+func farPool(t *testing.T, ps []*peer.Faulty, way time.Duration) *Pool {
+	all := ClientOptions(ps)
+	for _, s := range all {
+		dial := s.Dialer
+		s.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			there, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			client, here := net.Pipe()
+			go relay(here, there, way)
+			go relay(there, here, way)
+			return client, nil
+		}
+	}
+	return poolOf(t, all)
+}
+
+// relay passes on what comes, each part so much later, until one of the two is closed, and closes the other.
+func relay(from, to net.Conn, later time.Duration) {
+	type part struct {
+		bytes []byte
+		at    time.Time
+	}
+	parts := make(chan part, 1000)
+	go func() {
+		defer close(parts)
+		for {
+			buf := make([]byte, 4096)
+			n, err := from.Read(buf)
+			if err != nil {
+				return
+			}
+			parts <- part{buf[:n], time.Now().Add(later)}
+		}
+	}()
+	for p := range parts {
+		time.Sleep(time.Until(p.at))
+		if _, err := to.Write(p.bytes); err != nil {
+			break
+		}
+	}
+	_ = from.Close()
+	_ = to.Close()
+	for range parts { // until its reader has ended
+	}
+}
+
+// A process whose calls hand a lock to each other leaves no moment in which it is free, unless it is told that others wait.
+func TestABusyProcessLetsOthersInWhereServersRefuseQueuesOrMessages(t *testing.T) {
+	for _, refused := range []string{"subscribe", "queue", "publish"} {
+		t.Run(refused, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				ps := NewPeers(t, 5)
+				slowly(ps)
+				for _, x := range ps {
+					x.Do(func() { x.Errs[refused] = "NOPERM this user has no permissions" })
+				}
+				busy, other := testPool(t, ps), testPool(t, ps)
+				ctx, cancel := context.WithCancel(bg)
+				var calls sync.WaitGroup
+				for range 3 {
+					calls.Go(func() {
+						for ctx.Err() == nil {
+							l, err := busy.Lock(bg, "a")
+							require.NoError(t, err)
+							time.Sleep(5 * time.Millisecond)
+							require.NoError(t, l.Unlock(bg))
+						}
+					})
+				}
+				time.Sleep(3 * time.Second)
+				for range 5 {
+					time.Sleep(100 * time.Millisecond)
+					soon, end := context.WithTimeout(bg, 30*time.Second)
+					l, err := other.Lock(soon, "a")
+					end()
+					require.NoError(t, err)
+					require.NoError(t, l.Unlock(bg))
+				}
+				cancel()
+				calls.Wait()
+			})
+		})
+	}
+}
+
+// A server that has no memory left for a moment refuses queues, too.
+func TestQueuesThatWereRefusedForAMomentAreUsedAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, p, other := slowPools(t)
+		l := mustLock(t, p)
+		next := make(chan time.Time)
+		go func() { lockAndUnlock(t, other, "a"); next <- time.Now() }()
+		time.Sleep(time.Second)
+		for _, x := range ps {
+			x.Do(func() { x.Errs["queue"] = "OOM command not allowed when used memory > 'maxmemory'." })
+		}
+		lockAndUnlock(t, other, "b")
+		time.Sleep(time.Second)
+		for _, x := range ps {
+			x.Do(func() { delete(x.Errs, "queue") })
+		}
+		time.Sleep(time.Minute)
+		before := counts(ps, "acquire")
+		time.Sleep(30 * time.Second)
+		require.LessOrEqual(t, counts(ps, "acquire")-before, 5, "nobody has to ask again and again")
+		free := time.Now()
+		require.NoError(t, l.Unlock(bg))
+		require.Less(t, (<-next).Sub(free), 10*time.Millisecond)
+	})
+}

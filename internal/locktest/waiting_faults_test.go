@@ -1,0 +1,371 @@
+package locktest
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// One asks for b; a call for a and b comes after it, and one for a. When the first has b, the last is in nobody's way, and
+// nothing else will tell it.
+func TestACallIsWokenWhenTheOneBeforeItHasToWaitForAnother(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		p := testPool(t, ps)
+		warm(t, p)
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			b, err := p.Lock(bg, "b")
+			require.NoError(t, err)
+			time.Sleep(time.Millisecond)
+			a, err := p.Lock(ctx, "a")
+			require.NoError(t, b.Unlock(bg))
+			require.NoError(t, err)
+			require.NoError(t, a.Unlock(bg))
+		})
+		time.Sleep(20 * time.Microsecond)
+		wg.Go(func() {
+			l, err := p.MultiLock(bg, []string{"a", "b"})
+			require.NoError(t, err)
+			require.NoError(t, l.Unlock(bg))
+		})
+		time.Sleep(20 * time.Microsecond)
+		wg.Go(func() {
+			start := time.Now()
+			a, err := p.Lock(ctx, "a")
+			require.NoError(t, err)
+			require.Less(t, time.Since(start), time.Millisecond)
+			require.NoError(t, a.Unlock(bg))
+		})
+		wg.Wait()
+	})
+}
+
+func TestACallThatDidNotGetItsTurnSaysWhatIsKnown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := testPool(t, ps)
+		mustLock(t, p)
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		go func() { _, _ = p.Lock(ctx, "a") }()
+		inLine(t, p, 1)
+		short, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		before := p.Stats().Denied
+		_, err := p.Lock(short, "a")
+		require.ErrorIs(t, err, ErrHeld)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, before+1, p.Stats().Denied)
+	})
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps {
+			x.Refuse()
+		}
+		p := testPool(t, ps)
+		ctx, cancel := context.WithTimeout(bg, 10*time.Second)
+		defer cancel()
+		_, err := p.Lock(ctx, "a", WithFair())
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Len(t, nodeReasons(t, err), 5)
+		require.ErrorContains(t, err, "connection refused")
+		require.NotZero(t, p.Stats().NoQuorum)
+	})
+}
+
+func TestARefusedFairCallAsksNothingOfTheNodes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p := testPool(t, ps, WithMaxWaiters(1))
+		mustLock(t, p)
+		ctx, cancel := context.WithCancel(bg)
+		defer cancel()
+		go func() { _, _ = p.Lock(ctx, "a") }()
+		inLine(t, p, 1)
+		before := counts(ps, "acquire") + counts(ps, "release")
+		_, err := p.Lock(bg, "a", WithFair())
+		require.ErrorIs(t, err, ErrTooManyWaiters)
+		synctest.Wait()
+		require.Equal(t, before, counts(ps, "acquire")+counts(ps, "release"))
+	})
+}
+
+func TestAServerThatIsLoadingIsHeardAgainSoon(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		warnings := make(chan Event, 100)
+		p, other := testPool(t, ps), testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }}))
+		for _, x := range ps {
+			x.Errs["subscribe"] = "LOADING Redis is loading the dataset in memory"
+		}
+		l := mustLock(t, p)
+		time.AfterFunc(500*time.Millisecond, func() {
+			for _, x := range ps {
+				x.Do(func() { delete(x.Errs, "subscribe") })
+			}
+		})
+		require.Less(t, waitsFor(t, l, other, never), 10*time.Millisecond)
+		require.Empty(t, warnings, "it is no refusal")
+	})
+}
+
+// Those who wait ask again and again, and so are offered what the lock is missing on.
+func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
+	for _, opts := range [][]LockOption{nil, {WithLease(30 * time.Second)}} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			slowly(ps)
+			p := testPool(t, ps)
+			warm(t, p)
+			offer := func() {
+				for _, x := range ps[3:] {
+					x.Do(func() {
+						if v, ok := x.Get("lock:a"); !ok || peer.IsOffer(v.S) {
+							x.Keys["lock:a"] = peer.Value{S: "0000000000000001@another", Expires: x.Now().Add(peer.OfferLasts)}
+						}
+					})
+				}
+			}
+			offer()
+			l := mustLock(t, p, opts...)
+			require.Zero(t, l.Margin())
+			for range 120 {
+				time.Sleep(100 * time.Millisecond)
+				offer()
+			}
+			require.Equal(t, 2, l.Margin())
+			for _, x := range ps[3:] {
+				x.Do(func() { require.Contains(t, x.Queues["lock:redlock:queue:lock:a"].Since, "@another", "it waits on") })
+			}
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
+}
+
+// Those who give up while the one before them asks: all nodes are well, and somebody of ours has the lock.
+func TestACallThatGivesUpInALineSaysThatItIsHeld(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		p := testPool(t, ps)
+		warm(t, p)
+		end := time.Now().Add(time.Second)
+		var wg sync.WaitGroup
+		for i := range 20 {
+			wg.Go(func() {
+				for time.Now().Before(end) {
+					ctx, cancel := context.WithTimeout(bg, time.Duration(2000+37*i)*time.Microsecond)
+					l, err := p.Lock(ctx, "a")
+					cancel()
+					if err != nil {
+						require.NotContains(t, err.Error(), "not its turn")
+						continue
+					}
+					time.Sleep(time.Millisecond)
+					require.NoError(t, l.Unlock(bg))
+				}
+			})
+		}
+		wg.Wait()
+		time.Sleep(time.Second)
+	})
+}
+
+// Three nodes were away, and a call gave up. They are back, and the resource is free.
+func TestThePauseOfACallEndsWithIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		p := testPool(t, ps)
+		warm(t, p)
+		for range 20 {
+			for _, x := range ps[:3] {
+				x.Refuse()
+			}
+			ctx, cancel := context.WithTimeout(bg, 8*time.Second)
+			_, err := p.Lock(ctx, "a")
+			cancel()
+			require.ErrorIs(t, err, ErrNoQuorum)
+			for _, x := range ps[:3] {
+				x.Accept()
+			}
+			for l, err := p.TryLock(bg, "a"); ; l, err = p.TryLock(bg, "a") {
+				if err == nil {
+					require.NoError(t, l.Unlock(bg))
+					break
+				}
+				time.Sleep(time.Millisecond)
+			}
+			began := time.Now()
+			lockAndUnlock(t, p, "a")
+			require.Less(t, time.Since(began), 50*time.Millisecond)
+			time.Sleep(3 * time.Second)
+		}
+	})
+}
+
+// A lock is stuck, and callers come and go with a timeout.
+func TestCallsThatTimeOutInTheirOrderAskNothing(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, p, other := slowPools(t)
+		warm(t, other)
+		l := mustLock(t, p)
+		var wg sync.WaitGroup
+		for range 200 {
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(bg, 3*time.Second)
+				defer cancel()
+				_, err := other.Lock(ctx, "a")
+				require.ErrorIs(t, err, ErrHeld)
+			})
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		before := counts(ps, "acquire")
+		wg.Wait()
+		require.Equal(t, before, counts(ps, "acquire"), "the nodes know that their process waits")
+		require.Less(t, waitsFor(t, l, other), 10*time.Millisecond)
+	})
+}
+
+func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		p := testPool(t, ps)
+		warm(t, p)
+		for _, x := range ps[:3] {
+			x.Refuse()
+		}
+		ctx, cancel := context.WithTimeout(bg, 8*time.Second)
+		defer cancel()
+		ended := make(chan error)
+		go func() { _, err := p.Lock(ctx, "a", never); ended <- err }()
+		time.Sleep(time.Second)
+		next := make(chan time.Time)
+		go func() { lockAndUnlock(t, p, "a"); next <- time.Now() }()
+		time.Sleep(time.Second)
+		for _, x := range ps[:3] {
+			x.Accept()
+		}
+		require.ErrorIs(t, <-ended, ErrNoQuorum)
+		gone := time.Now()
+		require.Less(t, (<-next).Sub(gone), onePoll+10*time.Millisecond)
+	})
+}
+
+// The servers' user may SET and not HSET: every acquire fails half way, and is undone. That is heard as a release.
+func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps)
+		p := testPool(t, ps)
+		warm(t, p)
+		for _, x := range ps {
+			x.Do(func() {
+				x.Voted = func(string, []string, time.Duration, uint64) { x.Errs["acquire"] = "ERR this user has no permissions" }
+				x.Released = func(string) { delete(x.Errs, "acquire") }
+			})
+		}
+		ctx, cancel := context.WithTimeout(bg, 2*time.Second)
+		defer cancel()
+		_, err := p.Lock(ctx, "a")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Less(t, p.Stats().NoQuorum, uint64(30))
+	})
+}
+
+// A round that was won too late is no reason to ask again at once: what it gives back is heard as a release.
+func TestARoundThatIsWonTooLateIsFollowedByAPause(t *testing.T) {
+	for _, opts := range [][]LockOption{{WithMaxHold(150 * time.Microsecond)}, {WithMaxHold(150 * time.Microsecond), WithFair()}} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			slowly(ps)
+			p := testPool(t, ps)
+			warm(t, p)
+			for _, x := range ps {
+				x.Do(func() { x.Delay = 200 * time.Microsecond })
+			}
+			ctx, cancel := context.WithTimeout(bg, 2*time.Second)
+			defer cancel()
+			_, err := p.Lock(ctx, "a", opts...)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.Less(t, p.Stats().NoQuorum, uint64(30))
+		})
+	}
+}
+
+// The call for both asks when a is released, is denied for b, and gives up before it knows.
+func TestACallThatGivesUpInARoundLeavesWhatWasKnown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, p, other := slowPools(t)
+		warm(t, p)
+		a := mustLock(t, other)
+		b, err := other.Lock(bg, "b")
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(bg)
+		gone := make(chan error, 1)
+		go func() { _, err := p.MultiLock(ctx, []string{"a", "b"}); gone <- err }()
+		time.Sleep(100 * time.Millisecond)
+		got := make(chan time.Time, 1)
+		go func() {
+			l, err := p.Lock(bg, "a")
+			require.NoError(t, err)
+			got <- time.Now()
+			require.NoError(t, l.Unlock(bg))
+		}()
+		time.Sleep(100 * time.Millisecond)
+		require.NoError(t, b.Unlock(bg))
+		b, err = other.TryLock(bg, "b")
+		require.NoError(t, err)
+		time.Sleep(time.Millisecond)
+		start := time.Now()
+		time.AfterFunc(150*time.Microsecond, cancel)
+		require.NoError(t, a.Unlock(bg))
+		require.Less(t, (<-got).Sub(start), 50*time.Millisecond)
+		require.ErrorIs(t, <-gone, context.Canceled)
+		require.NoError(t, b.Unlock(bg))
+		time.Sleep(time.Second)
+	})
+}
+
+func TestTheErrorNamesTheResourceThatIsInTheWay(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := testPool(t, NewPeers(t, 5))
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		l, err := p.Lock(bg, "b")
+		require.NoError(t, err)
+		go func() { // waits, and so its process knows who has both
+			l, err := p.MultiLock(bg, []string{"a", "b"})
+			require.NoError(t, err)
+			<-ctx.Done()
+			require.NoError(t, l.Unlock(bg))
+		}()
+		time.Sleep(time.Millisecond)
+		ended := make(chan error, 2)
+		for range 2 { // the first of them gets it and waits on
+			short, stop := context.WithTimeout(bg, 10*time.Second)
+			defer stop()
+			go func() { _, err := p.Lock(short, "b"); ended <- err }()
+		}
+		synctest.Wait()
+		require.NoError(t, l.Unlock(bg))
+		for range 2 {
+			err = <-ended
+			require.ErrorIs(t, err, ErrHeld)
+			require.NotContains(t, err.Error(), `has "a"`)
+		}
+	})
+}

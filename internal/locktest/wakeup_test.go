@@ -1,0 +1,320 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// The messages that wake waiting calls, and the poll where they are lost.
+
+func TestAWaiterIsWokenByTheRelease(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		slowly(ps) // or else a try that follows the first message may overtake the releases elsewhere
+		p, other := testPool(t, ps), testPool(t, ps)
+		before := 0
+		for range 3 {
+			l := mustLock(t, p)
+			synctest.Wait() // a lock is there before all have answered
+			before = counts(ps, "acquire")
+			require.Less(t, waitsFor(t, l, other, never), 10*time.Millisecond)
+		}
+		require.LessOrEqual(t, counts(ps, "acquire")-before, 2*5, "a try at first, and the one that won")
+	})
+}
+
+func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps {
+			x.Mute = true
+		}
+		p, other := testPool(t, ps), testPool(t, ps)
+		for _, opts := range [][]LockOption{{never}, {never, WithFair()}} {
+			require.LessOrEqual(t, waitsFor(t, mustLock(t, p), other, opts...), onePoll+10*time.Millisecond)
+		}
+	})
+}
+
+func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		warm(t, other)
+		for i := range 20 {
+			l := mustLock(t, p)
+			for _, x := range ps { // the release comes between the try and the subscription's end
+				x.Do(func() { x.Delay = time.Millisecond })
+			}
+			later(t, l, time.Duration(500+100*i)*time.Microsecond)
+			start := time.Now()
+			next, err := other.Lock(bg, "a", never)
+			require.NoError(t, err)
+			require.Less(t, time.Since(start), 50*time.Millisecond, "%d", i)
+			require.NoError(t, next.Unlock(bg))
+			for _, x := range ps {
+				x.Do(func() { x.Delay = 0 })
+			}
+			time.Sleep(10 * time.Second) // it is not subscribed any more
+		}
+	})
+}
+
+// A message has a connection of its own, so it may overtake the denial that the server sent before it.
+func TestAReleaseDuringATryIsNotMissed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		waitsFor(t, mustLock(t, p), other) // from now on it is subscribed
+		for _, n := range []int{5, 3, 1} {
+			l := mustLock(t, p)
+			for _, x := range ps[:n] {
+				x.Do(func() { x.Lag = 5 * time.Millisecond })
+			}
+			later(t, l, 2*time.Millisecond)
+			start := time.Now()
+			next, err := other.Lock(bg, "a", never)
+			require.NoError(t, err)
+			require.Less(t, time.Since(start), 50*time.Millisecond)
+			for _, x := range ps {
+				x.Do(func() { x.Lag = 0 })
+			}
+			require.NoError(t, next.Unlock(bg))
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
+
+func TestASubscriptionThatWasCutIsMadeAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		l := mustLock(t, p)
+		time.AfterFunc(400*time.Millisecond, func() {
+			for _, x := range ps {
+				x.Cut()
+			}
+		})
+		subscribed := counts(ps, "subscribe")
+		require.Less(t, waitsFor(t, l, other, never), 10*time.Millisecond, "it hears again")
+		require.Equal(t, subscribed+2*5, counts(ps, "subscribe"))
+
+		l = mustLock(t, p) // and a release while it does not hear costs no more than the pause until it does
+		time.AfterFunc(999*time.Millisecond, func() {
+			for _, x := range ps {
+				x.Cut()
+			}
+		})
+		require.Less(t, waitsFor(t, l, other, never), 100*time.Millisecond+10*time.Millisecond)
+	})
+}
+
+func TestACutSubscriptionHasEachCallAskOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const n = 100
+		ps := NewPeers(t, 1)
+		slowly(ps)
+		p, other := testPool(t, ps), testPool(t, ps)
+		ctx, cancel := context.WithCancel(bg)
+		defer cancel()
+		for i := range n {
+			_, err := p.Lock(bg, fmt.Sprint("r", i))
+			require.NoError(t, err)
+			go func() { _, _ = other.Lock(ctx, fmt.Sprint("r", i)) }()
+		}
+		time.Sleep(3 * time.Second)
+		before := counts(ps, "acquire")
+		ps[0].Cut()
+		time.Sleep(3 * time.Second)
+		require.Equal(t, before+n, counts(ps, "acquire"))
+	})
+}
+
+func TestASilentSubscriptionIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		l := mustLock(t, p)
+		go func() { lockAndUnlock(t, other, "a") }()
+		for range 3 {
+			time.Sleep(4*time.Second + 200*time.Millisecond)
+			require.True(t, other.Stats().Nodes[0].Subscribed)
+			ps[0].Do(func() { ps[0].Deaf = true })
+			time.Sleep(4*time.Second + time.Millisecond)
+			require.False(t, other.Stats().Nodes[0].Subscribed)
+			ps[0].Do(func() { ps[0].Deaf = false })
+		}
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+	})
+}
+
+func TestANodeThatRefusesSubscriptionsIsSaidOnceAndPolled(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps[:3] {
+			x.Errs["subscribe"] = "NOPERM this user has no permissions to access one of the channels used as arguments"
+		}
+		warnings := make(chan Event, 100)
+		p := testPool(t, ps)
+		other := testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }}))
+		l := mustLock(t, p)
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		_, err := other.Lock(ctx, "a", WithRetry(20*time.Millisecond, 200*time.Millisecond))
+		require.ErrorIs(t, err, ErrHeld)
+		require.Less(t, waitsFor(t, l, other, WithRetry(20*time.Millisecond, 200*time.Millisecond)), 210*time.Millisecond)
+		synctest.Wait()
+		require.Len(t, warnings, 3)
+		e := <-warnings
+		require.ErrorContains(t, e.Err, "NOPERM")
+		require.ErrorContains(t, e.Err, "docs/operations.md")
+	})
+}
+
+func TestAServerThatMayNotPublishReleasesAllTheSame(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		for _, x := range ps {
+			x.Errs["publish"] = "NOPERM"
+		}
+		warnings := make(chan Event, 100)
+		p, other := testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }})), testPool(t, ps)
+		for range 10 { // a node that is asked late may not know yet that somebody waits
+			require.LessOrEqual(t, waitsFor(t, mustLock(t, p), other, never), onePoll+10*time.Millisecond)
+		}
+		synctest.Wait()
+		require.Zero(t, leftovers(ps))
+		require.Len(t, warnings, 5, "one a node")
+		require.ErrorContains(t, (<-warnings).Err, "PUBLISH")
+	})
+}
+
+func TestNobodySubscribesWhereNobodyWaits(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := NewPeers(t, 5)
+		p, other := testPool(t, ps), testPool(t, ps)
+		for range 10 {
+			lockAndUnlock(t, p, "a")
+		}
+		_, err := p.Lock(bg, "fair", WithFair())
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		require.Zero(t, counts(ps, "subscribe")+counts(ps, "peek"))
+
+		// And after somebody has waited.
+		waitsFor(t, mustLock(t, p), other)
+		time.Sleep(10 * time.Second)
+		for _, x := range ps {
+			x.Do(func() { require.Empty(t, x.Subscribers); require.Equal(t, 2, x.Connections(), "one for each pool") })
+		}
+		peeks := counts(ps, "peek")
+		time.Sleep(time.Minute)
+		require.Equal(t, peeks, counts(ps, "peek"))
+		require.Less(t, waitsFor(t, mustLock(t, p), other, never), 10*time.Millisecond, "it connects again")
+	})
+}
+
+func TestOneSubscriptionConnectionServesAllWaiters(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const n = 1000
+		ps := NewPeers(t, 5)
+		slowly(ps) // or else calls overtake the holders' requests, and ask again for the nodes that are free
+		p, other := testPool(t, ps), testPool(t, ps)
+		var locks []*Lock
+		got := make(chan int, n)
+		for i := range n {
+			name := fmt.Sprint("r", i)
+			l, err := p.Lock(bg, name)
+			require.NoError(t, err)
+			locks = append(locks, l)
+			go func() {
+				next, err := other.Lock(bg, name, never)
+				require.NoError(t, err)
+				got <- i
+				_ = next.Unlock(bg)
+			}()
+		}
+		time.Sleep(10 * time.Second)
+		for _, x := range ps {
+			x.Do(func() { require.Equal(t, 3, x.Connections()); require.Len(t, x.Subscribers, 1) })
+		}
+		asked := counts(ps, "acquire")
+		time.Sleep(2 * time.Minute)
+		require.LessOrEqual(t, counts(ps, "acquire")-asked, 2*n*5, "while holders renew their locks they are asked for once a minute")
+		for i, l := range locks {
+			require.NoError(t, l.Unlock(bg))
+			require.Equal(t, i, <-got)
+		}
+	})
+}
+
+func TestADeadHoldersLockIsTakenWhenItRunsOut(t *testing.T) {
+	for _, resources := range [][]string{{"a"}, {"a", "b"}} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			p := testPool(t, ps)
+			for _, x := range ps {
+				x.Keys["lock:a"] = peer.Value{S: "dead holder's", Expires: time.Now().Add(10 * time.Second)}
+			}
+			start := time.Now()
+			_, err := p.MultiLock(bg, resources, never)
+			require.NoError(t, err)
+			require.InDelta(t, 10, time.Since(start).Seconds(), 0.02, "and not with the next poll")
+		})
+	}
+}
+
+// Where nobody tells of releases, WithRetry says how soon one is found out, for several resources as for one.
+func TestWithRetryDecidesWhereNobodyTellsOfReleases(t *testing.T) {
+	for _, resources := range [][]string{{"a"}, {"a", "b"}} {
+		bubble(t, func(t *testing.T) {
+			ps := NewPeers(t, 5)
+			for _, x := range ps {
+				x.Errs["subscribe"] = "NOPERM this user has no permissions"
+			}
+			p, other := testPool(t, ps), testPool(t, ps)
+			for range 5 {
+				later(t, mustLock(t, p), 3*time.Second)
+				start := time.Now()
+				l, err := other.MultiLock(bg, resources, WithRetry(10*time.Millisecond, 50*time.Millisecond))
+				require.NoError(t, err)
+				require.Less(t, time.Since(start), 3*time.Second+60*time.Millisecond)
+				require.NoError(t, l.Unlock(bg))
+			}
+		})
+	}
+}
+
+func TestUnlockAdmitsExactlyOneWaitingWriter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := testPool(t, NewPeers(t, 3))
+		l := mustLock(t, p)
+		ctx, cancel := context.WithCancel(bg)
+		defer cancel()
+		const writers = 3
+		admitted := make(chan *Lock, writers)
+		for range writers {
+			go func() {
+				if next, err := p.Lock(ctx, "a"); err == nil {
+					admitted <- next
+				}
+			}()
+		}
+		inLine(t, p, writers)
+		for range writers {
+			require.NoError(t, l.Unlock(bg))
+			synctest.Wait()
+			require.NotEmpty(t, admitted, "nobody was woken")
+			require.Len(t, admitted, 1, "two writers hold the lock")
+			l = <-admitted
+		}
+	})
+}
