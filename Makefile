@@ -22,7 +22,7 @@ test-all: test test-servers test-recipes ## the quick round, then the tests in r
 LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment
 
 test-race:
-	go test -vet=off -race -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/cmd/\|/redlocktest')
+	go test -vet=off -race -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
 
 test-virtual:
 	$(MAKE) model STATES=300000

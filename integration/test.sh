@@ -13,9 +13,9 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 go build -o "$bin/" ./runner
 go test -vet=off -race -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
-(cd .. && go test -vet=off -race -c -o "$bin/" ./cmd/redlock ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance           # failovers are timed
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                               # or each process takes a second to exit
+(cd .. && go test -vet=off -race -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance                # failovers are timed
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                    # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
 at_once=3
@@ -36,7 +36,7 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 
 	# 2. Drills, failovers and tests of clocks need a machine that is less busy.
 	echo "stage 2"
-	echo "any ../cmd/redlock ."
+	for package in cli/drill cli/run cli/admin cli; do echo "any ../internal/$package ."; done
 	for provider; do echo "$provider . Clock"; done
 	# The checks of random histories only compute: make test runs them, without the race detector.
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'

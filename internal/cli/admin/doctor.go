@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/spf13/cobra"
+)
+
+// doctorRun is one run of redlock doctor.
+type doctorRun struct {
+	operator
+	guard, failover time.Duration
+	guardGiven      bool
+	failoverGiven   bool
+	evictionAllowed bool
+}
+
+func newDoctor(s cli.Streams) *cobra.Command {
+	r := &doctorRun{operator: operator{Streams: s}}
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check whether each node votes, and say what to do if not",
+		Long: `Doctor checks the nodes before you trust them, or when locks fail: one line for each node, with
+the reason if it has no vote, and what to do. It also tries the rights of the user in the nodes'
+URLs, on a key that it deletes at once. It changes nothing else.
+
+Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if nobody gets a new lock, 125 for wrong
+arguments, 130 if it was interrupted.`,
+		Example: `  redlock doctor --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r.guardGiven, r.failoverGiven = cmd.Flags().Changed("guard"), cmd.Flags().Changed("failover")
+			ctx, stop := cli.Interruptible()
+			defer stop()
+			return r.run(ctx)
+		},
+	}
+	r.register(cmd)
+	f := cmd.Flags()
+	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, or 30s); give 0 if they have turned it off, for the nodes do not know that")
+	f.DurationVar(&r.failover, "failover", 0, "your services' WithFailover (default: what they have agreed on, or 15s)")
+	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed, so servers that may evict locks vote")
+	return cmd
+}
+
+func (r *doctorRun) run(ctx context.Context) error {
+	// 1. The nodes know the settings of the services that use them.
+	nodes, pool, err := r.open()
+	if err != nil {
+		return err
+	}
+	strangers := r.checkGroup(ctx, nodes)
+	agreed := r.group
+	if !r.used {
+		agreed = voters.Agreement{Guard: cli.DefaultGuard, Failover: cli.DefaultFailover}
+	}
+	if agreed.Legacy {
+		agreed.Failover = cli.DefaultFailover
+	}
+	_ = pool.Close()
+	nodes.Close()
+	if !r.guardGiven {
+		r.guard = agreed.Guard
+	}
+	if !r.failoverGiven {
+		r.failover = agreed.Failover
+	}
+	opts := []redlock.Option{redlock.WithRestartGuard(r.guard), redlock.WithFailover(r.failover)}
+	if r.evictionAllowed {
+		opts = append(opts, redlock.WithEvictionAllowed())
+	}
+	if r.guard > 0 && r.guard < cli.DefaultTTL {
+		opts = append(opts, redlock.WithTTL(r.guard), redlock.WithNodeTimeout(r.guard/4))
+	}
+	switch {
+	case strangers != nil:
+		r.Log.Printf("%v", strangers) // and go on: one of them may have come from another group
+	case r.used:
+		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(agreed.Need)))
+	}
+
+	// 2. Check.
+	if nodes, pool, err = r.open(opts...); err != nil {
+		return err
+	}
+	defer nodes.Close()
+	defer pool.Close()
+	h, err := pool.Check(ctx)
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
+	if err != nil {
+		return cli.ExitWith(cli.ExitUsage, err)
+	}
+	for i, n := range h.Nodes {
+		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, n.Node, health(n)))
+		for _, advice := range n.Advice {
+			r.wrapped("  advice: " + advice)
+		}
+	}
+
+	// 3. What does that mean for locks?
+	switch votes := h.Votes(); {
+	case votes == len(h.Nodes):
+		r.wrapped(fmt.Sprintf("all %d nodes vote", votes))
+		return nil
+	case votes >= h.Need && slices.ContainsFunc(h.Nodes, func(n *redlock.NodeHealth) bool { return n.Disagrees }):
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, but the nodes disagree about their settings: find the clients with the other settings, and stop them",
+			votes, len(h.Nodes)))
+		return &cli.ExitError{Code: cli.ExitFailed}
+	case votes >= h.Need:
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: locks work", votes, len(h.Nodes), h.Need))
+		return &cli.ExitError{Code: cli.ExitFailed}
+	default:
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: nobody gets a new lock", votes, len(h.Nodes), h.Need))
+		return &cli.ExitError{Code: cli.ExitIncomplete}
+	}
+}
+
+// health describes a node in one line.
+func health(n *redlock.NodeHealth) string {
+	text := "votes"
+	if n.Problem != "" {
+		text = "NO VOTE: " + n.Problem
+	}
+	if n.Version == "" {
+		return text
+	}
+	text += fmt.Sprintf(" | %v | %s, %s", n.RoundTrip.Round(10*time.Microsecond), n.Version, n.Role)
+	if n.Replicas > 0 {
+		text += fmt.Sprintf(" with %d replicas", n.Replicas)
+	}
+	text += fmt.Sprintf(" | up %s | clock %+v | memory %s", age(n.Uptime), n.Clock.Round(time.Millisecond), size(n.Memory))
+	if n.MaxMemory > 0 {
+		text += " of " + size(n.MaxMemory)
+	}
+	return text
+}
+
+func size(bytes int64) string {
+	const unit = 1 << 20
+	if bytes < 10*unit {
+		return fmt.Sprintf("%.1f MiB", float64(bytes)/unit)
+	}
+	return fmt.Sprintf("%d MiB", bytes/unit)
+}

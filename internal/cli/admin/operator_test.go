@@ -1,0 +1,158 @@
+//go:build linux || darwin
+
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/cli/run"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, Commands, run.Commands) }
+
+// look runs one of the commands for operators, and requires an exit code. It fails the test if a lock's token is on the screen.
+func look(t *testing.T, ns *redlocktest.Nodes, held *redlock.Lock, code int, args ...string) (out, errs string) {
+	t.Helper()
+	out, errs = clitest.Execute(t, code, append(args, "--nodes", clitest.List(ns))...)
+	if held != nil {
+		require.NotContains(t, out+errs, strings.Fields(held.Token())[0])
+	}
+	return out, errs
+}
+
+func TestAStuckLockIsFoundAndTakenAway(t *testing.T) {
+	ns := redlocktest.Start(t, 5)
+	pool, err := redlock.New(ns.Clients(), redlock.WithTTL(2*time.Second), redlock.WithLabel("host-7"))
+	require.NoError(t, err)
+	defer pool.Close()
+	l, err := pool.Lock(context.Background(), "account:42")
+	require.NoError(t, err)
+
+	// 1. Who has it?
+	out, _ := look(t, ns, l, cli.ExitOK, "list", "acc*", "-o", "json")
+	var entry struct {
+		Resource, Label, ID string
+		Left                float64
+		Nodes               int
+		Waiting             []string
+	}
+	require.NoError(t, json.Unmarshal([]byte(out), &entry))
+	require.Equal(t, "account:42 host-7 5", strings.Join([]string{entry.Resource, entry.Label, string(rune('0' + entry.Nodes))}, " "))
+	require.Positive(t, entry.Left)
+	out, _ = look(t, ns, l, cli.ExitOK, "inspect", "account:42")
+	require.Contains(t, out, "held by host-7")
+	require.Contains(t, out, "ID "+entry.ID)
+
+	// 2. Nothing changes by mistake.
+	_, errs := look(t, ns, l, cli.ExitIncomplete, "release", "account:42", "--id", "00000000", "--yes")
+	require.Contains(t, errs, "no holder has the ID 00000000")
+	_, errs = look(t, ns, l, cli.ExitUsage, "release", "account:42", "--id", entry.ID) // there is no terminal
+	require.Contains(t, errs, "--yes")
+	require.NoError(t, l.Extend(context.Background()))
+
+	// 3. Take it away.
+	out, _ = look(t, ns, l, cli.ExitOK, "release", "account:42", "--id", entry.ID, "--yes")
+	require.Contains(t, out, "revoked on 5 of 5 nodes: account:42 is free in at most")
+	<-l.Lost()
+	var lost *redlock.LostError
+	require.ErrorAs(t, l.Err(), &lost)
+	require.Equal(t, redlock.LossRevoked, lost.Reason)
+}
+
+func TestTooFewNodesAreNoReasonToCallALockFree(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	ns.Node(0).Stop()
+	ns.Node(1).Stop()
+	for _, args := range [][]string{{"inspect", "k"}, {"list"}, {"release", "k", "--id", "00000000", "--yes"}} {
+		out, errs := look(t, ns, nil, cli.ExitIncomplete, args...)
+		require.NotContains(t, out, "free")
+		require.Contains(t, errs, "answered by 1, needed 2")
+		require.Equal(t, 1, strings.Count(errs, "\n"), errs)
+	}
+}
+
+func TestWhatOthersHaveWrittenDoesNotSteerTheTerminal(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	value := token.New(time.Now(), "zürich \x1b[2J")
+	for _, n := range ns.All() {
+		n.Set("lock:k", value, time.Minute)
+		require.NoError(t, n.Client().ZAdd(context.Background(), "lock:redlock:queue:lock:k",
+			redis.Z{Score: 1797564678123456, Member: "@Jk3tN0p8RsY.\x1b]0;evil\a"}).Err())
+	}
+	for args, code := range map[string]int{"list": cli.ExitOK, "inspect k": cli.ExitOK, "release k --id 00000000 --yes": cli.ExitIncomplete} {
+		out, errs := look(t, ns, nil, code, strings.Fields(args)...)
+		require.NotContains(t, out+errs, "\x1b")
+		require.Contains(t, out, `"zürich \x1b[2J"`, "and can be read")
+	}
+}
+
+func TestAnInterruptedLookIsNoVerdict(t *testing.T) {
+	for _, command := range []string{"doctor", "list"} {
+		ns := redlocktest.Start(t, 3)
+		for _, n := range ns.All() {
+			n.BlackHole(true)
+		}
+		r := clitest.Launch(t, ns, []string{command})
+		for end := time.Now().Add(clitest.Patience); ns.Node(0).Connections() == 0; time.Sleep(time.Millisecond) {
+			require.True(t, time.Now().Before(end), "it does not connect")
+		}
+		r.Signal(syscall.SIGTERM)
+		r.RequireExit(cli.ExitInterrupted)
+		require.Empty(t, r.Stdout.String())
+	}
+}
+
+func TestALockThatIsRevokedOnTooFewNodesIsStillHeld(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	value := token.New(time.Now(), "host-7")
+	ns.Node(0).Set("lock:k", strings.Repeat("!", 14)+token.ID(value)+value[22:], time.Minute)
+	ns.Node(1).Set("lock:k", value, time.Minute)
+	ns.Node(2).Stop()                                                                  // its holder may still reach it
+	out, _ := look(t, ns, nil, cli.ExitUsage, "release", "k", "--id", token.ID(value)) // it must ask
+	require.Contains(t, out, "k is held by host-7")
+}
+
+func TestListSaysWhichRightIsMissing(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	for _, n := range ns.All() {
+		n.Fail("NOPERM this user has no permissions to run the 'scan' command", "scan")
+	}
+	_, errs := look(t, ns, nil, cli.ExitIncomplete, "list")
+	require.Contains(t, errs, "grant its user +scan, or inspect a single key")
+}
+
+func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {
+	ctx, ns := context.Background(), redlocktest.Start(t, 3)
+	pool, err := redlock.Open(ns.URLs())
+	require.NoError(t, err)
+	defer pool.Close()
+	lock, err := pool.Lock(ctx, "k")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return lock.Margin() == 1 }, clitest.Patience, time.Millisecond)
+	id := token.ID(lock.Token())
+	first := ns.Node(0).Client()
+	nodes, _, errs := token.Revoke(ctx, []*redis.Client{first}, "lock:k", "lock:redlock:readers:lock:k", id, time.Second, time.Minute)
+	require.Equal(t, 1, nodes, "%v", errs)
+	ns.Node(2).Stop()
+
+	for range 2 { // the second changes nothing
+		out, _ := look(t, ns, lock, cli.ExitOK, "release", "k", "--id", id, "--yes")
+		require.Contains(t, out, "revoked on 2 of 3 nodes: k is free in at most ")
+	}
+	require.Error(t, lock.Extend(ctx))
+	var lost *redlock.LostError
+	require.ErrorAs(t, lock.Err(), &lost)
+	require.Equal(t, redlock.LossRevoked, lost.Reason)
+}

@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/spf13/cobra"
+)
+
+// releaseRun is one run of redlock release.
+type releaseRun struct {
+	operator
+	id  string
+	yes bool
+}
+
+func newRelease(s cli.Streams) *cobra.Command {
+	r := &releaseRun{operator: operator{Streams: s}}
+	cmd := &cobra.Command{
+		Use:        "release KEY --id ID",
+		SuggestFor: []string{"unlock", "delete", "free", "revoke"},
+		Short:      "Take a lock away from a holder that does not give it back",
+		Long: `Release revokes the lock of KEY. "redlock list" shows its ID.
+
+The holder cannot renew the lock any more. It learns that at its next renewal, and stops its work.
+Nobody else gets the lock before it would have expired by itself: after one TTL at most. So two
+processes do not work at once, unless the holder is frozen or ignores the loss.
+
+Never delete lock:* keys in Redis instead: two processes would work at once, or all locks would
+stop for 45 s.
+
+If several processes read, all of them lose the lock. If the lock has several keys, all of them
+are lost. redlock run sends its command TERM, and KILL after --grace or before the lock expires.
+
+If the holder locks again after the loss, as redlock lead does, it may get the lock back. So stop it.
+
+It shows who holds the lock, and asks. Without a terminal it needs --yes.
+
+Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too few nodes answered,
+125 for wrong arguments.`,
+		Example: `  redlock release account:42 --id 1f0c9a3e`,
+		Args:    oneKey,
+		RunE: func(_ *cobra.Command, args []string) error {
+			ctx, stop := cli.Interruptible()
+			defer stop()
+			return r.run(ctx, args[0])
+		},
+	}
+	r.register(cmd)
+	cmd.Flags().StringVar(&r.id, "id", "", "which lock, as list and inspect show it; so you never hit a later one")
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	return cmd
+}
+
+func (r *releaseRun) run(ctx context.Context, key string) error {
+	// 1. Who holds it?
+	if r.id == "" {
+		return cli.Usagef("which lock? Give --id, as redlock inspect shows it")
+	}
+	nodes, pool, err := r.open()
+	if err != nil {
+		return err
+	}
+	defer nodes.Close()
+	defer pool.Close()
+	if err := r.checkGroup(ctx, nodes); err != nil {
+		return err
+	}
+	h, err := pool.Inspect(ctx, key)
+	switch {
+	case h == nil:
+		return cli.ExitWith(cli.ExitUsage, err)
+	case err != nil:
+		return cli.Exitf(cli.ExitIncomplete, "%s; nothing was changed", cli.Reason(err))
+	}
+	count := nodes.Len()
+	for _, line := range describe(h, count) {
+		r.wrapped(line)
+	}
+	i := slices.IndexFunc(h.Holders, func(who *redlock.Holder) bool { return who.ID == r.id })
+	switch {
+	case len(h.Holders) == 0: // that is said above
+		r.hint(key)
+		return nil
+	case i < 0:
+		return cli.Exitf(cli.ExitIncomplete, "no holder has the ID %s: look who has the lock now; nothing was changed", r.id)
+	}
+
+	// 2. Ask.
+	question := fmt.Sprintf("Take the lock away from %s?", holderName(h.Holders[i]))
+	if len(h.Holders) > 1 {
+		question = fmt.Sprintf("Take the lock away from all %d readers?", len(h.Holders))
+	}
+	if !r.yes && !h.Holders[i].Revoked {
+		if err := confirm(ctx, r.In, r.Out, question, "look at the holder above, and give --yes"); err != nil {
+			return err
+		}
+	}
+
+	// 3. Revoke it on all nodes, also if that was done before: an earlier run may have been interrupted. With fewer than a majority, its holder
+	// would keep it.
+	left := time.Duration(0)
+	for _, holder := range h.Holders {
+		left = max(left, holder.Left)
+	}
+	most := r.group.Guard // no lock lasts longer without a renewal
+	if most == 0 {
+		most = 365 * 24 * time.Hour
+	}
+	own := r.prefix + voters.Reserved
+	done, left, errs := token.Revoke(ctx, nodes.Clients, r.prefix+key, own+"readers:"+r.prefix+key, r.id, left, most)
+	for i, err := range errs {
+		if err != nil {
+			r.Log.Printf("node %s: %s", nodes.Addr(i), nodes.Redact(err.Error()))
+		}
+	}
+	if done <= count/2 {
+		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is no majority: its holder may keep it, so look again", done, count)
+	}
+	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: %s is free in at most %s", done, count, printable(key), age(left)))
+	return nil
+}

@@ -1,0 +1,101 @@
+// Package cli runs redlock's command line, and has what its commands share: exit codes, messages and the list of nodes.
+// The commands are in the packages run, admin and drill, which do not depend on each other.
+package cli
+
+import (
+	"errors"
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// The library's defaults. All clients of the nodes must have the same guard and failover time.
+const (
+	DefaultTTL      = 30 * time.Second
+	DefaultGuard    = 30 * time.Second
+	DefaultFailover = 15 * time.Second
+	DefaultPrefix   = "lock:"
+)
+
+// Streams are a command's input and output.
+type Streams struct {
+	In  *os.File
+	Out io.Writer
+	Log *Logger // writes to stderr
+}
+
+// Group makes the commands of one package.
+type Group func(Streams) []*cobra.Command
+
+// Execute runs one command line and returns its exit code.
+func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
+	log := newLogger(stderr)
+	defer log.Flush(flushTimeout)
+	root := newRoot()
+	for _, commands := range groups {
+		root.AddCommand(commands(Streams{os.Stdin, stdout, log})...)
+	}
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	err := root.Execute()
+	if err == nil {
+		return ExitOK
+	}
+	exit := &ExitError{ExitUsage, err.Error()}
+	errors.As(err, &exit)
+	if exit.text != "" {
+		log.Printf("%s", exit.text)
+	}
+	return exit.Code
+}
+
+func newRoot() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "redlock",
+		Short: "Locks across independent Redis servers",
+		Long: `redlock takes locks across independent Redis servers, the nodes. You own a lock if a majority
+of the nodes grants it.
+
+  redlock drill                     watch a lock while nodes fail; needs no Redis
+  redlock drill NAME --nodes ...    the same on your own nodes
+  redlock run KEY -- COMMAND ...    run a command under a lock
+  redlock lead NAME -- COMMAND ...  run a command on one host of several at a time
+  redlock init --nodes ...          let new nodes grant locks at once
+  redlock doctor                    check whether each node votes
+  redlock list                      show who holds which locks
+  redlock release KEY --id ID       take a lock away from a holder that does not give it back`,
+		Version: version(),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			text := "see redlock --help"
+			if like := cmd.SuggestionsFor(args[0]); len(like) > 0 {
+				text = "did you mean " + strings.Join(like, " or ") + "?"
+			}
+			return Usagef("there is no command %q: %s", args[0], text)
+		},
+		SuggestionsMinimumDistance: 2,
+		SilenceUsage:               true,
+		SilenceErrors:              true,
+		CompletionOptions:          cobra.CompletionOptions{HiddenDefaultCmd: true},
+		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return Usagef("%v; see %s --help", err, cmd.CommandPath())
+	})
+	return root
+}
+
+// version returns the version of the module that was built.
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		return info.Main.Version
+	}
+	return "(unknown)"
+}

@@ -1,0 +1,104 @@
+package clitest
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// Console is the other end of a terminal: its keyboard and its screen.
+type Console struct {
+	t      *testing.T
+	master *os.File
+	mu     sync.Mutex // guards screen
+	screen bytes.Buffer
+}
+
+// OnConsole starts a process in its own session, with its own terminal.
+func OnConsole(t *testing.T) (*Console, Setup) {
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+	c := &Console{t: t, master: master}
+	var n int
+	c.control(func(fd int) (err error) {
+		if err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err == nil {
+			n, err = unix.IoctlGetInt(fd, unix.TIOCGPTN)
+		}
+		return err
+	})
+	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		buf := make([]byte, 4096)
+		for {
+			k, err := master.Read(buf)
+			c.mu.Lock()
+			c.screen.Write(buf[:k])
+			c.mu.Unlock()
+			if err != nil {
+				return
+			}
+		}
+	})
+	t.Cleanup(func() {
+		_ = slave.Close()
+		_ = master.Close() // closes the terminal, which ends its processes
+		reader.Wait()
+	})
+	return c, func(cmd *exec.Cmd) {
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	}
+}
+
+// control runs an ioctl. It does not use Fd, because after that Close would not end a blocked read.
+func (c *Console) control(f func(fd int) error) {
+	c.t.Helper()
+	raw, err := c.master.SyscallConn()
+	require.NoError(c.t, err)
+	var failed error
+	require.NoError(c.t, raw.Control(func(fd uintptr) { failed = f(int(fd)) }))
+	require.NoError(c.t, failed)
+}
+
+// Foreground waits until a process's group has the terminal.
+func (c *Console) Foreground(pid int) {
+	c.t.Helper()
+	pgid := 0
+	for end := time.Now().Add(Patience); pgid != pid; time.Sleep(time.Millisecond) {
+		require.True(c.t, time.Now().Before(end), "the terminal belongs to group %d, not to %d", pgid, pid)
+		c.control(func(fd int) (err error) {
+			pgid, err = unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+			return err
+		})
+	}
+}
+
+func (c *Console) Types(s string) {
+	c.t.Helper()
+	_, err := c.master.WriteString(s)
+	require.NoError(c.t, err)
+}
+
+// Shows waits for a text on the screen.
+func (c *Console) Shows(s string) {
+	c.t.Helper()
+	seen := func() string {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.screen.String()
+	}
+	for end := time.Now().Add(Patience); !strings.Contains(seen(), s); time.Sleep(time.Millisecond) {
+		require.True(c.t, time.Now().Before(end), "%q is not on the screen:\n%s", s, seen())
+	}
+}

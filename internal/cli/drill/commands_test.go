@@ -1,0 +1,212 @@
+//go:build linux || darwin
+
+package drill
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/stretchr/testify/require"
+)
+
+// team is five redis-servers, and a script that stops and starts them.
+type team struct {
+	t     *testing.T
+	dir   string
+	ports []string
+}
+
+const teamPassword = "hun%ter2"
+
+// newTeam starts the servers. They need a password, and forget everything when they are stopped.
+func newTeam(t *testing.T) *team {
+	t.Helper()
+	needsQuiet(t)
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal(err)
+		}
+		t.Skip(err)
+	}
+	g := &team{t: t, dir: t.TempDir()}
+	for tries := 0; len(g.ports) < 5; tries++ {
+		require.Less(t, tries, 1000)
+		// Use ports below those of outgoing connections. Otherwise such a connection could take the port of a stopped server.
+		port := strconv.Itoa(10000 + rand.IntN(10000))
+		l, err := net.Listen("tcp", "127.0.0.1:"+port)
+		if err != nil {
+			continue
+		}
+		defer l.Close()
+		g.ports = append(g.ports, port)
+	}
+	script := `#!/bin/sh
+set -e
+dir=` + g.dir + `/$2
+case $1 in
+start)
+	mkdir -p "$dir"
+	redis-server --port "$2" --bind 127.0.0.1 --requirepass '` + teamPassword + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
+	for i in $(seq 500); do [ -s "$dir/pid" ] && exit 0; sleep 0.02; done; exit 1 ;;
+stop)
+	echo "stop $2" >>` + g.dir + `/done
+	kill -9 "$(cat "$dir/pid")"
+	rm "$dir/pid" ;;
+esac
+`
+	clitest.WriteScript(t, g.script(), script)
+	return g
+}
+
+// begin starts the servers.
+func (g *team) begin() {
+	g.t.Helper()
+	g.t.Cleanup(func() {
+		for _, port := range g.ports {
+			if text, err := os.ReadFile(filepath.Join(g.dir, port, "pid")); err == nil {
+				if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
+					_ = syscall.Kill(pid, syscall.SIGKILL)
+				}
+			}
+		}
+	})
+	for _, port := range g.ports {
+		out, err := exec.Command(g.script(), "start", port).CombinedOutput()
+		require.NoError(g.t, err, string(out))
+	}
+}
+
+func (g *team) script() string { return filepath.Join(g.dir, "ctl") }
+
+func (g *team) file() string {
+	var urls []string
+	for _, port := range g.ports {
+		urls = append(urls, "redis://:hun%25ter2@127.0.0.1:"+port)
+	}
+	return clitest.TempFile(g.t, urls...)
+}
+
+// args are those of a drill on the servers.
+func (g *team) args(more ...string) []string { return g.argsThen("", more...) }
+
+// argsThen does something more after every stop.
+func (g *team) argsThen(then string, more ...string) []string {
+	return append([]string{"drill", "--nodes-file", g.file(), "--settle", "0", "--stop-cmd", g.script() + " stop {port}" + then, "--start-cmd",
+		g.script() + " start {port}"}, more...)
+}
+
+// answer returns how many servers answer.
+func (g *team) answer() (up int) {
+	for _, port := range g.ports {
+		c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + port, Password: teamPassword, DialerRetries: 1, MaxRetries: -1})
+		if c.Ping(g.t.Context()).Err() == nil {
+			up++
+		}
+		_ = c.Close()
+	}
+	return up
+}
+
+// stops returns the ports of the stopped servers, in order.
+func (g *team) stops() []string {
+	text, err := os.ReadFile(filepath.Join(g.dir, "done"))
+	if err != nil {
+		return nil
+	}
+	var ports []string
+	for _, l := range strings.Split(strings.TrimSpace(string(text)), "\n") {
+		ports = append(ports, strings.TrimPrefix(l, "stop "))
+	}
+	return ports
+}
+
+func TestADrillWithStopCommands(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t)
+	g.begin()
+	js := filepath.Join(g.dir, "result.json")
+	for _, drill := range [][]string{{"majority", "paused-holder", "--ttl", "1s"}, {"restart", "--ttl", "4s", "--node-timeout", "1s"}} {
+		r := clitest.Launch(t, nil, g.args(append(drill, "--allow-outage", "--json", js)...))
+		if !drillPasses(t, r) {
+			return
+		}
+		for _, p := range readPlayed(t, js) {
+			require.Equal(t, "pass", p.Verdict, p.Name)
+		}
+		require.NotContains(t, r.Stdout.String()+r.Stderr.String(), "hun")
+	}
+	require.Equal(t, 5, g.answer())
+	p := g.ports
+	require.Equal(t, []string{p[2], p[3], p[4], p[3], p[4], p[2]}, g.stops())
+}
+
+func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t)
+	g.begin()
+
+	// 1. The drill is interrupted while the stop command still runs.
+	r := clitest.Launch(t, nil, g.argsThen("; sleep 0.5", "one-node", "--ttl", "1s"))
+	require.Eventually(t, func() bool { return len(g.stops()) == 1 && g.answer() == 4 }, clitest.Patience, 5*time.Millisecond)
+	r.Signal(syscall.SIGINT)
+	r.RequireExit(cli.ExitInterrupted, "it has started all nodes that it stopped")
+	require.NotContains(t, r.Stdout.String(), "FAIL")
+	require.Equal(t, 5, g.answer())
+
+	// 2. The stop command stops the node, but then fails.
+	r = clitest.Launch(t, nil, g.argsThen("; echo the password is hun%ter2 or hun%25ter2 >&2; exit 3", "two-nodes", "--ttl", "1s"))
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 4: exit status 3: the password is *** or ***")
+	require.Equal(t, 5, g.answer())
+	require.Equal(t, []string{g.ports[4], g.ports[3]}, g.stops())
+
+	// 3. Another node is away, so the drill stops none.
+	out, err := exec.Command(g.script(), "stop", g.ports[0]).CombinedOutput()
+	require.NoError(t, err, string(out))
+	r = clitest.Launch(t, nil, g.args("one-node", "--ttl", "1s"))
+	r.RequireExit(cli.ExitIncomplete)
+	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0]))
+	require.Len(t, g.stops(), 3, "it stopped another")
+}
+
+func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t)
+	g.begin()
+	r := clitest.Launch(t, nil, g.args("one-node", "--ttl", "1s", "--start-cmd", "echo no unit redis-{node} >&2; exit 5"))
+	r.RequireExit(cli.ExitIncomplete)
+	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5: no unit redis-5", g.ports[4]))
+	require.Equal(t, 1, strings.Count(r.Stderr.String(), "no unit"), r.Stderr.String())
+	require.Contains(t, r.Stdout.String(), "start it by hand")
+}
+
+func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t)
+	g.begin()
+	r := clitest.Launch(t, nil, g.argsThen("; "+g.script()+" stop "+g.ports[0], "one-node", "--ttl", "1s"))
+	require.NotZero(t, r.Code(), r.Stdout.String())
+	says := fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0])
+	require.Contains(t, strings.Join(strings.Fields(r.Stdout.String()), " "), "NOT REACHABLE "+says)
+	require.Equal(t, 1, strings.Count(r.Stderr.String(), says), r.Stderr.String())
+}
+
+func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
+	t.Parallel()
+	g := newTeam(t)
+	g.begin()
+	r := clitest.Launch(t, nil, []string{"drill", "one-node", "--ttl", "1s", "--nodes-file", g.file(), "--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}",
+		"--cmd-timeout", "300ms"})
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 300ms")
+}

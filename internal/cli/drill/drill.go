@@ -1,0 +1,149 @@
+// Package drill has the commands drill and report.
+package drill
+
+import (
+	"context"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+const (
+	drillNodes  = 5
+	drillTTL    = 3 * time.Second
+	minDrillTTL = 500 * time.Millisecond
+	maxDrillTTL = time.Minute
+
+	// The library's defaults of WithDrift.
+	driftFactor = 0.01
+	driftFloor  = 2 * time.Millisecond
+)
+
+// driftAllowance returns how long after a deadline nobody else can have the lock yet.
+func driftAllowance(ttl time.Duration) time.Duration {
+	return time.Duration(float64(ttl)*driftFactor) + driftFloor
+}
+
+// drillOptions are the command's arguments.
+type drillOptions struct {
+	nodes       cli.NodeFlags
+	names       []string // of scenarios; empty: the tour
+	list        bool
+	ttl         time.Duration
+	commands    nodeCommands
+	allowOutage bool
+	settle      time.Duration
+	failover    time.Duration // how long an old master of the user's nodes may go on
+	nodeTimeout time.Duration // 0: the library's default
+	report      string        // this file and the next two are written if not empty
+	json        string
+	history     string
+
+	settleGiven bool
+	opts        []redlock.Option // tests break the lock with these
+}
+
+// Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
+func Commands(s cli.Streams) []*cobra.Command {
+	return []*cobra.Command{newDrill(s.Out), newReport(), newHolder(s.In, s.Out)}
+}
+
+func newDrill(stdout io.Writer) *cobra.Command {
+	o := drillOptions{}
+	cmd := &cobra.Command{
+		Use:   "drill [NAME...]",
+		Short: "Watch a lock while nodes go away and come back",
+		Long: `Drill starts five small Redis nodes inside this process and takes a lock on them. Then it
+stops the nodes one by one, starts them again, and prints what happens to the lock. At the end
+it says which promises the lock has kept.
+
+Name scenarios to play those. "all" plays all of them, "list" lists them.
+
+With --nodes or --nodes-file the drill uses your nodes, with keys of its own. It cuts only its
+own connections to them. To stop and start nodes, it runs the commands that you give with
+--stop-cmd and --start-cmd. For example:
+
+  redlock drill one-node rolling --nodes-file nodes.txt \
+    --stop-cmd 'ssh {host} sudo systemctl stop redis' --start-cmd 'ssh {host} sudo systemctl start redis'
+
+The drill always starts what it has stopped. It skips what it cannot do, and says so.
+
+Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be finished,
+125 for wrong arguments, 130 if it was interrupted.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.names = args
+			o.settleGiven = cmd.Flags().Changed("settle")
+			ctx, stop := cli.Interruptible()
+			defer stop()
+			return o.run(ctx, stdout)
+		},
+	}
+	f := cmd.Flags()
+	o.nodes.Register(f)
+	f.DurationVar(&o.ttl, "ttl", drillTTL, "the lock's TTL; a scenario takes about five times as long")
+	f.DurationVar(&o.nodeTimeout, "node-timeout", 0, "how long a node may take to answer, at most a quarter of the TTL (default 250ms, or a quarter of the TTL if that is less)")
+	f.BoolVar(&o.list, "list", false, "list the scenarios")
+	f.StringVar(&o.commands.stop, "stop-cmd", "", "`COMMAND` for sh that stops one of your nodes; {node} (its number), {host}, {port} and {addr} are replaced")
+	f.StringVar(&o.commands.start, "start-cmd", "", "`COMMAND` that starts it again")
+	f.StringVar(&o.commands.failover, "failover-cmd", "", "`COMMAND` that promotes a replica of one of your nodes, for the scenario failover")
+	f.DurationVar(&o.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, for the scenario failover")
+	f.DurationVar(&o.commands.timeout, "cmd-timeout", time.Minute, "how long each of these commands may take")
+	f.BoolVar(&o.allowOutage, "allow-outage", false, "allow scenarios that stop a majority of your nodes; all locks on them are lost")
+	f.DurationVar(&o.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "how long to wait after one of your nodes was started again, before the next one is stopped: "+
+		"at least the restart guard and the failover time of your own locks")
+	f.StringVar(&o.report, "report", "", "write a web page with a picture of what happened to `FILE`")
+	f.StringVar(&o.history, "history", "", "write everything that happened to `FILE`, one JSON object on each line")
+	f.StringVar(&o.json, "json", "", "write the results to `FILE`")
+	return cmd
+}
+
+// run runs the drills. It returns nil only if all promises were kept. Otherwise the error has the exit code.
+func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
+	if o.list || len(o.names) == 1 && o.names[0] == "list" {
+		return listScenarios(w)
+	}
+	if o.ttl < minDrillTTL || o.ttl > maxDrillTTL {
+		return cli.Usagef("--ttl %v: give a value from %v to %v", o.ttl, minDrillTTL, maxDrillTTL)
+	}
+	if o.settle < 0 || o.failover < 0 || o.commands.timeout <= 0 {
+		return cli.Usagef("--settle, --failover and --cmd-timeout must not be negative")
+	}
+	if o.nodeTimeout != 0 && (o.nodeTimeout < time.Millisecond || o.nodeTimeout > o.ttl/4) {
+		return cli.Usagef("--node-timeout %v: give a value from 1ms to a quarter of --ttl, which is %v", o.nodeTimeout, o.ttl/4)
+	}
+	nodes, err := o.nodes.Read()
+	if err != nil {
+		return err
+	}
+	if len(nodes.URLs) == 0 && !o.commands.isEmpty() {
+		return cli.Usagef("--stop-cmd, --start-cmd and --failover-cmd are for your own nodes: name them with --nodes or --nodes-file")
+	}
+	for flag, path := range map[string]string{"report": o.report, "json": o.json, "history": o.history} {
+		if path == "" {
+			continue
+		}
+		f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o666) // fail now, not at the end of the drill
+		if err != nil {
+			return cli.Usagef("--%s: %v", flag, err)
+		}
+		_ = f.Close()
+	}
+	logging.Disable() // go-redis would log every fault of the drill
+	if len(o.names) == 0 {
+		if o.nodeTimeout != 0 {
+			return cli.Usagef("--node-timeout is for named scenarios")
+		}
+		if !o.commands.isEmpty() {
+			return cli.Usagef("--stop-cmd, --start-cmd and --failover-cmd are for named scenarios: %s, or all", strings.Join(scenarioNames(), ", "))
+		}
+		return o.runTour(ctx, w, nodes)
+	}
+	return o.runScenarios(ctx, w, nodes)
+}

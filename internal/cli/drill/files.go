@@ -1,0 +1,181 @@
+package drill
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/redlock/redlock/redlocktest/report"
+	"github.com/spf13/cobra"
+)
+
+// The files that a drill writes.
+
+// outcomeJSON is an outcome as --json writes it.
+type outcomeJSON struct {
+	Name     string               `json:"name"`
+	Verdict  string               `json:"verdict"` // pass, fail, skipped, incomplete
+	Reason   string               `json:"reason,omitempty"`
+	Seconds  float64              `json:"seconds"`
+	Promises []promiseJSON        `json:"promises,omitempty"`
+	Numbers  *redlocktest.Summary `json:"numbers,omitempty"`
+}
+
+type promiseJSON struct {
+	Name string `json:"name"`
+	Text string `json:"text"`
+	Kept bool   `json:"kept"`
+}
+
+func jsonOf(out outcome) outcomeJSON {
+	v := outcomeJSON{Name: out.name, Verdict: "pass", Seconds: out.took.Round(time.Millisecond).Seconds()}
+	switch {
+	case out.skipped != "":
+		v.Verdict, v.Reason = "skipped", out.skipped
+	case !out.kept():
+		v.Verdict = "fail"
+	case out.err != nil:
+		v.Verdict = "incomplete"
+	}
+	if out.err != nil {
+		v.Reason = cli.Reason(out.err)
+	}
+	for _, r := range out.results {
+		v.Promises = append(v.Promises, promiseJSON{r.name, r.text, r.kept})
+	}
+	if out.history != nil {
+		sum := out.history.Summary()
+		v.Numbers = &sum
+	}
+	return v
+}
+
+// write writes the files that the user asked for.
+func (o *drillOptions) write(outcomes []outcome) error {
+	if o.report != "" {
+		if err := o.writeReport(outcomes); err != nil {
+			return cli.Exitf(cli.ExitIncomplete, "--report: %v", err)
+		}
+	}
+	if o.json != "" {
+		if err := o.writeJSON(outcomes); err != nil {
+			return cli.Exitf(cli.ExitIncomplete, "--json: %v", err)
+		}
+	}
+	if o.history != "" {
+		if err := o.writeHistory(outcomes); err != nil {
+			return cli.Exitf(cli.ExitIncomplete, "--history: %v", err)
+		}
+	}
+	return nil
+}
+
+// writeReport writes one page with all scenarios.
+func (o *drillOptions) writeReport(outcomes []outcome) error {
+	var sections []report.Section
+	for _, out := range outcomes {
+		if out.history == nil {
+			continue
+		}
+		opts := report.Options{Title: out.name, Text: out.text, Names: map[string]string{}, Err: out.violation}
+		if out.err != nil {
+			opts.Unfinished = oneLine(out.err)
+		}
+		for i, addr := range out.nodes {
+			opts.Names[addr] = fmt.Sprintf("node %d", i+1)
+		}
+		for _, r := range out.results {
+			opts.Promises = append(opts.Promises, report.Promise{Text: r.name + ": " + r.text, Kept: r.kept})
+		}
+		sections = append(sections, report.Section{History: out.history, Options: opts})
+	}
+	title := "redlock drill"
+	if len(sections) == 1 && len(o.names) > 0 {
+		title += ": " + sections[0].Options.Title
+	}
+	return writeFile(o.report, func(w io.Writer) error {
+		return report.WriteAll(w, title, fmt.Sprintf("What a lock does while nodes fail. TTL %v. %s.", o.ttl, time.Now().Format("2 January 2006, 15:04")), sections)
+	})
+}
+
+// writeFile creates a file with what write writes.
+func writeFile(path string, write func(io.Writer) error) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	return errors.Join(write(w), w.Flush(), f.Close())
+}
+
+// newReport makes the command redlock report.
+func newReport() *cobra.Command {
+	var out, title string
+	cmd := &cobra.Command{
+		Use:   "report HISTORY... -o FILE",
+		Short: "Draw recorded histories as a web page",
+		Long: `Report draws histories as one web page, which needs no network. A drill writes a history with
+--history, and a test with redlocktest.OpenHistory. Report also checks the histories. If one
+breaks a rule, the page begins with that, and the exit code is 1.`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(_ *cobra.Command, paths []string) error {
+			if out == "" {
+				return cli.Usagef("name the file to write with -o FILE")
+			}
+			h, err := redlocktest.ReadHistory(paths...)
+			if err != nil {
+				return cli.Usagef("%v", err)
+			}
+			broken := errors.Join(h.CheckExclusive(), h.CheckFences(), h.CheckStore(), h.CheckClean())
+			err = writeFile(out, func(w io.Writer) error { return report.Write(w, h, report.Options{Title: title, Err: broken}) })
+			if err != nil {
+				return cli.Exitf(cli.ExitIncomplete, "%v", err)
+			}
+			if broken != nil {
+				return cli.Exitf(cli.ExitFailed, "the history breaks a rule: see the top of %s", out)
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVarP(&out, "output", "o", "", "write the page to `FILE`")
+	cmd.Flags().StringVar(&title, "title", "History", "the page's heading")
+	return cmd
+}
+
+func (o *drillOptions) writeJSON(outcomes []outcome) error {
+	all := struct {
+		Scenarios []outcomeJSON `json:"scenarios"`
+	}{}
+	for _, out := range outcomes {
+		all.Scenarios = append(all.Scenarios, jsonOf(out))
+	}
+	text, err := json.MarshalIndent(all, "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(o.json, append(text, '\n'), 0o644)
+}
+
+// writeHistory writes the records of all scenarios, one scenario after the other.
+func (o *drillOptions) writeHistory(outcomes []outcome) error {
+	return writeFile(o.history, func(w io.Writer) error {
+		lines := json.NewEncoder(w)
+		for _, out := range outcomes {
+			if out.history == nil {
+				continue
+			}
+			for _, r := range out.history.Records() {
+				if err := lines.Encode(r); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,131 @@
+package drill
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// reporter prints what happens in a drill, and collects which promises were kept.
+type reporter struct {
+	timeline *timeline
+	names    *strings.Replacer // addresses to "node 1"
+	failures int               // renewals that failed in a row
+	results  []result
+}
+
+// result says whether a promise was kept.
+type result struct {
+	name, text string
+	kept       bool
+}
+
+// shortNames returns a replacer from addresses to "node 1" and so on.
+func shortNames(nodes []redlock.NodeStats) *strings.Replacer {
+	type pair struct{ address, name string }
+	var pairs []pair
+	for i, n := range nodes {
+		pairs = append(pairs, pair{n.Node, fmt.Sprintf("node %d", i+1)})
+	}
+	// Sort by length, because an address may be the beginning of another.
+	slices.SortFunc(pairs, func(a, b pair) int { return len(b.address) - len(a.address) })
+	var all []string
+	for _, p := range pairs {
+		all = append(all, "node "+p.address, p.name, p.address, p.name)
+	}
+	return strings.NewReplacer(all...)
+}
+
+// promise records whether a promise was kept, and returns that.
+func (t *reporter) promise(name, text string, kept bool) bool {
+	t.results = append(t.results, result{name, text, kept})
+	return kept
+}
+
+// show prints one event.
+func (t *reporter) show(ev redlock.Event) {
+	say := func(style, what, format string, args ...any) { t.timeline.event(ev.Time, style, what, format, args...) }
+	on := fmt.Sprintf("on %d of %d nodes, margin %d", ev.Granted, ev.Nodes, ev.Margin)
+	switch ev.Name {
+	case "renewed":
+		t.failures = 0
+		say(plain, "renewed", "%s, valid for %s", on, ms(ev.Validity))
+	case "renewal_failed":
+		t.failures++
+		if t.failures > 1 {
+			say(red, "renewal failed", "again; valid for another %s", ms(ev.Validity))
+			return
+		}
+		say(red, "renewal failed", "valid for another %s; %s", ms(ev.Validity), t.explain(ev.Err))
+	case "degraded":
+		say(red, "degraded", "%s: %s", on, marginText(ev.Margin))
+	case "restored":
+		say(green, "restored", "%s: %s", on, marginText(ev.Margin))
+	case "lost":
+		say(red, "LOST", "held for %s; its owner must stop working", ms(ev.Hold))
+	case "node_lost":
+		say(red, t.names.Replace(ev.Node)+" lost", "%s", t.names.Replace(cli.Reason(ev.Err)))
+	case "node_back":
+		say(green, t.names.Replace(ev.Node)+" back", "it answers again")
+	case "vote_lost":
+		say(red, t.names.Replace(ev.Node)+" has no vote", "%s", t.names.Replace(cli.Reason(ev.Err)))
+	case "vote_back":
+		say(green, t.names.Replace(ev.Node)+" votes", "it has its vote again")
+	case "clock_stepped":
+		say(red, t.names.Replace(ev.Node)+" clock", "%s", t.names.Replace(cli.Reason(ev.Err)))
+	case "warning":
+		say(red, "warning", "%s", cli.Reason(ev.Err))
+	}
+}
+
+// marginText explains a margin.
+func marginText(margin int) string {
+	switch margin {
+	case 0:
+		return "no node may forget it"
+	case 1:
+		return "one node may forget it without harm"
+	}
+	return fmt.Sprintf("%d nodes may forget it without harm", margin)
+}
+
+// explain returns why a round failed, with each node's reason on its own line. It leaves out the resource, which the drill has printed
+// before.
+func (t *reporter) explain(err error) string {
+	text := cli.Reason(err)
+	if _, why, ok := strings.Cut(text, `": `); ok {
+		text = why
+	}
+	lines := strings.NewReplacer(": node ", ":\n  node ", "; node ", "\n  node ")
+	return t.names.Replace(lines.Replace(text))
+}
+
+// ms returns a duration in whole milliseconds.
+func ms(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) }
+
+// printPromises prints each promise. It also returns all of them on one line, and how many were kept.
+func (t *reporter) printPromises() (all string, kept int) {
+	for _, r := range t.results {
+		mark, style := "ok", green
+		if r.kept {
+			kept++
+			all += " " + r.name + "=pass"
+		} else {
+			mark, style = "FAILED", red
+			all += " " + r.name + "=FAIL"
+		}
+		for i, text := range cli.Wrap(r.name+": "+r.text, whatWidth+2+textWidth) {
+			if i > 0 {
+				mark = ""
+			}
+			fmt.Fprintf(t.timeline.w, "%s  %s\n", t.timeline.paint(style, fmt.Sprintf("%*s", timeWidth, mark)), text)
+		}
+	}
+	return all, kept
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -1,0 +1,119 @@
+package drill
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// tour is the drill without a name: short, and with all steps on one lock. Its goroutine does and prints everything. The observer only
+// sends events to it.
+type tour struct {
+	reporter
+	ctx            context.Context
+	ttl            time.Duration
+	nodes          *redlocktest.Nodes // nil if the user has named nodes
+	list           cli.NodeList
+	history        *redlocktest.History
+	holderRecorder *redlocktest.Recorder
+	rivalRecorder  *redlocktest.Recorder
+	events         chan redlock.Event // of the holder
+	holder         *redlock.Pool
+	rival          *redlock.Pool
+	lock           *redlocktest.RecordedLock
+	resource       string
+	count          int  // of the nodes
+	degraded       bool // an event has said so
+}
+
+// newTour starts nodes if the user has named none, and opens the clients. The caller closes it.
+func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Duration) (*tour, error) {
+	d := &tour{ctx: ctx, ttl: ttl, list: list, events: make(chan redlock.Event, 1024), resource: "drill-" + rand.Text()[:8],
+		history: redlocktest.NewHistory()}
+	d.timeline = line
+	if len(list.URLs) == 0 {
+		var err error
+		if d.nodes, err = redlocktest.New(drillNodes); err != nil {
+			return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
+		}
+		d.list.URLs = d.nodes.URLs()
+	}
+	if err := d.open(); err != nil {
+		d.close()
+		return nil, cli.ExitWith(cli.ExitUsage, err)
+	}
+	return d, nil
+}
+
+// open makes two clients that share nothing but the nodes.
+func (d *tour) open() (err error) {
+	d.holderRecorder, d.rivalRecorder = d.history.Client("client A"), d.history.Client("client B")
+	opts := func(r *redlocktest.Recorder, o redlock.Observer) []redlock.Option {
+		return append(d.space().options(), redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o))
+	}
+	heard := withListener(d.holderRecorder.Observer(), func(ev redlock.Event) { d.events <- ev })
+	if d.holder, err = d.list.Open(opts(d.holderRecorder, heard)...); err != nil {
+		return err
+	}
+	d.rival, err = d.list.Open(opts(d.rivalRecorder, d.rivalRecorder.Observer())...)
+	return err
+}
+
+func (d *tour) space() keyspace { return keyspace{Nodes: len(d.list.URLs), Guard: d.ttl} }
+
+func (d *tour) close() {
+	if d.holder != nil {
+		_ = d.holder.Close()
+	}
+	if d.rival != nil {
+		_ = d.rival.Close()
+	}
+	if d.nodes != nil {
+		_ = d.nodes.Close()
+	}
+}
+
+// printIntro prints the nodes and the settings.
+func (d *tour) printIntro() {
+	nodes := d.holder.Stats().Nodes
+	d.count, d.names = len(nodes), shortNames(nodes)
+	d.timeline.text(bold, "redlock drill: one lock on %d nodes, TTL %v; %d of them decide", d.count, d.ttl, d.count/2+1)
+	for i, n := range nodes {
+		d.timeline.text(dim, "  node %d = %s", i+1, n.Node)
+	}
+	if d.nodes == nil {
+		d.timeline.text(plain, "The drill does not stop these nodes, so it skips the steps in which nodes fail. Without --nodes")
+		d.timeline.text(plain, "it starts its own nodes and shows all steps.")
+	}
+	fmt.Fprintln(d.timeline.w)
+	d.timeline.header("seconds", "what", "what the lock says")
+}
+
+// waitForEvent prints events until one satisfies want, and returns that. It returns false if none comes in time.
+func (d *tour) waitForEvent(within time.Duration, want func(redlock.Event) bool) (redlock.Event, bool) {
+	timer := time.NewTimer(within)
+	defer timer.Stop()
+	for {
+		select {
+		case ev := <-d.events:
+			d.show(ev)
+			if want(ev) {
+				return ev, true
+			}
+		case <-timer.C:
+			return redlock.Event{}, false
+		case <-d.ctx.Done():
+			return redlock.Event{}, false
+		}
+	}
+}
+
+// hasName returns a function that finds events of that name.
+func hasName(name string) func(redlock.Event) bool {
+	return func(ev redlock.Event) bool { return ev.Name == name }
+}

@@ -1,0 +1,172 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// userNodes belong to the user. Only the user's commands stop and start them. The drill reads and deletes no keys but its own.
+type userNodes struct {
+	*cli.Nodes
+	commands    nodeCommands
+	allowOutage bool // a scenario may stop a majority
+}
+
+// openUserNodes makes a client for each node. It sends nothing yet.
+func openUserNodes(list cli.NodeList, c nodeCommands, outage bool) (*userNodes, error) {
+	nodes, err := cli.NewNodes(list)
+	if err != nil {
+		return nil, err
+	}
+	o := &userNodes{Nodes: nodes, commands: c, allowOutage: outage}
+	return o, c.check(o)
+}
+
+func (o *userNodes) unsupported(p capability) string {
+	switch {
+	case p == canClock:
+		return "the drill cannot set the clocks of your nodes: run it without --nodes"
+	case p == canStopReplication:
+		return "the drill cannot stop the replication of your nodes: run it without --nodes"
+	case p == canFailOver && o.commands.failover == "":
+		return "the drill cannot fail over your nodes by itself: give it --failover-cmd, or run it without --nodes"
+	case p == canFailOver:
+		return ""
+	case o.commands.stop == "":
+		return "the drill cannot stop your nodes by itself: give it --stop-cmd and --start-cmd"
+	case p == canOutage && !o.allowOutage:
+		return "it stops a majority, and that ends all locks on your nodes: give --allow-outage if that is fine"
+	}
+	return ""
+}
+
+// stateTimeout is how long a node may take to stop or start after its command has returned.
+const stateTimeout = 15 * time.Second
+
+func (o *userNodes) stop(ctx context.Context, i int) error {
+	if err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i); err != nil {
+		return err
+	}
+	err := o.waitUntil(ctx, stateTimeout, func() bool { return o.ping(ctx, i) != nil })
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
+			"a supervisor has started the node again", i+1, o.Addr(i))
+	}
+	return nil
+}
+
+func (o *userNodes) start(ctx context.Context, i int) error {
+	if err := o.commands.run(ctx, "--start-cmd", o.commands.start, o, i); err != nil {
+		return err
+	}
+	var last error
+	err := o.waitUntil(ctx, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil })
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
+	}
+	return nil
+}
+
+// ping returns nil if the node answers. It uses TIME, because the library's user has the right to that.
+func (o *userNodes) ping(ctx context.Context, i int) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	err := o.Clients[i].Time(ctx).Err()
+	var said redis.Error
+	if errors.As(err, &said) && strings.HasPrefix(err.Error(), "NOPERM") {
+		return nil
+	}
+	return err
+}
+
+func (o *userNodes) waitUntil(ctx context.Context, within time.Duration, done func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for !done() {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	return nil
+}
+
+func (o *userNodes) deleteKeys(ctx context.Context, i int, keys ...string) error {
+	return o.Clients[i].Del(ctx, keys...).Err()
+}
+
+func (o *userNodes) hasKey(ctx context.Context, i int, key string) (bool, error) {
+	err := o.Clients[i].Get(ctx, key).Err()
+	if errors.Is(err, redis.Nil) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (o *userNodes) stepClock(int, time.Duration) {}
+
+func (o *userNodes) stopReplication(int) error { return nil }
+
+// failOver returns once the node's address leads to another master.
+func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, err error) {
+	before, err := masterRunID(ctx, o.Clients[i])
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the run id of node %d: %w", i+1, err)
+	}
+	if err := o.commands.run(ctx, "--failover-cmd", o.commands.failover, o, i); err != nil {
+		return nil, err
+	}
+	err = o.waitUntil(ctx, o.commands.timeout, func() bool {
+		fresh := o.NewClient(i) // the old client stays connected to the old master
+		now, err := masterRunID(ctx, fresh)
+		if err != nil || now == before {
+			_ = fresh.Close()
+			return false
+		}
+		_ = o.Clients[i].Close()
+		o.Clients[i] = fresh
+		return true
+	})
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica", o.commands.timeout, i+1, o.Addr(i))
+	}
+	return nil, nil
+}
+
+// masterRunID returns the run id of the server that c reaches. It returns an error if that is not a master.
+func masterRunID(ctx context.Context, c *redis.Client) (string, error) {
+	info := c.InfoMap(ctx, "server", "replication")
+	if err := info.Err(); err != nil {
+		return "", err
+	}
+	if role := info.Item("Replication", "role"); role != "master" {
+		return "", fmt.Errorf("it is a %s, not a master", role)
+	}
+	return info.Item("Server", "run_id"), nil
+}
+
+// hostPort returns the node's host and port, or nothing for a unix socket.
+func (o *userNodes) hostPort(i int) (host, port string) {
+	host, port, err := net.SplitHostPort(o.Addr(i))
+	if err != nil {
+		return "", "" // a unix socket
+	}
+	return host, port
+}

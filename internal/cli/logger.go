@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	maxQueuedLines = 256             // of a detached logger; it drops the oldest
+	flushTimeout   = 5 * time.Second // how long redlock waits for a blocked stderr before it exits
+)
+
+// Logger writes messages to stderr, one line each.
+type Logger struct {
+	w io.Writer
+
+	mu       sync.Mutex // guards the fields below; held while a line is written, unless detached
+	detached bool
+	queue    []string
+	drained  chan struct{} // closed when the goroutine that writes the queue ends; nil while there is none
+}
+
+func newLogger(w io.Writer) *Logger { return &Logger{w: w} }
+
+// Printf writes one line. It begins with "redlock: " once, although the library's errors begin with it, too.
+func (l *Logger) Printf(format string, args ...any) {
+	line := "redlock: " + strings.TrimPrefix(fmt.Sprintf(format, args...), "redlock: ") + "\n"
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.detached {
+		_, _ = io.WriteString(l.w, line)
+		return
+	}
+	if l.queue = append(l.queue, line); len(l.queue) > maxQueuedLines {
+		l.queue = l.queue[1:]
+	}
+	if l.drained == nil {
+		l.drained = make(chan struct{})
+		go l.drain()
+	}
+}
+
+// Detach makes Printf queue its lines, so that a full pipe or a stopped terminal delays neither a signal nor a release.
+func (l *Logger) Detach() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.detached = true
+}
+
+// Flush waits until the queued lines are written, or until the timeout.
+func (l *Logger) Flush(timeout time.Duration) {
+	l.mu.Lock()
+	drained := l.drained
+	l.mu.Unlock()
+	if drained != nil {
+		select {
+		case <-drained:
+		case <-time.After(timeout):
+		}
+	}
+}
+
+func (l *Logger) drain() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.queue) > 0 {
+		line := l.queue[0]
+		l.queue = l.queue[1:]
+		l.mu.Unlock()
+		_, _ = io.WriteString(l.w, line)
+		l.mu.Lock()
+	}
+	close(l.drained)
+	l.drained = nil
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// CheckSplitList refuses a --nodes list that the shell has split at its blanks, as in run --nodes A, B, C KEY. The command would lock B, C
+// and KEY on A alone.
+//
+// A key may well be an address, and a list may end with a comma, so it takes both a stray comma and what looks like more of the list.
+// The nodes themselves refuse other lists that are too short. The error quotes nothing, because a URL may have a password.
+func (s *NodeFlags) CheckSplitList(keys []string) error {
+	if len(s.list) == 0 || len(keys) < 2 {
+		return nil
+	}
+	open := slices.ContainsFunc(s.list, func(list string) bool { return strings.HasSuffix(list, ",") })
+	for _, key := range keys {
+		follows := open || strings.HasPrefix(key, ",")
+		if follows && (strings.HasSuffix(key, ",") || slices.ContainsFunc(split(key), s.resemblesNode)) {
+			return Usagef("the list of --nodes ends at a blank, and the nodes behind it would be locked as keys: " +
+				"write it without blanks or a comma at its end, as in --nodes A,B,C")
+		}
+	}
+	return nil
+}
+
+// resemblesNode returns whether text is a Redis URL or an IP address, or has the host or the port of one of the nodes.
+func (s *NodeFlags) resemblesNode(text string) bool {
+	u := parseAddress(text)
+	if slices.Contains([]string{"redis", "rediss", "unix"}, u.Scheme) || net.ParseIP(u.Hostname()) != nil {
+		return true
+	}
+	return u.Port() != "" && slices.ContainsFunc(split(strings.Join(s.list, ",")), func(node string) bool {
+		n := parseAddress(node)
+		return n.Port() == u.Port() || n.Hostname() == u.Hostname()
+	})
+}
+
+// parseAddress reads a URL or host:port. The result is empty if text is neither.
+func parseAddress(text string) *url.URL {
+	if !strings.Contains(text, "://") {
+		text = "//" + text
+	}
+	if u, err := url.Parse(text); err == nil {
+		return u
+	}
+	return &url.URL{}
+}

@@ -1,0 +1,151 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or if the nodes have other settings.
+func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	r.onRefusal(cancel)
+	stop := endOnSignal(signals, cancel)
+	lock, err := r.lockKeys(ctx, pool, keys)
+	stop()
+	if err = r.notAcquired(ctx, err); err != nil && lock != nil {
+		_ = lock.Unlock(context.Background())
+	}
+	return lock, err
+}
+
+// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil the wait goes on.
+func (r *runner) onRefusal(giveUp context.CancelCauseFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.giveUp = giveUp
+}
+
+// notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
+func (r *runner) notAcquired(ctx context.Context, err error) error {
+	var by signalError
+	if errors.As(context.Cause(ctx), &by) {
+		number, _ := by.Signal.(syscall.Signal)
+		return cli.Exitf(cli.ExitSignal+int(number), "not acquired: %v while waiting", by.Signal)
+	}
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, redlock.ErrSettings) {
+		err = cause
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, redlock.ErrSettings):
+		return cli.Usagef("not acquired: %s", explain(err))
+	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
+		return &cli.ExitError{} // no message, or cron would send a mail
+	case errors.Is(err, redlock.ErrHeld):
+		return cli.Exitf(r.heldExit, "not acquired: %s", explain(err))
+	case errors.Is(err, redlock.ErrNoQuorum):
+		return cli.Exitf(cli.ExitNoQuorum, "not acquired: %s", explain(err))
+	}
+	return cli.ExitWith(cli.ExitUsage, err)
+}
+
+// explain returns why the nodes did not grant the lock, and what to do if it is about certificates.
+func explain(err error) string {
+	text := strings.Replace(cli.Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
+	switch {
+	case strings.Contains(text, "unknown authority"):
+		text += ": give --cacert the PEM file of the nodes' authority"
+	case strings.Contains(text, "certificate required"):
+		text += ": the nodes want your certificate, so give --cert and --key"
+	}
+	return text
+}
+
+// triesOnce returns whether the user does not want to wait.
+func (r *runner) triesOnce() bool { return r.nonblock || r.waitGiven && r.wait == 0 }
+
+// lockKeys calls the pool as --shared, --wait and --min-hold say.
+func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
+	lock := func(ctx context.Context) (*redlock.Lock, error) { return pool.MultiLock(ctx, keys) }
+	tryLock := func() (*redlock.Lock, error) { return pool.TryMultiLock(ctx, keys) }
+	if r.shared {
+		lock = func(ctx context.Context) (*redlock.Lock, error) { return pool.RLock(ctx, keys[0]) }
+		tryLock = func() (*redlock.Lock, error) { return pool.TryRLock(ctx, keys[0]) }
+	}
+	lockWithin := func(d time.Duration) (*redlock.Lock, error) {
+		ctx, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		return lock(ctx)
+	}
+	switch {
+	case r.triesOnce():
+		return tryLock()
+	case r.waitGiven:
+		return lockWithin(r.wait)
+	case !r.minHoldGiven:
+		return lock(ctx)
+	}
+	// The job must run once, not never. So a host gives up when another one has the lock, but not while the nodes do not answer.
+	// A host that has had the lock keeps it for longer than this takes.
+	for began := time.Now(); ; {
+		l, err := lockWithin(min(time.Second, r.minHold/10))
+		if !errors.Is(err, redlock.ErrNoQuorum) || ctx.Err() != nil || time.Since(began) > min(10*time.Second, r.minHold/3) {
+			return l, err
+		}
+	}
+}
+
+// catchSignals sends these signals to the returned channel. They no longer end redlock.
+func catchSignals(which []os.Signal) chan os.Signal {
+	signals := make(chan os.Signal, 64)
+	notifyUnlessIgnored(signals, which)
+	// By default SIGPIPE ends redlock if it writes a message that nobody reads. signal.Ignore would make the command ignore it, too.
+	signal.Notify(make(chan os.Signal, 1), brokenPipe)
+	return signals
+}
+
+// notifyUnlessIgnored subscribes to signals, except those that redlock's parent told it to ignore, as nohup does.
+func notifyUnlessIgnored(signals chan os.Signal, which []os.Signal) {
+	for _, sig := range which {
+		if !signal.Ignored(sig) {
+			signal.Notify(signals, sig)
+		}
+	}
+}
+
+// signalError is the cause of a wait that a signal ended.
+type signalError struct{ os.Signal }
+
+func (i signalError) Error() string { return i.String() }
+
+// endOnSignal has the first signal end a wait, until stop is called.
+func endOnSignal(signals <-chan os.Signal, cancel context.CancelCauseFunc) (stop func()) {
+	done := make(chan struct{})
+	var listener sync.WaitGroup
+	listener.Go(func() {
+		for {
+			select {
+			case sig := <-signals:
+				if slices.Contains(endingSignals, sig) {
+					cancel(signalError{sig})
+					return
+				}
+			case <-done:
+				return
+			}
+		}
+	})
+	return func() { close(done); listener.Wait() }
+}

@@ -1,0 +1,116 @@
+package run
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/token"
+)
+
+// command is the program that run starts under the lock.
+type command struct {
+	path string
+	args []string // the first is the program's name
+	env  []string
+}
+
+// findCommand finds the program before anything is locked.
+func findCommand(args []string) (command, error) {
+	path, err := exec.LookPath(args[0])
+	if err != nil {
+		return command{}, startError(args[0], err)
+	}
+	return command{path: path, args: args}, nil
+}
+
+// errStartedLate says that the time to kill the command had come before its start.
+var errStartedLate = cli.Exitf(cli.ExitLost, "the command was not started, because its lock was about to expire")
+
+// startError returns an error with the exit code that a shell would use.
+func startError(name string, err error) error {
+	var wrapped *exec.Error
+	if errors.As(err, &wrapped) {
+		err = wrapped.Err
+	}
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
+	}
+	var path *fs.PathError
+	if errors.As(err, &path) {
+		err = path.Err
+	}
+	return cli.Exitf(cli.ExitCannotExec, "%s: cannot execute: %v", name, err)
+}
+
+// The command's environment variables about its lock.
+const (
+	envKeys     = "REDLOCK_KEYS"     // the keys, sorted, one a line
+	envToken    = "REDLOCK_TOKEN"    // what the nodes store for this acquisition
+	envFence    = "REDLOCK_FENCE"    // rises with every owner; a store can refuse a lower one
+	envDeadline = "REDLOCK_DEADLINE" // when the lock ends if it is not renewed after the start
+)
+
+// environment returns the command's environment: ours without the nodes' URLs, which may have passwords, and with the lock's variables.
+func environment(ours []string, lock *redlock.Lock) []string {
+	set := map[string]string{
+		envKeys:      strings.Join(lock.Resources(), "\n"),
+		envToken:     lock.Token(),
+		envFence:     strconv.FormatUint(lock.Fence(), 10),
+		envDeadline:  lock.ValidUntil().UTC().Format(time.RFC3339Nano),
+		cli.EnvOuter: outerLocks(token.ID(lock.Token())),
+	}
+	var env []string
+	for _, entry := range ours {
+		name, _, _ := strings.Cut(entry, "=")
+		if _, replaced := set[name]; !replaced && name != cli.EnvNodes {
+			env = append(env, entry)
+		}
+	}
+	for _, name := range []string{envKeys, envToken, envFence, envDeadline, cli.EnvOuter} {
+		env = append(env, name+"="+set[name])
+	}
+	return env
+}
+
+// status is how a command ended.
+type status struct {
+	Code   int // its exit code, if Signal is 0
+	Signal syscall.Signal
+}
+
+// exitCode returns the status as a shell shows it.
+func (s status) exitCode() int {
+	if s.Signal != 0 {
+		return cli.ExitSignal + int(s.Signal)
+	}
+	return s.Code
+}
+
+// stage is how much of a job has ended.
+type stage int
+
+const (
+	commandRuns   stage = iota
+	commandExited       // and has left processes behind
+	jobEnded
+)
+
+// childEvent says that the command was stopped, or that the job has reached a later stage.
+type childEvent struct {
+	Stage     stage
+	Stopped   syscall.Signal // at commandRuns
+	Status    status         // at the later stages
+	Overdue   bool           // the watcher killed the command, because its time had come
+	Unwatched bool           // we killed the job, because its watcher had died
+}
+
+// stdio returns the files that the command inherits. redlock reads and writes nothing on its behalf.
+func stdio() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stderr} }

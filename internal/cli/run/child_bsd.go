@@ -1,0 +1,24 @@
+//go:build darwin || freebsd || netbsd || openbsd || dragonfly
+
+package run
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+)
+
+// adoptOrphans does nothing: on this system, the first process adopts them. So descendants cannot be traced, and the job is the
+// command's process group.
+func adoptOrphans() {}
+
+func findProcess(int) process               { return process{} }
+func (process) descendants() []process      { return nil }
+func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }
+
+func ownExecutable() (string, error) { return os.Executable() }
+func setProcessName(string)          {}
+
+// sharedClock is the same in all processes, and counts a suspend. Here that is the wall clock, as for the lock's own deadline.
+func sharedClock() time.Duration { return time.Duration(time.Now().UnixNano()) }

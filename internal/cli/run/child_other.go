@@ -1,0 +1,53 @@
+//go:build !(linux || darwin || freebsd || netbsd || openbsd || dragonfly)
+
+package run
+
+import (
+	"os"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// child is a started command. This system has no process groups, so redlock cannot end what the command started. It has no TERM either:
+// terminate and kill do the same.
+type child struct {
+	process *os.Process
+	events  chan childEvent // the last one says that the command has exited
+}
+
+// start starts the command.
+func start(c command, killAt func() time.Time) (*child, error) {
+	if time.Until(killAt()) <= 0 {
+		return nil, errStartedLate
+	}
+	p, err := os.StartProcess(c.path, c.args, &os.ProcAttr{Env: c.env, Files: stdio()})
+	if err != nil {
+		return nil, startError(c.args[0], err)
+	}
+	ch := &child{process: p, events: make(chan childEvent, 1)}
+	go ch.wait()
+	return ch, nil
+}
+
+// wait reports the command's exit.
+func (ch *child) wait() {
+	code := cli.ExitFailed
+	if s, err := ch.process.Wait(); err == nil {
+		code = s.ExitCode()
+	}
+	ch.events <- childEvent{Stage: jobEnded, Status: status{Code: code}}
+}
+
+func runsAsAnother(string) bool { return false }
+
+// signal does nothing: a console sends an interrupt to all its processes by itself.
+func (ch *child) signal(os.Signal) error { return nil }
+func (ch *child) terminate() error       { return ch.process.Kill() }
+func (ch *child) kill() error            { return ch.process.Kill() }
+func (ch *child) resume() error          { return nil }
+func (ch *child) wake() error            { return nil }
+
+// setKillTime does nothing: there is no watcher.
+func (ch *child) setKillTime(time.Time) {}
+func (ch *child) checkGroup()           {}

@@ -1,0 +1,177 @@
+//go:build linux || darwin || freebsd || netbsd || openbsd || dragonfly
+
+package run
+
+import (
+	"encoding/gob"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"golang.org/x/sys/unix"
+)
+
+// child is a started command, the leader of a process group of its own, and redlock's side of the connection to its watcher.
+type child struct {
+	job    job
+	events chan childEvent    // the last one says that the job has ended
+	killAt chan time.Duration // the latest time that the watcher has not got yet
+}
+
+// start starts the command under a watcher, which kills the job at killAt.
+func start(c command, killAt func() time.Time) (*child, error) {
+	w, err := startWatcher(c.env)
+	if err != nil {
+		return nil, cli.Exitf(cli.ExitCannotExec, "%s was not started, because redlock cannot start its %s: %v", c.args[0], watcherName, err)
+	}
+	started, err := w.order(c, killAt)
+	if started.PID != 0 {
+		ch := &child{job: job{group: started.PID, root: w.process}, events: make(chan childEvent, 16), killAt: make(chan time.Duration, 1)}
+		go ch.send(w)
+		go ch.receive(w)
+		return ch, nil
+	}
+	w.close()
+	switch {
+	case err != nil:
+		return nil, cli.Exitf(cli.ExitCannotExec, "redlock's %s ended while it started %s: %v", watcherName, c.args[0], err)
+	case started.Late:
+		return nil, errStartedLate
+	}
+	return nil, startError(c.args[0], started.Errno)
+}
+
+// setKillTime moves the time at which the watcher kills the job. It never blocks.
+func (ch *child) setKillTime(at time.Time) {
+	select {
+	case <-ch.killAt:
+	default:
+	}
+	ch.killAt <- onSharedClock(at)
+}
+
+// onSharedClock converts a time. A pause between its two readings makes the result earlier, never later.
+func onSharedClock(t time.Time) time.Duration { return sharedClock() + time.Until(t) }
+
+// send passes the times to kill on, until the watcher has exited.
+func (ch *child) send(w *watcherProcess) {
+	for {
+		select {
+		case at := <-ch.killAt:
+			_ = w.out.Encode(at) // receive notices a broken connection
+		case <-w.exited:
+			return
+		}
+	}
+}
+
+// receive passes the watcher's events on, until the job has ended. If the watcher dies first, it kills the job.
+func (ch *child) receive(w *watcherProcess) {
+	for {
+		var ev childEvent
+		if w.in.Decode(&ev) != nil {
+			break
+		}
+		if ev.Stage == jobEnded {
+			w.close()
+			ch.events <- ev
+			return
+		}
+		ch.events <- ev
+	}
+	w.close()
+	rest := &job{group: ch.job.group, root: w.heir}
+	rest.groupEnded.Store(!ch.job.hasGroup())
+	for !rest.reap() {
+		_ = rest.signal(unix.SIGKILL)
+		time.Sleep(jobInterval)
+	}
+	ch.events <- childEvent{Stage: jobEnded, Status: status{Signal: unix.SIGKILL}, Unwatched: true}
+}
+
+// signal sends a signal to the command's group only, as a terminal does. A program that makes a group of its own passes signals on,
+// and many take a second one as an order to skip their clean-up.
+func (ch *child) signal(s os.Signal) error { return ch.job.signalGroup(s.(unix.Signal)) }
+func (ch *child) resume() error            { return ch.signal(unix.SIGCONT) }
+
+// terminate, wake and kill reach the whole job.
+func (ch *child) terminate() error { return ch.job.signal(unix.SIGTERM) }
+func (ch *child) wake() error      { return ch.job.signal(unix.SIGCONT) }
+func (ch *child) kill() error      { return ch.job.signal(unix.SIGKILL) }
+
+// checkGroup notices the end of the command's group, see job.hasGroup.
+func (ch *child) checkGroup() { ch.job.hasGroup() }
+
+// watcherProcess is a started watcher.
+type watcherProcess struct {
+	process
+	heir   process // adopts the job if the watcher dies: redlock, unless it has other descendants, which it could not tell from the job's
+	conn   *os.File
+	in     *gob.Decoder
+	out    *gob.Encoder
+	exited chan struct{}
+}
+
+func startWatcher(env []string) (*watcherProcess, error) {
+	path, err := ownExecutable()
+	if err != nil {
+		return nil, err
+	}
+	// The watcher inherits its end under the same number. As a fourth of ProcAttr.Files it would replace a descriptor that is meant for
+	// the command. Nothing else in this process forks meanwhile.
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(ends[1])
+	unix.CloseOnExec(ends[0])
+	conn := os.NewFile(uintptr(ends[0]), watcherName)
+	w := &watcherProcess{conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn), exited: make(chan struct{})}
+	adoptOrphans()
+	if self := findProcess(os.Getpid()); len(self.descendants()) == 0 {
+		w.heir = self
+	}
+	p, err := os.StartProcess(path, []string{watcherName, watcherName, strconv.Itoa(ends[1])},
+		&os.ProcAttr{Env: env, Files: stdio(), Sys: &syscall.SysProcAttr{Setpgid: true}})
+	if err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	w.process = findProcess(p.Pid)
+	go func() {
+		defer close(w.exited)
+		defer p.Release()
+		for ws, err := waitFor(p.Pid); err == nil && ws.Stopped(); ws, err = waitFor(p.Pid) {
+			_ = p.Signal(unix.SIGCONT) // or we would never learn that the job has ended
+		}
+	}()
+	return w, nil
+}
+
+// order has the watcher start the command. It reads killAt once the watcher is ready: on a busy machine the lock may have been renewed
+// or lost by then.
+func (w *watcherProcess) order(c command, killAt func() time.Time) (started startReport, err error) {
+	var ready bool
+	if err = w.in.Decode(&ready); err != nil {
+		return started, err
+	}
+	if err = w.out.Encode(watchOrder{Path: c.path, Args: c.args, KillAt: onSharedClock(killAt())}); err == nil {
+		err = w.in.Decode(&started)
+	}
+	return started, err
+}
+
+// close returns once the watcher has exited.
+func (w *watcherProcess) close() {
+	_ = w.conn.Close()
+	<-w.exited
+}
+
+// runsAsAnother returns whether a program changes its user, as sudo does. We may have no right to signal it then.
+func runsAsAnother(path string) bool {
+	var file unix.Stat_t
+	us := os.Geteuid()
+	return us != 0 && unix.Stat(path, &file) == nil && uint32(file.Mode)&unix.S_ISUID != 0 && int(file.Uid) != us
+}

@@ -1,0 +1,238 @@
+package run
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// shellJob builds redlock's arguments for a script, in which $P starts a probe. timeout in front of it makes a process group.
+func shellJob(args, script string) []string {
+	return append(strings.Fields(args), "--", "sh", "-c", expandProbe(script), os.Args[0])
+}
+
+func expandProbe(script string) string {
+	return strings.ReplaceAll(script, "$P", `"$0" `+asChild+" probe")
+}
+
+// execAfter has a shell run a script, and then become redlock.
+func execAfter(script string) clitest.Setup {
+	return clitest.InShell(expandProbe(script) + "\n" + `exec "$0" "$@"`)
+}
+
+func (ws *probes) byRole(count int) map[string]*probe {
+	all := map[string]*probe{}
+	for range count {
+		w := ws.next()
+		all[w.role] = w
+	}
+	return all
+}
+
+// requireEndedBy fails if a process outlives the deadline.
+func requireEndedBy(t *testing.T, deadline time.Time, w *probe) {
+	t.Helper()
+	select {
+	case died := <-w.death:
+		require.False(t, died.After(deadline), "%s outlived its lock by %v", w.role, died.Sub(deadline))
+	case <-time.After(max(0, time.Until(deadline)) + time.Second):
+		require.FailNow(t, w.role+" outlived its lock")
+	}
+}
+
+// requireUntouched fails if a process has ended or got a signal.
+func requireUntouched(t *testing.T, w *probe) {
+	t.Helper()
+	require.NoError(t, syscall.Kill(w.pid, syscall.SIGWINCH), "%s is not the job's, and was ended", w.role)
+	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", w.said), "%s is not the job's, and was signalled", w.role)
+}
+
+func parentOf(t *testing.T, w *probe) int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.pid))
+	require.NoError(t, err)
+	pid, err := strconv.Atoi(string(regexp.MustCompile(`PPid:\s*(\d+)`).FindSubmatch(text)[1]))
+	require.NoError(t, err)
+	return pid
+}
+
+func forRunAndLead(t *testing.T, test func(t *testing.T, verb string)) {
+	t.Parallel()
+	for _, verb := range []string{"run", "lead"} {
+		t.Run(verb, func(t *testing.T) { t.Parallel(); test(t, verb) })
+	}
+}
+
+func TestAFullStderrDelaysNoSignal(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws := redlocktest.Start(t, 5), startProbes(t)
+		in, out, err := os.Pipe()
+		require.NoError(t, err)
+		defer in.Close()
+		size, err := unix.FcntlInt(out.Fd(), unix.F_GETPIPE_SZ, 0)
+		require.NoError(t, err)
+		_, err = out.Write(make([]byte, size))
+		require.NoError(t, err)
+		r := clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "exec $P job stubborn"), withProbes(ws), func(c *exec.Cmd) { c.Stderr = out })
+		require.NoError(t, out.Close())
+		w := ws.next()
+		requireEndedBy(t, freezeMajority(ns), w)
+		require.Equal(t, "terminated", <-w.said)
+
+		r.Signal(syscall.SIGTERM) // ends the campaign
+		require.NoError(t, in.SetReadDeadline(time.Now().Add(clitest.Patience)))
+		text, err := io.ReadAll(in)
+		require.NoError(t, err)
+		require.Contains(t, string(text[size:]), "TERM to the command")
+	})
+}
+
+func TestEveryProcessGroupOfTheJobEndsByTheDeadline(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws := redlocktest.Start(t, 5), startProbes(t)
+		clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"), withProbes(ws))
+		all := ws.byRole(2)
+		deadline := freezeMajority(ns)
+		for _, w := range all {
+			requireEndedBy(t, deadline, w)
+			require.Equal(t, "terminated", <-w.said)
+		}
+	})
+}
+
+// The job has a daemon, and redlock has inherited a child, whose own child becomes an orphan while the job runs.
+func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		for name, end := range map[string]func(r *clitest.Process, command *probe){
+			"the command exits": func(_ *clitest.Process, command *probe) { command.exit(0) },
+			"redlock is killed": func(r *clitest.Process, _ *probe) { _ = syscall.Kill(-r.Cmd.Process.Pid, syscall.SIGKILL) },
+		} {
+			t.Run(name, func(t *testing.T) {
+				ns, ws := redlocktest.Start(t, 3), startProbes(t)
+				r := clitest.Launch(t, ns, shellJob(verb+" k --grace 100ms", "setsid $P daemon & (timeout 60 $P orphan stubborn &); exec $P command stubborn child"),
+					withProbes(ws), execAfter("timeout 60 $P older & timeout 60 $P parent stubborn adopted &"), func(c *exec.Cmd) {
+						c.Stdout, c.Stderr, c.SysProcAttr = nil, nil, &syscall.SysProcAttr{Setpgid: true}
+					})
+				all := ws.byRole(7)
+				all["parent"].exit(0)
+				clitest.Await(t, "the parent's end", all["parent"].death)
+				end(r, all["command"])
+				for _, role := range []string{"command", "child", "orphan"} {
+					requireEndedBy(t, time.Now().Add(5*time.Second), all[role])
+				}
+				r.Code()
+				for _, role := range []string{"daemon", "older", "adopted"} {
+					requireUntouched(t, all[role])
+				}
+			})
+		}
+	})
+}
+
+func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	r := clitest.Launch(t, ns, shellJob("run k --grace 15s", "timeout 60 $P left stubborn & exec $P command"), withProbes(ws))
+	command, left := ws.pair("command")
+	command.exit(4)
+	rival := clitest.Launch(t, ns, underLock("-w 0.3 k", "exit", "0"))
+	require.NotZero(t, rival.Code(), "a rival ran beside the job")
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", left.said))
+	left.exit(0)
+	r.RequireExit(4)
+	requireFree(t, ns, "lock:k")
+}
+
+func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws := redlocktest.Start(t, 3), startProbes(t)
+		r := clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "timeout 60 $P work; exit"), withProbes(ws))
+		w := ws.next()
+		r.Signal(syscall.SIGSTOP)
+		requireEndedBy(t, time.Now().Add(guardTTL*99/100), w)
+		r.Signal(syscall.SIGCONT) // perhaps in time for a renewal
+		want := cli.ExitLost
+		if verb == "lead" {
+			want = 7
+			ws.next().exit(want)
+		}
+		r.RequireExit(want)
+	})
+}
+
+func TestTheJobEndsWithItsWatcher(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	r := clitest.Launch(t, ns, shellJob("run k", "timeout 60 $P work stubborn & exec $P command"), withProbes(ws))
+	command, work := ws.pair("command")
+	require.NoError(t, syscall.Kill(parentOf(t, command), syscall.SIGKILL))
+	r.RequireExit(cli.ExitSignal + int(syscall.SIGKILL))
+	require.ErrorIs(t, syscall.Kill(work.pid, 0), syscall.ESRCH)
+	require.Contains(t, r.Stderr.String(), "job-watcher")
+	requireFree(t, ns, "lock:k")
+}
+
+// systemd signals all processes of a service.
+func TestSignalsToTheWatcherChangeNothing(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	r := clitest.Launch(t, ns, underLock("k", "probe", "command"), withProbes(ws))
+	command := ws.next()
+	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGSTOP} {
+		require.NoError(t, syscall.Kill(parentOf(t, command), s))
+	}
+	requireUntouched(t, command)
+	command.exit(3)
+	r.RequireExit(3)
+}
+
+func TestTheCommandInheritsWhatItWouldWithoutRedlock(t *testing.T) {
+	const before, look = "exec 3</dev/null 4</dev/zero; trap '' HUP; ulimit -Sn 200", "ls /proc/self/fd; readlink /proc/self/fd/[34]; " +
+		"grep -E 'Sig(Ign|Blk)' /proc/self/status; ulimit -Sn"
+	want, err := exec.Command("sh", "-c", before+"; "+look).Output()
+	require.NoError(t, err)
+	r := clitest.Launch(t, redlocktest.Start(t, 3), shellJob("run k", look), execAfter(before))
+	r.RequireExit(0)
+	require.Equal(t, string(want), r.Stdout.String())
+}
+
+func TestAProcessNameHidesNoProcess(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	odd := filepath.Join(t.TempDir(), "a) Z 1 (\n")
+	require.NoError(t, os.Symlink("/proc/"+strconv.Itoa(os.Getpid())+"/exe", odd))
+	r := clitest.Launch(t, ns, shellJob("run k", `timeout 60 "$ODD" `+asChild+" probe odd stubborn; exit"), withProbes(ws), clitest.Env("ODD="+odd))
+	w := ws.next()
+	r.Signal(syscall.SIGKILL)
+	requireEndedBy(t, time.Now().Add(5*time.Second), w)
+}
+
+const envWatcherDelay = "REDLOCK_TEST_WATCHER_DELAY"
+
+// Variables are initialized before init runs the watcher.
+var _ = func() bool {
+	if delay, err := time.ParseDuration(os.Getenv(envWatcherDelay)); err == nil && os.Args[0] == watcherName {
+		time.Sleep(delay)
+	}
+	return true
+}()
+
+func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
+	t.Parallel()
+	ns, slow := redlocktest.Start(t, 3), clitest.Env(envWatcherDelay+"=2s")
+	renewed := clitest.Launch(t, ns, shellJob("run a --ttl 2s", "echo ran"), slow)
+	expired := clitest.Launch(t, ns, shellJob("run b --max-hold 2s", "echo ran"), slow)
+	expired.RequireExit(cli.ExitLost, "not started")
+	require.Empty(t, expired.Stdout.String())
+	require.Zero(timing.Sensitive(t), renewed.Code(), renewed.Stderr.String())
+}

@@ -1,0 +1,82 @@
+package run
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func rivalPool(t *testing.T, ns *redlocktest.Nodes) *redlock.Pool {
+	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	return pool
+}
+
+// revokeKey revokes the lock of k, and returns when its keys expire.
+func revokeKey(t *testing.T, ns *redlocktest.Nodes) time.Time {
+	holder := func() *redlock.Holder {
+		h, err := rivalPool(t, ns).Inspect(t.Context(), "k")
+		require.NoError(t, err)
+		require.NotEmpty(timing.Sensitive(t), h.Holders)
+		return h.Holders[0]
+	}
+	clitest.Execute(t, cli.ExitOK, "release", "k", "--yes", "--id", holder().ID, "--nodes", clitest.List(ns))
+	left := holder().Left
+	return time.Now().Add(left)
+}
+
+func TestARevokedJobGetsItsGraceAndEndsByTheDeadline(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws := redlocktest.Start(t, 3), startProbes(t)
+		clitest.Launch(t, ns, shellJob(verb+" k --ttl 3s --grace 1500ms", "exec $P job stubborn"), withProbes(ws))
+		w := ws.next()
+		deadline := revokeKey(t, ns)
+		require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
+		asked := time.Now()
+		requireEndedBy(t, deadline, w)
+		assert.Greater(timing.Sensitive(t), time.Since(asked), 500*time.Millisecond, "KILL came with TERM")
+	})
+}
+
+func TestARevokedJobKeepsItsOtherKeysUntilItHasEnded(t *testing.T) {
+	t.Parallel()
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	r := clitest.Launch(t, ns, underLock("k other --ttl 4s --grace 2s", "probe", "job", "stubborn"), withProbes(ws))
+	w := ws.next()
+	revokeKey(t, ns)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
+	_, err := rivalPool(t, ns).TryLock(t.Context(), "other")
+	require.Empty(timing.Sensitive(t), w.death, "the grace is over")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	w.exit(0)
+	r.RequireExit(cli.ExitLost)
+	require.Regexp(t, "TERM to the command.*revoked", r.Stderr.String())
+	requireFree(t, ns, "lock:other")
+}
+
+func TestALossSinceTheLastRenewalIsReported(t *testing.T) {
+	for _, args := range []string{"run k", "run k --min-hold 20s", "lead k"} {
+		t.Run(args, func(t *testing.T) {
+			ns, ws := redlocktest.Start(t, 3), startProbes(t)
+			r := clitest.Launch(t, ns, shellJob(args, "exec $P job"), withProbes(ws))
+			w := ws.next()
+			clitest.SetAll(ns, "lock:k", "a rival", time.Minute)
+			w.exit(0)
+			if args == "lead k" { // as after any loss, it campaigns again
+				moreRounds(t, ns.Node(0), 3)
+				r.Signal(syscall.SIGTERM)
+			}
+			r.RequireExit(cli.ExitLost)
+			require.Regexp(t, "lost.*it exited with 0", r.Stderr.String())
+		})
+	}
+}

@@ -1,0 +1,221 @@
+//go:build linux || darwin
+
+package run
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli/admin"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// The test binary is also the commands that run under a lock.
+const (
+	asChild  = "as-child"
+	envProbe = "REDLOCK_TEST_PROBE"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == asChild {
+		os.Exit(childMain(os.Args[2:]))
+	}
+	clitest.Main(m, Commands, admin.Commands)
+}
+
+// childMain is a command to run under a lock.
+func childMain(args []string) int {
+	switch args[0] {
+	case "env":
+		for _, e := range os.Environ() {
+			fmt.Printf("%q\n", e)
+		}
+	case "args":
+		fmt.Printf("%q\n", args[1:])
+	case "cat":
+		_, _ = io.Copy(os.Stdout, os.Stdin)
+	case "line":
+		line, err := bufio.NewReader(os.Stdin).ReadString('\n')
+		fmt.Printf("line %q %v\n", line, err)
+	case "exit":
+		code, _ := strconv.Atoi(args[1])
+		return code
+	case "die":
+		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		select {}
+	case "probe":
+		return probeMain(args[1:])
+	}
+	return 0
+}
+
+// probeMain runs in a process that reports each signal to the test. The test also sees when the process ends. The arguments are its role,
+// "stubborn" if no signal may end it, and the role of a child that it starts in the same way.
+func probeMain(args []string) int {
+	stubborn := len(args) > 1 && args[1] == "stubborn"
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
+		syscall.SIGUSR2, syscall.SIGWINCH)
+	conn, err := net.Dial("unix", os.Getenv(envProbe))
+	if err != nil {
+		return 99
+	}
+	if len(args) > 2 {
+		c := exec.Command(os.Args[0], asChild, "probe", args[2], args[1])
+		if c.Start() != nil {
+			return 98
+		}
+	}
+	fmt.Fprintf(conn, "%s %d\n", args[0], os.Getpid())
+	orders := make(chan string)
+	go func() {
+		for in := bufio.NewScanner(conn); in.Scan(); {
+			orders <- in.Text()
+		}
+		orders <- "97" // the test has ended, so end this process, too
+	}()
+	for {
+		select {
+		case s := <-signals:
+			fmt.Fprintf(conn, "%v\n", s)
+			if s == syscall.SIGTERM && !stubborn {
+				return 0
+			}
+		case code := <-orders:
+			n, _ := strconv.Atoi(code)
+			return n
+		}
+	}
+}
+
+// probes receives the reports of these processes.
+type probes struct {
+	t    *testing.T
+	path string
+	new  chan *probe
+
+	mu    sync.Mutex // guards conns
+	conns []net.Conn
+}
+
+type probe struct {
+	role  string
+	pid   int
+	conn  net.Conn
+	said  chan string    // each signal
+	death chan time.Time // when the connection ended
+}
+
+func startProbes(t *testing.T) *probes {
+	dir, err := os.MkdirTemp("", "redlock") // t.TempDir can be too long for a socket's path
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	ws := &probes{t: t, path: dir + "/s", new: make(chan *probe, 16)}
+	l, err := net.Listen("unix", ws.path)
+	require.NoError(t, err)
+	var served sync.WaitGroup
+	t.Cleanup(served.Wait)
+	t.Cleanup(func() {
+		_ = l.Close()
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		for _, c := range ws.conns {
+			_ = c.Close() // ends the process
+		}
+	})
+	served.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			ws.mu.Lock()
+			ws.conns = append(ws.conns, conn)
+			ws.mu.Unlock()
+			served.Go(func() { ws.serve(conn) })
+		}
+	})
+	return ws
+}
+
+func (ws *probes) serve(conn net.Conn) {
+	in := bufio.NewScanner(conn)
+	if !in.Scan() {
+		return
+	}
+	w := &probe{conn: conn, said: make(chan string, 64), death: make(chan time.Time, 1)}
+	_, _ = fmt.Sscan(in.Text(), &w.role, &w.pid)
+	ws.new <- w
+	for in.Scan() {
+		w.said <- in.Text()
+	}
+	w.death <- time.Now()
+	close(w.said)
+	_ = conn.Close()
+}
+
+// next returns the next process that reports, by whatever role.
+func (ws *probes) next() *probe { ws.t.Helper(); return clitest.Await(ws.t, "a probe", ws.new) }
+
+// pair returns a command and its child, in this order.
+func (ws *probes) pair(first string) (a, b *probe) {
+	ws.t.Helper()
+	a, b = ws.next(), ws.next()
+	if a.role != first {
+		a, b = b, a
+	}
+	return a, b
+}
+
+func (w *probe) exit(code int) { fmt.Fprintln(w.conn, code) }
+
+// underLock builds the arguments of run for a child of this binary.
+func underLock(flags string, child ...string) []string {
+	args := append([]string{"run"}, strings.Fields(flags)...)
+	return append(append(args, "--", os.Args[0], asChild), child...)
+}
+
+// requireFree waits until no node has these keys. Unlock returns after a majority has released them.
+func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
+	t.Helper()
+	require.Eventually(timing.Sensitive(t), func() bool {
+		for _, n := range ns.All() {
+			for _, k := range keys {
+				if _, ok := n.Get(k); ok {
+					return false
+				}
+			}
+		}
+		return true
+	}, 5*time.Second, 5*time.Millisecond, "a key was left behind")
+}
+
+// moreRounds waits until a node has got k more requests.
+func moreRounds(t *testing.T, n *redlocktest.Node, k int64) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), clitest.Patience)
+	defer cancel()
+	require.NoError(t, n.WaitRequests(ctx, "evalsha", n.Requests("evalsha")+k))
+}
+
+func notCalled(t *testing.T, ws *probes) {
+	t.Helper()
+	require.Empty(t, ws.new, "the command ran")
+}
+
+func withProbes(ws *probes) clitest.Setup { return clitest.Env(envProbe + "=" + ws.path) }

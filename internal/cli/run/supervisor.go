@@ -1,0 +1,270 @@
+package run
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+const (
+	jobInterval      = 10 * time.Millisecond // how often to check whether the job has ended, after the command has
+	deadlineInterval = time.Second           // how often to check the deadline: timers stop while the machine is suspended
+	killInterval     = 50 * time.Millisecond // how often to repeat KILL, because the job may have new processes
+	killTimeout      = 10 * time.Second      // how long to wait after a loss for processes that KILL does not end
+)
+
+// supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or for stderr.
+type supervisor struct {
+	lock    *redlock.Lock // set by run, then read-only, like the others of this group
+	child   *child
+	term    *terminal
+	signals <-chan os.Signal
+	grace   time.Duration
+	reason  func() string // why the lock is not renewed
+	log     *cli.Logger
+
+	stage             stage
+	exitedAt          time.Time
+	status            status
+	toldToStop        bool      // it was sent TERM or INT from outside
+	endedByUs         bool      // we ended it, because its lock had expired or was about to
+	termSent          bool      // TERM was sent, and the lock was not renewed since
+	revokedAt         time.Time // when we learned of a revocation
+	killedAt          time.Time // when KILL was first sent
+	leftoversTermSent bool      // TERM was sent to processes that the command left behind
+}
+
+// watch returns once the whole job has ended. After a loss, it also returns if KILL does not end the job.
+func (s *supervisor) watch() {
+	s.term.attach(s.child)
+	defer s.term.takeBack(s.child)
+	lost := s.lock.Lost()
+	timer := time.NewTimer(deadlineInterval)
+	defer timer.Stop()
+	for !s.isDone() {
+		timer.Reset(s.enforce())
+		select {
+		case ev := <-s.child.events:
+			s.handleEvent(ev)
+		case sig := <-s.signals:
+			s.forward(sig)
+		case <-lost:
+			lost = nil
+		case <-timer.C:
+		}
+	}
+}
+
+// isDone returns whether watch may return.
+func (s *supervisor) isDone() bool {
+	if s.stage == jobEnded {
+		return true
+	}
+	lost := s.loss() // until its deadline, the lock's remaining keys may keep others out
+	if !s.killedAt.IsZero() && time.Since(s.killedAt) > killTimeout && lost != nil && time.Now().After(lost.Deadline) {
+		s.log.Printf("KILL has not ended all processes of the command within %v: end them by hand, because they run without a lock", killTimeout)
+		return true
+	}
+	return false
+}
+
+// action is what the supervisor does to the job. Each action includes those before it.
+type action int
+
+const (
+	actNone action = iota
+	actTerm
+	actKill
+)
+
+// nextAction returns what to do if the lock ends in left, and when to check again. A renewal moves the deadline, so the answer can go back
+// to actNone.
+//
+//	------ actNone ------|----- actTerm -----|--- actKill ---|
+//	                   grace              grace/3        deadline
+func nextAction(left, grace time.Duration) (action, time.Duration) {
+	switch last := grace / 3; {
+	case left > grace:
+		return actNone, min(left-grace, deadlineInterval)
+	case left > last:
+		return actTerm, min(left-last, deadlineInterval)
+	}
+	return actKill, killInterval
+}
+
+// enforce does what is due now, and returns how long to wait before the next call.
+func (s *supervisor) enforce() time.Duration {
+	// 1. How long is the lock still held?
+	deadline := s.deadline()
+	left := time.Until(deadline)
+	next, wait := nextAction(left, s.grace)
+	if !s.revokedAt.IsZero() {
+		next = max(next, actTerm)
+	}
+	if !s.killedAt.IsZero() {
+		next, wait = actKill, killInterval // a late renewal does not save the rest of a job
+	}
+	if next != actKill {
+		s.child.setKillTime(s.killTime(deadline))
+		wait = min(wait, left/8) // the watcher must learn of a renewal well before its old time to kill
+	}
+
+	// 2. The command has exited, and processes of the job are left. End them before the lock is released: the next owner must not meet
+	// them. They have a whole grace, unless the lock ends earlier.
+	if s.stage == commandExited {
+		s.child.checkGroup()
+		wait = min(wait, jobInterval)
+		if next == actNone {
+			s.endLeftovers()
+			return wait
+		}
+	}
+
+	// 3. End the job before the deadline.
+	switch next {
+	case actNone:
+		s.termSent = false
+	case actTerm:
+		s.terminate(left)
+	case actKill:
+		s.kill()
+	}
+	return wait
+}
+
+// deadline returns by when the job must have ended. The keys of a revoked lock keep others out until they expire, so its job has a whole
+// grace before killTime, if that fits.
+func (s *supervisor) deadline() time.Time {
+	valid := s.lock.ValidUntil() // first, or a revocation between the two readings would look like an expiry
+	lost := s.loss()
+	if lost == nil || lost.Reason != redlock.LossRevoked {
+		return valid
+	}
+	now := time.Now()
+	if s.revokedAt.IsZero() {
+		s.revokedAt = now
+	}
+	left := min(lost.Deadline.Sub(now), lost.Deadline.Round(0).Sub(now)) // only the wall clock counts a suspend
+	return now.Add(min(left, s.grace+s.grace/3-now.Sub(s.revokedAt)))
+}
+
+// loss returns nil unless the lock is lost.
+func (s *supervisor) loss() *redlock.LostError {
+	lost, _ := errors.AsType[*redlock.LostError](s.lock.Err())
+	return lost
+}
+
+// killTime returns when actKill begins.
+func (s *supervisor) killTime(deadline time.Time) time.Time { return deadline.Add(-s.grace / 3) }
+
+// terminate sends TERM to the job, once for each deadline.
+func (s *supervisor) terminate(left time.Duration) {
+	if s.termSent {
+		return
+	}
+	s.termSent = true
+	s.endedByUs = s.endedByUs || s.stage == commandRuns
+	if lost := s.loss(); lost != nil {
+		s.log.Printf("TERM to the command, and KILL in %v: %s", (left - s.grace/3).Round(time.Millisecond), cli.Reason(lost))
+	} else {
+		s.log.Printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
+	}
+	s.reportSignalError(s.child.terminate())
+	_ = s.child.wake() // a stopped process does not handle TERM
+}
+
+// kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
+func (s *supervisor) kill() {
+	if !s.termSent {
+		s.termSent = true
+		_ = s.child.signal(syscall.SIGTERM) // only to the group: a search would delay KILL
+	}
+	if err := s.child.kill(); s.noteKill() {
+		s.reportSignalError(err)
+	}
+}
+
+// noteKill records a KILL, ours or the watcher's, and returns whether it is the first.
+func (s *supervisor) noteKill() bool {
+	if !s.killedAt.IsZero() {
+		return false
+	}
+	s.killedAt = time.Now()
+	s.endedByUs = s.endedByUs || s.stage == commandRuns
+	if lost := s.loss(); lost != nil {
+		s.log.Printf("KILL to the command: %s", cli.Reason(lost))
+	} else {
+		s.log.Printf("KILL to the command, because its lock was about to expire")
+	}
+	return true
+}
+
+// endLeftovers ends what is left of the job after the command has exited.
+func (s *supervisor) endLeftovers() {
+	if !s.leftoversTermSent {
+		s.leftoversTermSent = true
+		s.log.Printf("the command has exited and left processes behind: TERM to them now, KILL in %v", s.grace)
+		s.reportSignalError(s.child.terminate())
+		_ = s.child.wake()
+	}
+	if time.Since(s.exitedAt) >= s.grace {
+		_ = s.child.kill()
+	}
+}
+
+// reportSignalError says that a signal could not be sent.
+func (s *supervisor) reportSignalError(err error) {
+	if err != nil {
+		s.log.Printf("cannot signal the command: %v", err)
+	}
+}
+
+// handleEvent handles a stop or the exit of the command, or the end of the job.
+func (s *supervisor) handleEvent(ev childEvent) {
+	if ev.Stage == commandRuns {
+		s.handleStop(ev.Stopped)
+		return
+	}
+	if ev.Unwatched {
+		s.log.Printf("KILL to the command, because its parent process, job-watcher, has died")
+	}
+	if ev.Overdue {
+		s.noteKill()
+	}
+	if s.stage == commandRuns {
+		s.exitedAt, s.status = time.Now(), ev.Status
+		s.term.takeBack(s.child)
+	}
+	s.stage = ev.Stage
+}
+
+// handleStop stops redlock with its command, if a shell expects that. Meanwhile only the watcher keeps the deadline.
+func (s *supervisor) handleStop(by syscall.Signal) {
+	suspend, proceed := s.term.onStop(s.child, by)
+	if suspend {
+		s.log.Printf("the command is stopped, and its lock is not renewed: continue it within %v",
+			time.Until(s.killTime(s.lock.ValidUntil())).Truncate(time.Second))
+		s.log.Flush(killInterval)
+		s.term.suspend(s.child)
+		// The shell has continued redlock. If the lock was lost meanwhile, the command stays stopped, and enforce kills it.
+		if proceed = s.lock.Err() == nil; proceed {
+			s.term.give(s.child)
+		}
+	}
+	if proceed {
+		_ = s.child.resume()
+	}
+}
+
+// forward sends a signal to the command's group. The terminal sends Ctrl-C to that group only, so the command never gets it twice.
+func (s *supervisor) forward(sig os.Signal) {
+	if isContinue(sig) && s.lock.Err() != nil {
+		return // the command must not run without its lock
+	}
+	s.toldToStop = s.toldToStop || sig == os.Interrupt || sig == syscall.SIGTERM
+	s.reportSignalError(s.child.signal(sig))
+}

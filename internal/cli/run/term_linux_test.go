@@ -1,0 +1,50 @@
+package run
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheCommandHasTheTerminalAndGivesItBack(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	c, console := clitest.OnConsole(t)
+	r := clitest.Launch(t, ns, underLock("k", "line"), clitest.InShell(`"$0" "$@"; read x; echo "then $x"`), withProbes(ws), console)
+	c.Types("for the command\n")
+	c.Shows(`line "for the command\n" <nil>`)
+	c.Types("for the shell\n")
+	c.Shows("then for the shell")
+	r.RequireExit(0)
+}
+
+func TestCtrlCReachesTheCommandOnce(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	c, console := clitest.OnConsole(t)
+	r := clitest.Launch(t, ns, underLock("k", "probe", "w"), withProbes(ws), console)
+	w := ws.next()
+	c.Foreground(w.pid)
+	c.Types("\x03")
+	require.Equal(t, "interrupt", clitest.Await(t, "Ctrl-C", w.said))
+	r.Signal(syscall.SIGUSR1)
+	require.Equal(t, syscall.SIGUSR1.String(), clitest.Await(t, "the signal behind it", w.said), "Ctrl-C came twice")
+	w.exit(9)
+	r.RequireExit(9)
+}
+
+func TestCtrlZStopsTheJobAndItsShellContinuesIt(t *testing.T) {
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	c, console := clitest.OnConsole(t)
+	r := clitest.Launch(t, ns, underLock("k", "probe", "w"),
+		clitest.InShell(`set -m; "$0" "$@"; echo "stopped with $?"; fg; echo "ended with $?"`), withProbes(ws), console)
+	w := ws.next()
+	c.Foreground(w.pid)
+	c.Types("\x1a")
+	c.Shows("stopped with ")
+	c.Foreground(w.pid)
+	w.exit(9)
+	c.Shows("ended with 9")
+	r.RequireExit(0)
+}

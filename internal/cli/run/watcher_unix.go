@@ -1,0 +1,139 @@
+//go:build linux || darwin || freebsd || netbsd || openbsd || dragonfly
+
+package run
+
+import (
+	"encoding/gob"
+	"errors"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"golang.org/x/sys/unix"
+)
+
+// The watcher is a second process of this program. It kills the job if redlock cannot, because redlock was killed or stopped.
+//
+//	redlock --- watchOrder, then each new time to kill ---> watcher ---> command ---> ...
+//	        <-- ready, startReport, then childEvents ------
+//
+// It is the command's parent and adopts the job's orphans, so its descendants are exactly the job. redlock's own are not: it inherits
+// the children of a shell that execs it. The watcher has a process group and a name of its own, so that a signal for redlock misses it.
+const watcherName = "job-watcher"
+
+// watchOrder is redlock's first message. The command's environment is the watcher's own.
+type watchOrder struct {
+	Path   string
+	Args   []string
+	KillAt time.Duration // by sharedClock
+}
+
+// startReport is the watcher's answer.
+type startReport struct {
+	PID   int // 0: not started
+	Errno unix.Errno
+	Late  bool // the time to kill had come
+}
+
+// The watcher runs in init, which keeps the main thread: Linux kills the command when the thread that started it ends.
+func init() {
+	if len(os.Args) != 3 || os.Args[1] != watcherName {
+		return
+	}
+	if fd, err := strconv.Atoi(os.Args[2]); err == nil {
+		unix.CloseOnExec(fd)
+		conn := os.NewFile(uintptr(fd), "redlock")
+		w := &watcher{in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
+		os.Exit(w.run())
+	}
+}
+
+type watcher struct {
+	in      *gob.Decoder
+	out     *gob.Encoder // errors mean that redlock has ended, which in shows, too
+	job     job
+	overdue atomic.Bool // it has begun to kill the job
+}
+
+// run returns the watcher's exit code once the job has ended. Its goroutines end with the process.
+func (w *watcher) run() int {
+	// 1. Start the command.
+	catchSignals(endingSignals) // and drop them: systemd, for one, signals all processes of a service
+	setProcessName(watcherName)
+	adoptOrphans()
+	_ = w.out.Encode(true) // ready
+	var order watchOrder
+	if w.in.Decode(&order) != nil {
+		return cli.ExitUsage
+	}
+	started := order.start()
+	_ = w.out.Encode(started)
+	if started.PID == 0 {
+		return cli.ExitOK
+	}
+	w.job.group, w.job.root = started.PID, findProcess(os.Getpid())
+	go w.killWhenDue(order.KillAt)
+
+	// 2. Report its stops and its exit.
+	ws, err := waitFor(started.PID)
+	for ; err == nil && ws.Stopped(); ws, err = waitFor(started.PID) {
+		_ = w.out.Encode(childEvent{Stopped: ws.StopSignal()})
+	}
+	if err != nil {
+		return cli.ExitFailed
+	}
+	exit := childEvent{Stage: commandExited, Status: status{Code: ws.ExitStatus()}, Overdue: w.overdue.Load()}
+	if ws.Signaled() {
+		exit.Status = status{Signal: ws.Signal()}
+	}
+
+	// 3. Wait for what it has left behind.
+	if !w.job.reap() {
+		_ = w.out.Encode(exit)
+		for !w.job.reap() {
+			time.Sleep(jobInterval)
+		}
+	}
+	exit.Stage = jobEnded
+	_ = w.out.Encode(exit)
+	return cli.ExitOK
+}
+
+func (o watchOrder) start() startReport {
+	if sharedClock() >= o.KillAt {
+		return startReport{Late: true}
+	}
+	p, err := os.StartProcess(o.Path, o.Args, &os.ProcAttr{Files: stdio(), Sys: cli.GroupAttr()})
+	if err != nil {
+		failed := startReport{Errno: unix.EINVAL}
+		errors.As(err, &failed.Errno)
+		return failed
+	}
+	defer p.Release() // os.Process.Wait does not report a stop, so we wait ourselves
+	return startReport{PID: p.Pid}
+}
+
+// killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at once, because nobody would notice
+// an early loss of the lock.
+func (w *watcher) killWhenDue(at time.Duration) {
+	times := make(chan time.Duration)
+	go func() {
+		defer close(times)
+		for next := at; w.in.Decode(&next) == nil; {
+			times <- next
+		}
+	}()
+	for due, connected := at, true; connected && sharedClock() < due; {
+		select {
+		case due, connected = <-times:
+		case <-time.After(min(due-sharedClock(), deadlineInterval)):
+		}
+	}
+	w.overdue.Store(true)
+	for pause := time.Millisecond; ; pause = min(2*pause, killInterval) { // a process may have forked during the search
+		_ = w.job.signal(unix.SIGKILL)
+		time.Sleep(pause)
+	}
+}
