@@ -12,9 +12,9 @@ import (
 )
 
 // cutOffInItsTry has a pool take the keys of a string without learning of it. It gives them back once reconnect is called.
-func cutOffInItsTry(t *testing.T, ps []*peer.Faulty, text string) (reconnect func()) {
+func cutOffInItsTry(t *testing.T, ps Peers, text string) (reconnect func()) {
 	t.Helper()
-	var links []*peer.Faulty // to the same servers, with faults of their own
+	var links Peers // to the same servers, with faults of their own
 	for i, x := range ps {
 		link := NewPeer(t, i)
 		link.Server = x.Server
@@ -44,8 +44,7 @@ func mustHandOff(t *testing.T, l *Lock, limit time.Duration) string {
 }
 
 func TestAStringIsNotSpentWhileATryIsOpen(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		text := mustHandOff(t, mustLock(t, p), time.Minute)
 		reconnect := cutOffInItsTry(t, ps, text)
@@ -79,8 +78,7 @@ func TestAUsedStringIsSpentAtOnceWhoeverHasTheResource(t *testing.T) {
 		l, err := p.Adopt(bg, text)
 		require.NoError(t, err)
 		for range 3 {
-			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-			defer cancel()
+			ctx := timeout(t, 100*time.Millisecond)
 			require.ErrorIs(t, unlocked(p.Adopt(ctx, text)), ErrHandoffSpent)
 			require.NoError(t, l.Unlock(bg))
 			l = mustLock(t, p)
@@ -90,8 +88,7 @@ func TestAUsedStringIsSpentAtOnceWhoeverHasTheResource(t *testing.T) {
 
 // Older clients do not record their tries, so any new token of theirs may be one.
 func TestAdoptWaitsOutWhatMayBeTheTryOfAnOlderClient(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		text := mustHandOff(t, mustLock(t, p), time.Minute)
 		time.Sleep(time.Millisecond)
@@ -144,10 +141,10 @@ func TestEveryLimitHoldsThroughAHandoff(t *testing.T) {
 }
 
 func TestALostLockIsNotHandedOver(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func(Peers, *Lock, string)) {
 		for _, after := range []time.Duration{0, 15 * time.Millisecond} { // before the first round trip of Handoff, and before the second
 			ps := NewPeers(t, 3)
-			far(ps, 10*time.Millisecond)
+			ps.delay(10 * time.Millisecond)
 			p := testPool(t, ps, WithLogger(nil))
 			requireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
 				l := FromContext(ctx)

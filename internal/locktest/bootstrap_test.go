@@ -7,21 +7,18 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
 // blankPeers are servers that have no marker.
-func blankPeers(t *testing.T, n int) []*peer.Faulty {
+func blankPeers(t *testing.T, n int) Peers {
 	ps := NewPeers(t, n)
-	for _, p := range ps {
-		p.Flush()
-	}
+	ps.flush()
 	return ps
 }
 
 // initPeers leaves on the servers what redlock init does.
-func initPeers(ps []*peer.Faulty) {
+func initPeers(ps Peers) {
 	for _, p := range ps {
 		p.Clear()
 		p.Do(func() { p.Fields["note"] = fmt.Sprintf("nodes=%d quarantine=0 for %s", len(ps), p.Fields["marker"]) })
@@ -29,7 +26,7 @@ func initPeers(ps []*peer.Faulty) {
 }
 
 // markPeers gives the servers the marker of clients with n nodes and this guard.
-func markPeers(ps []*peer.Faulty, n int, guard time.Duration, state string) {
+func markPeers(ps Peers, n int, guard time.Duration, state string) {
 	for _, p := range ps {
 		p.Do(func() {
 			p.Fields["marker"] = fmt.Sprintf("redlock/2 n=%d k=%d guard=%d failover=0 stripes=1024 run=%s-%s %s",
@@ -38,7 +35,7 @@ func markPeers(ps []*peer.Faulty, n int, guard time.Duration, state string) {
 	}
 }
 
-func markersOf(ps []*peer.Faulty) (all []string) {
+func markersOf(ps Peers) (all []string) {
 	for _, p := range ps {
 		all = append(all, p.Marker())
 	}
@@ -263,9 +260,7 @@ func TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt(t *testing.T) {
 				require.NoError(t, err)
 				time.Sleep(11 * time.Second) // until the next inspection
 				if process == "a later one" {
-					for _, x := range ps {
-						x.Do(func() { x.Delay = time.Millisecond })
-					}
+					ps.delay(time.Millisecond)
 					ps[0].Do(func() { ps[0].Delay += time.Millisecond / 10 }) // it answers while the first round is under way
 					p = guarded(t, ps)
 				}
@@ -325,7 +320,7 @@ func TestASingleNodeThatRestartedMayStillHoldForeignLocks(t *testing.T) {
 		ps := blankPeers(t, 3)
 		markPeers(ps[:1], 1, guard, "votes")
 		markPeers(ps[1:], 3, guard, "votes")
-		far(ps[1:], time.Millisecond)
+		ps[1:].delay(time.Millisecond)
 		held := mustLock(t, guarded(t, ps[:1]))
 		ps[0].Reboot(true)
 		time.Sleep(guard / 2)

@@ -16,43 +16,35 @@ import (
 // Our machine was paused for 20 s; when it wakes, its network comes back node by node.
 func TestAPauseThatShowsNodeByNodeMarksNobody(t *testing.T) {
 	for _, gap := range []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, 600 * time.Millisecond, time.Second, 2 * time.Second} {
-		t.Run(gap.String(), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				for _, x := range ps {
-					x.Delay = time.Millisecond
-				}
-				events, observe := stepEvents()
-				p := guarded(t, ps, observe)
-				leased, err := p.Lock(bg, "leased", WithLease(29*time.Second))
-				require.NoError(t, err)
-				time.Sleep(2300 * time.Millisecond)
-				for _, x := range ps {
-					x.Step(20 * time.Second)
-					x.Freeze()
-				}
-				time.Sleep(300 * time.Millisecond)
-				for _, x := range ps {
-					x.Thaw()
-					time.Sleep(gap)
-				}
-				time.Sleep(time.Second)
-				require.Equal(t, 5, steadies(ps))
-				require.Empty(t, (<-events).Node, "it is our own clock")
-				time.Sleep(6 * time.Second)
-				require.False(t, leased.Valid(), "by now the nodes would give it to another")
-			})
+		runOnPeers(t, gap.String(), 5, func(t *testing.T, ps Peers) {
+			ps.delay(time.Millisecond)
+			events, observe := stepEvents()
+			p := guarded(t, ps, observe)
+			leased, err := p.Lock(bg, "leased", WithLease(29*time.Second))
+			require.NoError(t, err)
+			time.Sleep(2300 * time.Millisecond)
+			for _, x := range ps {
+				x.Step(20 * time.Second)
+				x.Freeze()
+			}
+			time.Sleep(300 * time.Millisecond)
+			for _, x := range ps {
+				x.Thaw()
+				time.Sleep(gap)
+			}
+			time.Sleep(time.Second)
+			require.Equal(t, 5, steadies(ps))
+			require.Empty(t, (<-events).Node, "it is our own clock")
+			time.Sleep(6 * time.Second)
+			require.False(t, leased.Valid(), "by now the nodes would give it to another")
 		})
 	}
 }
 
 // Our machine was paused for 20 s and wakes with only two nodes within reach. A rival reaches all.
 func TestAPauseThatOnlyTwoNodesShowEndsOurLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Delay = time.Millisecond
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(time.Millisecond)
 		var cutOff atomic.Bool
 		all := ClientOptions(ps)
 		for _, o := range all[2:] {
@@ -88,37 +80,34 @@ func TestAPauseThatOnlyTwoNodesShowEndsOurLocks(t *testing.T) {
 func TestOurOwnSlewMarksNobody(t *testing.T) {
 	for _, rate := range []float64{0.012, 0.013, 0.015, 0.02, 0.04, 0.08, -0.013, -0.02, -0.08} {
 		for _, pause := range []time.Duration{0, 37 * time.Millisecond, 370 * time.Millisecond} {
-			t.Run(fmt.Sprint(rate, " every ", pause), func(t *testing.T) {
-				bubble(t, func(t *testing.T) {
-					ps := NewPeers(t, 5)
-					for i, x := range ps {
-						x.Delay = time.Duration(200+i*i*400) * time.Microsecond // 0.2 to 6.6 ms
-					}
-					p := guarded(t, ps)
-					lockAndUnlock(t, p, "b")
-					traffic := func(d time.Duration) {
-						for end := time.Now().Add(d); time.Now().Before(end); {
-							if pause == 0 {
-								time.Sleep(time.Second)
-								continue
-							}
-							if l, err := p.TryLock(bg, "b"); err == nil {
-								_ = l.Unlock(bg)
-							}
-							time.Sleep(pause)
+			runOnPeers(t, fmt.Sprint(rate, " every ", pause), 5, func(t *testing.T, ps Peers) {
+				for i, x := range ps {
+					x.Delay = time.Duration(200+i*i*400) * time.Microsecond // 0.2 to 6.6 ms
+				}
+				p := guarded(t, ps)
+				lockAndUnlock(t, p, "b")
+				traffic := func(d time.Duration) {
+					for end := time.Now().Add(d); time.Now().Before(end); {
+						if pause == 0 {
+							time.Sleep(time.Second)
+							continue
 						}
+						if l, err := p.TryLock(bg, "b"); err == nil {
+							_ = l.Unlock(bg)
+						}
+						time.Sleep(pause)
 					}
-					traffic(20 * time.Second)
-					for _, x := range ps {
-						x.Speed(rate)
-					}
-					lowest := 5
-					for range 20 {
-						traffic(time.Second)
-						lowest = min(lowest, steadies(ps))
-					}
-					require.Equal(t, 5, lowest, "steady for all clients")
-				})
+				}
+				traffic(20 * time.Second)
+				for _, x := range ps {
+					x.Speed(rate)
+				}
+				lowest := 5
+				for range 20 {
+					traffic(time.Second)
+					lowest = min(lowest, steadies(ps))
+				}
+				require.Equal(t, 5, lowest, "steady for all clients")
 			})
 		}
 	}
@@ -126,8 +115,7 @@ func TestOurOwnSlewMarksNobody(t *testing.T) {
 
 // One client's clock is slewed by 2 % (chrony's default limit is 8.3 %). Another client and all nodes are right.
 func TestAClientWithASlewedClockCostsTheOthersNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Delay = time.Duration(200+i*i*400) * time.Microsecond // 0.2 to 6.6 ms away
 		}
@@ -153,8 +141,7 @@ func TestAClientWithASlewedClockCostsTheOthersNothing(t *testing.T) {
 
 // Round trips that change all the time, and no allowance at all.
 func TestSlowNodesGiveNoFalseAlarm(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		events, observe := stepEvents()
 		p := testPool(t, ps, WithRestartGuard(3*time.Second), WithTTL(3*time.Second), WithDrift(0, 0), observe)
 		for i := range 2000 {

@@ -28,42 +28,38 @@ func TestASteppedServerHasNoVoteForAGuard(t *testing.T) {
 		"1.5 % fast":     func(p *peer.Faulty) { p.Speed(0.015); time.Sleep(20 * time.Second); p.Speed(0) },
 		"30 years ahead": func(p *peer.Faulty) { p.Step(30 * 365 * 24 * time.Hour) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				events, observe := stepEvents()
-				p, rival := guarded(t, ps, observe), guarded(t, ps)
-				l := mustLock(t, p)
-				lockAndUnlock(t, rival, "b")
-				time.Sleep(20 * time.Second)
-				wrong(ps[1])
-				time.Sleep(1100 * time.Millisecond) // an idle node is asked once a second
-				want := []bool{true, false, true, true, true}
-				require.Equal(t, want, grants(t, p, ps, "b"))
-				require.Equal(t, want, grants(t, rival, ps, "b"))
-				require.Equal(t, 4, steadies(ps), "for all clients")
-				require.Equal(t, ps[1].Name, (<-events).Node)
-				require.Equal(t, 1, l.Margin(), "four steady nodes hold it")
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			events, observe := stepEvents()
+			p, rival := guarded(t, ps, observe), guarded(t, ps)
+			l := mustLock(t, p)
+			lockAndUnlock(t, rival, "b")
+			time.Sleep(20 * time.Second)
+			wrong(ps[1])
+			time.Sleep(1100 * time.Millisecond) // an idle node is asked once a second
+			want := []bool{true, false, true, true, true}
+			require.Equal(t, want, grants(t, p, ps, "b"))
+			require.Equal(t, want, grants(t, rival, ps, "b"))
+			require.Equal(t, 4, steadies(ps), "for all clients")
+			require.Equal(t, ps[1].Name, (<-events).Node)
+			require.Equal(t, 1, l.Margin(), "four steady nodes hold it")
 
-				time.Sleep(guard - 3*time.Second)
-				require.Equal(t, want, grants(t, p, ps, "b"))
-				_, err := guarded(t, ps).TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrHeld)
-				time.Sleep(6 * time.Second)
-				require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
-				time.Sleep(11 * time.Second)
-				require.True(t, l.Valid(), "a false clock loses no lock")
-				require.Equal(t, 2, l.Margin())
-				require.Empty(t, events)
-			})
+			time.Sleep(guard - 3*time.Second)
+			require.Equal(t, want, grants(t, p, ps, "b"))
+			_, err := guarded(t, ps).TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrHeld)
+			time.Sleep(6 * time.Second)
+			require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
+			time.Sleep(11 * time.Second)
+			require.True(t, l.Valid(), "a false clock loses no lock")
+			require.Equal(t, 2, l.Margin())
+			require.Empty(t, events)
 		})
 	}
 }
 
 // The step shows in the reply that would have been the vote, not only a second later.
 func TestAStepBeforeAGrantShowsInThatGrant(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		time.Sleep(10 * time.Second)
@@ -79,8 +75,7 @@ func TestAStepBeforeAGrantShowsInThatGrant(t *testing.T) {
 }
 
 func TestAHonestClockIsNeverMarked(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Delay = time.Duration(i) * time.Millisecond / 2
 			x.Speed(float64(i-2) * 0.004) // within the 1 % that WithDrift allows
@@ -105,8 +100,7 @@ func TestAHonestClockIsNeverMarked(t *testing.T) {
 // Baselines are replaced every now and then, and sooner where the guard is short; the rate stays known all the same.
 func TestARateOnceKnownStaysKnown(t *testing.T) {
 	for _, guard := range []time.Duration{2 * time.Second, guard} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 3)
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
 			ps[1].Delay = time.Millisecond
 			ps[1].Speed(0.005)
 			p := guarded(t, ps, WithTTL(guard), WithRestartGuard(guard))
@@ -123,7 +117,7 @@ func TestARateOnceKnownStaysKnown(t *testing.T) {
 }
 
 // ourPause has all nodes' clocks go on at one moment: a reading between two of them would show a step of the nodes'.
-func ourPause(ps []*peer.Faulty, d time.Duration) {
+func ourPause(ps Peers, d time.Duration) {
 	all := func() {
 		for _, x := range ps {
 			x.Clock += d
@@ -138,8 +132,7 @@ func ourPause(ps []*peer.Faulty, d time.Duration) {
 
 // Our machine was paused for 20 s, and our clocks with it: all nodes seem to have stepped alike.
 func TestOurOwnPauseMarksNobodyAndShortensOurLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		events, observe := stepEvents()
 		p, other := guarded(t, ps, observe), guarded(t, ps)
 		leased, err := p.Lock(bg, "leased", WithLease(25*time.Second))
@@ -170,8 +163,7 @@ func TestOurOwnPauseMarksNobodyAndShortensOurLocks(t *testing.T) {
 }
 
 func TestOurOwnSlowClockTakesNoLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "b")
 		for _, x := range ps {
@@ -189,8 +181,7 @@ func TestOurOwnSlowClockTakesNoLocks(t *testing.T) {
 
 // Our pool alone cannot tell whose clock is wrong: it does without that node, and leaves its marker alone.
 func TestWithoutWitnessesNobodyIsMarked(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 2)
+	onPeers(t, 2, func(t *testing.T, ps Peers) {
 		events, observe := stepEvents()
 		p := guarded(t, ps, observe)
 		lockAndUnlock(t, p, "a")
@@ -209,8 +200,7 @@ func TestWithoutWitnessesNobodyIsMarked(t *testing.T) {
 
 // A restart breaks the connection and with it the baseline; but the clock has stepped all the same.
 func TestAStepAcrossAReconnectionIsSeen(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		events, observe := stepEvents()
 		p := guarded(t, ps, observe)
 		lockAndUnlock(t, p, "a")
@@ -227,8 +217,7 @@ func TestAStepAcrossAReconnectionIsSeen(t *testing.T) {
 func TestAClockThatIsSetBackAfterAGuardIsThatNodes(t *testing.T) {
 	const guard = 1500 * time.Millisecond
 	for after := guard - 400*time.Millisecond; after <= guard+100*time.Millisecond; after += 20 * time.Millisecond {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			events, observe := stepEvents()
 			p := testPool(t, ps, WithTTL(guard), WithRestartGuard(guard), observe)
 			l := mustLock(t, p)

@@ -13,8 +13,7 @@ import (
 )
 
 func TestCloseReleasesEverythingAndEndsWaiters(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		waited := make(chan error)
@@ -59,14 +58,11 @@ func TestAnObserverMayBlockOrCloseThePool(t *testing.T) {
 }
 
 func TestCloseTakesAtMostTwoNodeTimeouts(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		mustLock(t, p)
 		synctest.Wait()
-		for _, x := range ps {
-			x.Freeze()
-		}
+		ps.freeze()
 		start := time.Now()
 		time.Sleep(100 * time.Millisecond)
 		err := p.Close()
@@ -76,8 +72,7 @@ func TestCloseTakesAtMostTwoNodeTimeouts(t *testing.T) {
 }
 
 func TestCloseReleasesWhatIsBeingRenewed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		for range 5 {
 			p := testPool(t, ps, WithTTL(9*time.Second))
 			var locks []*Lock
@@ -100,9 +95,8 @@ func TestCloseReleasesWhatIsBeingRenewed(t *testing.T) {
 }
 
 func TestCloseWaitsNoLongerForTheReleasesOfManyLocksAtFarNodes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		far(ps, 160*time.Millisecond)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(160 * time.Millisecond)
 		p := testPool(t, ps, WithLogger(nil))
 		var calls sync.WaitGroup
 		for i := range 10_000 {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -26,7 +25,7 @@ type crowd struct {
 	t     *testing.T
 	draw  *rand.Rand // of the test's goroutine alone
 	seed  uint64
-	ps    []*peer.Faulty
+	ps    Peers
 	pools []*Pool
 	names []string
 	fair  int // 0: nobody, 1: everybody, 2: some

@@ -27,8 +27,7 @@ func TestErrMaxHoldMatchesOnlyALossByWithMaxHold(t *testing.T) {
 }
 
 func TestTheDeprecatedCallbacksFollowANodesVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		names := make(chan string, 100)
 		note := func(ev Event) { names <- ev.Name }
 		seen := func() (all []string) {

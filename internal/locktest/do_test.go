@@ -8,7 +8,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -65,7 +64,7 @@ func resultOf(t *testing.T, f func() error) <-chan error {
 	return result
 }
 
-var waysToLose = map[LossReason]func([]*peer.Faulty, *Lock, string){LossRevoked: revokeOn, LossTaken: deleteOn}
+var waysToLose = map[LossReason]func(Peers, *Lock, string){LossRevoked: revokeOn, LossTaken: deleteOn}
 
 func TestCloseReleasesNothingUnderRunningWork(t *testing.T) {
 	inBubbles(t, waysToWork, func(t *testing.T, _ string, work func(*Pool, workFunc) error) {
@@ -124,8 +123,7 @@ func TestAMinimumHoldOutlivesACloseUnderWork(t *testing.T) {
 }
 
 func TestDoUnlocksAfterTheLastWorkOfItsHandle(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var result <-chan error
 		require.NoError(t, testPool(t, ps).Do(bg, "a", func(ctx context.Context) error {
 			result = resultOf(t, func() error { return FromContext(ctx).Do(stopsAfter(time.Second)) })
@@ -140,7 +138,7 @@ func TestDoUnlocksAfterTheLastWorkOfItsHandle(t *testing.T) {
 }
 
 func TestALostLockKeepsItsOtherKeysUntilTheLastUnlock(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func(Peers, *Lock, string)) {
 		ps := NewPeers(t, 3)
 		p, rival := testPool(t, ps, WithLogger(nil)), testPool(t, ps)
 		outer, err := p.MultiLock(bg, []string{"a", "b"}, WithMinHold(time.Hour))
@@ -164,7 +162,7 @@ func TestALostLockKeepsItsOtherKeysUntilTheLastUnlock(t *testing.T) {
 }
 
 func TestALostLockKeepsItsOtherKeysNoLongerThanItsDeadline(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, _ LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+	inBubbles(t, waysToLose, func(t *testing.T, _ LossReason, lose func(Peers, *Lock, string)) {
 		ps := NewPeers(t, 3)
 		l, err := testPool(t, ps, WithLogger(nil)).MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
@@ -197,8 +195,7 @@ func TestCloseReleasesALostLockUnlessItsWorkRuns(t *testing.T) {
 }
 
 func TestACallWithinALostLockGetsNoNewOne(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithLogger(nil))
 		l := mustLock(t, p, WithLease(time.Second))
 		<-l.Lost()
@@ -218,8 +215,7 @@ func TestACallWithinALostLockGetsNoNewOne(t *testing.T) {
 }
 
 func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(time.Second))
 		work := errors.New("work")
 		require.ErrorIs(t, p.Do(bg, "a", func(context.Context) error { return work }), work)
@@ -227,16 +223,12 @@ func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
 		require.Zero(t, leftovers(ps))
 
 		err := p.Do(bg, "a", func(ctx context.Context) error {
-			for _, x := range ps[:3] {
-				x.Freeze()
-			}
+			ps[:3].freeze()
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
 		requireLost(t, err, LossSilence)
-		for _, x := range ps[:3] {
-			x.Thaw()
-		}
+		ps[:3].thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))
 
@@ -252,8 +244,7 @@ func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
 }
 
 func TestAPanicInDoReleasesAndGoesOn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		require.PanicsWithValue(t, "boom", func() {
 			_ = p.Do(bg, "a", func(context.Context) error { panic("boom") })

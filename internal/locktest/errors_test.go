@@ -17,15 +17,12 @@ import (
 )
 
 func TestWorkThatIsDoneStaysDoneWhenAMajorityFallsSilent(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithObserver(r.observer()))
 		require.NoError(t, p.Do(bg, "a", func(context.Context) error {
 			synctest.Wait() // all nodes have it
-			for _, x := range ps[:3] {
-				x.Freeze()
-			}
+			ps[:3].freeze()
 			return nil
 		}))
 		synctest.Wait()
@@ -33,28 +30,21 @@ func TestWorkThatIsDoneStaysDoneWhenAMajorityFallsSilent(t *testing.T) {
 		released := r.of("released")
 		require.Len(t, released, 1)
 		require.ErrorIs(t, released[0].Err, ErrNotReleased)
-		for _, x := range ps[:3] {
-			x.Thaw()
-		}
+		ps[:3].thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps), "it was released in the background")
 	})
 }
 
 func TestALockIsLostOrNotWhenUnlockIsCalled(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithLease(time.Second))
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 100 * time.Millisecond })
-		}
+		ps.delay(100 * time.Millisecond)
 		time.Sleep(time.Until(l.ValidUntil()) - time.Millisecond)
 		require.NoError(t, l.Unlock(bg), "answered when the lease was over")
 
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 0 })
-		}
+		ps.delay(0)
 		l = mustLock(t, p, WithLease(time.Second))
 		time.Sleep(time.Until(l.ValidUntil()))
 		requireLost(t, l.Unlock(bg), LossLease)
@@ -68,8 +58,7 @@ func (e *refusal) Error() string { return "refused: " + e.cause.Error() }
 func (e *refusal) Unwrap() error { return e.cause }
 
 func TestAnErrorOfTheWorkNeverSaysThatItWasNotBegun(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		mustLock(t, p)
 		var inner error
@@ -123,17 +112,13 @@ func TestALossIsToldBesideTheErrorOfTheWorkAndOnce(t *testing.T) {
 }
 
 func TestAnExtendThatWasGivenUpIsNoAlarm(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithObserver(r.observer()))
 		l := mustLock(t, p, WithLease(10*time.Second))
 		synctest.Wait()
-		for _, x := range ps[:3] {
-			x.Freeze()
-		}
-		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-		defer cancel()
+		ps[:3].freeze()
+		ctx := timeout(t, 100*time.Millisecond)
 		err := l.Extend(ctx)
 		require.ErrorIs(t, err, ErrNotExtended)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -151,15 +136,12 @@ func TestAnExtendThatWasGivenUpIsNoAlarm(t *testing.T) {
 }
 
 func TestWhoSortsAnErrorHarmsNobody(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithTTL(time.Second), WithObserver(r.observer()))
 		l, err := p.TryMultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
-		for _, x := range ps {
-			x.Freeze()
-		}
+		ps.freeze()
 		mess := func(nodes []*NodeError) {
 			require.Len(t, nodes, 5)
 			slices.Reverse(nodes)
@@ -187,11 +169,8 @@ func TestWhoSortsAnErrorHarmsNobody(t *testing.T) {
 }
 
 func TestWhoIsRefusedIsToldWhoHoldsTheLockAndSinceWhen(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps { // the clocks that all clients share
-			x.Step(time.Hour)
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.step(time.Hour) // the clocks that all clients share
 		p, rival := testPool(t, ps), testPool(t, ps)
 		warm(t, p)
 		warm(t, rival)
@@ -218,8 +197,7 @@ func TestWhoIsRefusedIsToldWhoHoldsTheLockAndSinceWhen(t *testing.T) {
 		}
 
 		// Who waited is told what is so when it gives up.
-		ctx, cancel := context.WithTimeout(bg, 5*time.Second)
-		defer cancel()
+		ctx := timeout(t, 5*time.Second)
 		_, err := rival.Lock(ctx, "a")
 		var q *QuorumError
 		require.ErrorAs(t, err, &q)
@@ -252,8 +230,7 @@ func TestWhoIsRefusedIsToldWhoHoldsTheLockAndSinceWhen(t *testing.T) {
 }
 
 func TestAKeyThatIsOfferedToAnotherIsNobodysLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		for _, x := range ps {
 			x.Do(func() {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -41,30 +40,27 @@ type testKey struct{}
 
 func TestEachCallThatAcquiresEndsInOneEventWithItsCtx(t *testing.T) {
 	for name, call := range acquiring {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 3)
-				var r recorder
-				p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
-				ctx, cancel := context.WithTimeout(context.WithValue(bg, testKey{}, name), time.Second)
-				defer cancel()
-				require.NoError(t, call(ctx, p))
-				e := r.ending(t)
-				require.Equal(t, "acquired", e.Name)
-				require.NotNil(t, e.Context)
-				require.Equal(t, name, e.Context.Value(testKey{}))
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			var r recorder
+			p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
+			ctx, cancel := context.WithTimeout(context.WithValue(bg, testKey{}, name), time.Second)
+			defer cancel()
+			require.NoError(t, call(ctx, p))
+			e := r.ending(t)
+			require.Equal(t, "acquired", e.Name)
+			require.NotNil(t, e.Context)
+			require.Equal(t, name, e.Context.Value(testKey{}))
 
-				mustLock(t, rival)
-				start := time.Now()
-				err := call(ctx, p)
-				require.ErrorIs(t, err, ErrHeld)
-				e = r.ending(t)
-				require.Equal(t, "gave_up", e.Name)
-				require.Equal(t, name, e.Context.Value(testKey{}))
-				require.Equal(t, err.Error(), e.Err.Error())
-				require.Equal(t, "rival", e.Holder.Label)
-				require.Equal(t, time.Since(start), e.Wait)
-			})
+			mustLock(t, rival)
+			start := time.Now()
+			err := call(ctx, p)
+			require.ErrorIs(t, err, ErrHeld)
+			e = r.ending(t)
+			require.Equal(t, "gave_up", e.Name)
+			require.Equal(t, name, e.Context.Value(testKey{}))
+			require.Equal(t, err.Error(), e.Err.Error())
+			require.Equal(t, "rival", e.Holder.Label)
+			require.Equal(t, time.Since(start), e.Wait)
 		})
 	}
 }
@@ -72,43 +68,37 @@ func TestEachCallThatAcquiresEndsInOneEventWithItsCtx(t *testing.T) {
 func TestACallThatNeverGotItsTurnEndsInOneEvent(t *testing.T) {
 	for name, c := range map[string]struct {
 		want error
-		end  func(p *Pool, ps []*peer.Faulty, cancel func())
+		end  func(p *Pool, ps Peers, cancel func())
 	}{
-		"the ctx is cancelled": {context.Canceled, func(_ *Pool, _ []*peer.Faulty, cancel func()) { cancel() }},
-		"the pool is closed":   {ErrClosed, func(p *Pool, _ []*peer.Faulty, _ func()) { _ = p.Close() }},
-		"the nodes fall silent": {ErrNoQuorum, func(_ *Pool, ps []*peer.Faulty, cancel func()) {
-			for _, x := range ps {
-				x.Freeze()
-			}
+		"the ctx is cancelled": {context.Canceled, func(_ *Pool, _ Peers, cancel func()) { cancel() }},
+		"the pool is closed":   {ErrClosed, func(p *Pool, _ Peers, _ func()) { _ = p.Close() }},
+		"the nodes fall silent": {ErrNoQuorum, func(_ *Pool, ps Peers, cancel func()) {
+			ps.freeze()
 			time.Sleep(time.Minute) // the rival's lock may have run out by now, but nobody can know
 			cancel()
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 3)
-				var r recorder
-				p := testPool(t, ps, WithObserver(r.observer()))
-				mustLock(t, testPool(t, ps))
-				ctx, cancel := context.WithCancel(bg)
-				defer cancel()
-				failed := make(chan error)
-				go func() { failed <- unlocked(p.Lock(ctx, "a")) }()
-				time.Sleep(time.Second)
-				require.Empty(t, r.of("gave_up"))
-				go c.end(p, ps, cancel)
-				require.ErrorIs(t, <-failed, c.want)
-				e := r.ending(t)
-				require.ErrorIs(t, e.Err, c.want)
-				require.GreaterOrEqual(t, e.Wait, time.Second)
-			})
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			var r recorder
+			p := testPool(t, ps, WithObserver(r.observer()))
+			mustLock(t, testPool(t, ps))
+			ctx, cancel := context.WithCancel(bg)
+			defer cancel()
+			failed := make(chan error)
+			go func() { failed <- unlocked(p.Lock(ctx, "a")) }()
+			time.Sleep(time.Second)
+			require.Empty(t, r.of("gave_up"))
+			go c.end(p, ps, cancel)
+			require.ErrorIs(t, <-failed, c.want)
+			e := r.ending(t)
+			require.ErrorIs(t, e.Err, c.want)
+			require.GreaterOrEqual(t, e.Wait, time.Second)
 		})
 	}
 }
 
 func TestACallThatIsTurnedAwayEndsInOneEvent(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithObserver(r.observer()), WithMaxWaiters(1))
 		held := mustLock(t, p)
@@ -138,8 +128,7 @@ func TestACallThatIsTurnedAwayEndsInOneEvent(t *testing.T) {
 }
 
 func TestEachHandleOfOneLockHasItsEvent(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithObserver(r.observer()))
 
@@ -171,8 +160,7 @@ func TestEachHandleOfOneLockHasItsEvent(t *testing.T) {
 }
 
 func TestAdoptEndsInOneEvent(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r recorder
 		giver, p := testPool(t, ps), testPool(t, ps, WithObserver(r.observer()))
 		handoff, err := mustLock(t, giver).Handoff(bg, time.Minute)
@@ -185,8 +173,7 @@ func TestAdoptEndsInOneEvent(t *testing.T) {
 }
 
 func TestALockThatWasWaitedForSaysWhoHadIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r recorder
 		p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
 		held := mustLock(t, rival)
@@ -200,8 +187,7 @@ func TestALockThatWasWaitedForSaysWhoHadIt(t *testing.T) {
 }
 
 func TestStatsCountTheLocksThatANodeLacks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		mustLock(t, p)
 		time.Sleep(time.Second)

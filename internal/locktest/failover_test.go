@@ -287,24 +287,21 @@ func TestReplicasThatNothingBoundsAreToldOnce(t *testing.T) {
 		"not expected":    {map[string]string{"connected_slaves": "2", "min_slaves_good_slaves": "2"}, []Option{WithFailover(0)}, "WithFailover(0)"},
 		"without a guard": {map[string]string{"connected_slaves": "1"}, []Option{WithRestartGuard(0)}, ""},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 3)
-				ps[1].Info = row.info
-				ps[1].Do(func() { delete(ps[1].Fields, "marker") })
-				warnings := make(chan Event, 100)
-				p := testPool(t, ps, append([]Option{WithRestartGuard(guard), WithObserver(Observer{Warning: func(ev Event) { warnings <- ev }})}, row.opts...)...)
-				lockAndUnlock(t, p, "a")
-				time.Sleep(10 * time.Minute)
-				if row.want == "" {
-					require.Empty(t, warnings)
-					return
-				}
-				ev := <-warnings
-				require.Equal(t, ps[1].Name, ev.Node)
-				require.ErrorContains(t, ev.Err, row.want)
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			ps[1].Info = row.info
+			ps[1].Do(func() { delete(ps[1].Fields, "marker") })
+			warnings := make(chan Event, 100)
+			p := testPool(t, ps, append([]Option{WithRestartGuard(guard), WithObserver(Observer{Warning: func(ev Event) { warnings <- ev }})}, row.opts...)...)
+			lockAndUnlock(t, p, "a")
+			time.Sleep(10 * time.Minute)
+			if row.want == "" {
 				require.Empty(t, warnings)
-			})
+				return
+			}
+			ev := <-warnings
+			require.Equal(t, ps[1].Name, ev.Node)
+			require.ErrorContains(t, ev.Err, row.want)
+			require.Empty(t, warnings)
 		})
 	}
 }

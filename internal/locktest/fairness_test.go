@@ -15,7 +15,7 @@ import (
 )
 
 // queueUp puts a process that is gone, or frozen, in front of everybody else who wants "a".
-func queueUp(ps []*peer.Faulty, name string) {
+func queueUp(ps Peers, name string) {
 	for _, x := range ps {
 		x.Do(func() {
 			x.Queues["lock:redlock:queue:lock:a"] = &peer.Queue{Since: map[string]string{name: "0000000000000001"}, Expires: x.Now().Add(time.Minute)}
@@ -24,8 +24,7 @@ func queueUp(ps []*peer.Faulty, name string) {
 }
 
 func TestFairWaitersAreServedInTheOrderInWhichTheyCame(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
 		for _, p := range pools {
@@ -62,8 +61,7 @@ func TestFairWaitersAreServedInTheOrderInWhichTheyCame(t *testing.T) {
 // A process that waited was killed, or froze: a connection of its own still listens.
 func TestAWaiterThatIsGoneCostsMillisecondsAndAFrozenOneAPoll(t *testing.T) {
 	for _, frozen := range []bool{false, true} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			slowly(ps)
 			p, next := testPool(t, ps), testPool(t, ps)
 			warm(t, next)
@@ -86,8 +84,7 @@ func TestAWaiterThatIsGoneCostsMillisecondsAndAFrozenOneAPoll(t *testing.T) {
 }
 
 func TestAFairWaiterThatGivesUpLeavesTheQueues(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		l := mustLock(t, p)
 		synctest.Wait() // a lock is there before all have answered
@@ -144,11 +141,9 @@ func TestFairQueuesSurviveNodesThatForgetThem(t *testing.T) {
 
 // Nobody has to let others go first who is behind them anyway.
 func TestFairCallersOfSeveralProcessesDoNotPause(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		ctx, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
+		ctx := timeout(t, time.Second)
 		var all [9]int
 		var wg sync.WaitGroup
 		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
@@ -209,8 +204,7 @@ func TestAFairCallThatGivesUpSaysThatItIsHeld(t *testing.T) {
 		warm(t, p)
 		l, err := other.Lock(bg, "a", WithFair())
 		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
+		ctx := timeout(t, time.Second)
 		_, err = p.Lock(ctx, "a", WithFair())
 		require.NoError(t, l.Unlock(bg))
 		require.ErrorIs(t, err, ErrHeld)
@@ -220,13 +214,11 @@ func TestAFairCallThatGivesUpSaysThatItIsHeld(t *testing.T) {
 
 // A place in the queues is by the nodes' clocks, from the first call on.
 func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
-	for name, ahead := range map[string]func(ps []*peer.Faulty, p *Pool){
-		"at its first call": func(ps []*peer.Faulty, _ *Pool) {
-			for _, x := range ps {
-				x.Step(-10 * time.Minute) // so that ours is ahead
-			}
+	for name, ahead := range map[string]func(ps Peers, p *Pool){
+		"at its first call": func(ps Peers, _ *Pool) {
+			ps.step(-10 * time.Minute) // so that ours is ahead
 		},
-		"after a pause of the machine": func(ps []*peer.Faulty, p *Pool) {
+		"after a pause of the machine": func(ps Peers, p *Pool) {
 			warm(t, p)
 			time.Sleep(2 * time.Second)
 			ourPause(ps, 10*time.Minute)
@@ -238,38 +230,34 @@ func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
 			time.Sleep(guardOver)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				p := guarded(t, ps)
-				ahead(ps, p)
-				holder := testPool(t, ps, WithRestartGuard(guard), WithFailover(0))
-				l := mustLock(t, holder)
-				order := make(chan string, 2)
-				for _, each := range []struct {
-					name string
-					p    *Pool
-				}{{"first", p}, {"second", holder}} {
-					go func() {
-						l, err := each.p.Lock(bg, "a", WithFair())
-						require.NoError(t, err)
-						order <- each.name
-						require.NoError(t, l.Unlock(bg))
-					}()
-					time.Sleep(100 * time.Millisecond)
-				}
-				require.NoError(t, l.Unlock(bg))
-				require.Equal(t, "first", <-order)
-				require.Equal(t, "second", <-order)
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			p := guarded(t, ps)
+			ahead(ps, p)
+			holder := testPool(t, ps, WithRestartGuard(guard), WithFailover(0))
+			l := mustLock(t, holder)
+			order := make(chan string, 2)
+			for _, each := range []struct {
+				name string
+				p    *Pool
+			}{{"first", p}, {"second", holder}} {
+				go func() {
+					l, err := each.p.Lock(bg, "a", WithFair())
+					require.NoError(t, err)
+					order <- each.name
+					require.NoError(t, l.Unlock(bg))
+				}()
+				time.Sleep(100 * time.Millisecond)
+			}
+			require.NoError(t, l.Unlock(bg))
+			require.Equal(t, "first", <-order)
+			require.Equal(t, "second", <-order)
 		})
 	}
 }
 
 // If that ran out, whoever asks first would be next, and those who have been told nothing would ask after a second.
 func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		p, set, other, late := testPool(t, ps), testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		warm(t, other)
@@ -293,15 +281,13 @@ func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
 
 // Some nodes had granted what it wants, and it gave that back: there, too, it is told when the others are free.
 func TestAMultiLockWaitsOnAllNodesForWhatWasInItsWay(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 4)
+	onPeers(t, 4, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		p := testPool(t, ps)
 		for _, x := range ps[:2] {
 			x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(time.Minute)} })
 		}
-		ctx, cancel := context.WithTimeout(bg, 5*time.Second)
-		defer cancel()
+		ctx := timeout(t, 5*time.Second)
 		ended := make(chan error, 1)
 		go func() { _, err := p.MultiLock(ctx, []string{"a", "b"}); ended <- err }()
 		time.Sleep(100 * time.Millisecond)

@@ -26,8 +26,7 @@ func setCounter(p *peer.Faulty, resource string, f uint64) {
 }
 
 func TestFencesRiseFromOwnerToOwner(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
 		for i := range ps {
 			ps[i].Do(func() { ps[i].Clock = time.Duration(i-2) * time.Minute })
@@ -44,8 +43,7 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 }
 
 func TestAFenceIsCarriedByTheNodesThatGranted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		setCounter(ps[1], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
@@ -66,8 +64,7 @@ func TestAFenceIsCarriedByTheNodesThatGranted(t *testing.T) {
 
 // Nodes 4 and 5 are away, so node 1, which is ahead, has to be counted: the others are raised to its answer.
 func TestAnswersThatDifferAreRaisedToTheHighestCounted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		for _, x := range ps[3:] {
@@ -93,8 +90,7 @@ func TestAnswersThatDifferAreRaisedToTheHighestCounted(t *testing.T) {
 }
 
 func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
@@ -113,8 +109,7 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 
 // Between the grants and the raising a node may forget the key and grant it to another.
 func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
@@ -140,8 +135,7 @@ func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 
 // The same for several resources, while another node denies them: the call waits for one of those, whichever the node had no name for.
 func TestACallForSeveralOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
@@ -164,8 +158,7 @@ func TestACallForSeveralOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 
 // A node whose counter is years ahead would, counted, use up the numbers for everybody.
 func TestACounterYearsAheadDoesNotCount(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		setCounter(ps[0], "r", fence.Max-1)
@@ -185,13 +178,10 @@ func TestACounterYearsAheadDoesNotCount(t *testing.T) {
 // The nearest of a new pool's nodes answers first. What it says must not become the fence, nor what the pool proposes
 // from then on: that would be stored everywhere, and lock everybody out.
 func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		lockAndUnlock(t, testPool(t, ps), "r")
 		setCounter(ps[0], "r", fence.Max-10)
-		for _, x := range ps[1:] {
-			x.Do(func() { x.Delay = 5 * time.Millisecond })
-		}
+		ps[1:].delay(5 * time.Millisecond)
 		p := testPool(t, ps)
 		for _, r := range []string{"r", "other", "other"} {
 			l, err := p.Lock(context.Background(), r)
@@ -205,8 +195,7 @@ func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
 
 // A new pool proposes, too: otherwise a counter that was lost would be all that orders its first fence.
 func TestTheFirstFenceOfANewPoolIsTheNodesTime(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		now := time.Now().UnixMicro()
 		l, err := testPool(t, ps).Lock(context.Background(), "r")
 		require.NoError(t, err)
@@ -215,8 +204,7 @@ func TestTheFirstFenceOfANewPoolIsTheNodesTime(t *testing.T) {
 }
 
 func TestALockOfSeveralResourcesHasOneFenceAboveAll(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "a")
 		ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
@@ -237,8 +225,7 @@ func TestALockOfSeveralResourcesHasOneFenceAboveAll(t *testing.T) {
 
 // A node that was away gets the lock later, and with it the fence: or its next owner could get a lower one there.
 func TestToppedUpNodesAreRaisedToTheFence(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		ps[4].Do(func() { ps[4].Refusing = true })
 		l, err := p.Lock(context.Background(), "r")
@@ -254,8 +241,7 @@ func TestToppedUpNodesAreRaisedToTheFence(t *testing.T) {
 // The reply to the acquire is lost, and the resent one finds the key ours. Whether the first got as far as its counter,
 // nobody knows: so it is a fence of its own, and no owner before has it.
 func TestAResentAcquireGetsAFenceOfItsOwn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		ps[0].Do(func() { ps[0].Drop = "acquire" })
@@ -270,43 +256,40 @@ func TestAResentAcquireGetsAFenceOfItsOwn(t *testing.T) {
 // Each of the three was copied to other nodes once, and nobody could lock any more, or fences fell.
 func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 	for name, damage := range map[string]string{"used up": "9000000000000001", "years ahead": fence.Text(uint64(time.Date(2046, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro())), "cut short": "5"} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				warnings := make(chan Event, 100)
-				p := guarded(t, ps, WithObserver(Observer{Warning: func(ev Event) { warnings <- ev }}))
-				lockAndUnlock(t, p, "a")
-				synctest.Wait()
-				stripe := fence.StripesOf([]string{"a"})[0]
-				ps[0].Do(func() { ps[0].Fields[stripe] = damage })
-				highest := uint64(0)
-				for i := range 5 {
-					if i == 2 {
-						ps[1].Flush()
-						time.Sleep(guardOver + 12*time.Second)
-						require.Equal(t, 5, steadies(ps))
-						require.Len(t, ps[1].Fields[stripe], 16)
-						require.Less(t, counter(ps[1], "a"), uint64(time.Now().Add(time.Hour).UnixMicro()))
-					}
-					l := mustLock(t, p)
-					require.Greater(t, l.Fence(), highest)
-					highest = l.Fence()
-					require.NoError(t, l.Unlock(bg))
-					time.Sleep(time.Second)
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			warnings := make(chan Event, 100)
+			p := guarded(t, ps, WithObserver(Observer{Warning: func(ev Event) { warnings <- ev }}))
+			lockAndUnlock(t, p, "a")
+			synctest.Wait()
+			stripe := fence.StripesOf([]string{"a"})[0]
+			ps[0].Do(func() { ps[0].Fields[stripe] = damage })
+			highest := uint64(0)
+			for i := range 5 {
+				if i == 2 {
+					ps[1].Flush()
+					time.Sleep(guardOver + 12*time.Second)
+					require.Equal(t, 5, steadies(ps))
+					require.Len(t, ps[1].Fields[stripe], 16)
+					require.Less(t, counter(ps[1], "a"), uint64(time.Now().Add(time.Hour).UnixMicro()))
 				}
-				synctest.Wait()
-				require.Len(t, warnings, 1)
-				ev := <-warnings
-				require.Equal(t, ps[0].Name, ev.Node)
-				require.ErrorContains(t, ev.Err, "DEL lock:redlock:node")
+				l := mustLock(t, p)
+				require.Greater(t, l.Fence(), highest)
+				highest = l.Fence()
+				require.NoError(t, l.Unlock(bg))
+				time.Sleep(time.Second)
+			}
+			synctest.Wait()
+			require.Len(t, warnings, 1)
+			ev := <-warnings
+			require.Equal(t, ps[0].Name, ev.Node)
+			require.ErrorContains(t, ev.Err, "DEL lock:redlock:node")
 
-				// What it says to do mends it.
-				ps[0].Do(func() { clear(ps[0].Fields) })
-				time.Sleep(guardOver + 12*time.Second)
-				require.Equal(t, 5, steadies(ps))
-				require.GreaterOrEqual(t, counter(ps[0], "a"), highest)
-				require.Less(t, counter(ps[0], "a"), uint64(time.Now().Add(time.Hour).UnixMicro()))
-			})
+			// What it says to do mends it.
+			ps[0].Do(func() { clear(ps[0].Fields) })
+			time.Sleep(guardOver + 12*time.Second)
+			require.Equal(t, 5, steadies(ps))
+			require.GreaterOrEqual(t, counter(ps[0], "a"), highest)
+			require.Less(t, counter(ps[0], "a"), uint64(time.Now().Add(time.Hour).UnixMicro()))
 		})
 	}
 }
@@ -314,8 +297,7 @@ func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 // The last fences are on a node that lost its counters and on one that is away, and no clock has reached them yet.
 func TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 3 * time.Hour} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 3)
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
 			for _, x := range ps {
 				x.Do(func() {
 					x.Fields[fence.StripesOf([]string{"a"})[0]] = fence.Text(uint64(time.Now().Add(ahead).UnixMicro()))

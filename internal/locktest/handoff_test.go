@@ -14,8 +14,7 @@ import (
 )
 
 func TestALockIsHandedOverOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		api, worker, rival := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		l, err := api.MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
@@ -58,8 +57,7 @@ func TestALockIsHandedOverOnce(t *testing.T) {
 }
 
 func TestAHandoffEndsAfterItsLimit(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		api, other := testPool(t, ps), testPool(t, ps)
 		for name, c := range map[string]struct {
 			opt   LockOption
@@ -84,8 +82,7 @@ func TestAHandoffEndsAfterItsLimit(t *testing.T) {
 }
 
 func TestAHandoffOutlivesItsPoolForATTL(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		other := testPool(t, ps)
 		for _, wait := range []time.Duration{25 * time.Second, 31 * time.Second} {
 			api := testPool(t, ps)
@@ -110,8 +107,7 @@ func TestAHandoffOutlivesItsPoolForATTL(t *testing.T) {
 
 // One of them gets it, although they split the nodes at first.
 func TestManyAdoptOneStringAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		api := testPool(t, ps)
 		var pools []*Pool
 		for range 4 {
@@ -142,21 +138,16 @@ func TestManyAdoptOneStringAtOnce(t *testing.T) {
 }
 
 func TestAHandoffThatFailsReleasesTheLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		api, other := testPool(t, ps), testPool(t, ps)
 		l, err := api.Lock(bg, "r")
 		require.NoError(t, err)
-		for _, x := range ps[:2] {
-			x.Do(func() { x.BlackHole = true })
-		}
+		ps[:2].blackHole(true)
 		_, err = l.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "not handed over, and released")
 		requireBegun(t, err)
 		require.ErrorIs(t, l.Err(), ErrHandedOver)
-		for _, x := range ps[:2] {
-			x.Do(func() { x.BlackHole = false })
-		}
+		ps[:2].blackHole(false)
 		time.Sleep(4 * time.Second)
 		_, err = other.TryLock(bg, "r")
 		require.NoError(t, err)
@@ -164,8 +155,7 @@ func TestAHandoffThatFailsReleasesTheLock(t *testing.T) {
 }
 
 func TestWhatCannotBeHandedOver(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, unguarded := testPool(t, ps), testPool(t, NewPeers(t, 3), WithRestartGuard(0))
 		l, err := p.Lock(bg, "r")
 		require.NoError(t, err)
@@ -219,8 +209,7 @@ func TestWorkUnderDoMayHandTheLockOver(t *testing.T) {
 
 // A try that gives up must neither look like a new owner, nor cost the string its time.
 func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		for _, x := range ps {
 			x.Do(func() { x.Lag = 10 * time.Millisecond })
 		}
@@ -235,8 +224,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 		text, err := l.Handoff(bg, 10*time.Minute)
 		require.NoError(t, err)
 		fails := func() {
-			ctx, cancel := context.WithTimeout(bg, 9*time.Millisecond)
-			defer cancel()
+			ctx := timeout(t, 9*time.Millisecond)
 			_, err := hasty.Adopt(ctx, text)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
@@ -254,8 +242,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 // Later, no node that lacks the lock gets it. One node answers later than the others, and is busy with another request when the lock is
 // acquired, or when it is handed over.
 func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		api := testPool(t, ps)
 		_, err := api.Lock(bg, "to connect")
 		require.NoError(t, err)
@@ -290,8 +277,7 @@ func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
 
 // With All, a node that forgot the lock must not leave a string that nobody can adopt.
 func TestAMajorityIsEnoughToAdopt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All))
 		l, err := p.Lock(bg, "r")
 		require.NoError(t, err)

@@ -1,7 +1,6 @@
 package locktest
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -22,42 +21,36 @@ func TestAnIdlePoolFallsSilentAndTheFirstLockAfterThatIsHad(t *testing.T) {
 		"160 ms away":     {160 * time.Millisecond, nil},
 		"without a guard": {0, []Option{WithRestartGuard(0)}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				far(ps, c.away)
-				p, rival := testPool(t, ps, c.opts...), testPool(t, ps, c.opts...)
-				l := mustLock(t, p)
-				ctx, cancel := context.WithTimeout(bg, time.Second)
-				defer cancel()
-				_, err := rival.Lock(ctx, "a") // it also subscribes
-				require.ErrorIs(t, err, ErrHeld)
-				time.Sleep(10 * time.Minute)
-				require.True(t, l.Valid(), "a pool that holds a lock is not idle")
-				_ = l.Unlock(bg) // at a distance its answer may be late
-				for range 3 {
-					time.Sleep(restAfter + 10*time.Second)
-					require.Zero(t, connections(ps))
-					before := commands(ps)
-					time.Sleep(24 * time.Hour)
-					require.Equal(t, before, commands(ps))
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			ps.delay(c.away)
+			p, rival := testPool(t, ps, c.opts...), testPool(t, ps, c.opts...)
+			l := mustLock(t, p)
+			ctx := timeout(t, time.Second)
+			_, err := rival.Lock(ctx, "a") // it also subscribes
+			require.ErrorIs(t, err, ErrHeld)
+			time.Sleep(10 * time.Minute)
+			require.True(t, l.Valid(), "a pool that holds a lock is not idle")
+			_ = l.Unlock(bg) // at a distance its answer may be late
+			for range 3 {
+				time.Sleep(restAfter + 10*time.Second)
+				require.Zero(t, connections(ps))
+				before := commands(ps)
+				time.Sleep(24 * time.Hour)
+				require.Equal(t, before, commands(ps))
 
-					start := time.Now()
-					l, err := p.TryLock(bg, "a")
-					require.NoError(t, err)
-					require.LessOrEqual(t, time.Since(start), 4*c.away, "the handshake, the checks and the lock")
-					_ = l.Unlock(bg)
-				}
-			})
+				start := time.Now()
+				l, err := p.TryLock(bg, "a")
+				require.NoError(t, err)
+				require.LessOrEqual(t, time.Since(start), 4*c.away, "the handshake, the checks and the lock")
+				_ = l.Unlock(bg)
+			}
 		})
 	}
 }
 
 func TestAnIdlePoolWithDeadNodesFallsSilentAndFindsThemBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		p := testPool(t, ps, WithRestartGuard(guard))
-		warm(t, p)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithRestartGuard(guard))
 		for i, x := range ps {
 			if i%2 == 0 {
 				x.Refuse()
@@ -82,10 +75,8 @@ func TestAnIdlePoolWithDeadNodesFallsSilentAndFindsThemBack(t *testing.T) {
 
 // What happened to the nodes meanwhile is seen before they vote.
 func TestANodeThatRestartedWhileThePoolWasIdleHasNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		p := testPool(t, ps, WithRestartGuard(guard))
-		warm(t, p)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithRestartGuard(guard))
 		time.Sleep(time.Hour)
 		other := testPool(t, ps, WithRestartGuard(guard))
 		l := mustLock(t, other)
@@ -101,30 +92,26 @@ func TestANodeThatRestartedWhileThePoolWasIdleHasNoVote(t *testing.T) {
 // A machine that sleeps keeps connections that nobody else knows any more.
 func TestNoLockFailsForConnectionsThatVanishedWhileTheMachineSlept(t *testing.T) {
 	for name, away := range map[string]time.Duration{"near": 0, "160 ms away": 160 * time.Millisecond} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				far(ps, away)
-				var c Clock
-				p := newPoolAt(t, ps, &c)
-				for range 5 {
-					warm(t, p)
-					for _, x := range ps {
-						x.Vanish()
-					}
-					c.Suspend(5*time.Second, ps)
-					l, err := p.TryLock(bg, "a")
-					require.NoError(t, err)
-					require.NoError(t, l.Unlock(bg))
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			ps.delay(away)
+			var c Clock
+			p := newPoolAt(t, ps, &c)
+			for range 5 {
+				warm(t, p)
+				for _, x := range ps {
+					x.Vanish()
 				}
-			})
+				c.Suspend(5*time.Second, ps)
+				l, err := p.TryLock(bg, "a")
+				require.NoError(t, err)
+				require.NoError(t, l.Unlock(bg))
+			}
 		})
 	}
 }
 
 func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var c Clock
 		p, other := newPoolAt(t, ps, &c), testPool(t, ps)
 		l := mustLock(t, other)
@@ -155,8 +142,7 @@ func TestAnIdlePoolHoldsLittleMemory(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		clients := newClients(t, ClientOptions(ps)) // shared, because their memory is not the pools'
 		idle := func(n int) int {
 			for range n {

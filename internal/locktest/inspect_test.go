@@ -22,8 +22,7 @@ func TestALookAtNodesWhoseDialersHangEnds(t *testing.T) {
 				return nil, errors.New("at last")
 			}}
 		})
-		ctx, cancel := context.WithTimeout(bg, time.Hour)
-		defer cancel()
+		ctx := timeout(t, time.Hour)
 		start := time.Now()
 		_, err := p.Inspect(ctx, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -32,11 +31,8 @@ func TestALookAtNodesWhoseDialersHangEnds(t *testing.T) {
 }
 
 func TestALookMayBeEndedAtAnyTime(t *testing.T) { // for the race detector
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 10 * time.Millisecond })
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(10 * time.Millisecond)
 		p := testPool(t, ps)
 		for d := range 20 {
 			ctx, cancel := context.WithTimeout(bg, time.Duration(d)*5*time.Millisecond)

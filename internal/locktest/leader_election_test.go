@@ -11,8 +11,7 @@ import (
 )
 
 func TestOneOfAllProcessesLeads(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		leading, terms := 0, []uint64{}
 		ctx, cancel := context.WithCancel(bg)
 		ended := make(chan error)
@@ -45,11 +44,9 @@ func TestOneOfAllProcessesLeads(t *testing.T) {
 }
 
 func TestALeaderThatLostItsTermCampaignsAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		const ttl = 4 * time.Second
-		p := testPool(t, ps, WithTTL(ttl))
-		warm(t, p)
+		p := warmPool(t, ps, WithTTL(ttl))
 		var began, ended []time.Time
 		result := errors.New("resigned")
 		err := p.Lead(bg, "leader", func(ctx context.Context) error {
@@ -79,25 +76,20 @@ func TestALeaderThatLostItsTermCampaignsAgain(t *testing.T) {
 }
 
 func TestNoErrorOfALeaderSaysThatItsWorkWasNotBegun(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for name, end := range map[string]func(p *Pool, cancel func()){
 			"the ctx ends":     func(_ *Pool, cancel func()) { cancel() },
 			"the pool closes":  func(p *Pool, _ func()) { _ = p.Close() },
 			"during the pause": func(_ *Pool, cancel func()) { time.AfterFunc(time.Millisecond, cancel) },
 			"in the next campaign": func(_ *Pool, cancel func()) {
-				for _, x := range ps {
-					x.Refuse()
-				}
+				ps.refuse()
 				time.AfterFunc(10*time.Second, cancel)
 			},
 		} {
 			p := testPool(t, ps, WithTTL(time.Second))
 			ctx, cancel := context.WithCancel(bg)
 			err := p.Lead(ctx, "leader", func(ctx context.Context) error {
-				for _, x := range ps {
-					x.Flush()
-				}
+				ps.flush()
 				<-ctx.Done()
 				end(p, cancel)
 				return ctx.Err()
@@ -106,9 +98,7 @@ func TestNoErrorOfALeaderSaysThatItsWorkWasNotBegun(t *testing.T) {
 			requireBegun(t, err)
 			_ = p.Close()
 			require.ErrorIs(t, p.Lead(bg, "leader", nil), ErrClosed, name)
-			for _, x := range ps {
-				x.Accept()
-			}
+			ps.accept()
 		}
 	})
 }

@@ -10,12 +10,11 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
 // farPeers are 20 ms away, and work for a while at each request.
-func farPeers(t *testing.T, work time.Duration) []*peer.Faulty {
+func farPeers(t *testing.T, work time.Duration) Peers {
 	t.Cleanup(func() { time.Sleep(5 * time.Second) }) // they still work at what a closed pool has sent
 	ps := NewPeers(t, 3)
 	for _, x := range ps {
@@ -120,7 +119,7 @@ func TestAServerThatWasSlowForAMomentIsAskedForMoreAgain(t *testing.T) {
 func TestASlowServerFarAwayIsAskedForNoMoreThanItCanAnswer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := farPeers(t, 200*time.Microsecond)
-		far(ps, 160*time.Millisecond)
+		ps.delay(160 * time.Millisecond)
 		p := testPool(t, ps)
 		mustLock(t, p)
 		load(p, 3000, 3*time.Second)
@@ -139,8 +138,7 @@ func TestACallThatGivesUpBehindOthersOfItsProcessSaysSo(t *testing.T) {
 				calls.Go(func() { _, _ = p.TryLock(bg, fmt.Sprint("r", i)) })
 			}
 			synctest.Wait()
-			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-			defer cancel()
+			ctx := timeout(t, 100*time.Millisecond)
 			_, err := p.TryLock(ctx, "last")
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.NotErrorIs(t, err, ErrNoQuorum, "nobody was asked")

@@ -14,8 +14,7 @@ import (
 )
 
 func TestALockExcludesAndUnlockFrees(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		a, b := testPool(t, ps), testPool(t, ps)
 		l := mustLock(t, a)
 		synctest.Wait()
@@ -42,13 +41,9 @@ func TestALockExcludesAndUnlockFrees(t *testing.T) {
 }
 
 func TestValidityIsTTLLessElapsedLessDrift(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, p := range ps {
-			p.Delay = 40 * time.Millisecond
-		}
-		p := testPool(t, ps, WithTTL(10*time.Second), WithLease(10*time.Second))
-		warm(t, p)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(40 * time.Millisecond)
+		p := warmPool(t, ps, WithTTL(10*time.Second), WithLease(10*time.Second))
 		start := time.Now()
 		l := mustLock(t, p)
 		validity := 10*time.Second - 100*time.Millisecond - 2*time.Millisecond
@@ -64,11 +59,8 @@ func TestValidityIsTTLLessElapsedLessDrift(t *testing.T) {
 }
 
 func TestAHungMinorityCostsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, p := range ps {
-			p.Delay = time.Millisecond
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(time.Millisecond)
 		ps[0].BlackHole, ps[1].BlackHole = true, true
 		p := testPool(t, ps, WithTTL(time.Hour), WithRestartGuard(time.Hour))
 		for range 20 {
@@ -88,11 +80,8 @@ func TestAHungMinorityCostsNothing(t *testing.T) {
 }
 
 func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, p := range ps[:3] {
-			p.BlackHole = true
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[:3].blackHole(true)
 		p := testPool(t, ps)
 		for _, lock := range []func(context.Context) error{
 			func(ctx context.Context) error { _, err := p.TryLock(ctx, "a"); return err },
@@ -120,11 +109,8 @@ func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
 }
 
 func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, p := range ps[:3] {
-			p.BlackHole = true
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[:3].blackHole(true)
 		p := testPool(t, ps)
 		ctx, cancel := context.WithCancel(bg)
 		start := time.Now()
@@ -139,8 +125,7 @@ func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
 }
 
 func TestEachNodeSaysWhyItFailed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 7)
+	onPeers(t, 7, func(t *testing.T, ps Peers) {
 		ps[0].Refusing = true
 		ps[1].Errs["hello"], ps[1].Errs["time"] = "WRONGPASS invalid username-password pair", "NOAUTH Authentication required."
 		ps[2].Errs["acquire"] = "OOM command not allowed when used memory > 'maxmemory'."
@@ -164,25 +149,20 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 		"OOM command not allowed", "MISCONF Redis is configured to save", "READONLY You can't write", "LOADING Redis is loading",
 		"BUSY Redis is busy", "NOPERM no permissions", "MOVED 1 10.0.0.1:6379", "CLUSTERDOWN Hash slot not served", "ERR script failed",
 	} {
-		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				for _, p := range ps[:2] {
-					p.Errs["acquire"] = reply
-				}
-				p := testPool(t, ps)
-				l := mustLock(t, p)
-				require.NoError(t, l.Unlock(bg))
+		runOnPeers(t, strings.Fields(reply)[0], 5, func(t *testing.T, ps Peers) {
+			ps[:2].fail("acquire", reply)
+			p := testPool(t, ps)
+			l := mustLock(t, p)
+			require.NoError(t, l.Unlock(bg))
 
-				ps[2].Do(func() { ps[2].Errs["acquire"] = reply })
-				before := ps[2].Count("acquire")
-				_, err := p.TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrNoQuorum)
-				require.Contains(t, nodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
-				require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
-				synctest.Wait()
-				require.Zero(t, leftovers(ps))
-			})
+			ps[2].Do(func() { ps[2].Errs["acquire"] = reply })
+			before := ps[2].Count("acquire")
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.Contains(t, nodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
+			require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
+			synctest.Wait()
+			require.Zero(t, leftovers(ps))
 		})
 	}
 }
@@ -194,34 +174,26 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types, nested and 
 		"map with array key": "%1\r\n*1\r\n:1\r\n:2\r\n", "key out of range": "*2\r\n:9\r\n:1\r\n", "endless line": "+" + strings.Repeat("x", 1<<20),
 		"min int": ":-9223372036854775808\r\n", "denied without number": "*2\r\n:1\r\n$1\r\nx\r\n", "empty array": "*0\r\n",
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				ps[0].Raw["acquire"], ps[0].Raw["renew"], ps[0].Raw["release"] = reply, reply, reply
-				ps[1].Raw["time"] = reply
-				p := testPool(t, ps)
-				for range 3 {
-					l := mustLock(t, p)
-					require.NoError(t, l.Extend(bg))
-					require.NoError(t, l.Unlock(bg))
-					time.Sleep(time.Second)
-				}
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			ps[0].Raw["acquire"], ps[0].Raw["renew"], ps[0].Raw["release"] = reply, reply, reply
+			ps[1].Raw["time"] = reply
+			p := testPool(t, ps)
+			for range 3 {
+				l := mustLock(t, p)
+				require.NoError(t, l.Extend(bg))
+				require.NoError(t, l.Unlock(bg))
+				time.Sleep(time.Second)
+			}
 		})
 	}
 }
 
 func TestLockWaitsForNodesToComeBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Refusing = true
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.refuse()
 		p := testPool(t, ps)
 		time.AfterFunc(10*time.Second, func() {
-			for _, x := range ps {
-				x.Accept()
-			}
+			ps.accept()
 		})
 		start := time.Now()
 		mustLock(t, p)
@@ -230,10 +202,8 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 }
 
 func TestALostReplyCountsAsOurs(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
 		for _, x := range ps {
 			x.Do(func() { x.Drop = "acquire" })
 		}
@@ -248,8 +218,7 @@ func TestALostReplyCountsAsOurs(t *testing.T) {
 }
 
 func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock after a loss
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		require.NoError(t, l.Unlock(bg))
@@ -269,8 +238,7 @@ func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock 
 }
 
 func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		// A frozen process sees its replies and its timer late. Here the clock jumps between the votes and the count.
 		c := &Clock{}
 		c.Hook = func() time.Duration {

@@ -18,6 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Peers are fake servers, in the order of a pool's nodes.
+type Peers []*peer.Faulty
+
 // NewPeer starts fake server number i, until the test ends. It is as `redlock init` leaves a server.
 func NewPeer(t *testing.T, i int) *peer.Faulty {
 	p := peer.NewFaulty(fmt.Sprintf("10.0.0.%d:6379", i+1))
@@ -26,8 +29,8 @@ func NewPeer(t *testing.T, i int) *peer.Faulty {
 }
 
 // NewPeers starts n fake servers, until the test ends.
-func NewPeers(t *testing.T, n int) []*peer.Faulty {
-	ps := make([]*peer.Faulty, n)
+func NewPeers(t *testing.T, n int) Peers {
+	ps := make(Peers, n)
 	for i := range ps {
 		ps[i] = NewPeer(t, i)
 	}
@@ -42,7 +45,7 @@ func NewPeers(t *testing.T, n int) []*peer.Faulty {
 }
 
 // ClientOptions returns the options that a user's clients of the peers would have.
-func ClientOptions(ps []*peer.Faulty) []*redis.Options {
+func ClientOptions(ps Peers) []*redis.Options {
 	var all []*redis.Options
 	for _, p := range ps {
 		all = append(all, &redis.Options{Addr: p.Name, Dialer: p.Dial})
@@ -85,7 +88,7 @@ type Clock struct {
 func (c *Clock) Jump(d time.Duration) { c.ahead.Add(int64(d)) }
 
 // Suspend is a jump during which the peers' clocks run on, as they do while a client's machine sleeps.
-func (c *Clock) Suspend(d time.Duration, ps []*peer.Faulty) {
+func (c *Clock) Suspend(d time.Duration, ps Peers) {
 	synctest.Wait() // no reading of the clocks falls between the steps
 	c.Jump(d)
 	for _, p := range ps {

@@ -52,8 +52,7 @@ func (l *lineLog) told(kind string) (n int) {
 }
 
 func TestTenThousandLocksWithoutAMajorityAreAFewLinesASecond(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		log := &lineLog{}
 		p := testPool(t, ps, WithTTL(20*time.Second), WithLogger(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 		const locks = 10_000
@@ -80,11 +79,8 @@ func TestTenThousandLocksWithoutAMajorityAreAFewLinesASecond(t *testing.T) {
 }
 
 func TestAnErrorWithoutEndIsCutInTheLog(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		for _, x := range ps {
-			x.Errs["acquire"] = "ERR " + strings.Repeat("x", 60_000)
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.fail("acquire", "ERR "+strings.Repeat("x", 60_000))
 		log := &lineLog{}
 		p := testPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 		_, err := p.TryLock(bg, "a")

@@ -7,12 +7,11 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
 // legacyPeers are three servers with markers of redlock/1.
-func legacyPeers(t *testing.T, settings, state string) []*peer.Faulty {
+func legacyPeers(t *testing.T, settings, state string) Peers {
 	ps := blankPeers(t, 3)
 	for _, p := range ps {
 		p.Fields["marker"] = "redlock/1 " + settings + " stripes=1024 run=" + p.Run + " " + state
@@ -46,9 +45,7 @@ func TestAMigrationThatCannotWorkChangesNothing(t *testing.T) {
 	} {
 		bubble(t, func(t *testing.T) {
 			ps := legacyPeers(t, row.settings, "steady")
-			for _, p := range ps {
-				p.Errs["getrange"] = row.refusal
-			}
+			ps.fail("getrange", row.refusal)
 			before := markersOf(ps)
 			_, err := lockWithin(guarded(t, ps), 3*time.Second)
 			require.Equal(t, before, markersOf(ps), "migrated")
@@ -61,7 +58,7 @@ func TestNoNodeIsMigratedIfOneOfThemCannotBe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := legacyPeers(t, "n=3 k=2 guard=30000", "steady")
 		ps[2].Fields["marker"] = strings.Replace(ps[2].Marker(), "guard=30000", "guard=60000", 1)
-		far(ps[2:], 20*time.Millisecond)
+		ps[2:].delay(20 * time.Millisecond)
 		before := markersOf(ps)
 		_, err := lockWithin(guarded(t, ps), 3*time.Second)
 		require.Equal(t, before, markersOf(ps), "the old clients are shut out")

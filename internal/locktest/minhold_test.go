@@ -1,7 +1,6 @@
 package locktest
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,49 +20,44 @@ func TestAMinimumHoldRunsAJobOnceThoughHostsStartItApart(t *testing.T) {
 		"a longer TTL":  {WithTTL(10 * time.Second)},
 		"equal lengths": {WithTTL(time.Second), WithMaxHold(5 * time.Second)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				const atLeast = 5 * time.Second
-				var events recorder
-				p := testPool(t, ps, WithObserver(events.observer()))
-				l, err := p.TryLock(bg, "a", append(opts, WithMinHold(atLeast))...)
-				require.NoError(t, err)
-				began := time.Now()
-				require.NoError(t, l.Unlock(bg))
-				require.Zero(t, time.Since(began))
-				require.ErrorIs(t, l.Err(), ErrUnlocked)
-				require.False(t, l.Valid())
-				for _, other := range []*Pool{testPool(t, ps), testPool(t, ps), p} {
-					time.Sleep(100 * time.Millisecond)
-					_, err := other.TryLock(bg, "a")
-					require.ErrorIs(t, err, ErrHeld)
-				}
-				require.Equal(t, 1, p.Stats().Held)
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			const atLeast = 5 * time.Second
+			var events recorder
+			p := testPool(t, ps, WithObserver(events.observer()))
+			l, err := p.TryLock(bg, "a", append(opts, WithMinHold(atLeast))...)
+			require.NoError(t, err)
+			began := time.Now()
+			require.NoError(t, l.Unlock(bg))
+			require.Zero(t, time.Since(began))
+			require.ErrorIs(t, l.Err(), ErrUnlocked)
+			require.False(t, l.Valid())
+			for _, other := range []*Pool{testPool(t, ps), testPool(t, ps), p} {
+				time.Sleep(100 * time.Millisecond)
+				_, err := other.TryLock(bg, "a")
+				require.ErrorIs(t, err, ErrHeld)
+			}
+			require.Equal(t, 1, p.Stats().Held)
 
-				next := mustLock(t, testPool(t, ps))
-				require.InDelta(t, atLeast.Seconds(), time.Since(began).Seconds(), 0.01)
-				require.NoError(t, next.Unlock(bg))
-				synctest.Wait()
-				require.Empty(t, events.of("lost"))
-				require.Equal(t, uint64(1), p.Stats().Released)
-			})
+			next := mustLock(t, testPool(t, ps))
+			require.InDelta(t, atLeast.Seconds(), time.Since(began).Seconds(), 0.01)
+			require.NoError(t, next.Unlock(bg))
+			synctest.Wait()
+			require.Empty(t, events.of("lost"))
+			require.Equal(t, uint64(1), p.Stats().Released)
 		})
 	}
 }
 
 // Their votes may be split at first, so each must ask again.
 func TestHostsThatStartAJobAtTheSameInstantRunItOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var ran atomic.Int32
 		for range 8 {
 			var hosts sync.WaitGroup
 			for range 4 {
 				p := testPool(t, ps)
 				hosts.Go(func() {
-					ctx, cancel := context.WithTimeout(bg, time.Second)
-					defer cancel()
+					ctx := timeout(t, time.Second)
 					l, err := p.Lock(ctx, "a", WithMinHold(2*time.Second))
 					if err == nil {
 						ran.Add(1)
@@ -82,8 +76,7 @@ func TestHostsThatStartAJobAtTheSameInstantRunItOnce(t *testing.T) {
 }
 
 func TestALockThatIsHeldForLongerThanItsMinimumIsReleasedAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithMinHold(time.Second))
 		time.Sleep(time.Second)
@@ -96,8 +89,7 @@ func TestALockThatIsHeldForLongerThanItsMinimumIsReleasedAtOnce(t *testing.T) {
 func TestAClosedPoolKeepsAMinimumForATTLAtMost(t *testing.T) {
 	for atLeast, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Minute: 4 * time.Second} {
 		for _, unlocked := range []bool{true, false} {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
+			onPeers(t, 5, func(t *testing.T, ps Peers) {
 				p := testPool(t, ps, WithTTL(4*time.Second))
 				l := mustLock(t, p, WithMinHold(atLeast))
 				began := time.Now()
@@ -118,15 +110,12 @@ func TestAClosedPoolKeepsAMinimumForATTLAtMost(t *testing.T) {
 }
 
 func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var events recorder
 		p := testPool(t, ps, WithTTL(time.Second), WithObserver(events.observer()))
 		l := mustLock(t, p, WithMinHold(time.Minute))
 		require.NoError(t, l.Unlock(bg))
-		for _, x := range ps {
-			x.Flush()
-		}
+		ps.flush()
 		time.Sleep(time.Second)
 		lockAndUnlock(t, testPool(t, ps), "a")
 		require.Len(t, events.of("lost"), 1)
@@ -145,8 +134,7 @@ func TestAMinimumBeyondTheEndIsRefused(t *testing.T) {
 
 // Close ends the ctx of the work, which then unlocks while Close still waits for a node.
 func TestWorkThatEndsDuringCloseDoesNotEndItsMinimum(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All))
 		l := mustLock(t, p, WithMinHold(time.Minute))
 		_, err := p.Lock(bg, "b")
@@ -167,15 +155,12 @@ func TestWorkThatEndsDuringCloseDoesNotEndItsMinimum(t *testing.T) {
 }
 
 func TestASecondUnlockAfterAMinimumAsksNobody(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithMinHold(time.Second))
 		require.NoError(t, l.Unlock(bg))
 		time.Sleep(900 * time.Millisecond)
-		for _, x := range ps {
-			x.SetBlackHole(true)
-		}
+		ps.blackHole(true)
 		time.Sleep(200 * time.Millisecond)
 		began := time.Now()
 		require.NoError(t, l.Unlock(bg))

@@ -10,27 +10,24 @@ import (
 
 func TestAQuestionThatIsRefusedIsNotAskedWithoutEnd(t *testing.T) {
 	for _, refused := range []string{"hgetall", "hmget"} {
-		t.Run(refused, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				p := guarded(t, ps)
-				require.NotContains(t, grants(t, p, ps, "a"), false)
-				for _, x := range ps[1:] {
-					x.Do(func() {
-						x.Errs[refused] = "NOPERM this user has no permissions to run the '" + refused + "' command"
-					})
-				}
-				ps[0].Reboot(false)
-				_ = grants(t, p, ps, "b")
-				time.Sleep(guardOver + time.Minute)
-				require.LessOrEqual(t, ps[1].Count(refused), 70, "once a second")
-				require.NotContains(t, grants(t, p, ps, "c")[1:], false, "and whatever else is asked is answered")
-				if refused == "hmget" {
-					require.Contains(t, p.Stats().Nodes[0].NoVote, "waits for the others' fence counters")
-				} else {
-					require.Empty(t, p.Stats().Nodes[0].NoVote)
-				}
-			})
+		runOnPeers(t, refused, 5, func(t *testing.T, ps Peers) {
+			p := guarded(t, ps)
+			require.NotContains(t, grants(t, p, ps, "a"), false)
+			for _, x := range ps[1:] {
+				x.Do(func() {
+					x.Errs[refused] = "NOPERM this user has no permissions to run the '" + refused + "' command"
+				})
+			}
+			ps[0].Reboot(false)
+			_ = grants(t, p, ps, "b")
+			time.Sleep(guardOver + time.Minute)
+			require.LessOrEqual(t, ps[1].Count(refused), 70, "once a second")
+			require.NotContains(t, grants(t, p, ps, "c")[1:], false, "and whatever else is asked is answered")
+			if refused == "hmget" {
+				require.Contains(t, p.Stats().Nodes[0].NoVote, "waits for the others' fence counters")
+			} else {
+				require.Empty(t, p.Stats().Nodes[0].NoVote)
+			}
 		})
 	}
 }
@@ -45,22 +42,19 @@ func TestOtherSettingsAreRefusedAndBothNamed(t *testing.T) {
 		"another quorum":          {5, []Option{WithQuorum(AtLeast(4))}, "n=5 k=4 guard=30000"},
 		"another guard":           {5, []Option{WithRestartGuard(time.Minute), WithTTL(time.Minute)}, "n=5 k=3 guard=60000"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				first := guarded(t, ps)
-				warm(t, first)
-				p := guarded(t, ps[:row.nodes], row.opts...)
-				_, err := p.TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrNoQuorum)
-				require.ErrorContains(t, err, "n=5 k=3 guard=30000")
-				require.ErrorContains(t, err, row.want)
-				require.ErrorContains(t, err, "for all clients")
-				time.Sleep(2 * guard)
-				require.Equal(t, 5, steadies(ps))
-				lockAndUnlock(t, first, "a")
-				require.NotEmpty(t, p.Stats().Nodes[0].NoVote)
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			first := guarded(t, ps)
+			warm(t, first)
+			p := guarded(t, ps[:row.nodes], row.opts...)
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.ErrorContains(t, err, "n=5 k=3 guard=30000")
+			require.ErrorContains(t, err, row.want)
+			require.ErrorContains(t, err, "for all clients")
+			time.Sleep(2 * guard)
+			require.Equal(t, 5, steadies(ps))
+			lockAndUnlock(t, first, "a")
+			require.NotEmpty(t, p.Stats().Nodes[0].NoVote)
 		})
 	}
 }
@@ -89,46 +83,37 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 		"one that evicts":     {map[string]string{"maxmemory": "1", "maxmemory_policy": "volatile-lru"}, "(maxmemory-policy volatile-lru): set noeviction"},
 		"one without run ids": {map[string]string{"run_id": ""}, "no run_id"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				p := guarded(t, ps)
-				lockAndUnlock(t, p, "a")
-				ps[1].Do(func() { ps[1].Info = row.info }) // found only later
-				time.Sleep(10*time.Second + time.Second)
-				require.Equal(t, []bool{true, false, true, true, true}, grants(t, p, ps, "a"))
-				require.Contains(t, p.Stats().Nodes[1].NoVote, row.want)
-				for _, x := range ps[2:4] {
-					x.Do(func() { x.Info = row.info })
-				}
-				time.Sleep(10*time.Second + time.Second)
-				_, err := p.TryLock(bg, "a")
-				require.ErrorContains(t, err, row.want)
-				for _, x := range ps {
-					x.Do(func() { x.Info = nil })
-				}
-				time.Sleep(2 * time.Second)
-				lockAndUnlock(t, p, "a")
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			p := guarded(t, ps)
+			lockAndUnlock(t, p, "a")
+			ps[1].Do(func() { ps[1].Info = row.info }) // found only later
+			time.Sleep(10*time.Second + time.Second)
+			require.Equal(t, []bool{true, false, true, true, true}, grants(t, p, ps, "a"))
+			require.Contains(t, p.Stats().Nodes[1].NoVote, row.want)
+			for _, x := range ps[2:4] {
+				x.Do(func() { x.Info = row.info })
+			}
+			time.Sleep(10*time.Second + time.Second)
+			_, err := p.TryLock(bg, "a")
+			require.ErrorContains(t, err, row.want)
+			for _, x := range ps {
+				x.Do(func() { x.Info = nil })
+			}
+			time.Sleep(2 * time.Second)
+			lockAndUnlock(t, p, "a")
 		})
 	}
-	t.Run("one that may not show INFO", func(t *testing.T) {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 3)
-			for _, x := range ps {
-				x.Errs["info"] = "NOPERM this user has no permissions to run the 'info' command"
-			}
-			_, err := guarded(t, ps).TryLock(bg, "a")
-			require.ErrorContains(t, err, "+info")
-			require.ErrorContains(t, err, "WithRestartGuard(0)")
-			lockAndUnlock(t, testPool(t, ps, WithRestartGuard(0)), "a")
-		})
+	runOnPeers(t, "one that may not show INFO", 3, func(t *testing.T, ps Peers) {
+		ps.fail("info", "NOPERM this user has no permissions to run the 'info' command")
+		_, err := guarded(t, ps).TryLock(bg, "a")
+		require.ErrorContains(t, err, "+info")
+		require.ErrorContains(t, err, "WithRestartGuard(0)")
+		lockAndUnlock(t, testPool(t, ps, WithRestartGuard(0)), "a")
 	})
 }
 
 func TestOneServerGivenTwiceHasNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps[1].Run, ps[2].Run = ps[0].Run, ps[0].Run
 		p := guarded(t, ps)
 		_, err := p.TryLock(bg, "a")
@@ -136,8 +121,7 @@ func TestOneServerGivenTwiceHasNoVote(t *testing.T) {
 		require.ErrorContains(t, err, ps[1].Name)
 		require.ErrorContains(t, err, "one server must not vote twice")
 	})
-	bubble(t, func(t *testing.T) { // found only later: a name that was moved
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) { // found only later: a name that was moved
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		ps[1].Do(func() { ps[1].Run = ps[0].Run })
@@ -152,8 +136,7 @@ func TestOneServerGivenTwiceHasNoVote(t *testing.T) {
 
 // Its own words, CLUSTERDOWN or MOVED, would not say what to do.
 func TestAClusterNodeIsCalledOne(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		for _, x := range ps {
 			x.Info = map[string]string{"cluster_enabled": "1"}
 			x.Errs["hget"], x.Errs["acquire"] = "CLUSTERDOWN Hash slot not served", "CLUSTERDOWN Hash slot not served"

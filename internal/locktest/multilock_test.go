@@ -28,15 +28,12 @@ func takes(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, resou
 
 // A fair call for two resources comes while another call of its process takes one of them. Nobody else is there.
 func TestAFairCallForSeveralIsWokenWhenItsProcessFreesOneOfThem(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		go takes(t, bg, p, 10*time.Millisecond, []string{"a"})
 		time.Sleep(20 * time.Microsecond)
-		ctx, cancel := context.WithTimeout(bg, time.Hour)
-		defer cancel()
+		ctx := timeout(t, time.Hour)
 		start := time.Now()
 		takes(t, ctx, p, 0, []string{"a", "b"}, WithFair())
 		require.Less(t, time.Since(start), time.Second)
@@ -45,8 +42,7 @@ func TestAFairCallForSeveralIsWokenWhenItsProcessFreesOneOfThem(t *testing.T) {
 
 // b is free, and wanted by a call for both, which is behind one that waits for a.
 func TestACallForSeveralBehindAnotherKeepsNobodyFromTheRest(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		warm(t, p)
 		a := mustLock(t, other)
@@ -55,8 +51,7 @@ func TestACallForSeveralBehindAnotherKeepsNobodyFromTheRest(t *testing.T) {
 			wg.Go(func() { takes(t, bg, p, 0, set) })
 			time.Sleep(10 * time.Millisecond)
 		}
-		ctx, cancel := context.WithTimeout(bg, time.Hour)
-		defer cancel()
+		ctx := timeout(t, time.Hour)
 		start := time.Now()
 		takes(t, ctx, p, 0, []string{"b"})
 		require.Less(t, time.Since(start), 100*time.Millisecond)
@@ -67,12 +62,10 @@ func TestACallForSeveralBehindAnotherKeepsNobodyFromTheRest(t *testing.T) {
 
 // Everybody takes what he takes one by one in the order of the alphabet, or all at once.
 func TestLocksInOrderAndOneForSeveralDoNotDeadlock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		warm(t, p)
-		ctx, cancel := context.WithTimeout(bg, time.Hour)
-		defer cancel()
+		ctx := timeout(t, time.Hour)
 		var wg sync.WaitGroup
 		both := func(p *Pool, first, second string) {
 			wg.Go(func() {
@@ -161,11 +154,9 @@ func TestTheWordOfATurnIsNotLostWhileAnotherCallIsBeforeIt(t *testing.T) {
 
 // Each of three nodes is away for 300 ms, one after the other, while a fair lock is given back. Nobody dies.
 func TestPlacesThatANodeWasNotToldToForgetKeepNobodyOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		for _, x := range ps[:3] {
 			l, err := p.Lock(bg, "a", WithFair())
 			require.NoError(t, err)
@@ -185,8 +176,7 @@ func TestPlacesThatANodeWasNotToldToForgetKeepNobodyOut(t *testing.T) {
 
 // Each of the two resources is always somebody's. Where all calls are fair, nobody who comes later passes the one for both.
 func TestAFairCallForSeveralGetsItsTurnWhereItsResourcesAreAlwaysBusy(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		pools := []*Pool{testPool(t, ps), testPool(t, ps)}
 		ctx, cancel := context.WithCancel(bg)
@@ -211,8 +201,7 @@ func TestAFairCallForSeveralGetsItsTurnWhereItsResourcesAreAlwaysBusy(t *testing
 }
 
 func TestMultiLockIsAllOrNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		b, err := p.Lock(bg, "b")
 		require.NoError(t, err)
@@ -233,9 +222,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		for _, key := range []string{"lock:a", "lock:b", "lock:c"} {
 			require.Equal(t, 5, owners(ps, key, l.Token()))
 		}
-		for _, x := range ps[:3] { // one key on a majority
-			x.Do(func() { delete(x.Keys, "lock:b") })
-		}
+		ps[:3].del("lock:b") // one key on a majority
 		time.Sleep(11 * time.Second)
 		requireLost(t, l.Err(), LossTaken)
 		requireLost(t, l.Unlock(bg), LossTaken)
@@ -245,8 +232,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 }
 
 func TestOverlappingMultiLocksAllFinish(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Delay = time.Duration(i+1) * time.Millisecond
 		}
@@ -302,8 +288,7 @@ func TestACallForSeveralKeepsNobodyFromOneOfThem(t *testing.T) {
 		}()
 		inLine(t, p, 1)
 		lockAndUnlock(t, p, "a")
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		a, err := p.Lock(ctx, "a")
 		require.NoError(t, b.Unlock(bg))
 		require.NoError(t, err)
@@ -315,8 +300,7 @@ func TestACallForSeveralKeepsNobodyFromOneOfThem(t *testing.T) {
 // The key is another process's: what the call for several has heard of it must not stop the others.
 func TestACallForSeveralThatWaitsForOthersKeepsNobodyFromTheRest(t *testing.T) {
 	for _, opts := range [][]LockOption{{never}, {never, WithFair()}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			p, other := testPool(t, ps), testPool(t, ps)
 			b, err := other.Lock(bg, "b")
 			require.NoError(t, err)
@@ -329,8 +313,7 @@ func TestACallForSeveralThatWaitsForOthersKeepsNobodyFromTheRest(t *testing.T) {
 				both <- err
 			}()
 			inLine(t, p, 1)
-			ctx, cancel := context.WithTimeout(bg, time.Minute)
-			defer cancel()
+			ctx := timeout(t, time.Minute)
 			a, err := p.Lock(ctx, "a")
 			require.NoError(t, err)
 			require.NoError(t, a.Unlock(bg))
@@ -344,8 +327,7 @@ func TestACallForSeveralThatWaitsForOthersKeepsNobodyFromTheRest(t *testing.T) {
 
 // Once an offer has expired, any call could take the key out of order.
 func TestAFairMultiLockPassesOnAnOfferThatItCannotUse(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		holder, several, next := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		a := mustLock(t, holder)

@@ -57,8 +57,7 @@ func TestBadOptionsAreRefusedWithAdvice(t *testing.T) {
 }
 
 func TestExtremeDurationsWork(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, NewPeers(t, 3), WithTTL(longest), WithRestartGuard(longest))
 		l := mustLock(t, p)
 		time.Sleep(time.Hour)
@@ -69,11 +68,8 @@ func TestExtremeDurationsWork(t *testing.T) {
 
 		p = testPool(t, ps, WithRetry(longest, longest))
 		require.NoError(t, mustLock(t, p).Unlock(bg))
-		ctx, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
-		for _, x := range ps {
-			x.Do(func() { x.Keys["lock:a"] = peer.Value{S: "another's"} })
-		}
+		ctx := timeout(t, time.Second)
+		ps.set("lock:a", peer.Value{S: "another's"})
 		_, err := p.Lock(ctx, "a")
 		require.ErrorIs(t, err, ErrHeld)
 		for _, x := range ps {
@@ -124,8 +120,7 @@ func TestANodeIsNamedByItsAddress(t *testing.T) {
 }
 
 func TestBadArgumentsAreRefused(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		for name, c := range map[string]struct {
 			resources []string
@@ -162,8 +157,7 @@ func TestBadArgumentsAreRefused(t *testing.T) {
 }
 
 func TestAnyNameWorks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		for _, name := range []string{"{a}b", "a b", "\x00\xff\r\n", "ключ", strings.Repeat("n", 64<<10), "*", "lock:lock:"} {
 			l, err := p.Lock(bg, name)
@@ -179,11 +173,8 @@ func TestAnyNameWorks(t *testing.T) {
 }
 
 func TestForeignDataIsReportedAndUntouched(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		for _, x := range ps {
-			x.Keys["lock:a"] = peer.Value{Foreign: true}
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.set("lock:a", peer.Value{Foreign: true})
 		p := testPool(t, ps)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)

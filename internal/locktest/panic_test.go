@@ -42,21 +42,18 @@ func TestAPanicOfAClientsCallbackCostsItsNodeAlone(t *testing.T) {
 		},
 		"OnConnect": func(o *redis.Options) { o.OnConnect = func(context.Context, *redis.Conn) error { panic("a bug") } },
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 3)
-				nodes := ClientOptions(ps)
-				spoil(nodes[0])
-				p := poolOf(t, nodes)
-				l := mustLock(t, p)
-				synctest.Wait()
-				require.Regexp(t, "a bug|neither a connection|nil pointer", p.Stats().Nodes[0].Down)
-				for _, x := range ps[1:] {
-					x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(5 * time.Second)} })
-				}
-				lockAndUnlock(t, p, "b") // who waits subscribes, by connections of their own
-				require.NoError(t, l.Unlock(bg))
-			})
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			nodes := ClientOptions(ps)
+			spoil(nodes[0])
+			p := poolOf(t, nodes)
+			l := mustLock(t, p)
+			synctest.Wait()
+			require.Regexp(t, "a bug|neither a connection|nil pointer", p.Stats().Nodes[0].Down)
+			for _, x := range ps[1:] {
+				x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(5 * time.Second)} })
+			}
+			lockAndUnlock(t, p, "b") // who waits subscribes, by connections of their own
+			require.NoError(t, l.Unlock(bg))
 		})
 	}
 }

@@ -9,8 +9,38 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
+func (ps Peers) freeze()              { ps.each((*peer.Faulty).Freeze) }
+func (ps Peers) thaw()                { ps.each((*peer.Faulty).Thaw) }
+func (ps Peers) refuse()              { ps.each((*peer.Faulty).Refuse) }
+func (ps Peers) accept()              { ps.each((*peer.Faulty).Accept) }
+func (ps Peers) flush()               { ps.each((*peer.Faulty).Flush) }
+func (ps Peers) blackHole(on bool)    { ps.each(func(x *peer.Faulty) { x.SetBlackHole(on) }) }
+func (ps Peers) step(d time.Duration) { ps.each(func(x *peer.Faulty) { x.Step(d) }) }
+
+func (ps Peers) delay(roundTrip time.Duration) {
+	ps.locked(func(x *peer.Faulty) { x.Delay = roundTrip })
+}
+func (ps Peers) fail(command, reply string) {
+	ps.locked(func(x *peer.Faulty) { x.Errs[command] = reply })
+}
+func (ps Peers) set(key string, v peer.Value) { ps.locked(func(x *peer.Faulty) { x.Keys[key] = v }) }
+func (ps Peers) del(key string)               { ps.locked(func(x *peer.Faulty) { delete(x.Keys, key) }) }
+
+func (ps Peers) each(f func(*peer.Faulty)) {
+	for _, x := range ps {
+		f(x)
+	}
+}
+
+// locked calls f for each peer, with that peer's mutex held.
+func (ps Peers) locked(f func(*peer.Faulty)) {
+	for _, x := range ps {
+		x.Do(func() { f(x) })
+	}
+}
+
 // owners counts the peers on which key holds the token.
-func owners(ps []*peer.Faulty, key, token string) int {
+func owners(ps Peers, key, token string) int {
 	n := 0
 	for _, p := range ps {
 		if p.Owner(key) == token {
@@ -24,7 +54,7 @@ func owners(ps []*peer.Faulty, key, token string) int {
 func dropKeys(p *peer.Faulty) { p.Do(func() { clear(p.Keys) }) }
 
 // leftovers counts the keys on all peers.
-func leftovers(ps []*peer.Faulty) int {
+func leftovers(ps Peers) int {
 	n := 0
 	for _, p := range ps {
 		p.Do(func() { n += p.Live() })
@@ -33,14 +63,12 @@ func leftovers(ps []*peer.Faulty) int {
 }
 
 // far puts the peers at a distance: d is there and back.
-func far(ps []*peer.Faulty, d time.Duration) {
-	for _, x := range ps {
-		x.Do(func() { x.Delay = d })
-	}
+func far(ps Peers, d time.Duration) {
+	ps.delay(d)
 }
 
 // commands counts all that the peers were asked.
-func commands(ps []*peer.Faulty) (n int) {
+func commands(ps Peers) (n int) {
 	for _, x := range ps {
 		x.Do(func() {
 			for _, c := range x.Counts {
@@ -51,7 +79,7 @@ func commands(ps []*peer.Faulty) (n int) {
 	return n
 }
 
-func connections(ps []*peer.Faulty) (n int) {
+func connections(ps Peers) (n int) {
 	for _, x := range ps {
 		x.Do(func() { n += x.Connections() })
 	}
@@ -59,21 +87,21 @@ func connections(ps []*peer.Faulty) (n int) {
 }
 
 // dials counts all connections that were tried.
-func dials(ps []*peer.Faulty) (n int) {
+func dials(ps Peers) (n int) {
 	for _, x := range ps {
 		x.Do(func() { n += x.Dials })
 	}
 	return n
 }
 
-func counts(ps []*peer.Faulty, name string) (n int) {
+func counts(ps Peers, name string) (n int) {
 	for _, x := range ps {
 		n += x.Count(name)
 	}
 	return n
 }
 
-func places(ps []*peer.Faulty) (n int) {
+func places(ps Peers) (n int) {
 	for _, x := range ps {
 		x.Do(func() { n += x.Waiting() })
 	}
@@ -81,7 +109,7 @@ func places(ps []*peer.Faulty) (n int) {
 }
 
 // revokeOn puts an operator's mark in the place of the lock's token.
-func revokeOn(ps []*peer.Faulty, l *Lock, resource string) {
+func revokeOn(ps Peers, l *Lock, resource string) {
 	for _, x := range ps {
 		x.Do(func() {
 			mark := strings.Repeat("!", 14) + token.ID(l.Token()) + strings.TrimPrefix(l.Token(), token.Reader)[22:]
@@ -91,8 +119,6 @@ func revokeOn(ps []*peer.Faulty, l *Lock, resource string) {
 }
 
 // deleteOn deletes a resource's key, and leaves the nodes their votes.
-func deleteOn(ps []*peer.Faulty, _ *Lock, resource string) {
-	for _, x := range ps {
-		x.Do(func() { delete(x.Keys, "lock:"+resource) })
-	}
+func deleteOn(ps Peers, _ *Lock, resource string) {
+	ps.del("lock:" + resource)
 }

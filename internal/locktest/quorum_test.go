@@ -18,15 +18,10 @@ import (
 )
 
 func TestACallThatGivesUpBeforeItsTurnBlamesNoNode(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 100 * time.Millisecond })
-		}
-		ctx, cancel := context.WithTimeout(bg, 20*time.Millisecond)
-		defer cancel()
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.delay(100 * time.Millisecond)
+		ctx := timeout(t, 20*time.Millisecond)
 		var wg sync.WaitGroup
 		var early atomic.Int64
 		for i := range 4 * node.MaxBatch {
@@ -47,20 +42,14 @@ func TestACallThatGivesUpBeforeItsTurnBlamesNoNode(t *testing.T) {
 }
 
 func TestALocksNodeTimeoutIsAQuarterOfItsTTL(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps {
-			x.Freeze()
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.freeze()
 		start := time.Now()
 		_, err := p.TryLock(bg, "a", WithTTL(400*time.Millisecond))
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.Equal(t, 100*time.Millisecond, time.Since(start), "not the pool's 250 ms")
-		for _, x := range ps {
-			x.Thaw()
-		}
+		ps.thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))
 	})
@@ -73,20 +62,14 @@ func TestHeldIsOnlyWhatTheDenialsProve(t *testing.T) {
 			want, not  error
 		}{{3, 0, ErrHeld, ErrNoQuorum}, {3, 2, ErrHeld, ErrNoQuorum}, {2, 3, ErrNoQuorum, ErrHeld}, {1, 3, ErrNoQuorum, ErrHeld}, {0, 3, ErrNoQuorum, ErrHeld}} {
 			ps := NewPeers(t, 5)
-			for _, x := range ps[:c.held] {
-				x.Keys["lock:a"] = peer.Value{S: "another's", Expires: time.Now().Add(time.Hour)}
-			}
-			for _, x := range ps[5-c.down:] {
-				x.Refusing = true
-			}
+			ps[:c.held].set("lock:a", peer.Value{S: "another's", Expires: time.Now().Add(time.Hour)})
+			ps[5-c.down:].refuse()
 			p := testPool(t, ps)
 			warmOthers(t, p)
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, c.want, "%+v", c)
 			require.NotErrorIs(t, err, c.not, "%+v", c)
-			for _, x := range ps[c.held : 5-c.down] {
-				x.Freeze()
-			}
+			ps[c.held : 5-c.down].freeze()
 			_, err = p.TryLock(bg, "a") // nothing but the denials until the node timeout
 			require.ErrorIs(t, err, c.want, "%+v", c)
 			require.NotErrorIs(t, err, c.not, "%+v", c)
@@ -95,8 +78,7 @@ func TestHeldIsOnlyWhatTheDenialsProve(t *testing.T) {
 }
 
 func TestARefillIsNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(9*time.Second))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
@@ -119,8 +101,7 @@ func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
 			need := n/2 + 1
 			// won by the fastest need nodes
 			ps := NewPeers(t, n)
-			p := testPool(t, ps)
-			warm(t, p)
+			p := warmPool(t, ps)
 			for i, x := range ps {
 				x.Do(func() { x.Delay = time.Duration(i+1) * time.Millisecond })
 			}
@@ -131,9 +112,7 @@ func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
 			time.Sleep(time.Second)
 
 			// out of reach once n-need+1 have denied
-			for _, x := range ps {
-				x.Do(func() { x.Keys["lock:a"] = peer.Value{S: "another's"} })
-			}
+			ps.set("lock:a", peer.Value{S: "another's"})
 			start = time.Now()
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, ErrHeld)
@@ -143,11 +122,8 @@ func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
 }
 
 func TestAMinorityOfGrantsIsNoLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps[2:] {
-			x.Keys["lock:a"] = peer.Value{S: "another's"}
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[2:].set("lock:a", peer.Value{S: "another's"})
 		p := testPool(t, ps)
 		warmOthers(t, p)
 		_, err := p.TryLock(bg, "a")
@@ -160,30 +136,22 @@ func TestAFastMinorityDecidesNothing(t *testing.T) {
 		"denials": func(x *peer.Faulty) { x.Keys["lock:a"] = peer.Value{S: "another's"} },
 		"errors":  func(x *peer.Faulty) { x.Errs["acquire"] = "OOM" },
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				p := testPool(t, ps)
-				warm(t, p)
-				for _, x := range ps[:2] {
-					x.Do(func() { fault(x) })
-				}
-				for _, x := range ps[2:] {
-					x.Do(func() { x.Delay = 10 * time.Millisecond })
-				}
-				_, err := p.TryLock(bg, "a")
-				require.NoError(t, err, "three grants of five")
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			for _, x := range ps[:2] {
+				x.Do(func() { fault(x) })
+			}
+			ps[2:].delay(10 * time.Millisecond)
+			_, err := p.TryLock(bg, "a")
+			require.NoError(t, err, "three grants of five")
 		})
 	}
 }
 
 // The first node's answer becomes the fence. The second cannot be raised to it, and the third answers a higher one, late.
 func TestANodeThatAnsweredAHigherFenceDoesNotCarryIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
 		for i, x := range ps {
 			x.Do(func() { x.Delay = time.Duration(i+1) * time.Millisecond })
 		}
@@ -197,8 +165,7 @@ func TestANodeThatAnsweredAHigherFenceDoesNotCarryIt(t *testing.T) {
 
 // The restarted node never confirmed the lock while it had a vote.
 func TestARenewalNeedsAMajorityOfVotingNodes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		warm(t, p)
 		ps[2].Reboot(false)
@@ -214,8 +181,7 @@ func TestARenewalNeedsAMajorityOfVotingNodes(t *testing.T) {
 
 // The server restarts between its grant and its reply. It comes back with its data, and so with the marker of the run before.
 func TestAnAcquireResentToARestartedServerGetsNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p, x := guarded(t, ps), ps[0]
 		warm(t, p)
 		x.Do(func() {

@@ -12,8 +12,7 @@ import (
 )
 
 func TestReadersShareAndExcludeWriters(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		a, b, c := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		first, err := a.RLock(bg, "r")
 		require.NoError(t, err)
@@ -40,8 +39,7 @@ func TestReadersShareAndExcludeWriters(t *testing.T) {
 }
 
 func TestAWriterIsNotKeptOutByReadersThatComeAndGo(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ctx, stop := context.WithTimeout(bg, 5*time.Second)
 		defer stop()
 		var readers sync.WaitGroup
@@ -74,11 +72,8 @@ func TestAWriterIsNotKeptOutByReadersThatComeAndGo(t *testing.T) {
 
 // Calls of one pool that wait together get one lock on the nodes, and a handle each.
 func TestReadersOfOnePoolShareALock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 5 * time.Millisecond })
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(5 * time.Millisecond)
 		p, other := testPool(t, ps), testPool(t, ps)
 		writer, err := other.Lock(bg, "r")
 		require.NoError(t, err)
@@ -165,15 +160,12 @@ func TestAReadLockUnderALockOfTheSameCtx(t *testing.T) {
 }
 
 func TestAReadLockIsLostWithItsMajority(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l, err := p.RLock(bg, "r")
 		require.NoError(t, err)
 		synctest.Wait() // the third node has it, too
-		for _, x := range ps[:2] {
-			x.Do(func() { delete(x.Keys, "lock:r") })
-		}
+		ps[:2].del("lock:r")
 		<-l.Lost()
 		require.ErrorIs(t, l.Err(), ErrLost)
 		require.ErrorIs(t, l.Unlock(bg), ErrLost)
@@ -186,8 +178,7 @@ func TestAReadLockIsLostWithItsMajority(t *testing.T) {
 
 // A call that gave up while the network was away has left its place behind.
 func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, other, writer := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		_, err := other.Lock(bg, "another")
 		require.NoError(t, err)
@@ -199,15 +190,11 @@ func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 		defer stop()
 		go func() { _, _ = writer.Lock(waits, "another") }() // so its process stays subscribed
 		time.Sleep(3 * time.Second)
-		for _, x := range ps {
-			x.Refuse()
-		}
+		ps.refuse()
 		time.Sleep(10 * time.Millisecond)
 		giveUp()
 		time.Sleep(time.Second)
-		for _, x := range ps {
-			x.Accept()
-		}
+		ps.accept()
 		time.Sleep(5 * time.Second)
 		began := time.Now()
 		_, err = other.RLock(bg, "r")
@@ -218,8 +205,7 @@ func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 
 // While a node cannot reach a waiting process, readers pass it there. It must get its place back.
 func TestAWriterWhoseSubscriptionBreaksIsQueuedAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, writer, third := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		_, err := reader.RLock(bg, "r")
 		require.NoError(t, err)

@@ -12,10 +12,8 @@ import (
 )
 
 func TestACallThatWouldWaitForItselfFailsAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		p := testPool(t, ps)
-		warm(t, p)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
 		err := p.Do(bg, "a", func(ctx context.Context) error {
 			synctest.Wait()
 			asked, began := commands(ps), time.Now()
@@ -45,8 +43,7 @@ func TestACallThatWouldWaitForItselfFailsAtOnce(t *testing.T) {
 }
 
 func TestANestedCallSharesTheLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps, WithTTL(time.Second)), testPool(t, ps)
 		outer, err := p.MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
@@ -81,8 +78,7 @@ func TestANestedCallSharesTheLock(t *testing.T) {
 }
 
 func TestALossEndsAllNestedHandles(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(time.Second), WithNested())
 		outer := mustLock(t, p)
 		ended, err := p.Lock(outer.Context(), "a")
@@ -90,9 +86,7 @@ func TestALossEndsAllNestedHandles(t *testing.T) {
 		require.NoError(t, ended.Unlock(bg))
 		inner, err := p.Lock(outer.Context(), "a")
 		require.NoError(t, err)
-		for _, x := range ps[:3] {
-			x.Refuse()
-		}
+		ps[:3].refuse()
 		<-outer.Lost()
 		<-inner.Lost()
 		requireLost(t, inner.Unlock(bg), LossSilence)

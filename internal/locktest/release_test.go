@@ -12,7 +12,7 @@ import (
 )
 
 func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func(Peers, *Lock, string)) {
 		for _, take := range []func(p *Pool) (*Lock, error){
 			func(p *Pool) (*Lock, error) { return p.Lock(bg, "a") },
 			func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithLease(time.Minute/2)) },
@@ -26,7 +26,7 @@ func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
 				require.NoError(t, err)
 				time.Sleep(time.Second)
 				lose(ps[:(n+1)/2], l, "a")
-				far(ps[:1], 100*time.Millisecond) // the answer that decides comes last
+				ps[:1].delay(100 * time.Millisecond) // the answer that decides comes last
 				other := resultOf(t, func() error { return l.Unlock(bg) })
 				requireLost(t, l.Unlock(bg), why)
 				requireLost(t, <-other, why)
@@ -40,8 +40,7 @@ func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
 }
 
 func TestDoTellsThatARivalHadTheLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps, WithLogger(nil)), testPool(t, ps)
 		ps[2].Do(func() { ps[2].Keys["lock:a"] = peer.Value{S: "another's"} }) // this node denies it, so it gets no release
 		requireLost(t, p.Do(bg, "a", func(context.Context) error {
@@ -53,20 +52,20 @@ func TestDoTellsThatARivalHadTheLock(t *testing.T) {
 }
 
 func TestUnlockReportsNoLossWithoutProof(t *testing.T) {
-	inBubbles(t, map[string]func(ps []*peer.Faulty, l *Lock){
-		"a minority lacks the key": func(ps []*peer.Faulty, l *Lock) { deleteOn(ps[:1], l, "a") },
-		"the nodes have no vote":   func(ps []*peer.Faulty, _ *Lock) { ps[0].Flush(); ps[1].Flush() },
-		"the releases are resent": func(ps []*peer.Faulty, _ *Lock) {
+	inBubbles(t, map[string]func(ps Peers, l *Lock){
+		"a minority lacks the key": func(ps Peers, l *Lock) { deleteOn(ps[:1], l, "a") },
+		"the nodes have no vote":   func(ps Peers, _ *Lock) { ps[0].Flush(); ps[1].Flush() },
+		"the releases are resent": func(ps Peers, _ *Lock) {
 			for _, x := range ps {
 				x.Do(func() { x.Drop = "release" })
 			}
 		},
-		"the keys expire on the way": func(ps []*peer.Faulty, l *Lock) {
+		"the keys expire on the way": func(ps Peers, l *Lock) {
 			time.Sleep(time.Until(l.ValidUntil()) - time.Millisecond)
-			far(ps, 100*time.Millisecond)
+			ps.delay(100 * time.Millisecond)
 		},
-		"the node that could tell hangs": func(ps []*peer.Faulty, l *Lock) { deleteOn(ps[:1], l, "a"); ps[1].Freeze() },
-	}, func(t *testing.T, _ string, fault func([]*peer.Faulty, *Lock)) {
+		"the node that could tell hangs": func(ps Peers, l *Lock) { deleteOn(ps[:1], l, "a"); ps[1].Freeze() },
+	}, func(t *testing.T, _ string, fault func(Peers, *Lock)) {
 		ps := NewPeers(t, 3)
 		l := mustLock(t, testPool(t, ps, WithLogger(nil)), WithLease(2*time.Second))
 		time.Sleep(time.Second)
@@ -80,11 +79,9 @@ func TestUnlockReportsNoLossWithoutProof(t *testing.T) {
 }
 
 func TestASlowMinorityDelaysNoUnlock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		p := testPool(t, ps)
-		warm(t, p)
-		far(ps[:2], 200*time.Millisecond)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[:2].delay(200 * time.Millisecond)
 		for _, hold := range []time.Duration{time.Second, 0, 0, 100 * time.Millisecond} {
 			l := mustLock(t, p)
 			time.Sleep(hold)
@@ -103,9 +100,8 @@ func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait() // no node is busy reading its clock, so the renewal leaves for all
 		deleteOn(ps[:2], l, "a")
-		far(ps[:1], 50*time.Millisecond)
-		ctx, cancel := context.WithTimeout(bg, time.Millisecond)
-		defer cancel()
+		ps[:1].delay(50 * time.Millisecond)
+		ctx := timeout(t, time.Millisecond)
 		require.ErrorIs(t, l.Extend(ctx), ErrNotExtended)
 		time.Sleep(pause)
 		require.Equal(t, pause == 0, l.Valid())
@@ -136,14 +132,14 @@ func TestUnlockCountsWhatAFailedRenewalRefilled(t *testing.T) {
 
 // One node has the mark and one lacks the key. The third answers last.
 func TestALossIsARevocationOnlyIfRivalsStayOut(t *testing.T) {
-	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func([]*peer.Faulty, *Lock, string)) {
+	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func(Peers, *Lock, string)) {
 		ps := NewPeers(t, 3)
 		l := mustLock(t, testPool(t, ps, WithLogger(nil)))
 		time.Sleep(time.Second)
 		revokeOn(ps[:1], l, "a")
 		deleteOn(ps[1:2], l, "a")
 		lose(ps[2:], l, "a")
-		far(ps[2:], 50*time.Millisecond)
+		ps[2:].delay(50 * time.Millisecond)
 		<-l.Lost()
 		requireLost(t, l.Err(), why)
 	})

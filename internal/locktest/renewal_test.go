@@ -14,16 +14,12 @@ import (
 )
 
 func TestAHeldLockKeepsRivalsOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, p := range ps {
-			p.Delay = time.Millisecond
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(time.Millisecond)
 		const ttl = time.Second
 		p, rival := testPool(t, ps, WithTTL(ttl)), testPool(t, ps, WithTTL(ttl))
 		l := mustLock(t, p)
-		ctx, cancel := context.WithTimeout(bg, 5*ttl)
-		defer cancel()
+		ctx := timeout(t, 5*ttl)
 		_, err := rival.Lock(ctx, "a", WithRetry(time.Millisecond, 3*time.Millisecond))
 		require.ErrorIs(t, err, ErrHeld)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -33,15 +29,12 @@ func TestAHeldLockKeepsRivalsOut(t *testing.T) {
 }
 
 func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
 		l := mustLock(t, p)
 		time.Sleep(4 * time.Second) // renewed
-		for _, x := range ps[:3] {
-			x.Freeze()
-		}
+		ps[:3].freeze()
 		deadline := l.ValidUntil()
 		<-l.Lost()
 		require.False(t, time.Now().After(deadline), "told %v late", time.Since(deadline))
@@ -55,17 +48,14 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		}
 		synctest.Wait()
 		require.Len(t, r.of("lost"), 1)
-		for _, x := range ps[:3] {
-			x.Thaw()
-		}
+		ps[:3].thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))
 	})
 }
 
 func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
@@ -83,15 +73,12 @@ func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
 }
 
 func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.observer()))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
-		for _, x := range ps {
-			x.Do(func() { x.Errs["renew"] = "BUSY Redis is busy running a script." })
-		}
+		ps.fail("renew", "BUSY Redis is busy running a script.")
 		time.Sleep(2500 * time.Millisecond)
 		require.NotEmpty(t, r.of("renewal_failed"))
 		require.Contains(t, r.of("renewal_failed")[0].Err.Error(), "BUSY")
@@ -105,8 +92,7 @@ func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 }
 
 func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.observer()))
 		l := mustLock(t, p)
@@ -125,15 +111,12 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 }
 
 func TestAnExtendThatIsWonAfterTheDeadlineFails(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		c := &Clock{}
 		p := newPoolAt(t, ps, c)
 		l := mustLock(t, p)
 		synctest.Wait()
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 100 * time.Millisecond })
-		}
+		ps.delay(100 * time.Millisecond)
 		time.AfterFunc(50*time.Millisecond, func() { c.Jump(time.Minute) }) // suspended in mid-round; no tick comes first
 		require.ErrorIs(t, l.Extend(bg), ErrLost)
 		require.False(t, l.Valid())
@@ -144,8 +127,7 @@ func TestAnExtendThatIsWonAfterTheDeadlineFails(t *testing.T) {
 }
 
 func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		c := &Clock{}
 		var readings atomic.Int64
 		c.Hook = func() time.Duration { readings.Add(1); return 0 }
@@ -157,9 +139,7 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 			locks = append(locks, l)
 		}
 		time.Sleep(time.Second)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 50 * time.Millisecond })
-		}
+		ps.delay(50 * time.Millisecond)
 		before := readings.Load()
 		time.Sleep(20 * time.Second)
 		require.Less(t, readings.Load()-before, int64(1_000_000), "waiting must not be spinning")
@@ -167,9 +147,7 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 			require.True(t, l.Valid())
 		}
 		require.Equal(t, len(locks), p.Stats().Held)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 0 })
-		}
+		ps.delay(0)
 		time.Sleep(time.Second)
 		require.NoError(t, p.Close())
 		time.Sleep(time.Second)
@@ -177,8 +155,7 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 }
 
 func TestAFurtherDropIsTold(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
 		mustLock(t, p)
@@ -201,8 +178,7 @@ func TestAFurtherDropIsTold(t *testing.T) {
 }
 
 func TestMaxHoldEndsALock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(time.Second))
 		start := time.Now()
 		l := mustLock(t, p, WithMaxHold(3*time.Second))
@@ -218,8 +194,7 @@ func TestMaxHoldEndsALock(t *testing.T) {
 }
 
 func TestALeaseIsToppedUpOnceAndEnds(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps[4].Errs["acquire"] = "BUSY Redis is busy running a script."
 		p := testPool(t, ps)
 		start := time.Now()
@@ -240,11 +215,8 @@ func TestALeaseIsToppedUpOnceAndEnds(t *testing.T) {
 }
 
 func TestAToppedUpNodeVouchesForNoMoreThanTheLease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps[3:] {
-			x.Errs["acquire"] = "BUSY Redis is busy running a script."
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[3:].fail("acquire", "BUSY Redis is busy running a script.")
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithLease(10*time.Second))
 		synctest.Wait()
@@ -254,29 +226,23 @@ func TestAToppedUpNodeVouchesForNoMoreThanTheLease(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Equal(t, 5, owners(ps, "lock:a", l.Token()))
 		until := l.ValidUntil()
-		for _, x := range ps[2:] {
-			x.Freeze()
-		}
+		ps[2:].freeze()
 		require.ErrorIs(t, l.Extend(bg), ErrNotExtended)
 		require.Equal(t, until, l.ValidUntil(), "two confirm, the third latest is from the start of the lease")
 	})
 }
 
 func TestExtendProlongsALease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithLease(10*time.Second))
 		time.Sleep(9 * time.Second)
 		require.NoError(t, l.Extend(bg))
 		require.Equal(t, time.Now().Add(9898*time.Millisecond), l.ValidUntil())
 		time.Sleep(time.Second)
-		for _, x := range ps[:3] { // not earlier: a probe may find them silent, and then nobody waits for them
-			x.Freeze()
-		}
+		ps[:3].freeze() // not earlier: a probe may find them silent, and then nobody waits for them
 		until := l.ValidUntil()
-		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-		defer cancel()
+		ctx := timeout(t, 100*time.Millisecond)
 		err := l.Extend(ctx)
 		require.ErrorIs(t, err, ErrNotExtended)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -287,14 +253,11 @@ func TestExtendProlongsALease(t *testing.T) {
 }
 
 func TestARenewalCountedAfterTheDeadlineIsNone(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithLease(time.Second), WithRetry(time.Millisecond, time.Millisecond))
 		time.Sleep(900 * time.Millisecond)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 100 * time.Millisecond })
-		}
+		ps.delay(100 * time.Millisecond)
 		// asked before the deadline at 988 ms, answered behind it
 		err := l.Extend(bg)
 		require.ErrorIs(t, err, ErrLost)
@@ -305,8 +268,7 @@ func TestARenewalCountedAfterTheDeadlineIsNone(t *testing.T) {
 }
 
 func TestUnlockRacingARenewalLeavesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(9*time.Millisecond), WithDrift(0, 0))
 		for i := range 10_000 {
 			l, err := p.Lock(bg, "a")
@@ -324,8 +286,7 @@ func TestUnlockRacingARenewalLeavesNothing(t *testing.T) {
 }
 
 func TestASlowObserverDelaysNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		block := make(chan struct{})
 		p := testPool(t, ps, WithTTL(time.Second), WithObserver(Observer{
 			Acquired: func(Event) { <-block },
@@ -341,8 +302,7 @@ func TestASlowObserverDelaysNothing(t *testing.T) {
 }
 
 func TestDegradedAndRestoredAreTold(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps[4].Refusing = true
 		var r recorder
 		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
@@ -368,9 +328,7 @@ func TestMarginIsTheLossesALockSurvives(t *testing.T) {
 			up, want int
 		}{{Majority, 3, 0}, {Majority, 4, 1}, {Majority, 5, 2}, {AtLeast(4), 4, 2}, {All, 5, 4}} {
 			ps := NewPeers(t, 5)
-			for _, x := range ps[c.up:] {
-				x.Refusing = true
-			}
+			ps[c.up:].refuse()
 			p := testPool(t, ps, WithQuorum(c.quorum))
 			l := mustLock(t, p)
 			synctest.Wait()
@@ -380,13 +338,10 @@ func TestMarginIsTheLossesALockSurvives(t *testing.T) {
 }
 
 func TestALockAboveTheMajorityIsKeptByAMajority(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All), WithTTL(3*time.Second))
 		l := mustLock(t, p)
-		for _, x := range ps[:2] {
-			x.Freeze()
-		}
+		ps[:2].freeze()
 		time.Sleep(10 * time.Second)
 		require.True(t, l.Valid())
 		_, err := p.TryLock(bg, "b")
@@ -395,8 +350,7 @@ func TestALockAboveTheMajorityIsKeptByAMajority(t *testing.T) {
 }
 
 func TestManyHeldLocksCostNoGoroutines(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps[2].BlackHole = true
 		p := testPool(t, ps, WithTTL(9*time.Second))
 		var locks []*Lock

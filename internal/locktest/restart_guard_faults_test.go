@@ -11,8 +11,7 @@ import (
 
 // One look that a busy server refuses says nothing about its memory.
 func TestABusyMomentDoesNotBeginTheGuardAnew(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		ps[0].Reboot(false)
@@ -29,25 +28,20 @@ func TestABusyMomentDoesNotBeginTheGuardAnew(t *testing.T) {
 
 // One node forgets; the client that would heal it is cut off from the others at that moment (they are all alive and steady).
 func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "warm")
 		high := uint64(time.Now().Add(time.Hour).UnixMicro()) // a client whose proposals were ahead
 		for _, x := range ps[:3] {
 			setCounter(x, "a", high)
 		}
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "OOM" })
-		}
+		ps[3:].fail("acquire", "OOM")
 		l := mustLock(t, p)
 		synctest.Wait() // until nodes 4 and 5 have refused too
 		fence := l.Fence()
 		require.Equal(t, high+1, fence)
 		require.NoError(t, l.Unlock(bg))
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "" })
-		}
+		ps[3:].fail("acquire", "")
 		ps[0].Reboot(false)
 		time.Sleep(guard - time.Second)
 		for _, x := range ps[1:] {
@@ -56,13 +50,9 @@ func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		require.NoError(t, p.Close())
-		for _, x := range ps[3:] {
-			x.Accept()
-		}
+		ps[3:].accept()
 		require.Equal(t, 4, steadies(ps), "it cannot read the counters of a majority")
-		for _, x := range ps[1:3] {
-			x.Accept()
-		}
+		ps[1:3].accept()
 		rival := guarded(t, ps)
 		next, err := rival.Lock(bg, "a")
 		require.NoError(t, err)
@@ -72,18 +62,13 @@ func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
 
 // A test's option that was left in one service.
 func TestAPoolWithoutAGuardIsRefusedWhereOthersHaveOne(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps, WithLease(20*time.Second))
 		lockAndUnlock(t, p, "warm")
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "OOM" })
-		}
+		ps[3:].fail("acquire", "OOM")
 		l := mustLock(t, p)
 		synctest.Wait() // until nodes 4 and 5 have refused too
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "" })
-		}
+		ps[3:].fail("acquire", "")
 		ps[2].Reboot(false)
 		_, err := testPool(t, ps, WithRestartGuard(0)).TryLock(bg, "a")
 		require.True(t, l.Valid())
@@ -94,11 +79,8 @@ func TestAPoolWithoutAGuardIsRefusedWhereOthersHaveOne(t *testing.T) {
 
 // A node that waits for the counters of a slow one is not looked at without a pause.
 func TestANodeThatIsHealedIsNotAskedWithoutEnd(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Delay = 100 * time.Microsecond
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(100 * time.Microsecond)
 		p := guarded(t, ps)
 		l := mustLock(t, p)
 		ps[4].Do(func() { ps[4].Refusing = true })
@@ -115,11 +97,8 @@ func TestANodeThatIsHealedIsNotAskedWithoutEnd(t *testing.T) {
 
 // A server whose compare-and-set never agrees with what it shows: a proxy that reads from a stale copy.
 func TestAMarkerThatNeverTakesIsTriedSlowly(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Delay = time.Millisecond
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.delay(time.Millisecond)
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		ps[0].Do(func() { ps[0].Raw["mark"] = "$3\r\nold\r\n" })
@@ -135,8 +114,7 @@ func TestAMarkerThatNeverTakesIsTriedSlowly(t *testing.T) {
 
 // A node that cannot take its marker votes for nobody, and is asked about once a second.
 func TestAMarkerThatIsRefusedCostsOneConnectionASecond(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		warm(t, p)
 		ps[0].Do(func() { ps[0].Errs["mark"] = "OOM command not allowed when used memory > 'maxmemory'." })

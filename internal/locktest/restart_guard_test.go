@@ -19,7 +19,7 @@ import (
 const guardOver = guard + guard/100 + time.Second
 
 // steadies counts the peers whose marker says steady, in their present run.
-func steadies(ps []*peer.Faulty) int {
+func steadies(ps Peers) int {
 	n := 0
 	for _, p := range ps {
 		if m := p.Marker(); strings.Contains(m, " run="+p.Run+"-") && strings.HasSuffix(m, " votes") {
@@ -30,8 +30,7 @@ func steadies(ps []*peer.Faulty) int {
 }
 
 func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := foundingPool(t, ps)
 		began := time.Now()
 		l, err := p.TryLock(bg, "a")
@@ -47,8 +46,7 @@ func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
 }
 
 func TestPoolsThatStartTogetherShareAClearedKeyspace(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, p := range ps {
 			p.Delay = time.Duration(i) * time.Millisecond
 		}
@@ -71,11 +69,8 @@ func TestPoolsThatStartTogetherShareAClearedKeyspace(t *testing.T) {
 // Nobody can tell new servers from those that forgot: not even old ones, and not with one of them away.
 func TestANewKeyspaceWaitsOnceAndSaysSoFirst(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, n)
-			for _, x := range ps {
-				x.Flush()
-			}
+		onPeers(t, n, func(t *testing.T, ps Peers) {
+			ps.flush()
 			if n > 1 {
 				ps[n-1].Refuse()
 			}
@@ -103,49 +98,41 @@ func TestANewKeyspaceWaitsOnceAndSaysSoFirst(t *testing.T) {
 
 func TestARestartedNodeHasNoVoteUntilTheGuardIsOver(t *testing.T) {
 	for name, keeping := range map[string]bool{"empty": false, "with its data": true} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				p := guarded(t, ps)
-				rival := guarded(t, ps)
-				lockAndUnlock(t, p, "a")
-				lockAndUnlock(t, rival, "a")
-				ps[2].Reboot(keeping)
-				want := []bool{true, true, false, true, true}
-				require.Equal(t, want, grants(t, p, ps, "b"), "the first batch after the restart")
-				ps[2].Do(func() { ps[2].Clock = time.Hour }) // its clock does not count
-				for range 10 {
-					time.Sleep(guard / 11)
-					require.Equal(t, want, grants(t, p, ps, "b"))
-					require.Equal(t, want, grants(t, rival, ps, "b"))
-				}
-				_, err := testPool(t, ps[2:3], WithRestartGuard(guard)).TryLock(bg, "b")
-				require.Error(t, err)
-				time.Sleep(5 * time.Second)
-				require.Equal(t, 5, steadies(ps))
-				require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
-				require.Equal(t, []bool{true, true, true, true, true}, grants(t, rival, ps, "b"))
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			p := guarded(t, ps)
+			rival := guarded(t, ps)
+			lockAndUnlock(t, p, "a")
+			lockAndUnlock(t, rival, "a")
+			ps[2].Reboot(keeping)
+			want := []bool{true, true, false, true, true}
+			require.Equal(t, want, grants(t, p, ps, "b"), "the first batch after the restart")
+			ps[2].Do(func() { ps[2].Clock = time.Hour }) // its clock does not count
+			for range 10 {
+				time.Sleep(guard / 11)
+				require.Equal(t, want, grants(t, p, ps, "b"))
+				require.Equal(t, want, grants(t, rival, ps, "b"))
+			}
+			_, err := testPool(t, ps[2:3], WithRestartGuard(guard)).TryLock(bg, "b")
+			require.Error(t, err)
+			time.Sleep(5 * time.Second)
+			require.Equal(t, 5, steadies(ps))
+			require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
+			require.Equal(t, []bool{true, true, true, true, true}, grants(t, rival, ps, "b"))
 		})
 	}
 }
 
 // A holds 1, 2 and 3; node 3 forgets; B asks 3, 4 and 5.
 func TestANodeThatForgotDoesNotLetARivalIn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, rival := guarded(t, ps, WithLease(20*time.Second)), guarded(t, ps, WithLease(20*time.Second))
 		lockAndUnlock(t, p, "warm")
 		lockAndUnlock(t, rival, "warm")
 		time.Sleep(time.Second)
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "OOM" })
-		}
+		ps[3:].fail("acquire", "OOM")
 		l := mustLock(t, p)
 		synctest.Wait() // until nodes 4 and 5 have refused too
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Errs["acquire"] = "" })
-		}
+		ps[3:].fail("acquire", "")
 		ps[2].Reboot(false)
 		_, err := rival.TryLock(bg, "a")
 		require.Error(t, err)
@@ -155,13 +142,10 @@ func TestANodeThatForgotDoesNotLetARivalIn(t *testing.T) {
 }
 
 func TestAFlushOfAMajorityIsNotAFirstUse(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
-		for _, x := range ps {
-			x.Flush()
-		}
+		ps.flush()
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		_, err = guarded(t, ps).TryLock(bg, "a")
@@ -175,8 +159,7 @@ func TestAFlushOfAMajorityIsNotAFirstUse(t *testing.T) {
 
 // A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A alive.
 func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps, WithTTL(9*time.Second))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
@@ -196,8 +179,7 @@ func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 }
 
 func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, rival := guarded(t, ps), guarded(t, ps)
 		l := mustLock(t, p)
 		for _, x := range ps {
@@ -218,8 +200,7 @@ func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
 
 // The node comes back with a snapshot in which a released lock is held, a held one is missing, and its marker is old.
 func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		old := mustLock(t, p)
 		time.Sleep(time.Second)
@@ -248,8 +229,7 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 }
 
 func TestANodeIsHealedWithTheHighestCountersOfAMajority(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		ps[0].Reboot(false)
@@ -266,8 +246,7 @@ func TestANodeIsHealedWithTheHighestCountersOfAMajority(t *testing.T) {
 
 // A restart while the nonce is watched begins the guard anew.
 func TestAnotherRestartBeginsTheGuardAnew(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		ps[0].Reboot(false)
@@ -283,8 +262,7 @@ func TestAnotherRestartBeginsTheGuardAnew(t *testing.T) {
 }
 
 func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithRestartGuard(0))
 		lockAndUnlock(t, p, "a")
 		time.Sleep(time.Minute)
@@ -302,8 +280,7 @@ func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
 
 // What looks after markers must not cost the hot path anything.
 func TestASteadyNodeIsRarelyLookedAt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		before := ps[0].Count("hget")

@@ -13,8 +13,7 @@ import (
 )
 
 func TestAPauseEndsWhenTheHoldersKeysRunOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps { // three of five have to run out, the third does after 300 ms
 			x.Keys["lock:a"] = peer.Value{S: "dead holder's", Expires: time.Now().Add(time.Duration(i+1) * 100 * time.Millisecond)}
 		}
@@ -28,14 +27,11 @@ func TestAPauseEndsWhenTheHoldersKeysRunOut(t *testing.T) {
 }
 
 func TestACtxThatEndsInARoundKeepsTheReasonOfTheOneBefore(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps), testPool(t, ps)
 		mustLock(t, p)
 		warmOthers(t, rival)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 10 * time.Millisecond })
-		}
+		ps.delay(10 * time.Millisecond)
 		for i := range 20 {
 			ctx, cancel := context.WithTimeout(bg, time.Duration(40+i)*time.Millisecond)
 			_, err := rival.Lock(ctx, "a", WithRetry(time.Microsecond, time.Microsecond))
@@ -48,16 +44,12 @@ func TestACtxThatEndsInARoundKeepsTheReasonOfTheOneBefore(t *testing.T) {
 }
 
 func TestCallsThatGiveUpTogetherAllLearnThatTheLockIsHeld(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps), testPool(t, ps)
 		mustLock(t, p)
 		warmOthers(t, rival)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 10 * time.Millisecond })
-		}
-		ctx, cancel := context.WithTimeout(bg, 5*time.Second)
-		defer cancel()
+		ps.delay(10 * time.Millisecond)
+		ctx := timeout(t, 5*time.Second)
 		var calls sync.WaitGroup
 		for range 5 { // the next in line begins to ask when the one before it gives up, and has no time for that
 			calls.Go(func() {
@@ -72,8 +64,7 @@ func TestCallsThatGiveUpTogetherAllLearnThatTheLockIsHeld(t *testing.T) {
 
 // With one token, the late undo of a failed attempt would remove what the next attempt was granted.
 func TestEachAttemptHasANewToken(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var tokens []string
 		ps[0].Voted = func(token string, _ []string, _ time.Duration, _ uint64) { tokens = append(tokens, token) }
 		for _, x := range ps[1:] {

@@ -57,9 +57,7 @@ func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 		_, held := p.TryLock(bg, "a")
 		time.Sleep(2 * time.Second)
 		seen = append(seen, p, l, p.Stats(), p.Stats().Nodes[4], held)
-		for _, x := range ps {
-			x.Freeze()
-		}
+		ps.freeze()
 		time.Sleep(2 * time.Second)
 		seen = append(seen, l, l.Err(), context.Cause(l.Context()))
 		_, failed := p.TryLock(bg, "b")
@@ -67,9 +65,7 @@ func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 		for _, n := range failed.(*QuorumError).Nodes {
 			seen = append(seen, n, n.Err)
 		}
-		for _, x := range ps {
-			x.Thaw()
-		}
+		ps.thaw()
 		_ = p.Close()
 
 		// 2. Printed in whatever way, none of what the caller is given shows it.
@@ -101,8 +97,7 @@ func TestNoErrorShowsAPassword(t *testing.T) {
 		require.Contains(t, err.Error(), "node 1 of 1")
 	}
 
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Errs["hello"], ps[0].Errs["auth"] = "ERR unknown command", "WRONGPASS invalid username-password pair or user is disabled."
 		var log bytes.Buffer
 		c := redis.NewClient(&redis.Options{Addr: ps[0].Name, Username: "u", Password: secret, Dialer: ps[0].Dial})
@@ -124,8 +119,7 @@ func TestAServerThatQuotesItsArgumentsShowsNoPassword(t *testing.T) {
 	for _, said := range []string{
 		"ERR unknown command 'auth', with args beginning with: '" + secret + "' ", "ERR wrong password " + secret, "ERR user joe has no " + secret,
 	} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 1)
+		onPeers(t, 1, func(t *testing.T, ps Peers) {
 			ps[0].Errs["hello"], ps[0].Errs["auth"] = "ERR unknown command 'HELLO', with args beginning with: '2' 'auth' '"+secret+"' ", said
 			c := redis.NewClient(&redis.Options{Addr: ps[0].Name, Username: "joe", Password: secret, Dialer: ps[0].Dial})
 			defer c.Close()
@@ -144,8 +138,7 @@ func TestAServerThatQuotesItsArgumentsShowsNoPassword(t *testing.T) {
 
 // The password of a provider is as secret as one in the options.
 func TestNoErrorShowsAPasswordOfAProvider(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		secret := rand.Text()
 		ps[0].Errs["hello"] = "ERR unknown command"
 		ps[0].Errs["auth"] = "ERR wrong: " + secret

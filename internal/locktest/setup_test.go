@@ -40,27 +40,54 @@ func inBubbles[K ~string, V any](t *testing.T, cases map[K]V, f func(*testing.T,
 	}
 }
 
+// onPeers runs a test in virtual time, with n new peers.
+func onPeers(t *testing.T, n int, f func(*testing.T, Peers)) {
+	t.Helper()
+	bubble(t, func(t *testing.T) { f(t, NewPeers(t, n)) })
+}
+
+// runOnPeers is onPeers in a subtest.
+func runOnPeers(t *testing.T, name string, n int, f func(*testing.T, Peers)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { onPeers(t, n, f) })
+}
+
+// timeout returns a ctx that ends after d, or with the test.
+func timeout(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
 // testPool returns a pool over peers. New peers get a keyspace that is already in use.
-func testPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+func testPool(t *testing.T, ps Peers, opts ...Option) *Pool {
 	t.Helper()
 	return newPoolAt(t, ps, new(Clock), opts...)
 }
 
+// warmPool is testPool with every node connected.
+func warmPool(t *testing.T, ps Peers, opts ...Option) *Pool {
+	t.Helper()
+	p := testPool(t, ps, opts...)
+	warm(t, p)
+	return p
+}
+
 // newPoolAt is testPool with a clock that the test can move.
-func newPoolAt(t *testing.T, ps []*peer.Faulty, c *Clock, opts ...Option) *Pool {
+func newPoolAt(t *testing.T, ps Peers, c *Clock, opts ...Option) *Pool {
 	t.Helper()
 	markFounded(t, ps, opts)
 	return StartPool(t, New, ClientOptions(ps), c, opts...)
 }
 
 // foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give them their votes.
-func foundingPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+func foundingPool(t *testing.T, ps Peers, opts ...Option) *Pool {
 	t.Helper()
 	return poolOf(t, ClientOptions(ps), opts...)
 }
 
 // guarded is a pool that looks after its nodes' memory. They have no replicas.
-func guarded(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+func guarded(t *testing.T, ps Peers, opts ...Option) *Pool {
 	return foundingPool(t, ps, append([]Option{WithRestartGuard(guard), WithFailover(0)}, opts...)...)
 }
 
@@ -72,7 +99,7 @@ func poolOf(t *testing.T, nodes []*redis.Options, opts ...Option) *Pool {
 
 // markFounded makes new peers vote, as if a pool with these options had used them before. It changes nothing unless all of them are new.
 // The marker comes from spare peers, so the test's own see no request, and may have faults already.
-func markFounded(t *testing.T, ps []*peer.Faulty, opts []Option) {
+func markFounded(t *testing.T, ps Peers, opts []Option) {
 	t.Helper()
 	const cleared = "redlock/2 cleared"
 	if slices.ContainsFunc(ps, func(p *peer.Faulty) bool { return !strings.HasPrefix(p.Marker(), cleared) }) {
@@ -145,7 +172,7 @@ func undoPending(p *Pool) int {
 }
 
 // grants returns which of p's nodes, ps, grant a free resource.
-func grants(t *testing.T, p *Pool, ps []*peer.Faulty, resource string) (granted []bool) {
+func grants(t *testing.T, p *Pool, ps Peers, resource string) (granted []bool) {
 	t.Helper()
 	l, err := p.TryLock(bg, resource)
 	if err != nil {

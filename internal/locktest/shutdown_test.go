@@ -10,8 +10,7 @@ import (
 )
 
 func TestShutdownRenewsHeldLocksUntilTheyAreUnlocked(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r recorder
 		p := testPool(t, ps, WithObserver(r.observer()))
 		l := mustLock(t, p)
@@ -38,8 +37,7 @@ func TestShutdownRenewsHeldLocksUntilTheyAreUnlocked(t *testing.T) {
 }
 
 func TestShutdownTellsALeaderToResignAndWaitsForIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		leader := resultOf(t, func() error { return p.Lead(bg, "a", stopsAfter(time.Minute)) })
 		time.Sleep(time.Second)
@@ -52,13 +50,11 @@ func TestShutdownTellsALeaderToResignAndWaitsForIt(t *testing.T) {
 }
 
 func TestShutdownClosesThePoolWhenItsCtxEnds(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithLogger(nil))
 		work := resultOf(t, func() error { return p.Do(bg, "a", stopsAfter(time.Second)) })
 		time.Sleep(time.Second)
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		require.ErrorIs(t, p.Shutdown(ctx), context.DeadlineExceeded)
 		require.Equal(t, 3, leftovers(ps), "released under running work")
 		require.NoError(t, <-work)
@@ -67,9 +63,8 @@ func TestShutdownClosesThePoolWhenItsCtxEnds(t *testing.T) {
 }
 
 func TestALockIsHandedOverDuringShutdown(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		far(ps, 20*time.Millisecond)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(20 * time.Millisecond)
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		shutdown := resultOf(t, func() error { return p.Shutdown(bg) })

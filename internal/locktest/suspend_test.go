@@ -10,8 +10,7 @@ import (
 )
 
 func TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		c := &Clock{}
 		p := newPoolAt(t, ps, c)
 		l := mustLock(t, p)
@@ -19,9 +18,7 @@ func TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall(t *testing.T) {
 		token := l.Token()
 		// The freeze: no goroutine of the pool ran, time went on, a rival came and went.
 		c.Jump(40 * time.Second)
-		for _, x := range ps {
-			x.Do(func() { delete(x.Keys, "lock:a") })
-		}
+		ps.del("lock:a")
 		require.False(t, l.Valid())
 		require.ErrorIs(t, l.Err(), ErrLost)
 		require.ErrorIs(t, l.Extend(bg), ErrLost)
@@ -32,8 +29,7 @@ func TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall(t *testing.T) {
 }
 
 func TestASuspendedMachineLosesItsLocksWithinATick(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		c := &Clock{}
 		p := newPoolAt(t, ps, c)
 		l := mustLock(t, p)

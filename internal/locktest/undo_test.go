@@ -12,43 +12,31 @@ import (
 )
 
 func TestAFailedRoundOfAFrozenMajorityLeavesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		const ttl = 4 * time.Second
-		p := testPool(t, ps, WithTTL(ttl))
-		warm(t, p)
-		for _, x := range ps[:3] {
-			x.Freeze()
-		}
+		p := warmPool(t, ps, WithTTL(ttl))
+		ps[:3].freeze()
 		start := time.Now()
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.Equal(t, 250*time.Millisecond, time.Since(start))
 
 		time.Sleep(ttl + ttl/2)
-		for _, x := range ps[:3] {
-			x.Thaw()
-		}
+		ps[:3].thaw()
 		time.Sleep(3 * time.Second)
 		require.Zero(t, leftovers(ps))
 	})
 }
 
 func TestARequestThatLandsLateIsUndone(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps[:3] {
-			x.Do(func() { x.Delay = 300 * time.Millisecond }) // past the node timeout, before the latest second
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[:3].delay(300 * time.Millisecond) // past the node timeout, before the latest second
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		time.Sleep(100 * time.Millisecond)
 		require.NotZero(t, leftovers(ps), "it did land")
-		for _, x := range ps[:3] {
-			x.Do(func() { x.Delay = 0 })
-		}
+		ps[:3].delay(0)
 		time.Sleep(250*time.Millisecond + 3*time.Second)
 		require.Zero(t, leftovers(ps))
 		require.Zero(t, undoPending(p))
@@ -56,10 +44,8 @@ func TestARequestThatLandsLateIsUndone(t *testing.T) {
 }
 
 func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
-		p := testPool(t, ps)
-		warm(t, p)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
 		ps[0].Freeze()
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -72,8 +58,7 @@ func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
 }
 
 func TestALostReplyToTheReleaseIsAskedAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		synctest.Wait()
@@ -88,11 +73,8 @@ func TestALostReplyToTheReleaseIsAskedAgain(t *testing.T) {
 }
 
 func TestALoserLeavesNothingOnASlowThirdNode(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		for _, x := range ps[:2] {
-			x.Keys["lock:a"] = peer.Value{S: "another's"}
-		}
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps[:2].set("lock:a", peer.Value{S: "another's"})
 		p := testPool(t, ps)
 		_, _ = p.TryLock(bg, "b") // connects
 		synctest.Wait()
@@ -109,14 +91,11 @@ func TestALoserLeavesNothingOnASlowThirdNode(t *testing.T) {
 }
 
 func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		synctest.Wait()
-		for _, x := range ps {
-			x.Freeze()
-		}
+		ps.freeze()
 		start := time.Now()
 		err := l.Unlock(bg)
 		require.ErrorIs(t, err, ErrNotReleased)
@@ -127,9 +106,7 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 		require.ErrorIs(t, l.Err(), ErrUnlocked)
 
 		time.Sleep(5 * time.Second)
-		for _, x := range ps {
-			x.Thaw()
-		}
+		ps.thaw()
 		time.Sleep(time.Second)
 		require.Zero(t, leftovers(ps))
 		require.NoError(t, l.Unlock(bg), "a failed Unlock asks again")
@@ -137,8 +114,7 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 }
 
 func TestUnlockWithADeadCtx(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		ctx, cancel := context.WithCancel(bg)
 		l, err := p.Lock(ctx, "a")
@@ -153,8 +129,7 @@ func TestUnlockWithADeadCtx(t *testing.T) {
 
 // An Extend refills a node that has no vote; what is asked of it later, and refused, does not take the key away.
 func TestALeaseIsReleasedOnANodeThatHasNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		warm(t, p)
 		ps[0].Reboot(true)
@@ -172,8 +147,7 @@ func TestALeaseIsReleasedOnANodeThatHasNoVote(t *testing.T) {
 }
 
 func TestOneOfTwoKeysThatIsAnothersLeavesNotTheFirst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l, err := p.MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
@@ -189,8 +163,7 @@ func TestOneOfTwoKeysThatIsAnothersLeavesNotTheFirst(t *testing.T) {
 }
 
 func TestAnAcquireStillQueuedAtUnlockIsDropped(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		warmOthers(t, p)
 		ps[2].Do(func() { ps[2].Delay = 100 * time.Millisecond })

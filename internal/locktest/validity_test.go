@@ -10,10 +10,8 @@ import (
 )
 
 func TestValidityCountsFromTheFirstRequest(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
-		p := testPool(t, ps)
-		warm(t, p)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
 		ps[1].Do(func() { ps[1].Delay = 50 * time.Millisecond })
 		ps[2].Do(func() { ps[2].Delay = 70 * time.Millisecond })
 		_, err := p.Lock(bg, "b") // the last node is busy with this for another 20 ms, and is asked for "a" that much later
@@ -43,15 +41,11 @@ func TestARenewalDoesNotReviveAnExpiredLock(t *testing.T) {
 		ps, c := NewPeers(t, 3), &Clock{}
 		l := mustLock(t, newPoolAt(t, ps, c), WithLease(3*time.Second))
 		time.Sleep(2 * time.Second)
-		for _, x := range ps {
-			x.Do(func() { x.Delay = 2 * time.Millisecond })
-		}
+		ps.delay(2 * time.Millisecond)
 		time.AfterFunc(time.Millisecond, func() {
 			const asleep = 980 * time.Millisecond // the keys are still there
 			c.Jump(asleep)
-			for _, x := range ps {
-				x.Step(asleep)
-			}
+			ps.step(asleep)
 		})
 		err := l.Extend(bg)
 		require.False(t, l.Valid(), "valid again")

@@ -15,13 +15,10 @@ import (
 // One asks for b; a call for a and b comes after it, and one for a. When the first has b, the last is in nobody's way, and
 // nothing else will tell it.
 func TestACallIsWokenWhenTheOneBeforeItHasToWaitForAnother(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		p := warmPool(t, ps)
+		ctx := timeout(t, time.Minute)
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			b, err := p.Lock(bg, "b")
@@ -51,30 +48,23 @@ func TestACallIsWokenWhenTheOneBeforeItHasToWaitForAnother(t *testing.T) {
 }
 
 func TestACallThatDidNotGetItsTurnSaysWhatIsKnown(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		mustLock(t, p)
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		go func() { _, _ = p.Lock(ctx, "a") }()
 		inLine(t, p, 1)
-		short, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
+		short := timeout(t, time.Second)
 		before := p.Stats().Denied
 		_, err := p.Lock(short, "a")
 		require.ErrorIs(t, err, ErrHeld)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, before+1, p.Stats().Denied)
 	})
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Refuse()
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.refuse()
 		p := testPool(t, ps)
-		ctx, cancel := context.WithTimeout(bg, 10*time.Second)
-		defer cancel()
+		ctx := timeout(t, 10*time.Second)
 		_, err := p.Lock(ctx, "a", WithFair())
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -85,8 +75,7 @@ func TestACallThatDidNotGetItsTurnSaysWhatIsKnown(t *testing.T) {
 }
 
 func TestARefusedFairCallAsksNothingOfTheNodes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithMaxWaiters(1))
 		mustLock(t, p)
 		ctx, cancel := context.WithCancel(bg)
@@ -102,13 +91,10 @@ func TestARefusedFairCallAsksNothingOfTheNodes(t *testing.T) {
 }
 
 func TestAServerThatIsLoadingIsHeardAgainSoon(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		warnings := make(chan Event, 100)
 		p, other := testPool(t, ps), testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }}))
-		for _, x := range ps {
-			x.Errs["subscribe"] = "LOADING Redis is loading the dataset in memory"
-		}
+		ps.fail("subscribe", "LOADING Redis is loading the dataset in memory")
 		l := mustLock(t, p)
 		time.AfterFunc(500*time.Millisecond, func() {
 			for _, x := range ps {
@@ -123,11 +109,9 @@ func TestAServerThatIsLoadingIsHeardAgainSoon(t *testing.T) {
 // Those who wait ask again and again, and so are offered what the lock is missing on.
 func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 	for _, opts := range [][]LockOption{nil, {WithLease(30 * time.Second)}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			slowly(ps)
-			p := testPool(t, ps)
-			warm(t, p)
+			p := warmPool(t, ps)
 			offer := func() {
 				for _, x := range ps[3:] {
 					x.Do(func() {
@@ -155,11 +139,9 @@ func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 
 // Those who give up while the one before them asks: all nodes are well, and somebody of ours has the lock.
 func TestACallThatGivesUpInALineSaysThatItIsHeld(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		end := time.Now().Add(time.Second)
 		var wg sync.WaitGroup
 		for i := range 20 {
@@ -184,22 +166,16 @@ func TestACallThatGivesUpInALineSaysThatItIsHeld(t *testing.T) {
 
 // Three nodes were away, and a call gave up. They are back, and the resource is free.
 func TestThePauseOfACallEndsWithIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		for range 20 {
-			for _, x := range ps[:3] {
-				x.Refuse()
-			}
+			ps[:3].refuse()
 			ctx, cancel := context.WithTimeout(bg, 8*time.Second)
 			_, err := p.Lock(ctx, "a")
 			cancel()
 			require.ErrorIs(t, err, ErrNoQuorum)
-			for _, x := range ps[:3] {
-				x.Accept()
-			}
+			ps[:3].accept()
 			for l, err := p.TryLock(bg, "a"); ; l, err = p.TryLock(bg, "a") {
 				if err == nil {
 					require.NoError(t, l.Unlock(bg))
@@ -224,8 +200,7 @@ func TestCallsThatTimeOutInTheirOrderAskNothing(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 200 {
 			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(bg, 3*time.Second)
-				defer cancel()
+				ctx := timeout(t, 3*time.Second)
 				_, err := other.Lock(ctx, "a")
 				require.ErrorIs(t, err, ErrHeld)
 			})
@@ -240,25 +215,18 @@ func TestCallsThatTimeOutInTheirOrderAskNothing(t *testing.T) {
 }
 
 func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
-		for _, x := range ps[:3] {
-			x.Refuse()
-		}
-		ctx, cancel := context.WithTimeout(bg, 8*time.Second)
-		defer cancel()
+		p := warmPool(t, ps)
+		ps[:3].refuse()
+		ctx := timeout(t, 8*time.Second)
 		ended := make(chan error)
 		go func() { _, err := p.Lock(ctx, "a", never); ended <- err }()
 		time.Sleep(time.Second)
 		next := make(chan time.Time)
 		go func() { lockAndUnlock(t, p, "a"); next <- time.Now() }()
 		time.Sleep(time.Second)
-		for _, x := range ps[:3] {
-			x.Accept()
-		}
+		ps[:3].accept()
 		require.ErrorIs(t, <-ended, ErrNoQuorum)
 		gone := time.Now()
 		require.Less(t, (<-next).Sub(gone), onePoll+10*time.Millisecond)
@@ -267,19 +235,16 @@ func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
 
 // The servers' user may SET and not HSET: every acquire fails half way, and is undone. That is heard as a release.
 func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		for _, x := range ps {
 			x.Do(func() {
 				x.Voted = func(string, []string, time.Duration, uint64) { x.Errs["acquire"] = "ERR this user has no permissions" }
 				x.Released = func(string) { delete(x.Errs, "acquire") }
 			})
 		}
-		ctx, cancel := context.WithTimeout(bg, 2*time.Second)
-		defer cancel()
+		ctx := timeout(t, 2*time.Second)
 		_, err := p.Lock(ctx, "a")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Less(t, p.Stats().NoQuorum, uint64(30))
@@ -289,16 +254,11 @@ func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
 // A round that was won too late is no reason to ask again at once: what it gives back is heard as a release.
 func TestARoundThatIsWonTooLateIsFollowedByAPause(t *testing.T) {
 	for _, opts := range [][]LockOption{{WithMaxHold(150 * time.Microsecond)}, {WithMaxHold(150 * time.Microsecond), WithFair()}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			slowly(ps)
-			p := testPool(t, ps)
-			warm(t, p)
-			for _, x := range ps {
-				x.Do(func() { x.Delay = 200 * time.Microsecond })
-			}
-			ctx, cancel := context.WithTimeout(bg, 2*time.Second)
-			defer cancel()
+			p := warmPool(t, ps)
+			ps.delay(200 * time.Microsecond)
+			ctx := timeout(t, 2*time.Second)
 			_, err := p.Lock(ctx, "a", opts...)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.Less(t, p.Stats().NoQuorum, uint64(30))
@@ -343,8 +303,7 @@ func TestACallThatGivesUpInARoundLeavesWhatWasKnown(t *testing.T) {
 func TestTheErrorNamesTheResourceThatIsInTheWay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, NewPeers(t, 5))
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		l, err := p.Lock(bg, "b")
 		require.NoError(t, err)
 		go func() { // waits, and so its process knows who has both

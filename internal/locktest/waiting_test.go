@@ -10,7 +10,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,14 +43,12 @@ func inLine(t *testing.T, p *Pool, n int) {
 }
 
 // slowly gives the peers a round trip, so that loops take time.
-func slowly(ps []*peer.Faulty) {
-	for _, x := range ps {
-		x.Do(func() { x.Delay = 100 * time.Microsecond })
-	}
+func slowly(ps Peers) {
+	ps.delay(100 * time.Microsecond)
 }
 
 // slowPools returns the pools of two processes on five nodes with a round trip.
-func slowPools(t *testing.T) (ps []*peer.Faulty, p, other *Pool) {
+func slowPools(t *testing.T) (ps Peers, p, other *Pool) {
 	t.Helper()
 	ps = NewPeers(t, 5)
 	slowly(ps)
@@ -59,8 +56,7 @@ func slowPools(t *testing.T) (ps []*peer.Faulty, p, other *Pool) {
 }
 
 func TestWaitersOfAProcessAreServedInTheirOrderAndOnlyTheFirstAsks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		first := mustLock(t, p)
 		var mu sync.Mutex
@@ -91,8 +87,7 @@ func TestWaitersOfAProcessAreServedInTheirOrderAndOnlyTheFirstAsks(t *testing.T)
 }
 
 func TestTheNextAcquireRidesBehindTheRelease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		got := make(chan *Lock)
@@ -109,11 +104,9 @@ func TestTheNextAcquireRidesBehindTheRelease(t *testing.T) {
 
 // Many calls end just when the lock is handed to them. Whoever has the turn must not keep it.
 func TestACancelledWaiterLeavesTheLineAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
-		p := testPool(t, ps)
-		warm(t, p)
+		p := warmPool(t, ps)
 		var wg sync.WaitGroup
 		for round := range 200 {
 			l := mustLock(t, p)
@@ -151,8 +144,7 @@ func TestACancelledWaiterLeavesTheLineAtOnce(t *testing.T) {
 }
 
 func TestCloseEndsTheWholeLine(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		mustLock(t, other)
 		ended := make(chan error, 10)
@@ -176,8 +168,7 @@ func TestCloseEndsTheWholeLine(t *testing.T) {
 }
 
 func TestNoMoreWaitThanWithMaxWaitersAllows(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithMaxWaiters(2))
 		l := mustLock(t, p)
 		got := make(chan error, 2)
@@ -207,8 +198,7 @@ func TestNoMoreWaitThanWithMaxWaitersAllows(t *testing.T) {
 }
 
 func TestMultiLocksQueueUpWithoutDeadlock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		pools := []*Pool{testPool(t, ps), testPool(t, ps)}
 		names := []string{"a", "b", "c", "d"}
@@ -236,15 +226,13 @@ func TestMultiLocksQueueUpWithoutDeadlock(t *testing.T) {
 }
 
 func TestProcessesHandALockToEachOtherWithFewRequests(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Do(func() { x.Delay = time.Duration(100+10*i) * time.Microsecond })
 		}
 		var pools []*Pool
 		for range 5 {
-			p := testPool(t, ps)
-			warm(t, p)
+			p := warmPool(t, ps)
 			pools = append(pools, p)
 		}
 		acquires, rounds := counts(ps, "acquire"), 50

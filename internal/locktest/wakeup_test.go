@@ -15,8 +15,7 @@ import (
 // The messages that wake waiting calls, and the poll where they are lost.
 
 func TestAWaiterIsWokenByTheRelease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps) // or else a try that follows the first message may overtake the releases elsewhere
 		p, other := testPool(t, ps), testPool(t, ps)
 		before := 0
@@ -31,8 +30,7 @@ func TestAWaiterIsWokenByTheRelease(t *testing.T) {
 }
 
 func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for _, x := range ps {
 			x.Mute = true
 		}
@@ -44,24 +42,19 @@ func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
 }
 
 func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		warm(t, other)
 		for i := range 20 {
 			l := mustLock(t, p)
-			for _, x := range ps { // the release comes between the try and the subscription's end
-				x.Do(func() { x.Delay = time.Millisecond })
-			}
+			ps.delay(time.Millisecond) // the release comes between the try and the subscription's end
 			later(t, l, time.Duration(500+100*i)*time.Microsecond)
 			start := time.Now()
 			next, err := other.Lock(bg, "a", never)
 			require.NoError(t, err)
 			require.Less(t, time.Since(start), 50*time.Millisecond, "%d", i)
 			require.NoError(t, next.Unlock(bg))
-			for _, x := range ps {
-				x.Do(func() { x.Delay = 0 })
-			}
+			ps.delay(0)
 			time.Sleep(10 * time.Second) // it is not subscribed any more
 		}
 	})
@@ -69,8 +62,7 @@ func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
 
 // A message has a connection of its own, so it may overtake the denial that the server sent before it.
 func TestAReleaseDuringATryIsNotMissed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		waitsFor(t, mustLock(t, p), other) // from now on it is subscribed
 		for _, n := range []int{5, 3, 1} {
@@ -93,8 +85,7 @@ func TestAReleaseDuringATryIsNotMissed(t *testing.T) {
 }
 
 func TestASubscriptionThatWasCutIsMadeAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		l := mustLock(t, p)
 		time.AfterFunc(400*time.Millisecond, func() {
@@ -138,8 +129,7 @@ func TestACutSubscriptionHasEachCallAskOnce(t *testing.T) {
 }
 
 func TestASilentSubscriptionIsReplaced(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		l := mustLock(t, p)
 		go func() { lockAndUnlock(t, other, "a") }()
@@ -157,17 +147,13 @@ func TestASilentSubscriptionIsReplaced(t *testing.T) {
 }
 
 func TestANodeThatRefusesSubscriptionsIsSaidOnceAndPolled(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps[:3] {
-			x.Errs["subscribe"] = "NOPERM this user has no permissions to access one of the channels used as arguments"
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[:3].fail("subscribe", "NOPERM this user has no permissions to access one of the channels used as arguments")
 		warnings := make(chan Event, 100)
 		p := testPool(t, ps)
 		other := testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }}))
 		l := mustLock(t, p)
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		_, err := other.Lock(ctx, "a", WithRetry(20*time.Millisecond, 200*time.Millisecond))
 		require.ErrorIs(t, err, ErrHeld)
 		require.Less(t, waitsFor(t, l, other, WithRetry(20*time.Millisecond, 200*time.Millisecond)), 210*time.Millisecond)
@@ -180,11 +166,8 @@ func TestANodeThatRefusesSubscriptionsIsSaidOnceAndPolled(t *testing.T) {
 }
 
 func TestAServerThatMayNotPublishReleasesAllTheSame(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps {
-			x.Errs["publish"] = "NOPERM"
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps.fail("publish", "NOPERM")
 		warnings := make(chan Event, 100)
 		p, other := testPool(t, ps, WithObserver(Observer{Warning: func(e Event) { warnings <- e }})), testPool(t, ps)
 		for range 10 { // a node that is asked late may not know yet that somebody waits
@@ -198,8 +181,7 @@ func TestAServerThatMayNotPublishReleasesAllTheSame(t *testing.T) {
 }
 
 func TestNobodySubscribesWhereNobodyWaits(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		for range 10 {
 			lockAndUnlock(t, p, "a")
@@ -258,12 +240,9 @@ func TestOneSubscriptionConnectionServesAllWaiters(t *testing.T) {
 
 func TestADeadHoldersLockIsTakenWhenItRunsOut(t *testing.T) {
 	for _, resources := range [][]string{{"a"}, {"a", "b"}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			p := testPool(t, ps)
-			for _, x := range ps {
-				x.Keys["lock:a"] = peer.Value{S: "dead holder's", Expires: time.Now().Add(10 * time.Second)}
-			}
+			ps.set("lock:a", peer.Value{S: "dead holder's", Expires: time.Now().Add(10 * time.Second)})
 			start := time.Now()
 			_, err := p.MultiLock(bg, resources, never)
 			require.NoError(t, err)
@@ -275,11 +254,8 @@ func TestADeadHoldersLockIsTakenWhenItRunsOut(t *testing.T) {
 // Where nobody tells of releases, WithRetry says how soon one is found out, for several resources as for one.
 func TestWithRetryDecidesWhereNobodyTellsOfReleases(t *testing.T) {
 	for _, resources := range [][]string{{"a"}, {"a", "b"}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
-			for _, x := range ps {
-				x.Errs["subscribe"] = "NOPERM this user has no permissions"
-			}
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
+			ps.fail("subscribe", "NOPERM this user has no permissions")
 			p, other := testPool(t, ps), testPool(t, ps)
 			for range 5 {
 				later(t, mustLock(t, p), 3*time.Second)
