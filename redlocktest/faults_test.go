@@ -36,14 +36,12 @@ func TestJitterIsRandomAndRepeatable(t *testing.T) {
 			c := dial()
 			for range 50 {
 				begin := time.Now()
-				c.send("PING")
-				require.Equal(t, "+PONG", c.line())
+				c.ping()
 				times = append(times, time.Since(begin))
 			}
 			n.Jitter(0, 0)
 			begin := time.Now()
-			c.send("PING")
-			require.Equal(t, "+PONG", c.line())
+			c.ping()
 			require.Equal(t, time.Second, time.Since(begin))
 		})
 		return times
@@ -82,10 +80,8 @@ func TestJitterKeepsTheOrderOfAConnection(t *testing.T) {
 func TestABlackHoleForRequestsLetsRepliesThrough(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	for _, c := range []*wire{idle, used} {
-		c.send("PING")
-		require.Equal(t, "+PONG", c.line())
-	}
+	idle.ping()
+	used.ping()
 	n.Delay(time.Hour)
 	seen := n.Requests("PING")
 	used.send("PING")
@@ -97,18 +93,15 @@ func TestABlackHoleForRequestsLetsRepliesThrough(t *testing.T) {
 	used.requireSilence()
 	n.BlackHoleRequests(false)
 	used.requireCut()
-	idle.send("PING")
-	require.Equal(t, "+PONG", idle.line())
+	idle.ping()
 	require.Empty(t, n.Keys(), "nothing was executed")
 }
 
 func TestABlackHoleForRepliesExecutesAndIsSilent(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	for _, c := range []*wire{idle, used} {
-		c.send("PING")
-		require.Equal(t, "+PONG", c.line())
-	}
+	idle.ping()
+	used.ping()
 	n.BlackHoleReplies(true)
 	used.send("SET a 1")
 	require.NoError(t, n.WaitRequests(testContext(t), "SET", 1))
@@ -116,8 +109,7 @@ func TestABlackHoleForRepliesExecutesAndIsSilent(t *testing.T) {
 	require.Equal(t, []string{"a"}, n.Keys())
 	n.BlackHoleReplies(false)
 	used.requireCut()
-	idle.send("PING")
-	require.Equal(t, "+PONG", idle.line())
+	idle.ping()
 }
 
 func TestAReplayedRequestIsExecutedTwiceAndAnsweredOnce(t *testing.T) {
@@ -125,9 +117,7 @@ func TestAReplayedRequestIsExecutedTwiceAndAnsweredOnce(t *testing.T) {
 	c := dial(t, n.Addr())
 	n.ReplayRequests(2, "incr")
 	c.send("INCR n", "GET n", "INCR n", "INCR n", "GET n")
-	for _, want := range []string{":1", "$1", "2", ":3", ":5", "$1", "5"} {
-		require.Equal(t, want, c.line())
-	}
+	c.expect(":1", "$1", "2", ":3", ":5", "$1", "5")
 	require.EqualValues(t, 5, n.Requests("INCR"))
 	n.ReplayRequests(1)
 	n.DropReplies(1, "INCR")
@@ -137,23 +127,18 @@ func TestAReplayedRequestIsExecutedTwiceAndAnsweredOnce(t *testing.T) {
 	c = dial(t, n.Addr())
 	n.ReplayRequests(1)
 	c.send("MULTI", "INCR n", "EXEC", "INCR n")
-	for _, want := range []string{"+OK", "+QUEUED", "*1", ":8", ":9"} {
-		require.Equal(t, want, c.line())
-	}
+	c.expect("+OK", "+QUEUED", "*1", ":8", ":9")
 	eventually(t, func() bool { got, _ := n.Get("n"); return got == "10" }, "not inside of MULTI, but the next")
 	n.ReplayRequests(1)
 	n.ReplayRequests(0)
 	c.send("INCR n", "GET n")
-	for _, want := range []string{":11", "$2", "11"} {
-		require.Equal(t, want, c.line())
-	}
+	c.expect(":11", "$2", "11")
 }
 
 func TestAHalfOpenConnectionStaysOpenAndSilent(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	old := dial(t, n.Addr())
-	old.send("PING")
-	require.Equal(t, "+PONG", old.line())
+	old.ping()
 	n.Delay(time.Hour)
 	old.send("SET a 1")
 	require.NoError(t, n.WaitRequests(testContext(t), "SET", 1))
@@ -167,8 +152,7 @@ func TestAHalfOpenConnectionStaysOpenAndSilent(t *testing.T) {
 	n.BlackHole(false)
 	old.requireSilence()
 	fresh := dial(t, n.Addr())
-	fresh.send("PING")
-	require.Equal(t, "+PONG", fresh.line(), "new ones work")
+	fresh.ping() // new ones work
 	require.Equal(t, []string{"a"}, n.Keys(), "what came before was executed, what came after was not")
 	require.Equal(t, 2, n.Connections())
 	require.NoError(t, old.Close())
@@ -178,8 +162,7 @@ func TestAHalfOpenConnectionStaysOpenAndSilent(t *testing.T) {
 func TestRequestsThatWaitInAHalfOpenConnectionAreNotExecuted(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	c := dial(t, n.Addr())
-	c.send("PING")
-	require.Equal(t, "+PONG", c.line())
+	c.ping()
 	n.Freeze()
 	c.send("SET a 1")
 	eventually(t, func() bool { return n.Pending() > 0 }, "it waits")
@@ -222,17 +205,14 @@ func TestBytesTrickle(t *testing.T) {
 func TestNewConnectionsAreRefusedAndOldOnesGoOn(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	old := dial(t, n.Addr())
-	old.send("PING")
-	require.Equal(t, "+PONG", old.line())
+	old.ping()
 	require.NoError(t, n.RefuseNew(true))
 	_, err := net.Dial("tcp", n.Addr())
 	require.True(t, errors.Is(err, syscall.ECONNREFUSED), "got %v", err)
-	old.send("PING")
-	require.Equal(t, "+PONG", old.line())
+	old.ping()
 	require.NoError(t, n.RefuseNew(false))
 	fresh := dial(t, n.Addr())
-	fresh.send("PING")
-	require.Equal(t, "+PONG", fresh.line())
+	fresh.ping()
 	n.Stop()
 	require.NoError(t, n.RefuseNew(false))
 	_, err = net.Dial("tcp", n.Addr())

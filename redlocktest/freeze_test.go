@@ -12,8 +12,7 @@ import (
 func TestAFrozenNodeAcceptsAndDoesNotAnswer(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	old := dial(t, n.Addr())
-	old.send("PING")
-	require.Equal(t, "+PONG", old.line())
+	old.ping()
 	n.Freeze()
 	fresh := dial(t, n.Addr())
 	fresh.send("SET a 1")

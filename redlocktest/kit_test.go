@@ -13,10 +13,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/stretchr/testify/require"
-
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/require"
 )
 
 // patience is how long a test waits for something that must happen, even on a slow machine.
@@ -84,6 +83,21 @@ func (w *wire) line() string {
 	s, err := w.r.ReadString('\n')
 	require.NoError(w.t, err)
 	return strings.TrimSuffix(s, "\r\n")
+}
+
+// expect checks the next lines.
+func (w *wire) expect(lines ...string) {
+	w.t.Helper()
+	for _, want := range lines {
+		require.Equal(w.t, want, w.line())
+	}
+}
+
+// ping checks that the connection works.
+func (w *wire) ping() {
+	w.t.Helper()
+	w.send("PING")
+	w.expect("+PONG")
 }
 
 // requireCut checks that the connection ends without another byte.

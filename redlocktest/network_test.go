@@ -13,8 +13,7 @@ import (
 func TestDelayIsLatencyAndKeepsOrder(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	c := dial(t, n.Addr())
-	c.send("PING")
-	require.Equal(t, "+PONG", c.line())
+	c.ping()
 	const delay = 50 * time.Millisecond
 	n.Delay(delay)
 	start := time.Now()
@@ -47,23 +46,19 @@ func TestEndingTheDelayFreesRepliesOnTheirWay(t *testing.T) {
 func TestCutBreaksConnectionsAndAllowsNewOnes(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	c := dial(t, n.Addr())
-	c.send("PING")
-	require.Equal(t, "+PONG", c.line())
+	c.ping()
 	n.Cut()
 	c.requireCut()
 	fresh := dial(t, n.Addr())
-	fresh.send("PING")
-	require.Equal(t, "+PONG", fresh.line())
+	fresh.ping()
 }
 
 func TestABlackHoleExecutesNothingEver(t *testing.T) {
 	ctx := testContext(t)
 	n := Start(t, 1).Node(0)
 	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	for _, c := range []*wire{idle, used} {
-		c.send("PING")
-		require.Equal(t, "+PONG", c.line())
-	}
+	idle.ping()
+	used.ping()
 	n.BlackHole(true)
 	fresh := dial(t, n.Addr())
 	fresh.send("SET a 1")
@@ -73,8 +68,7 @@ func TestABlackHoleExecutesNothingEver(t *testing.T) {
 	n.BlackHole(false)
 	fresh.requireCut()
 	used.requireCut()
-	idle.send("PING")
-	require.Equal(t, "+PONG", idle.line(), "nothing of it was lost")
+	idle.ping() // nothing of it was lost
 	require.NoError(t, n.Client().Ping(ctx).Err())
 	require.Empty(t, n.Keys())
 }
