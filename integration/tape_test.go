@@ -3,25 +3,21 @@ package integration_test
 import (
 	"bufio"
 	"bytes"
-	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 )
 
-// tape is a proxy that records the requests to its server, so that a test can send them again. It can also forge
+// tape taps a relay. It records the requests to its server, so that a test can send them again. It can also forge
 // replies. It knows the connections that subscribe: it can cut them, hold back their requests and lose the messages for
 // them.
 type tape struct {
-	target string
-	listen net.Listener
-
-	running sync.WaitGroup
 	mu      sync.Mutex // guards the fields below
 	links   []*taped
 	forged  string        // in place of every reply, if not empty
@@ -31,12 +27,15 @@ type tape struct {
 	waiting int           // how many subscriptions wait
 }
 
-// taped is one connection.
+// taped is one connection to the server.
 type taped struct {
-	client, server net.Conn
-	sent           bytes.Buffer // guarded by the tape's mu, like the next two
-	confirmed      bool         // the server has answered a subscription
-	ended          bool
+	net.Conn
+	tp     *tape
+	unread []byte // of the latest reply; only Read uses it
+
+	sent      bytes.Buffer // guarded by the tape's mu, like the next two
+	confirmed bool         // the server has answered a subscription
+	ended     bool
 }
 
 func (c *taped) subscribes() bool {
@@ -58,8 +57,7 @@ func (tp *tape) subscribers() (all []*taped) {
 // deafen cuts the connections that subscribe.
 func (tp *tape) deafen() {
 	for _, c := range tp.subscribers() {
-		_ = c.client.Close()
-		_ = c.server.Close()
+		_ = c.Close()
 	}
 }
 
@@ -107,98 +105,69 @@ func (r *rig) behindTapes() (tapes []*tape, urls []string) {
 	for i := range r.Len() {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(r.t, err)
-		tp := &tape{target: r.Server(i).Addr(), listen: l}
-		tp.running.Go(tp.accept)
-		r.last(tp.close)
+		tp := &tape{}
+		stop := relay.Serve(l, func() (net.Conn, error) { return tp.dial(r.Server(i).Addr()) }, nil)
+		r.last(func() { tp.reopen(); stop() })
 		tapes, urls = append(tapes, tp), append(urls, "redis://"+l.Addr().String())
 	}
 	return tapes, urls
 }
 
-// accept ends with close, like the goroutines that it starts.
-func (tp *tape) accept() {
-	for {
-		client, err := tp.listen.Accept()
-		if err != nil {
-			return
-		}
-		server, err := net.Dial("tcp", tp.target)
-		if err != nil {
-			_ = client.Close()
-			continue
-		}
-		c := &taped{client: client, server: server}
-		tp.mu.Lock()
-		tp.links = append(tp.links, c)
-		tp.mu.Unlock()
-		tp.running.Go(func() {
-			_, _ = io.Copy(io.MultiWriter(recording{tp, c}, server), client)
-			_ = server.Close()
-		})
-		tp.running.Go(func() {
-			tp.answer(c)
-			_ = client.Close()
-			tp.mu.Lock()
-			c.ended = true
-			tp.mu.Unlock()
-		})
+func (tp *tape) dial(addr string) (net.Conn, error) {
+	server, err := net.Dial("tcp", addr)
+	if err != nil {
+		return nil, err
 	}
-}
-
-// answer passes replies on until either side ends.
-func (tp *tape) answer(c *taped) {
-	buf := make([]byte, 64<<10)
-	for {
-		n, err := c.server.Read(buf)
-		if err != nil {
-			return
-		}
-		reply := buf[:n]
-		tp.mu.Lock()
-		c.confirmed = c.confirmed || bytes.Contains(reply, []byte("\r\nsubscribe\r\n"))
-		if tp.forged != "" {
-			reply = []byte(tp.forged)
-		}
-		if tp.muted && bytes.Contains(reply, []byte("\r\nmessage\r\n")) {
-			reply, tp.lost = nil, tp.lost+1
-		}
-		tp.mu.Unlock()
-		if _, err := c.client.Write(reply); err != nil {
-			return
-		}
-	}
-}
-
-func (tp *tape) close() {
-	tp.reopen()
-	_ = tp.listen.Close()
+	c := &taped{Conn: server, tp: tp}
 	tp.mu.Lock()
-	for _, c := range tp.links {
-		_ = c.client.Close()
-		_ = c.server.Close()
-	}
-	tp.mu.Unlock()
-	tp.running.Wait()
+	defer tp.mu.Unlock()
+	tp.links = append(tp.links, c)
+	return c, nil
 }
 
-// recording records the requests of a connection, and holds back subscriptions.
-type recording struct {
-	tp *tape
-	c  *taped
-}
-
-func (r recording) Write(p []byte) (int, error) {
-	r.tp.mu.Lock()
-	defer r.tp.mu.Unlock()
-	n, err := r.c.sent.Write(p)
-	if shut := r.tp.shut; shut != nil && r.c.subscribes() {
-		r.tp.waiting++
-		r.tp.mu.Unlock()
+// Write records requests, and holds back subscriptions.
+func (c *taped) Write(p []byte) (int, error) {
+	c.tp.mu.Lock()
+	c.sent.Write(p)
+	if shut := c.tp.shut; shut != nil && c.subscribes() {
+		c.tp.waiting++
+		c.tp.mu.Unlock()
 		<-shut
-		r.tp.mu.Lock()
-		r.tp.waiting--
+		c.tp.mu.Lock()
+		c.tp.waiting--
 	}
-	return n, err
+	c.tp.mu.Unlock()
+	return c.Conn.Write(p)
+}
+
+// Read forges replies, and loses messages.
+func (c *taped) Read(p []byte) (int, error) {
+	for len(c.unread) == 0 {
+		n, err := c.Conn.Read(p)
+		if err != nil {
+			return 0, err
+		}
+		c.unread = p[:n]
+		c.tp.mu.Lock()
+		c.confirmed = c.confirmed || bytes.Contains(c.unread, []byte("\r\nsubscribe\r\n"))
+		if c.tp.forged != "" {
+			c.unread = []byte(c.tp.forged)
+		}
+		if c.tp.muted && bytes.Contains(c.unread, []byte("\r\nmessage\r\n")) {
+			c.unread, c.tp.lost = nil, c.tp.lost+1
+		}
+		c.tp.mu.Unlock()
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
+}
+
+func (c *taped) Close() error {
+	c.tp.mu.Lock()
+	defer c.tp.mu.Unlock()
+	c.ended = true
+	return c.Conn.Close()
 }
 
 // of returns the script calls that were sent for a token, in order.
@@ -208,12 +177,16 @@ func (tp *tape) of(token string) (calls [][]any) {
 	for _, c := range tp.links {
 		in := bufio.NewReader(bytes.NewReader(c.sent.Bytes()))
 		for {
-			command, err := readCommand(in)
+			command, err := resp.ReadCommand(in)
 			if err != nil {
 				break // the end, or half a command
 			}
-			if strings.EqualFold(command[0].(string), "evalsha") && slices.Contains(command, any(token)) {
-				calls = append(calls, command)
+			if strings.EqualFold(command[0], "evalsha") && slices.Contains(command, token) {
+				var call []any
+				for _, arg := range command {
+					call = append(call, arg)
+				}
+				calls = append(calls, call)
 			}
 		}
 	}
@@ -228,35 +201,4 @@ func creates(call []any) bool { return call[5] == "1" }
 func lastSecond(call []any) int64 {
 	n, _ := strconv.ParseInt(call[8].(string), 10, 64)
 	return n
-}
-
-// readCommand reads one command as clients send it: an array of bulk strings.
-func readCommand(in *bufio.Reader) ([]any, error) {
-	number := func(kind byte) (int, error) {
-		line, err := in.ReadString('\n')
-		if err != nil {
-			return 0, err
-		}
-		if line[0] != kind {
-			return 0, fmt.Errorf("%q instead of %q", line, kind)
-		}
-		return strconv.Atoi(strings.TrimSpace(line[1:]))
-	}
-	n, err := number('*')
-	if err != nil {
-		return nil, err
-	}
-	words := make([]any, n)
-	for i := range words {
-		size, err := number('$')
-		if err != nil {
-			return nil, err
-		}
-		text := make([]byte, size+2)
-		if _, err := io.ReadFull(in, text); err != nil {
-			return nil, err
-		}
-		words[i] = string(text[:size])
-	}
-	return words, nil
 }

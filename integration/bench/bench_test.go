@@ -14,7 +14,6 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -169,13 +168,9 @@ func BenchmarkBadNodes(b *testing.B) {
 	for _, callers := range []int{8, 64, 256} {
 		_, healthy := newRedlock(b, set.URLs())
 		urls := set.URLs()
-		hung, err := redlocktest.NewProxy(set.Server(0).Addr())
-		require.NoError(b, err)
-		defer hung.Close()
+		hung := servers.Proxy(b, set.Server(0).Addr())
 		hung.BlackHole(true)
-		refused, err := redlocktest.NewProxy(set.Server(1).Addr())
-		require.NoError(b, err)
-		defer refused.Close()
+		refused := servers.Proxy(b, set.Server(1).Addr())
 		require.NoError(b, refused.Refuse(true))
 		urls[0], urls[1] = "redis://"+hung.Addr(), "redis://"+refused.Addr()
 		_, bad := newRedlock(b, urls)
@@ -201,9 +196,7 @@ func BenchmarkLatency(b *testing.B) {
 	for _, delay := range []time.Duration{0, time.Millisecond, 5 * time.Millisecond} {
 		var urls []string
 		for i := range set.Len() {
-			p, err := redlocktest.NewProxy(set.Server(i).Addr())
-			require.NoError(b, err)
-			defer p.Close()
+			p := servers.Proxy(b, set.Server(i).Addr())
 			p.Delay(delay)
 			urls = append(urls, "redis://"+p.Addr())
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,52 +38,11 @@ func (c contender) relay(b testing.TB) {
 		require.NoError(b, err)
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(b, err)
-		go func() {
-			for {
-				client, err := l.Accept()
-				if err != nil {
-					return
-				}
-				server, err := net.Dial("tcp", settings.Addr)
-				if err != nil {
-					_ = client.Close()
-					continue
-				}
-				go carry(server, client, c.RoundTrip/2)
-				go carry(client, server, c.RoundTrip/2)
-			}
-		}()
+		b.Cleanup(relay.Serve(l, relay.To(func() string { return settings.Addr }), relay.Fixed(c.RoundTrip/2)))
 		addrs = append(addrs, l.Addr().String())
 	}
 	fmt.Println(strings.Join(addrs, " "))
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-}
-
-// carry passes on each piece after a delay, however many are under way, until one end closes.
-func carry(to, from net.Conn, delay time.Duration) {
-	type piece struct {
-		data []byte
-		due  time.Time
-	}
-	pieces := make(chan piece, 1<<14)
-	go func() { // ends when from is closed, at the latest by carry
-		defer close(pieces)
-		buf := make([]byte, 256<<10)
-		for {
-			n, err := from.Read(buf)
-			if err != nil {
-				return
-			}
-			pieces <- piece{bytes.Clone(buf[:n]), time.Now().Add(delay)}
-		}
-	}()
-	for p := range pieces {
-		time.Sleep(time.Until(p.due))
-		if _, err := to.Write(p.data); err != nil {
-			_ = from.Close()
-		}
-	}
-	_ = to.Close()
 }
 
 // BenchmarkDistance shows that the distance is no bottleneck: PINGs as long as our requests, sent without waiting for

@@ -59,12 +59,16 @@ func newClients(b testing.TB, urls []string) []*redis.Client {
 	return cs
 }
 
-func newRedsync(b testing.TB, urls []string, failFast bool, opts ...redsync.Option) locker {
-	var pools []redsyncPool
+func openRedsync(b testing.TB, urls []string) *redsync.Redsync {
+	var pools []redsyncredis.Pool
 	for _, c := range newClients(b, urls) {
 		pools = append(pools, goredis.NewPool(c))
 	}
-	rs := redsync.New(pools...)
+	return redsync.New(pools...)
+}
+
+func newRedsync(b testing.TB, urls []string, failFast bool, opts ...redsync.Option) locker {
+	rs := openRedsync(b, urls)
 	name := "redsync"
 	if failFast {
 		name += " FailFast"
@@ -122,5 +126,3 @@ func newPlain(b testing.TB, urls []string) locker {
 		}, nil
 	}}
 }
-
-type redsyncPool = redsyncredis.Pool

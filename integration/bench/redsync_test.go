@@ -7,18 +7,13 @@ import (
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
-	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/stretchr/testify/require"
 )
 
 // redsyncHeld returns how many cores redsync uses for n locks. 64 goroutines share the work and extend each lock every
 // 3 s.
 func redsyncHeld(b *testing.B, urls []string, n int, watch time.Duration) float64 {
-	var pools []redsyncPool
-	for _, c := range newClients(b, urls) {
-		pools = append(pools, goredis.NewPool(c))
-	}
-	rs := redsync.New(pools...)
+	rs := openRedsync(b, urls)
 	var all []*redsync.Mutex
 	for i := range n {
 		m := rs.NewMutex(fmt.Sprintf("redsync:held-%d", i), redsync.WithExpiry(30*time.Second))

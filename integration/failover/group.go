@@ -1,14 +1,13 @@
 // Package failover starts Redis masters with replicas and Sentinels, and makes them fail over in every way that is
 // known from operation. Meanwhile clients use locks on them: a holder, a rival for the same lock, and others.
-// docs/failover.md says how to run it and how to read its output.
+// docs/verification.md says how to run it and how to read its output.
 package failover
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,21 +45,12 @@ func startGroups(t testing.TB, n int, s Settings, byHand bool, opts ...servers.O
 
 	// 1. Servers.
 	size := 1 + s.Replicas
-	set := servers.Start(t, n*size, append(opts, servers.WithArgs(
-		"--min-replicas-to-write", strconv.Itoa(s.MinReplicas),
-		"--min-replicas-max-lag", strconv.Itoa(int(s.MaxLag/time.Second)),
-		"--repl-diskless-sync-delay", "0",
-	))...)
+	set := servers.Start(t, n*size, append(opts, servers.WithMinReplicas(s.MinReplicas, s.MaxLag))...)
 	groups := make([]*Group, n)
 	for i := range groups {
-		g := &Group{Name: "group-" + string(rune('a'+i)), t: t}
-		for j := range size {
-			g.members = append(g.members, set.Server(i*size+j))
-		}
+		g := &Group{Name: "group-" + string(rune('a'+i)), t: t, members: set.All()[i*size:][:size]}
 		g.endpoint.lead(g.members[0])
-		for _, replica := range g.members[1:] {
-			g.follow(replica, g.members[0])
-		}
+		g.follow(g.members[0])
 		groups[i] = g
 	}
 	for _, g := range groups {
@@ -82,18 +72,14 @@ func startGroups(t testing.TB, n int, s Settings, byHand bool, opts ...servers.O
 // Master returns the server to which the group's endpoint leads.
 func (g *Group) Master() *servers.Server { return g.endpoint.at(time.Now()) }
 
-// follow makes a server the replica of another.
-func (g *Group) follow(replica, master *servers.Server) {
+// follow makes all members replicas of master, but for the given ones.
+func (g *Group) follow(master *servers.Server, except ...*servers.Server) {
 	g.t.Helper()
-	host, port, err := net.SplitHostPort(master.PeerAddr())
-	require.NoError(g.t, err)
-	require.NoError(g.t, replica.Client().ReplicaOf(context.Background(), host, port).Err())
-}
-
-// promote makes a replica a master, as an operator does.
-func (g *Group) promote(replica *servers.Server) {
-	g.t.Helper()
-	require.NoError(g.t, replica.Client().ReplicaOf(context.Background(), "NO", "ONE").Err())
+	for _, m := range g.members {
+		if m != master && !slices.Contains(except, m) {
+			require.NoError(g.t, m.Follow(master))
+		}
+	}
 }
 
 // replicaOf returns a member that is not the given one.
@@ -110,7 +96,7 @@ func (g *Group) replicaOf(master *servers.Server) *servers.Server {
 func (g *Group) awaitWhole() {
 	g.t.Helper()
 	await(g.t, time.Minute, g.Name+" is whole", func() error {
-		info, err := replication(g.Master())
+		info, err := g.Master().Replication()
 		if err != nil {
 			return err
 		}
@@ -135,7 +121,7 @@ func (g *Group) awaitPromotion(old *servers.Server) (promoted *servers.Server) {
 			if m == old {
 				continue
 			}
-			if info, err := replication(m); err == nil && info["role"] == "master" {
+			if info, err := m.Replication(); err == nil && info["role"] == "master" {
 				promoted = m
 				return nil
 			}
@@ -143,18 +129,6 @@ func (g *Group) awaitPromotion(old *servers.Server) (promoted *servers.Server) {
 		return errors.New("all are replicas")
 	})
 	return promoted
-}
-
-// replication returns the section "replication" of a server's INFO.
-func replication(s *servers.Server) (map[string]string, error) {
-	text, err := s.Client().Info(context.Background(), "replication").Result()
-	info := map[string]string{}
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			info[name] = value
-		}
-	}
-	return info, err
 }
 
 // has returns whether the server holds the lock of that name.

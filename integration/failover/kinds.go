@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/stretchr/testify/require"
 )
 
 // Kind is a way to fail over.
@@ -65,7 +66,7 @@ func cutOff(d *drill) {
 	d.old.Rejoin()
 	d.say("%s is connected again", d.old.Addr())
 	if d.g.watch == nil {
-		d.g.follow(d.old, next)
+		require.NoError(d.t, d.old.Follow(next))
 	}
 }
 
@@ -85,7 +86,7 @@ func unreplicated(d *drill) {
 	d.old.Rejoin()
 	d.say("%s is back, empty", d.old.Addr())
 	if d.g.watch == nil {
-		d.g.follow(d.old, next)
+		require.NoError(d.t, d.old.Follow(next))
 	}
 }
 
@@ -115,10 +116,10 @@ func thereAndBack(d *drill) {
 	d.promote(next)
 	time.Sleep(d.Failover * 7 / 10)
 	d.rivals[0].silent.Lock()
-	d.followAll(next)
+	d.g.follow(next)
 	d.g.awaitWhole()
 	d.promote(d.old)
-	d.followAll(d.old)
+	d.g.follow(d.old)
 	d.g.awaitWhole() // it refuses writes before
 	d.rivals[0].silent.Unlock()
 	d.say("back to %s", d.old.Addr())
@@ -183,13 +184,13 @@ func (d *drill) wakeBesideSuccessor() {
 		}
 	}
 	d.old.Rejoin()
-	d.g.follow(d.old, next)
+	require.NoError(d.t, d.old.Follow(next))
 }
 
 // promote makes a replica the master that the group's endpoint leads to.
 func (d *drill) promote(next *servers.Server) {
 	d.t.Helper()
-	d.g.promote(next)
+	require.NoError(d.t, next.Promote())
 	d.g.endpoint.lead(next)
 	d.wasPromoted()
 	d.found = d.promoted
@@ -200,27 +201,13 @@ func (d *drill) replace() {
 	d.t.Helper()
 	next := d.g.replicaOf(d.old)
 	d.promote(next)
-	for _, m := range d.g.members {
-		if m != next && m != d.old {
-			d.g.follow(m, next)
-		}
-	}
+	d.g.follow(next, d.old)
 }
 
 // followLater lets the old master continue for most of the time that it may. Then it makes all others replicas of next.
 func (d *drill) followLater(next *servers.Server) {
 	d.t.Helper()
 	time.Sleep(d.Failover * 7 / 10)
-	d.followAll(next)
+	d.g.follow(next)
 	d.say("%s is told", d.old.Addr())
-}
-
-// followAll makes all others replicas of a master.
-func (d *drill) followAll(master *servers.Server) {
-	d.t.Helper()
-	for _, m := range d.g.members {
-		if m != master {
-			d.g.follow(m, master)
-		}
-	}
 }

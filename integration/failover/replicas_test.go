@@ -11,7 +11,6 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/internal/voters"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -42,9 +41,7 @@ func openWithout(t *testing.T, g *Group, addr string, commands ...string) *redlo
 func TestReplicasDoNotFailAFirstTryLock(t *testing.T) {
 	t.Parallel()
 	g := healthy(t, 2)
-	far, err := redlocktest.NewProxy(g.Master().Addr())
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = far.Close() })
+	far := servers.Proxy(t, g.Master().Addr())
 	far.Delay(50 * time.Millisecond)
 	try := func(where, addr string) {
 		for _, without := range [][]string{{"wait"}, {"wait", "publish"}, {"publish"}, nil} {

@@ -27,10 +27,8 @@ type watch struct {
 func startWatch(t testing.TB, data *servers.Set, opts ...servers.Option) *watch {
 	t.Helper()
 	w := &watch{set: servers.Start(t, 3, append(opts, servers.WithSentinel())...), outside: map[string]string{}}
-	for _, set := range []*servers.Set{data, w.set} {
-		for i := range set.Len() {
-			w.outside[set.Server(i).PeerAddr()] = set.Server(i).Addr()
-		}
+	for _, s := range append(data.All(), w.set.All()...) {
+		w.outside[s.PeerAddr()] = s.Addr()
 	}
 	for i := range w.set.Len() {
 		c := redis.NewSentinelClient(&redis.Options{Addr: w.set.Server(i).Addr()})

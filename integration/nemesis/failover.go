@@ -82,7 +82,7 @@ func replaceMaster(w *World, s Step, node int, f fate) error {
 
 // offset returns how much of the replication stream a server has.
 func offset(s *servers.Server) (int64, error) {
-	info, err := replication(s)
+	info, err := s.Replication()
 	if err != nil {
 		return 0, err
 	}

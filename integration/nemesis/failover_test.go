@@ -32,7 +32,7 @@ func TestAFailoverLosesTheLastWritesAndIsMended(t *testing.T) {
 			}).Run(bg, now(Step{Kind: kind, Nodes: []int{0}})))
 
 			require.EqualValues(t, 1, last.Lossy)
-			info, err := replication(old)
+			info, err := old.Replication()
 			require.NoError(t, err)
 			require.Equal(t, "slave", info["role"])
 			client := redis.NewClient(&redis.Options{Addr: g.Addr()})

@@ -15,7 +15,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/timing"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -61,19 +60,12 @@ func realWorld(t *testing.T, p servers.Provider) World {
 	}
 	aof := servers.Start(t, 3, append(slices.Clone(opts), servers.WithAOF())...)
 	rdb := servers.Start(t, 2, append(slices.Clone(opts), servers.WithRDB())...)
-	for _, set := range []*servers.Set{aof, rdb} {
-		for i := range set.Len() {
-			w.Servers = append(w.Servers, set.Server(i))
-		}
-	}
+	w.Servers = append(aof.All(), rdb.All()...)
 	w.Keeps = []Keeps{AOF, AOF, AOF, Snapshot, Snapshot}
 	for range 2 {
 		var links []Link
 		for _, s := range w.Servers {
-			proxy, err := redlocktest.NewProxy(s.Addr())
-			require.NoError(t, err)
-			t.Cleanup(func() { _ = proxy.Close() })
-			links = append(links, Link{proxy})
+			links = append(links, Link{servers.Proxy(t, s.Addr())})
 		}
 		w.Links = append(w.Links, links)
 		s := &sleeper{}

@@ -13,9 +13,7 @@ import (
 
 // replicate makes b a replica of a, and returns once b has all of a's data.
 func replicate(t *testing.T, a, b *Server) {
-	host, port, err := net.SplitHostPort(a.PeerAddr())
-	require.NoError(t, err)
-	require.NoError(t, b.Client().ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, b.Follow(a))
 	awaitKey(t, a, b, "replicated")
 }
 

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -74,6 +75,9 @@ func (s *Set) Len() int { return len(s.servers) }
 // Server returns the server with index i, from 0.
 func (s *Set) Server(i int) *Server { return s.servers[i] }
 
+// All returns the servers.
+func (s *Set) All() []*Server { return slices.Clone(s.servers) }
+
 // URLs returns each server's [Server.URL].
 func (s *Set) URLs() []string {
 	urls := make([]string, len(s.servers))
@@ -92,8 +96,9 @@ func (s *Set) Clients() []*redis.Client {
 	return clients
 }
 
-// Server is one Redis server. Its address stays the same whatever is done to it. A method that cannot do its work fails
-// the test and ends the calling goroutine. Several goroutines may call the methods; faults are done one at a time.
+// Server is one Redis server. Its address stays the same whatever is done to it. A method that cannot do its work, and
+// returns no error, fails the test and ends the calling goroutine. Several goroutines may call the methods;
+// faults are done one at a time.
 type Server struct {
 	// Set by newServer, then read-only.
 	t      testing.TB

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/stretchr/testify/require"
-
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/stretchr/testify/require"
 )
 
 // onEvery runs a claim about n servers on every available kind of server that supports the options.

@@ -1,6 +1,6 @@
 // Command soak tests whether the library keeps its promises while things break. Several client processes contend for a
 // few resources on five real Redis nodes, while a nemesis breaks servers, networks and the clients themselves. Every
-// process records its history, and soak checks the histories afterwards. docs/soak.md says how to run it and what it
+// process records its history, and soak checks the histories afterwards. docs/verification.md says how to run it and what it
 // checks.
 //
 //	go run ./soak -duration 2m -seed 1 -provider processes -lock redlock -out DIR
