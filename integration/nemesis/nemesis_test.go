@@ -383,3 +383,8 @@ func TestFaultsOfAMomentAreFelt(t *testing.T) {
 		require.NoError(t, script.Load(bg, client).Err(), name)
 	}
 }
+
+func TestOnlyAFailureBecomesAnError(t *testing.T) {
+	require.Equal(t, Failure("no server"), Attempt(func() error { panic(Failure("no server")) }))
+	require.PanicsWithValue(t, "a bug", func() { _ = Attempt(func() error { panic("a bug") }) })
+}

@@ -15,14 +15,14 @@ const commandTimeout = 5 * time.Second
 
 // inflict causes a step's fault. If a server's method fails by ending the test, inflict returns that as an error.
 func inflict(w *World, s Step) (heal func() error, err error) {
-	err = attempt(func() error {
+	err = Attempt(func() error {
 		heal, err = find(s.Kind).inflict(w, s)
 		return err
 	})
 	undo := heal
 	return func() (err error) {
 		if undo != nil {
-			err = attempt(undo)
+			err = Attempt(undo)
 		}
 		return errors.Join(err, regroup(w, s))
 	}, err
@@ -38,11 +38,15 @@ func regroup(w *World, s Step) error {
 	})
 }
 
-// attempt returns the error with which f panics. So a testing.TB outside a test can report a failure, see [Failure].
-func attempt(f func() error) (err error) {
+// Attempt calls f, and returns a [Failure] as an error. Any other panic is a bug, and goes on.
+func Attempt(f func() error) (err error) {
 	defer func() {
-		if failure, ok := recover().(Failure); ok {
-			err = failure
+		switch p := recover().(type) {
+		case nil:
+		case Failure:
+			err = p
+		default:
+			panic(p)
 		}
 	}()
 	return f()
@@ -62,7 +66,7 @@ func nodes(w *World, s Step, f func(s *servers.Server) error) error {
 func eachNode(s Step, f func(i int) error) error {
 	errs := make(chan error, len(s.Nodes))
 	for _, i := range s.Nodes {
-		go func() { errs <- attempt(func() error { return f(i) }) }()
+		go func() { errs <- Attempt(func() error { return f(i) }) }()
 	}
 	var all error
 	for range s.Nodes {

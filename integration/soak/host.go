@@ -54,22 +54,11 @@ func (h *host) TempDir() string {
 func (h *host) end() error {
 	var errs []error
 	for _, f := range slices.Backward(h.cleanups) {
-		errs = append(errs, attempt(f)) // the others run even if one fails
+		errs = append(errs, nemesis.Attempt(func() error { f(); return nil })) // the others run even if one fails
 	}
 	h.cleanups = nil
 	for _, text := range h.failed {
 		errs = append(errs, errors.New(text))
 	}
 	return errors.Join(errs...)
-}
-
-// attempt turns a failure of the host into an error.
-func attempt(f func()) (err error) {
-	defer func() {
-		if failure, ok := recover().(nemesis.Failure); ok {
-			err = failure
-		}
-	}()
-	f()
-	return nil
 }

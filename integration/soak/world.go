@@ -31,10 +31,15 @@ type world struct {
 // file, two their last snapshot. The last three are replicated.
 func build(h *host, o options, history *redlocktest.History) (*world, error) {
 	w := &world{host: h, looks: map[*servers.Server]*redis.Client{}}
-	err := attempt(func() { w.start(h, o) })
-	if err != nil {
-		return w, err
-	}
+	return w, nemesis.Attempt(func() error {
+		w.start(h, o)
+		w.connect(h, o, history)
+		return nil
+	})
+}
+
+// connect makes the members, each with a proxy for each node.
+func (w *world) connect(h *host, o options, history *redlocktest.History) {
 	for i := range o.clients {
 		a := assignment{
 			Name: clientName(i), Lock: o.lock, Store: w.store.Addr(), Seed: o.seed + uint64(i), TTL: o.ttl, NodeTimeout: o.nodeTimeout,
@@ -45,11 +50,7 @@ func build(h *host, o options, history *redlocktest.History) (*world, error) {
 		}
 		var links []nemesis.Link
 		for node := range nodeCount {
-			p, err := redlocktest.NewProxy(w.nemesis.Addr(node))
-			if err != nil {
-				return w, err
-			}
-			h.Cleanup(func() { _ = p.Close() })
+			p := servers.Proxy(h, w.nemesis.Addr(node))
 			links = append(links, nemesis.Link{Proxy: p})
 			a.Nodes = append(a.Nodes, "redis://"+p.Addr())
 		}
@@ -59,7 +60,6 @@ func build(h *host, o options, history *redlocktest.History) (*world, error) {
 		w.nemesis.Links = append(w.nemesis.Links, links)
 		w.nemesis.Clients = append(w.nemesis.Clients, m)
 	}
-	return w, nil
 }
 
 func (w *world) start(h *host, o options) {
