@@ -7,22 +7,22 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/site"
-	"github.com/redlock/redlock/internal/token"
 )
 
 // settings are the options of one lock.
 type settings struct {
-	ttl         time.Duration
-	validity    time.Duration // ttl less the drift allowance
+	terms
+	policy
+}
+
+// policy is the part of the settings that does not decide when a lock ends.
+type policy struct {
+	kind        lockKind
+	nested      bool // the call shares a lock that its ctx already holds
+	fair        bool // served in the order in which calls came, over all processes
 	nodeTimeout time.Duration
-	maxHold     time.Duration // 0: no limit
 	minHold     time.Duration // others are kept out for so long, however early Unlock comes
-	lease       bool          // the ttl is a fixed lease: no renewals
-	nested      bool          // the call shares a lock that its ctx already holds
-	fair        bool          // served in the order in which calls came, over all processes
-	reads       bool          // others may read at the same time
 	label       string
 }
 
@@ -30,18 +30,18 @@ type settings struct {
 type request struct {
 	settings
 	resources, keys []string
-	place           protocol.Place // its place in the queues, see internal/waiting; empty: it does not wait
-	queued          bool           // nodes may know the place: the last round was denied
-	since           time.Duration  // when the call began
-	from            string         // the token that the keys must hold; empty: they must be free
-	handsOver       bool           // see acquisition
-	keepUntil       time.Duration  // the limit of a handoff; monotonic since the epoch
-	attempt         int            // number of the round that comes next, or that was won, from 1
-	holder          *Holder        // who was in the way in the last round; nil if nobody is known
-	at              site.Line      // the line of code that called; 0: unknown
+	ticket          ticket
+	predecessor     string        // Handoff, Adopt: the token that the keys must hold; empty: they must be free
+	keepUntil       time.Duration // Handoff: its limit; monotonic since the epoch
+
+	// For events and errors.
+	since   time.Duration // when the call began
+	attempt int           // number of the round that comes next, or that was won, from 1
+	holder  *Holder       // who was in the way in the last round; nil if nobody is known
+	at      site.Line     // the line of code that called; 0: unknown
 }
 
-// acquisition is one token, what each node said about it, and until when that proves ownership.
+// acquisition is the life of one lease in this process.
 //
 //	asking --(K grants, time left)--> held --(not kept any longer, deadline)----------------------> dead
 //	   |                                \--(revoked, taken)--> draining --(last Unlock, deadline)--> dead
@@ -50,36 +50,23 @@ type request struct {
 // It is kept while a handle uses it, and until its minimum hold is over. While it drains it is lost, but its work may still run: nothing
 // is sent, and its keys stay. Once it is dead, releases are all that is sent for its token.
 type acquisition struct {
-	settings
-	resources []string // set by newAcquisition, then read-only, like the others of this group
+	lease
+
+	policy    // set by newAcquisition, then read-only, like the others of this group
+	resources []string
 	keys      []string
-	token     string
-	stripes   []string // the counters of the resources
-	handsOver bool     // it has no handle: the keys are kept until another process adopts them
+	stripes   []string // the fence counters of the resources
 
-	fence     uint64 // the proposal, 0 for none; set to what K nodes carry before the lock is held, then read-only
-	fenceText string // the same, as nodes store it
-
-	mu              sync.Mutex // guards the fields below
-	phase           phase
-	began           clock.Instant // read before the first request left; the earliest moment at which a node may count from
-	confirmedAt     clock.Instant // the deadline is validity later
-	refilledAt      time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
-	grants          []grant
-	notRenewedBy    []*NodeError   // nodes that did not confirm the last renewal, if it failed
-	err             error          // why it is not held
-	users           *user          // its handles: more than one if calls are nested
-	keepUntil       time.Duration  // it is held until then, even without users; monotonic since the epoch
-	from            string         // the token from which it takes the keys; a round that fails gives them back. Empty once it is held
-	unlocker        *user          // the handle whose Unlock released it; nil if it ended in another way
-	unlocked        chan struct{}  // closed when that release is decided
-	seenLoss        *LostError     // what answers have shown, even if nobody waited for them
-	released        bool           // K nodes are known to be free of the token
-	owned           bool           // it was held, and the queues do not know yet that it ended
-	place           protocol.Place // its call's place in the queues, until they know that it ended; empty if it did not wait
-	queued          bool           // some nodes know that place, because they denied an acquire of its call
-	allAnswered     bool           // every node has answered the acquire
-	reportedMissing int            // how many nodes did not hold it, as last reported
+	mu          sync.Mutex // guards the fields below, and the lease
+	phase       phase
+	err         error         // why it is not held
+	seenLoss    *LostError    // what answers have shown, even if nobody waited for them
+	users       *user         // its handles: more than one if calls are nested
+	keepUntil   time.Duration // it is held until then, even without users; monotonic since the epoch
+	predecessor string        // the token from which it takes the keys; empty once it is held
+	ticket      ticket
+	release     releaseState
+	coverage    coverage
 
 	watch watch // the watchdog's
 }
@@ -94,12 +81,14 @@ const (
 )
 
 func newAcquisition(r *request, value string, nodes int) *acquisition {
-	if r.reads {
-		value = token.Reader + value
+	return &acquisition{
+		lease:  lease{terms: r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
+		policy: r.policy, resources: r.resources, keys: r.keys, stripes: fence.StripesOf(r.resources),
+		ticket: r.ticket, predecessor: r.predecessor, keepUntil: r.keepUntil,
 	}
-	return &acquisition{settings: r.settings, resources: r.resources, keys: r.keys, token: value, stripes: fence.StripesOf(r.resources),
-		place: r.place, queued: r.queued, from: r.from, handsOver: r.handsOver, keepUntil: r.keepUntil, grants: make([]grant, nodes)}
 }
+
+func (a *acquisition) settings() settings { return settings{a.terms, a.policy} }
 
 // holder returns the Holder that other calls of this process see in their errors.
 func (a *acquisition) holder(now clock.Instant, resource string) *Holder {

@@ -39,7 +39,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		return nil, ErrClosed
 	}
 	defer p.calls.Done()
-	req := request{settings: t, resources: resources, keys: p.keysOf(resources), from: token, since: q.clock.Mono(), attempt: 1}
+	req := request{settings: t, resources: resources, keys: p.keysOf(resources), predecessor: token, since: q.clock.Mono(), attempt: 1}
 	defer func() { q.reportGaveUp(ctx, &req, err) }()
 	for {
 		began := q.clock.Mono()
@@ -102,6 +102,6 @@ func (e *QuorumError) judgeAdoption(r *round) {
 			unsure++
 		}
 	}
-	spare := len(r.votes) - r.need
+	spare := len(r.votes) - r.tally.need
 	e.spent, e.contested = gone+unsure > spare, gone <= spare && open+unsure > 0
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// How long a lock may be believed in:
+// The validity of a lock:
 //
 //	start                          now                        deadline          start + TTL
 //	  |------- elapsed -------------|------- remaining ----------|--- allowance ---|
@@ -54,22 +54,22 @@ func wholeMillis(d time.Duration) time.Duration {
 	return time.Duration(millis(d)) * time.Millisecond
 }
 
-// remaining returns for how long the acquisition still proves ownership. Zero or less means that it does not. a.mu must be held.
-func (a *acquisition) remaining(now clock.Instant) time.Duration {
-	left := remaining(a.validity, a.confirmedAt, now)
-	if a.maxHold > 0 {
-		left = min(left, remaining(a.maxHold, a.began, now))
+// remaining returns for how long the lease still proves ownership. Zero or less means that it does not.
+func (l *lease) remaining(now clock.Instant) time.Duration {
+	left := remaining(l.validity, l.confirmedAt, now)
+	if l.maxHold > 0 {
+		left = min(left, remaining(l.maxHold, l.began, now))
 	}
 	return left
 }
 
 // moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
-// The deadline moves only forward, and not at all once it has passed. now is called only if there is something to move. a.mu must be held.
-func (a *acquisition) moveDeadline(majority int, now func() clock.Instant) {
+// The deadline moves only forward, and not at all once it has passed. now is called only if there is something to move.
+func (l *lease) moveDeadline(majority int, now func() clock.Instant) {
 	var buf [16]clock.Instant
 	confirmed := buf[:0]
-	for _, s := range a.grants {
-		if s.confirms {
+	for _, s := range l.grants {
+		if s.keys == keysConfirmed {
 			confirmed = append(confirmed, s.confirmedAt)
 		}
 	}
@@ -77,8 +77,8 @@ func (a *acquisition) moveDeadline(majority int, now func() clock.Instant) {
 		return
 	}
 	slices.SortFunc(confirmed, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
-	if at := confirmed[majority-1]; at.Mono > a.confirmedAt.Mono && a.remaining(now()) > 0 {
-		a.confirmedAt = at
+	if at := confirmed[majority-1]; at.Mono > l.confirmedAt.Mono && l.remaining(now()) > 0 {
+		l.confirmedAt = at
 	}
 }
 
@@ -88,8 +88,8 @@ func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	switch {
 	case byMaxHold:
 		return a.lostError(LossMaxHold, nil, c)
-	case a.lease:
+	case a.fixed:
 		return a.lostError(LossLease, nil, c)
 	}
-	return a.lostError(LossSilence, a.notRenewedBy, c)
+	return a.lostError(LossSilence, a.coverage.notRenewedBy, c)
 }

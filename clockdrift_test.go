@@ -76,11 +76,10 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 	f.Add([]byte{63, 0, 63, 0, 1, 1, 1, 2, 1, 3, 1, 4}) // past the deadline, then all confirm
 	f.Fuzz(func(t *testing.T, script []byte) {
 		const n, majority = 5, 3
-		a := newAcquisition(&request{settings: settings{ttl: 100, validity: 99}, resources: []string{"a"}, keys: []string{"a"}}, "token", n)
-		a.phase = held
+		a := lease{terms: terms{ttl: 100, validity: 99}, grants: make([]grant, n)}
 		now := time.Duration(0)
 		for i := range majority {
-			a.note(i, protocol.Answer{Kind: protocol.Granted}, clock.Instant{}, false)
+			a.grants[i].note(protocol.Granted, clock.Instant{}, 1)
 		}
 		for i := 0; i+1 < len(script); i += 2 {
 			now += time.Duration(script[i] % 64)
@@ -88,7 +87,7 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 			kind := []protocol.Kind{protocol.Granted, protocol.Granted, protocol.NoAnswer, protocol.Refilled, protocol.Denied, protocol.TooLate}[script[i+1]/8%6]
 			before := a.confirmedAt.Mono
 			over := a.remaining(clock.Instant{Mono: now, Boot: now}) <= 0
-			a.note(int(script[i+1])%n, protocol.Answer{Kind: kind}, clock.Instant{Mono: max(0, at), Boot: max(0, at)}, false)
+			a.grants[int(script[i+1])%n].note(kind, clock.Instant{Mono: max(0, at), Boot: max(0, at)}, 1)
 			a.moveDeadline(majority, func() clock.Instant { return clock.Instant{Mono: now, Boot: now} })
 			require.GreaterOrEqual(t, a.confirmedAt.Mono, before)
 			if over {
@@ -96,7 +95,7 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 			}
 			newer := 0
 			for _, s := range a.grants {
-				if s.confirms && s.confirmedAt.Mono >= a.confirmedAt.Mono {
+				if s.keys == keysConfirmed && s.confirmedAt.Mono >= a.confirmedAt.Mono {
 					newer++
 				}
 			}

@@ -135,7 +135,7 @@ func (q *quorum) endLocks(enough <-chan struct{}) {
 		a.mu.Lock()
 		ended := a.end(ErrUnlocked)
 		a.mu.Unlock()
-		if ended && !a.handsOver {
+		if ended && a.kind != inTransit {
 			q.reportReleased(e.ev)
 		}
 	}
@@ -161,7 +161,7 @@ func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 		r = q.newRenewal(a, min(holdLeft, a.ttl))
 		r.done = make(chan struct{})
 		r.enqueue(nil)
-	case wasHeld && holdLeft > valid && !a.lease:
+	case wasHeld && holdLeft > valid && !a.fixed:
 		q.newRenewal(a, a.ttl).enqueue(nil) // never less than a TTL under running work
 	}
 	return r, released

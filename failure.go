@@ -12,11 +12,8 @@ import (
 
 // failure returns why the round was not won, node by node. a.mu must be held.
 func (r *round) failure() *QuorumError {
-	o := r.Op.Family()
-	if r.raising {
-		o = protocol.Acquire
-	}
-	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources), Need: r.need, Granted: r.granted, verdict: ErrNoQuorum}
+	o := roundKinds[r.kind].partOf
+	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources), Need: r.tally.need, Granted: r.tally.granted, verdict: ErrNoQuorum}
 	switch {
 	case o == protocol.Renew:
 		e.verdict = ErrNotExtended
@@ -34,7 +31,7 @@ func (r *round) failure() *QuorumError {
 			queued++
 		}
 	}
-	if r.Op.Acquires() && !r.begun && queued >= r.need {
+	if r.Op.Acquires() && !r.begun && queued >= r.tally.need {
 		e.verdict = errQueued
 	}
 	for i, b := range r.votes {
@@ -74,7 +71,7 @@ func (r *round) nextExpiry() time.Duration {
 		}
 	}
 	slices.Sort(left)
-	missing := r.need - (len(r.votes) - r.denied)
+	missing := r.tally.need - (len(r.votes) - r.tally.denied)
 	if missing < 1 || missing > len(left) {
 		return 0
 	}

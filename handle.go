@@ -93,7 +93,7 @@ func (q *quorum) releaseUnkept(a *acquisition) bool {
 	if ended {
 		q.startRelease(a, nil)
 	}
-	if wasHeld && !a.handsOver {
+	if wasHeld && a.kind != inTransit {
 		q.reportReleased(ev)
 	}
 	return true

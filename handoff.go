@@ -32,7 +32,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 		return "", errNilContext
 	case limit <= 0 || limit > longest:
 		return "", usageError("Handoff(%v): say for how long the other process may take the lock, at most a year", limit)
-	case a.reads:
+	case a.kind == shared:
 		return "", usageError("a read lock cannot be handed over: the other process can read by itself")
 	case q.voters.Guard == 0:
 		return "", errUnguardedHandoff
@@ -58,7 +58,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 		return "", l.err
 	}
 	now := q.clock.Now()
-	if a.lease {
+	if a.fixed {
 		limit = min(limit, a.remaining(now))
 	}
 	if a.maxHold > 0 {
@@ -69,9 +69,9 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	a.mu.Unlock()
 
 	// 3. Give the keys a new token: requests that are still under way, with the old one, can do nothing to it.
-	t := a.settings
-	t.lease, t.maxHold, t.minHold = false, 0, 0
-	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, from: a.token, handsOver: true, keepUntil: now.Mono + limit})
+	t := a.settings()
+	t.kind, t.fixed, t.maxHold, t.minHold = inTransit, false, 0, 0
+	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, predecessor: a.token, keepUntil: now.Mono + limit})
 	q.startRelease(a, nil)
 	if failed, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
 		return "", l.lostInHandoff(failed)
@@ -98,9 +98,9 @@ func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
 		}
 		r := q.newRenewal(a, a.ttl)
 		if r.done = make(chan struct{}); i > 0 {
-			r.need = len(q.nodes)
+			r.tally.need = len(q.nodes)
 		}
-		if a.lease {
+		if a.fixed {
 			r.countsFrom = &confirmed
 		}
 		r.ask(nil)

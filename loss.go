@@ -2,37 +2,13 @@ package redlock
 
 import "github.com/redlock/redlock/internal/protocol"
 
-// lossTally counts what the answers to one round say against a lock.
-type lossTally struct {
-	lacking int // nodes that vote, and did not have the token before the deadline
-	revoked int // those of them that had an operator's mark in its place
-}
-
-// isLost returns whether no majority of n nodes can have had the token.
-func (t lossTally) isLost(n int) bool { return n-t.lacking < majorityOf(n) }
-
-// isSettled returns whether a release need not wait for the answers that are pending: they cannot show a loss that is not known yet. So a
-// majority that had the token settles it. A node that a renewal has just refilled is not part of that majority: the other answers to that
-// renewal may still show a loss.
-func (t lossTally) isSettled(n, pending, refilled int) bool {
-	return pending == 0 || t.isLost(n) || n-t.lacking-pending-refilled >= majorityOf(n)
-}
-
-// reason returns LossRevoked only if the marks, and the nodes that still hold the lock, leave a rival fewer than need of n nodes.
-func (t lossTally) reason(n, need, holding int) LossReason {
-	if t.revoked > 0 && n-t.revoked-holding < need {
-		return LossRevoked
-	}
-	return LossTaken
-}
-
 // lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
 func (r *round) lossReason() LossReason {
-	holding := r.granted
-	if r.Op.Releases() { // it is granted with or without the token
+	holding := r.tally.granted
+	if r.kind == unlocking { // it is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
-	return r.tally.reason(len(r.votes), r.q.need, holding)
+	return r.tally.lossReason(holding)
 }
 
 // weigh adds node i's answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
@@ -41,10 +17,10 @@ func (r *round) weigh(i int, v protocol.Answer) {
 	if v.Kind == protocol.Refilled {
 		a.refilledAt = max(a.refilledAt, r.start.Mono)
 	}
-	if s := &a.grants[i]; r.Op == protocol.Unlock && s.holds && !s.confirms && a.confirmedAt.Mono < a.refilledAt {
+	if s := &a.grants[i]; r.kind == unlocking && s.keys == keysRefilled && a.confirmedAt.Mono < a.refilledAt {
 		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
 	}
-	lacks := v.Absent || r.Op.Renews() && !r.raising && !a.handsOver && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
+	lacks := v.Absent || r.kind == renewing && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
 	if !lacks || a.remaining(r.q.clock.Now()) <= 0 {
 		return
 	}
@@ -52,14 +28,14 @@ func (r *round) weigh(i int, v protocol.Answer) {
 	if v.Revoked {
 		r.tally.revoked++
 	}
-	if r.Op.Renews() {
+	if r.kind == renewing {
 		r.noteLoss()
 	}
 }
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.
 func (r *round) noteLoss() {
-	if a := r.acq; a.seenLoss == nil && r.tally.isLost(len(r.votes)) {
+	if a := r.acq; a.seenLoss == nil && r.tally.isLost() {
 		a.seenLoss = a.lostError(r.lossReason(), nil, r.q.clock)
 		for u := a.users; u != nil; u = u.next {
 			u.loss = a.seenLoss
@@ -69,7 +45,7 @@ func (r *round) noteLoss() {
 
 // unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that finishRenewal will not end the lock.
 func (r *round) unclaimedLoss() *LostError {
-	if !r.Op.Renews() || !r.tally.isLost(len(r.votes)) || r.verdict == undecided || r.verdict == refused && r.need == r.q.majority {
+	if r.kind != renewing || !r.tally.isLost() || r.verdict == undecided || r.verdict == refused && r.tally.need == r.q.majority {
 		return nil
 	}
 	return r.acq.seenLoss
@@ -85,18 +61,18 @@ func (r *round) beginJudging() {
 }
 
 // judge returns whether the release of Unlock has enough answers to tell a loss. If there was one, the handle learns of it.
-func (r *round) judge(pending int) bool {
+func (r *round) judge() bool {
 	a, refilled := r.acq, 0
 	for i := range a.grants {
-		if s := &a.grants[i]; s.holds && !s.confirms && r.votes[i].cast {
+		if s := &a.grants[i]; s.keys == keysRefilled && r.votes[i].cast {
 			refilled++
 		}
 	}
 	if r.noteLoss(); a.seenLoss != nil {
-		a.unlocker.loss = a.seenLoss
+		a.release.by.loss = a.seenLoss
 		return true
 	}
-	return r.tally.isSettled(len(r.votes), pending, refilled)
+	return r.tally.isSettled(refilled)
 }
 
 // lose ends a held lock because it can no longer prove ownership. Before its deadline, its handles keep the keys that are left.
@@ -122,7 +98,7 @@ func (q *quorum) lose(a *acquisition, why *LostError) {
 	if ended {
 		q.startRelease(a, nil)
 	}
-	if a.handsOver {
+	if a.kind == inTransit {
 		return
 	}
 	count.Add(1)

@@ -64,7 +64,7 @@ type lockOptions struct {
 	label              string
 	labelled           bool
 	fair, nested       bool
-	reads              bool // set by RLock
+	kind               lockKind // set by RLock
 	err                error
 }
 
@@ -351,8 +351,10 @@ func (o *poolOptions) settings(opts []LockOption) (settings, retry, error) {
 		return settings{}, retry{}, errLeaseAndMaxHold
 	}
 
-	t := settings{ttl: l.life(), lease: l.lease > 0, maxHold: l.maxHold, minHold: l.minHold, fair: l.fair, nested: l.nested, reads: l.reads}
-	t.ttl = wholeMillis(t.ttl)
+	t := settings{
+		terms{ttl: wholeMillis(l.life()), fixed: l.lease > 0, maxHold: l.maxHold},
+		policy{kind: l.kind, minHold: l.minHold, fair: l.fair, nested: l.nested},
+	}
 	if o.guard > 0 && t.ttl > o.guard {
 		return settings{}, retry{}, usageError("a TTL of %v is more than the restart guard of %v: a node that forgot such a lock would vote again "+
 			"while it is held. A shorter TTL does, for a lock is renewed while it is held; or set WithRestartGuard(%v), which all clients of the "+
@@ -363,7 +365,7 @@ func (o *poolOptions) settings(opts []LockOption) (settings, retry, error) {
 			t.ttl, o.drift.Allowance(t.ttl), smallestTTL(o.drift))
 	}
 	limit := t.maxHold
-	if t.lease {
+	if t.fixed {
 		limit = t.validity
 	}
 	if limit > 0 && t.minHold > limit {
@@ -400,14 +402,14 @@ func (o *lockOptions) override(call *lockOptions) {
 	if call.retryMax > 0 {
 		o.retryMin, o.retryMax = call.retryMin, call.retryMax
 	}
-	o.fair, o.nested, o.reads = o.fair || call.fair, o.nested || call.nested, call.reads
+	o.fair, o.nested, o.kind = o.fair || call.fair, o.nested || call.nested, call.kind
 	o.minHold = cmp.Or(call.minHold, o.minHold)
 	if call.labelled {
 		o.label, o.labelled = call.label, true
 	}
 }
 
-var forReading = lockOption(func(o *lockOptions) { o.reads = true })
+var forReading = lockOption(func(o *lockOptions) { o.kind = shared })
 
 // defaultLabel is host:pid, cut to the length of a label.
 var defaultLabel = func() string {

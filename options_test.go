@@ -45,25 +45,26 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
-	require.Equal(t, settings{ttl: time.Minute, validity: 59398 * time.Millisecond, nodeTimeout: 250 * time.Millisecond, lease: true, label: "pool"}, d)
+	require.Equal(t, terms{ttl: time.Minute, validity: 59398 * time.Millisecond, fixed: true}, d.terms)
+	require.Equal(t, policy{nodeTimeout: 250 * time.Millisecond, label: "pool"}, d.policy)
 	require.Equal(t, retry{1, 2}, pause)
 
 	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
 	require.NoError(t, err)
-	require.False(t, d.lease, "a TTL asks for renewals")
+	require.False(t, d.fixed, "a TTL asks for renewals")
 	require.Equal(t, 100*time.Millisecond, d.nodeTimeout, "a quarter of the TTL")
 	require.Equal(t, "call", d.label)
 
 	d, _, err = o.settings([]LockOption{WithMaxHold(time.Hour)})
 	require.NoError(t, err)
-	require.False(t, d.lease)
+	require.False(t, d.fixed)
 	require.Equal(t, time.Hour, d.maxHold)
 
 	o, err = newPoolOptions([]Option{WithMaxHold(time.Hour)})
 	require.NoError(t, err)
 	d, _, err = o.settings([]LockOption{WithLease(time.Second)})
 	require.NoError(t, err)
-	require.True(t, d.lease)
+	require.True(t, d.fixed)
 	require.Zero(t, d.maxHold)
 }
 

@@ -106,7 +106,7 @@ func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum,
 			note: "our own clock was wrong: no new lock for another " + voters.Readable(bar).String()}
 	}
-	if q.isQuarantined(req.from) {
+	if q.isQuarantined(req.predecessor) {
 		err := &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources), Need: q.need, verdict: ErrNoQuorum}
 		q.explainConflict(err)
 		return nil, err
@@ -118,14 +118,12 @@ func (q *quorum) newAcquire(req *request) *round {
 	now := q.clock.Mono()
 	q.lastUse.Store(int64(now))
 	a := newAcquisition(req, token.New(q.fences.Time(now), req.label), len(q.nodes))
-	r := q.newRound(protocol.Acquire, a, req.ttl, q.need)
-	if r.Place, r.From = req.place, req.from; r.From != "" {
-		r.Op, r.need = protocol.Adopt, q.majority // as for a renewal: the lock is there already
+	kind := lockKinds[a.kind].acquire
+	if kind == acquiring && a.predecessor != "" {
+		kind = adopting
 	}
-	if a.handsOver {
-		r.Op = protocol.Handoff
-		r.limitExpiry()
-	}
+	r := q.newRound(kind, a, a.ttl)
+	r.Place, r.From = a.ticket.place, a.predecessor
 	r.done = make(chan struct{})
 	return r
 }
@@ -134,7 +132,7 @@ func (q *quorum) newAcquire(req *request) *round {
 func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, error) {
 	// 1. Wait for enough answers.
 	a, stop := r.acq, q.stopping
-	if a.handsOver {
+	if a.kind == inTransit {
 		stop = q.closing
 	}
 	why := r.await(ctx, stop)
@@ -149,8 +147,8 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	a.mu.Lock()
 	now := q.clock.Now()
 	left := a.remaining(now)
-	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.from) {
-		a.phase, a.owned, a.from = held, !a.handsOver, ""
+	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.predecessor) {
+		a.phase, a.ticket.served, a.predecessor = held, a.kind != inTransit, ""
 		a.mu.Unlock()
 		return a, nil
 	}
@@ -177,12 +175,7 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 
 // newRenewal makes a renewal round for all nodes.
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
-	r := q.newRound(protocol.Renew, a, ttl, q.majority)
-	if a.handsOver {
-		r.Op = protocol.Prolong // a key that is missing was adopted, and released
-		r.limitExpiry()
-	}
-	return r
+	return q.newRound(lockKinds[a.kind].renew, a, ttl)
 }
 
 // topUp gives a lock with a fixed lease, for the rest of that lease, to nodes that do not hold it.
@@ -193,13 +186,13 @@ func (q *quorum) topUp(a *acquisition) {
 	left := a.ttl - clock.Elapsed(began, start)
 	free := make([]bool, len(a.grants))
 	for i, s := range a.grants {
-		free[i] = !s.holds
+		free[i] = !s.holds()
 	}
 	a.mu.Unlock()
 	if left <= 0 {
 		return
 	}
-	r := q.newRound(protocol.Acquire, a, left, q.need)
+	r := q.newRound(toppingUp, a, left)
 	r.countsFrom, r.Place = &began, protocol.HeldPlace
 	r.ask(func(i int) bool { return free[i] })
 }
@@ -214,18 +207,18 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		err = a.err
 		a.mu.Unlock()
 		return false, err
-	case a.handsOver: // no alarm if too few nodes have it: it was adopted, or will be. Its deadline ends it
+	case a.kind == inTransit: // no alarm if too few nodes have it: it was adopted, or will be. Its deadline ends it
 		a.mu.Unlock()
 		if r.verdict == unknown {
 			err = ErrHandedOver // ask again soon
 		}
 		return true, err
 	case r.verdict == won:
-		a.notRenewedBy = nil
+		a.coverage.notRenewedBy = nil
 		ev := q.newEvent(evRenewed, a)
 		a.mu.Unlock()
 		q.counters.renewed.Add(1)
-		ev.Lateness, ev.Need = r.lateness, r.need
+		ev.Lateness, ev.Need = r.lateness, r.tally.need
 		q.events.emit(evRenewed, ev)
 		return true, nil
 	}
@@ -237,11 +230,11 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		}
 		return true, (*unconfirmed)(failure.withContext(r.gaveUp))
 	}
-	a.notRenewedBy = failure.Nodes
+	a.coverage.notRenewedBy = failure.Nodes
 	ev := q.newEvent(evRenewalFailed, a)
 	a.mu.Unlock()
 	q.counters.renewalsFailed.Add(1)
-	ev.Granted, ev.Need, ev.Lateness, ev.Err = r.granted, r.need, r.lateness, (*unconfirmed)(failure)
+	ev.Granted, ev.Need, ev.Lateness, ev.Err = r.tally.granted, r.tally.need, r.lateness, (*unconfirmed)(failure)
 	q.events.emit(evRenewalFailed, ev)
 	if r.verdict == refused {
 		a.mu.Lock()
@@ -257,6 +250,8 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 	return true, (*unconfirmed)(failure)
 }
 
-// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. One that takes the keys from another
-// token makes no new lock.
-func (q *quorum) isQuarantined(from string) bool { return from == "" && q.voters.Quarantine() > 0 }
+// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. One with a predecessor makes no
+// new lock.
+func (q *quorum) isQuarantined(predecessor string) bool {
+	return predecessor == "" && q.voters.Quarantine() > 0
+}

@@ -248,7 +248,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return nil, err
 	}
 	l := p.newHandle(ctx, a, &caller.request)
-	if t.reads {
+	if t.kind == shared {
 		caller.Won(a) // not before: others share a lock that has a handle
 	}
 	return l, nil
@@ -257,7 +257,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 func (p *Pool) keysOf(resources []string) []string {
 	keys := make([]string, len(resources))
 	for i, r := range resources {
-		keys[i] = p.opts.prefix + r
+		keys[i] = protocol.Keyspace(p.opts.prefix).Lock(r)
 	}
 	return keys
 }
@@ -278,8 +278,8 @@ func checkResources(resources []string) ([]string, error) {
 			return nil, usageError("a resource's name is empty")
 		case len(r) > maxResource:
 			return nil, usageError("resource %s: at most %d bytes; use a hash of the name", reason.Quote(r), maxResource)
-		case strings.HasPrefix(r, voters.Reserved):
-			return nil, usageError("resource %s: names that begin with %q are this library's own", reason.Quote(r), voters.Reserved)
+		case strings.HasPrefix(r, protocol.Reserved):
+			return nil, usageError("resource %s: names that begin with %q are this library's own", reason.Quote(r), protocol.Reserved)
 		}
 	}
 	if size > maxNames {

@@ -26,15 +26,15 @@ func (l *Lock) Unlock(context.Context) error {
 	a.mu.Lock()
 	if a.leave(l.user, ErrUnlocked) && a.phase == held && !a.isWanted(q.clock.Mono()) {
 		a.end(ErrUnlocked)
-		a.unlocker, a.unlocked = l.user, make(chan struct{})
+		a.release.by, a.release.decided = l.user, make(chan struct{})
 		ev := q.newEvent(evReleased, a)
 		ev.Context = l.ctx
 		a.mu.Unlock()
-		r := q.startRelease(a, a.unlocked)
+		r := q.startRelease(a, a.release.decided)
 		q.unlocking.RUnlock()
 		return q.finishRelease(r, ev, nil)
 	}
-	again, loss := a.unlocker == l.user, l.loss
+	again, loss := a.release.by == l.user, l.loss
 	a.mu.Unlock()
 	q.unlocking.RUnlock()
 	if again {
@@ -50,9 +50,9 @@ func (l *Lock) Unlock(context.Context) error {
 // look lost.
 func (l *Lock) unlockAgain() error {
 	q, a := l.q, l.acq
-	<-a.unlocked
+	<-a.release.decided
 	a.mu.Lock()
-	loss, released := l.loss, a.released
+	loss, released := l.loss, a.release.confirmed
 	a.mu.Unlock()
 	if loss != nil || released {
 		return loss
@@ -60,71 +60,75 @@ func (l *Lock) unlockAgain() error {
 	return q.awaitRelease(q.startRelease(a, make(chan struct{})), nil)
 }
 
+// releaseState is how far the release of a dead acquisition has got.
+type releaseState struct {
+	by        *user         // the handle whose Unlock began it; nil if the acquisition ended in another way
+	decided   chan struct{} // closed at the verdict of that Unlock's round
+	confirmed bool          // K nodes are known to be free of the token
+}
+
 // startRelease releases a dead acquisition on every node that may hold its keys. A node counts as free if it was never asked, has denied
 // the acquisition, or confirms the release. done is closed once K nodes are free, or no longer can be. The releases also update the queues
 // of waiting calls.
 func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
-	// 1. Which nodes have to be asked?
+	// 1. Use up the ticket: a second release must not change the queues again.
 	a.mu.Lock()
-	r := q.newRound(protocol.Release, a, a.ttl, q.need)
-	q.lastUse.Store(int64(q.clock.Mono()))
+	end := ending{ticket: a.ticket, kind: a.kind, predecessor: a.predecessor, keys: len(a.keys), fair: a.fair, cause: a.err}
+	a.ticket = ticket{}
+	kind := releasing
+	if end.served && a.release.by != nil {
+		kind = unlocking
+	}
+	r := q.newRound(kind, a, a.ttl)
 	r.done = done
-	may := make([]bool, len(a.grants)) // nodes that may hold our keys
-	targets := 0
+	q.lastUse.Store(int64(q.clock.Mono()))
+
+	// 2. Count the nodes that are free already.
+	holders := make([]bool, len(a.grants))
 	for i, s := range a.grants {
-		if may[i] = s.mayHold; s.mayHold {
-			targets++
+		if holders[i] = s.mayHold; !holders[i] {
+			r.tally.add(protocol.Granted)
 		}
 	}
-	r.granted = len(a.grants) - targets
-	owned, place, queued, from, why := a.owned, a.place, a.queued, a.from, a.err
-	a.owned, a.place = false, "" // a second release must not change the queues again
-	if owned && a.unlocker != nil {
-		r.Op = protocol.Unlock
+	if kind == unlocking {
 		r.beginJudging()
 	}
 	decided := r.conclude()
 	a.mu.Unlock()
-	if owned || a.handsOver {
+	if end.served || a.kind == inTransit {
 		q.watchdog.remove(a)
 	}
 	if decided {
 		r.announce()
 	}
 
-	// 2. Ask them. The others may have offered us the keys since they denied them. With all, they are asked to pass these on.
-	release := func(next protocol.Action, all bool) {
+	// 3. Ask the others.
+	r.carryOut(end, holders)
+	return r
+}
+
+// carryOut sends a release to the nodes that may hold its token, and does what its plan says.
+func (r *round) carryOut(end ending, holders []bool) {
+	q, a, plan := r.q, r.acq, end.plan()
+	send := func(next protocol.Action) {
 		r.Next = next
-		r.enqueue(func(i int) bool { return may[i] })
-		for i := range may {
-			if all && !may[i] {
+		r.enqueue(func(i int) bool { return holders[i] })
+		for i := range holders {
+			if plan.reach == allNodes && !holders[i] {
 				q.PassOn(i, a.keys, next)
 			}
 		}
 	}
-	var leave protocol.Action
-	if queued = queued && place != ""; queued { // or else no node knows the place
-		leave = protocol.Leave(place)
-	}
-	switch {
-	case owned:
-		q.lines.Ended(a.keys, a.reads, leave, func(next protocol.Action) { release(next, queued) })
-	case from != "" && !a.handsOver:
-		release(protocol.GiveBack(from), false)
-	case place == "":
-		release(protocol.Action{}, false)
-	case !errors.Is(why, ErrHeld): // Too few nodes answer. At the head of a queue, this call would only delay others.
-		release(leave, queued)
-	case len(a.keys) == 1:
-		release(protocol.Join(place), false) // it still waits
-	default:
-		var denied *QuorumError
-		errors.As(why, &denied)
-		q.waitsOn(a, place, denied.key, may)
-		release(protocol.Stay(place), !a.fair)
+	switch plan.sequel {
+	case wakeLocalWaiter:
+		q.lines.Ended(a.keys, a.kind == shared, plan.next, send)
+	case awaitBlockingKey:
+		q.waitsOn(a, end.place, plan.blocking, holders)
+		send(plan.next)
+	case nothingMore:
+		send(plan.next)
 	}
 	q.wakeNodes()
-	return r
 }
 
 // awaitRelease waits until a release is decided or enough is closed. It returns nil if enough nodes are free of the token, and otherwise
@@ -133,10 +137,10 @@ func (q *quorum) awaitRelease(r *round, enough <-chan struct{}) error {
 	_ = r.await(context.Background(), enough)
 	r.acq.mu.Lock()
 	defer r.acq.mu.Unlock()
-	if r.Op == protocol.Unlock && r.acq.unlocker.loss != nil {
-		return r.acq.unlocker.loss
+	if r.kind == unlocking && r.acq.release.by.loss != nil {
+		return r.acq.release.by.loss
 	}
-	if !r.acq.released {
+	if !r.acq.release.confirmed {
 		return (*unconfirmed)(r.failure())
 	}
 	return nil
@@ -145,7 +149,7 @@ func (q *quorum) awaitRelease(r *round, enough <-chan struct{}) error {
 // finishRelease is awaitRelease for the first release of a lock. It also tells the observer.
 func (q *quorum) finishRelease(r *round, ev Event, enough <-chan struct{}) error {
 	err := q.awaitRelease(r, enough)
-	ev.Granted, ev.Err = r.granted, err
+	ev.Granted, ev.Err = r.tally.granted, err
 	if errors.Is(err, ErrLost) {
 		q.reportLost(r.acq, err)
 	} else {

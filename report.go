@@ -57,17 +57,24 @@ func (q *quorum) reportLost(a *acquisition, why error) {
 	q.events.emit(evLost, ev)
 }
 
+// coverage is what events and errors say about the nodes that lack a lock.
+type coverage struct {
+	complete        bool         // every node has answered the acquire
+	reportedMissing int          // how many nodes did not hold it, as last reported
+	notRenewedBy    []*NodeError // nodes that did not confirm the last renewal, if it failed
+}
+
 // reportMargin tells the observer if a held lock is on fewer nodes than before, or on all of them again.
 func (q *quorum) reportMargin(a *acquisition) {
-	if a.handsOver || !q.events.wants(evDegraded) && !q.events.wants(evRestored) {
+	if a.kind == inTransit || !q.events.wants(evDegraded) && !q.events.wants(evRestored) {
 		return
 	}
 	a.mu.Lock()
 	missing := len(a.grants) - a.holding(q.clock.Now(), q.voters.Votes)
-	before := a.reportedMissing
-	known := a.phase == held && a.allAnswered
+	before := a.coverage.reportedMissing
+	known := a.phase == held && a.coverage.complete
 	if known {
-		a.reportedMissing = missing
+		a.coverage.reportedMissing = missing
 	}
 	ev := q.newEvent(evDegraded, a)
 	a.mu.Unlock()

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -13,30 +14,31 @@ import (
 )
 
 // round is one question asked of all nodes at once.
+//
+// A request that times out is counted as silent, by the node's own answer or by expireAnswers, and the round is decided without it. The
+// server may still apply it. So that node stays in doubt, and gets a release when the acquisition ends, whatever it answers later.
+// internal/node repeats that release until the request can no longer be applied.
 type round struct {
 	protocol.Question
+	kind       roundKind
 	q          *quorum
 	acq        *acquisition
 	requests   []nodeRequest
-	need       int
-	countsFrom *clock.Instant // not nil: its grants count from then, so that it does not prolong a lease
-	raising    bool           // part of an acquire: a renewal that counts who carries the fence
+	countsFrom *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease
+
+	// Who waits for the verdict, if anybody does.
+	done     chan struct{} // a caller: closed at the verdict
+	gaveUp   error         // renewals: why that caller did not wait for it; of that caller alone
+	watchdog *watchdog     // told without acq.mu
+	lateness time.Duration // how much later than planned the watchdog began it
 
 	// Guarded by acq.mu.
-	begun       bool          // a request has left
-	start       clock.Instant // read before the first one did
-	votes       []ballot
-	granted     int
-	denied      int
-	unknown     int // no answer
-	outstanding int // requests without an answer
+	begun       bool // a request has left
 	verdict     verdict
-	tally       lossTally     // renew, judged release
-	lateness    time.Duration // renew: how much later than planned it began
-	gaveUp      error         // renew: why its caller did not wait for the verdict; of that caller alone
-
-	done    chan struct{} // closed at the verdict; nil where nobody waits
-	planned bool          // the watchdog began it, and is told of the verdict, without acq.mu
+	start       clock.Instant // read before the first request left
+	votes       []ballot
+	tally       tally
+	outstanding int // requests without an answer
 }
 
 // ballot is what one node said in one round.
@@ -44,15 +46,6 @@ type ballot struct {
 	protocol.Answer
 	cast bool
 }
-
-type verdict uint8
-
-const (
-	undecided verdict = iota
-	won               // enough grants, in time
-	refused           // the denials alone put the quorum out of reach
-	unknown           // too few answers, or too late
-)
 
 // nodeRequest is what a round asks of one node. It implements handler.
 type nodeRequest struct {
@@ -66,22 +59,27 @@ type nodeRequest struct {
 func (r *nodeRequest) Sending(now clock.Instant) bool { return r.round.sending(r, now) }
 func (r *nodeRequest) Answered(v protocol.Answer)     { r.round.answered(r, v) }
 
-// newRound is a round that begins when its first request leaves.
-func (q *quorum) newRound(o protocol.Op, a *acquisition, ttl time.Duration, need int) *round {
-	return &round{
-		Question: protocol.Question{Op: o, Keys: a.keys, Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
+// newRound makes a round that begins when its first request leaves.
+func (q *quorum) newRound(kind roundKind, a *acquisition, ttl time.Duration) *round {
+	r := &round{
+		Question: protocol.Question{Op: roundKinds[kind].op, Keys: a.keys, Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
 			Millis: millis(ttl), Stripes: a.stripes, Fence: a.fenceText, Proposed: a.fence},
-		q: q, acq: a, need: need, votes: make([]ballot, len(q.nodes)),
+		kind: kind, q: q, acq: a, votes: make([]ballot, len(q.nodes)),
+		tally: tally{nodes: len(q.nodes), need: q.need, rivalNeeds: q.need},
 	}
+	if roundKinds[kind].needs == byMajority {
+		r.tally.need = q.majority
+	}
+	if kind == handingOff || kind == prolonging {
+		r.limitExpiry()
+	}
+	return r
 }
 
 // ask sends the round to the nodes for which to returns true, or to all if to is nil. The others must have been counted before.
 func (r *round) ask(to func(i int) bool) {
 	r.enqueue(to)
 	r.q.wakeNodes()
-	if r.raising && len(r.requests) == 0 {
-		r.abandon() // nobody can be raised
-	}
 }
 
 // enqueue is ask without waking the nodes, so that many rounds can leave together.
@@ -125,7 +123,7 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	if !req.sent {
 		req.sent, req.sentAt = true, now
 		if r.Op.MayCreate() {
-			a.noteSent(req.node)
+			a.grants[req.node].noteSent()
 		}
 	}
 	return true
@@ -146,17 +144,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		v.Kind = protocol.Granted
 	}
 	if r.Op.MayCreate() {
-		if req.sent {
-			a.grants[req.node].unanswered--
-		}
-		at := req.sentAt
-		if r.countsFrom != nil {
-			at = *r.countsFrom
-		}
-		a.note(req.node, v, at, req.Resent || req.sent && v.Kind == protocol.NoAnswer)
-		if r.Op.Renews() && a.phase == held {
-			a.moveDeadline(r.q.majority, r.q.clock.Now)
-		}
+		r.record(req, v)
 	}
 	r.weigh(req.node, v)
 	r.outstanding--
@@ -166,8 +154,8 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	decided := r.count(req.node, v)
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
-	a.allAnswered = a.allAnswered || complete
-	queue := v.Kind == protocol.NotSent && r.Place != "" && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
+	a.coverage.complete = a.coverage.complete || complete
+	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
 	a.mu.Unlock()
 	if queue { // enough others denied it before this node was asked, but those who wait stand in every queue
 		r.q.PassOn(req.node, r.Keys, protocol.Join(r.Place))
@@ -189,54 +177,48 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	}
 }
 
-// count adds an answer to the tally. It returns whether that decided the round. a.mu must be held.
+// record enters the answer to an acquire or a renewal in the lease. a.mu must be held.
+func (r *round) record(req *nodeRequest, v protocol.Answer) {
+	a, g := r.acq, &r.acq.grants[req.node]
+	if req.sent {
+		g.noteReturned(v.Kind, req.Resent)
+	}
+	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt), len(a.keys))
+	switch {
+	case v.Kind == protocol.Denied:
+		a.ticket.queued = true
+	case v.Kind == protocol.Granted && a.phase == asking:
+		g.fence = max(g.fence, v.Fence)
+	}
+	if r.Op.Renews() && a.phase == held {
+		a.moveDeadline(r.q.majority, r.q.clock.Now)
+	}
+}
+
+// count casts node i's vote, unless it comes too late for that. It returns whether that decided the round. a.mu must be held.
 func (r *round) count(i int, v protocol.Answer) bool {
 	if r.verdict != undecided || r.votes[i].cast {
 		return false
 	}
-	r.votes[i] = ballot{v, true}
-	switch {
-	case v.Kind == protocol.Granted && r.raising && !r.acq.mayCarry(i):
-		r.votes[i] = ballot{protocol.Failed(reasonMore), true}
-		r.unknown++
-	case v.Kind == protocol.Granted:
-		r.granted++
-	case v.Kind == protocol.Denied, v.Kind == protocol.Refilled:
-		r.denied++
-	default:
-		r.unknown++
+	if v.Kind == protocol.Granted && r.kind.raisesFence() && !r.acq.mayCarry(i) {
+		v = protocol.Failed(reasonMore)
 	}
+	r.cast(i, v)
 	return r.conclude()
+}
+
+func (r *round) cast(i int, v protocol.Answer) {
+	r.votes[i] = ballot{v, true}
+	r.tally.add(v.Kind)
 }
 
 // conclude decides the round if the answers so far allow that, and returns whether it did. a.mu must be held.
 func (r *round) conclude() bool {
-	n := len(r.q.nodes)
-	pending := n - r.granted - r.denied - r.unknown
-	if r.Op == protocol.Unlock && !r.judge(pending) {
+	if r.kind == unlocking && !r.judge() {
 		return false
 	}
-	switch {
-	case r.granted >= r.need:
-		return r.decide(won)
-	case n-r.denied < r.need:
-		if pending > 0 && r.tally.revoked > 0 && r.lossReason() != LossRevoked {
-			return false // the others tell whether a rival can have it
-		}
-		return r.decide(refused)
-	case n-r.denied-r.unknown < r.need && n-r.denied-pending >= r.need:
-		// Out of reach, and those who have not answered cannot turn "nobody knows" into "held" any more.
-		return r.decide(unknown)
-	}
-	return false
-}
-
-// verdictSoFar returns the verdict of a round that was not won: refused only if the denials alone prove it.
-func (r *round) verdictSoFar() verdict {
-	if len(r.q.nodes)-r.denied < r.need {
-		return refused
-	}
-	return unknown
+	v := r.tally.verdict()
+	return v != undecided && r.decide(v)
 }
 
 // expireAnswers counts nodes that have not answered in time as silent. It returns when to call it next: a node timeout from now at most,
@@ -279,7 +261,7 @@ func (r *round) decide(v verdict) bool {
 	}
 	r.verdict = v
 	if r.Op.Releases() && v == won {
-		r.acq.released = true
+		r.acq.release.confirmed = true
 	}
 	return true
 }
@@ -288,15 +270,15 @@ func (r *round) announce() {
 	if r.done != nil {
 		close(r.done)
 	}
-	if r.planned {
-		r.q.watchdog.renewalDone(r)
+	if r.watchdog != nil {
+		r.watchdog.renewalDone(r)
 	}
 }
 
 // abandon ends a round that nobody waits for any longer.
 func (r *round) abandon() {
 	r.acq.mu.Lock()
-	decided := r.decide(r.verdictSoFar())
+	decided := r.decide(r.tally.abandoned())
 	r.acq.mu.Unlock()
 	if decided {
 		r.announce()

@@ -28,7 +28,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 		} {
 			terms.nodeTimeout = c.timeout
 			a := newAcquisition(&request{settings: terms, resources: []string{"a"}, keys: []string{"a"}}, "token", 3)
-			r := q.newRound(protocol.Acquire, a, terms.ttl, 2)
+			r := q.newRound(acquiring, a, terms.ttl)
 			r.done = make(chan struct{})
 			r.outstanding = 3
 			reqs := make([]nodeRequest, 3)
@@ -58,49 +58,6 @@ func TestAMajorityIsMoreThanHalf(t *testing.T) {
 		_, err = AtLeast(want - 1).of(n)
 		require.Error(t, err)
 	}
-}
-
-func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
-	a := newAcquisition(&request{settings: settings{}}, "token", 2)
-	for _, c := range []struct {
-		first, then protocol.Answer
-		resent      bool
-		release     bool
-	}{
-		{first: protocol.Answer{Kind: protocol.Denied}},
-		{first: protocol.Answer{Kind: protocol.NoAnswer}, then: protocol.Answer{Kind: protocol.Denied}, release: true},
-		{first: protocol.Answer{Kind: protocol.Denied}, resent: true, release: true},
-		{first: protocol.Answer{Kind: protocol.Granted}, then: protocol.Answer{Kind: protocol.Denied}},
-	} {
-		a.grants[0] = grant{mayHold: true}
-		a.note(0, c.first, clock.Instant{}, c.resent || c.first.Kind == protocol.NoAnswer)
-		if c.then.Kind != protocol.NoAnswer {
-			a.grants[0].mayHold = true // a renewal left
-			a.note(0, c.then, clock.Instant{}, false)
-		}
-		require.Equal(t, c.release, a.grants[0].mayHold, "%+v", c)
-	}
-}
-
-func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
-	a := newAcquisition(&request{settings: settings{}}, "token", 1)
-	a.noteSent(0) // two renewals leave; the first finds a rival, the second finds the key gone and sets it
-	a.noteSent(0)
-	a.grants[0].unanswered--
-	a.note(0, protocol.Answer{Kind: protocol.Denied}, clock.Instant{}, false)
-	require.True(t, a.grants[0].mayHold)
-	a.grants[0].unanswered--
-	a.note(0, protocol.Answer{Kind: protocol.Refilled}, clock.Instant{}, false)
-	require.True(t, a.grants[0].mayHold)
-	a.note(0, protocol.Answer{Kind: protocol.Denied}, clock.Instant{}, false)
-	require.False(t, a.grants[0].mayHold)
-}
-
-func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
-	a := newAcquisition(&request{settings: settings{ttl: 100, validity: 99}}, "token", 1)
-	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 50, Boot: 50}, false)
-	a.note(0, protocol.Answer{Kind: protocol.Granted}, clock.Instant{Mono: 20, Boot: 20}, false)
-	require.Equal(t, clock.Instant{Mono: 50, Boot: 50}, a.grants[0].confirmedAt)
 }
 
 func everyNode(int) bool { return true }

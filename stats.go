@@ -90,7 +90,7 @@ type counters struct {
 func (q *quorum) isDegraded(a *acquisition) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.phase == held && a.allAnswered && !a.handsOver && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
+	return a.phase == held && a.coverage.complete && a.kind != inTransit && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
 }
 
 // nodeStats returns what Stats shows of node i.

@@ -27,7 +27,7 @@ type waiter struct {
 
 // Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
 func (w *waiter) Ask(place protocol.Place) {
-	if w.place = place; w.q.isReady() {
+	if w.ticket.place = place; w.q.isReady() {
 		w.round = w.q.newAcquire(&w.request)
 		w.round.ask(nil)
 	}
@@ -41,7 +41,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		w.reportDenied(err)
 		return a, err
 	}
-	if i := q.lines.Enter(&w.Call, w, waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.reads}); i >= 0 {
+	if i := q.lines.Enter(&w.Call, w, waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared}); i >= 0 {
 		return nil, tooManyWaiters(q.lines.Most, w.resources[i])
 	}
 	for {
@@ -68,7 +68,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		failed, ok := err.(*QuorumError)
 		switch {
 		case err == nil:
-			if !w.reads {
+			if w.kind != shared {
 				w.Won(a)
 			}
 			return a, nil
@@ -79,8 +79,8 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.holder, w.queued = failed.Holder, errors.Is(failed, ErrHeld)
-		w.Refused(waiting.Refusal{Why: failed, Held: w.queued, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
+		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld)
+		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
 	}
 }
 
@@ -188,7 +188,7 @@ type retry struct{ min, max time.Duration }
 // settings, or if the lock ends at a time of its own.
 func (w *waiter) Share(won any) bool {
 	a := won.(*acquisition)
-	if a.settings != w.settings || a.lease || a.maxHold > 0 || a.minHold > 0 {
+	if a.settings() != w.settings || a.fixed || a.maxHold > 0 || a.minHold > 0 {
 		return false
 	}
 	a.mu.Lock()

@@ -260,7 +260,7 @@ func (w *watchdog) renewSoon(a *acquisition) {
 	left := a.remaining(now)
 	a.mu.Unlock()
 	w.mu.Lock()
-	if !a.lease && left < a.validity/2 {
+	if !a.fixed && left < a.validity/2 {
 		a.watch.renewAt = min(a.watch.renewAt, now.Mono)
 	}
 	w.mu.Unlock()
@@ -294,7 +294,7 @@ func (w *watchdog) attend(a *acquisition) {
 
 	// 3. A renewal is due.
 	case due <= soon && first && w.isOnAllNodes(a, now):
-	case due <= soon && a.lease:
+	case due <= soon && a.fixed:
 		w.q.topUp(a)
 		w.plan(a, clock.Forever)
 	case due <= soon:
@@ -318,7 +318,7 @@ func (w *watchdog) isOnAllNodes(a *acquisition, now clock.Instant) bool {
 // nextRenewal returns when to renew a lock that was confirmed at the given time: a third of the TTL later, less a random part, so that
 // locks taken together spread out.
 func (w *watchdog) nextRenewal(a *acquisition, confirmed time.Duration) time.Duration {
-	if a.lease {
+	if a.fixed {
 		return clock.Forever
 	}
 	third := a.ttl / 3
@@ -335,7 +335,7 @@ func (w *watchdog) plan(a *acquisition, at time.Duration) {
 func (w *watchdog) renew(a *acquisition, late time.Duration) {
 	w.q.warnIfDropped(a)
 	r := w.q.newRenewal(a, a.ttl)
-	r.planned, r.lateness = true, late
+	r.watchdog, r.lateness = w, late
 	for {
 		seen := w.q.counters.maxLateness.Load()
 		if int64(late) <= seen || w.q.counters.maxLateness.CompareAndSwap(seen, int64(late)) {

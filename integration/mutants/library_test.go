@@ -24,7 +24,7 @@ var rootMutants = []mutant{
 		one("quorum.go", "	now := q.clock.Now()\n	left := a.remaining(now)\n	if r.verdict == won", "	now := r.start\n	left := a.remaining(now)\n	if r.verdict == won"),
 		check{".", "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"deadline counted from the reply",
-		one("quorum.go", "		a.phase, a.owned, a.from = held, !a.handsOver, \"\"\n", "		a.phase, a.owned, a.from, a.confirmedAt = held, !a.handsOver, \"\", now\n"),
+		one("quorum.go", "a.phase, a.ticket.served,", "a.confirmedAt = now\na.phase, a.ticket.served,"),
 		check{".", "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"deadline counted from the last request",
 		one("round.go", "	if !req.sent {\n", "	if r.Op.Acquires() && a.phase == asking {\n		a.began, a.confirmedAt = now, now\n	}\n	if !req.sent {\n"),
@@ -44,10 +44,10 @@ var rootMutants = []mutant{
 		one("redlock.go", "q := &quorum{need: need, majority: majorityOf(len(nodes))", "q := &quorum{need: need - 1, majority: majorityOf(len(nodes)) - 1"),
 		check{".", "TestAMinorityOfGrantsIsNoLock", "two grants of five"}},
 	{"refused one denial too early",
-		one("round.go", "	case n-r.denied < r.need:", "	case n-r.denied <= r.need:"),
+		one("tally.go", "case t.isRefused():", "case t.nodes-t.denied <= t.need:"),
 		check{".", "TestAFastMinorityDecidesNothing/denials", "three grants of five"}},
 	{"given up one answer too early",
-		one("round.go", "	case n-r.denied-r.unknown < r.need && n-r.denied-pending >= r.need:", "	case n-r.denied-r.unknown <= r.need && n-r.denied-pending >= r.need:"),
+		one("tally.go", "t.granted+t.pending() < t.need", "t.granted+t.pending() <= t.need"),
 		check{".", "TestAFastMinorityDecidesNothing/errors", "three grants of five"}},
 
 	// What is written, and taken back.
@@ -55,7 +55,7 @@ var rootMutants = []mutant{
 		one("quorum.go", "token.New(q.fences.Time(now), req.label)", `"the call of "+req.since.String()`),
 		check{".", "TestEachAttemptHasANewToken", "a token was reused"}},
 	{"no undo of unanswered nodes",
-		one("release.go", "if may[i] = s.mayHold; s.mayHold {", "if may[i] = s.holds; s.holds {"),
+		one("release.go", "holders[i] = s.mayHold", "holders[i] = s.holds()"),
 		check{".", "TestARequestThatLandsLateIsUndone", "require.Zero(t, leftovers(ps))"}},
 	{"written again after Unlock",
 		one("round.go", "(a.phase > held || r.begun", "(r.begun"),
@@ -69,10 +69,10 @@ var rootMutants = []mutant{
 		one("watchdog.go", "third := a.ttl / 3", "third := 2 * a.ttl"),
 		check{".", "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewal counted after the deadline",
-		one("clockdrift.go", "at.Mono > a.confirmedAt.Mono && a.remaining(now()) > 0 {", "at.Mono > a.confirmedAt.Mono {"),
+		one("clockdrift.go", " && l.remaining(now()) > 0", ""),
 		check{".", "TestARenewalDoesNotReviveAnExpiredLock", "valid again"}},
 	{"refill counted as a vote",
-		one("node.go", "s.confirmedAt, s.holds, s.confirms, s.mayHold, s.everHeld = start, true, false, true, true", "s.confirmedAt, s.holds, s.confirms, s.mayHold, s.everHeld = start, true, true, true, true"),
+		one("node.go", "= keysRefilled, start", "= keysConfirmed, start"),
 		check{".", "TestARefillIsNoVote", "one was given the key back"}},
 	{"lost lock not given back",
 		one("loss.go", "q.startRelease(a, nil)", ""),
@@ -83,10 +83,11 @@ var rootMutants = []mutant{
 		one("fence.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if a.setFence(a.fence); true {\n		a.mu.Unlock()\n		return nil"),
 		check{".", "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},
 	{"denial counted while the fence is raised",
-		one("round.go", "	case v.Kind == protocol.Granted:\n		r.granted++\n", "	case v.Kind == protocol.Granted, r.raising && v.Kind == protocol.Denied, r.raising && v.Kind == protocol.Refilled:\n		r.granted++\n"),
+		one("round.go", "r.cast(i, v)",
+"if r.kind.raisesFence() && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled) { v.Kind = protocol.Granted }; r.cast(i, v)"),
 		check{".", "TestAWaiterOutlivesADenialWhileItsFenceIsRaised", "it was denied first"}},
 	{"answers above the fence counted",
-		one("fence.go", "return s.fence > 0 && s.fence <= a.fence && !s.inDoubt", "return !s.inDoubt"),
+		one("fence.go", "return s.fence > 0 && s.fence <= l.fence && !s.inDoubt", "return !s.inDoubt"),
 		check{".", "TestANodeThatAnsweredAHigherFenceDoesNotCarryIt", "only one node carries"}},
 
 	// Waiting.
@@ -101,14 +102,14 @@ var rootMutants = []mutant{
 	{"calls that write share a lock",
 		[]edit{
 			{lines, "	if !l.reads {\n		return\n	}\n", ""},
-			{"wait.go", "			if !w.reads {\n				w.Won(a)\n			}\n", ""},
-			{"redlock.go", "	if t.reads {\n		caller.Won(a)", "	if true {\n		caller.Won(a)"},
+			{"wait.go", "			if w.kind != shared {\n				w.Won(a)\n			}\n", ""},
+			{"redlock.go", "	if t.kind == shared {\n		caller.Won(a)", "	if true {\n		caller.Won(a)"},
 		},
 		check{".", "TestUnlockAdmitsExactlyOneWaitingWriter", "two writers"}},
 
 	// Clients that disagree.
 	{"an acquire under way ignores the quarantine",
-		one("quorum.go", " && !q.isQuarantined(a.from)", ""),
+		one("quorum.go", " && !q.isQuarantined(a.predecessor)", ""),
 		check{".", "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
 
 	// How a lock ends.
@@ -125,7 +126,7 @@ var rootMutants = []mutant{
 		one("nested.go", "case l.loss != nil:", "case false:"),
 		check{".", "TestACallWithinALostLockGetsNoNewOne", "work ran within a lost lock"}},
 	{"Unlock ignores the answers to its release",
-		one("release.go", "if owned && a.unlocker != nil {", "if false {"),
+		one("release.go", "if end.served && a.release.by != nil {", "if false {"),
 		check{".", "TestUnlockFindsALossSinceTheLastRenewal", "lock lost"}},
 	{"Unlock ignores nodes that never had the lock",
 		one("loss.go", "if !s.mayHold && r.q.voters.Votes(i) {", "if false && !s.mayHold && r.q.voters.Votes(i) {"),
@@ -137,7 +138,7 @@ var rootMutants = []mutant{
 		one("loss.go", "a.confirmedAt.Mono < a.refilledAt", "false"),
 		check{".", "TestUnlockCountsWhatAFailedRenewalRefilled/the renewal failed", "requireLost(t, l.Unlock(bg)"}},
 	{"one mark makes a loss a revocation",
-		one("loss.go", "t.revoked > 0 && n-t.revoked-holding < need", "t.revoked > 0"),
+		one("tally.go", "t.revoked > 0 && t.nodes-t.revoked-holding < t.rivalNeeds", "t.revoked > 0"),
 		check{".", "TestALossIsARevocationOnlyIfRivalsStayOut", "an operator has revoked it"}},
 
 	// Handoff.

@@ -1,0 +1,48 @@
+package redlock
+
+import (
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// terms say for how long a lease lasts.
+type terms struct {
+	ttl      time.Duration
+	validity time.Duration // ttl less the drift allowance
+	maxHold  time.Duration // 0: no limit
+	fixed    bool          // the watchdog does not renew it, see WithLease
+}
+
+// lease is one token, what each node said about it, and until when that proves ownership. It is the same for every kind of lock, and
+// knows nothing of handles, queues and handoffs. clockdrift.go computes its deadline, and fence.go its fence.
+type lease struct {
+	terms // read-only, like token
+	token string
+
+	fence     uint64 // the proposal, 0 for none; set to what K nodes carry before the lock is held, then read-only
+	fenceText string // the same, as nodes store it
+
+	// Guarded by the acquisition's mu, which all methods need.
+	began       clock.Instant // read before the first request left; the earliest moment at which a node may count from
+	confirmedAt clock.Instant // the deadline is validity later
+	refilledAt  time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
+	grants      []grant       // by node
+}
+
+// holding counts the voting nodes that hold our keys at now.
+func (l *lease) holding(now clock.Instant, votes func(i int) bool) int {
+	g := 0
+	for i, s := range l.grants {
+		if s.holds() && clock.Elapsed(s.confirmedAt, now) < l.ttl && votes(i) {
+			g++
+		}
+	}
+	return g
+}
+
+// margin returns how many of the g nodes that hold a lock may forget it, unnoticed, before another client could get need grants from n
+// nodes.
+func margin(g, need, n int) int {
+	return max(0, g+need-n-1)
+}
