@@ -8,7 +8,7 @@ var transportMutants = []mutant{
 		one("internal/node/undo.go", "case v.Kind == protocol.Granted && second > u.latest:", "case v.Kind == protocol.Granted && second > 0:"),
 		check{"internal/node", "TestAnUndoOfADoubtfulRequestOutlivesItsSecond", `Empty(t, p.Owner("a"))`}},
 	{"renewals wait behind acquires",
-		one("internal/node/node.go", "		if r.Op == protocol.Acquire {", "		if !r.Op.Releases() {"),
+		one("internal/node/queue.go", "		if r.Op == protocol.Acquire {", "		if !r.Op.Releases() {"),
 		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:4]"}},
 	{"next call not woken by Unlock",
 		one(lines, "	release(protocol.Retake(c.place))\n", "	if release(protocol.Retake(c.place)); true {\n		return\n	}\n"),
@@ -17,6 +17,6 @@ var transportMutants = []mutant{
 		one("internal/waiting/poll.go", "			ls.inspect(lines[:n], keys[:n])\n", ""),
 		check{".", "TestALostMessageCostsOnePollNotATTL", "onePoll"}},
 	{"a resent release proves a loss",
-		one("internal/node/reply.go", "(!r.Resent || r.unrun)", "true"),
+		one("internal/node/proof.go", "a.to.mayRunTwice()", "false"),
 		check{".", "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
 }

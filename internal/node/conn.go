@@ -99,7 +99,7 @@ type checked struct {
 func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection []redis.Cmder) (_ checked, err error) {
 	defer recoverReply(&err)
 	asked := now()
-	load := redis.NewStringCmd(ctx, "script", "load", script)
+	load := redis.NewStringCmd(ctx, "script", "load", protocol.LockScript.Source)
 	err = c.send(ctx, append([]redis.Cmder{c.time, load}, inspection...))
 	// Where the connection itself was refused no command has an answer; one that the server refused has its own error.
 	if err != nil && (!isServerError(err) || errors.Is(c.time.Err(), errUnanswered)) {
@@ -108,7 +108,7 @@ func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection [
 	found := checked{clock: voters.Sample{Asked: asked, Heard: now()}, inspection: inspection}
 	if sha, err := load.Result(); err != nil {
 		return checked{}, err
-	} else if sha != digest {
+	} else if sha != protocol.LockScript.Digest {
 		return checked{}, reason.Text("SCRIPT LOAD answered another digest")
 	}
 	var ok bool

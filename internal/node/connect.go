@@ -212,30 +212,6 @@ func (n *Node) useConn(d dialed) {
 	}
 }
 
-// markDown takes the node out of every round until it can be reached again. It answers what is queued: those requests were never sent.
-// Releases go to the undo list.
-func (n *Node) markDown(why error, probeIn time.Duration) {
-	n.probeAt = n.clock.Mono() + probeIn
-	n.mu.Lock()
-	wasUp, closing, connecting := n.down == nil, n.closing, n.isConnecting()
-	if wasUp || !connecting { // or else the reason that it went down for says more
-		n.down = why
-	}
-	queued := append(n.urgent.flush(), n.acquires.flush()...)
-	n.mu.Unlock()
-	switch {
-	case !connecting:
-		n.voter.Away()
-	case wasUp:
-		n.voter.Connecting()
-	}
-	n.fail(queued, false, why)
-	if !connecting && !closing && !n.reportedLost {
-		n.reportedLost = true
-		n.events.NodeLost(n.name, why)
-	}
-}
-
 // Exchange sends the voter's commands.
 func (n *Node) Exchange(cmds ...redis.Cmder) bool {
 	n.cmds = append(n.cmds[:0], cmds...)
@@ -258,9 +234,7 @@ func (n *Node) survives(err error) bool {
 	switch {
 	case err == nil:
 	case isTimeout(err):
-		n.timeouts.Add(1)
-		n.disconnect()
-		n.markDown(reason.Timeout(n.timeout), 0)
+		n.timeOut(nil, false)
 	default:
 		n.replaceConn()
 	}

@@ -56,6 +56,6 @@ func (n *Node) disconnectIdle() {
 	}
 	n.mu.Unlock()
 	// Let go of what these have grown to.
-	n.calls, n.cmds, n.replies, n.batch, n.answers = nil, nil, nil, nil, nil
+	n.calls, n.cmds, n.batch, n.answers = nil, nil, nil, nil
 	<-n.wake
 }

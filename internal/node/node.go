@@ -10,11 +10,7 @@
 //
 // Renewals and releases leave first, so no number of callers costs a held lock. A request's time begins when it leaves.
 //
-// If the connection is cut, a new one is made within milliseconds, and requests without an answer are sent once more. If the node does
-// not answer in time, nothing is sent again: the node is down, gets no requests, and is tried until it answers.
-//
-// A request without an answer may still be applied: its bytes may wait in a frozen server. So it names the last second of the server's
-// clock in which it may be applied. When its lock is released, the token stays on the undo list until a release has run after that second.
+// A request passes queue.go, pipeline.go and proof.go. If it gets no answer, it passes undo.go instead of proof.go.
 package node
 
 import (
@@ -26,8 +22,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -61,7 +55,6 @@ type Node struct {
 	voter           *voters.Voter
 	conn            *conn
 	server          serverClock   // written under mu, because Submit reads it
-	marker          string        // what requests ask for, see voters.Voter.Marker
 	probeAt         time.Duration // when a node that is down is tried next, monotonic since the epoch
 	clockAskedAt    time.Duration // when the clock was last asked for, read or not, monotonic since the epoch
 	clockStale      bool          // a request came too late by the server's clock: read it at once
@@ -69,13 +62,12 @@ type Node struct {
 	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
 	dialing         *dialing      // nil while no connection is being made
 	reportedLost    bool          // the operator knows that it is out of reach
-	calls           []*scriptCall
+	calls           []scriptCall  // of the pipeline; those beyond its length are kept for their memory
 	cmds            []redis.Cmder
-	replies         []replyRef // of the batch
 	batch           []*Request
 	batchLimit      int           // requests that the next pipeline may take
 	emptyRTT        time.Duration // how long the last one with next to nothing in it took, or one since then that took less
-	answers         []protocol.Answer
+	answers         []answer
 	voterDue        bool // there is something to do for the node's vote
 
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
@@ -99,72 +91,12 @@ func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), batchLimit: firstBatch}
 }
 
-// Submit queues a request; Wake has it sent. It never blocks: a node that is down or closed answers at once.
-func (n *Node) Submit(r *Request) {
-	n.mu.Lock()
-	var why error
-	switch {
-	case n.closing:
-		why = reason.Closed
-	case n.down != nil:
-		why = n.down
-	default:
-		if r.Op == protocol.Acquire { // a lock that goes on elsewhere is held: it keeps its order with renewals and releases
-			n.acquires.push(r)
-			n.noteBacklogLocked()
-		} else {
-			n.urgent.push(r)
-		}
-		n.mu.Unlock()
-		return
-	}
-	if r.Op.Releases() {
-		n.undoLaterLocked(r)
-	}
-	n.mu.Unlock()
-	r.Handler.Answered(protocol.Failed(why))
-}
-
 // Wake wakes the node's goroutine, if there is something to send.
 func (n *Node) Wake() {
 	select {
 	case n.wake <- struct{}{}:
 	default:
 	}
-}
-
-// fifo is a queue of requests.
-type fifo struct {
-	list []*Request
-	head int // list[head:] waits
-}
-
-func (q *fifo) len() int { return len(q.list) - q.head }
-
-func (q *fifo) push(r *Request) {
-	if q.head > 0 && len(q.list) == cap(q.list) {
-		k := copy(q.list, q.list[q.head:])
-		clear(q.list[k:])
-		q.list, q.head = q.list[:k], 0
-	}
-	q.list = append(q.list, r)
-}
-
-func (q *fifo) pop() *Request {
-	r := q.list[q.head]
-	q.list[q.head] = nil
-	q.head++
-	if q.head == len(q.list) {
-		q.list, q.head = q.list[:0], 0
-	}
-	return r
-}
-
-// flush empties the queue and returns what was in it.
-func (q *fifo) flush() []*Request {
-	all := q.list[q.head:]
-	*q = fifo{}
-	return all
 }
 
 // Close lets the node finish its queue and its undo list, until the given time. Then its goroutine ends.
@@ -259,7 +191,7 @@ func (n *Node) untilNext() (time.Duration, bool) {
 	}
 	if n.conn != nil && !n.closing {
 		wait = min(wait, n.voter.Next()-now)
-		wait = min(wait, max(0, n.maxClockAge-(now-max(n.server.asked, n.clockAskedAt))))
+		wait = min(wait, max(0, n.clockDue()-now))
 	}
 	return wait, true
 }
@@ -269,13 +201,6 @@ func (n *Node) IsUp() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.down == nil
-}
-
-// IsCrowded returns whether more acquires of this process wait than one pipeline takes.
-func (n *Node) IsCrowded() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.acquires.len() > MaxBatch
 }
 
 // Counts is what Stats shows of a node's connection and queues.
@@ -318,6 +243,3 @@ func (n *Node) PutForward(jump time.Duration) {
 
 // DialTimeout returns how long the user's client may take to connect.
 func (n *Node) DialTimeout() time.Duration { return n.opts.DialTimeout }
-
-// Micros returns the server's time at the pool's epoch, in microseconds since 1970; 0 while it is unknown.
-func (n *Node) Micros() int64 { return n.clockAtEpoch.Load() }

@@ -356,25 +356,6 @@ func FuzzReplyShapeInPieces(f *testing.F) {
 	})
 }
 
-// No reply of any kind makes parse panic or grant what was not granted.
-func FuzzParse(f *testing.F) {
-	f.Add(uint8(0), int64(1), int64(1))
-	f.Add(uint8(1), int64(-1), int64(-9223372036854775808))
-	f.Fuzz(func(t *testing.T, o uint8, a, b int64) {
-		r := &Request{Question: &protocol.Question{Op: protocol.Op(o) % (protocol.Peek + 1), Keys: []string{"k"}}}
-		for _, val := range []any{a, []any{a, b}, []any{a, b, a}, []any{a, "x"}, []any{}, []any{nil}, nil, "x"} {
-			v := parse(r, val, 1)
-			if v.Kind == protocol.Granted && r.Op.Acquires() {
-				require.Positive(t, v.Fence)
-				require.LessOrEqual(t, v.Fence, fence.Max)
-			}
-			if _, isList := val.([]any); isList && v.Kind == protocol.Granted {
-				require.Equal(t, protocol.Peek, r.Op)
-			}
-		}
-	})
-}
-
 // A patient caller's request is not refused for the sake of an impatient one's that left with it.
 func TestRequestsAreAskedTogetherWhereTheyEndTogether(t *testing.T) {
 	ask := func(o protocol.Op, latest int64, keys ...string) *Request {
@@ -414,7 +395,7 @@ func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
 			require.NoError(t, err)
 			c, _, err := newConn(context.Background(), nc, ClientOptions(p.Options(), time.Second), func() clock.Instant { return clock.Instant{} }, nil)
 			require.NoError(t, err)
-			answer := redis.NewCmd(context.Background(), "evalsha", digest, 1, "lock:a")
+			answer := redis.NewCmd(context.Background(), "evalsha", protocol.LockScript.Digest, 1, "lock:a")
 			require.ErrorIs(t, c.exchange([]redis.Cmder{answer}), errReplyShape, text)
 			require.Nil(t, answer.Val())
 			c.close()
@@ -425,7 +406,8 @@ func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
 // Where many requests are asked together the refusal is part of the answer, not an error of its own.
 func TestARefusalToManyRequestsAtOnceShowsThatTheMasterIsNone(t *testing.T) {
 	for _, o := range []protocol.Op{protocol.Acquire, protocol.Renew, protocol.Release} {
-		v := parse(&Request{Question: &protocol.Question{Op: o}}, "READONLY You can't write against a read only replica.", 1)
+		call := protocol.Call{Questions: []*protocol.Question{{Op: o}}}
+		v := call.Answer(0, []any{int64(1), "READONLY You can't write against a read only replica."})
 		require.True(t, movedAway(v.Why), o)
 	}
 }

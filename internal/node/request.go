@@ -1,8 +1,11 @@
 package node
 
 import (
+	"time"
+
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // Request is a Question on its way to one node.
@@ -10,9 +13,12 @@ type Request struct {
 	*protocol.Question
 	Handler Handler
 	latest  int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
-	Resent  bool  // a first copy was cut off, and may still be applied
+	Resent  bool  // a first copy was cut off or refused
 	unrun   bool  // the server lacked the script for the first copy, so that had no effect
 }
+
+// mayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.
+func (r *Request) mayRunTwice() bool { return r.Resent && !r.unrun }
 
 // Handler learns what becomes of a request. The node holds no mutex when it calls these methods. They must not block.
 type Handler interface {
@@ -28,4 +34,17 @@ type Events interface {
 	NodeBack(name string)                            // it answers again
 	UndoPending(name string, pending int, why error) // it may hold tokens that nobody wants
 	NoMessages(name string, why error)               // it cannot tell waiting calls when it is their turn
+}
+
+// Why a node did not grant.
+const (
+	reasonConnecting = reason.Text("no answer yet: still connecting")
+	reasonNeverSent  = reason.Text("not asked: the round was over first")
+	reasonClock      = reason.Text("its clock differs from ours: no vote until that is settled")
+	reasonMoved      = reason.Text("it failed over, or was a replica for a moment: no vote until that is checked")
+	reasonNoQueues   = reason.Text("PUBLISH or a command for its queues was refused")
+)
+
+func reasonNoConnection(d time.Duration) error {
+	return reason.Text("no connection within " + d.String())
 }

@@ -83,7 +83,7 @@ func (s *Session) CheckRights(own string) (locks, waiting error) {
 	tried := [][]any{
 		{"hset", key, "x", "x"}, {"hget", key, "x"}, {"hmget", key, "x"}, {"pexpire", key, 1000}, {"pttl", key}, {"del", key},
 		{"set", key, "x", "xx"}, {"getrange", key, 0, 0},
-		{"evalsha", digest, 2, key, own + "node", 0, protocol.Peek.String()},
+		{"evalsha", protocol.LockScript.Digest, 2, key, own + "node", 0, protocol.Peek.String()},
 		{"zadd", key, "xx", 0, "x"}, {"zrange", key, 0, 0}, {"zrem", key, "x"}, {"publish", own + "turn:check", "x"}, {"subscribe", own + "turn:check"},
 	}
 	const forLocks = 9 // the first so many

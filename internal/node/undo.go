@@ -1,6 +1,7 @@
 package node
 
 import (
+	"container/heap"
 	"slices"
 	"time"
 
@@ -10,73 +11,31 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// undoRetry is the pause before a release that a server refused, or did not answer, is tried again.
-const undoRetry = 200 * time.Millisecond
+// A request without an answer may be applied later: its bytes wait in the socket buffer of a frozen server, even after the connection was
+// closed. So a release that the server confirms may have run too early:
+//
+//	the server's clock ----------------------------------------- latest second ------------------>
+//	    acquire times out:   released, and put     the acquire        |        released again:
+//	    token in doubt       on the undo list      is applied         |        gone for certain
+//
+// A token leaves the undo list once a release has run after that second, or when its keys have expired one TTL later. Releases that fail
+// or are refused go on the list, too.
 
-// maintenanceDue returns whether the server's clock has to be read, or something has to be undone.
-func (n *Node) maintenanceDue() bool {
-	now := n.clock.Mono()
-	n.mu.Lock()
-	due, ok := n.undos.next()
-	n.mu.Unlock()
-	return n.clockStale || ok && max(due, n.undoPausedUntil) <= now || now-max(n.server.asked, n.clockAskedAt) >= n.maxClockAge
-}
+const (
+	// maxUndoList bounds the undo list of a node: some 20 MB with names of usual length, after minutes of failed rounds.
+	maxUndoList = 65536
+	// undoBatch is how many releases of the undo list go into one pipeline, so that they never hold up votes for long.
+	undoBatch = 64
+	// undoRetry is the pause before a release that a server refused, or did not answer, is tried again.
+	undoRetry = 200 * time.Millisecond
+)
 
-// maintain reads the server's clock and then releases what is due on the undo list. A release that ran after its entry's latest second
-// settles the entry for good.
-func (n *Node) maintain() {
-	paced := n.voters.Now()
-	asked := paced.Mono
-	n.clockStale, n.clockAskedAt = false, asked // a server that refuses TIME is not asked more often for it
-	n.mu.Lock()
-	limit := undoBatch
-	if n.closing {
-		limit = MaxBatch
-	}
-	switch {
-	case asked < n.undoPausedUntil:
-		limit = 0
-	case n.undoPausedUntil > 0:
-		limit = 1 // one finds out; all of them, as often as that, would be a storm
-	}
-	due := n.undos.take(asked, limit)
-	n.mu.Unlock()
-	n.cmds = append(n.cmds[:0], n.conn.time)
-	releases := make([]*Request, len(due))
-	for i, u := range due {
-		releases[i] = &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Resent: true} // each in a call of its own
-	}
-	n.pack(releases)
-	err, _ := n.exchange(asked)
-
-	second := int64(0)
-	if micros, ok := n.conn.micros(); ok {
-		second = micros / 1_000_000
-		n.voter.Compare(voters.Sample{Micros: micros, Asked: paced, Heard: n.voters.Now()})
-		n.noteClock(micros, asked)
-	}
-	if len(due) > 0 {
-		n.undoPausedUntil = 0
-	}
-	n.mu.Lock()
-	for i, u := range due {
-		switch v, ok := n.answer(i, releases[i]); {
-		case v.Kind == protocol.Granted && second > u.latest:
-			n.undos.remove(u)
-			n.undone.Add(1)
-		case v.Kind == protocol.Granted && second > 0:
-			n.undos.retry(u, asked+max(n.server.untilPast(u.latest, asked), time.Millisecond))
-		default: // refused or unanswered; never at once, for a server that chokes on it would be asked without end
-			if ok && v.Kind != protocol.Granted {
-				n.undoPausedUntil = asked + undoRetry
-			}
-			n.undos.retry(u, asked+undoRetry)
-		}
-	}
-	n.mu.Unlock()
-
-	if n.survives(err) && slices.ContainsFunc(n.cmds, func(c redis.Cmder) bool { return isNoScript(c.Err()) }) {
-		n.replaceConn() // a new connection loads the script
+// noteDoubt notes that a request without an answer may still create keys, if any of its bytes may have left.
+func (n *Node) noteDoubt(r *Request, wrote bool) {
+	if wrote && r.Op.MayCreate() {
+		n.mu.Lock()
+		n.undos.doubt(r.Token, r.latest)
+		n.mu.Unlock()
 	}
 }
 
@@ -109,4 +68,208 @@ func (n *Node) undoLaterLocked(r *Request) {
 	if first {
 		n.events.UndoPending(n.name, n.undos.len(), n.down)
 	}
+}
+
+// maintenanceDue returns whether the server's clock has to be read, or something has to be undone.
+func (n *Node) maintenanceDue() bool {
+	now := n.clock.Mono()
+	n.mu.Lock()
+	due, ok := n.undos.next()
+	n.mu.Unlock()
+	return n.clockStale || now >= n.clockDue() || ok && max(due, n.undoPausedUntil) <= now
+}
+
+// maintain reads the server's clock, and in the same pipeline releases what is due on the undo list.
+func (n *Node) maintain() {
+	asked := n.voters.Now()
+	n.clockStale, n.clockAskedAt = false, asked.Mono // a server that refuses TIME is not asked more often for it
+	due := n.takeUndos(asked.Mono)
+	releases := make([]*Request, len(due))
+	for i, u := range due {
+		q := &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}
+		releases[i] = &Request{Question: q, Resent: true} // so each has a call of its own
+	}
+	n.cmds = append(n.cmds[:0], n.conn.time)
+	n.pack(releases)
+	err, _ := n.exchange(asked.Mono)
+
+	second := int64(0)
+	if micros, ok := n.conn.micros(); ok {
+		second = micros / 1_000_000
+		n.voter.Compare(voters.Sample{Micros: micros, Asked: asked, Heard: n.voters.Now()})
+		n.noteClock(micros, asked.Mono)
+	}
+	if len(due) > 0 {
+		n.undoPausedUntil = 0
+	}
+	for i, u := range due {
+		v, answered := n.calls[i].answer(0, releases[i])
+		if answered && v.Kind != protocol.Granted {
+			n.undoPausedUntil = asked.Mono + undoRetry
+		}
+		n.settleUndo(u, v, second, asked.Mono)
+	}
+	if n.survives(err) && slices.ContainsFunc(n.cmds, func(c redis.Cmder) bool { return isNoScript(c.Err()) }) {
+		n.replaceConn() // a new connection loads the script
+	}
+}
+
+// takeUndos returns the entries to release now.
+func (n *Node) takeUndos(now time.Duration) []*undo {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	limit := undoBatch
+	switch {
+	case now < n.undoPausedUntil:
+		limit = 0
+	case n.undoPausedUntil > 0:
+		limit = 1 // one finds out; all of them, as often as that, would be a storm
+	case n.closing:
+		limit = MaxBatch
+	}
+	return n.undos.take(now, limit)
+}
+
+// settleUndo removes an entry whose release ran after its latest second, and otherwise plans the next try. second is the server's time
+// before that release; 0 if unknown.
+func (n *Node) settleUndo(u *undo, v protocol.Answer, second int64, asked time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case v.Kind == protocol.Granted && second > u.latest:
+		n.undos.remove(u)
+		n.undone.Add(1)
+	case v.Kind == protocol.Granted && second > 0:
+		n.undos.retry(u, asked+max(n.server.untilPast(u.latest, asked), time.Millisecond))
+	default: // refused or unanswered; never at once, for a server that chokes on it would be asked without end
+		n.undos.retry(u, asked+undoRetry)
+	}
+}
+
+// undo is a token that may still own keys on a node although nobody wants it.
+type undo struct {
+	keys   []string
+	token  string
+	next   protocol.Action
+	latest int64         // the server's clock must have left this second when the release runs; 0: any time will do
+	due    time.Duration // when to ask next, monotonic since the epoch
+	expiry time.Duration // when the key is gone by itself, monotonic since the epoch
+}
+
+// undoList holds what a node still has to undo, soonest first. It is guarded by its node's mutex.
+type undoList struct {
+	entries undoHeap
+	tokens  map[string]*undo
+
+	// uncertain are the tokens of requests that went out and were never answered, whose handle may be alive: their
+	// release needs the same care. In the order in which they came, which is nearly that of their seconds.
+	uncertain map[string]int64
+	order     []string
+}
+
+// doubt notes that a request for token may be applied until the given second of the server's clock.
+func (l *undoList) doubt(token string, latest int64) {
+	if l.uncertain == nil {
+		l.uncertain = make(map[string]int64)
+	}
+	if _, ok := l.uncertain[token]; !ok {
+		if len(l.order) >= maxUndoList {
+			l.dropOldest()
+		}
+		l.order = append(l.order, token)
+	}
+	l.uncertain[token] = max(l.uncertain[token], latest)
+}
+
+// settle forgets doubts about seconds that the server's clock has left.
+func (l *undoList) settle(second int64) {
+	for len(l.order) > 0 && l.uncertain[l.order[0]] < second {
+		l.dropOldest()
+	}
+}
+
+func (l *undoList) dropOldest() {
+	delete(l.uncertain, l.order[0])
+	l.order = l.order[1:]
+	if len(l.order) == 0 {
+		l.order = nil // lets go of what the slice has grown to
+	}
+}
+
+// add takes an entry, or merges it with the one of the same token. It returns how many old entries had to go.
+func (l *undoList) add(u *undo) (dropped int) {
+	u.latest = max(u.latest, l.uncertain[u.token])
+	if old, ok := l.tokens[u.token]; ok {
+		old.latest = max(old.latest, u.latest)
+		old.expiry = max(old.expiry, u.expiry)
+		return 0
+	}
+	if l.tokens == nil {
+		l.tokens = make(map[string]*undo)
+	}
+	if len(l.entries) >= maxUndoList {
+		l.remove(heap.Pop(&l.entries).(*undo))
+		dropped = 1
+	}
+	l.tokens[u.token] = u
+	heap.Push(&l.entries, u)
+	return dropped
+}
+
+// take removes up to limit entries that are due, for one try. Those whose key is gone by itself are dropped.
+func (l *undoList) take(now time.Duration, limit int) []*undo {
+	var due []*undo
+	for len(l.entries) > 0 && l.entries[0].due <= now {
+		gone := l.entries[0].expiry <= now
+		if !gone && len(due) >= limit {
+			break
+		}
+		u := heap.Pop(&l.entries).(*undo)
+		if gone {
+			l.remove(u)
+		} else {
+			due = append(due, u)
+		}
+	}
+	return due
+}
+
+// extend keeps all entries for longer, so that moving our clock forward does not make them look expired.
+func (l *undoList) extend(jump time.Duration) {
+	for _, u := range l.tokens {
+		u.expiry += jump
+	}
+}
+
+// retry puts back an entry that is not settled yet.
+func (l *undoList) retry(u *undo, due time.Duration) {
+	u.due = due
+	heap.Push(&l.entries, u)
+}
+
+func (l *undoList) remove(u *undo) { delete(l.tokens, u.token) }
+
+// len counts the tokens that may still own keys, including those of a try under way.
+func (l *undoList) len() int { return len(l.tokens) }
+
+// next says when the first entry is due.
+func (l *undoList) next() (time.Duration, bool) {
+	if len(l.entries) == 0 {
+		return 0, false
+	}
+	return l.entries[0].due, true
+}
+
+type undoHeap []*undo
+
+func (h undoHeap) Len() int           { return len(h) }
+func (h undoHeap) Less(i, j int) bool { return h[i].due < h[j].due }
+func (h undoHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *undoHeap) Push(x any)        { *h = append(*h, x.(*undo)) }
+func (h *undoHeap) Pop() any {
+	old := *h
+	u := old[len(old)-1]
+	old[len(old)-1] = nil
+	*h = old[:len(old)-1]
+	return u
 }

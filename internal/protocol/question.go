@@ -28,7 +28,7 @@ const KeysWord = "keys"
 type Call struct {
 	Questions []*Question
 	State     string // see Keyspace.State
-	Marker    string // of a server that votes; empty: every server without a marker votes
+	Marker    Marker // of a server that votes; empty: every server without a marker votes
 	Latest    int64  // the last second of the server's clock in which keys may be created
 }
 
@@ -48,7 +48,7 @@ func (c *Call) AppendArgs(args []any) []any {
 		args = appendPointers(args, q.counters())
 	}
 	if counters > 0 {
-		args = append(args, &c.Marker, &c.Latest)
+		args = append(args, (*string)(&c.Marker), &c.Latest)
 	}
 	for _, q := range c.Questions {
 		args = q.appendArgs(args)

@@ -22,7 +22,6 @@ package waiting
 import (
 	"context"
 	"crypto/rand"
-	_ "embed"
 	"errors"
 	"slices"
 	"sync"
@@ -31,11 +30,6 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
-
-// Script is the part that runs on the nodes. The node's script includes it.
-//
-//go:embed queue.lua
-var Script string
 
 const (
 	turnLocks = 8                     // A process takes this many locks in a row,
