@@ -85,6 +85,14 @@ func startNode(t *testing.T, p *peer.Faulty) *Node {
 	return n
 }
 
+// withNode runs a test in virtual time, with a healthy server, its node, and a voter that wants every request sent.
+func withNode(t *testing.T, test func(t *testing.T, p *peer.Faulty, n *Node, v *voter)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newServer(t)
+		test(t, p, startNode(t, p), &voter{want: true})
+	})
+}
+
 func (n *Node) ask(v *voter, o protocol.Op, key, token string) {
 	n.Submit(&Request{Handler: ballotOf{v, token}, Question: &protocol.Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
 		Timeout: n.timeout}})
@@ -173,10 +181,7 @@ func TestADownNodeGetsProbesAlone(t *testing.T) {
 }
 
 func TestACutConnectionRefusesNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		for i := range 20 {
@@ -198,10 +203,7 @@ func TestACutConnectionRefusesNobody(t *testing.T) {
 }
 
 func TestAServerThatForgotTheScriptsGetsThemBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
 		p.Do(func() { clear(p.Scripts) })
@@ -220,10 +222,7 @@ func TestAServerThatForgotTheScriptsGetsThemBack(t *testing.T) {
 }
 
 func TestAnUndoOfADoubtfulRequestOutlivesItsSecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		// The request is cut off unread; its copy is granted, released, and only then does the first one land.
@@ -242,10 +241,7 @@ func TestAnUndoOfADoubtfulRequestOutlivesItsSecond(t *testing.T) {
 }
 
 func TestALateAnswerMakesUsReadTheClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		p.Do(func() { p.Clock = time.Hour })
@@ -260,10 +256,7 @@ func TestALateAnswerMakesUsReadTheClock(t *testing.T) {
 }
 
 func TestAServerThatRefusesTIMEIsAskedNoMoreOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
 		p.Do(func() { p.Errs["time"] = "NOPERM this user has no permissions to run the 'time' command" })
@@ -274,10 +267,7 @@ func TestAServerThatRefusesTIMEIsAskedNoMoreOften(t *testing.T) {
 }
 
 func TestAGrantBringsTheServersTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
 		asked := n.server.asked
@@ -438,10 +428,7 @@ func TestAnAnswerThatCameInTimeIsReadByAProcessThatComesLate(t *testing.T) {
 }
 
 func TestAServerThatRefusesReleasesIsNotFloodedWithThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newServer(t)
-		n := startNode(t, p)
-		v := &voter{want: true}
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		for i := range 500 {
 			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), fmt.Sprint("t", i))
 		}
