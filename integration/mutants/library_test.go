@@ -101,7 +101,7 @@ var rootMutants = []mutant{
 	// Readers.
 	{"calls that write share a lock",
 		[]edit{
-			{lines, "	if !l.reads {\n		return\n	}\n", ""},
+			{"internal/waiting/line.go", "	if !l.reads {\n		return\n	}\n", ""},
 			{"wait.go", "			if w.kind != shared {\n				w.Won(a)\n			}\n", ""},
 			{"redlock.go", "	if t.kind == shared {\n		caller.Won(a)", "	if true {\n		caller.Won(a)"},
 		},

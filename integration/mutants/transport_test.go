@@ -1,7 +1,5 @@
 package mutants
 
-const lines = "internal/waiting/waiting.go"
-
 // transportMutants edit how requests reach a server, and how waiters are woken.
 var transportMutants = []mutant{
 	{"undone before its latest second",
@@ -11,7 +9,7 @@ var transportMutants = []mutant{
 		one("internal/node/queue.go", "		if r.Op == protocol.Acquire {", "		if !r.Op.Releases() {"),
 		check{"internal/node", "TestRenewalsAndReleasesLeaveBeforeAcquires", "v.of[:4]"}},
 	{"next call not woken by Unlock",
-		one(lines, "	release(protocol.Retake(c.place))\n", "	if release(protocol.Retake(c.place)); true {\n		return\n	}\n"),
+		one("internal/waiting/wake.go", "	release(protocol.Retake(c.place))\n", "	if release(protocol.Retake(c.place)); true {\n		return\n	}\n"),
 		check{".", "TestUnlockAdmitsExactlyOneWaitingWriter", "nobody was woken"}},
 	{"nobody polls",
 		one("internal/waiting/poll.go", "			ls.inspect(lines[:n], keys[:n])\n", ""),

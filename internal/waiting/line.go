@@ -1,20 +1,23 @@
 package waiting
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// The line of calls for one key in this process.
+const (
+	turnLocks = 8                     // A process takes this many locks in a row,
+	turnTime  = 20 * time.Millisecond // or for this long. Then it goes to the back of the queues.
+)
 
 // line is the calls for the same key, or one call for several. They are served in the order in which they came, and only the first one asks
 // the nodes. A line without calls is deleted.
 type line struct {
-	id     string          // its key; its name if it has several; both if it reads
-	name   protocol.Waiter // in the nodes' queues
-	reads  bool            // its calls may have the key together
+	id     lineID
+	reads  bool // its calls may have the key together
 	keys   []string
 	calls  []*Call
 	room   [1]*Call       // saves an allocation: most lines have one call
@@ -35,69 +38,75 @@ type line struct {
 	timer  *time.Timer   // for rest and due
 }
 
-// next begins a round for the first call if it is time. It is called after everything that may make a round due: an offer, the end of a
-// lock of this process, a call that left the line, the timer, a subscription that broke or is back, and the poll. A new call asks by itself,
-// see Turn. ls.mu must be held.
-func (l *line) next(ls *Lines) {
-	if len(l.calls) > 0 && l.schedule(ls) {
-		l.start(ls)
-	}
+// lineID is how a wake-up addresses a line.
+type lineID struct {
+	name protocol.Waiter // in the nodes' queues
+	key  string          // empty if it has several
 }
 
-// schedule returns true if the first call should ask now. Otherwise it sets the timer, if a time is known. It also gives the call its
-// place. ls.mu must be held.
-func (l *line) schedule(ls *Lines) bool {
-	c, now := l.calls[0], ls.Clock.Mono()
-	if l.busy || c.asking {
-		return false // schedule is called again when that ends
-	}
-	ls.draw(c, now)
-	if now >= l.rest && (c.place != l.known || len(l.offers) >= ls.K || now >= l.due) {
-		return true
-	}
-	if at := max(l.rest, l.due); at < clock.Forever {
-		if l.timer == nil {
-			l.timer = time.AfterFunc(clock.Forever, func() { ls.mu.Lock(); defer ls.mu.Unlock(); l.next(ls) })
+// Call is one waiting call. Use Enter first, then Turn and Refused in a loop, and at last Won or Leave.
+type Call struct {
+	lines  *Lines
+	line   *line
+	asker  Asker
+	fair   bool // it has a place of its own
+	came   time.Duration
+	place  protocol.Place
+	asking bool          // a round is under way, or the call is leaving: do not begin another one
+	open   bool          // its last round may have been cut short
+	shares bool          // it has the lock of another call, and is not in line any more
+	wake   chan struct{} // receives when another goroutine has begun its round
+	own    line          // saves an allocation: the line, if this is its first call
+}
+
+// Want is what a call waits for.
+type Want struct {
+	Keys  []string
+	Fair  bool // the call has a place of its own
+	Reads bool // it shares its key with other readers
+}
+
+// Enter puts a call at the end of its line. It returns -1, or the index of a key for which too many calls wait: then the call is not in
+// line.
+func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	keys := want.Keys
+	if ls.Most > 0 {
+		if i := slices.IndexFunc(keys, func(k string) bool { return ls.crowd[k] >= ls.Most }); i >= 0 {
+			return i
 		}
-		l.timer.Reset(at - now)
+		for _, k := range keys {
+			ls.crowd[k]++
+		}
 	}
-	return false
-}
-
-// begin notes that the first call asks now. Offers that come later count for the next round. ls.mu must be held.
-func (l *line) begin(ls *Lines) *Call {
-	c := l.calls[0]
-	if len(l.offers) >= ls.K {
-		l.await = patience
-	} else if len(l.offers) > 0 {
-		l.await = min(2*l.await, askAgain)
+	id := lineID{ls.name, keys[0]}
+	switch {
+	case want.Reads:
+		id.name = ls.name.Reading()
+	case len(keys) > 1: // a line of its own, for it waits in the queues of several keys
+		ls.sets++
+		id = lineID{name: ls.name.Call(ls.sets)}
 	}
-	c.asking, c.open = true, true
-	l.known, l.asked, l.due, l.offers = c.place, ls.Clock.Mono(), clock.Forever, l.offers[:0]
-	return c
-}
-
-// start begins a round for the first call, and wakes the call to wait for the answers. ls.mu must be held.
-func (l *line) start(ls *Lines) {
-	c := l.begin(ls)
-	c.asker.Ask(c.place)
-	c.wakeUp()
-}
-
-func (c *Call) wakeUp() {
-	select {
-	case c.wake <- struct{}{}:
-	default: // already woken, or not waiting
+	l := ls.lines[id]
+	if l == nil {
+		l = &c.own
+		*l = line{id: id, reads: want.Reads, keys: keys, await: patience, due: clock.Forever}
+		l.calls = l.room[:0]
+		ls.lines[id] = l
 	}
+	l.calls = append(l.calls, c)
+	c.lines, c.line, c.asker, c.fair, c.came = ls, l, asker, want.Fair, ls.Clock.Mono()
+	return -1
 }
 
 // draw gives a call its place. Calls without WithFair share one, until their process has had its turn. ls.mu must be held.
 func (ls *Lines) draw(c *Call, now time.Duration) {
 	l := c.line
-	if c.place != "" && !l.guess {
+	if c.place != protocol.NoPlace && !l.guess {
 		return
 	}
-	if !c.fair && l.known != "" && !l.guess {
+	if !c.fair && l.known != protocol.NoPlace && !l.guess {
 		if l.locks < turnLocks && (l.locks == 0 || now < l.since+turnTime) {
 			c.place = l.known
 			return
@@ -105,11 +114,86 @@ func (ls *Lines) draw(c *Call, now time.Duration) {
 		c.came = now
 	}
 	micros := ls.Nodes.Micros(c.came)
-	if micros == 0 && c.place != "" {
+	if micros == 0 && c.place != protocol.NoPlace {
 		return // keep the old guess: a new one would make the call ask again
 	}
 	if l.guess = micros == 0; l.guess {
 		micros = uint64(max(0, time.Now().UnixMicro()))
 	}
-	c.place, l.locks = protocol.NewPlace(micros, l.name), 0
+	c.place, l.locks = protocol.NewPlace(micros, l.id.name), 0
+}
+
+// Won removes the call from its line, if it is in one. The next one waits until the lock ends. Calls that read share the lock instead.
+func (c *Call) Won(lock any) {
+	ls, l := c.lines, c.line
+	if ls == nil {
+		return
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if l.locks++; l.locks == 1 {
+		l.since = ls.Clock.Mono()
+	}
+	l.busy, l.last, l.await = !l.reads, lock, patience
+	ls.remove(c)
+	if !l.reads {
+		return
+	}
+	for _, other := range slices.Clone(l.calls) {
+		if !other.asking && other.asker.Share(lock) {
+			other.shares = true
+			ls.remove(other)
+			other.wakeUp()
+		}
+	}
+	l.due = 0 // the others ask at once
+	l.next(ls)
+}
+
+// Leave removes a call that gives up. If it was the last one in its line, the nodes remove our name from their queues.
+func (c *Call) Leave() {
+	ls, l := c.lines, c.line
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if c.open {
+		l.due = 0 // the nodes may not know our place, so the next call asks at once
+	}
+	if soon := ls.Clock.Mono() + pollEvery; l.rest > soon && l.calls[0] == c {
+		l.rest, l.due = soon, soon // the rest of the pause was for this call alone
+	}
+	ls.remove(c)
+	l.next(ls)
+	if len(l.calls) == 0 && l.known != protocol.NoPlace {
+		for i := range ls.N {
+			ls.Nodes.PassOn(i, l.keys, protocol.Leave(l.known))
+		}
+	}
+}
+
+// remove removes a call from its line. ls.mu must be held.
+func (ls *Lines) remove(c *Call) {
+	l := c.line
+	i := slices.Index(l.calls, c)
+	l.calls = slices.Delete(l.calls, i, i+1)
+	if ls.Most > 0 {
+		for _, k := range l.keys {
+			if ls.crowd[k]--; ls.crowd[k] == 0 {
+				delete(ls.crowd, k)
+			}
+		}
+	}
+	if len(l.calls) == 0 {
+		delete(ls.lines, l.id)
+		if l.timer != nil {
+			l.timer.Stop()
+		}
+	}
+}
+
+// Last returns what is known about the lock: the Why of the last Refusal, or the holder that Won was given. behind says whether other calls
+// of this process are ahead.
+func (c *Call) Last() (last any, behind bool) {
+	c.lines.mu.Lock()
+	defer c.lines.mu.Unlock()
+	return c.line.last, len(c.line.calls) > 0 && c.line.calls[0] != c
 }

@@ -7,11 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// The subscriptions to the nodes' messages, and the poll. It is needed because messages get lost, holders die, and nodes forget.
+// What makes a round due when no wake-up comes: subscriptions break, messages get lost, holders die, and nodes forget their queues.
 
 const (
 	pollEvery  = time.Second // less a random part, so that processes do not poll at the same time
@@ -59,30 +58,13 @@ func (ls *Lines) Subscribed(node int) bool {
 // memory.
 func (ls *Lines) Refuses(node int) { ls.setSubscribed(node, ls.Clock.Mono()+refusal) }
 
-// subscribe keeps a subscription to the offers of one node until ctx ends.
-func (ls *Lines) subscribe(ctx context.Context, node int) {
-	for again := false; ctx.Err() == nil; again = true {
-		_ = ls.Nodes.Subscribe(ctx, node, ls.Keyspace.Channel(ls.name), func() {
-			ls.setSubscribed(node, 0)
-			if again {
-				ls.queueAgain(node)
-			}
-		}, func(text string) { ls.offered(node, text) })
-		ls.setSubscribed(node, clock.Forever)
-		select {
-		case <-time.After(reconnect/2 + rand.N(reconnect/2)):
-		case <-ctx.Done():
-		}
-	}
-}
-
 // queueAgain puts us back into the queues of a node that may have taken us for dead while its subscription was broken. If too few nodes were
 // left, all calls ask again anyway.
 func (ls *Lines) queueAgain(node int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, l := range ls.lines {
-		if ls.isSubscribed() && l.known != "" && !l.busy && !l.calls[0].asking {
+		if ls.isSubscribed() && l.known != protocol.NoPlace && !l.busy && !l.calls[0].asking {
 			ls.Nodes.PassOn(node, l.keys[l.denied:l.denied+1], protocol.Join(l.known))
 		}
 	}

@@ -151,7 +151,7 @@ func (p *pool) lasts(d time.Duration, nodes ...int) {
 // offer has nodes offer the key to us, after a release by whoever that is.
 func (p *pool) offer(from protocol.Waiter, nodes ...int) {
 	for _, i := range nodes {
-		p.offered(i, string(p.name+" "+from+" a"))
+		p.offered(i, protocol.WakeUp{To: p.name, From: from, Key: "a"})
 	}
 }
 
@@ -393,7 +393,7 @@ func TestNobodyKeepsAPlaceOrAnOfferThatNobodyWants(t *testing.T) {
 		}
 		p.offer("@them", 3)
 		p.next("node 3: pass on a -@us")
-		p.offered(4, string(p.name)+"/7 @them c")
+		p.offered(4, protocol.WakeUp{To: p.name.Call(7), From: "@them", Key: "c"})
 		p.next("node 4: pass on c -@us/7")
 	})
 }

@@ -1,0 +1,222 @@
+package waiting
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// A wake-up begins a round for the first call of a line, and then wakes that call to count the answers:
+//
+//	process A                  each node                            process B
+//	                           denied: B joins the queue <--------- Lock: acquire
+//	Unlock: release ---------> B is the first: out of the queue,
+//	                           key = offer to B ------- message --> offers from K nodes:
+//	                           key = B's token  <------------------ acquire, at once
+//
+// A line's round is due if its place is new, if K nodes have offered the key, or at l.due. poll.go sets l.due where offers are missed.
+
+// patience is how long a call waits for K offers after the first one, before it asks with fewer.
+const patience = 20 * time.Millisecond
+
+// Turn waits until a round has begun for the call, or it shares the lock of another one. If ctx or the pool ends first, it returns ctx's error
+// or ErrClosed, and the call must Leave.
+func (c *Call) Turn(ctx context.Context) error {
+	ls, l := c.lines, c.line
+	for {
+		ls.mu.Lock()
+		why := ctx.Err()
+		if ls.ctx.Err() != nil {
+			why = ErrClosed
+		}
+		switch {
+		case c.asking || c.shares: // even if ctx has ended: the caller must finish the round
+			ls.mu.Unlock()
+			return nil
+		case why != nil:
+			c.asking = true // so that nobody begins a round before it leaves
+			ls.mu.Unlock()
+			return why
+		case l.calls[0] == c && l.schedule(ls):
+			l.begin(ls)
+			ls.mu.Unlock()
+			c.asker.Ask(c.place)
+			return nil
+		}
+		if c.wake == nil {
+			c.wake = make(chan struct{}, 1)
+		}
+		ls.listen()
+		ls.mu.Unlock()
+		select {
+		case <-c.wake:
+		case <-ctx.Done():
+		case <-ls.ctx.Done():
+		}
+	}
+}
+
+// Refusal is why a round failed.
+type Refusal struct {
+	Why   any           // for Last
+	Held  bool          // the lock is held; otherwise too few nodes have granted or denied it
+	Key   int           // if held: index of the key that is
+	Left  time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
+	Pause time.Duration // before the next round, if no message will tell us when to ask
+}
+
+// Refused notes that the call's round has failed. Call Turn next.
+func (c *Call) Refused(r Refusal) {
+	ls, l := c.lines, c.line
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	now := ls.Clock.Mono()
+	c.asking, c.open, l.last, l.denied = false, false, r.Why, r.Key
+	switch {
+	case !r.Held:
+		l.rest, l.due = now+r.Pause, now+r.Pause // not sooner, though nodes offer us the keys that we have just given back
+	case !ls.isSubscribed():
+		l.due = min(l.due, now+r.Pause)
+	case r.Left > 0 && r.Left < pollEvery:
+		l.due = min(l.due, now+r.Left)
+	}
+}
+
+// Ended must be called when a lock of this process ends. It calls release with the queue action for the releases: leave, if no other
+// call waits. Otherwise the acquire of the next call is queued right behind them. Readers that wait do so for a process that writes, so
+// they keep their place.
+func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release func(next protocol.Action)) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if reads {
+		if ls.lines[lineID{ls.name.Reading(), keys[0]}] != nil {
+			leave = protocol.Action{}
+		}
+		release(leave)
+		return
+	}
+	l := ls.lines[lineID{ls.name, keys[0]}]
+	if l == nil || len(keys) > 1 {
+		release(leave)
+		return
+	}
+	l.busy = false
+	c, now := l.calls[0], ls.Clock.Mono()
+	if c.asking {
+		release(protocol.Action{})
+		return
+	}
+	ls.draw(c, now)
+	unsubscribed := !ls.isSubscribed() // Other processes probably are, too. They get the key only if it is free for a moment.
+	if (l.rivals || unsubscribed) && c.place != l.known || now < l.rest {
+		l.known, l.offers, l.due = c.place, l.offers[:0], now+pollEvery // the releases may be lost, and our place with them
+		if unsubscribed {
+			l.due = now + turnTime
+		}
+		release(protocol.Join(c.place))
+		l.next(ls)
+		return
+	}
+	release(protocol.Retake(c.place))
+	l.start(ls)
+}
+
+// subscribe keeps a subscription to the offers of one node until ctx ends.
+func (ls *Lines) subscribe(ctx context.Context, node int) {
+	for again := false; ctx.Err() == nil; again = true {
+		_ = ls.Nodes.Subscribe(ctx, node, ls.Keyspace.Channel(ls.name), func() {
+			ls.setSubscribed(node, 0)
+			if again {
+				ls.queueAgain(node)
+			}
+		}, func(text string) { ls.offered(node, protocol.ParseWakeUp(text)) })
+		ls.setSubscribed(node, clock.Forever)
+		select {
+		case <-time.After(reconnect/2 + rand.N(reconnect/2)):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// offered takes a node's wake-up. K of them begin a round at once, and fewer after a while.
+func (ls *Lines) offered(node int, m protocol.WakeUp) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	l := cmp.Or(ls.lines[lineID{m.To, m.Key}], ls.lines[lineID{name: m.To}])
+	if l == nil {
+		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(protocol.NewPlace(0, m.To))) // no call waits for it any more
+		return
+	}
+	if m.Probe {
+		return
+	}
+	l.rivals = m.From != ls.name
+	if !slices.Contains(l.offers, node) {
+		l.offers = append(l.offers, node)
+	}
+	if len(l.offers) == 1 {
+		l.due = min(l.due, ls.Clock.Mono()+l.await)
+	}
+	l.next(ls)
+}
+
+// next begins a round for the first call if it is time. It is called after everything that may make a round due: an offer, the end of a
+// lock of this process, a call that left the line, the timer, a subscription that broke or is back, and the poll. A new call asks by itself,
+// see Turn. ls.mu must be held.
+func (l *line) next(ls *Lines) {
+	if len(l.calls) > 0 && l.schedule(ls) {
+		l.start(ls)
+	}
+}
+
+// schedule returns true if the first call should ask now. Otherwise it sets the timer, if a time is known. It also gives the call its
+// place. ls.mu must be held.
+func (l *line) schedule(ls *Lines) bool {
+	c, now := l.calls[0], ls.Clock.Mono()
+	if l.busy || c.asking {
+		return false // schedule is called again when that ends
+	}
+	ls.draw(c, now)
+	if now >= l.rest && (c.place != l.known || len(l.offers) >= ls.K || now >= l.due) {
+		return true
+	}
+	if at := max(l.rest, l.due); at < clock.Forever {
+		if l.timer == nil {
+			l.timer = time.AfterFunc(clock.Forever, func() { ls.mu.Lock(); defer ls.mu.Unlock(); l.next(ls) })
+		}
+		l.timer.Reset(at - now)
+	}
+	return false
+}
+
+// begin notes that the first call asks now. Offers that come later count for the next round. ls.mu must be held.
+func (l *line) begin(ls *Lines) *Call {
+	c := l.calls[0]
+	if len(l.offers) >= ls.K {
+		l.await = patience
+	} else if len(l.offers) > 0 {
+		l.await = min(2*l.await, askAgain)
+	}
+	c.asking, c.open = true, true
+	l.known, l.asked, l.due, l.offers = c.place, ls.Clock.Mono(), clock.Forever, l.offers[:0]
+	return c
+}
+
+// start begins a round for the first call, and wakes the call to wait for the answers. ls.mu must be held.
+func (l *line) start(ls *Lines) {
+	c := l.begin(ls)
+	c.asker.Ask(c.place)
+	c.wakeUp()
+}
+
+func (c *Call) wakeUp() {
+	select {
+	case c.wake <- struct{}{}:
+	default: // already woken, or not waiting
+	}
+}
