@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -133,8 +134,8 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 		succeeds(t, l.Unlock(bg))
 
 		// 5. Waiting calls are woken, with and without WithFair.
-		warnings := &recorder{}
-		waiting := r.poolOf(urls, redlock.WithTTL(ttl), redlock.WithRestartGuard(time.Second), redlock.WithObserver(warnings.observer()))
+		warnings := &scenario.Recorder{}
+		waiting := r.poolOf(urls, redlock.WithTTL(ttl), redlock.WithRestartGuard(time.Second), redlock.WithObserver(warnings.Observer()))
 		warm(t, waiting)
 		for _, opts := range [][]redlock.LockOption{{never}, {never, redlock.WithFair()}} {
 			l = mustLock(t, p)
@@ -142,7 +143,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 			guarded.eachHears(1)
 			assert.Less(timing.Sensitive(t), w.takes(l), promptly)
 		}
-		require.Empty(t, warnings.of("warning"))
+		require.Empty(t, warnings.Of("warning"))
 		counters := own.Server(0).Client().HLen(bg, "lock:redlock:node").Val()
 		require.GreaterOrEqual(t, counters, int64(5), "the marker, and a counter for each of a, b, c, d and warm")
 		eventually(t, slack+nodeTimeout, "released", func() error { return none(guarded.keys()) })
@@ -224,8 +225,8 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				for i := range r.Len() {
 					require.NoError(t, r.Server(i).Client().ACLLogReset(bg).Err())
 				}
-				events := &recorder{}
-				p, waiting := r.poolOf(urls, redlock.WithObserver(events.observer())), r.poolOf(urls, redlock.WithObserver(events.observer()))
+				events := &scenario.Recorder{}
+				p, waiting := r.poolOf(urls, redlock.WithObserver(events.Observer())), r.poolOf(urls, redlock.WithObserver(events.Observer()))
 				warm(t, p)
 				warm(t, waiting)
 				for _, opts := range [][]redlock.LockOption{{never}, {never, redlock.WithFair()}} {
@@ -251,7 +252,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 					require.Equal(t, right == "", len(denied(i)) == 0)
 				}
 				told := map[string]int{}
-				for _, e := range events.of("warning") {
+				for _, e := range events.Of("warning") {
 					if e.Node == "" {
 						continue // that the rig makes several pools
 					}
@@ -299,7 +300,7 @@ func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 			if err == nil {
 				break
 			}
-			why := reasons(t, err)
+			why := scenario.NodeReasons(t, err)
 			waiting := false
 			for _, w := range why {
 				waiting = waiting || strings.Contains(w, "no vote")

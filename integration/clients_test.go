@@ -11,6 +11,7 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -85,7 +86,7 @@ func TestAnyClientsGiveTheSameOutcomes(t *testing.T) {
 					return nil
 				})
 				assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
-				requireLost(t, l.Err(), redlock.LossSilence)
+				scenario.RequireLost(t, l.Err(), redlock.LossSilence)
 			})
 		})
 	}
@@ -197,8 +198,8 @@ func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		for n, failures := range map[int]int{1: 0, 2: 0, 4: 1} {
 			r.startOver()
-			var rec recorder
-			p := r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.observer()))
+			var rec scenario.Recorder
+			p := r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.Observer()))
 			warm(t, p)
 			r.freeze(all[:failures]...)
 			l := mustLock(t, p)
@@ -207,16 +208,16 @@ func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum, "%d nodes do not survive %d failures", n, failures+1)
 			r.thaw(all...)
-			eventually(t, time.Second, "the warning", func() error { return is(len(rec.of("warning")) > 0) })
-			require.Len(t, rec.of("warning"), 1)
-			require.NotEmpty(t, rec.of("warning")[0].Err.Error())
+			eventually(t, time.Second, "the warning", func() error { return is(len(rec.Of("warning")) > 0) })
+			require.Len(t, rec.Of("warning"), 1)
+			require.NotEmpty(t, rec.Of("warning")[0].Err.Error())
 			r.gone()
 		}
 		for _, n := range []int{3, 5} {
 			r.startOver()
-			var rec recorder
-			warm(t, r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.observer())))
-			require.Empty(t, rec.of("warning"))
+			var rec scenario.Recorder
+			warm(t, r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.Observer())))
+			require.Empty(t, rec.Of("warning"))
 		}
 	})
 }

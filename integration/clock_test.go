@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
@@ -67,8 +68,8 @@ func TestAWrongClockCostsAVoteForAGuardAndNoLock(t *testing.T) {
 		"8 % fast":       func(s *servers.Server) { s.ClockRate(0.08) },
 	}
 	onClocks(t, func(t *testing.T, r *rig) {
-		var seen recorder // of every pool, for any of them may be the first to notice
-		observe := redlock.WithObserver(seen.observer())
+		var seen scenario.Recorder // of every pool, for any of them may be the first to notice
+		observe := redlock.WithObserver(seen.Observer())
 		for name, wrong := range wrongs {
 			if strings.Contains(name, "%") && r.Provider() == servers.Embedded {
 				continue // its clock runs at the machine's rate
@@ -78,10 +79,10 @@ func TestAWrongClockCostsAVoteForAGuardAndNoLock(t *testing.T) {
 	})
 }
 
-func (r *rig) costsAVote(name string, wrong func(s *servers.Server), seen *recorder, observe redlock.Option) {
+func (r *rig) costsAVote(name string, wrong func(s *servers.Server), seen *scenario.Recorder, observe redlock.Option) {
 	busy := timing.Sensitive(r.t)
-	before := len(seen.of("clock_stepped"))
-	told := func() []redlock.Event { return seen.of("clock_stepped")[before:] }
+	before := len(seen.Of("clock_stepped"))
+	told := func() []redlock.Event { return seen.Of("clock_stepped")[before:] }
 	ps := r.ready(2, observe)
 	l := mustLock(r.t, ps[0])
 	defer func() { _ = l.Unlock(bg) }()
@@ -149,8 +150,8 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 	const ttl, pause = 1200 * time.Millisecond, 300 * time.Millisecond
 	onClocks(t, func(t *testing.T, r *rig) {
 		for _, jump := range []time.Duration{pause, -pause} {
-			var seen recorder
-			p := r.ready(1, redlock.WithTTL(ttl), redlock.WithRestartGuard(ttl), redlock.WithObserver(seen.observer()),
+			var seen scenario.Recorder
+			p := r.ready(1, redlock.WithTTL(ttl), redlock.WithRestartGuard(ttl), redlock.WithObserver(seen.Observer()),
 				redlock.WithRetry(10*time.Millisecond, 50*time.Millisecond))[0]
 			kept := mustLock(t, p)
 			leased, err := p.Lock(bg, "leased", redlock.WithLease(ttl))
@@ -160,9 +161,9 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			until := deadline(leased)
 
 			r.step(jump, all...)
-			eventually(t, ttl/3+nodeTimeout+2*slack, "it is noticed", func() error { return is(len(seen.of("clock_stepped")) > 0) })
+			eventually(t, ttl/3+nodeTimeout+2*slack, "it is noticed", func() error { return is(len(seen.Of("clock_stepped")) > 0) })
 			noticed := time.Now()
-			require.Empty(t, seen.of("clock_stepped")[0].Node, "ours, and nobody else's")
+			require.Empty(t, seen.Of("clock_stepped")[0].Node, "ours, and nobody else's")
 			earlier := until.Sub(deadline(leased))
 			require.GreaterOrEqual(t, earlier, max(0, jump)-10*time.Millisecond, "%v: its deadline is earlier", jump)
 			assert.LessOrEqual(timing.Sensitive(t), earlier, max(0, jump)+50*time.Millisecond, "%v: by no more than that and the round trips", jump)
@@ -179,7 +180,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 				require.True(t, r.steady(i), "nobody is marked")
 			}
 			require.NoError(t, kept.Unlock(bg))
-			for _, ev := range seen.of("clock_stepped") { // two, if the servers were not all set at the same moment
+			for _, ev := range seen.Of("clock_stepped") { // two, if the servers were not all set at the same moment
 				require.Empty(t, ev.Node)
 			}
 		}
@@ -187,7 +188,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 }
 
 // distantPool returns a pool with default settings whose nodes answer after the given delay and up to 20 ms more, and their names.
-func (r *rig) distantPool(delay time.Duration, seen *recorder) (p *redlock.Pool, nodes []string) {
+func (r *rig) distantPool(delay time.Duration, seen *scenario.Recorder) (p *redlock.Pool, nodes []string) {
 	var urls []string
 	for i := range r.Len() {
 		proxy, err := redlocktest.NewProxy(r.Server(i).Addr())
@@ -197,7 +198,7 @@ func (r *rig) distantPool(delay time.Duration, seen *recorder) (p *redlock.Pool,
 		proxy.Jitter(20*time.Millisecond, uint64(i))
 		nodes, urls = append(nodes, proxy.Addr()), append(urls, "redis://"+proxy.Addr())
 	}
-	p, err := redlock.Open(urls, redlock.WithObserver(seen.observer()))
+	p, err := redlock.Open(urls, redlock.WithObserver(seen.Observer()))
 	require.NoError(r.t, err)
 	r.pools = append(r.pools, p)
 	for range 2 { // so each clock has been read after all nodes were connected
@@ -209,8 +210,8 @@ func (r *rig) distantPool(delay time.Duration, seen *recorder) (p *redlock.Pool,
 func TestADistantMajorityThatStepsMakesNoSecondOwner(t *testing.T) {
 	onClocks(t, func(t *testing.T, r *rig) {
 		r.unused()
-		holder, _ := r.distantPool(70*time.Millisecond, &recorder{})
-		rival, _ := r.distantPool(70*time.Millisecond, &recorder{})
+		holder, _ := r.distantPool(70*time.Millisecond, &scenario.Recorder{})
+		rival, _ := r.distantPool(70*time.Millisecond, &scenario.Recorder{})
 		l := mustLock(t, holder)
 		defer func() { _ = l.Unlock(bg) }()
 		r.step(time.Hour, 0, 1, 2)
@@ -223,15 +224,15 @@ func TestADistantMajorityThatStepsMakesNoSecondOwner(t *testing.T) {
 func TestADistantClockThatStepsLosesItsVote(t *testing.T) {
 	onClocks(t, func(t *testing.T, r *rig) {
 		r.unused()
-		var seen recorder
+		var seen scenario.Recorder
 		p, nodes := r.distantPool(150*time.Millisecond, &seen)
 		r.step(time.Minute, 1)
 		eventually(t, time.Second+8*nodeTimeout, "it is noticed", func() error { return is(strings.Contains(r.marker(1), " nonce=")) })
 		l, err := p.TryLock(bg, "a")
 		require.NoError(timing.Sensitive(t), err)
 		assert.NoError(timing.Sensitive(t), l.Unlock(bg))
-		require.Len(t, seen.of("clock_stepped"), 1)
-		require.Equal(t, nodes[1], seen.of("clock_stepped")[0].Node)
+		require.Len(t, seen.Of("clock_stepped"), 1)
+		require.Equal(t, nodes[1], seen.Of("clock_stepped")[0].Node)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
@@ -64,7 +65,7 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 			}))
 		},
 		"Do tells of a rival, also if the script is gone": func(t *testing.T, r *rig, p distantPool) {
-			requireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
+			scenario.RequireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
 				r.owned(redlock.FromContext(ctx), len(p.servers), patience)
 				p.delete(t)
 				mustLock(t, p.rival)
@@ -78,19 +79,19 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 			l, err := p.RLock(bg, "a")
 			require.NoError(t, err)
 			p.revoke(t, l)
-			requireLost(t, l.Unlock(bg), redlock.LossRevoked)
+			scenario.RequireLost(t, l.Unlock(bg), redlock.LossRevoked)
 		},
 		"a revoked lock is not handed over, and keeps its other key": func(t *testing.T, _ *rig, p distantPool) {
 			l, err := p.MultiLock(bg, []string{"a", "b"})
 			require.NoError(t, err)
 			p.revoke(t, l)
 			_, err = l.Handoff(bg, time.Minute)
-			requireLost(t, err, redlock.LossRevoked)
+			scenario.RequireLost(t, err, redlock.LossRevoked)
 			ctx, cancel := context.WithTimeout(bg, 300*time.Millisecond)
 			defer cancel()
 			_, err = p.rival.Lock(ctx, "b")
 			require.ErrorIs(t, err, context.DeadlineExceeded)
-			requireLost(t, l.Unlock(bg), redlock.LossRevoked)
+			scenario.RequireLost(t, l.Unlock(bg), redlock.LossRevoked)
 			eventually(t, patience, "b is free", func() error { _, err := p.rival.TryLock(bg, "b"); return err })
 		},
 		"a string outlives an adopter that is cut off": func(t *testing.T, _ *rig, p distantPool) {

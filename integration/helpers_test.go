@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -113,32 +112,6 @@ func mustLock(t *testing.T, p *redlock.Pool, opts ...redlock.LockOption) *redloc
 	return l
 }
 
-// reasons returns each node's reason in err, by the node's name.
-func reasons(t *testing.T, err error) map[string]string {
-	t.Helper()
-	several, ok := err.(interface{ Unwrap() []error })
-	require.True(t, ok, "%v", err)
-	m := map[string]string{}
-	for _, e := range several.Unwrap() {
-		if n, ok := e.(*redlock.NodeError); ok {
-			m[n.Node] = n.Err.Error()
-		}
-	}
-	return m
-}
-
-// requireLost checks that err reports a loss for the reason why. It must not match ErrNoQuorum or ErrHeld: they say
-// that no work was begun.
-func requireLost(t *testing.T, err error, why redlock.LossReason) {
-	t.Helper()
-	var lost *redlock.LostError
-	require.ErrorAs(t, err, &lost)
-	require.Equal(t, why, lost.Reason)
-	require.ErrorIs(t, err, redlock.ErrLost)
-	require.NotErrorIs(t, err, redlock.ErrNoQuorum)
-	require.NotErrorIs(t, err, redlock.ErrHeld)
-}
-
 // accuracy is the largest error of a deadline that the function deadline returns.
 const accuracy = 100 * time.Microsecond
 
@@ -193,30 +166,6 @@ func tillLost(t *testing.T, l *redlock.Lock) {
 		}
 		<-time.After(time.Millisecond)
 	}
-}
-
-// recorder keeps a pool's events by name.
-type recorder struct {
-	mu     sync.Mutex
-	events map[string][]redlock.Event
-}
-
-func (r *recorder) observer() redlock.Observer {
-	r.events = map[string][]redlock.Event{}
-	note := func(e redlock.Event) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.events[e.Name] = append(r.events[e.Name], e)
-	}
-	return redlock.Observer{Acquired: note, Denied: note, Renewed: note, RenewalFailed: note, Degraded: note,
-		Restored: note, Lost: note, Released: note, NodeLost: note, NodeBack: note, VoteLost: note, VoteBack: note,
-		ClockStepped: note, UndoPending: note, Warning: note}
-}
-
-func (r *recorder) of(name string) []redlock.Event {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.Clone(r.events[name])
 }
 
 // renewals waits until the pool has renewed k more times. The pool must hold exactly one lock.

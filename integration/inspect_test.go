@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
@@ -161,7 +162,7 @@ func TestAHolderIsNotToldThatItWasRevokedWhenAnotherWas(t *testing.T) {
 		var lost *redlock.LostError
 		require.ErrorAs(t, l.Extend(bg), &lost)
 		require.Equal(t, redlock.LossTaken, lost.Reason, "%v", lost)
-		requireLost(t, l.Unlock(bg), redlock.LossTaken)
+		scenario.RequireLost(t, l.Unlock(bg), redlock.LossTaken)
 		for i := range 3 {
 			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -95,7 +96,7 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types and huge rep
 				within(t, nodeTimeout, "TryLock", func() {
 					_, err := p.TryLock(bg, "a")
 					require.ErrorIs(t, err, redlock.ErrNoQuorum)
-					require.GreaterOrEqual(t, len(reasons(t, err)), 3)
+					require.GreaterOrEqual(t, len(scenario.NodeReasons(t, err)), 3)
 				})
 
 				// 3. The replies are right again.
@@ -114,7 +115,7 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 		r.each(all, (*servers.Server).Kill)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.Len(t, reasons(t, err), 5)
+		require.Len(t, scenario.NodeReasons(t, err), 5)
 
 		back := make(chan time.Time, 1)
 		waiting := make(chan error, 1)

@@ -22,7 +22,7 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 		require.NoError(t, old.Close())
 
 		// 1. A pool with another guard is refused. The error names both guards.
-		const longer = 2 * shortGuard
+		const longer = 2 * guard
 		p := r.pool(redlock.WithTTL(longer), redlock.WithRestartGuard(longer), redlock.WithQuorum(redlock.AtLeast(4)))
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -45,7 +45,7 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 		require.Greater(t, l.Fence(), before)
 		require.NoError(t, l.Unlock(bg))
 		r.awaitSteady(p, all...)
-		_, err = r.pool(redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard)).TryLock(bg, "a")
+		_, err = r.pool(redlock.WithTTL(guard), redlock.WithRestartGuard(guard)).TryLock(bg, "a")
 		require.ErrorContains(t, err, "n=5 k=4 guard=2000 ", "the old settings are refused now")
 	})
 }

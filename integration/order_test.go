@@ -182,8 +182,7 @@ func TestWaitingCostsHardlyMoreThanNotWaiting(t *testing.T) {
 		const callers, each = 200, 3
 		var pools []*redlock.Pool
 		for range 5 {
-			p := r.pool()
-			warm(t, p)
+			p := r.warmPool()
 			pools = append(pools, p)
 		}
 		requests := func() (n uint64) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -63,8 +64,8 @@ func TestALossIsToldBeforeAnotherCanOwnIt(t *testing.T) {
 
 func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		var rec recorder
-		p := r.pool(redlock.WithTTL(1500*time.Millisecond), redlock.WithObserver(rec.observer()))
+		var rec scenario.Recorder
+		p := r.pool(redlock.WithTTL(1500*time.Millisecond), redlock.WithObserver(rec.Observer()))
 		l := mustLock(t, p)
 		ctx := l.Context()
 		renewals(t, p, 1)
@@ -74,8 +75,8 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		assert.Less(timing.Sensitive(t), late, slack, "what a busy machine takes to run a goroutine; the library itself is in time")
 		eventually(t, slack, "its ctx has ended", ctxEnded(ctx))
 		for _, err := range []error{l.Err(), context.Cause(ctx)} {
-			requireLost(t, err, redlock.LossSilence)
-			why := reasons(t, err)
+			scenario.RequireLost(t, err, redlock.LossSilence)
+			why := scenario.NodeReasons(t, err)
 			for _, i := range majority {
 				require.Contains(t, why[r.Server(i).Addr()], "no answer within 250ms")
 			}
@@ -87,7 +88,7 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		require.ErrorIs(t, l.Unlock(bg), redlock.ErrLost)
 		require.True(t, again.Valid())
 		require.NoError(t, again.Unlock(bg))
-		require.Len(t, rec.of("lost"), 1)
+		require.Len(t, rec.Of("lost"), 1)
 	})
 }
 
@@ -96,41 +97,22 @@ func ctxEnded(ctx context.Context) func() error {
 }
 
 func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
-	onEvery(t, func(t *testing.T, r *rig) {
-		const ttl = 3 * time.Second
-		p := r.pool(redlock.WithTTL(ttl))
-		l := mustLock(t, p)
-		r.owned(l, 5, nodeTimeout)
-		renewals(t, p, 1)
-		for _, i := range majority {
-			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
-		}
-		deleted := time.Now()
-		select {
-		case <-l.Lost():
-		case <-time.After(patience):
-			t.Fatal("the loss is not told")
-		}
-		assert.Less(timing.Sensitive(t), time.Since(deleted), ttl/3+slack, "at the next renewal, not at the deadline")
-		requireLost(t, l.Err(), redlock.LossTaken)
-		requireLost(t, l.Unlock(bg), redlock.LossTaken)
-		eventually(t, nodeTimeout+slack, "what the renewal gave back is taken again", func() error { return none(r.keys()) })
-	})
+	runScenario(t, scenario.KeysDeletedOnMajority)
 }
 
 func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		var rec recorder
-		p := r.pool(redlock.WithTTL(3*time.Second), redlock.WithObserver(rec.observer()))
+		var rec scenario.Recorder
+		p := r.pool(redlock.WithTTL(3*time.Second), redlock.WithObserver(rec.Observer()))
 		l := mustLock(t, p)
 		renewals(t, p, 1)
 		r.freeze(all...)
-		eventually(t, 2*time.Second, "a renewal fails", func() error { return is(len(rec.of("renewal_failed")) > 0) })
+		eventually(t, 2*time.Second, "a renewal fails", func() error { return is(len(rec.Of("renewal_failed")) > 0) })
 		r.thaw(all...)
-		require.Contains(t, rec.of("renewal_failed")[0].Err.Error(), "no answer within 250ms")
+		require.Contains(t, rec.Of("renewal_failed")[0].Err.Error(), "no answer within 250ms")
 		renewals(t, p, 2)
 		require.True(t, l.Valid())
-		require.Empty(t, rec.of("lost"))
+		require.Empty(t, rec.Of("lost"))
 		require.NoError(t, l.Unlock(bg))
 	})
 }
@@ -180,7 +162,7 @@ func TestMaxHoldEndsALock(t *testing.T) {
 		assert.Less(timing.Sensitive(t), late, slack)
 		require.GreaterOrEqual(t, time.Since(start), limit-slack)
 		assert.LessOrEqual(timing.Sensitive(t), time.Since(start), limit+slack)
-		requireLost(t, l.Err(), redlock.LossMaxHold)
+		scenario.RequireLost(t, l.Err(), redlock.LossMaxHold)
 		within(t, ttl, "free again", func() {
 			l, err := rival.Lock(bg, "a")
 			require.NoError(t, err)
@@ -189,19 +171,7 @@ func TestMaxHoldEndsALock(t *testing.T) {
 	})
 }
 
-func TestAPanicInDoReleasesAndGoesOn(t *testing.T) {
-	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool()
-		warm(t, p)
-		require.PanicsWithValue(t, "boom", func() {
-			_ = p.Do(bg, "a", func(context.Context) error {
-				eventually(t, nodeTimeout, "held", func() error { return is(len(r.keys()) == 5) })
-				panic("boom")
-			})
-		})
-		eventually(t, slack, "released", func() error { return none(r.keys()) })
-	})
-}
+func TestAPanicInDoReleasesAndGoesOn(t *testing.T) { runScenario(t, scenario.PanicInDo) }
 
 func TestDoEndsItsCtxOnLoss(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
@@ -211,7 +181,7 @@ func TestDoEndsItsCtxOnLoss(t *testing.T) {
 			require.Eventually(t, func() bool { return ctx.Err() != nil }, patience, time.Millisecond, "the work goes on without its lock")
 			return context.Cause(ctx)
 		})
-		requireLost(t, err, redlock.LossSilence)
+		scenario.RequireLost(t, err, redlock.LossSilence)
 	})
 }
 

@@ -239,6 +239,14 @@ func (r *rig) pool(opts ...redlock.Option) *redlock.Pool {
 	return r.poolOf(r.URLs(), opts...)
 }
 
+// warmPool is like pool, with every node connected.
+func (r *rig) warmPool(opts ...redlock.Option) *redlock.Pool {
+	r.t.Helper()
+	p := r.pool(opts...)
+	warm(r.t, p)
+	return p
+}
+
 func (r *rig) poolOf(urls []string, opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
 	r.initOnce()
@@ -384,6 +392,12 @@ var (
 	majority = []int{0, 1, 2}
 	minority = []int{3, 4}
 )
+
+func (r *rig) del(key string, indices ...int) {
+	for _, i := range indices {
+		require.NoError(r.t, r.Server(i).Client().Del(bg, key).Err())
+	}
+}
 
 // owners returns how many servers have the token in the key.
 func (r *rig) owners(key, token string) int {

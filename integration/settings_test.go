@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -63,7 +64,7 @@ func TestOneServerByThreeNamesHasNoVote(t *testing.T) {
 			return none(own.keys())
 		})
 		eventually(t, patience, "each is refused, and names another", func() error {
-			why := reasons(t, refused(t, p))
+			why := scenario.NodeReasons(t, refused(t, p))
 			for i, name := range names {
 				if got := why[name]; !strings.Contains(got, "one server must not vote twice") ||
 					!strings.Contains(got, names[(i+1)%3]) && !strings.Contains(got, names[(i+2)%3]) {
@@ -90,7 +91,7 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 		}
 		p := r.guardedOf(append(good, bad[0].URL(), bad[1].URL(), bad[2].URL()))
 		eventually(t, patience, "each is refused for its own reason", func() error {
-			why := reasons(t, refused(t, p))
+			why := scenario.NodeReasons(t, refused(t, p))
 			for i, want := range []string{"set noeviction", "cluster-enabled no", "not a master"} {
 				if got := why[bad[i].Addr()]; !strings.Contains(got, want) {
 					return fmt.Errorf("%q does not contain %q", got, want)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -86,53 +87,10 @@ func (r *rig) goRedisDefaults() []*redis.Client {
 	return clients
 }
 
-func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
-	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.poolOn(r.goRedisDefaults())
-		warm(t, p)
-		r.freeze(majority...)
-		for name, lock := range map[string]func(context.Context, string, ...redlock.LockOption) (*redlock.Lock, error){
-			"TryLock": p.TryLock, "Lock": p.Lock,
-		} {
-			ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
-			var err error
-			within(t, 200*time.Millisecond, name, func() { _, err = lock(ctx, "a") })
-			require.ErrorIs(t, err, redlock.ErrNoQuorum)
-			require.NotErrorIs(t, err, redlock.ErrHeld)
-			if name == "Lock" { // a TryLock may fail earlier, when all of these nodes are given up
-				require.ErrorIs(t, err, context.DeadlineExceeded)
-			}
-			why := reasons(t, err)
-			for _, i := range majority {
-				require.Contains(t, why[r.Server(i).Addr()], "answer")
-			}
-			cancel()
-		}
-	})
-}
+func TestAHungMajorityEndsWithTheCtx(t *testing.T) { runScenario(t, scenario.HungMajority) }
 
 func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
-	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.poolOn(r.goRedisDefaults())
-		warm(t, p)
-		r.freeze(majority...)
-		ctx, cancel := context.WithCancel(bg)
-		defer cancel()
-		var cancelled time.Time
-		time.AfterFunc(100*time.Millisecond, func() { cancelled = time.Now(); cancel() })
-		_, err := p.Lock(ctx, "a")
-		assert.Less(timing.Sensitive(t), time.Since(cancelled), slack)
-		require.ErrorIs(t, err, context.Canceled)
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		eventually(t, slack, "the healthy nodes are free at once", func() error {
-			for _, i := range minority {
-				if err := none(r.keysOn(i)); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	})
+	runScenario(t, scenario.CanceledAcquire)
 }
 
 func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 1.5 x
@@ -195,8 +153,7 @@ func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, gorout
 func TestAMajorityFrozenDuringAcquireLeavesNothing(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const ttl = 4500 * time.Millisecond // longer than an undo may take, so that no key is gone by itself
-		p := r.pool(redlock.WithTTL(ttl))
-		warm(t, p)
+		p := r.warmPool(redlock.WithTTL(ttl))
 
 		// Somebody locks and unlocks all the time, so that the freeze meets acquires under way.
 		ctx, stop := context.WithCancel(bg)

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -73,7 +74,7 @@ func TestEverythingWorksOverTLS(t *testing.T) {
 				// 3. Lose, and take again.
 				r.freeze(majority...)
 				assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
-				requireLost(t, l.Err(), redlock.LossSilence)
+				scenario.RequireLost(t, l.Err(), redlock.LossSilence)
 				r.thaw(majority...)
 				warm(t, p)
 				warm(t, rival)

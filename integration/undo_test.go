@@ -1,7 +1,6 @@
 package integration_test
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -168,17 +168,10 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 				}
 				p := r.poolOf(urls)
 				warm(t, p)
-				l := mustLock(t, p)
-				r.owned(l, 5, nodeTimeout)
-				unreachable.begin(r)
-				var err error
-				within(t, nodeTimeout, "Unlock", func() { err = l.Unlock(bg) })
-				require.ErrorIs(t, err, redlock.ErrNotReleased)
-				require.Len(t, reasons(t, err), 5)
-				require.ErrorIs(t, l.Err(), redlock.ErrUnlocked)
-				unreachable.end(r)
-				r.gone()
-				require.NoError(t, l.Unlock(bg), "a failed Unlock asks again")
+				scenario.UnlockDuringOutage(t, realServers{r}, p, func() { unreachable.begin(r) }, func() {
+					unreachable.end(r)
+					r.gone()
+				})
 			})
 		})
 	}
@@ -244,20 +237,7 @@ func TestUnlockRacingARenewalLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestUnlockWithADeadCtx(t *testing.T) {
-	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool()
-		warm(t, p)
-		ctx, cancel := context.WithCancel(bg)
-		l, err := p.Lock(ctx, "a")
-		require.NoError(t, err)
-		r.owned(l, 5, nodeTimeout)
-		cancel()
-		require.NoError(t, l.Context().Err(), "the lock does not end with the call's ctx")
-		require.NoError(t, l.Unlock(ctx))
-		eventually(t, slack, "no key", func() error { return none(r.keys()) })
-	})
-}
+func TestUnlockWithADeadCtx(t *testing.T) { runScenario(t, scenario.UnlockWithCanceledContext) }
 
 func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend and Unlock after the lock has expired
 	onEvery(t, func(t *testing.T, r *rig) {
@@ -278,7 +258,7 @@ func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend and Unlock after th
 		require.ErrorIs(t, l.Unlock(bg), redlock.ErrLost)
 		require.ErrorIs(t, l.Extend(bg), redlock.ErrLost)
 		require.Zero(t, l.Margin())
-		requireLost(t, l.Err(), redlock.LossLease)
+		scenario.RequireLost(t, l.Err(), redlock.LossLease)
 	})
 }
 

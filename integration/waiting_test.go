@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -103,8 +104,7 @@ func subscriptions(tapes []*tape) (all []*taped) {
 
 func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool()
-		warm(t, p)
+		p := r.warmPool()
 
 		// 1. In another process.
 		h := r.holder(r.URLs(), 30*time.Second)
@@ -116,8 +116,7 @@ func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
 		assert.Less(timing.Sensitive(t), w.since(freed.Freed), promptly)
 
 		// 2. In another pool, time and again.
-		other := r.pool()
-		warm(t, other)
+		other := r.warmPool()
 		var took []time.Duration
 		for range 30 {
 			l := mustLock(t, other)
@@ -293,11 +292,11 @@ func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
 		for i := range r.Len() {
 			require.NoError(t, r.Server(i).Client().Do(bg, "ACL", "SETUSER", "redlock", "resetchannels").Err())
 		}
-		events := &recorder{}
+		events := &scenario.Recorder{}
 		ofNodes := func() []redlock.Event { // there may be one about two pools in a process, too
-			return slices.DeleteFunc(events.of("warning"), func(e redlock.Event) bool { return e.Node == "" })
+			return slices.DeleteFunc(events.Of("warning"), func(e redlock.Event) bool { return e.Node == "" })
 		}
-		p, other := r.poolOf(urls), r.poolOf(urls, redlock.WithObserver(events.observer()))
+		p, other := r.poolOf(urls), r.poolOf(urls, redlock.WithObserver(events.Observer()))
 		warm(t, p)
 		warm(t, other)
 		const pause = 100 * time.Millisecond

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -146,14 +147,14 @@ func TestALostLockIsNotHandedOver(t *testing.T) {
 			ps := NewPeers(t, 3)
 			ps.delay(10 * time.Millisecond)
 			p := testPool(t, ps, WithLogger(nil))
-			requireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
+			scenario.RequireLost(t, p.Do(bg, "a", func(ctx context.Context) error {
 				l := FromContext(ctx)
 				time.Sleep(time.Second)
 				time.AfterFunc(after, func() { lose(ps, l, "a") })
 				_, err := l.Handoff(ctx, time.Minute)
-				requireLost(t, err, why)
+				scenario.RequireLost(t, err, why)
 				if after == 0 {
-					requireLost(t, l.Err(), why)
+					scenario.RequireLost(t, l.Err(), why)
 				}
 				return nil
 			}), why)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -121,6 +122,6 @@ func TestCloseTellsOfALockThatWasLostBefore(t *testing.T) {
 		synctest.Wait()
 		c.Jump(time.Hour)
 		require.NoError(t, p.Close())
-		requireLost(t, l.Err(), LossSilence)
+		scenario.RequireLost(t, l.Err(), LossSilence)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -69,8 +70,8 @@ var waysToLose = map[LossReason]func(Peers, *Lock, string){LossRevoked: revokeOn
 func TestCloseReleasesNothingUnderRunningWork(t *testing.T) {
 	inBubbles(t, waysToWork, func(t *testing.T, _ string, work func(*Pool, workFunc) error) {
 		ps := NewPeers(t, 3)
-		var r recorder
-		p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps)
+		var r scenario.Recorder
+		p, rival := testPool(t, ps, WithObserver(r.Observer())), testPool(t, ps)
 		result := resultOf(t, func() error { return work(p, stopsAfter(25*time.Second)) })
 		time.Sleep(time.Second)
 		began := time.Now()
@@ -79,8 +80,8 @@ func TestCloseReleasesNothingUnderRunningWork(t *testing.T) {
 		time.Sleep(24 * time.Second)
 		require.ErrorIs(t, unlocked(rival.TryLock(bg, "a")), ErrHeld, "released under running work")
 		require.NoError(t, <-result, "it returned before the deadline")
-		require.Len(t, r.of("warning"), 1)
-		require.ErrorContains(t, r.of("warning")[0].Err, "Shutdown")
+		require.Len(t, r.Of("warning"), 1)
+		require.ErrorContains(t, r.Of("warning")[0].Err, "Shutdown")
 		time.Sleep(5 * time.Second)
 		require.Zero(t, leftovers(ps))
 	})
@@ -106,7 +107,7 @@ func TestWorkThatOutlivesItsDeadlineAfterCloseIsLost(t *testing.T) {
 		result := resultOf(t, func() error { return work(p, stopsAfter(defaultTTL)) })
 		time.Sleep(time.Second)
 		require.NoError(t, p.Close())
-		requireLost(t, <-result, LossSilence)
+		scenario.RequireLost(t, <-result, LossSilence)
 	})
 }
 
@@ -152,7 +153,7 @@ func TestALostLockKeepsItsOtherKeysUntilTheLastUnlock(t *testing.T) {
 		for _, l := range []*Lock{outer, inner} {
 			time.Sleep(5 * time.Second)
 			require.ErrorIs(t, unlocked(rival.TryLock(bg, "b")), ErrHeld, "released under running work")
-			requireLost(t, l.Unlock(bg), why)
+			scenario.RequireLost(t, l.Unlock(bg), why)
 		}
 		synctest.Wait()
 		require.NoError(t, unlocked(rival.TryLock(bg, "b")))
@@ -202,13 +203,13 @@ func TestACallWithinALostLockGetsNoNewOne(t *testing.T) {
 		alive := context.WithoutCancel(l.Context())
 		never := func(context.Context) error { t.Error("work ran within a lost lock"); return nil }
 		for _, ctx := range []context.Context{alive, l.Context()} {
-			requireLost(t, p.Do(ctx, "a", never, WithNested()), LossLease)
-			requireLost(t, p.Lead(ctx, "a", never), LossLease)
-			requireLost(t, unlocked(p.TryRLock(ctx, "a")), LossLease)
-			requireLost(t, unlocked(p.MultiLock(ctx, []string{"a", "b"})), LossLease)
+			scenario.RequireLost(t, p.Do(ctx, "a", never, WithNested()), LossLease)
+			scenario.RequireLost(t, p.Lead(ctx, "a", never), LossLease)
+			scenario.RequireLost(t, unlocked(p.TryRLock(ctx, "a")), LossLease)
+			scenario.RequireLost(t, unlocked(p.MultiLock(ctx, []string{"a", "b"})), LossLease)
 		}
 		require.ErrorIs(t, p.Do(l.Context(), "a", never), context.Canceled)
-		requireLost(t, p.Do(alive, "b", func(ctx context.Context) error { return p.Do(ctx, "a", never) }), LossLease)
+		scenario.RequireLost(t, p.Do(alive, "b", func(ctx context.Context) error { return p.Do(ctx, "a", never) }), LossLease)
 		require.NoError(t, p.Do(alive, "b", nothing))
 		require.NoError(t, p.Do(Outside(alive), "a", nothing))
 	})
@@ -227,7 +228,7 @@ func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
-		requireLost(t, err, LossSilence)
+		scenario.RequireLost(t, err, LossSilence)
 		ps[:3].thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))
@@ -243,13 +244,4 @@ func TestDoUnlocksAndEndsItsCtxOnLoss(t *testing.T) {
 	})
 }
 
-func TestAPanicInDoReleasesAndGoesOn(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := testPool(t, ps)
-		require.PanicsWithValue(t, "boom", func() {
-			_ = p.Do(bg, "a", func(context.Context) error { panic("boom") })
-		})
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
+func TestAPanicInDoReleasesAndGoesOn(t *testing.T) { runScenario(t, scenario.PanicInDo) }

@@ -12,22 +12,23 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
 func TestWorkThatIsDoneStaysDoneWhenAMajorityFallsSilent(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithObserver(r.Observer()))
 		require.NoError(t, p.Do(bg, "a", func(context.Context) error {
 			synctest.Wait() // all nodes have it
 			ps[:3].freeze()
 			return nil
 		}))
 		synctest.Wait()
-		require.Empty(t, r.of("lost"))
-		released := r.of("released")
+		require.Empty(t, r.Of("lost"))
+		released := r.Of("released")
 		require.Len(t, released, 1)
 		require.ErrorIs(t, released[0].Err, ErrNotReleased)
 		ps[:3].thaw()
@@ -47,7 +48,7 @@ func TestALockIsLostOrNotWhenUnlockIsCalled(t *testing.T) {
 		ps.delay(0)
 		l = mustLock(t, p, WithLease(time.Second))
 		time.Sleep(time.Until(l.ValidUntil()))
-		requireLost(t, l.Unlock(bg), LossLease)
+		scenario.RequireLost(t, l.Unlock(bg), LossLease)
 	})
 }
 
@@ -76,7 +77,7 @@ func TestAnErrorOfTheWorkNeverSaysThatItWasNotBegun(t *testing.T) {
 			"a Do in another Do": p.Do(bg, "b", func(ctx context.Context) error { return p.Do(ctx, "d", work) }),
 		} {
 			require.ErrorIs(t, inner, ErrHeld, name)
-			requireBegun(t, err)
+			scenario.RequireBegun(t, err)
 			require.ErrorIs(t, err, context.DeadlineExceeded, name)
 			require.ErrorContains(t, err, "refused: redlock: acquire ", name)
 			var own *refusal
@@ -85,7 +86,7 @@ func TestAnErrorOfTheWorkNeverSaysThatItWasNotBegun(t *testing.T) {
 		}
 
 		full := fmt.Errorf("work: %w", ErrTooManyWaiters)
-		requireBegun(t, p.Do(bg, "b", func(context.Context) error { return full }))
+		scenario.RequireBegun(t, p.Do(bg, "b", func(context.Context) error { return full }))
 		own := errors.New("work")
 		require.Equal(t, own, p.Do(bg, "b", func(context.Context) error { return own }), "any other is passed on as it is")
 	})
@@ -100,21 +101,21 @@ func TestALossIsToldBesideTheErrorOfTheWorkAndOnce(t *testing.T) {
 			return own
 		}, WithLease(time.Second))
 		require.ErrorIs(t, err, own)
-		requireLost(t, err, LossLease)
+		scenario.RequireLost(t, err, LossLease)
 
 		err = p.Do(bg, "a", func(ctx context.Context) error {
 			<-ctx.Done()
 			return &refusal{context.Cause(ctx)}
 		}, WithLease(time.Second))
-		requireLost(t, err, LossLease)
+		scenario.RequireLost(t, err, LossLease)
 		require.Equal(t, 1, strings.Count(err.Error(), "its lease is over"), "%v", err)
 	})
 }
 
 func TestAnExtendThatWasGivenUpIsNoAlarm(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithObserver(r.Observer()))
 		l := mustLock(t, p, WithLease(10*time.Second))
 		synctest.Wait()
 		ps[:3].freeze()
@@ -122,23 +123,23 @@ func TestAnExtendThatWasGivenUpIsNoAlarm(t *testing.T) {
 		err := l.Extend(ctx)
 		require.ErrorIs(t, err, ErrNotExtended)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		requireBegun(t, err)
+		scenario.RequireBegun(t, err)
 		synctest.Wait()
-		require.Empty(t, r.of("renewal_failed"))
+		require.Empty(t, r.Of("renewal_failed"))
 		require.Zero(t, p.Stats().RenewalsFailed)
 
 		err = l.Extend(bg)
 		require.ErrorIs(t, err, ErrNotExtended)
-		requireBegun(t, err)
+		scenario.RequireBegun(t, err)
 		synctest.Wait()
-		require.Len(t, r.of("renewal_failed"), 1, "nodes that do not answer are one")
+		require.Len(t, r.Of("renewal_failed"), 1, "nodes that do not answer are one")
 	})
 }
 
 func TestWhoSortsAnErrorHarmsNobody(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithTTL(time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(time.Second), WithObserver(r.Observer()))
 		l, err := p.TryMultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
 		ps.freeze()
@@ -158,7 +159,7 @@ func TestWhoSortsAnErrorHarmsNobody(t *testing.T) {
 
 		synctest.Wait()
 		require.Equal(t, []string{"a", "b"}, l.Resources())
-		require.ErrorAs(t, r.of("denied")[0].Err, &q)
+		require.ErrorAs(t, r.Of("denied")[0].Err, &q)
 		require.Equal(t, []string{"a", "b"}, q.Resources)
 		for _, nodes := range [][]*NodeError{q.Nodes, lost.Nodes()} {
 			for i, n := range nodes {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,13 +26,11 @@ var acquiring = map[string]func(ctx context.Context, p *Pool) error{
 func nothing(context.Context) error { return nil }
 
 // ending returns the one event in which a call ended since the last look.
-func (r *recorder) ending(t *testing.T) Event {
+func ending(t *testing.T, r *scenario.Recorder) Event {
 	t.Helper()
 	synctest.Wait()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := append(r.events["acquired"], r.events["gave_up"]...)
-	clear(r.events)
+	all := append(r.Of("acquired"), r.Of("gave_up")...)
+	r.Reset()
 	require.Len(t, all, 1)
 	return all[0]
 }
@@ -41,12 +40,12 @@ type testKey struct{}
 func TestEachCallThatAcquiresEndsInOneEventWithItsCtx(t *testing.T) {
 	for name, call := range acquiring {
 		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
-			var r recorder
-			p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
+			var r scenario.Recorder
+			p, rival := testPool(t, ps, WithObserver(r.Observer())), testPool(t, ps, WithLabel("rival"))
 			ctx, cancel := context.WithTimeout(context.WithValue(bg, testKey{}, name), time.Second)
 			defer cancel()
 			require.NoError(t, call(ctx, p))
-			e := r.ending(t)
+			e := ending(t, &r)
 			require.Equal(t, "acquired", e.Name)
 			require.NotNil(t, e.Context)
 			require.Equal(t, name, e.Context.Value(testKey{}))
@@ -55,7 +54,7 @@ func TestEachCallThatAcquiresEndsInOneEventWithItsCtx(t *testing.T) {
 			start := time.Now()
 			err := call(ctx, p)
 			require.ErrorIs(t, err, ErrHeld)
-			e = r.ending(t)
+			e = ending(t, &r)
 			require.Equal(t, "gave_up", e.Name)
 			require.Equal(t, name, e.Context.Value(testKey{}))
 			require.Equal(t, err.Error(), e.Err.Error())
@@ -79,18 +78,18 @@ func TestACallThatNeverGotItsTurnEndsInOneEvent(t *testing.T) {
 		}},
 	} {
 		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
-			var r recorder
-			p := testPool(t, ps, WithObserver(r.observer()))
+			var r scenario.Recorder
+			p := testPool(t, ps, WithObserver(r.Observer()))
 			mustLock(t, testPool(t, ps))
 			ctx, cancel := context.WithCancel(bg)
 			defer cancel()
 			failed := make(chan error)
 			go func() { failed <- unlocked(p.Lock(ctx, "a")) }()
 			time.Sleep(time.Second)
-			require.Empty(t, r.of("gave_up"))
+			require.Empty(t, r.Of("gave_up"))
 			go c.end(p, ps, cancel)
 			require.ErrorIs(t, <-failed, c.want)
-			e := r.ending(t)
+			e := ending(t, &r)
 			require.ErrorIs(t, e.Err, c.want)
 			require.GreaterOrEqual(t, e.Wait, time.Second)
 		})
@@ -99,45 +98,45 @@ func TestACallThatNeverGotItsTurnEndsInOneEvent(t *testing.T) {
 
 func TestACallThatIsTurnedAwayEndsInOneEvent(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithObserver(r.observer()), WithMaxWaiters(1))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithObserver(r.Observer()), WithMaxWaiters(1))
 		held := mustLock(t, p)
-		require.Equal(t, "acquired", r.ending(t).Name)
+		require.Equal(t, "acquired", ending(t, &r).Name)
 
 		// 1. It would wait for itself.
 		require.ErrorIs(t, unlocked(p.Lock(held.Context(), "a")), ErrWithin)
-		require.ErrorIs(t, r.ending(t).Err, ErrWithin)
+		require.ErrorIs(t, ending(t, &r).Err, ErrWithin)
 
 		// 2. Its ctx has ended.
 		ended, cancel := context.WithCancel(bg)
 		cancel()
 		require.ErrorIs(t, unlocked(p.Lock(ended, "a")), context.Canceled)
-		require.ErrorIs(t, r.ending(t).Err, context.Canceled)
+		require.ErrorIs(t, ending(t, &r).Err, context.Canceled)
 
 		// 3. Another call waits already.
 		waits := make(chan error)
 		go func() { waits <- unlocked(p.Lock(bg, "a")) }()
 		synctest.Wait()
 		require.ErrorIs(t, unlocked(p.Lock(bg, "a")), ErrTooManyWaiters)
-		require.ErrorIs(t, r.ending(t).Err, ErrTooManyWaiters)
+		require.ErrorIs(t, ending(t, &r).Err, ErrTooManyWaiters)
 
 		require.NoError(t, held.Unlock(bg))
 		require.NoError(t, <-waits)
-		require.Equal(t, "acquired", r.ending(t).Name)
+		require.Equal(t, "acquired", ending(t, &r).Name)
 	})
 }
 
 func TestEachHandleOfOneLockHasItsEvent(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithObserver(r.Observer()))
 
 		// 1. Nested handles.
 		outer := mustLock(t, p)
-		require.Equal(t, "acquired", r.ending(t).Name)
+		require.Equal(t, "acquired", ending(t, &r).Name)
 		inner, err := p.Lock(outer.Context(), "a", WithNested())
 		require.NoError(t, err)
-		e := r.ending(t)
+		e := ending(t, &r)
 		require.Equal(t, "acquired", e.Name)
 		require.Same(t, outer, FromContext(e.Context))
 
@@ -153,33 +152,33 @@ func TestEachHandleOfOneLockHasItsEvent(t *testing.T) {
 			require.NoError(t, <-read)
 		}
 		synctest.Wait()
-		require.Len(t, r.of("acquired"), 3)
-		require.Empty(t, r.of("gave_up"))
+		require.Len(t, r.Of("acquired"), 3)
+		require.Empty(t, r.Of("gave_up"))
 		require.EqualValues(t, 5, p.Stats().Acquired)
 	})
 }
 
 func TestAdoptEndsInOneEvent(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		var r recorder
-		giver, p := testPool(t, ps), testPool(t, ps, WithObserver(r.observer()))
+		var r scenario.Recorder
+		giver, p := testPool(t, ps), testPool(t, ps, WithObserver(r.Observer()))
 		handoff, err := mustLock(t, giver).Handoff(bg, time.Minute)
 		require.NoError(t, err)
 		require.NoError(t, unlocked(p.Adopt(bg, handoff)))
-		require.Equal(t, "acquired", r.ending(t).Name)
+		require.Equal(t, "acquired", ending(t, &r).Name)
 		require.ErrorIs(t, unlocked(p.Adopt(bg, handoff)), ErrHandoffSpent)
-		require.ErrorIs(t, r.ending(t).Err, ErrHandoffSpent)
+		require.ErrorIs(t, ending(t, &r).Err, ErrHandoffSpent)
 	})
 }
 
 func TestALockThatWasWaitedForSaysWhoHadIt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		var r recorder
-		p, rival := testPool(t, ps, WithObserver(r.observer())), testPool(t, ps, WithLabel("rival"))
+		var r scenario.Recorder
+		p, rival := testPool(t, ps, WithObserver(r.Observer())), testPool(t, ps, WithLabel("rival"))
 		held := mustLock(t, rival)
 		time.AfterFunc(3*time.Second, func() { _ = held.Unlock(bg) })
 		mustLock(t, p)
-		e := r.ending(t)
+		e := ending(t, &r)
 		require.NotNil(t, e.Holder)
 		require.Equal(t, "rival", e.Holder.Label)
 		require.InDelta(t, 3, e.Wait.Seconds(), 0.1)

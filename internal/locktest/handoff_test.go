@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -145,7 +146,7 @@ func TestAHandoffThatFailsReleasesTheLock(t *testing.T) {
 		ps[:2].blackHole(true)
 		_, err = l.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "not handed over, and released")
-		requireBegun(t, err)
+		scenario.RequireBegun(t, err)
 		require.ErrorIs(t, l.Err(), ErrHandedOver)
 		ps[:2].blackHole(false)
 		time.Sleep(4 * time.Second)

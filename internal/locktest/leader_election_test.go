@@ -7,6 +7,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -95,7 +96,7 @@ func TestNoErrorOfALeaderSaysThatItsWorkWasNotBegun(t *testing.T) {
 				return ctx.Err()
 			})
 			require.ErrorIs(t, err, ErrLost, name)
-			requireBegun(t, err)
+			scenario.RequireBegun(t, err)
 			_ = p.Close()
 			require.ErrorIs(t, p.Lead(bg, "leader", nil), ErrClosed, name)
 			ps.accept()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -146,7 +147,7 @@ func TestACallThatGivesUpBehindOthersOfItsProcessSaysSo(t *testing.T) {
 			return err
 		})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		requireBegun(t, err)
+		scenario.RequireBegun(t, err)
 	})
 }
 

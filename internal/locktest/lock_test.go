@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -53,7 +54,7 @@ func TestValidityIsTTLLessElapsedLessDrift(t *testing.T) {
 		require.True(t, l.Valid())
 		time.Sleep(time.Nanosecond)
 		require.False(t, l.Valid())
-		requireLost(t, l.Err(), LossLease)
+		scenario.RequireLost(t, l.Err(), LossLease)
 		<-l.Lost()
 	})
 }
@@ -79,49 +80,10 @@ func TestAHungMinorityCostsNothing(t *testing.T) {
 	})
 }
 
-func TestAHungMajorityEndsWithTheCtx(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		ps[:3].blackHole(true)
-		p := testPool(t, ps)
-		for _, lock := range []func(context.Context) error{
-			func(ctx context.Context) error { _, err := p.TryLock(ctx, "a"); return err },
-			func(ctx context.Context) error { _, err := p.Lock(ctx, "a"); return err },
-		} {
-			ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
-			start := time.Now()
-			err := lock(ctx)
-			require.LessOrEqual(t, time.Since(start), 200*time.Millisecond)
-			require.ErrorIs(t, err, ErrNoQuorum)
-			require.NotErrorIs(t, err, ErrHeld)
-			why := nodeReasons(t, err)
-			for _, p := range ps[:3] {
-				require.Contains(t, why[p.Name], "answer")
-			}
-			cancel()
-		}
-		time.Sleep(time.Second)
-		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-		defer cancel()
-		_, err := p.Lock(ctx, "a")
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Zero(t, leftovers(ps))
-	})
-}
+func TestAHungMajorityEndsWithTheCtx(t *testing.T) { runScenario(t, scenario.HungMajority) }
 
 func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		ps[:3].blackHole(true)
-		p := testPool(t, ps)
-		ctx, cancel := context.WithCancel(bg)
-		start := time.Now()
-		time.AfterFunc(100*time.Millisecond, cancel)
-		_, err := p.Lock(ctx, "a")
-		require.Equal(t, 100*time.Millisecond, time.Since(start))
-		require.ErrorIs(t, err, context.Canceled)
-		require.ErrorIs(t, err, ErrNoQuorum)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
+	runScenario(t, scenario.CanceledAcquire)
 }
 
 func TestEachNodeSaysWhyItFailed(t *testing.T) {
@@ -136,7 +98,7 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 		ps[3].Do(func() { ps[3].Raw["acquire"] = "$3\r\nwat\r\n" })
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
-		why := nodeReasons(t, err)
+		why := scenario.NodeReasons(t, err)
 		require.Contains(t, why[ps[0].Name], "connection refused")
 		require.Contains(t, why[ps[1].Name], "NOAUTH")
 		require.Contains(t, why[ps[2].Name], "OOM")
@@ -159,7 +121,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 			before := ps[2].Count("acquire")
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, ErrNoQuorum)
-			require.Contains(t, nodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
+			require.Contains(t, scenario.NodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
 			require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
 			synctest.Wait()
 			require.Zero(t, leftovers(ps))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -93,9 +94,9 @@ func TestAnErrorWithoutEndIsCutInTheLog(t *testing.T) {
 
 func TestALockWhoseHandleWasDroppedIsWarnedOfWithItsLine(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		var r recorder
+		var r scenario.Recorder
 		ps := NewPeers(t, 3)
-		p := testPool(t, ps, WithObserver(r.observer()))
+		p := testPool(t, ps, WithObserver(r.Observer()))
 		kept := mustLock(t, p)
 		_, err := p.Lock(bg, "first")
 		require.NoError(t, err)
@@ -106,8 +107,8 @@ func TestALockWhoseHandleWasDroppedIsWarnedOfWithItsLine(t *testing.T) {
 			}
 		}
 		collect()
-		require.Len(t, r.of("warning"), 1)
-		require.ErrorContains(t, r.of("warning")[0].Err, `the lock on "first" is held, but its handle is gone`)
+		require.Len(t, r.Of("warning"), 1)
+		require.ErrorContains(t, r.Of("warning")[0].Err, `the lock on "first" is held, but its handle is gone`)
 
 		for i := range 4 { // from now on with the line
 			for name, lock := range map[string]func(name string) (*Lock, error){
@@ -122,7 +123,7 @@ func TestALockWhoseHandleWasDroppedIsWarnedOfWithItsLine(t *testing.T) {
 		}
 		collect()
 		var lines []string
-		for _, ev := range r.of("warning")[1:] {
+		for _, ev := range r.Of("warning")[1:] {
 			lines = append(lines, regexp.MustCompile(`logging_test.go:\d+`).FindString(ev.Err.Error()))
 		}
 		slices.Sort(lines)
@@ -144,10 +145,10 @@ func TestASecondPoolForTheSameLocksIsWarnedOfOnceWithBothLines(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var r recorder
-			observed := WithObserver(r.observer())
+			var r scenario.Recorder
+			observed := WithObserver(r.Observer())
 			several := func() (found []string) {
-				for _, ev := range r.of("warning") {
+				for _, ev := range r.Of("warning") {
 					if strings.Contains(ev.Err.Error(), "not closed") {
 						found = append(found, ev.Err.Error())
 					}
@@ -178,13 +179,13 @@ func TestASecondPoolForTheSameLocksIsWarnedOfOnceWithBothLines(t *testing.T) {
 
 func TestAGuardAboveAMinuteIsAdvisedAgainst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		var r recorder
-		testPool(t, NewPeers(t, 3), WithObserver(r.observer()), WithRestartGuard(time.Minute))
+		var r scenario.Recorder
+		testPool(t, NewPeers(t, 3), WithObserver(r.Observer()), WithRestartGuard(time.Minute))
 		synctest.Wait()
-		require.Empty(t, r.of("warning"))
-		testPool(t, NewPeers(t, 3), WithObserver(r.observer()), WithRestartGuard(time.Hour))
+		require.Empty(t, r.Of("warning"))
+		testPool(t, NewPeers(t, 3), WithObserver(r.Observer()), WithRestartGuard(time.Hour))
 		synctest.Wait()
-		require.Len(t, r.of("warning"), 1)
-		require.ErrorContains(t, r.of("warning")[0].Err, "restart guard of 1h")
+		require.Len(t, r.Of("warning"), 1)
+		require.ErrorContains(t, r.Of("warning")[0].Err, "restart guard of 1h")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,8 +23,8 @@ func TestAMinimumHoldRunsAJobOnceThoughHostsStartItApart(t *testing.T) {
 	} {
 		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
 			const atLeast = 5 * time.Second
-			var events recorder
-			p := testPool(t, ps, WithObserver(events.observer()))
+			var events scenario.Recorder
+			p := testPool(t, ps, WithObserver(events.Observer()))
 			l, err := p.TryLock(bg, "a", append(opts, WithMinHold(atLeast))...)
 			require.NoError(t, err)
 			began := time.Now()
@@ -42,7 +43,7 @@ func TestAMinimumHoldRunsAJobOnceThoughHostsStartItApart(t *testing.T) {
 			require.InDelta(t, atLeast.Seconds(), time.Since(began).Seconds(), 0.01)
 			require.NoError(t, next.Unlock(bg))
 			synctest.Wait()
-			require.Empty(t, events.of("lost"))
+			require.Empty(t, events.Of("lost"))
 			require.Equal(t, uint64(1), p.Stats().Released)
 		})
 	}
@@ -111,14 +112,14 @@ func TestAClosedPoolKeepsAMinimumForATTLAtMost(t *testing.T) {
 
 func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var events recorder
-		p := testPool(t, ps, WithTTL(time.Second), WithObserver(events.observer()))
+		var events scenario.Recorder
+		p := testPool(t, ps, WithTTL(time.Second), WithObserver(events.Observer()))
 		l := mustLock(t, p, WithMinHold(time.Minute))
 		require.NoError(t, l.Unlock(bg))
 		ps.flush()
 		time.Sleep(time.Second)
 		lockAndUnlock(t, testPool(t, ps), "a")
-		require.Len(t, events.of("lost"), 1)
+		require.Len(t, events.Of("lost"), 1)
 		require.NoError(t, l.Unlock(bg))
 	})
 }

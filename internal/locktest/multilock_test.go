@@ -2,13 +2,13 @@ package locktest
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
@@ -224,8 +224,8 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		}
 		ps[:3].del("lock:b") // one key on a majority
 		time.Sleep(11 * time.Second)
-		requireLost(t, l.Err(), LossTaken)
-		requireLost(t, l.Unlock(bg), LossTaken)
+		scenario.RequireLost(t, l.Err(), LossTaken)
+		scenario.RequireLost(t, l.Unlock(bg), LossTaken)
 		synctest.Wait()
 		require.Zero(t, leftovers(ps))
 	})
@@ -238,35 +238,9 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 		}
 		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
 		sets := [][]string{{"a", "b"}, {"b", "c"}, {"c", "a"}, {"a", "b", "c", "a"}, {"c"}, {"b", "a"}}
-		busy := map[string]int{}
-		var mu sync.Mutex
-		var wg sync.WaitGroup
-		for i := range 50 {
-			wg.Go(func() {
-				set := sets[i%len(sets)]
-				l, err := pools[i%len(pools)].MultiLock(bg, set)
-				if !errors.Is(err, nil) {
-					t.Error(err)
-					return
-				}
-				touch := func(d int) {
-					mu.Lock()
-					defer mu.Unlock()
-					for _, r := range l.Resources() {
-						if busy[r] += d; busy[r] > 1 {
-							t.Errorf("two holders of %s", r)
-						}
-					}
-				}
-				touch(1)
-				time.Sleep(3 * time.Millisecond)
-				touch(-1)
-				if err := l.Unlock(bg); err != nil {
-					t.Error(err)
-				}
-			})
+		for _, err := range scenario.OverlappingMultiLocks(t, pools, func(i int) [][]string { return [][]string{sets[i%len(sets)]} }) {
+			require.NoError(t, err)
 		}
-		wg.Wait()
 		time.Sleep(time.Second)
 		require.Zero(t, leftovers(ps))
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -192,12 +193,12 @@ func TestForeignDataIsReportedAndUntouched(t *testing.T) {
 func TestEvenAndSingleNodesAreWarnedOf(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for n, want := range map[int]int{1: 1, 2: 1, 3: 0, 4: 1, 5: 0} {
-			var r recorder
-			p := testPool(t, NewPeers(t, n), WithObserver(r.observer()))
+			var r scenario.Recorder
+			p := testPool(t, NewPeers(t, n), WithObserver(r.Observer()))
 			l := mustLock(t, p)
 			require.NoError(t, l.Unlock(bg))
 			synctest.Wait()
-			require.Len(t, r.of("warning"), want, "%d nodes", n)
+			require.Len(t, r.Of("warning"), want, "%d nodes", n)
 		}
 	})
 }

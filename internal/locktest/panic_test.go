@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -89,31 +90,31 @@ func (h brokenHandler) Enabled(context.Context, slog.Level) bool {
 }
 
 func TestAPanicOfAnObserverOrLoggerIsToldOnceAndHarmsNobody(t *testing.T) {
-	for name, opts := range map[string]func(*recorder) []Option{
-		"observer": func(r *recorder) []Option {
-			o := r.observer()
+	for name, opts := range map[string]func(*scenario.Recorder) []Option{
+		"observer": func(r *scenario.Recorder) []Option {
+			o := r.Observer()
 			o.Acquired = func(Event) { panic("a bug") }
 			return []Option{WithObserver(o), WithLogger(nil)}
 		},
-		"handler": func(r *recorder) []Option {
-			return []Option{WithObserver(r.observer()), WithLogger(slog.New(brokenHandler{enabled: true}))}
+		"handler": func(r *scenario.Recorder) []Option {
+			return []Option{WithObserver(r.Observer()), WithLogger(slog.New(brokenHandler{enabled: true}))}
 		},
-		"handler that is asked": func(r *recorder) []Option {
-			return []Option{WithObserver(r.observer()), WithLogger(slog.New(brokenHandler{}))}
+		"handler that is asked": func(r *scenario.Recorder) []Option {
+			return []Option{WithObserver(r.Observer()), WithLogger(slog.New(brokenHandler{}))}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				var r recorder
+				var r scenario.Recorder
 				p := testPool(t, NewPeers(t, 3), opts(&r)...)
 				for range 10 {
 					lockAndUnlock(t, p, "a")
 					time.Sleep(time.Second)
 				}
-				require.Len(t, r.of("released"), 10)
-				require.Len(t, r.of("warning"), 1)
-				require.ErrorContains(t, r.of("warning")[0].Err, "panic_test.go:")
-				require.ErrorContains(t, r.of("warning")[0].Err, "a bug")
+				require.Len(t, r.Of("released"), 10)
+				require.Len(t, r.Of("warning"), 1)
+				require.ErrorContains(t, r.Of("warning")[0].Err, "panic_test.go:")
+				require.ErrorContains(t, r.Of("warning")[0].Err, "a bug")
 			})
 		})
 	}

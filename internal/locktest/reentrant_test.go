@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
@@ -89,8 +90,8 @@ func TestALossEndsAllNestedHandles(t *testing.T) {
 		ps[:3].refuse()
 		<-outer.Lost()
 		<-inner.Lost()
-		requireLost(t, inner.Unlock(bg), LossSilence)
-		requireLost(t, context.Cause(outer.Context()), LossSilence)
+		scenario.RequireLost(t, inner.Unlock(bg), LossSilence)
+		scenario.RequireLost(t, context.Cause(outer.Context()), LossSilence)
 		require.NoError(t, ended.Unlock(bg), "it was given back before")
 		require.ErrorIs(t, ended.Err(), ErrUnlocked)
 		select {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -28,8 +29,8 @@ func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
 				lose(ps[:(n+1)/2], l, "a")
 				ps[:1].delay(100 * time.Millisecond) // the answer that decides comes last
 				other := resultOf(t, func() error { return l.Unlock(bg) })
-				requireLost(t, l.Unlock(bg), why)
-				requireLost(t, <-other, why)
+				scenario.RequireLost(t, l.Unlock(bg), why)
+				scenario.RequireLost(t, <-other, why)
 				require.EqualValues(t, 1, p.Stats().Lost)
 				require.Zero(t, p.Stats().Released)
 				require.Equal(t, 1, ps[0].Count("release"))
@@ -43,7 +44,7 @@ func TestDoTellsThatARivalHadTheLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps, WithLogger(nil)), testPool(t, ps)
 		ps[2].Do(func() { ps[2].Keys["lock:a"] = peer.Value{S: "another's"} }) // this node denies it, so it gets no release
-		requireLost(t, p.Do(bg, "a", func(context.Context) error {
+		scenario.RequireLost(t, p.Do(bg, "a", func(context.Context) error {
 			time.Sleep(time.Second)
 			deleteOn(ps[1:], nil, "a")
 			return unlocked(rival.TryLock(bg, "a"))
@@ -105,7 +106,7 @@ func TestARenewalThatNobodyAwaitsHidesNoLoss(t *testing.T) {
 		require.ErrorIs(t, l.Extend(ctx), ErrNotExtended)
 		time.Sleep(pause)
 		require.Equal(t, pause == 0, l.Valid())
-		requireLost(t, l.Unlock(bg), LossTaken)
+		scenario.RequireLost(t, l.Unlock(bg), LossTaken)
 	})
 }
 
@@ -125,7 +126,7 @@ func TestUnlockCountsWhatAFailedRenewalRefilled(t *testing.T) {
 		if confirmed {
 			require.NoError(t, l.Unlock(bg), "they lacked it one after the other")
 		} else {
-			requireLost(t, l.Unlock(bg), LossTaken)
+			scenario.RequireLost(t, l.Unlock(bg), LossTaken)
 		}
 	})
 }
@@ -141,6 +142,6 @@ func TestALossIsARevocationOnlyIfRivalsStayOut(t *testing.T) {
 		lose(ps[2:], l, "a")
 		ps[2:].delay(50 * time.Millisecond)
 		<-l.Lost()
-		requireLost(t, l.Err(), why)
+		scenario.RequireLost(t, l.Err(), why)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/stretchr/testify/require"
 )
@@ -30,8 +31,8 @@ func TestAHeldLockKeepsRivalsOut(t *testing.T) {
 
 func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.Observer()))
 		l := mustLock(t, p)
 		time.Sleep(4 * time.Second) // renewed
 		ps[:3].freeze()
@@ -40,14 +41,14 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		require.False(t, time.Now().After(deadline), "told %v late", time.Since(deadline))
 		require.Error(t, l.Context().Err())
 		for _, err := range []error{l.Err(), context.Cause(l.Context())} {
-			requireLost(t, err, LossSilence)
-			why := nodeReasons(t, err)
+			scenario.RequireLost(t, err, LossSilence)
+			why := scenario.NodeReasons(t, err)
 			for _, x := range ps[:3] {
 				require.Contains(t, why[x.Name], "no answer within 250ms")
 			}
 		}
 		synctest.Wait()
-		require.Len(t, r.of("lost"), 1)
+		require.Len(t, r.Of("lost"), 1)
 		ps[:3].thaw()
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))
@@ -55,46 +56,32 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 }
 
 func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := testPool(t, ps)
-		l := mustLock(t, p)
-		time.Sleep(time.Second)
-		for _, x := range ps[:3] {
-			dropKeys(x)
-		}
-		start := time.Now()
-		<-l.Lost()
-		require.LessOrEqual(t, time.Since(start), 10*time.Second)
-		requireLost(t, l.Err(), LossTaken)
-		requireLost(t, l.Unlock(bg), LossTaken)
-		synctest.Wait()
-		require.Zero(t, leftovers(ps), "what the renewal gave back is taken again")
-	})
+	runScenario(t, scenario.KeysDeletedOnMajority)
 }
 
 func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.Observer()))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
 		ps.fail("renew", "BUSY Redis is busy running a script.")
 		time.Sleep(2500 * time.Millisecond)
-		require.NotEmpty(t, r.of("renewal_failed"))
-		require.Contains(t, r.of("renewal_failed")[0].Err.Error(), "BUSY")
+		require.NotEmpty(t, r.Of("renewal_failed"))
+		require.Contains(t, r.Of("renewal_failed")[0].Err.Error(), "BUSY")
 		for _, x := range ps {
 			x.Do(func() { clear(x.Errs) })
 		}
 		time.Sleep(20 * time.Second)
 		require.True(t, l.Valid())
-		require.Empty(t, r.of("lost"))
+		require.Empty(t, r.Of("lost"))
 	})
 }
 
 func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(9*time.Second), WithObserver(r.Observer()))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
 		require.Equal(t, 2, l.Margin())
@@ -105,7 +92,7 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 			require.Equal(t, 2, l.Margin())
 		}
 		require.True(t, l.Valid())
-		require.Empty(t, r.of("lost"))
+		require.Empty(t, r.Of("lost"))
 		require.EqualValues(t, 5, p.Stats().Refilled)
 	})
 }
@@ -156,24 +143,24 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 
 func TestAFurtherDropIsTold(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.Observer()))
 		mustLock(t, p)
 		time.Sleep(time.Second)
-		require.Empty(t, r.of("degraded"))
+		require.Empty(t, r.Of("degraded"))
 		ps[0].Freeze()
 		time.Sleep(10 * time.Second)
 		ps[1].Freeze()
 		time.Sleep(10 * time.Second)
 		var margins []int
-		for _, e := range r.of("degraded") {
+		for _, e := range r.Of("degraded") {
 			margins = append(margins, e.Margin)
 		}
 		require.Equal(t, []int{1, 0}, margins)
 		ps[0].Thaw()
 		ps[1].Thaw()
 		time.Sleep(5 * time.Second)
-		require.Len(t, r.of("restored"), 1)
+		require.Len(t, r.Of("restored"), 1)
 	})
 }
 
@@ -187,7 +174,7 @@ func TestMaxHoldEndsALock(t *testing.T) {
 		require.False(t, l.ValidUntil().After(start.Add(3*time.Second)), "Extend does not pass it")
 		<-l.Lost()
 		require.Equal(t, 3*time.Second, time.Since(start))
-		requireLost(t, l.Err(), LossMaxHold)
+		scenario.RequireLost(t, l.Err(), LossMaxHold)
 		synctest.Wait()
 		require.Zero(t, leftovers(ps))
 	})
@@ -210,7 +197,7 @@ func TestALeaseIsToppedUpOnceAndEnds(t *testing.T) {
 		}
 		<-l.Lost()
 		require.Equal(t, 9898*time.Millisecond, time.Since(start))
-		requireLost(t, l.Err(), LossLease)
+		scenario.RequireLost(t, l.Err(), LossLease)
 	})
 }
 
@@ -304,18 +291,18 @@ func TestASlowObserverDelaysNothing(t *testing.T) {
 func TestDegradedAndRestoredAreTold(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps[4].Refusing = true
-		var r recorder
-		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.Observer()))
 		l := mustLock(t, p)
 		synctest.Wait()
-		require.Len(t, r.of("degraded"), 1)
-		require.Equal(t, 4, r.of("degraded")[0].Granted)
+		require.Len(t, r.Of("degraded"), 1)
+		require.Equal(t, 4, r.Of("degraded")[0].Granted)
 		require.Equal(t, 1, l.Margin())
-		require.Len(t, r.of("node_lost"), 1)
+		require.Len(t, r.Of("node_lost"), 1)
 		ps[4].Accept()
 		time.Sleep(3 * time.Second)
-		require.Len(t, r.of("restored"), 1)
-		require.Len(t, r.of("node_back"), 1)
+		require.Len(t, r.Of("restored"), 1)
+		require.Len(t, r.Of("node_back"), 1)
 		require.Equal(t, 2, l.Margin())
 		require.Equal(t, l.Token(), ps[4].Owner("lock:a"))
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -171,7 +172,7 @@ func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		require.Equal(t, l.Token(), ps[2].Owner("lock:a"), "it is refilled")
 		<-l.Lost()
-		requireLost(t, l.Err(), LossSilence)
+		scenario.RequireLost(t, l.Err(), LossSilence)
 		require.ErrorContains(t, l.Err(), "no vote for another")
 		time.Sleep(5 * time.Second)
 		require.Zero(t, leftovers(ps[:3]))

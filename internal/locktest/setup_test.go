@@ -2,16 +2,15 @@ package locktest
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -177,7 +176,7 @@ func grants(t *testing.T, p *Pool, ps Peers, resource string) (granted []bool) {
 	l, err := p.TryLock(bg, resource)
 	if err != nil {
 		require.ErrorAs(t, err, new(*QuorumError))
-		refused := nodeReasons(t, err)
+		refused := scenario.NodeReasons(t, err)
 		for _, n := range p.Stats().Nodes {
 			granted = append(granted, refused[n.Node] == "")
 		}
@@ -195,68 +194,4 @@ func grants(t *testing.T, p *Pool, ps Peers, resource string) (granted []bool) {
 	require.NoError(t, l.Unlock(bg))
 	time.Sleep(10 * time.Millisecond)
 	return granted
-}
-
-// notBegun are the errors which promise that no work ran under the lock.
-var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed}
-
-// requireBegun checks that nobody can take err for one that says that no work was done.
-func requireBegun(t *testing.T, err error) {
-	t.Helper()
-	for _, e := range notBegun {
-		require.NotErrorIs(t, err, e)
-	}
-	var q *QuorumError
-	require.False(t, errors.As(err, &q), "%v", err)
-}
-
-// requireLost checks that err tells of a loss, and of nothing else that a caller decides by.
-func requireLost(t *testing.T, err error, why LossReason) {
-	t.Helper()
-	require.ErrorIs(t, err, ErrLost)
-	for _, other := range append(notBegun, ErrNotExtended, ErrNotReleased, ErrUnlocked) {
-		require.NotErrorIs(t, err, other)
-	}
-	var lost *LostError
-	require.ErrorAs(t, err, &lost)
-	require.Equal(t, why, lost.Reason)
-	var q *QuorumError
-	require.False(t, errors.As(err, &q))
-}
-
-// nodeReasons collects the per-node reasons of an error.
-func nodeReasons(t *testing.T, err error) map[string]string {
-	t.Helper()
-	several, ok := err.(interface{ Unwrap() []error })
-	require.True(t, ok, "%v", err)
-	m := map[string]string{}
-	for _, e := range several.Unwrap() {
-		if n, ok := e.(*NodeError); ok {
-			m[n.Node] = n.Err.Error()
-		}
-	}
-	return m
-}
-
-// recorder keeps the events of a pool by name.
-type recorder struct {
-	mu     sync.Mutex
-	events map[string][]Event
-}
-
-func (r *recorder) observer() Observer {
-	r.events = map[string][]Event{}
-	note := func(e Event) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.events[e.Name] = append(r.events[e.Name], e)
-	}
-	return Observer{Acquired: note, GaveUp: note, Denied: note, Renewed: note, RenewalFailed: note, Degraded: note, Restored: note,
-		Lost: note, Released: note, NodeLost: note, NodeBack: note, UndoPending: note, Warning: note}
-}
-
-func (r *recorder) of(name string) []Event {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return append([]Event(nil), r.events[name]...)
 }

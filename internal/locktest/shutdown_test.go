@@ -6,13 +6,14 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/require"
 )
 
 func TestShutdownRenewsHeldLocksUntilTheyAreUnlocked(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		var r recorder
-		p := testPool(t, ps, WithObserver(r.observer()))
+		var r scenario.Recorder
+		p := testPool(t, ps, WithObserver(r.Observer()))
 		l := mustLock(t, p)
 		waiter := resultOf(t, func() error { return p.Do(bg, "a", nothing) })
 		time.Sleep(time.Second)
@@ -32,7 +33,7 @@ func TestShutdownRenewsHeldLocksUntilTheyAreUnlocked(t *testing.T) {
 		require.NoError(t, <-second)
 		require.Zero(t, time.Since(began))
 		require.Zero(t, leftovers(ps))
-		require.Len(t, r.of("released"), 1)
+		require.Len(t, r.Of("released"), 1)
 	})
 }
 

@@ -1,12 +1,12 @@
 package locktest
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -92,40 +92,18 @@ func TestALoserLeavesNothingOnASlowThirdNode(t *testing.T) {
 
 func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := testPool(t, ps)
-		l := mustLock(t, p)
-		synctest.Wait()
-		ps.freeze()
 		start := time.Now()
-		err := l.Unlock(bg)
-		require.ErrorIs(t, err, ErrNotReleased)
-		require.ErrorContains(t, err, "(released by ")
-		require.NotErrorIs(t, err, ErrNoQuorum)
-		require.Equal(t, 250*time.Millisecond, time.Since(start))
-		require.Len(t, nodeReasons(t, err), 5)
-		require.ErrorIs(t, l.Err(), ErrUnlocked)
-
-		time.Sleep(5 * time.Second)
-		ps.thaw()
-		time.Sleep(time.Second)
-		require.Zero(t, leftovers(ps))
-		require.NoError(t, l.Unlock(bg), "a failed Unlock asks again")
+		scenario.UnlockDuringOutage(t, fakeServers{t, ps}, testPool(t, ps), ps.freeze, func() {
+			require.Equal(t, 250*time.Millisecond, time.Since(start))
+			time.Sleep(5 * time.Second)
+			ps.thaw()
+			time.Sleep(time.Second)
+			require.Zero(t, leftovers(ps))
+		})
 	})
 }
 
-func TestUnlockWithADeadCtx(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := testPool(t, ps)
-		ctx, cancel := context.WithCancel(bg)
-		l, err := p.Lock(ctx, "a")
-		require.NoError(t, err)
-		cancel()
-		require.NoError(t, l.Context().Err(), "the lock does not end with the call's ctx")
-		require.NoError(t, l.Unlock(ctx))
-		synctest.Wait()
-		require.Zero(t, leftovers(ps))
-	})
-}
+func TestUnlockWithADeadCtx(t *testing.T) { runScenario(t, scenario.UnlockWithCanceledContext) }
 
 // An Extend refills a node that has no vote; what is asked of it later, and refused, does not take the key away.
 func TestALeaseIsReleasedOnANodeThatHasNoVote(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -68,7 +69,7 @@ func TestACallThatDidNotGetItsTurnSaysWhatIsKnown(t *testing.T) {
 		_, err := p.Lock(ctx, "a", WithFair())
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Len(t, nodeReasons(t, err), 5)
+		require.Len(t, scenario.NodeReasons(t, err), 5)
 		require.ErrorContains(t, err, "connection refused")
 		require.NotZero(t, p.Stats().NoQuorum)
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
@@ -130,7 +131,7 @@ func (r *rig) granted(p *redlock.Pool, resource string) []bool {
 	got := make([]bool, len(before))
 	l, err := p.TryLock(bg, resource)
 	if err != nil {
-		why := reasons(r.t, err)
+		why := scenario.NodeReasons(r.t, err)
 		for i, n := range before {
 			got[i] = why[n.Node] == ""
 		}
@@ -177,7 +178,7 @@ func refused(t *testing.T, p *redlock.Pool) error {
 func awaitGuard(t *testing.T, p *redlock.Pool, s *servers.Server) {
 	t.Helper()
 	eventually(t, patience, "the guard is its reason", func() error {
-		if why := reasons(t, refused(t, p))[s.Addr()]; !strings.Contains(why, "no vote for ") {
+		if why := scenario.NodeReasons(t, refused(t, p))[s.Addr()]; !strings.Contains(why, "no vote for ") {
 			return fmt.Errorf("it says %q", why)
 		}
 		return nil

@@ -9,18 +9,17 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // How servers in trouble affect a pool that takes care of their markers.
 
-const shortGuard = time.Second
-
 // allSteady returns a pool with a short guard once each server has its vote.
 func (r *rig) allSteady(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
-	p := r.pool(append([]redlock.Option{redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard)}, opts...)...)
+	p := r.pool(append([]redlock.Option{redlock.WithTTL(guard), redlock.WithRestartGuard(guard)}, opts...)...)
 	r.awaitSteady(p, all...)
 	return p
 }
@@ -112,7 +111,7 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 				} else {
 					_, err = p.TryLock(bg, "a")
 					require.ErrorIs(t, err, redlock.ErrNoQuorum)
-					why := reasons(t, err)
+					why := scenario.NodeReasons(t, err)
 					for _, i := range append(minority, 0) {
 						if name == "READONLY" { // told by its INFO as well
 							require.Regexp(t, "READONLY|it is a slave, not a master|it takes no writes", why[r.Server(i).Addr()])
@@ -164,7 +163,7 @@ func TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote(t *testing.T) {
 		cluster := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithArgs("--cluster-enabled", "yes")).Server(0)
 		closed := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithPassword("secret")).Server(0)
 		p := r.poolOf(append(r.URLs()[:3:3], cluster.URL(), "redis://"+closed.Addr()),
-			redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard))
+			redlock.WithTTL(guard), redlock.WithRestartGuard(guard))
 		r.awaitSteady(p, 0, 1, 2)
 		succeeds(t, mustLock(t, p).Unlock(bg))
 		nodes := p.Stats().Nodes
@@ -177,7 +176,7 @@ func TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote(t *testing.T) {
 
 func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
-		p := r.allSteady(redlock.WithTTL(shortGuard))
+		p := r.allSteady(redlock.WithTTL(guard))
 		held, err := p.TryLock(bg, "held")
 		succeeds(t, err)
 		require.NoError(t, r.Server(0).Client().FlushAll(bg).Err()) // the pool must restore it meanwhile
@@ -235,13 +234,13 @@ func TestServersWithTooManyClientsRefuseNewPoolsOnly(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
 		p := r.allSteady()
 		l := mustLock(t, p)
-		r.owned(l, 5, shortGuard)
+		r.owned(l, 5, guard)
 		full := setting("max number of clients reached", "maxclients", "1", "10000")
 		for _, i := range majority {
 			full.begin(r, r.Server(i))
 			defer full.end(r, r.Server(i))
 		}
-		late := r.pool(redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard))
+		late := r.pool(redlock.WithTTL(guard), redlock.WithRestartGuard(guard))
 		eventually(t, patience, "each says why", func() error {
 			_, err := late.TryLock(bg, "b")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -271,7 +270,7 @@ func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 		}
 		_, err := pipe.Exec(bg)
 		require.NoError(t, err)
-		p := r.poolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithTTL(shortGuard), redlock.WithRestartGuard(shortGuard))
+		p := r.poolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithTTL(guard), redlock.WithRestartGuard(guard))
 		r.awaitSteady(p, all...)
 		require.NoError(t, s.Client().Save(bg).Err()) // with a marker that says steady
 

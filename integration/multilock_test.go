@@ -3,12 +3,13 @@ package integration_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,55 +21,19 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 		if r.Provider() == servers.Embedded {
 			rounds = 1 // its scripts are slow
 		}
-		var mu sync.Mutex
-		busy := map[string]int{}
-		touch := func(l *redlock.Lock, d int) {
-			mu.Lock()
-			defer mu.Unlock()
-			for _, name := range l.Resources() {
-				if busy[name] += d; busy[name] > 1 {
-					t.Errorf("two holders of %s", name)
+		random := func(int) [][]string {
+			sets := make([][]string, rounds)
+			for i := range sets {
+				for range 1 + rand.IntN(4) { // in any order, with duplicates
+					sets[i] = append(sets[i], fmt.Sprint("r", rand.IntN(10)))
 				}
 			}
+			return sets
 		}
-		var workers sync.WaitGroup
-		start := time.Now()
-		for w := range 50 {
-			workers.Go(func() {
-				for range rounds {
-					var names []string
-					for range 1 + rand.IntN(4) { // in any order, with duplicates
-						names = append(names, fmt.Sprint("r", rand.IntN(10)))
-					}
-					l, err := pools[w%len(pools)].MultiLock(bg, names)
-					if err != nil {
-						ifSlow(t, err).Error(err)
-						return
-					}
-					touch(l, 1)
-					if !l.Valid() {
-						t.Error("not valid")
-					}
-					touch(l, -1)
-					if err := l.Unlock(bg); err != nil {
-						ifSlow(t, err).Error(err)
-					}
-				}
-			})
+		for _, err := range scenario.OverlappingMultiLocks(t, pools, random) {
+			assert.NoError(ifSlow(t, err), err)
 		}
-		workers.Wait()
-		t.Logf("%d locks took %v", 50*rounds, time.Since(start))
-		require.Empty(t, busyOnes(busy))
 	})
-}
-
-func busyOnes(busy map[string]int) (names []string) {
-	for name, n := range busy {
-		if n != 0 {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 func TestMultiLockIsAllOrNothing(t *testing.T) {
@@ -108,12 +73,10 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		renewals(t, p, 1)
 
 		// If one key is missing on a majority, all of them are lost.
-		for _, i := range majority {
-			require.NoError(t, r.Server(i).Client().Del(bg, "lock:b").Err())
-		}
+		r.del("lock:b", majority...)
 		eventually(t, time.Second, "lost", func() error { return is(!l.Valid()) })
-		requireLost(t, l.Err(), redlock.LossTaken)
-		requireLost(t, l.Unlock(bg), redlock.LossTaken)
+		scenario.RequireLost(t, l.Err(), redlock.LossTaken)
+		scenario.RequireLost(t, l.Unlock(bg), redlock.LossTaken)
 		r.gone()
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -112,8 +113,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 				if name == "NOREPLICAS" {
 					r.Server(0).NeedsMinReplicas(t)
 				}
-				p := r.pool(redlock.WithRestartGuard(0))
-				warm(t, p)
+				p := r.warmPool(redlock.WithRestartGuard(0))
 
 				// 1. A minority has the trouble: locks work as before.
 				for _, i := range minority {
@@ -136,7 +136,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 				_, err := p.TryLock(bg, "a")
 				require.ErrorIs(t, err, redlock.ErrNoQuorum)
 				require.NotErrorIs(t, err, redlock.ErrHeld)
-				why := reasons(t, err)
+				why := scenario.NodeReasons(t, err)
 				for _, i := range append(minority, 0) {
 					require.Regexp(t, trouble.word, why[r.Server(i).Addr()])
 				}
@@ -179,9 +179,9 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 		}
 		late := awaitLoss(t, l)
 		assert.Less(timing.Sensitive(t), late, slack)
-		requireLost(t, l.Err(), redlock.LossSilence)
+		scenario.RequireLost(t, l.Err(), redlock.LossSilence)
 		for _, i := range majority {
-			require.Contains(t, reasons(t, l.Err())[r.Server(i).Addr()], "MISCONF")
+			require.Contains(t, scenario.NodeReasons(t, l.Err())[r.Server(i).Addr()], "MISCONF")
 		}
 	})
 }
@@ -232,14 +232,13 @@ func TestAClusterNodeSaysSo(t *testing.T) {
 		p := r.poolOf([]string{r.Server(0).URL(), r.Server(1).URL(), own.Server(0).URL()}, redlock.WithQuorum(redlock.All), redlock.WithRestartGuard(0))
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.Regexp(t, "CLUSTERDOWN|CROSSSLOT", reasons(t, err)[own.Server(0).Addr()])
+		require.Regexp(t, "CLUSTERDOWN|CROSSSLOT", scenario.NodeReasons(t, err)[own.Server(0).Addr()])
 	})
 }
 
 func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool()
-		warm(t, p)
+		p := r.warmPool()
 		foreign := func(indices ...int) {
 			for _, i := range indices {
 				require.NoError(t, r.Server(i).Client().HSet(bg, "lock:a", "field", "value").Err())
@@ -258,27 +257,22 @@ func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 		succeeds(t, l.Unlock(bg))
 		untouched(minority...)
 
-		for _, i := range minority {
-			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
-		}
+		r.del("lock:a", minority...)
 		foreign(majority...)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		for _, i := range majority {
-			require.Contains(t, reasons(t, err)[r.Server(i).Addr()], "WRONGTYPE")
+			require.Contains(t, scenario.NodeReasons(t, err)[r.Server(i).Addr()], "WRONGTYPE")
 		}
 		warm(t, p) // the undo has been there
 		untouched(majority...)
-		for _, i := range majority {
-			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
-		}
+		r.del("lock:a", majority...)
 	})
 }
 
 func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 	onEvery(t, func(t *testing.T, r *rig) {
-		p := r.pool(redlock.WithTTL(time.Second))
-		warm(t, p)
+		p := r.warmPool(redlock.WithTTL(time.Second))
 		flush := func() {
 			for _, i := range all {
 				require.NoError(t, r.Server(i).Client().ScriptFlush(bg).Err())
@@ -302,8 +296,7 @@ func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 
 func TestKilledConnectionsRefuseNobody(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
-		p := r.pool(redlock.WithTTL(2 * time.Second))
-		warm(t, p)
+		p := r.warmPool(redlock.WithTTL(2 * time.Second))
 		held, err := p.Lock(bg, "held")
 		require.NoError(t, err)
 		for range 50 {

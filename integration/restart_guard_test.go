@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/assert"
@@ -30,9 +31,7 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 			l := mustLock(t, ps[0], redlock.WithLease(guard))
 			eventually(t, patience, "it is topped up, in vain", func() error { return is(ps[0].Stats().Nodes[4].Requests > 0 && l.Margin() == 0) })
 			r.owned(l, 3, slack)
-			for _, i := range minority {
-				require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
-			}
+			r.del("lock:a", minority...)
 			r.freeze(0, 1)
 			began := time.Now()
 			forget(r.Server(2))
@@ -185,7 +184,7 @@ func TestARefilledServerKeepsNoLockAlive(t *testing.T) {
 			require.Less(t, asked.Sub(began), guardTTL+slack, "only two servers that remember it ever confirmed it")
 		}
 		<-l.Lost()
-		requireLost(t, l.Err(), redlock.LossSilence)
+		scenario.RequireLost(t, l.Err(), redlock.LossSilence)
 		require.ErrorContains(t, l.Err(), "no vote for ")
 		r.thaw(0, 3, 4)
 	})
