@@ -4,13 +4,10 @@ package acceptance
 
 import (
 	"bytes"
-	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,7 +15,6 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/timing"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -45,9 +41,9 @@ func newSite(t *testing.T) *site {
 		t.Skip("needs redis-server processes, for their clocks")
 	}
 	s := &site{t: t, binary: filepath.Join(t.TempDir(), "redlock"), ttl: 30 * time.Second, wait: 45 * time.Second}
-	maxLag := "10"
+	maxLag := 10 * time.Second
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") == "" {
-		s.ttl, s.wait, maxLag = 2*time.Second, 5*time.Second, "1"
+		s.ttl, s.wait, maxLag = 2*time.Second, 5*time.Second, time.Second
 		s.options = []redlock.Option{redlock.WithTTL(s.ttl), redlock.WithRestartGuard(s.ttl), redlock.WithFailover(s.wait - s.ttl)}
 		s.flags = []string{"--ttl=2s", "--guard=2s", "--failover=3s", "--grace=300ms"}
 	}
@@ -56,8 +52,7 @@ func newSite(t *testing.T) *site {
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	s.group = servers.Start(t, 3, servers.WithPeers(&servers.PeerNetwork{}),
-		servers.WithArgs("--min-replicas-to-write", "1", "--min-replicas-max-lag", maxLag, "--repl-diskless-sync-delay", "0"))
+	s.group = servers.Start(t, 3, servers.WithPeers(&servers.PeerNetwork{}), servers.WithMinReplicas(1, maxLag))
 	s.group.Server(0).NeedsMinReplicas(t)
 	s.promote(0)
 	plain := servers.Start(t, replicated, servers.WithClock())
@@ -65,9 +60,7 @@ func newSite(t *testing.T) *site {
 		if i != replicated {
 			s.masters[i].Store(plain.Server(i))
 		}
-		proxy, err := redlocktest.NewProxy(s.endpoint(i))
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = proxy.Close() })
+		proxy := servers.Proxy(t, servers.Endpoint(t, s.masters[i].Load))
 		proxy.Delay(roundTrip)
 		s.urls = append(s.urls, "redis://"+proxy.Addr())
 	}
@@ -81,36 +74,14 @@ func (s *site) master(node int) *servers.Server { return s.masters[node].Load() 
 // promote makes a server of the group its master, and those behind it its replicas.
 func (s *site) promote(member int) {
 	ctx, master := s.t.Context(), s.group.Server(member)
-	require.NoError(s.t, master.Client().ReplicaOf(ctx, "NO", "ONE").Err())
-	host, port, err := net.SplitHostPort(master.PeerAddr())
-	require.NoError(s.t, err)
-	for i := member + 1; i < s.group.Len(); i++ {
-		require.NoError(s.t, s.group.Server(i).Client().ReplicaOf(ctx, host, port).Err())
+	require.NoError(s.t, master.Promote())
+	for _, replica := range s.group.All()[member+1:] {
+		require.NoError(s.t, replica.Follow(master))
 	}
 	s.await("the replicas are online", func() bool {
 		return strings.Count(master.Client().Info(ctx, "replication").Val(), "state=online") == s.group.Len()-member-1
 	})
 	s.masters[replicated].Store(master)
-}
-
-// endpoint returns an address whose new connections lead to the node's master, as a DNS name does.
-func (s *site) endpoint(node int) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(s.t, err)
-	var forwarders sync.WaitGroup
-	s.t.Cleanup(func() { _ = l.Close(); forwarders.Wait() })
-	forwarders.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			forwarders.Go(func() {
-				defer client.Close()
-				if server, err := net.Dial("tcp", s.master(node).Addr()); err == nil {
-					forwarders.Go(func() { _, _ = io.Copy(server, client); _ = server.Close() })
-					_, _ = io.Copy(client, server)
-				}
-			})
-		}
-	})
-	return l.Addr().String()
 }
 
 func (s *site) pool(urls []string, opts ...redlock.Option) *redlock.Pool {

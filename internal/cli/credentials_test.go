@@ -9,7 +9,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"io"
 	"math/big"
 	"net"
 	"os"
@@ -23,6 +22,7 @@ import (
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/cli/drill"
 	"github.com/redlock/redlock/internal/cli/run"
+	"github.com/redlock/redlock/internal/relay"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -58,23 +58,8 @@ func behindTLS(t *testing.T, ns *redlocktest.Nodes, own, client cli.TLSFiles) st
 	for _, n := range ns.All() {
 		l, err := tls.Listen("tcp", "127.0.0.1:0", config)
 		require.NoError(t, err)
-		t.Cleanup(func() { _ = l.Close() })
+		t.Cleanup(relay.Serve(l, relay.To(n.Addr), nil))
 		urls = append(urls, "rediss://"+l.Addr().String())
-		go func() {
-			for {
-				in, err := l.Accept()
-				if err != nil {
-					return
-				}
-				out, err := net.Dial("tcp", n.Addr())
-				if err != nil {
-					_ = in.Close()
-					continue
-				}
-				go func() { _, _ = io.Copy(out, in); _ = out.Close() }()
-				go func() { _, _ = io.Copy(in, out); _ = in.Close() }()
-			}
-		}()
 	}
 	return strings.Join(urls, ",")
 }

@@ -1,16 +1,15 @@
 package locktest
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"testing"
 	"time"
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,45 +31,17 @@ var topologies = []topology{
 	{"unequal jitter", [5]int{4, 240, 60, 240, 160}, true},
 }
 
-// distantConn delays a request on its way out, and the reply on its way back.
-type distantConn struct {
-	net.Conn
-	oneWay func() time.Duration
-	asked  bool
-}
-
-func (c *distantConn) Write(p []byte) (int, error) {
-	if !c.asked {
-		time.Sleep(c.oneWay())
-	}
-	c.asked = true
-	return c.Conn.Write(p)
-}
-
-func (c *distantConn) Read(p []byte) (int, error) {
-	if c.asked {
-		time.Sleep(c.oneWay())
-	}
-	c.asked = false
-	return c.Conn.Read(p)
-}
-
 // pool returns a pool with default settings that reaches the peers over this topology.
 func (top topology) pool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
 	clients := ClientOptions(ps)
 	for i, o := range clients {
-		oneWay := func() time.Duration {
+		o.Dialer = relay.Distant(o.Dialer, func() time.Duration {
 			d := time.Duration(top.rtt[i]) * time.Millisecond / 2
 			if top.jitter {
 				return rand.N(d)
 			}
 			return d
-		}
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			time.Sleep(oneWay() + oneWay())
-			c, err := ps[i].Dial(ctx, network, addr)
-			return &distantConn{Conn: c, oneWay: oneWay}, err
-		}
+		})
 	}
 	t.Cleanup(func() { time.Sleep(time.Second) }) // after Close, for what is still on its way
 	return poolOf(t, clients, opts...)

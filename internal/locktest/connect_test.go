@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,7 +37,7 @@ func dialedBy(t *testing.T, ps []*peer.Faulty, opts func(i int) redis.Options, m
 }
 
 // slowDialer takes its time, as TCP, TLS and name servers do at a distance.
-func slowDialer(x *peer.Faulty, d time.Duration) func(context.Context, string, string) (net.Conn, error) {
+func slowDialer(x *peer.Faulty, d time.Duration) relay.Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
 		case <-time.After(d):

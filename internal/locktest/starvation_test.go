@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"context"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
 
@@ -212,49 +212,9 @@ func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
 func farPool(t *testing.T, ps []*peer.Faulty, way time.Duration) *Pool {
 	all := ClientOptions(ps)
 	for _, s := range all {
-		dial := s.Dialer
-		s.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			there, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			client, here := net.Pipe()
-			go relay(here, there, way)
-			go relay(there, here, way)
-			return client, nil
-		}
+		s.Dialer = relay.Distant(s.Dialer, relay.Fixed(way))
 	}
 	return poolOf(t, all)
-}
-
-// relay passes on what comes, each part so much later, until one of the two is closed, and closes the other.
-func relay(from, to net.Conn, later time.Duration) {
-	type part struct {
-		bytes []byte
-		at    time.Time
-	}
-	parts := make(chan part, 1000)
-	go func() {
-		defer close(parts)
-		for {
-			buf := make([]byte, 4096)
-			n, err := from.Read(buf)
-			if err != nil {
-				return
-			}
-			parts <- part{buf[:n], time.Now().Add(later)}
-		}
-	}()
-	for p := range parts {
-		time.Sleep(time.Until(p.at))
-		if _, err := to.Write(p.bytes); err != nil {
-			break
-		}
-	}
-	_ = from.Close()
-	_ = to.Close()
-	for range parts { // until its reader has ended
-	}
 }
 
 // A process whose calls hand a lock to each other leaves no moment in which it is free, unless it is told that others wait.
