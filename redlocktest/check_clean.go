@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // clean returns a violation for the first key that is left.
@@ -52,13 +53,12 @@ func (h *History) FindLeftovers(ctx context.Context, prefix string, servers ...*
 }
 
 func (h *History) findLeftoversOn(ctx context.Context, prefix string, server *redis.Client) (int, error) {
-	const own = "redlock:"    // the library's own keys begin with this, after the prefix
 	seen := map[string]bool{} // SCAN may return a key twice
 	keys := server.Scan(ctx, 0, escapeGlob(prefix)+"*", 1000).Iterator()
 	count := 0
 	for keys.Next(ctx) {
 		key := keys.Val()
-		if strings.HasPrefix(key, prefix+own) || seen[key] {
+		if strings.HasPrefix(key, protocol.Keyspace(prefix).Own("")) || seen[key] {
 			continue
 		}
 		seen[key] = true

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
@@ -25,14 +26,10 @@ const patience = 20 * time.Second
 const silence = 30 * time.Millisecond
 
 func TestMain(m *testing.M) {
-	redis.SetLogger(quiet{}) // nodes refuse connections on purpose
+	logging.Disable() // nodes refuse connections on purpose
 	slog.SetDefault(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
 }
-
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -11,10 +11,13 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
 // The effects of the servers' settings: these benchmarks give the figures of docs/operations.md.
+
+var stateKey = protocol.Keyspace("lock:").State()
 
 // BenchmarkPersistence measures Lock + Unlock on servers without persistence, and with an append-only file that is
 // flushed each second or at every write. All five share one disk, so the load on it is higher than on separate
@@ -76,7 +79,7 @@ func BenchmarkEviction(b *testing.B) {
 			left += int(c.Exists(ctx, fmt.Sprint("lock:r", i)).Val())
 		}
 		fmt.Printf("%s: %d of %d locks left, %d of our hash; other data: %d written, last error %v\n",
-			policy, left, locks, c.Exists(ctx, "lock:redlock:node").Val(), added, err)
+			policy, left, locks, c.Exists(ctx, stateKey).Val(), added, err)
 	}
 }
 
@@ -99,8 +102,8 @@ func BenchmarkServerMemory(b *testing.B) {
 			require.NoError(b, err)
 			require.NoError(b, l.Unlock(ctx))
 		}
-		fmt.Printf("%d resources: %d counters, %d bytes, %s\n", n, c.HLen(ctx, "lock:redlock:node").Val(), used("lock:redlock:node"),
-			c.ObjectEncoding(ctx, "lock:redlock:node").Val())
+		fmt.Printf("%d resources: %d counters, %d bytes, %s\n", n, c.HLen(ctx, stateKey).Val(), used(stateKey),
+			c.ObjectEncoding(ctx, stateKey).Val())
 	}
 	_, err := p.Lock(ctx, "account:42")
 	require.NoError(b, err)

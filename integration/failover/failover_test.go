@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -10,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/servers"
 )
 
@@ -18,13 +17,9 @@ func TestMain(m *testing.M) {
 	// Runs wait most of the time, so all run in parallel, however few processors there are.
 	flag.Parse()
 	_ = flag.Set("test.parallel", "32")
-	redis.SetLogger(quiet{}) // unreachable servers are expected here
+	logging.Disable() // unreachable servers are expected here
 	os.Exit(m.Run())
 }
-
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 // short returns a run whose failovers take seconds.
 func short(groups int, kinds ...Kind) Run {
@@ -47,14 +42,6 @@ func long(groups int, kinds ...Kind) Run {
 func (r Run) keeping(ttl time.Duration) Run {
 	r.TTL, r.Guard = ttl, ttl
 	return r
-}
-
-// processes skips the test unless servers can run as processes.
-func processes(t *testing.T) servers.Provider {
-	if !slices.Contains(servers.Providers(t), servers.Processes) {
-		t.Skip("needs redis-server")
-	}
-	return servers.Processes
 }
 
 // play runs all runs in parallel.
@@ -98,7 +85,7 @@ func TestFailoverNeverMakesTwoOwners(t *testing.T) {
 // With REDLOCK_TEST_DEFAULTS=1 it has the default settings, and takes two minutes.
 func TestAnOldMasterThatWakesMakesNoSecondOwner(t *testing.T) {
 	t.Parallel()
-	p := processes(t)
+	p := servers.NeedsProcesses(t)
 	run := short
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
 		run = long

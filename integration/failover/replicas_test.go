@@ -18,7 +18,7 @@ import (
 // healthy returns a group that votes at once, with min-replicas-to-write 1.
 func healthy(t *testing.T, replicas int) *Group {
 	s := Settings{Replicas: replicas, MinReplicas: 1, MaxLag: 10 * time.Second}
-	g := startGroups(t, 1, s, true, servers.WithProvider(processes(t)))[0]
+	g := startGroups(t, 1, s, true, servers.WithProvider(servers.NeedsProcesses(t)))[0]
 	require.NoError(t, voters.Init(t.Context(), []*redis.Client{g.Master().Client()}, "lock:"))
 	return g
 }

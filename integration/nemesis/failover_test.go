@@ -14,7 +14,7 @@ func TestAFailoverLosesTheLastWritesAndIsMended(t *testing.T) {
 	for _, kind := range []string{"failover-killed", "failover-frozen", "failover-cut-off"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			g := StartGroup(t, servers.WithProvider(processes(t)))
+			g := StartGroup(t, servers.WithProvider(servers.NeedsProcesses(t)))
 			old := g.Master()
 			_, err := old.Client().Pipelined(bg, func(p redis.Pipeliner) error {
 				p.Set(bg, "replicated", 1, 0)

@@ -199,7 +199,7 @@ func seenIn(t *testing.T, w World, name string) (during error) {
 
 // A fault without any effect would still be counted as one.
 func TestFaultsThatLastAreFelt(t *testing.T) {
-	w := realWorld(t, processes(t))
+	w := realWorld(t, servers.NeedsProcesses(t))
 	for _, k := range Kinds {
 		if k.max == 0 || k.scope == onClient || k.Name == "old-snapshot" || !(&promise{world: w}).has(k) {
 			continue // other tests below show these
@@ -208,17 +208,8 @@ func TestFaultsThatLastAreFelt(t *testing.T) {
 	}
 }
 
-// processes skips the test if there are none: another kind of server would show nothing more.
-func processes(t *testing.T) servers.Provider {
-	t.Helper()
-	if !slices.Contains(servers.Providers(t), servers.Processes) {
-		t.Skip("shown on processes")
-	}
-	return servers.Processes
-}
-
 func TestWhatIsForgottenIsGone(t *testing.T) {
-	w := realWorld(t, processes(t))
+	w := realWorld(t, servers.NeedsProcesses(t))
 	forgets := map[string]bool{
 		"restart-empty": true, "flushall": true, "restart-majority-empty": true, "flush-majority": true,
 		"restart-aof": false, "restart-rdb": false, "old-snapshot": true, "script-flush": false, "client-kill": false,
@@ -353,7 +344,7 @@ func (s slowly) Start() error {
 
 // These faults last only a moment and delete no data: a connection, or the scripts, are gone.
 func TestFaultsOfAMomentAreFelt(t *testing.T) {
-	w := realWorld(t, processes(t))
+	w := realWorld(t, servers.NeedsProcesses(t))
 	client := redis.NewClient(&redis.Options{Addr: w.Links[0][0].Addr(), MaxRetries: -1, PoolSize: 1, ContextTimeoutEnabled: true})
 	defer func() { _ = client.Close() }()
 	script := redis.NewScript(`return 1`)

@@ -33,7 +33,7 @@ func askAll(t *testing.T, w World) (stop func()) {
 }
 
 func TestRequestsComeTwice(t *testing.T) {
-	w := realWorld(t, processes(t))
+	w := realWorld(t, servers.NeedsProcesses(t))
 	server := w.Servers[0].Client()
 	add := redis.NewScript(`return redis.call('INCRBY', KEYS[1], ARGV[1])`)
 	require.NoError(t, add.Load(bg, server).Err())
@@ -65,7 +65,7 @@ func TestRequestsComeTwice(t *testing.T) {
 }
 
 func TestAReplayThatHeardNothingWasNotDone(t *testing.T) {
-	w := World{Servers: []*servers.Server{servers.Start(t, 1, servers.WithProvider(processes(t))).Server(0)}, Keeps: make([]Keeps, 5)}
+	w := World{Servers: []*servers.Server{servers.Start(t, 1, servers.WithProvider(servers.NeedsProcesses(t))).Server(0)}, Keeps: make([]Keeps, 5)}
 	var failed error
 	require.NoError(t, New(w, func(_ Step, what Phase, err error) {
 		if what == Failed {

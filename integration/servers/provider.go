@@ -75,6 +75,15 @@ func Providers(t testing.TB) []Provider {
 	return found
 }
 
+// NeedsProcesses returns [Processes], or skips the test if they are not among its providers.
+func NeedsProcesses(t testing.TB) Provider {
+	t.Helper()
+	if !slices.Contains(Providers(t), Processes) {
+		t.Skip("needs redis-server processes")
+	}
+	return Processes
+}
+
 // choose returns the kind that the test or the environment asks for, and otherwise the first one available.
 func choose(cfg config) (kind, error) {
 	wanted := cfg.provider

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -48,7 +49,7 @@ func client(config string) error {
 	if err := json.Unmarshal([]byte(config), &a); err != nil {
 		return err
 	}
-	redis.SetLogger(quiet{})
+	logging.Disable()
 	history, err := redlocktest.OpenHistory(a.History)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/nemesis"
 )
 
@@ -67,7 +67,7 @@ func main() {
 	judge := flag.String("judge", "", "do not run: judge the histories that an earlier run left in this directory")
 	flag.Parse()
 
-	redis.SetLogger(quiet{}) // unreachable servers are expected here
+	logging.Disable() // unreachable servers are expected here
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -87,10 +87,6 @@ func main() {
 		os.Exit(1)
 	}
 }
-
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 func defaults() options {
 	return options{

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
@@ -19,7 +19,7 @@ import (
 
 // TestMain is also the main function of client processes: the soak starts this binary again.
 func TestMain(m *testing.M) {
-	redis.SetLogger(quiet{})
+	logging.Disable()
 	lockers["broken"], withFences["broken"] = newBroken, true
 	lockers["panicking"] = func(assignment, *redlocktest.Recorder) (locker, error) { panic("this client is broken") }
 	if config := os.Getenv(clientEnv); config != "" {

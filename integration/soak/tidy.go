@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/nemesis"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -76,7 +77,7 @@ func (r *run) keysOn(i int) (found []seenKey) {
 		return nil
 	}
 	for _, k := range keys {
-		if strings.Contains(k, ownKeys) {
+		if strings.Contains(k, protocol.Reserved) {
 			continue
 		}
 		at := r.history.Now() // read the clock first: a key that exists after this moment also existed at it
@@ -101,7 +102,7 @@ func readersOn(ctx context.Context, c *redis.Client, key string) (tokens []strin
 	if err != nil {
 		return nil
 	}
-	for _, z := range c.ZRangeWithScores(ctx, "lock:redlock:readers:"+key, 0, -1).Val() {
+	for _, z := range c.ZRangeWithScores(ctx, protocol.Keyspace("lock:").Own(protocol.ReadersPart+key), 0, -1).Val() {
 		if int64(z.Score) > now.UnixMilli() {
 			tokens = append(tokens, fmt.Sprint(z.Member))
 		}

@@ -10,13 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/nemesis"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/redlocktest"
 )
 
-const (
-	nodeCount = 5
-	ownKeys   = "redlock:" // the library's own keys on every server: its hash, which stays, and queues, which expire
-)
+const nodeCount = 5
 
 // world holds everything that a soak runs on.
 type world struct {
@@ -108,7 +106,7 @@ func (w *world) tally() (all tally) {
 	return all
 }
 
-// left records the keys that are still on the nodes, except the library's own.
+// left records the keys that are still on the nodes, except the library's own: its hash stays, and its queues expire.
 func (w *world) left(history *redlocktest.History) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -120,7 +118,7 @@ func (w *world) left(history *redlocktest.History) error {
 		}
 		slices.Sort(keys)
 		for _, k := range keys {
-			if strings.Contains(k, ownKeys) {
+			if strings.Contains(k, protocol.Reserved) {
 				continue
 			}
 			token, _ := s.Client().Get(ctx, k).Result()
