@@ -1,42 +1,40 @@
-// Package redlock locks resources across independent Redis servers. A client owns a lock if a majority of the servers grants it, so
-// locks survive the failure of a minority.
+// Package redlock provides distributed locks on a quorum of independent Redis servers (the Redlock algorithm), with automatic renewal and
+// fencing tokens. Locks survive the failure of a minority of these nodes.
 //
 //	pool, err := redlock.Open([]string{"redis://10.0.0.1:6379", "redis://10.0.0.2:6379", "redis://10.0.0.3:6379"})
 //	...
 //	err = pool.Do(ctx, "account:42", func(ctx context.Context) error {
-//		return transfer(ctx) // ctx ends if the lock is lost
+//		return transfer(ctx) // ctx is cancelled if the lock is lost
 //	})
 //
-// Make one [Pool] for each process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close].
+// Create one [Pool] per process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close].
 //
-// [Pool.Do] runs a function under a lock. [Pool.Lock] and
-// [Pool.TryLock] return a [Lock], which you unlock yourself. [Pool.MultiLock] takes several resources or none. [Pool.Lead] runs a function in
-// one process of several.
+// [Pool.Do] runs a function under a lock; [Pool.Lock] and [Pool.TryLock] return a [Lock] that you unlock yourself. There are also multi-key
+// locks ([Pool.MultiLock]), read-write locks ([Pool.RLock]), reentrant locks ([WithNested]), fair locks ([WithFair]), leader election
+// ([Pool.Lead]) and handoff between processes ([Lock.Handoff]).
 //
 // # New servers
 //
-// New servers grant the first lock after 45 seconds. Nobody can tell a new server from one that has lost its data, and such a server may have
-// forgotten a lock that is still held. If nothing can be held yet, the command "redlock init" ends the wait; in tests, redlocktest.Init
-// does. See [WithRestartGuard].
+// New servers grant their first lock after 45 seconds, because they look like servers that have lost their data and forgotten a held lock.
+// The command "redlock init" skips that wait; in tests, redlocktest.Init does. See [WithRestartGuard].
 //
-// # A lock can be lost
+// # Lock loss
 //
-// A lock is a lease. The pool renews it in the background for as long as you hold it. If no majority confirms it in time, the lock ends at its
-// deadline, [Lock.ValidUntil]. That is before another client can own the resource. [Lock.Valid] returns false from then on. [Lock.Context] and
-// [Lock.Lost] end at that moment; if this process was frozen then, they end as soon as it runs again.
+// A lock is a lease that the pool renews in the background. If no majority confirms it in time, it ends at [Lock.ValidUntil], before another
+// client can own the resource. [Lock.Valid] is false from then on. [Lock.Context] and [Lock.Lost] fire at that moment, or when a paused
+// process resumes.
 //
-// No lock service can stop a process that is paused between its last check and its write. Let the store refuse that write: each lock has a
-// number that is higher than those of all earlier owners, see [Lock.Fence].
+// No lock can stop a process that is paused between its last check and its write. Have the store check the fencing token, [Lock.Fence].
 //
 // # Errors
 //
-// An error says whether your work was done:
+// An error says whether your work began:
 //
-//   - [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters] and [ErrClosed]: it was not begun. You can retry.
-//   - [ErrWithin]: it was not begun, and would wait for itself.
-//   - [ErrHandoffSpent]: not by this call. Lock the resource, and look whether it was done.
-//   - [ErrLost]: it was begun, and the lock was lost. Check what was done before you retry.
-//   - [ErrNotReleased]: it was done. Others may have to wait until the lock has expired. Only [Lock.Unlock] returns this.
+//   - [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters]: it did not. You can retry.
+//   - [ErrWithin] (which also matches ErrHeld), [ErrSettings] (also ErrNoQuorum), [ErrClosed]: it did not, and a retry fails again.
+//   - [ErrHandoffSpent]: not in this call. Lock the resource, and check whether it was done.
+//   - [ErrLost]: it may have. Check what was done before you retry.
+//   - [ErrNotReleased], from [Lock.Unlock] only: it is done. Others may have to wait until the lock expires.
 //
-// A [QuorumError] says who holds the resource, or why each server did not grant it. A [LostError] says why a lock was lost.
+// A [QuorumError] names the holder, or each node's reason. A [LostError] has the cause of a loss.
 package redlock

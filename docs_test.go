@@ -1,93 +1,129 @@
-package redlock
+package redlock_test
 
 import (
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// A promise whose test was renamed or removed is a promise without proof.
-func TestEveryTestThatTheDocsNameExists(t *testing.T) {
-	var tests strings.Builder
-	require.NoError(t, filepath.WalkDir(".", func(path string, _ os.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, "_test.go") {
-			source, err := os.ReadFile(path)
-			require.NoError(t, err)
-			tests.Write(source)
+// filesMatching returns the repository's files whose path matches the pattern, as text by path.
+func filesMatching(t *testing.T, pattern string) map[string]string {
+	t.Helper()
+	wanted, files := regexp.MustCompile(pattern), map[string]string{}
+	require.NoError(t, fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (name == ".git" || name == "bin"):
+			return fs.SkipDir
+		case entry.IsDir() || !wanted.MatchString(name):
+			return nil
 		}
+		text, err := os.ReadFile(name)
+		files[name] = string(text)
 		return err
 	}))
-	docs, err := filepath.Glob("docs/*.md")
-	require.NoError(t, err)
-	require.NotEmpty(t, docs)
-	named := 0
-	for _, doc := range docs {
-		text, err := os.ReadFile(doc)
-		require.NoError(t, err)
-		// In backquotes: an example of a reader's own test has none.
-		for _, name := range regexp.MustCompile("`(Test[A-Z]\\w+)").FindAllStringSubmatch(string(text), -1) {
-			named++
-			if !strings.Contains(tests.String(), "func "+name[1]+"(") {
-				t.Errorf("%s names %s, which is not there", doc, name[1])
-			}
-		}
-	}
-	require.Greater(t, named, 30)
+	require.NotEmpty(t, files, pattern)
+	return files
 }
 
-// Code in the documents that a reader copies is that of the examples, which are compiled, and run where they can.
-func TestTheDocsShowTheCodeOfTheExamples(t *testing.T) {
-	for doc, files := range map[string]string{
-		"README.md":            "example_test.go",
-		"docs/safety.md":       "example_test.go",
-		"docs/integrations.md": "integration/recipes/*.go",
+// mention is a piece of text in a file.
+type mention struct{ file, text string }
+
+// mentions returns the first group of each match of a pattern in some files. There must be one, or a test would check nothing.
+func mentions(t *testing.T, files, pattern string) (all []mention) {
+	t.Helper()
+	re := regexp.MustCompile(pattern)
+	for file, text := range filesMatching(t, files) {
+		for _, match := range re.FindAllStringSubmatch(text, -1) {
+			all = append(all, mention{file, match[1]})
+		}
+	}
+	require.NotEmpty(t, all, "%s in %s", pattern, files)
+	return all
+}
+
+const pages = `\.md$`
+
+func TestDocsLinkToFilesAndHeadingsThatExist(t *testing.T) {
+	punctuation, anchors := regexp.MustCompile(`[^\w -]`), map[mention]bool{}
+	for _, heading := range mentions(t, pages, `(?m)^#+ (.*)`) {
+		words := punctuation.ReplaceAllString(strings.ToLower(heading.text), "")
+		anchors[mention{heading.file, strings.ReplaceAll(words, " ", "-")}] = true
+	}
+	for _, link := range mentions(t, pages, `\]\(([^:)\s]+)\)`) {
+		target := link.file
+		file, anchor, _ := strings.Cut(link.text, "#")
+		if file != "" {
+			target = path.Join(path.Dir(link.file), file)
+		}
+		_, err := os.Stat(target)
+		assert.NoError(t, err, link.file)
+		assert.True(t, anchor == "" || anchors[mention{target, anchor}], "%s: no heading for %s", link.file, link.text)
+	}
+}
+
+func TestDocsAreListedInTheREADME(t *testing.T) {
+	links := mentions(t, `^README\.md$`, `\| \[\w+\]\((.*?)\)`)
+	for page := range filesMatching(t, `^docs/.*\.md$`) {
+		assert.Contains(t, links, mention{"README.md", page})
+	}
+}
+
+func TestDocsNamePathsThatExist(t *testing.T) {
+	inPages := mentions(t, pages, "`((?:cmd|docs|integration|internal|otel|redlocktest|\\.ci|\\.github)/[a-z_/*-]*(?:\\.[a-z]+)?)`")
+	inCode := mentions(t, `\.(go|lua|sh|ya?ml)$|^Makefile$`, `(docs/\w+\.md)`)
+	for _, m := range append(inPages, inCode...) {
+		found, err := fs.Glob(os.DirFS("."), path.Clean(m.text))
+		require.NoError(t, err)
+		assert.NotEmpty(t, found, "%s names %s", m.file, m.text)
+	}
+	sources := map[string]bool{}
+	for file := range filesMatching(t, `\.(go|lua)$`) {
+		sources[path.Base(file)] = true
+	}
+	for _, m := range mentions(t, pages, "`(\\w+\\.(?:go|lua))`") {
+		assert.True(t, sources[m.text], "%s names %s", m.file, m.text)
+	}
+}
+
+func TestDocsNameDeclarationsThatExist(t *testing.T) {
+	for kind, c := range map[string]struct{ named, files, declared string }{
+		"test":        {"`((?:Test|Benchmark|Fuzz)[A-Z]\\w+)", `_test\.go$`, `\nfunc (\w+)\(`},
+		"make target": {"(?m)(?:`|^    |^\\$ )make ([a-z-]+)", `^Makefile$`, `(?m)^([a-z-]+):`},
+		"method":      {"`(?:Pool|Lock)\\.([A-Z]\\w+)", `^\w+\.go$`, `\nfunc \(\w+ \*(?:Pool|Lock)\) (\w+)`},
 	} {
-		names, err := filepath.Glob(files)
-		require.NoError(t, err)
-		var examples strings.Builder
-		for _, name := range names {
-			source, err := os.ReadFile(name)
-			require.NoError(t, err)
-			examples.Write(source)
-		}
-		text, err := os.ReadFile(doc)
-		require.NoError(t, err)
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(text), -1)
-		require.NotEmpty(t, blocks, doc)
-		for _, block := range blocks {
-			indented := regexp.MustCompile("(?m)^(.)").ReplaceAllString(block[1], "\t$1") // of a function; or else whole declarations
-			require.True(t, strings.Contains(examples.String(), indented) || strings.Contains(examples.String(), "\n\n"+block[1]),
-				"%s: no example has\n%s", doc, block[1])
+		declared := mentions(t, c.files, c.declared)
+		for _, m := range mentions(t, pages, c.named) {
+			exists := slices.ContainsFunc(declared, func(d mention) bool { return d.text == m.text })
+			assert.True(t, exists, "%s names the %s %s", m.file, kind, m.text)
 		}
 	}
 }
 
-// The table of faults has a test in each row.
-func TestEveryFaultInTheDocsNamesATest(t *testing.T) {
-	text, err := os.ReadFile("docs/safety.md")
-	require.NoError(t, err)
-	_, table, ok := strings.Cut(string(text), "| fault | what the caller sees | test |\n|---|---|---|\n")
-	require.True(t, ok)
-	table, _, _ = strings.Cut(table, "\n\n")
-	for row := range strings.SplitSeq(table, "\n") {
-		require.Contains(t, row, "`Test", row)
+// Code that a reader copies must compile.
+func TestDocsShowTheCodeOfTheExamples(t *testing.T) {
+	examples := mentions(t, `^example\w*_test\.go$`, `(?s)\nfunc Example(.*?\n)}`)
+	for _, page := range []string{"README.md", "docs/patterns.md", "docs/operations.md"} {
+		for _, block := range mentions(t, "^"+page, "(?s)```go\n(.*?)```") {
+			indented := regexp.MustCompile("(?m)^(.)").ReplaceAllString(block.text, "\t$1")
+			shown := slices.ContainsFunc(examples, func(e mention) bool { return strings.Contains(e.text, indented) })
+			assert.True(t, shown, "%s: no example has\n%s", page, block.text)
+		}
 	}
 }
 
-// What a reader copies compiles.
-func TestTheCodeOfTheREADMEIsThatOfTheExamples(t *testing.T) {
-	flat := func(text string) string { return regexp.MustCompile(`(?m)^\s+`).ReplaceAllString(text, "") }
-	readme, err := os.ReadFile("README.md")
-	require.NoError(t, err)
-	examples, err := os.ReadFile("example_test.go")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(readme), -1)
-	require.NotEmpty(t, blocks)
-	for _, block := range blocks {
-		require.Contains(t, flat(string(examples)), flat(block[1]))
+func TestDocsNameATestForEachFault(t *testing.T) {
+	table := mentions(t, "^docs/verification.md", `\| fault \| what the caller sees \| test \|\n.*\n((?:\|.*\n)+)`)[0].text
+	require.Greater(t, strings.Count(table, "\n"), 30)
+	for row := range strings.Lines(table) {
+		assert.Contains(t, row, "`Test")
 	}
 }

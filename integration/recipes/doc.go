@@ -1,2 +1,2 @@
-// Package recipes has the code of docs/integrations.md, so that it is compiled and tested.
+// Package recipes has adapters for other Go libraries, to be copied into a service. See docs/recipes.md.
 package recipes
