@@ -84,7 +84,7 @@ func (s *site) requireOnce(line string) {
 
 func TestTheRecipeForCronRunsAJobOnce(t *testing.T) {
 	t.Parallel()
-	lines := strings.Split(recipe(t, "A job once on three hosts", "cron"), "\n")
+	lines := strings.Split(recipe(t, "cron", "cron"), "\n")
 	command := strings.SplitN(lines[len(lines)-1], " ", 6)[5] // after the five fields for the time
 	newSite(t, "backup.sh", "echo ran >> log").requireOnce(command)
 }
@@ -104,7 +104,7 @@ func TestTheRecipeForKubernetesRunsAJobOnce(t *testing.T) {
 			} `yaml:"jobTemplate"`
 		}
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(recipe(t, "A Kubernetes CronJob", "yaml")), &job))
+	require.NoError(t, yaml.Unmarshal([]byte(recipe(t, "Kubernetes CronJob", "yaml")), &job))
 	containers := job.Spec.JobTemplate.Spec.Template.Spec.Containers
 	require.Len(t, containers, 1)
 	command := append(containers[0].Command, containers[0].Args...)
@@ -113,7 +113,7 @@ func TestTheRecipeForKubernetesRunsAJobOnce(t *testing.T) {
 
 func TestTheRecipeForALeaderSurvivesItsHost(t *testing.T) {
 	t.Parallel()
-	_, command, _ := strings.Cut(recipe(t, "A leader", "ini"), "\nExecStart=")
+	_, command, _ := strings.Cut(recipe(t, "systemd", "ini"), "\nExecStart=")
 	command, _, _ = strings.Cut(command, "\n")
 	s := newSite(t, "scheduler", "exec 2>/dev/null; echo began >> log; trap 'echo ended >> log; exit 0' TERM; while :; do sleep 0.1; done")
 	first := s.host(command)
