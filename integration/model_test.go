@@ -3,11 +3,7 @@ package integration_test
 import (
 	"bufio"
 	"bytes"
-	"cmp"
-	"crypto/sha1"
-	"encoding/hex"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -17,6 +13,8 @@ import (
 
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -28,13 +26,12 @@ type pair struct {
 	r      *bufio.Reader
 	model  *peer.Server
 	own    peer.Session
-	ear    *bufio.Reader     // of a connection that is subscribed to two of the channels
-	pushed []byte            // messages that the model has sent to the same two channels
-	digest map[string]string // of the scripts
+	ear    *bufio.Reader // of a connection that is subscribed to two of the channels
+	pushed []byte        // messages that the model has sent to the same two channels
 }
 
-// The simulator and the tests of the root package use a model of a server. This test shows that the model gives the
-// same answers and stores the same data as a real server, whatever the request.
+// The simulator and the tests in virtual time use a fake server, with other commands and another Lua interpreter. It must give the same
+// answers and store the same data as a real one, whatever the request.
 func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 	set := servers.Start(t, 1, servers.WithClock(), servers.WithProvider(servers.Processes))
 	server := set.Server(0)
@@ -53,7 +50,7 @@ func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 	ear := subscribed(t, server.Addr())
 	calls := map[string]int{}
 	agree := func(rt *rapid.T) {
-		p := &pair{t: rt, conn: conn, r: bufio.NewReader(conn), ear: ear, model: peer.NewServer(), digest: map[string]string{}}
+		p := &pair{t: rt, conn: conn, r: bufio.NewReader(conn), ear: ear, model: peer.NewServer()}
 		p.begin()
 		for range rapid.IntRange(1, 100).Draw(rt, "steps") {
 			switch what := rapid.SampledFrom([]string{"call", "call", "call", "call", "call", "call", "mark", "clock", "data"}).Draw(rt, "what"); what {
@@ -79,6 +76,25 @@ func TestTheModelServerDoesWhatARealOneDoes(t *testing.T) {
 	require.Empty(t, unseen, "no call was answered with these: %v", calls)
 }
 
+// A mistake in a script must have the same effect on the fake server as on a real one.
+func TestTheModelServerConvertsLuaValuesAsARealOneDoes(t *testing.T) {
+	conn, err := net.Dial("tcp", servers.Start(t, 1).Server(0).Addr())
+	require.NoError(t, err)
+	defer func() { _ = conn.Close() }()
+	p := &pair{t: t, conn: conn, r: bufio.NewReader(conn), model: peer.NewServer()}
+	for _, source := range []string{
+		`return {3.9, -3.9, 9e15, true, false, {ok = 'A'}, {err = 'ERR b'}, nil, 'lost'}`,
+		`return {redis.call('GET', KEYS[1]) == false, redis.call('SET', KEYS[1], 9e15).ok, redis.call('GET', KEYS[1])}`,
+		`return {type(redis.pcall('HGET', KEYS[1], 'f').err), type(redis.pcall('SET', KEYS[1], false).err)}`,
+		`return {redis.sha1hex('a'), string.byte('ab', -1), string.byte('ab')}`,
+		`redis.call('SET', KEYS[1], 'v', 'PX', 0) return 1`,
+		`return misspelt`,
+		`undeclared = 1`,
+	} {
+		p.both("evalsha", strings.Trim(p.both("script", "load", source), `"`), "1", "k")
+	}
+}
+
 const stateName = "redlock:node"
 
 var modelKeys = []string{"k1", "k2", "k3"}
@@ -86,12 +102,8 @@ var modelKeys = []string{"k1", "k2", "k3"}
 // begin empties the server and sets the model's clock to the server's.
 func (p *pair) begin() {
 	p.ask("FLUSHALL")
-	for _, name := range []string{"lock", "mark"} {
-		source := lua(p.t, name)
-		sum := sha1.Sum([]byte(source))
-		p.digest[name] = hex.EncodeToString(sum[:])
-		p.both("script", "load", source)
-	}
+	p.both("script", "load", protocol.LockScript.Source)
+	p.both("script", "load", protocol.MarkScript.Source)
 	now := p.now()
 	p.model.Rate, p.model.Since = -1, time.Now().Round(0) // by the wall clock alone, to the nanosecond
 	p.model.Clock = now.Sub(p.model.Since)
@@ -122,104 +134,51 @@ func (p *pair) both(args ...string) string {
 
 // ask sends the command to the server.
 func (p *pair) ask(args ...string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	_, err := p.conn.Write([]byte(b.String()))
+	_, err := p.conn.Write(resp.AppendCommand(nil, args...))
 	require.NoError(p.t, err)
 	reply, err := readReply(p.r)
 	require.NoError(p.t, err)
 	return reply
 }
 
-// readReply returns a reply as text. Of an error it returns only the first word, because scripts add their position to
-// the rest.
 func readReply(r *bufio.Reader) (string, error) {
-	line, err := r.ReadString('\n')
-	if err != nil {
-		return "", err
-	}
-	head := strings.TrimSpace(line[1:])
-	n, _ := strconv.Atoi(head)
-	switch line[0] {
-	case '-':
-		return "error " + strings.Fields(head)[0], nil
-	case '$':
-		if n < 0 {
-			return "nil", nil
-		}
-		text := make([]byte, n+2)
-		for at := 0; at < len(text); {
-			k, err := r.Read(text[at:])
-			if err != nil {
-				return "", err
-			}
-			at += k
-		}
-		if s := string(text[:n]); !strings.HasPrefix(s, "WRONGTYPE") {
-			return strconv.Quote(s), nil
-		}
-		return "error WRONGTYPE", nil
-	case '*':
-		all := make([]string, n)
-		for i := range all {
-			if all[i], err = readReply(r); err != nil {
-				return "", err
-			}
-		}
-		return "[" + strings.Join(all, " ") + "]", nil
-	}
-	return head, nil
+	v, err := resp.Read(r)
+	return replyText(v), err
 }
 
-// compare requires that both hold the same data.
+// replyText returns only the first word of an error, because scripts add their position to the rest.
+func replyText(v resp.Value) string {
+	switch {
+	case v.Kind == resp.Error, strings.HasPrefix(v.Text, "WRONGTYPE"):
+		return "error " + strings.Fields(v.Text)[0]
+	case v.Kind == resp.Bulk:
+		return strconv.Quote(v.Text)
+	case v.Kind == resp.Array:
+		all := make([]string, len(v.Elems))
+		for i, e := range v.Elems {
+			all[i] = replyText(e)
+		}
+		return fmt.Sprint(all)
+	}
+	return v.Text
+}
+
+// compare requires that both hold the same data, and that they will not forget a key's readers before the key.
 func (p *pair) compare() {
-	keys := slices.Clone(modelKeys)
 	for _, k := range modelKeys {
-		keys = append(keys, "redlock:adopting:"+k)
-	}
-	for _, k := range keys {
-		kind := p.ask("TYPE", k)
-		v, ok := p.model.Get(k)
-		switch {
-		case !ok:
-			require.Equal(p.t, "none", kind, k)
-		case v.Foreign:
-			require.Equal(p.t, "hash", kind, k)
-		default:
-			require.Equal(p.t, strconv.Quote(v.S), p.ask("GET", k), k)
-			left := int64(-1)
-			if !v.Expires.IsZero() {
-				left = v.Expires.UnixMilli() - p.model.Now().UnixMilli()
+		for _, name := range []string{k, "redlock:adopting:" + k, "redlock:queue:" + k, "redlock:readers:" + k} {
+			if p.both("PTTL", name) != "-2" {
+				p.both("TYPE", name)
+				p.both("GET", name)
+				p.both("ZRANGE", name, "0", "-1", "WITHSCORES")
 			}
-			require.Equal(p.t, strconv.FormatInt(left, 10), p.ask("PTTL", k), k)
 		}
-		if v.S == peer.Reading {
-			p.compareReaders(k, v.Readers)
+		if p.reads(k) {
+			require.Greater(p.t, p.model.Keys["redlock:readers:"+k].Expires, p.model.Keys[k].Expires)
 		}
 	}
-	for _, f := range []string{"marker", "1", "2"} {
-		p.both("hget", stateName, f)
-	}
+	p.both("HMGET", stateName, "marker", "1", "2")
 	require.Equal(p.t, strconv.Itoa(len(p.model.Fields)), p.ask("HLEN", stateName))
-	p.model.Waiting() // drops the queues that have expired
-	for _, k := range modelKeys {
-		name, places, left := "redlock:queue:"+k, []string{}, int64(-2)
-		if q := p.model.Queues[name]; q != nil {
-			for who, since := range q.Since {
-				places = append(places, since+who)
-			}
-			slices.Sort(places)
-			left = q.Expires.UnixMilli() - p.model.Now().UnixMilli()
-		}
-		for i, place := range places {
-			places[i] = strconv.Quote(place[16:]) + " " + strconv.Quote(place[:16])
-		}
-		require.Equal(p.t, "["+strings.Join(places, " ")+"]", p.ask("ZRANGE", name, "0", "-1", "WITHSCORES"), k)
-		require.Equal(p.t, strconv.FormatInt(left, 10), p.ask("PTTL", name), k)
-	}
 
 	// Both have sent the same messages to their subscribers.
 	sent := bufio.NewReader(bytes.NewReader(p.pushed))
@@ -232,24 +191,6 @@ func (p *pair) compare() {
 		got, err := readReply(p.ear)
 		require.NoError(p.t, err)
 		require.Equal(p.t, want, got)
-	}
-}
-
-// compareReaders requires that both know the same readers of a key, and that the server will not forget them before the key.
-func (p *pair) compareReaders(key string, readers map[string]int64) {
-	name, want := "redlock:readers:"+key, []string{}
-	for _, token := range slices.SortedFunc(maps.Keys(readers), func(a, b string) int {
-		return cmp.Or(cmp.Compare(readers[a], readers[b]), cmp.Compare(a, b))
-	}) {
-		want = append(want, strconv.Quote(token)+" "+strconv.Quote(strconv.FormatInt(readers[token], 10)))
-	}
-	require.Equal(p.t, "["+strings.Join(want, " ")+"]", p.ask("ZRANGE", name, "0", "-1", "WITHSCORES"), key)
-	if len(want) > 0 {
-		list, err := strconv.Atoi(p.ask("PTTL", name))
-		require.NoError(p.t, err)
-		left, err := strconv.Atoi(p.ask("PTTL", key))
-		require.NoError(p.t, err)
-		require.Greater(p.t, list, left)
 	}
 }
 
@@ -303,7 +244,7 @@ func (p *pair) request(rt *rapid.T) (op string, keys, counters, args []string) {
 	for _, k := range some(rt, modelKeys, "owned") {
 		v, _ := p.model.Get(k)
 		switch {
-		case v.S == peer.Reading && (op == "acquire" || op == "renew" || op == "unlock") && token[0] == '&':
+		case v.S == protocol.SharedValue && (op == "acquire" || op == "renew" || op == "unlock") && token[0] == '&':
 			keys = []string{k}
 		case strings.HasPrefix(v.S, "t") && op != "acquire" && op != "adopt" && rapid.IntRange(0, 3).Draw(rt, "owner") < 3:
 			keys, token = []string{k}, v.S
@@ -375,13 +316,13 @@ func (p *pair) call(rt *rapid.T, calls map[string]int) {
 		o, k, c, r := p.request(rt)
 		op, keys, counters, requests = o, append(keys, k...), append(counters, c...), append(requests, r...)
 	}
-	args := append([]string{"evalsha", p.digest["lock"], strconv.Itoa(len(keys) + 1)}, keys...)
+	args := append([]string{"evalsha", protocol.LockScript.Digest, strconv.Itoa(len(keys) + 1)}, keys...)
 	args = append(append(args, stateName, strconv.Itoa(len(counters))), counters...)
 	if len(counters) > 0 {
 		latest := p.model.Now().Unix() + int64(rapid.SampledFrom([]int{0, 1, 5, 5, 5, 5, 5, 5, -1}).Draw(rt, "latest"))
 		args = append(args, p.marker(rt), strconv.FormatInt(latest, 10))
 	}
-	offer := slices.ContainsFunc(keys, func(k string) bool { v, ok := p.model.Get(k); return ok && peer.IsOffer(v.S) })
+	offer := slices.ContainsFunc(keys, func(k string) bool { v, ok := p.model.Get(k); return ok && protocol.IsOffer(v.S) })
 	reading := p.reads(keys[0])
 	reply := p.both(append(args, requests...)...)
 	if reading && p.reads(keys[0]) && slices.Contains(requests, "acquire") && strings.HasPrefix(requests[1], "&") && !strings.HasPrefix(reply, "[") {
@@ -448,11 +389,11 @@ func (p *pair) call(rt *rapid.T, calls map[string]int) {
 // reads returns whether readers have a key.
 func (p *pair) reads(key string) bool {
 	v, ok := p.model.Get(key)
-	return ok && v.S == peer.Reading
+	return ok && v.S == protocol.SharedValue
 }
 
 func (p *pair) mark(rt *rapid.T) []string {
-	args := []string{"evalsha", p.digest["mark"], "1", stateName, p.marker(rt), rapid.SampledFrom([]string{"m1", "m2"}).Draw(rt, "new")}
+	args := []string{"evalsha", protocol.MarkScript.Digest, "1", stateName, p.marker(rt), rapid.SampledFrom([]string{"m1", "m2"}).Draw(rt, "new")}
 	if rapid.Bool().Draw(rt, "heals") {
 		args = append(args, "1", "0000000000000600", "2", "0000000000000800")
 	}
@@ -464,31 +405,24 @@ func (p *pair) data(rt *rapid.T) {
 	key := rapid.SampledFrom(modelKeys).Draw(rt, "key")
 	switch what := rapid.SampledFrom([]string{"foreign", "for ever", "like an offer", "like an offer", "like an offer", "gone", "counter", "no marker", "marker", "cleared"}).Draw(rt, "data"); what {
 	case "foreign":
-		p.ask("DEL", key)
-		p.ask("HSET", key, "f", "v")
-		p.model.Keys[key] = peer.Value{Foreign: true}
+		p.both("DEL", key)
+		p.both("HSET", key, "f", "v")
 	case "for ever":
 		token := rapid.SampledFrom([]string{"ta", "tb", "", "!revoked", "!" + strings.Repeat("other", 5), "1797564678000003@a", strings.Repeat("other", 50)}).Draw(rt, "token")
-		p.ask("SET", key, token)
-		p.model.Keys[key] = peer.Value{S: token}
+		p.both("SET", key, token)
 	case "like an offer":
 		value := place(rt)
 		left := rapid.SampledFrom([]int{200, 201}).Draw(rt, "left")
-		p.ask("SET", key, value, "PX", strconv.Itoa(left))
-		p.model.Keys[key] = peer.Value{S: value, Expires: p.model.Now().Add(time.Duration(left) * time.Millisecond)}
+		p.both("SET", key, value, "PX", strconv.Itoa(left))
 	case "gone":
-		p.ask("DEL", key)
-		delete(p.model.Keys, key)
+		p.both("DEL", key)
 	case "counter":
 		c := rapid.SampledFrom([]string{"0000000000000001", "0000000000000700", "8999999999999998", "9000000000000000", "5", "00"}).Draw(rt, "counter")
-		p.ask("HSET", stateName, "1", c)
-		p.model.Fields["1"] = c
+		p.both("HSET", stateName, "1", c)
 	case "no marker":
-		p.ask("HDEL", stateName, "marker")
-		delete(p.model.Fields, "marker")
+		p.both("HDEL", stateName, "marker")
 	case "marker", "cleared":
 		m := map[string]string{"marker": "m1", "cleared": "redlock/2 cleared run=r"}[what]
-		p.ask("HSET", stateName, "marker", m)
-		p.model.Fields["marker"] = m
+		p.both("HSET", stateName, "marker", m)
 	}
 }

@@ -88,8 +88,9 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 // If an earlier master has become a replica, promote takes that one.
 func (n *node) promote(r replica) (old *process) {
 	// 1. Its data. They may lack a release, and the owner that took the lock after it. If clocks were set, keys live for longer.
-	for key, v := range r.keys {
-		now, then := n.Tokens(key), v.Tokens(time.Time{})
+	for key := range r.keys {
+		var now, then []string
+		n.Do(func() { now, then = n.TokensIn(n.Keys, key, n.Now()), n.TokensIn(r.keys, key, time.Time{}) })
 		for _, token := range then {
 			if !slices.Contains(now, token) || n.w.wrong.Load() {
 				n.votes.change(token, func(v *votes) { v.back = true })

@@ -88,10 +88,8 @@ type entry struct{ key, token string }
 func (n *node) tokens() (all []entry) {
 	n.Do(func() {
 		for key := range n.Keys {
-			if v, ok := n.Get(key); ok {
-				for _, token := range v.Tokens(n.Now()) {
-					all = append(all, entry{key, token})
-				}
+			for _, token := range n.TokensIn(n.Keys, key, n.Now()) {
+				all = append(all, entry{key, token})
 			}
 		}
 	})

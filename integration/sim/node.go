@@ -7,12 +7,12 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // node is the server that a name leads to: a single one, or the master of a replicated group.
@@ -187,7 +187,7 @@ func (n *node) start(k keeps) {
 	case snapshot:
 		n.Do(func() { maps.Copy(n.Keys, n.keys); maps.Copy(n.Fields, n.fields) })
 	case keysGone:
-		n.Do(func() { clear(n.Keys); delete(n.Fields, "marker") })
+		n.Do(func() { clear(n.Keys); delete(n.Fields, protocol.MarkerField) })
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -227,8 +227,8 @@ func (n *node) mayVote() bool { return hasVote(n.Server) }
 
 func hasVote(s *peer.Server) (yes bool) {
 	s.Do(func() {
-		marker := s.Fields["marker"]
-		yes = strings.HasSuffix(marker, votesWord) && strings.Contains(marker, " run="+s.Run+"-"+s.Promoted+" ")
+		marker := protocol.Marker(s.Fields[protocol.MarkerField])
+		yes = marker.IsVote() && marker.Run() == protocol.NewRun(s.Run, s.Promoted)
 	})
 	return yes
 }

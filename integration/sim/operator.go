@@ -2,10 +2,11 @@ package sim
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -61,7 +62,8 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	if h == nil || len(nodes) == 0 {
 		return false
 	}
-	key := keyOf(pick(x.rng, h.resources))
+	resource := pick(x.rng, h.resources)
+	key := keyOf(resource)
 	x.logf("%s of %.6s is revoked on %d nodes", key, h.Token(), len(nodes))
 	var longest time.Duration
 	for _, n := range x.w.nodes {
@@ -72,16 +74,14 @@ func (x *nemesis) revoke(nodes []*node) bool {
 		time.Sleep(between(x.rng, 0, x.w.plan.Delay))
 		if owners := n.Tokens(key); !n.isDown() && slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(marked, owners...)
-			longest, done = max(longest, n.mark(key, h.Token(), longest)), append(done, n)
+			longest, done = max(longest, n.mark(resource, token.ID(h.Token()), longest)), append(done, n)
 		}
 	}
 	if len(nodes) < x.w.plan.Nodes {
 		return true
 	}
 	for _, n := range done {
-		if isMark(n.value(key)) {
-			n.mark(key, h.Token(), longest)
-		}
+		n.mark(resource, "", longest)
 	}
 	if len(done) > x.w.plan.Nodes/2 {
 		x.w.check.tamper(revoked, h.Token())
@@ -89,15 +89,16 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	return true
 }
 
-// mark puts the token's revocation mark into a key, and returns how long it lasts: no longer than the guard.
-func (n *node) mark(key, value string, least time.Duration) (lasts time.Duration) {
-	id := token.ID(value)
-	bits, rest, _ := strings.Cut(strings.TrimPrefix(value, token.Reader), " ")
-	n.Do(func() {
-		lasts = min(max(least, n.Keys[key].Expires.Sub(n.Now())), n.w.plan.TTL)
-		n.Keys[key] = peer.Value{S: strings.Repeat("!", len(bits)-len(id)) + id + " " + rest, Expires: n.Now().Add(lasts)}
-	})
+// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard.
+func (n *node) mark(resource, id string, least time.Duration) time.Duration {
+	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+	keys := []string{keyOf(resource), protocol.Keyspace(prefix).Readers(resource)}
+	reply := n.Eval(protocol.RevokeScript.Source, keys, id, millis(least), millis(n.w.plan.TTL))
+	lasts, err := time.ParseDuration(reply.Text + "ms")
+	if err != nil {
+		n.w.check.report(ruleRefused, "revoking %q on %s: %s", resource, n.name, reply.Text)
+	}
 	return lasts
 }
 
-func isMark(value string) bool { return strings.HasPrefix(value, "!") }
+func isMark(value string) bool { return strings.HasPrefix(value, protocol.RevokedPrefix) }

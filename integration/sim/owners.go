@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An owner is a valid handle, work that the
@@ -76,8 +76,8 @@ func (n *node) keepsOut(key, token string) (left time.Duration) {
 		switch {
 		case !ok:
 			return
-		case v.S == peer.Reading:
-			ends = min(ends, v.Readers[token])
+		case v.S == protocol.SharedValue:
+			ends = min(ends, n.ReadsUntil(key, token))
 		case v.S != token && !isMark(v.S):
 			return
 		}

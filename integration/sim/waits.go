@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // waiting is a call that waits.
@@ -139,9 +139,9 @@ func (k *checker) longest() time.Duration {
 	case calm:
 		return limit
 	case minority:
-		return limit + peer.OfferLasts/2
+		return limit + protocol.OfferLasts/2
 	case isolation:
-		return limit + peer.OfferLasts + time.Second
+		return limit + protocol.OfferLasts + time.Second
 	}
 	return 0
 }
@@ -167,7 +167,7 @@ func (k *checker) blocked() map[*waiting]bool {
 			for _, n := range k.w.nodes {
 				value := n.value(keyOf(r))
 				all[w] = all[w] || k.isHeld(n, r, value, w)
-				kept[r] = kept[r] || peer.IsOffer(value) && strings.Contains(value, "/")
+				kept[r] = kept[r] || protocol.IsOffer(value) && strings.Contains(value, protocol.CallMark)
 			}
 		}
 	}
@@ -177,7 +177,7 @@ func (k *checker) blocked() map[*waiting]bool {
 			for other := range k.calls {
 				keeps := func(r string) bool { return kept[r] && slices.Contains(other.resources, r) }
 				if !all[w] && all[other] && other.fair && slices.ContainsFunc(w.resources, keeps) {
-					all[w], again, w.backoff = true, true, peer.OfferLasts/2
+					all[w], again, w.backoff = true, true, protocol.OfferLasts/2
 				}
 			}
 		}
@@ -188,7 +188,7 @@ func (k *checker) blocked() map[*waiting]bool {
 // isHeld returns whether a key's value is a lock that is in the way of a call. In class calm all requests are answered, so keys of refused calls
 // do not count there: a call that keeps others out without getting the lock itself must not do so for long. k.mu must be held.
 func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
-	if value == peer.Reading {
+	if value == protocol.SharedValue {
 		if !w.reads {
 			return k.w.plan.Class != calm || slices.ContainsFunc(n.Tokens(keyOf(resource)), func(token string) bool { return k.reads[token] })
 		}
@@ -202,7 +202,7 @@ func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 		return k.w.plan.Class != calm && slices.ContainsFunc(n.Tokens(keyOf(resource)), undecided)
 	}
 	if k.w.plan.Class != calm {
-		return value != "" && !peer.IsOffer(value)
+		return value != "" && !protocol.IsOffer(value)
 	}
 	return k.last[resource] != nil && value == k.last[resource].Token() || k.kepts[value] > 0
 }

@@ -18,7 +18,7 @@ import (
 func queueUp(ps Peers, name string) {
 	for _, x := range ps {
 		x.Do(func() {
-			x.Queues["lock:redlock:queue:lock:a"] = &peer.Queue{Since: map[string]string{name: "0000000000000001"}, Expires: x.Now().Add(time.Minute)}
+			x.Keys["lock:redlock:queue:lock:a"] = peer.Value{Set: []peer.Member{{Name: name, Score: 1}}, Expires: x.Now().Add(time.Minute)}
 		})
 	}
 }
@@ -130,7 +130,7 @@ func TestFairQueuesSurviveNodesThatForgetThem(t *testing.T) {
 		}
 		ps[0].Refuse()
 		for _, x := range ps[1:3] {
-			x.Do(func() { clear(x.Queues) })
+			x.Do(func() { delete(x.Keys, "lock:redlock:queue:lock:a") })
 		}
 		time.Sleep(2 * time.Second)
 		require.NoError(t, l.Unlock(bg))

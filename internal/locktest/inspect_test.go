@@ -33,11 +33,12 @@ func TestALookAtNodesWhoseDialersHangEnds(t *testing.T) {
 func TestALookMayBeEndedAtAnyTime(t *testing.T) { // for the race detector
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps.delay(10 * time.Millisecond)
+		ps.fail("pttl", "NOPERM")
 		p := testPool(t, ps)
 		for d := range 20 {
 			ctx, cancel := context.WithTimeout(bg, time.Duration(d)*5*time.Millisecond)
 			_, err := p.Inspect(ctx, "a")
-			require.ErrorIs(t, err, ErrNoQuorum, "these servers know no GETRANGE")
+			require.ErrorIs(t, err, ErrNoQuorum, "these servers refuse PTTL")
 			cancel()
 		}
 	})

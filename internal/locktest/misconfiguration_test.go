@@ -15,7 +15,7 @@ func TestAQuestionThatIsRefusedIsNotAskedWithoutEnd(t *testing.T) {
 			require.NotContains(t, grants(t, p, ps, "a"), false)
 			for _, x := range ps[1:] {
 				x.Do(func() {
-					x.Errs[refused] = "NOPERM this user has no permissions to run the '" + refused + "' command"
+					x.Raw[refused] = "-NOPERM this user has no permissions to run the '" + refused + "' command\r\n" // but scripts may
 				})
 			}
 			ps[0].Reboot(false)

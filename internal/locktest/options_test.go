@@ -175,7 +175,7 @@ func TestAnyNameWorks(t *testing.T) {
 
 func TestForeignDataIsReportedAndUntouched(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		ps.set("lock:a", peer.Value{Foreign: true})
+		ps.set("lock:a", peer.Value{Hash: map[string]string{"f": "v"}})
 		p := testPool(t, ps)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -185,7 +185,7 @@ func TestForeignDataIsReportedAndUntouched(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		require.Equal(t, 3, leftovers(ps))
 		for _, x := range ps {
-			require.True(t, x.Keys["lock:a"].Foreign)
+			require.Equal(t, "v", x.Keys["lock:a"].Hash["f"])
 		}
 	})
 }

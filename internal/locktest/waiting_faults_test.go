@@ -10,6 +10,7 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -116,8 +117,8 @@ func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 			offer := func() {
 				for _, x := range ps[3:] {
 					x.Do(func() {
-						if v, ok := x.Get("lock:a"); !ok || peer.IsOffer(v.S) {
-							x.Keys["lock:a"] = peer.Value{S: "0000000000000001@another", Expires: x.Now().Add(peer.OfferLasts)}
+						if v, ok := x.Get("lock:a"); !ok || protocol.IsOffer(v.S) {
+							x.Keys["lock:a"] = peer.Value{S: "0000000000000001@another", Expires: x.Now().Add(protocol.OfferLasts)}
 						}
 					})
 				}
@@ -131,7 +132,7 @@ func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 			}
 			require.Equal(t, 2, l.Margin())
 			for _, x := range ps[3:] {
-				x.Do(func() { require.Contains(t, x.Queues["lock:redlock:queue:lock:a"].Since, "@another", "it waits on") })
+				x.Do(func() { require.Equal(t, "@another", x.Keys["lock:redlock:queue:lock:a"].Set[0].Name, "it waits on") })
 			}
 			require.NoError(t, l.Unlock(bg))
 		})
@@ -239,12 +240,7 @@ func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		p := warmPool(t, ps)
-		for _, x := range ps {
-			x.Do(func() {
-				x.Voted = func(string, []string, time.Duration, uint64) { x.Errs["acquire"] = "ERR this user has no permissions" }
-				x.Released = func(string) { delete(x.Errs, "acquire") }
-			})
-		}
+		ps.fail("hset", "ERR this user has no permissions")
 		ctx := timeout(t, 2*time.Second)
 		_, err := p.Lock(ctx, "a")
 		require.ErrorIs(t, err, context.DeadlineExceeded)

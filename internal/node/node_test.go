@@ -95,7 +95,7 @@ func withNode(t *testing.T, test func(t *testing.T, p *peer.Faulty, n *Node, v *
 
 func (n *Node) ask(v *voter, o protocol.Op, key, token string) {
 	n.Submit(&Request{Handler: ballotOf{v, token}, Question: &protocol.Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
-		Timeout: n.timeout}})
+		Millis: 30_000, Timeout: n.timeout}})
 	n.Wake()
 }
 

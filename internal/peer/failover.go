@@ -15,12 +15,12 @@ func (s *Server) Promote(keys map[string]Value, fields map[string]string) {
 func (s *Server) FailOver(run string, keys map[string]Value, fields map[string]string) *Server {
 	old := NewServer()
 	s.Do(func() {
-		old.Keys, old.Fields, old.Scripts, old.Queues, old.Subscribers = s.Keys, s.Fields, s.Scripts, s.Queues, s.Subscribers
+		old.Keys, old.Fields, old.Scripts, old.state, old.Subscribers = s.Keys, s.Fields, s.Scripts, s.state, s.Subscribers
 		old.Run, old.Promoted, old.Info = s.Run, s.Promoted, maps.Clone(s.Info)
 		old.Clock, old.Rate, old.Since = s.Clock, s.Rate, s.Since
 		old.stream, old.Deserted, s.Deserted = s.stream, s.Deserted, false
 		s.Run = cmp.Or(run, newRun())
-		s.Scripts, s.Queues, s.Subscribers = map[string]string{}, map[string]*Queue{}, map[string]map[*Session]bool{}
+		s.Scripts, s.Subscribers = map[string]script{}, map[string]map[*Session]bool{}
 	})
 	s.Promote(keys, fields)
 	return old

@@ -28,17 +28,14 @@ func (s *Server) acknowledge(asked bool) {
 }
 
 // wait answers WAIT, without blocking.
-func (s *Server) wait(out []byte) []byte {
+func (s *Server) wait() int {
 	if s.acknowledge(true); s.stream.acknowledged < s.stream.offset {
-		return number(out, 0)
+		return 0
 	}
-	return number(out, int64(s.connectedReplicas()))
+	return s.connectedReplicas()
 }
 
-func (s *Server) connectedReplicas() int {
-	n, _ := strconv.Atoi(s.Info["connected_slaves"])
-	return n
-}
+func (s *Server) connectedReplicas() int { return atoi(s.Info["connected_slaves"]) }
 
 // describeReplicas adds the offsets to the fields of INFO.
 func (s *Server) describeReplicas(fields map[string]string) {
