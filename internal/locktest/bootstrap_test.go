@@ -252,8 +252,7 @@ func TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt(t *testing.T) {
 				ps := blankPeers(t, 3)
 				markPeers(ps, 3, guard, "votes")
 				p := guarded(t, ps)
-				own, err := p.TryLock(bg, "b")
-				require.NoError(t, err)
+				own := mustTryLock(t, p, "b")
 				time.Sleep(time.Millisecond) // until all three are connected
 				markPeers(ps[:1], 1, 2*guard, "votes")
 				foreign, err := guarded(t, ps[:1], WithRestartGuard(2*guard)).TryLock(bg, "a", WithTTL(2*guard))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +31,7 @@ var topologies = []topology{
 }
 
 // pool returns a pool with default settings that reaches the peers over this topology.
-func (top topology) pool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
+func (top topology) pool(t *testing.T, ps Peers, opts ...Option) *Pool {
 	clients := ClientOptions(ps)
 	for i, o := range clients {
 		o.Dialer = relay.Distant(o.Dialer, func() time.Duration {
@@ -50,7 +49,7 @@ func (top topology) pool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool 
 // distant is a pool that holds a lock on five distant nodes.
 type distant struct {
 	topology
-	peers  []*peer.Faulty
+	peers  Peers
 	p      *Pool
 	held   *Lock
 	events chan Event
@@ -225,8 +224,7 @@ func TestHonestClocksKeepTheirVotesAtEveryDistance(t *testing.T) {
 }
 
 func TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := topology{rtt: [5]int{2, 200, 200}}.pool(t, ps)
 		l := mustLock(t, p)
 		time.Sleep(2 * time.Second)

@@ -20,8 +20,7 @@ func TestAPauseThatShowsNodeByNodeMarksNobody(t *testing.T) {
 			ps.delay(time.Millisecond)
 			events, observe := stepEvents()
 			p := guarded(t, ps, observe)
-			leased, err := p.Lock(bg, "leased", WithLease(29*time.Second))
-			require.NoError(t, err)
+			leased := mustAcquire(t, p, "leased", WithLease(29*time.Second))
 			time.Sleep(2300 * time.Millisecond)
 			for _, x := range ps {
 				x.Step(20 * time.Second)
@@ -57,8 +56,7 @@ func TestAPauseThatOnlyTwoNodesShowEndsOurLocks(t *testing.T) {
 			}
 		}
 		p := poolOf(t, all)
-		leased, err := p.Lock(bg, "leased", WithLease(29*time.Second))
-		require.NoError(t, err)
+		leased := mustAcquire(t, p, "leased", WithLease(29*time.Second))
 		time.Sleep(2300 * time.Millisecond)
 		cutOff.Store(true)
 		for i, x := range ps {

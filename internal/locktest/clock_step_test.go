@@ -135,8 +135,7 @@ func TestOurOwnPauseMarksNobodyAndShortensOurLocks(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		events, observe := stepEvents()
 		p, other := guarded(t, ps, observe), guarded(t, ps)
-		leased, err := p.Lock(bg, "leased", WithLease(25*time.Second))
-		require.NoError(t, err)
+		leased := mustAcquire(t, p, "leased", WithLease(25*time.Second))
 		kept := mustLock(t, p)
 		lockAndUnlock(t, other, "b")
 		time.Sleep(2050 * time.Millisecond)
@@ -148,7 +147,7 @@ func TestOurOwnPauseMarksNobodyAndShortensOurLocks(t *testing.T) {
 		require.Equal(t, 5, steadies(ps))
 		require.True(t, kept.Valid())
 		require.Greater(t, time.Until(kept.ValidUntil()), 25*time.Second, "it was renewed at once")
-		_, err = p.TryLock(bg, "b")
+		_, err := p.TryLock(bg, "b")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorContains(t, err, "our own clock was wrong: no new lock for another")
 

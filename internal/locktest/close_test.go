@@ -78,8 +78,7 @@ func TestCloseReleasesWhatIsBeingRenewed(t *testing.T) {
 			p := testPool(t, ps, WithTTL(9*time.Second))
 			var locks []*Lock
 			for i := range 300 {
-				l, err := p.Lock(bg, fmt.Sprint("r", i))
-				require.NoError(t, err)
+				l := mustAcquire(t, p, fmt.Sprint("r", i))
 				locks = append(locks, l)
 			}
 			time.Sleep(2625*time.Millisecond + time.Duration(len(locks)))

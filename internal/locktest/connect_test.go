@@ -17,7 +17,7 @@ import (
 )
 
 // dialedBy has a pool's clients dial in their own way.
-func dialedBy(t *testing.T, ps []*peer.Faulty, opts func(i int) redis.Options, more ...Option) *Pool {
+func dialedBy(t *testing.T, ps Peers, opts func(i int) redis.Options, more ...Option) *Pool {
 	t.Helper()
 	var clients []*redis.Client
 	for i, x := range ps {
@@ -75,28 +75,23 @@ func TestTheFirstTryLockWaitsForConnectionsThatTakeTheirTime(t *testing.T) {
 			}}
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				far(ps, c.away)
-				p := dialedBy(t, ps, func(i int) redis.Options { return c.options(ps[i]) })
-				for range 3 {
-					l, err := p.TryLock(bg, "a")
-					require.NoError(t, err)
-					require.NoError(t, l.Unlock(bg))
-				}
-				for _, n := range p.Stats().Nodes {
-					require.Zero(t, n.Timeouts)
-					require.Zero(t, n.Reconnects)
-				}
-			})
+		runOnPeers(t, name, 5, func(t *testing.T, ps Peers) {
+			ps.delay(c.away)
+			p := dialedBy(t, ps, func(i int) redis.Options { return c.options(ps[i]) })
+			for range 3 {
+				l := mustTryLock(t, p, "a")
+				require.NoError(t, l.Unlock(bg))
+			}
+			for _, n := range p.Stats().Nodes {
+				require.Zero(t, n.Timeouts)
+				require.Zero(t, n.Reconnects)
+			}
 		})
 	}
 }
 
 func TestAMinorityThatHangsInConnectingHoldsUpNobody(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		markFounded(t, ps, nil)
 		p := dialedBy(t, ps, func(i int) redis.Options {
 			if i < 2 {
@@ -113,14 +108,12 @@ func TestAMinorityThatHangsInConnectingHoldsUpNobody(t *testing.T) {
 }
 
 func TestAMajorityThatHangsInConnectingEndsWithTheDialTimeoutOrTheCtx(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := dialedBy(t, ps, func(i int) redis.Options {
 			return redis.Options{Dialer: slowDialer(ps[i], time.Hour), DialTimeout: 3 * time.Second}
 		})
 		start := time.Now()
-		ctx, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
+		ctx := timeout(t, time.Second)
 		_, err := p.TryLock(ctx, "a")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, time.Second, time.Since(start))
@@ -135,11 +128,8 @@ func TestAMajorityThatHangsInConnectingEndsWithTheDialTimeoutOrTheCtx(t *testing
 }
 
 func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
-		for _, x := range ps[:3] {
-			x.Refuse()
-		}
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[:3].refuse()
 		p := dialedBy(t, ps, func(i int) redis.Options {
 			if i == 4 {
 				return redis.Options{Dialer: slowDialer(ps[i], time.Hour)}
@@ -155,29 +145,22 @@ func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
 
 // However long the dial timeout, a node is back soon after the network is: what was sent before that may be lost.
 func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := dialedBy(t, ps, func(int) redis.Options { return redis.Options{DialTimeout: time.Hour} })
 		warm(t, p)
-		for _, x := range ps {
-			x.SetBlackHole(true)
-		}
+		ps.blackHole(true)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		time.Sleep(20 * time.Second)
-		for _, x := range ps {
-			x.SetBlackHole(false)
-		}
+		ps.blackHole(false)
 		time.Sleep(300 * time.Millisecond)
-		_, err = p.TryLock(bg, "b")
-		require.NoError(t, err)
+		mustTryLock(t, p, "b")
 	})
 }
 
 // A dialer that ignores its ctx is not called again and again.
 func TestDialersThatHangDoNotPileUp(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var calls atomic.Int32
 		hang := make(chan struct{})
 		p := dialedBy(t, ps, func(int) redis.Options {
@@ -236,37 +219,29 @@ func (t tunnel) Close() error {
 
 func TestConnectionsWithoutDeadlinesWorkAndHangForANodeTimeoutAtMost(t *testing.T) {
 	for name, refuses := range map[string]error{"they refuse them": errors.New("deadline not supported"), "they ignore them": nil} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 3)
-				var closed sync.Map
-				defer closed.Range(func(c, _ any) bool { return c.(net.Conn).Close() == nil })
-				p := dialedBy(t, ps, func(i int) redis.Options {
-					return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-						nc, err := ps[i].Dial(ctx, network, addr)
-						return tunnel{nc, refuses, &closed}, err
-					}}
-				})
-				l := mustLock(t, p)
-				require.NoError(t, l.Extend(bg))
-				for _, x := range ps {
-					x.SetBlackHole(true)
-				}
-				start := time.Now()
-				_, err := p.TryLock(bg, "b")
-				require.ErrorIs(t, err, ErrNoQuorum)
-				require.Equal(t, 250*time.Millisecond, time.Since(start))
-				for _, x := range ps {
-					x.SetBlackHole(false)
-				}
-				time.Sleep(4 * time.Second) // nothing is to be undone any more
-				_, err = p.TryLock(bg, "c")
-				require.NoError(t, err)
-				require.NoError(t, l.Err())
-				start = time.Now()
-				require.NoError(t, p.Close())
-				require.Less(t, time.Since(start), 10*time.Millisecond)
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			var closed sync.Map
+			defer closed.Range(func(c, _ any) bool { return c.(net.Conn).Close() == nil })
+			p := dialedBy(t, ps, func(i int) redis.Options {
+				return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+					nc, err := ps[i].Dial(ctx, network, addr)
+					return tunnel{nc, refuses, &closed}, err
+				}}
 			})
+			l := mustLock(t, p)
+			require.NoError(t, l.Extend(bg))
+			ps.blackHole(true)
+			start := time.Now()
+			_, err := p.TryLock(bg, "b")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.Equal(t, 250*time.Millisecond, time.Since(start))
+			ps.blackHole(false)
+			time.Sleep(4 * time.Second) // nothing is to be undone any more
+			mustTryLock(t, p, "c")
+			require.NoError(t, l.Err())
+			start = time.Now()
+			require.NoError(t, p.Close())
+			require.Less(t, time.Since(start), 10*time.Millisecond)
 		})
 	}
 }
@@ -303,14 +278,12 @@ func TestTunnelsThatTakeNothingAnyMoreDoNotPileUp(t *testing.T) {
 }
 
 func TestANodeThatAnswersSlowlyButInTimeKeepsItsConnection(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithNodeTimeout(7*time.Second))
 		mustLock(t, p)
-		far(ps, 5500*time.Millisecond)
+		ps.delay(5500 * time.Millisecond)
 		for range 3 {
-			l, err := p.TryLock(bg, "b")
-			require.NoError(t, err)
+			l := mustTryLock(t, p, "b")
 			require.NoError(t, l.Unlock(bg))
 		}
 		require.Zero(t, p.Stats().Nodes[0].Reconnects)
@@ -318,8 +291,7 @@ func TestANodeThatAnswersSlowlyButInTimeKeepsItsConnection(t *testing.T) {
 }
 
 func TestNobodyWaitsForNodesThatCannotVoteSoon(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		lockAndUnlock(t, guarded(t, ps), "a")
 		ps[0].Reboot(false) // no vote for half a minute
 		ps[1].Refuse()

@@ -18,8 +18,7 @@ func TestErrMaxHoldMatchesOnlyALossByWithMaxHold(t *testing.T) {
 		require.ErrorIs(t, context.Cause(limited.Context()), ErrMaxHold)
 		require.ErrorIs(t, limited.Unlock(bg), ErrMaxHold)
 
-		leased, err := p.Lock(bg, "leased", WithLease(time.Second))
-		require.NoError(t, err)
+		leased := mustAcquire(t, p, "leased", WithLease(time.Second))
 		<-leased.Lost()
 		require.ErrorIs(t, leased.Err(), ErrLost)
 		require.NotErrorIs(t, leased.Err(), ErrMaxHold)
@@ -37,8 +36,7 @@ func TestTheDeprecatedCallbacksFollowANodesVote(t *testing.T) {
 			return all
 		}
 		p := testPool(t, ps, WithRestartGuard(guard), WithObserver(Observer{VoteLost: note, NodeUnsteady: note, NodeSteady: note}))
-		l, err := p.Lock(bg, "a")
-		require.NoError(t, err)
+		l := mustLock(t, p)
 		time.Sleep(defaultTTL)
 		seen()
 

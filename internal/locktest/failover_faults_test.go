@@ -75,8 +75,7 @@ func (c cutAtRenewal) Write(b []byte) (int, error) {
 // Our connection to node 2 is cut under a renewal, and its name leads to node 1's server by now; we do not reach node 3. The
 // renewal is sent again before anybody has looked whose server that is.
 func TestARenewalSentAgainToAnotherNodesServerGetsNoSecondVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var moved atomic.Bool
 		all := ClientOptions(ps)
 		for i := 1; i < 3; i++ {
@@ -111,10 +110,8 @@ func TestARenewalSentAgainToAnotherNodesServerGetsNoSecondVote(t *testing.T) {
 
 // A server restarts, and then its clock is set, as NTP does after a boot.
 func TestANodeThatWaitsForOurOwnClockIsRarelyLookedAt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
-		p := testPool(t, ps, WithRestartGuard(guard))
-		warm(t, p)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		warmPool(t, ps)
 		ps[0].Reboot(true)
 		time.Sleep(5 * time.Second)
 		ps[0].Step(time.Hour)
@@ -127,8 +124,7 @@ func TestANodeThatWaitsForOurOwnClockIsRarelyLookedAt(t *testing.T) {
 
 func TestAnAbsurdFailoverTimeGivesNoVote(t *testing.T) {
 	for _, opts := range [][]Option{{WithFailover(longest)}, {WithRestartGuard(longest), WithFailover(longest)}} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 1)
+		onPeers(t, 1, func(t *testing.T, ps Peers) {
 			ps[0].Flush()
 			p := testPool(t, ps, append([]Option{WithRestartGuard(guard)}, opts...)...)
 			_, err := p.TryLock(bg, "a")
@@ -142,23 +138,19 @@ func TestAnAbsurdFailoverTimeGivesNoVote(t *testing.T) {
 
 // After an hour without replicas a master says that it was never promoted. That is no promotion.
 func TestAMasterThatForgetsItsPromotionCostsNoCall(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Do(func() { ps[0].Promoted = "1234567890123456789012345678901234567890" })
 		ps[0].Clear()
-		p := testPool(t, ps, WithRestartGuard(guard))
-		warm(t, p)
+		p := warmPool(t, ps, WithRestartGuard(guard))
 		time.Sleep(time.Second)
 		ps[0].Do(func() { ps[0].Promoted = "0000000000000000000000000000000000000000" })
-		_, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, p, "a")
 	})
 }
 
 // A server that may evict locks is misconfigured, not moved: dialling it anew every second, by every client, mends nothing.
 func TestAMisconfiguredServerIsNotDialledWithoutEnd(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps[1].Info = map[string]string{"maxmemory": "1000000", "maxmemory_policy": "allkeys-lru"}
 		p := poolOf(t, ClientOptions(ps))
 		warm(t, p)
@@ -174,7 +166,7 @@ func TestAnOldMasterThatWakesAfterAMinuteHasNoVote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		gs := newGroups(t, 1)
 		old := gs[0].now()
-		stale, rival := poolOf(t, ClientOptions([]*peer.Faulty{old})), groupPool(t, gs)
+		stale, rival := poolOf(t, ClientOptions(Peers{old})), groupPool(t, gs)
 		warm(t, stale)
 		old.Freeze()
 		gs[0].promote(func(*peer.Faulty) {})
@@ -196,8 +188,7 @@ func TestAnOldMasterThatWakesAfterAMinuteHasNoVote(t *testing.T) {
 
 // The only node waits for its vote, so its holder's renewals count there. Then its machine is paused for five minutes.
 func TestAnOldMasterThatWakesKeepsNoLockAlive(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 1)
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Info = map[string]string{"connected_slaves": "1", "min_slaves_good_slaves": "1"}
 		p := testPool(t, ps, WithRestartGuard(10*time.Minute), WithTTL(10*time.Minute))
 		l := mustLock(t, p)
@@ -214,8 +205,7 @@ func TestAnOldMasterThatWakesKeepsNoLockAlive(t *testing.T) {
 
 // Sentinels, tunnels and managed endpoints: only the dialer knows where a client leads.
 func TestClientsWithOneAddressAreNodesOfTheirOwn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 3)
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		all := ClientOptions(ps)
 		for _, o := range all {
 			o.Addr = "FailoverClient"

@@ -103,8 +103,7 @@ func TestAHealthyMasterGrantsEveryTryLock(t *testing.T) {
 					gs[0].now().Delay = rtt
 					p := groupPool(t, gs, WithFailover(f))
 					try := func(pause time.Duration) {
-						l, err := p.TryLock(bg, "a")
-						require.NoError(t, err)
+						l := mustTryLock(t, p, "a")
 						require.NoError(t, l.Unlock(bg))
 						time.Sleep(pause)
 					}
@@ -166,8 +165,7 @@ func TestAMasterVotesAgainWhenItsReplicasAreBack(t *testing.T) {
 		require.False(t, p.Stats().Nodes[0].Votes)
 		master.Do(func() { master.Deserted = false })
 		time.Sleep(2 * time.Second)
-		_, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, p, "a")
 	})
 }
 
@@ -208,8 +206,7 @@ func TestAShortDialTimeoutStillWaitsForTheFirstAcknowledgement(t *testing.T) {
 		g := newGroups(t, 1)[0]
 		g.now().Errs["wait"] = "NOPERM this user has no permissions"
 		p := poolOf(t, []*redis.Options{{Addr: g.name, Dialer: g.dial, DialTimeout: 200 * time.Millisecond}})
-		_, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, p, "a")
 	})
 }
 

@@ -114,8 +114,7 @@ func TestPromotedReplicasThatDoNotKnowALockGiveItToNobody(t *testing.T) {
 				}
 				fence := l.Fence()
 				_ = l.Unlock(bg) // three nodes without votes have lost it, one has kept it
-				next, err := rival.Lock(bg, "a")
-				require.NoError(t, err)
+				next := mustLock(t, rival)
 				require.Less(t, time.Since(began), wait+2*time.Second)
 				require.Greater(t, next.Fence(), fence)
 			})
@@ -166,12 +165,11 @@ func TestAnOldMasterThatGoesOnMakesNoSecondOwner(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		demote(old)
-		late, err := rival.Lock(bg, "b")
-		require.NoError(t, err)
+		late := mustAcquire(t, rival, "b")
 		require.Greater(t, time.Since(began), guard+failover)
 		require.NoError(t, late.Unlock(bg))
 		require.True(t, l.Valid(), "it was renewed at the new master, which had no vote for anybody else")
-		_, err = rival.TryLock(bg, "a")
+		_, err := rival.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrHeld)
 	})
 }

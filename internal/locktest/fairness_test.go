@@ -202,10 +202,9 @@ func TestAFairCallThatGivesUpSaysThatItIsHeld(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, p, other := slowPools(t)
 		warm(t, p)
-		l, err := other.Lock(bg, "a", WithFair())
-		require.NoError(t, err)
+		l := mustLock(t, other, WithFair())
 		ctx := timeout(t, time.Second)
-		_, err = p.Lock(ctx, "a", WithFair())
+		_, err := p.Lock(ctx, "a", WithFair())
 		require.NoError(t, l.Unlock(bg))
 		require.ErrorIs(t, err, ErrHeld)
 		require.Zero(t, p.Stats().NoQuorum)

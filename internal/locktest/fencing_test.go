@@ -303,7 +303,7 @@ func TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway(t *testing.T) {
 					x.Fields[fence.StripesOf([]string{"a"})[0]] = fence.Text(uint64(time.Now().Add(ahead).UnixMicro()))
 				})
 			}
-			p := testPool(t, ps, WithRestartGuard(guard))
+			p := testPool(t, ps)
 			lockAndUnlock(t, p, "a")
 			ps[0].Refuse()
 			for range 5 {
@@ -316,7 +316,7 @@ func TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway(t *testing.T) {
 			ps[2].Refuse()
 			ps[1].Reboot(false)
 			time.Sleep(wait + time.Second)
-			require.Greater(t, mustLock(t, testPool(t, ps, WithRestartGuard(guard))).Fence(), last.Fence(), ahead)
+			require.Greater(t, mustLock(t, testPool(t, ps)).Fence(), last.Fence(), ahead)
 		})
 	}
 }

@@ -68,8 +68,7 @@ func TestAHandoffEndsAfterItsLimit(t *testing.T) {
 			"lease":    {WithLease(20 * time.Second), 20 * time.Second},
 			"max hold": {WithMaxHold(time.Minute), time.Minute},
 		} {
-			l, err := api.Lock(bg, "r", c.opt)
-			require.NoError(t, err)
+			l := mustAcquire(t, api, "r", c.opt)
 			text, err := l.Handoff(bg, 3*time.Minute)
 			require.NoError(t, err)
 			time.Sleep(c.limit - 2*time.Second)
@@ -87,8 +86,7 @@ func TestAHandoffOutlivesItsPoolForATTL(t *testing.T) {
 		other := testPool(t, ps)
 		for _, wait := range []time.Duration{25 * time.Second, 31 * time.Second} {
 			api := testPool(t, ps)
-			l, err := api.Lock(bg, "r")
-			require.NoError(t, err)
+			l := mustAcquire(t, api, "r")
 			text, err := l.Handoff(bg, time.Hour)
 			require.NoError(t, err)
 			time.Sleep(time.Minute)
@@ -115,8 +113,7 @@ func TestManyAdoptOneStringAtOnce(t *testing.T) {
 			pools = append(pools, testPool(t, ps))
 		}
 		for range 50 {
-			l, err := api.Lock(bg, "r")
-			require.NoError(t, err)
+			l := mustAcquire(t, api, "r")
 			text, err := l.Handoff(bg, time.Minute)
 			require.NoError(t, err)
 			var calls sync.WaitGroup
@@ -141,26 +138,23 @@ func TestManyAdoptOneStringAtOnce(t *testing.T) {
 func TestAHandoffThatFailsReleasesTheLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		api, other := testPool(t, ps), testPool(t, ps)
-		l, err := api.Lock(bg, "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, api, "r")
 		ps[:2].blackHole(true)
-		_, err = l.Handoff(bg, time.Minute)
+		_, err := l.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "not handed over, and released")
 		scenario.RequireBegun(t, err)
 		require.ErrorIs(t, l.Err(), ErrHandedOver)
 		ps[:2].blackHole(false)
 		time.Sleep(4 * time.Second)
-		_, err = other.TryLock(bg, "r")
-		require.NoError(t, err)
+		mustTryLock(t, other, "r")
 	})
 }
 
 func TestWhatCannotBeHandedOver(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, unguarded := testPool(t, ps), testPool(t, NewPeers(t, 3), WithRestartGuard(0))
-		l, err := p.Lock(bg, "r")
-		require.NoError(t, err)
-		_, err = l.Handoff(bg, 0)
+		l := mustAcquire(t, p, "r")
+		_, err := l.Handoff(bg, 0)
 		require.ErrorContains(t, err, "say for how long")
 		nested, err := p.Lock(l.Context(), "r", WithNested())
 		require.NoError(t, err)
@@ -172,8 +166,7 @@ func TestWhatCannotBeHandedOver(t *testing.T) {
 		require.NoError(t, err)
 		_, err = read.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "read lock")
-		bare, err := unguarded.Lock(bg, "r")
-		require.NoError(t, err)
+		bare := mustAcquire(t, unguarded, "r")
 		_, err = bare.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "WithRestartGuard(0)")
 
@@ -220,8 +213,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 			_, err := p.TryLock(bg, "to connect")
 			require.True(t, err == nil || errors.Is(err, ErrHeld))
 		}
-		l, err := api.Lock(bg, "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, api, "r")
 		text, err := l.Handoff(bg, 10*time.Minute)
 		require.NoError(t, err)
 		fails := func() {
@@ -256,8 +248,7 @@ func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
 			if sooner {
 				busy()
 			}
-			l, err := api.Lock(bg, "r")
-			require.NoError(t, err)
+			l := mustAcquire(t, api, "r")
 			if !sooner {
 				time.Sleep(time.Second)
 				busy()
@@ -280,8 +271,7 @@ func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
 func TestAMajorityIsEnoughToAdopt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All))
-		l, err := p.Lock(bg, "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "r")
 		text, err := l.Handoff(bg, time.Hour)
 		require.NoError(t, err)
 		ps[0].Reboot(false)
@@ -297,8 +287,7 @@ func TestAStringSurvivesAsManyRestartsAsNodesMayBeAway(t *testing.T) {
 			for _, restarts := range []int{survives, survives + 1} {
 				ps := NewPeers(t, n)
 				p := testPool(t, ps)
-				l, err := p.Lock(bg, "r")
-				require.NoError(t, err)
+				l := mustAcquire(t, p, "r")
 				text, err := l.Handoff(bg, time.Hour)
 				require.NoError(t, err)
 				for _, x := range ps[:restarts] {

@@ -39,8 +39,7 @@ func TestAnIdlePoolFallsSilentAndTheFirstLockAfterThatIsHad(t *testing.T) {
 				require.Equal(t, before, commands(ps))
 
 				start := time.Now()
-				l, err := p.TryLock(bg, "a")
-				require.NoError(t, err)
+				l := mustTryLock(t, p, "a")
 				require.LessOrEqual(t, time.Since(start), 4*c.away, "the handshake, the checks and the lock")
 				_ = l.Unlock(bg)
 			}
@@ -68,8 +67,7 @@ func TestAnIdlePoolWithDeadNodesFallsSilentAndFindsThemBack(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		require.Equal(t, tries, dials(ps))
-		_, err = p.TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, p, "a")
 	})
 }
 
@@ -78,7 +76,7 @@ func TestANodeThatRestartedWhileThePoolWasIdleHasNoVote(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithRestartGuard(guard))
 		time.Sleep(time.Hour)
-		other := testPool(t, ps, WithRestartGuard(guard))
+		other := testPool(t, ps)
 		l := mustLock(t, other)
 		for _, x := range ps[:3] { // they forget the lock of the other
 			x.Reboot(false)
@@ -102,8 +100,7 @@ func TestNoLockFailsForConnectionsThatVanishedWhileTheMachineSlept(t *testing.T)
 					x.Vanish()
 				}
 				c.Suspend(5*time.Second, ps)
-				l, err := p.TryLock(bg, "a")
-				require.NoError(t, err)
+				l := mustTryLock(t, p, "a")
 				require.NoError(t, l.Unlock(bg))
 			}
 		})

@@ -69,8 +69,7 @@ func TestNoLoadOfItsOwnProcessCostsAHeldLock(t *testing.T) {
 		p := testPool(t, farPeers(t, 150*time.Microsecond))
 		var held []*Lock
 		for i := range 10 {
-			l, err := p.Lock(bg, fmt.Sprint("held", i), WithTTL(2*time.Second))
-			require.NoError(t, err)
+			l := mustAcquire(t, p, fmt.Sprint("held", i), WithTTL(2*time.Second))
 			held = append(held, l)
 		}
 		load(p, 12_000, 5*time.Second/2)

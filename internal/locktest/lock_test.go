@@ -169,8 +169,7 @@ func TestALostReplyCountsAsOurs(t *testing.T) {
 		for _, x := range ps {
 			x.Do(func() { x.Drop = "acquire" })
 		}
-		l, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		l := mustTryLock(t, p, "a")
 		synctest.Wait()
 		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))
 		require.NoError(t, l.Unlock(bg))

@@ -138,8 +138,7 @@ func TestWorkThatEndsDuringCloseDoesNotEndItsMinimum(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All))
 		l := mustLock(t, p, WithMinHold(time.Minute))
-		_, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		mustAcquire(t, p, "b")
 		synctest.Wait()
 		ps[4].SetBlackHole(true)
 		unlocked := make(chan error)

@@ -99,8 +99,7 @@ func TestAReleaseThatACallForSeveralCannotUseIsNotLostForTheNext(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		got := make(chan time.Time)
 		go func() {
-			l, err := p.Lock(bg, "b")
-			require.NoError(t, err)
+			l := mustAcquire(t, p, "b")
 			got <- time.Now()
 			require.NoError(t, l.Unlock(bg))
 		}()
@@ -125,8 +124,7 @@ func TestTheWordOfATurnIsNotLostWhileAnotherCallIsBeforeIt(t *testing.T) {
 		_, p, other := slowPools(t)
 		warm(t, p)
 		warm(t, other)
-		a, err := other.Lock(bg, "a", WithFair())
-		require.NoError(t, err)
+		a := mustLock(t, other, WithFair())
 		b, err := other.Lock(bg, "b")
 		require.NoError(t, err)
 		go takes(t, bg, p, time.Millisecond, []string{"a", "b"})
@@ -137,8 +135,7 @@ func TestTheWordOfATurnIsNotLostWhileAnotherCallIsBeforeIt(t *testing.T) {
 		require.NoError(t, err)
 		got := make(chan time.Time)
 		go func() {
-			l, err := p.Lock(bg, "a", WithFair(), never)
-			require.NoError(t, err)
+			l := mustLock(t, p, WithFair(), never)
 			got <- time.Now()
 			require.NoError(t, l.Unlock(bg))
 		}()
@@ -158,8 +155,7 @@ func TestPlacesThatANodeWasNotToldToForgetKeepNobodyOut(t *testing.T) {
 		slowly(ps)
 		p := warmPool(t, ps)
 		for _, x := range ps[:3] {
-			l, err := p.Lock(bg, "a", WithFair())
-			require.NoError(t, err)
+			l := mustLock(t, p, WithFair())
 			x.Refuse()
 			time.Sleep(100 * time.Millisecond)
 			require.NoError(t, l.Unlock(bg))
@@ -203,9 +199,8 @@ func TestAFairCallForSeveralGetsItsTurnWhereItsResourcesAreAlwaysBusy(t *testing
 func TestMultiLockIsAllOrNothing(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
-		b, err := p.Lock(bg, "b")
-		require.NoError(t, err)
-		_, err = p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
+		b := mustAcquire(t, p, "b")
+		_, err := p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
 		require.ErrorIs(t, err, ErrHeld)
 		require.Contains(t, err.Error(), `, for at most another 30s unless renewed: "b" (granted by 0, needed 3)`)
 		synctest.Wait()

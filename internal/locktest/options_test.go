@@ -161,9 +161,8 @@ func TestAnyNameWorks(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		for _, name := range []string{"{a}b", "a b", "\x00\xff\r\n", "ключ", strings.Repeat("n", 64<<10), "*", "lock:lock:"} {
-			l, err := p.Lock(bg, name)
-			require.NoError(t, err)
-			_, err = p.TryLock(bg, name)
+			l := mustAcquire(t, p, name)
+			_, err := p.TryLock(bg, name)
 			require.ErrorIs(t, err, ErrHeld)
 			require.Less(t, len(err.Error()), 1500)
 			require.NoError(t, l.Unlock(bg))

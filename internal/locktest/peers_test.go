@@ -62,11 +62,6 @@ func leftovers(ps Peers) int {
 	return n
 }
 
-// far puts the peers at a distance: d is there and back.
-func far(ps Peers, d time.Duration) {
-	ps.delay(d)
-}
-
 // commands counts all that the peers were asked.
 func commands(ps Peers) (n int) {
 	for _, x := range ps {

@@ -25,8 +25,7 @@ func TestReadersShareAndExcludeWriters(t *testing.T) {
 		_, err = c.TryLock(bg, "r")
 		require.ErrorIs(t, err, ErrHeld)
 		require.NoError(t, second.Unlock(bg))
-		writer, err := c.TryLock(bg, "r")
-		require.NoError(t, err)
+		writer := mustTryLock(t, c, "r")
 		require.Greater(t, writer.Fence(), max(first.Fence(), second.Fence()))
 		_, err = a.TryRLock(bg, "r")
 		require.ErrorIs(t, err, ErrHeld)
@@ -104,8 +103,7 @@ func TestReadersOfOnePoolShareALock(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		_, err = other.TryLock(bg, "r")
-		require.NoError(t, err)
+		mustTryLock(t, other, "r")
 	})
 }
 
@@ -149,8 +147,7 @@ func TestAReadLockUnderALockOfTheSameCtx(t *testing.T) {
 		require.True(t, again.Valid())
 		require.NoError(t, again.Unlock(bg))
 
-		write, err := p.Lock(bg, "r")
-		require.NoError(t, err)
+		write := mustAcquire(t, p, "r")
 		inner, err := p.RLock(write.Context(), "r", WithNested())
 		require.NoError(t, err)
 		require.Equal(t, write.Token(), inner.Token())
@@ -180,9 +177,8 @@ func TestAReadLockIsLostWithItsMajority(t *testing.T) {
 func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, other, writer := testPool(t, ps), testPool(t, ps), testPool(t, ps)
-		_, err := other.Lock(bg, "another")
-		require.NoError(t, err)
-		_, err = reader.RLock(bg, "r")
+		mustAcquire(t, other, "another")
+		_, err := reader.RLock(bg, "r")
 		require.NoError(t, err)
 		ctx, giveUp := context.WithCancel(bg)
 		go func() { _, _ = writer.Lock(ctx, "r") }()

@@ -121,8 +121,7 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 		p := newPoolAt(t, ps, c, WithTTL(9*time.Second))
 		var locks []*Lock
 		for i := range 3 * node.MaxBatch {
-			l, err := p.Lock(bg, fmt.Sprint("r", i))
-			require.NoError(t, err)
+			l := mustAcquire(t, p, fmt.Sprint("r", i))
 			locks = append(locks, l)
 		}
 		time.Sleep(time.Second)
@@ -258,8 +257,7 @@ func TestUnlockRacingARenewalLeavesNothing(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithTTL(9*time.Millisecond), WithDrift(0, 0))
 		for i := range 10_000 {
-			l, err := p.Lock(bg, "a")
-			require.NoError(t, err)
+			l := mustLock(t, p)
 			time.Sleep(time.Duration(i%4) * time.Millisecond)
 			if i%3 == 0 {
 				go func() { _ = l.Extend(bg) }()
@@ -342,8 +340,7 @@ func TestManyHeldLocksCostNoGoroutines(t *testing.T) {
 		p := testPool(t, ps, WithTTL(9*time.Second))
 		var locks []*Lock
 		for i := range 5000 {
-			l, err := p.Lock(bg, fmt.Sprint("r", i))
-			require.NoError(t, err)
+			l := mustAcquire(t, p, fmt.Sprint("r", i))
 			locks = append(locks, l)
 		}
 		time.Sleep(30 * time.Second)

@@ -54,8 +54,7 @@ func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
 		require.Equal(t, 4, steadies(ps), "it cannot read the counters of a majority")
 		ps[1:3].accept()
 		rival := guarded(t, ps)
-		next, err := rival.Lock(bg, "a")
-		require.NoError(t, err)
+		next := mustLock(t, rival)
 		require.Greater(t, next.Fence(), fence)
 	})
 }

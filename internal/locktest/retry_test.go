@@ -19,8 +19,7 @@ func TestAPauseEndsWhenTheHoldersKeysRunOut(t *testing.T) {
 		}
 		p := testPool(t, ps)
 		start := time.Now()
-		_, err := p.Lock(bg, "a", WithRetry(time.Hour, time.Hour))
-		require.NoError(t, err)
+		mustLock(t, p, WithRetry(time.Hour, time.Hour))
 		require.GreaterOrEqual(t, time.Since(start), 300*time.Millisecond)
 		require.Less(t, time.Since(start), 700*time.Millisecond)
 	})

@@ -52,8 +52,7 @@ func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 			WithLogger(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
 			WithObserver(Observer{Acquired: note, Denied: note, Renewed: note, Degraded: note, Lost: note, NodeLost: note, UndoPending: note}))
 		require.NoError(t, err)
-		l, err := p.TryLock(bg, "a")
-		require.NoError(t, err)
+		l := mustTryLock(t, p, "a")
 		_, held := p.TryLock(bg, "a")
 		time.Sleep(2 * time.Second)
 		seen = append(seen, p, l, p.Stats(), p.Stats().Nodes[4], held)

@@ -120,9 +120,22 @@ func markFounded(t *testing.T, ps Peers, opts []Option) {
 	}
 }
 
+// mustLock locks the resource "a".
 func mustLock(t *testing.T, p *Pool, opts ...LockOption) *Lock {
 	t.Helper()
-	l, err := p.Lock(bg, "a", opts...)
+	return mustAcquire(t, p, "a", opts...)
+}
+
+func mustAcquire(t *testing.T, p *Pool, resource string, opts ...LockOption) *Lock {
+	t.Helper()
+	l, err := p.Lock(bg, resource, opts...)
+	require.NoError(t, err)
+	return l
+}
+
+func mustTryLock(t *testing.T, p *Pool, resource string, opts ...LockOption) *Lock {
+	t.Helper()
+	l, err := p.TryLock(bg, resource, opts...)
 	require.NoError(t, err)
 	return l
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
@@ -31,14 +30,12 @@ func loop(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, opts .
 
 // 4 callers of one process hand a lock to each other, a fifth is in another.
 func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		busy, other := testPool(t, ps), testPool(t, ps)
 		warm(t, busy)
 		warm(t, other)
-		ctx, cancel := context.WithTimeout(bg, time.Second)
-		defer cancel()
+		ctx := timeout(t, time.Second)
 		var locals [4]int
 		var wg sync.WaitGroup
 		for i := range locals {
@@ -57,8 +54,7 @@ func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
 
 // A lone caller that locks again and again keeps nobody out either.
 func TestACallerThatLocksInALoopLetsOthersGoFirst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		busy, other := testPool(t, ps), testPool(t, ps)
 		warm(t, busy)
@@ -82,8 +78,7 @@ func TestACallerThatLocksInALoopLetsOthersGoFirst(t *testing.T) {
 func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
 	for _, callers := range []int{1, 2, 3} {
 		for _, hold := range []time.Duration{time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond} {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
+			onPeers(t, 5, func(t *testing.T, ps Peers) {
 				slowly(ps)
 				busy, other := testPool(t, ps), testPool(t, ps)
 				warm(t, busy)
@@ -114,17 +109,14 @@ func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
 
 func TestBusyProcessesTakeTurns(t *testing.T) {
 	for _, hold := range []time.Duration{0, 100 * time.Millisecond} {
-		bubble(t, func(t *testing.T) {
-			ps := NewPeers(t, 5)
+		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			slowly(ps)
-			ctx, cancel := context.WithTimeout(bg, time.Second+100*hold)
-			defer cancel()
+			ctx := timeout(t, time.Second+100*hold)
 			var counts [5]int
 			var longest [20]time.Duration
 			var wg sync.WaitGroup
 			for i := range counts {
-				p := testPool(t, ps)
-				warm(t, p)
+				p := warmPool(t, ps)
 				var mu sync.Mutex
 				for k := range 4 {
 					wg.Go(func() {
@@ -146,18 +138,15 @@ func TestBusyProcessesTakeTurns(t *testing.T) {
 // Where every node is needed, a rival that had one for a moment is in the way of nearly every handover: the one in front must
 // let others go first all the same.
 func TestProcessesThatNeedEveryNodeTakeTurns(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Do(func() { x.Delay = time.Duration(100+10*i) * time.Microsecond })
 		}
-		ctx, cancel := context.WithTimeout(bg, 3*time.Second)
-		defer cancel()
+		ctx := timeout(t, 3*time.Second)
 		var counts [2]int
 		var wg sync.WaitGroup
 		for i := range counts {
-			p := testPool(t, ps, WithQuorum(All))
-			warm(t, p)
+			p := warmPool(t, ps, WithQuorum(All))
 			wg.Go(func() { counts[i], _ = loop(t, ctx, p, 10*time.Millisecond) })
 		}
 		wg.Wait()
@@ -168,13 +157,11 @@ func TestProcessesThatNeedEveryNodeTakeTurns(t *testing.T) {
 
 // At 10 ms a round trip nobody has the lock nearly for himself either.
 func TestProcessesFarFromTheNodesTakeTurns(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		for i, x := range ps {
 			x.Do(func() { x.Delay = time.Duration(10+i) * time.Millisecond })
 		}
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
-		defer cancel()
+		ctx := timeout(t, time.Minute)
 		var got [6]int
 		var wg sync.WaitGroup
 		for i := range got {
@@ -190,14 +177,12 @@ func TestProcessesFarFromTheNodesTakeTurns(t *testing.T) {
 
 // One process is next to the nodes, the other 5 ms away: it hears of each release later, and its requests come later.
 func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		slowly(ps)
 		near, far := testPool(t, ps), farPool(t, ps, 5*time.Millisecond)
 		lockAndUnlock(t, near, "warm")
 		lockAndUnlock(t, far, "warm")
-		ctx, cancel := context.WithTimeout(bg, 20*time.Second)
-		defer cancel()
+		ctx := timeout(t, 20*time.Second)
 		var mine, others int
 		var wg sync.WaitGroup
 		wg.Go(func() { others, _ = loop(t, ctx, near, 200*time.Millisecond) })
@@ -209,7 +194,7 @@ func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
 }
 
 // farPool is a pool whose every byte needs so long each way.
-func farPool(t *testing.T, ps []*peer.Faulty, way time.Duration) *Pool {
+func farPool(t *testing.T, ps Peers, way time.Duration) *Pool {
 	all := ClientOptions(ps)
 	for _, s := range all {
 		s.Dialer = relay.Distant(s.Dialer, relay.Fixed(way))
@@ -220,38 +205,32 @@ func farPool(t *testing.T, ps []*peer.Faulty, way time.Duration) *Pool {
 // A process whose calls hand a lock to each other leaves no moment in which it is free, unless it is told that others wait.
 func TestABusyProcessLetsOthersInWhereServersRefuseQueuesOrMessages(t *testing.T) {
 	for _, refused := range []string{"subscribe", "queue", "publish"} {
-		t.Run(refused, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := NewPeers(t, 5)
-				slowly(ps)
-				for _, x := range ps {
-					x.Do(func() { x.Errs[refused] = "NOPERM this user has no permissions" })
-				}
-				busy, other := testPool(t, ps), testPool(t, ps)
-				ctx, cancel := context.WithCancel(bg)
-				var calls sync.WaitGroup
-				for range 3 {
-					calls.Go(func() {
-						for ctx.Err() == nil {
-							l, err := busy.Lock(bg, "a")
-							require.NoError(t, err)
-							time.Sleep(5 * time.Millisecond)
-							require.NoError(t, l.Unlock(bg))
-						}
-					})
-				}
-				time.Sleep(3 * time.Second)
-				for range 5 {
-					time.Sleep(100 * time.Millisecond)
-					soon, end := context.WithTimeout(bg, 30*time.Second)
-					l, err := other.Lock(soon, "a")
-					end()
-					require.NoError(t, err)
-					require.NoError(t, l.Unlock(bg))
-				}
-				cancel()
-				calls.Wait()
-			})
+		runOnPeers(t, refused, 5, func(t *testing.T, ps Peers) {
+			slowly(ps)
+			ps.fail(refused, "NOPERM this user has no permissions")
+			busy, other := testPool(t, ps), testPool(t, ps)
+			ctx, cancel := context.WithCancel(bg)
+			var calls sync.WaitGroup
+			for range 3 {
+				calls.Go(func() {
+					for ctx.Err() == nil {
+						l := mustLock(t, busy)
+						time.Sleep(5 * time.Millisecond)
+						require.NoError(t, l.Unlock(bg))
+					}
+				})
+			}
+			time.Sleep(3 * time.Second)
+			for range 5 {
+				time.Sleep(100 * time.Millisecond)
+				soon, end := context.WithTimeout(bg, 30*time.Second)
+				l, err := other.Lock(soon, "a")
+				end()
+				require.NoError(t, err)
+				require.NoError(t, l.Unlock(bg))
+			}
+			cancel()
+			calls.Wait()
 		})
 	}
 }
@@ -264,9 +243,7 @@ func TestQueuesThatWereRefusedForAMomentAreUsedAgain(t *testing.T) {
 		next := make(chan time.Time)
 		go func() { lockAndUnlock(t, other, "a"); next <- time.Now() }()
 		time.Sleep(time.Second)
-		for _, x := range ps {
-			x.Do(func() { x.Errs["queue"] = "OOM command not allowed when used memory > 'maxmemory'." })
-		}
+		ps.fail("queue", "OOM command not allowed when used memory > 'maxmemory'.")
 		lockAndUnlock(t, other, "b")
 		time.Sleep(time.Second)
 		for _, x := range ps {

@@ -25,8 +25,7 @@ func TestValidityCountsFromTheFirstRequest(t *testing.T) {
 func TestAShortLockIsRenewedBesideALongOne(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, NewPeers(t, 3))
-		long, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		long := mustAcquire(t, p, "b")
 		time.Sleep(time.Second)
 		short := mustLock(t, p, WithTTL(time.Second))
 		time.Sleep(5 * time.Second)
@@ -63,8 +62,7 @@ func TestALateTopUpShortensNoLease(t *testing.T) {
 		warm(t, rival)
 		b, c := ps[1], ps[2]
 		c.Do(func() { c.Lag = 200 * time.Millisecond })
-		_, err := p.TryLock(bg, "keeps c busy")
-		require.NoError(t, err)
+		mustTryLock(t, p, "keeps c busy")
 		time.Sleep(time.Millisecond)
 		l, err := lock(p, bg, "a", WithLease(4*time.Second))
 		require.NoError(t, err)

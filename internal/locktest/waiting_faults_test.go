@@ -23,8 +23,7 @@ func TestACallIsWokenWhenTheOneBeforeItHasToWaitForAnother(t *testing.T) {
 		ctx := timeout(t, time.Minute)
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			b, err := p.Lock(bg, "b")
-			require.NoError(t, err)
+			b := mustAcquire(t, p, "b")
 			time.Sleep(time.Millisecond)
 			a, err := p.Lock(ctx, "a")
 			require.NoError(t, b.Unlock(bg))
@@ -277,15 +276,13 @@ func TestACallThatGivesUpInARoundLeavesWhatWasKnown(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		got := make(chan time.Time, 1)
 		go func() {
-			l, err := p.Lock(bg, "a")
-			require.NoError(t, err)
+			l := mustLock(t, p)
 			got <- time.Now()
 			require.NoError(t, l.Unlock(bg))
 		}()
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, b.Unlock(bg))
-		b, err = other.TryLock(bg, "b")
-		require.NoError(t, err)
+		b = mustTryLock(t, other, "b")
 		time.Sleep(time.Millisecond)
 		start := time.Now()
 		time.AfterFunc(150*time.Microsecond, cancel)

@@ -23,8 +23,7 @@ func waitsFor(t *testing.T, l *Lock, other *Pool, opts ...LockOption) time.Durat
 	t.Helper()
 	later(t, l, time.Second)
 	start := time.Now()
-	next, err := other.Lock(bg, "a", opts...)
-	require.NoError(t, err)
+	next := mustLock(t, other, opts...)
 	took := time.Since(start) - time.Second
 	require.NoError(t, next.Unlock(bg))
 	return took
@@ -65,8 +64,7 @@ func TestWaitersOfAProcessAreServedInTheirOrderAndOnlyTheFirstAsks(t *testing.T)
 		for i := range 100 {
 			inLine(t, p, i)
 			wg.Go(func() {
-				l, err := p.Lock(bg, "a")
-				require.NoError(t, err)
+				l := mustLock(t, p)
 				mu.Lock()
 				order = append(order, i)
 				mu.Unlock()
@@ -242,8 +240,7 @@ func TestProcessesHandALockToEachOtherWithFewRequests(t *testing.T) {
 			wg.Go(func() {
 				for range rounds {
 					began := time.Now()
-					l, err := p.Lock(bg, "a")
-					require.NoError(t, err)
+					l := mustLock(t, p)
 					longest[i] = max(longest[i], time.Since(began))
 					time.Sleep(2 * time.Millisecond)
 					require.NoError(t, l.Unlock(bg))

@@ -50,8 +50,7 @@ func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
 			ps.delay(time.Millisecond) // the release comes between the try and the subscription's end
 			later(t, l, time.Duration(500+100*i)*time.Microsecond)
 			start := time.Now()
-			next, err := other.Lock(bg, "a", never)
-			require.NoError(t, err)
+			next := mustLock(t, other, never)
 			require.Less(t, time.Since(start), 50*time.Millisecond, "%d", i)
 			require.NoError(t, next.Unlock(bg))
 			ps.delay(0)
@@ -72,8 +71,7 @@ func TestAReleaseDuringATryIsNotMissed(t *testing.T) {
 			}
 			later(t, l, 2*time.Millisecond)
 			start := time.Now()
-			next, err := other.Lock(bg, "a", never)
-			require.NoError(t, err)
+			next := mustLock(t, other, never)
 			require.Less(t, time.Since(start), 50*time.Millisecond)
 			for _, x := range ps {
 				x.Do(func() { x.Lag = 0 })
@@ -116,8 +114,7 @@ func TestACutSubscriptionHasEachCallAskOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		for i := range n {
-			_, err := p.Lock(bg, fmt.Sprint("r", i))
-			require.NoError(t, err)
+			mustAcquire(t, p, fmt.Sprint("r", i))
 			go func() { _, _ = other.Lock(ctx, fmt.Sprint("r", i)) }()
 		}
 		time.Sleep(3 * time.Second)
@@ -186,8 +183,7 @@ func TestNobodySubscribesWhereNobodyWaits(t *testing.T) {
 		for range 10 {
 			lockAndUnlock(t, p, "a")
 		}
-		_, err := p.Lock(bg, "fair", WithFair())
-		require.NoError(t, err)
+		mustAcquire(t, p, "fair", WithFair())
 		time.Sleep(10 * time.Second)
 		require.Zero(t, counts(ps, "subscribe")+counts(ps, "peek"))
 
@@ -218,8 +214,7 @@ func TestOneSubscriptionConnectionServesAllWaiters(t *testing.T) {
 			require.NoError(t, err)
 			locks = append(locks, l)
 			go func() {
-				next, err := other.Lock(bg, name, never)
-				require.NoError(t, err)
+				next := mustAcquire(t, other, name, never)
 				got <- i
 				_ = next.Unlock(bg)
 			}()

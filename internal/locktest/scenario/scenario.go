@@ -9,6 +9,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -83,8 +84,11 @@ func UnlockDuringOutage(t *testing.T, s Servers, p *Pool, begin, end func()) {
 // KeysDeletedOnMajority checks that the next renewal reports the loss.
 func KeysDeletedOnMajority(t *testing.T, s Servers) {
 	const ttl = 3 * time.Second
-	l := lockOnAll(bg, t, s, s.Pool(WithTTL(ttl)))
-	time.Sleep(ttl/3 + slack) // until just after a renewal: none falls between the deletions
+	p := s.Pool(WithTTL(ttl))
+	l := lockOnAll(bg, t, s, p)
+	for renewed := p.Stats().Renewed; p.Stats().Renewed == renewed; time.Sleep(5 * time.Millisecond) { // so none falls between the deletions
+		require.NoError(timing.Sensitive(t), l.Err(), "no renewal")
+	}
 	s.Delete("lock:a", majority...)
 	s.Within(ttl/3, "the loss, which is due at the next renewal,", func() {
 		select {
