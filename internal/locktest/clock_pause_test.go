@@ -55,7 +55,7 @@ func TestAPauseThatOnlyTwoNodesShowEndsOurLocks(t *testing.T) {
 				return dial(ctx, n, a)
 			}
 		}
-		p := poolOf(t, all)
+		p := poolOf(t, all, WithFailover(0))
 		leased := mustAcquire(t, p, "leased", WithLease(29*time.Second))
 		time.Sleep(2300 * time.Millisecond)
 		cutOff.Store(true)
@@ -69,8 +69,8 @@ func TestAPauseThatOnlyTwoNodesShowEndsOurLocks(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		ps[1].Thaw()
 		time.Sleep(6 * time.Second)
-		next, err := guarded(t, ps).TryLock(bg, "leased")
-		require.False(t, err == nil && next.Valid() && leased.Valid(), "two owners")
+		next := mustTryLock(t, guarded(t, ps), "leased")
+		require.False(t, next.Valid() && leased.Valid(), "two owners")
 	})
 }
 
@@ -123,7 +123,7 @@ func TestAClientWithASlewedClockCostsTheOthersNothing(t *testing.T) {
 		slewed := &Clock{Hook: func() time.Duration {
 			return max(0, time.Since(began)-20*time.Second) / 50
 		}}
-		p := newPoolAt(t, ps, slewed, WithRestartGuard(guard))
+		p := newPoolAt(t, ps, slewed, WithFailover(0))
 		lowest := 5
 		for time.Since(began) < 90*time.Second {
 			if b, err := p.TryLock(bg, "b"); err == nil {
@@ -132,6 +132,7 @@ func TestAClientWithASlewedClockCostsTheOthersNothing(t *testing.T) {
 			time.Sleep(37 * time.Millisecond)
 			lowest = min(lowest, steadies(ps))
 		}
+		require.NotZero(t, p.Stats().Acquired, "it took part")
 		require.Equal(t, 5, lowest)
 		require.True(t, l.Valid())
 	})
