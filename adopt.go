@@ -31,7 +31,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 	if q.voters.Guard == 0 {
 		return nil, errUnguardedHandoff
 	}
-	token, resources, err := readHandoff(q.voters.State, handoff)
+	token, resources, err := readHandoff(q.voters.Keys.State(), handoff)
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 
 	// 4. Keep them for the other process.
 	q.watchdog.add(kept)
-	return writeHandoff(q.voters.State, kept.token, kept.resources), nil
+	return writeHandoff(q.voters.Keys.State(), kept.token, kept.resources), nil
 }
 
 // confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.

@@ -64,25 +64,25 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 
 	// 1. Ask every node.
 	h := &Health{Need: q.need, Nodes: make([]*NodeHealth, len(q.nodes))}
-	inspections := make([][]redis.Cmder, len(q.nodes))
+	findings := make([]*voters.Finding, len(q.nodes))
 	for i, name := range q.voters.Nodes {
 		h.Nodes[i] = &NodeHealth{Node: name}
 	}
 	s.Each(func(i int, c *node.Session) error {
-		inspections[i] = c.Inspection
-		h.Nodes[i].askReplicas(c, q.voters)
-		return h.Nodes[i].ask(c, p.opts.prefix+voters.Reserved, s)
+		findings[i] = q.voters.Examine(c, c.Inspection)
+		return h.Nodes[i].ask(s, c, findings[i])
 	})
 
 	// 2. Judge them together.
-	for i, f := range q.voters.Examine(inspections) {
+	q.voters.Judge(findings)
+	for i, f := range findings {
 		n := h.Nodes[i]
-		n.Disagrees = f.Disagrees()
+		n.Disagrees = f != nil && f.Disagrees
 		switch {
 		case s.Silent[i] != nil:
 			n.Problem = s.Silent[i].Error()
 			continue
-		case f.Why != nil && n.Problem == "":
+		case f.Why != nil:
 			n.Problem = f.Why.Error()
 		}
 		for _, advice := range f.Advice {
@@ -93,19 +93,8 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	return h, nil
 }
 
-// askReplicas checks that the replicas of a master follow it, and that its settings stop it if they do not.
-func (n *NodeHealth) askReplicas(c *node.Session, vs *voters.Voters) {
-	advice, why := vs.ExamineReplicas(c, c.Inspection)
-	if why != nil {
-		n.Problem = why.Error()
-	}
-	for _, what := range advice {
-		n.Advice = append(n.Advice, what.Error())
-	}
-}
-
 // ask measures the round trip and the clock, and tries the rights of our user.
-func (n *NodeHealth) ask(c *node.Session, own string, s *survey.Survey) error {
+func (n *NodeHealth) ask(s *survey.Survey, c *node.Session, f *voters.Finding) error {
 	now := redis.NewTimeCmd(context.Background(), "time")
 	asked := time.Now()
 	if err := c.Do(now); err != nil {
@@ -120,10 +109,8 @@ func (n *NodeHealth) ask(c *node.Session, own string, s *survey.Survey) error {
 		}
 		n.Advice = append(n.Advice, "its clock is "+ahead.Abs().String()+side+" most nodes' clocks: repair its time synchronisation, or fences may fall if a majority loses its data")
 	}
-	locks, queues := c.CheckRights(own)
-	if locks != nil {
-		n.Problem = locks.Error()
-	}
+	locks, queues := s.TryCommands(c)
+	f.Refused(locks)
 	if queues != nil {
 		n.Advice = append(n.Advice, queues.Error()+"; without them, waiting calls ask again and again")
 	}

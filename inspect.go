@@ -6,11 +6,9 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/token"
@@ -91,7 +89,7 @@ func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.
 	case <-q.closing:
 		return nil, ErrClosed
 	default:
-		return survey.Open(ctx, q.nodes, p.opts.prefix, q.clock, patience, q.closing), nil
+		return survey.Open(ctx, q.nodes, q.voters.Keys, q.clock, patience, q.closing), nil
 	}
 }
 
@@ -121,14 +119,14 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 	all := make([]*Holding, len(resources))
 	for j, resource := range resources {
 		h := &Holding{Resource: resource, Silent: silent}
-		found, places := map[string]*candidate{}, map[string]bool{}
+		found, places := map[string]*candidate{}, map[protocol.Place]bool{}
 		for _, keys := range nodes {
 			if keys == nil {
 				continue
 			}
 			h.note(keys[j], now, found)
 			for _, z := range keys[j].Queue {
-				places[fence.Text(uint64(z.Score))+z.Member.(string)] = true
+				places[protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string)))] = true
 			}
 		}
 		h.judge(found, p.quorum.majority)
@@ -168,7 +166,7 @@ func (h *Holding) note(k survey.Key, now time.Time, found map[string]*candidate)
 	}
 	switch {
 	case !k.Exists, protocol.IsOffer(k.Value):
-	case k.Value == token.Readers:
+	case k.Value == protocol.SharedValue:
 		for _, z := range k.Readers {
 			if left := time.UnixMilli(int64(z.Score)).Sub(now); left > 0 {
 				add(z.Member.(string), left.Truncate(time.Millisecond))
@@ -198,22 +196,18 @@ func (h *Holding) judge(found map[string]*candidate, majority int) {
 }
 
 // list sets who waits, by their sorted places. A process has one place for all of its calls, but another one on a node that missed a change.
-func (h *Holding) list(places []string) {
-	named := map[string]bool{}
+func (h *Holding) list(places []protocol.Place) {
+	named := map[protocol.Waiter]bool{}
 	for _, place := range places {
-		micros, name := place[:fence.TextLen], place[fence.TextLen:]
-		if named[name] {
-			continue
+		w := place.Waiter()
+		// A holder has got what it waited for: a free key is taken without a look at the queue.
+		served := func(who *Holder) bool {
+			return protocol.WaiterLabel(who.Label) == w.Label() && place.Since().Before(who.Since)
 		}
-		named[name] = true
-		since, _ := strconv.ParseInt(micros, 10, 64)
-		label, reads := protocol.Waiter(name).Label(), protocol.Waiter(name).Reads()
-		if slices.ContainsFunc(h.Holders, func(who *Holder) bool {
-			return protocol.WaiterLabel(who.Label) == label && micros < fence.Text(uint64(who.Since.UnixMicro()))
-		}) {
-			continue // it has got what it waited for: a free key is taken without a look at the queue
+		if !named[w] && !slices.ContainsFunc(h.Holders, served) {
+			h.Waiting = append(h.Waiting, &Waiter{Label: w.Label(), Since: place.Since(), Reads: w.Reads()})
 		}
-		h.Waiting = append(h.Waiting, &Waiter{Label: label, Since: time.UnixMicro(since), Reads: reads})
+		named[w] = true
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Defaults and limits of the options.
@@ -160,8 +160,8 @@ func WithFair() LockOption {
 // host:pid.
 func WithLabel(s string) LockOption {
 	return lockOption(func(o *lockOptions) {
-		if len(s) > token.MaxLabel || !utf8.ValidString(s) || !printable(s) {
-			o.fail("WithLabel: a label has at most %d bytes, all printable", token.MaxLabel)
+		if len(s) > protocol.MaxLabel || !utf8.ValidString(s) || !printable(s) {
+			o.fail("WithLabel: a label has at most %d bytes, all printable", protocol.MaxLabel)
 		}
 		o.label, o.labelled = s, true
 	})
@@ -418,7 +418,7 @@ var defaultLabel = func() string {
 		host = "unknown"
 	}
 	pid := ":" + strconv.Itoa(os.Getpid())
-	return host[:min(len(host), token.MaxLabel-len(pid))] + pid
+	return host[:min(len(host), protocol.MaxLabel-len(pid))] + pid
 }()
 
 func printable(s string) bool {

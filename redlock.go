@@ -105,7 +105,7 @@ func newPool(nodes []*redis.Options, servers []string, o *poolOptions) (*Pool, e
 func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Pool {
 	q := &quorum{need: need, majority: majorityOf(len(nodes)), timeout: o.nodeTimeout, clock: c, closing: make(chan struct{}),
 		stopping: make(chan struct{}), inUse: newUseCount(), events: newEvents(o.observer, o.logger, o.silent)}
-	q.voters = voters.New(voters.Options{Nodes: nodeNames(nodes), State: o.prefix + voters.StateKey, Need: need, Guard: o.guard, Failover: o.failover,
+	q.voters = voters.New(voters.Options{Nodes: nodeNames(nodes), Keys: protocol.Keyspace(o.prefix), Need: need, Guard: o.guard, Failover: o.failover,
 		EvictionAllowed: o.evicting, Timeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: poolHost{q}})
 	for i, settings := range nodes {
 		n := node.New(i, settings, q.voters, q.events)

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/stretchr/testify/require"
 )
@@ -137,9 +137,11 @@ func TestPausesGrowToTheirLimit(t *testing.T) {
 
 func TestAHolderDoesNotWaitForItsOwnLock(t *testing.T) {
 	since := time.UnixMilli(1_797_564_678_000)
-	place := func(at time.Time, name string) string { return fence.Text(uint64(at.UnixMicro())) + name }
+	place := func(at time.Time, w protocol.Waiter) protocol.Place {
+		return protocol.NewPlace(uint64(at.UnixMicro()), w)
+	}
 	h := &Holding{Holders: []*Holder{{Label: "host-a", Since: since}}}
-	h.list([]string{place(since.Add(-time.Second), "@Jk3tN0p8RsY.host-a"), place(since.Add(-time.Millisecond), "@Kk3tN0p8RsY.host-b"), place(since.Add(time.Second), "@Jk3tN0p8RsY.host-a&")})
+	h.list([]protocol.Place{place(since.Add(-time.Second), "@Jk3tN0p8RsY.host-a"), place(since.Add(-time.Millisecond), "@Kk3tN0p8RsY.host-b"), place(since.Add(time.Second), "@Jk3tN0p8RsY.host-a&")})
 	require.Len(t, h.Waiting, 2)
 	require.Equal(t, "host-b", h.Waiting[0].Label)
 	require.True(t, h.Waiting[1].Reads, "another call of the same process")

@@ -10,7 +10,6 @@ import (
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // round is one question asked of all nodes at once.
@@ -135,7 +134,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	a := r.acq
 	if v.Fence > 0 {
 		if r.q.fences.TooFar(v.Fence, r.q.clock.Mono()) {
-			v = protocol.Failed(voters.Damaged(r.q.voters.State))
+			v = protocol.Failed(r.q.voters.Damaged())
 		}
 		r.q.fences.Saw(v.Fence)
 	}

@@ -4,20 +4,16 @@ import (
 	"strings"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // A real server that is new has no vote for a while, because it may have forgotten a lock. A node in its first run cannot have forgotten
 // one. So the first client that reads the marker of a keyspace finds the one that `redlock init` writes.
 
-const (
-	markerKey     = "redlock:node" // the hash with the marker, after the key prefix
-	markerField   = "marker"
-	clearedMarker = "redlock/2 cleared run="
-)
-
 // markUnused writes the marker of a keyspace before its first read. e.run must be held.
 func (e *engine) markUnused(c *server.Peer, s *session, cmd string, args []string) {
-	if e.markedKeyspaces == nil || s.multi || cmd != "HGET" || len(args) != 2 || args[1] != markerField || !strings.HasSuffix(args[0], markerKey) {
+	if e.markedKeyspaces == nil || s.multi || cmd != "HGET" || len(args) != 2 || args[1] != protocol.MarkerField ||
+		!strings.HasSuffix(args[0], protocol.Keyspace("").State()) {
 		return
 	}
 	space := s.database + " " + args[0]
@@ -25,6 +21,7 @@ func (e *engine) markUnused(c *server.Peer, s *session, cmd string, args []strin
 		return
 	}
 	info := e.info()
-	reply := e.capture(c, "HSETNX", []string{args[0], markerField, clearedMarker + info["run_id"] + "-" + info["master_replid2"]})
+	marker := protocol.Cleared(protocol.NewRun(info["run_id"], info["master_replid2"]))
+	reply := e.capture(c, "HSETNX", []string{args[0], protocol.MarkerField, string(marker)})
 	e.markedKeyspaces[space] = strings.HasPrefix(reply, ":")
 }

@@ -3,8 +3,8 @@ package mutants
 const (
 	lockLua   = "internal/node/lock.lua"
 	queueLua  = "internal/waiting/queue.lua"
-	markLua   = "internal/voters/mark.lua"
-	revokeLua = "internal/token/revoke.lua"
+	markLua   = "internal/protocol/mark.lua"
+	revokeLua = "internal/protocol/revoke.lua"
 )
 
 // scriptMutants edit the Lua. Their tests run it on a real redis-server.

@@ -6,6 +6,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -107,7 +108,7 @@ func places(ps Peers) (n int) {
 func revokeOn(ps Peers, l *Lock, resource string) {
 	for _, x := range ps {
 		x.Do(func() {
-			mark := strings.Repeat("!", 14) + token.ID(l.Token()) + strings.TrimPrefix(l.Token(), token.Reader)[22:]
+			mark := strings.Repeat("!", 14) + token.ID(l.Token()) + strings.TrimPrefix(l.Token(), protocol.ReaderMark)[22:]
 			x.Keys["lock:"+resource] = peer.Value{S: mark, Expires: x.Keys["lock:"+resource].Expires}
 		})
 	}

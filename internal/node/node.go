@@ -87,7 +87,7 @@ type Node struct {
 // New makes node i of vs. Start Run next.
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
-		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.State, wake: make(chan struct{}, 1),
+		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
 		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), batchLimit: firstBatch}
 }
 

@@ -74,7 +74,7 @@ func newServer(t *testing.T) *peer.Faulty {
 func startNode(t *testing.T, p *peer.Faulty) *Node {
 	t.Helper()
 	epoch := time.Now()
-	vs := voters.New(voters.Options{Nodes: []string{p.Name}, State: "lock:" + voters.StateKey, Need: 1, Timeout: timeout, Drift: clock.Drift{Factor: 0.01},
+	vs := voters.New(voters.Options{Nodes: []string{p.Name}, Keys: "lock:", Need: 1, Timeout: timeout, Drift: clock.Drift{Factor: 0.01},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }}), Pool: nobody{}})
 	n := New(0, p.Options(), vs, nobody{})
 	go n.Run()

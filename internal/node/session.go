@@ -2,11 +2,9 @@ package node
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -75,46 +73,3 @@ func (s *Session) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bo
 
 // Micros returns the server's time at the pool's epoch, in microseconds since 1970.
 func (s *Session) Micros() int64 { return s.Clock.Micros - s.Clock.Heard.Mono.Microseconds() }
-
-// CheckRights tries every command that locks need, on keys of our own. They are gone afterwards. locks says why the node grants nothing: our user
-// lacks rights, or the server takes no writes now. waiting says which rights are missing that only the queues of waiting calls need.
-func (s *Session) CheckRights(own string) (locks, waiting error) {
-	key, ctx := own+"check", context.Background()
-	tried := [][]any{
-		{"hset", key, "x", "x"}, {"hget", key, "x"}, {"hmget", key, "x"}, {"pexpire", key, 1000}, {"pttl", key}, {"del", key},
-		{"set", key, "x", "xx"}, {"getrange", key, 0, 0},
-		{"evalsha", protocol.LockScript.Digest, 2, key, own + "node", 0, protocol.Peek.String()},
-		{"zadd", key, "xx", 0, "x"}, {"zrange", key, 0, 0}, {"zrem", key, "x"}, {"publish", own + "turn:check", "x"}, {"subscribe", own + "turn:check"},
-	}
-	const forLocks = 9 // the first so many
-	var cmds []redis.Cmder
-	for _, args := range tried {
-		cmds = append(cmds, redis.NewCmd(ctx, args...))
-	}
-	if err := s.Do(cmds[:forLocks]...); err != nil {
-		return err, nil
-	}
-	_ = s.Do(cmds[forLocks:]...) // locks do without these
-	refusal := func(cmds []redis.Cmder) error {
-		var refused []string
-		var why error
-		for _, cmd := range cmds {
-			if err := cmd.Err(); err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command")) {
-				refused, why = append(refused, "+"+cmd.Name()), err
-			}
-		}
-		if why == nil {
-			return nil
-		}
-		return reason.Format("its user lacks rights (%v): grant it %s, the keys that begin with %s and the channels %sturn:*",
-			why, strings.Join(refused, " "), reason.Quote(strings.TrimSuffix(own, voters.Reserved)), own)
-	}
-	locks, waiting = refusal(cmds[:forLocks]), refusal(cmds[forLocks:])
-	if err := cmds[0].Err(); locks == nil && err != nil {
-		switch code, _, _ := strings.Cut(err.Error(), " "); code {
-		case "MISCONF", "NOREPLICAS", "OOM": // it still answers, and its marker still says that it votes
-			locks = reason.Text("it takes no writes: " + err.Error())
-		}
-	}
-	return locks, waiting
-}

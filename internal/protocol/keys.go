@@ -33,6 +33,11 @@ func (k Keyspace) Readers(resource string) string { return k.Own(ReadersPart + k
 // Channel returns the channel on which a process gets its wake-ups.
 func (k Keyspace) Channel(process Waiter) string { return k.Own(ChannelPart + string(process)) }
 
+// Pattern returns the SCAN pattern for the keys of the resources that match a pattern.
+func (k Keyspace) Pattern(resources string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(string(k)) + resources
+}
+
 // MayLock returns whether a key with our prefix can be that of a lock. Our own keys are none, nor is the state of another keyspace whose
 // prefix begins with ours.
 func (k Keyspace) MayLock(key string) bool {

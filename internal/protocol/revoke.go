@@ -7,6 +7,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// The lengths in a token, in bytes. Package token writes and reads tokens.
+const (
+	TokenBitsLen = 22 // 128 random bits in base64
+	MaxLabel     = 64
+	MaxToken     = TokenBitsLen + 1 + 13 + 1 + MaxLabel // without ReaderMark. Nodes show one byte more of a foreign value, never all of it
+)
+
 // A revoked lock's keys hold a mark: its token, with RevokedPrefix and the token's ID in place of the random bits.
 const (
 	RevokedPrefix = "!!!!!!!!!!!!!!"

@@ -12,9 +12,8 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // Survey is one look at all nodes. Close it.
@@ -22,7 +21,7 @@ type Survey struct {
 	Nodes  []*node.Session // nil: it does not answer
 	Silent []error         // why not; nil if it does
 
-	prefix string
+	keys   protocol.Keyspace
 	clock  clock.Clock
 	clocks fence.Proposer
 	ctx    context.Context
@@ -30,8 +29,8 @@ type Survey struct {
 }
 
 // Open connects to all nodes. Once a majority is connected, the others have only patience left. ctx, or closing, ends the survey.
-func Open(ctx context.Context, nodes []*node.Node, prefix string, c clock.Clock, patience time.Duration, closing <-chan struct{}) *Survey {
-	s := &Survey{Nodes: make([]*node.Session, len(nodes)), Silent: make([]error, len(nodes)), prefix: prefix, clock: c}
+func Open(ctx context.Context, nodes []*node.Node, keys protocol.Keyspace, c clock.Clock, patience time.Duration, closing <-chan struct{}) *Survey {
+	s := &Survey{Nodes: make([]*node.Session, len(nodes)), Silent: make([]error, len(nodes)), keys: keys, clock: c}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	go func() { // ends with s.ctx
 		select {
@@ -91,7 +90,7 @@ func (s *Survey) Each(f func(i int, c *node.Session) error) {
 func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		for cursor := uint64(0); s.Silent[i] == nil; {
-			page := redis.NewScanCmd(s.ctx, nil, "scan", cursor, "match", voters.Literal(s.prefix)+pattern, "count", 500)
+			page := redis.NewScanCmd(s.ctx, nil, "scan", cursor, "match", s.keys.Pattern(pattern), "count", 500)
 			if s.Silent[i] = s.Nodes[i].Do(page); s.Silent[i] != nil {
 				return
 			}
@@ -106,7 +105,7 @@ func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 			}
 			var names []string
 			for _, key := range keys {
-				if name, ok := strings.CutPrefix(key, s.prefix); ok && voters.MayLock(key, s.prefix) {
+				if name, ok := strings.CutPrefix(key, string(s.keys)); ok && s.keys.MayLock(key) {
 					names = append(names, name)
 				}
 			}
@@ -135,14 +134,13 @@ const mostWaiting = 100
 // Look asks all nodes about resources. The result has the nodes first, and nil for those that do not answer.
 func (s *Survey) Look(resources []string) [][]Key {
 	all := make([][]Key, len(s.Nodes))
-	own := s.prefix + voters.Reserved
 	s.Each(func(i int, c *node.Session) error {
 		var cmds []redis.Cmder
 		for _, name := range resources {
-			key := s.prefix + name
-			cmds = append(cmds, redis.NewStringCmd(s.ctx, "getrange", key, 0, token.Max), redis.NewIntCmd(s.ctx, "pttl", key),
-				redis.NewZSliceCmd(s.ctx, "zrange", own+"readers:"+key, 0, 999, "withscores"),
-				redis.NewZSliceCmd(s.ctx, "zrange", own+"queue:"+key, 0, mostWaiting-1, "withscores"))
+			key := s.keys.Lock(name)
+			cmds = append(cmds, redis.NewStringCmd(s.ctx, "getrange", key, 0, protocol.MaxToken), redis.NewIntCmd(s.ctx, "pttl", key),
+				redis.NewZSliceCmd(s.ctx, "zrange", s.keys.Readers(name), 0, 999, "withscores"),
+				redis.NewZSliceCmd(s.ctx, "zrange", s.keys.Queue(name), 0, mostWaiting-1, "withscores"))
 		}
 		if err := c.Do(cmds...); err != nil {
 			return err
@@ -154,7 +152,7 @@ func (s *Survey) Look(resources []string) [][]Key {
 				return reason.Of(ms.Err())
 			}
 			k := Key{Exists: ms.Val() != -2, Value: value.Val(), Left: time.Duration(ms.Val()) * time.Millisecond, Queue: cmds[4*j+3].(*redis.ZSliceCmd).Val()}
-			if k.Value == token.Readers {
+			if k.Value == protocol.SharedValue {
 				k.Readers = cmds[4*j+2].(*redis.ZSliceCmd).Val()
 			}
 			keys[j] = k

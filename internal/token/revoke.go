@@ -2,16 +2,13 @@ package token
 
 import (
 	"context"
-	_ "embed"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 )
-
-//go:embed revoke.lua
-var revokeLua string
 
 // Revoke takes a lock away from its holder, without giving it to anybody else: the holder learns it at its next renewal, and the keys expire
 // when they would have expired without renewals. id is the token's ID, and left is how long the lock was seen to last. No mark lasts longer than
@@ -24,31 +21,25 @@ var revokeLua string
 // the order of the clients: why a node did not answer.
 func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
 	errs = make([]error, len(clients))
-	marks := make([]int64, len(clients)) // how many milliseconds each one lasts; 0: there is none
-	longest := left.Milliseconds()
-	ask := func(i int, id string) {
-		sha, err := clients[i].ScriptLoad(ctx, revokeLua).Result()
-		if marks[i] = 0; err == nil {
-			marks[i], err = clients[i].EvalSha(ctx, sha, []string{key, readers}, id, longest, most.Milliseconds()).Int64()
-		}
-		errs[i] = err
-	}
+	marks := make([]time.Duration, len(clients)) // how long each one lasts; 0: there is none
+	call := protocol.Revocation{Key: key, Readers: readers, ID: id, Least: left.Truncate(time.Millisecond), Most: most}
+	ask := func(i int) { marks[i], errs[i] = call.Run(ctx, clients[i]) }
 	var all sync.WaitGroup
 	for i := range clients {
-		all.Go(func() { ask(i, id) })
+		all.Go(func() { ask(i) })
 	}
 	all.Wait()
-	longest = max(longest, slices.Max(marks))
+	call.ID, call.Least = "", max(call.Least, slices.Max(marks))
 	for i := range clients {
 		if marks[i] > 0 { // the others do not count: the holder may have renewed the lock there since
-			all.Go(func() { ask(i, "") })
+			all.Go(func() { ask(i) })
 		}
 	}
 	all.Wait()
-	for _, ms := range marks {
-		if ms > 0 {
+	for _, mark := range marks {
+		if mark > 0 {
 			nodes++
 		}
 	}
-	return nodes, time.Duration(longest) * time.Millisecond, errs
+	return nodes, call.Least, errs
 }

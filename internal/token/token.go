@@ -16,31 +16,17 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
 )
-
-const (
-	// Reader stands in front of the token of a read lock.
-	Reader = "&"
-	// Readers is the value of a key that readers share.
-	Readers = "&readers"
-	// MaxLabel is the greatest length of a label, in bytes.
-	MaxLabel = 64
-	// Max is the greatest length of a token without Reader. Nodes show one byte more of a foreign value, never all of it.
-	Max = bitsLen + 1 + 13 + 1 + MaxLabel
-
-	bitsLen = 22 // 128 random bits in base64
-	idLen   = 8
-)
-
-var revoked = strings.Repeat("!", bitsLen-idLen)
 
 // New makes a token for an acquire that begins now. crypto/rand does not fail.
 func New(now time.Time, label string) string {
 	var bits [16]byte
 	_, _ = rand.Read(bits[:])
-	b := make([]byte, 0, Max)
+	b := make([]byte, 0, protocol.MaxToken)
 	b = base64.RawURLEncoding.AppendEncode(b, bits[:])
-	b[bitsLen-1]++ // see RecordsTries
+	b[protocol.TokenBitsLen-1]++ // see RecordsTries
 	b = strconv.AppendInt(append(b, ' '), now.UnixMilli(), 10)
 	if label != "" {
 		b = append(append(b, ' '), label...)
@@ -51,7 +37,7 @@ func New(now time.Time, label string) string {
 // RecordsTries returns whether a token is of a client that records on the servers when it tries to adopt a lock. The last character of the
 // random bits has four bits to spare, which readers ignore. Such a client sets the lowest; older ones set none.
 func RecordsTries(token string) bool {
-	return len(token) >= bitsLen && !strings.Contains("AQgw", token[bitsLen-1:bitsLen])
+	return len(token) >= protocol.TokenBitsLen && !strings.Contains("AQgw", token[protocol.TokenBitsLen-1:protocol.TokenBitsLen])
 }
 
 // Owner is what a token says to people.
@@ -64,16 +50,16 @@ type Owner struct {
 
 // Read returns what the value of a lock's key says. ok is false if it is no token.
 func Read(value string) (o Owner, ok bool) {
-	value, o.Reads = strings.CutPrefix(value, Reader)
-	if len(value) < bitsLen || len(value) > Max {
+	value, o.Reads = strings.CutPrefix(value, protocol.ReaderMark)
+	if len(value) < protocol.TokenBitsLen || len(value) > protocol.MaxToken {
 		return Owner{}, false
 	}
-	if o.Revoked = strings.HasPrefix(value, revoked); !o.Revoked {
-		if _, err := base64.RawURLEncoding.DecodeString(value[:bitsLen]); err != nil {
+	if o.Revoked = strings.HasPrefix(value, protocol.RevokedPrefix); !o.Revoked {
+		if _, err := base64.RawURLEncoding.DecodeString(value[:protocol.TokenBitsLen]); err != nil {
 			return Owner{}, false
 		}
 	}
-	rest, ok := strings.CutPrefix(value[bitsLen:], " ")
+	rest, ok := strings.CutPrefix(value[protocol.TokenBitsLen:], " ")
 	digits, label, _ := strings.Cut(rest, " ")
 	ms, err := strconv.ParseUint(digits, 10, 43) // 13 digits at most
 	if !ok || err != nil {
@@ -85,10 +71,10 @@ func Read(value string) (o Owner, ok bool) {
 
 // ID returns a name for a token that people may see: the first digits of its SHA-1. A mark in the token's place has the same ID.
 func ID(token string) string {
-	if strings.HasPrefix(token, revoked) {
-		return token[len(revoked):bitsLen]
+	if strings.HasPrefix(token, protocol.RevokedPrefix) {
+		return token[len(protocol.RevokedPrefix):protocol.TokenBitsLen]
 	}
 	var sum [sha1.Size]byte
 	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(token)) }) // it protects nothing: scripts have no other hash
-	return hex.EncodeToString(sum[:])[:idLen]
+	return hex.EncodeToString(sum[:])[:protocol.TokenIDLen]
 }

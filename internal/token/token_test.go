@@ -2,18 +2,20 @@ package token
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
+
+const bitsLen = 22 // as earlier versions read it
 
 func TestTokensAreRandomAndSayWhoAndSinceWhen(t *testing.T) {
 	now := time.UnixMilli(1_797_564_678_123)
 	seen := map[string]bool{}
-	for _, label := range []string{"", "me", "host 7: 4211", strings.Repeat("x", MaxLabel)} {
+	for _, label := range []string{"", "me", "host 7: 4211", strings.Repeat("x", protocol.MaxLabel)} {
 		for range 1000 {
 			value := New(now, label)
 			require.Equal(t, strings.TrimSpace(" 1797564678123 "+label), strings.TrimSpace(value[bitsLen:]))
@@ -25,16 +27,14 @@ func TestTokensAreRandomAndSayWhoAndSinceWhen(t *testing.T) {
 			require.Equal(t, Owner{Since: now, Label: label}, o)
 		}
 	}
-	require.Len(t, New(now, strings.Repeat("x", MaxLabel)), Max)
-	source, err := os.ReadFile("../waiting/queue.lua")
-	require.NoError(t, err)
-	require.Contains(t, string(source), fmt.Sprintf(", '0', '%d')", Max), "one byte more")
+	require.Len(t, New(now, strings.Repeat("x", protocol.MaxLabel)), protocol.MaxToken)
+	require.Contains(t, protocol.LockScript.Source, fmt.Sprintf(", '0', '%d')", protocol.MaxToken), "one byte more")
 }
 
 func TestAForeignValueIsNoToken(t *testing.T) {
 	value := New(time.Now(), "me")
-	for _, foreign := range []string{"", "x", Readers, value[:bitsLen], value[:bitsLen+1], value[1:], "?" + value[1:], strings.Replace(value, " ", "  ", 1),
-		value[:bitsLen] + " -5", value[:bitsLen] + " 17975646781230 me", value[:bitsLen] + " me", value + strings.Repeat("x", Max)} {
+	for _, foreign := range []string{"", "x", protocol.SharedValue, value[:bitsLen], value[:bitsLen+1], value[1:], "?" + value[1:], strings.Replace(value, " ", "  ", 1),
+		value[:bitsLen] + " -5", value[:bitsLen] + " 17975646781230 me", value[:bitsLen] + " me", value + strings.Repeat("x", protocol.MaxToken)} {
 		_, ok := Read(foreign)
 		require.False(t, ok, "%q", foreign)
 	}

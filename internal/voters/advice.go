@@ -1,16 +1,22 @@
 package voters
 
 import (
-	"context"
 	"fmt"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // What an operator should change on a replicated server. Advice must be safe to follow as it stands: min-replicas-to-write stops all writes
 // of a master with too few replicas.
+
+// adviceFor returns what to change on a server. A pool without a guard promises nothing about failovers.
+func (r *rules) adviceFor(s server) []error {
+	if r.Guard == 0 {
+		return nil
+	}
+	return s.adviceOn(r.Failover)
+}
 
 // adviceOn returns what INFO shows to be missing for safe failovers.
 func (s server) adviceOn(failover time.Duration) (advice []error) {
@@ -54,28 +60,6 @@ func (r replicas) remedy(failover time.Duration) string {
 		text += fmt.Sprintf("; WithFailover must be at least %v", minTerm)
 	}
 	return text
-}
-
-// ExamineReplicas finds what Examine cannot see in an inspection: whether the master's replicas follow it, and whether its min-replicas
-// settings fit, if our user may read them. why says why it has no vote. It takes up to a few seconds, or until c breaks.
-func (vs *Voters) ExamineReplicas(c Exchanger, inspection []redis.Cmder) (advice []error, why error) {
-	s := parseInfo(inspection[0].(*redis.StringCmd).Val(), true)
-	if !vs.needsMandate(s) {
-		return nil, nil
-	}
-	m := mandate{replicas: s.replicas}
-	for m.renew(vs, c) && m.isAwaited(vs) {
-		time.Sleep(probeSoon)
-	}
-	if m.noWait != nil {
-		advice = append(advice, m.noWait)
-	}
-	why = m.fault(vs)
-	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
-	if why == nil && c.ExchangeBlocking(0, config) {
-		advice = append(advice, m.replicas.adviceOnConfig(config.Val(), vs.Failover)...)
-	}
-	return advice, why
 }
 
 // adviceOnConfig checks the values of the min-replicas settings, as far as config has them.

@@ -1,18 +1,18 @@
 package voters
 
 import (
-	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // claim is whose node a server is, by its marker and its note.
 type claim struct {
 	kind     claimKind
-	settings string    // as the marker has them
-	terms    Agreement // of a foreign vote or nonce
-	note     note
+	settings string             // as the marker has them
+	terms    protocol.Agreement // of a foreign vote or nonce
+	note     protocol.Note
 	used     bool          // its marker has replaced an earlier one
 	replica  bool          // the server only has a copy, and grants nothing
 	since    time.Duration // when this pool first saw the marker; monotonic
@@ -39,27 +39,27 @@ func (c claim) isForeign() bool { return c.kind >= foreignNonce }
 func (c claim) dissents() bool { return c.kind >= foreignVote }
 
 // claimOf reads the marker and the note of a server. A vote of an earlier run still says whose node it is.
-func (vs *Voters) claimOf(text, noteText string, s server) claim {
-	m := parseMarker(text)
-	c := claim{settings: m.settings, note: parseNote(noteText, text), used: !m.isNew() && !m.isLegacy(), replica: s.moved}
-	terms, known := parseAgreement(m.settings)
-	own := m.settings == vs.settings || known && vs.terms.succeeds(terms) && terms.Guard <= vs.Guard
+func (r *rules) claimOf(stored protocol.State, s server, since time.Duration) claim {
+	m := stored.Marker
+	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, since: since}
+	terms, known := m.Agreement()
+	own := r.Guard > 0 && (c.settings == r.settings || known && r.succeeds(terms) && terms.Guard <= r.Guard)
 	switch {
-	case text == "", m.settings == cleared && m.run != s.run:
+	case m == "", m.IsByInit() && m.Run() != s.run, r.Guard == 0 && m.AdmitsUnguarded():
 		c.kind = unclaimed
-	case m.isCleared() && c.note.nodes > len(vs.nodes):
+	case m.IsCleared() && c.note.Nodes > len(r.Nodes):
 		c.kind = clearedForMore
-	case m.isCleared():
+	case m.IsCleared():
 		c.kind = clearedForUs
-	case own && m.votes() && !m.isLegacy(): // a migration founds the keyspace anew: on all nodes, or on none
+	case own && m.IsVote() && !m.IsLegacy(): // a migration founds the keyspace anew: on all nodes, or on none
 		c.kind = ownVote
-	case own, m.settings == cleared: // the second: Init is under way, or was interrupted
+	case own, m.IsByInit(): // the second: Init is under way, or was interrupted
 		c.kind = ownNonce
-	case known && m.votes():
+	case known && m.IsVote():
 		c.kind, c.terms = foreignVote, terms
 	case known:
 		c.kind, c.terms = foreignNonce, terms
-	case strings.HasPrefix(text, anyFormat):
+	case m.HasFormat():
 		c.kind = unknownFormat
 	default:
 		c.kind = damaged
@@ -67,22 +67,29 @@ func (vs *Voters) claimOf(text, noteText string, s server) claim {
 	return c
 }
 
+// succeeds returns whether old is a redlock/1 keyspace with our quorums. It can be migrated if its guard is no longer than ours.
+func (r *rules) succeeds(old protocol.Agreement) bool {
+	return old.Legacy && old.Nodes == len(r.Nodes) && old.Need == r.Need
+}
+
 // objection returns why a node with this claim has no vote for us, and what to do; nil if the claim is no obstacle.
-func (vs *Voters) objection(c claim) error {
-	both := "its clients have agreed on " + reason.Quote(c.settings) + ", this pool is set to " + reason.Quote(vs.settings)
+func (r *rules) objection(c claim) error {
+	both := "its clients have agreed on " + reason.Quote(c.settings) + ", this pool is set to " + reason.Quote(r.settings)
 	switch {
 	case c.kind == damaged:
-		return reason.Format("its marker is damaged (%s): run HDEL %s %s on that node alone", reason.Quote(c.settings), vs.State, markerField)
+		return reason.Format("its marker is damaged (%s): run HDEL %s %s on that node alone", reason.Quote(c.settings), r.Keys.State(), protocol.MarkerField)
 	case !c.isForeign():
 		return nil
+	case r.Guard == 0:
+		return protocol.Marker(c.settings).UnguardedError()
 	case c.kind == clearedForMore:
 		return reason.Format("redlock init was given %d nodes, this pool has %d: name all of them, or run redlock init again with the right list",
-			c.note.nodes, len(vs.nodes))
-	case vs.terms.succeeds(c.terms):
+			c.note.Nodes, len(r.Nodes))
+	case r.succeeds(c.terms):
 		return reason.Format("%s: to migrate the keyspace, set WithRestartGuard(%v) (--guard %[2]v) or more", both, c.terms.Guard)
 	}
 	return reason.Format("%s: use the same nodes, WithQuorum, WithRestartGuard and WithFailover for all clients, or another key prefix; "+
-		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, vs.State, markerField)
+		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, r.Keys.State(), protocol.MarkerField)
 }
 
 // claims are those of all nodes, in the pool's order.
@@ -129,6 +136,16 @@ func (cs claims) isRivalQuorum(i int) bool {
 		}
 	}
 	return cs[i].kind == foreignVote && same >= cs[i].terms.Need
+}
+
+// rival returns the first node of a rival quorum; -1 if there is none.
+func (cs claims) rival() int {
+	for i := range cs {
+		if cs.isRivalQuorum(i) {
+			return i
+		}
+	}
+	return -1
 }
 
 // dissenter returns a node because of which this pool gets no lock until an operator acts; -1 if there is none. One is enough to refuse a

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Each reading of a server's clock is compared with earlier ones of the same run (baselines.go). If they differ by more than the drift and
@@ -41,7 +42,7 @@ func (v *Voter) Compare(s Sample) bool {
 		v.updateStats(s)
 	}
 	if jumped {
-		v.wantedMarker = noMarker
+		v.wantedMarker = protocol.Unmatched
 		vs.exclude(v.index, b.unsettled)
 	}
 

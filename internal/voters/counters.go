@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -98,7 +99,7 @@ func (v *Voter) sendCounters(c Conn) {
 // server did not answer, or has another marker than we thought.
 func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
 	ctx := context.Background()
-	args := []any{"hmget", v.vs.State, "marker"} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
+	args := []any{"hmget", v.vs.Keys.State(), protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
 	for _, stripe := range fence.StripeNames {
 		args = append(args, stripe)
 	}
@@ -113,7 +114,7 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 		}
 		return nil, 0, false
 	}
-	if there, _ := fields[0].(string); there != v.found {
+	if there, _ := fields[0].(string); protocol.Marker(there) != v.found.Marker {
 		v.dueAt = 0
 		return nil, 0, false
 	}
@@ -125,7 +126,7 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 			continue
 		}
 		if f, err := strconv.ParseUint(counter, 10, 64); err != nil || len(counter) != fence.TextLen || fence.TooFar(f, micros) {
-			v.adviseOnce(Damaged(v.vs.State))
+			v.adviseOnce(v.vs.Damaged())
 			continue
 		}
 		counters[stripe] = counter
@@ -133,9 +134,9 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 	return counters, micros, true
 }
 
-// Damaged returns the error for a fence counter that is no number, or years ahead. state is the key of the node's counters.
-func Damaged(state string) error {
-	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", state)
+// Damaged returns the error for a fence counter that is no number, or years ahead.
+func (vs *Voters) Damaged() error {
+	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.Keys.State())
 }
 
 // leap returns counters for a node that lost its own, when too few others can tell them. known are those that are known. Lost counters are

@@ -2,76 +2,72 @@ package voters
 
 import (
 	"cmp"
-	"strconv"
+	"context"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // Finding is what a server looks like to an operator.
 type Finding struct {
-	Why    error   // why it has no vote, and what to do; nil if it votes
-	Advice []error // what to change although it votes
+	Why       error   // why it has no vote, and what to do; nil if it votes. Set by Judge, like the next one
+	Disagrees bool    // it belongs to clients with other settings
+	Advice    []error // what to change although it votes
 
-	Version    string // "redis 7.0.15"
-	Role       string // "master"
-	Replicas   int
-	Memory     int64 // bytes in use
-	MaxMemory  int64 // bytes that it may use; 0: no limit
-	Uptime     time.Duration
-	run        string
-	inspection []redis.Cmder
-	claim      claim
+	Version   string // "redis 7.0.15"
+	Role      string // "master"
+	Replicas  int
+	Memory    int64 // bytes in use
+	MaxMemory int64 // bytes that it may use; 0: no limit
+	Uptime    time.Duration
+
+	view
+}
+
+// Examine looks at one server, given its replies to Inspection. It changes no marker. It takes up to a few seconds, or until c breaks.
+func (vs *Voters) Examine(c Exchanger, inspection []redis.Cmder) *Finding {
+	if state := protocol.ReadState(vs.Keys.State()); vs.Guard == 0 && c.ExchangeBlocking(0, state...) {
+		inspection = slices.Concat(inspection, state)
+	}
+	f := &Finding{view: vs.read(inspection)}
+	if vs.needsMandate(f.server) {
+		vs.examineReplicas(c, f)
+	}
+	f.describe(inspection[0].(*redis.StringCmd).Val())
+	f.Advice = append(f.Advice, vs.adviceFor(f.server)...)
+	return f
+}
+
+// examineReplicas finds out whether a master's replicas follow it, and whether its min-replicas settings fit, if our user may read them.
+func (vs *Voters) examineReplicas(c Exchanger, f *Finding) {
+	m := mandate{replicas: f.server.replicas}
+	for m.renew(vs, c) && m.isAwaited(vs) {
+		time.Sleep(probeSoon)
+	}
+	if m.noWait != nil {
+		f.Advice = append(f.Advice, m.noWait)
+	}
+	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
+	if fault := m.fault(vs); fault != nil {
+		f.fault = cmp.Or(f.fault, fault)
+	} else if c.ExchangeBlocking(0, config) {
+		f.Advice = append(f.Advice, m.replicas.adviceOnConfig(config.Val(), vs.Failover)...)
+	}
 }
 
 // fullMemory is the share of maxmemory from which on we warn, in percent.
 const fullMemory = 80
 
-// Examine says of each node whether it votes, from answers to Inspection alone: it asks nobody and writes nothing. A node without an answer has
-// nil there, and gets no finding. What this pool has seen of clocks and waits counts for more.
-func (vs *Voters) Examine(inspections [][]redis.Cmder) []Finding {
-	findings := make([]Finding, len(inspections))
-	sameRun := map[string][]string{}
-	for i, inspection := range inspections {
-		if inspection == nil {
-			continue
-		}
-		f := &findings[i]
-		f.inspection = inspection
-		f.readServer(inspection[0].(*redis.StringCmd).Val())
-		if f.run != "" {
-			sameRun[f.run] = append(sameRun[f.run], vs.Nodes[i])
-		}
-	}
-	for i := range findings {
-		f := &findings[i]
-		if f.inspection == nil {
-			continue
-		}
-		if twins := sameRun[f.run]; len(twins) > 1 {
-			f.Why = reason.Text(reason.Names(twins) + " are the same server: one server must not vote twice")
-			continue
-		}
-		f.Why = vs.judge(f)
-		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
-			f.Why = cmp.Or(vs.Why(i), f.Why) // the first knows for how long
-		}
-	}
-	vs.judgeTogether(findings)
-	return findings
-}
-
-// readServer reads what INFO says to people.
-func (f *Finding) readServer(info string) {
+// describe reads what INFO says to people.
+func (f *Finding) describe(info string) {
 	fields := infoFields(info)
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(fields[name], 10, 64)
-		return n
-	}
+	number := func(name string) int64 { return max(0, parseCount(fields[name])) }
 	name := cmp.Or(fields["server_name"], "redis")
 	f.Version = reason.Short(name + " " + cmp.Or(fields[name+"_version"], fields["redis_version"]))
-	f.Role, f.Replicas, f.run = reason.Short(fields["role"]), int(number("connected_slaves")), fields["run_id"]
+	f.Role, f.Replicas = reason.Short(fields["role"]), int(number("connected_slaves"))
 	f.Memory, f.MaxMemory, f.Uptime = number("used_memory"), number("maxmemory"), time.Duration(number("uptime_in_seconds"))*time.Second
 	if f.MaxMemory > 0 && f.Memory > f.MaxMemory/100*fullMemory {
 		f.Advice = append(f.Advice, reason.Format("%d %% of its maxmemory is in use: a full server grants no new locks, so raise maxmemory or find out what fills it",
@@ -79,39 +75,79 @@ func (f *Finding) readServer(info string) {
 	}
 }
 
-// judge returns why a server has no vote, by its INFO and its marker; nil if it votes. It adds advice to f.
-func (vs *Voters) judge(f *Finding) error {
-	info, err := f.inspection[0].(*redis.StringCmd).Result()
-	if vs.Guard == 0 {
+// Refused records why the server refuses the commands of a lock, if it does. For a kind of server that never votes, that is only a symptom.
+func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.fault, why, f.fault) }
+
+// Judge decides for each node whether it votes. findings has nil for a node that did not answer. Judge has no rules of its own: it asks those
+// of a new pool that has seen the findings. What this pool has seen of clocks and waits counts for more.
+func (vs *Voters) Judge(findings []*Finding) {
+	fresh := vs.newcomer(findings)
+	for i, f := range findings {
+		if f == nil {
+			continue
+		}
+		f.Disagrees, f.Why = fresh.claims[i].isForeign(), f.fault
+		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
+			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
+		}
+		f.Why = cmp.Or(f.Why, fresh.explain(i, f.view), fresh.explainQuarantine())
+	}
+}
+
+// newcomer returns the voters of a pool with our settings that has just heard all nodes. Nobody else has them, so they need no lock.
+func (vs *Voters) newcomer(findings []*Finding) *Voters {
+	fresh := New(vs.Options)
+	for i, f := range findings {
+		if fresh.nodes[i].state = away; f != nil {
+			fresh.nodes[i] = status{state: waiting, process: f.server.process}
+			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono())
+		}
+	}
+	for i, f := range findings {
+		if f == nil {
+			continue
+		}
+		switch f.fault = cmp.Or(f.fault, fresh.twins(i)); {
+		case f.fault != nil:
+			fresh.nodes[i].state = unfit
+		case fresh.claims[i].kind == unclaimed:
+			fresh.claims[i] = claim{kind: ownNonce} // its first write
+		}
+		if vs.Guard > 0 { // a pool without a guard knows no claims, and so no quarantine
+			fresh.allowForLocked(i)
+		}
+	}
+	return fresh
+}
+
+// explain returns why node i has no vote by the markers; nil if it has one, or gets one without a wait.
+func (vs *Voters) explain(i int, got view) error {
+	s := vs.standingOf(got.stored.Marker, got.server.run)
+	if s == hasVote {
 		return nil
 	}
-	if err != nil {
-		return infoRefused(err)
-	}
-	text, err := f.inspection[1].(*redis.StringCmd).Result()
-	if err != nil && err != redis.Nil {
-		return reason.Text("its marker cannot be read: " + err.Error())
-	}
-	m := parseMarker(text)
-	s := parseInfo(info, vs.EvictionAllowed).keepRun(m)
-	f.claim = vs.claimOf(text, f.inspection[2].(*redis.StringCmd).Val(), s)
-	f.Advice = append(f.Advice, s.adviceOn(vs.Failover)...)
 	wait := vs.watch.Truncate(time.Second) + time.Second
-	switch {
-	case s.fault != nil:
-		return s.fault
-	case s.abandoned(vs.Failover) != nil:
-		return s.abandoned(vs.Failover)
-	case vs.objection(f.claim) != nil:
-		return vs.objection(f.claim)
-	case m.isLegacy():
-		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", legacyFormat, wait)
-	case text == "":
+	switch r := vs.rule(i); {
+	case r.action == keepOut, r.action == takeOver, s == cleared:
+		return cmp.Or(vs.objection(vs.claims[i]), r.why) // the ruling would speak of a takeover, which Check does not begin
+	case s == legacy:
+		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
+	case s == unmarked:
 		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock. Run redlock init only if it never had a lock", wait)
-	case m.run != s.run:
+	case s == otherRun:
 		return reason.Format("it restarted or failed over: no vote until %v after a service asks for a lock", wait)
-	case m.isCleared(), m.state == votes:
-		return nil
 	}
 	return reason.Format("it is new, restarted, failed over or lost its data: no vote for at most another %v, counted by clients that are connected", wait)
+}
+
+// explainQuarantine returns why no node's vote gives a new lock; nil if there is no quarantine.
+func (vs *Voters) explainQuarantine() error {
+	left := vs.Quarantine()
+	if left <= 0 {
+		return nil
+	}
+	if i := vs.claims.rival(); i >= 0 {
+		return vs.disagrees(i)
+	}
+	return quarantineError(left)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -22,7 +23,7 @@ import (
 type ruling struct {
 	action action
 	why    error         // why not more, if an operator should know
-	note   note          // takeOver: for our nonce
+	note   protocol.Note // takeOver: for our nonce
 	until  time.Duration // nonceOnly: no vote before then, if that is known; monotonic
 }
 
@@ -67,10 +68,8 @@ func (vs *Voters) Conflict() *Conflict {
 	if left <= 0 {
 		return nil
 	}
-	for i, c := range vs.claims {
-		if vs.claims.isRivalQuorum(i) { // it has not been taken over yet, or cannot be
-			return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(c))}
-		}
+	if i := vs.claims.rival(); i >= 0 { // it has not been taken over yet, or cannot be
+		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(vs.claims[i]))}
 	}
 	return &Conflict{Why: quarantineError(left)}
 }
@@ -107,8 +106,8 @@ func (vs *Voters) allowForLocked(i int) {
 	switch {
 	case vs.claims.isRivalQuorum(i):
 		vs.quarantined.Store(max(vs.quarantined.Load(), int64(vs.Clock.Mono()+vs.longerWait(c))))
-	case c.kind == ownNonce && c.note.quarantine > 0:
-		vs.quarantined.Store(max(vs.quarantined.Load(), int64(c.since+c.note.quarantine)))
+	case c.kind == ownNonce && c.note.Quarantine > 0:
+		vs.quarantined.Store(max(vs.quarantined.Load(), int64(c.since+c.note.Quarantine)))
 	}
 }
 
@@ -126,7 +125,7 @@ func (vs *Voters) foreignLocksLocked(i int) time.Duration {
 
 // longerWait returns our wait, or that of a foreign claim if it is longer.
 func (vs *Voters) longerWait(c claim) time.Duration {
-	return max(vs.watch, c.terms.wait(vs.Drift), c.note.quarantine)
+	return max(vs.watch, vs.waitOf(c.terms), c.note.Quarantine)
 }
 
 // rule decides what may be done with node i's marker, which is not our vote in this run.
@@ -136,7 +135,7 @@ func (vs *Voters) rule(i int) ruling {
 	c := vs.claims[i]
 	switch why := vs.objection(c); {
 	case why != nil && vs.mayTakeOverLocked(i):
-		return ruling{action: takeOver, why: why, note: note{quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
+		return ruling{action: takeOver, why: why, note: protocol.Note{Quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
 	case c.kind == foreignNonce:
 		return ruling{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
 			why, Readable(vs.abandonedAtLocked()-vs.Clock.Mono()))}
@@ -151,7 +150,7 @@ func (vs *Voters) rule(i int) ruling {
 // ruleFounderLocked is rule for a founder's node that is not foreign. vs.mu must be held.
 func (vs *Voters) ruleFounderLocked(i int) ruling {
 	c, now := vs.claims[i], vs.Clock.Mono()
-	partly := c.kind == clearedForUs && c.note.nodes > 0 && c.note.nodes < len(vs.nodes) // Init does not speak for all nodes
+	partly := c.kind == clearedForUs && c.note.Nodes > 0 && c.note.Nodes < len(vs.nodes) // Init does not speak for all nodes
 
 	// A node that hangs is waited for until its dial times out. After Init, where a caller waits for a lock at once, for a node timeout.
 	if !vs.allHeardLocked(i) && (c.kind != clearedForUs || partly || now < c.since+vs.Timeout) {
@@ -218,29 +217,4 @@ func (vs *Voters) allHeardLocked(i int) bool {
 		}
 	}
 	return true
-}
-
-// Disagrees returns whether the node belongs to clients with other settings.
-func (f Finding) Disagrees() bool { return f.claim.isForeign() }
-
-// judgeTogether takes the vote from all nodes if one of them keeps a pool with our settings from new locks.
-func (vs *Voters) judgeTogether(findings []Finding) {
-	var all claims
-	for _, f := range findings {
-		all = append(all, f.claim)
-	}
-	var why error
-	for i, c := range all {
-		switch {
-		case c.isForeign() && all.founding(), all.isRivalQuorum(i):
-			why = vs.disagrees(i)
-		case c.kind == ownNonce && c.note.quarantine > 0:
-			why = quarantineError(c.note.quarantine)
-		}
-	}
-	for i := range findings {
-		if f := &findings[i]; why != nil && f.inspection != nil && (f.Why == nil || f.claim.kind == unclaimed && all.founding()) {
-			f.Why = why
-		}
-	}
 }

@@ -1,19 +1,15 @@
 package voters
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-)
-
-// Names of our own, behind the key prefix.
-const (
-	Reserved = "redlock:"
-	StateKey = Reserved + "node" // the hash of each node's marker and fence counters
 )
 
 // Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
@@ -22,86 +18,80 @@ const (
 // its vote without a wait. A client with fewer nodes than Init was given is refused.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	// 1. Look at all nodes.
-	runs, markers := make([]string, len(clients)), make([]string, len(clients))
+	keys := protocol.Keyspace(prefix)
+	var names []string
+	var found []view
 	for i, client := range clients {
-		var err error
-		if runs[i], markers[i], err = lookAlone(ctx, client, prefix, len(clients)); err != nil {
-			return fmt.Errorf("redlock: node %s: %w; no node was changed", client.Options().Addr, err)
+		got, err := lookAlone(ctx, client, keys, len(clients))
+		names, found = append(names, client.Options().Addr), append(found, got)
+		if err = cmp.Or(err, twinError(names, i, func(j int) string { return found[j].server.process })); err != nil {
+			return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], err)
 		}
 	}
 
 	// 2. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
 	// write that is late finds something else.
 	for i, client := range clients {
-		nonce := marker{cleared, runs[i], newNonce("")}.String()
-		err := replaceAlone(ctx, client, prefix, markers[i], nonce, note{})
+		run := found[i].server.run
+		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
+		err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
-			err = replaceAlone(ctx, client, prefix, nonce, marker{settings: cleared, run: runs[i]}.String(), note{nodes: len(clients)})
+			err = replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: nonce, To: done})
 		}
 		if err != nil {
-			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", client.Options().Addr, err, i, len(clients))
+			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], err, i, len(clients))
 		}
 	}
 	return nil
 }
 
-func replaceAlone(ctx context.Context, client *redis.Client, prefix, from, to string, n note) error {
-	sha, err := client.ScriptLoad(ctx, markLua).Result()
-	if err != nil {
+// lookAlone inspects one of n servers. It returns an error if that cannot get a new keyspace.
+func lookAlone(ctx context.Context, client *redis.Client, keys protocol.Keyspace, n int) (view, error) {
+	r := newRules(Options{Keys: keys, Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
+	inspection := r.Inspection()
+	process(ctx, client, inspection)
+	if err := inspection[0].Err(); err != nil {
+		return view{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
+	}
+	got := r.read(inspection)
+	m := got.stored.Marker
+	terms, _ := m.Agreement()
+	switch s := r.standingOf(m, got.server.run); {
+	case got.fault != nil:
+		return got, got.fault
+	case s == unmarked, s == cleared:
+	case s != watched || !m.IsNew():
+		return got, reason.Text("it was used before: it has its vote, or gets it back by itself when its wait is over")
+	case !m.IsByInit() && terms.Nodes != n:
+		return got, reason.Format("its clients have another number of nodes than %d (%s): name all of them, for the others may vote and hold locks", n, reason.Quote(m.Settings()))
+	}
+	scan := client.Scan(ctx, 0, keys.Pattern("*"), 1000).Iterator()
+	for scan.Next(ctx) {
+		if keys.MayLock(scan.Val()) {
+			return got, reason.Text("it has the key " + reason.Quote(scan.Val()) + ", which may be a lock: wait until it has run out")
+		}
+	}
+	return got, scan.Err()
+}
+
+func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark) error {
+	if err := client.ScriptLoad(ctx, protocol.MarkScript.Source).Err(); err != nil {
 		return err
 	}
-	there, err := client.EvalSha(ctx, sha, []string{prefix + StateKey}, from, to, noteField, n.text(to)).Result()
-	if err == nil && there != int64(1) {
+	cmds := mark.Commands()
+	process(ctx, client, cmds)
+	_, replaced, err := mark.Result(cmds)
+	if err == nil && !replaced {
 		err = reason.Text("its marker has just been changed: a client is at work")
 	}
 	return err
 }
 
-// lookAlone returns a server's run and marker, or why the server cannot get a new keyspace.
-func lookAlone(ctx context.Context, client *redis.Client, prefix string, n int) (run, found string, err error) {
-	info, err := client.Info(ctx).Result()
-	if err != nil {
-		return "", "", reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
-	}
-	s := parseInfo(info, true)
-	if s.fault != nil {
-		return "", "", s.fault
-	}
-	found, err = client.HGet(ctx, prefix+StateKey, "marker").Result()
-	if err != nil && !errors.Is(err, redis.Nil) {
-		return "", "", err
-	}
-	if m := parseMarker(found); found != "" && !(m.run == s.run && (m.isCleared() || m.isNew())) {
-		return "", "", reason.Text("it was used before: it has its vote, or gets it back by itself when its wait is over")
-	}
-	if m := parseMarker(found); m.isNew() && m.settings != cleared && !strings.Contains(m.settings, fmt.Sprintf(" n=%d ", n)) {
-		return "", "", reason.Format("its clients have another number of nodes than %d (%s): name all of them, for the others may vote and hold locks", n, reason.Quote(m.settings))
-	}
-	key, err := anyLock(ctx, client, prefix)
-	if err == nil && key != "" {
-		err = reason.Text("it has the key " + reason.Quote(key) + ", which may be a lock: wait until it has run out")
-	}
-	return s.run, found, err
-}
-
-// anyLock returns the key of some lock, or "" if there is none.
-func anyLock(ctx context.Context, client *redis.Client, prefix string) (string, error) {
-	keys := client.Scan(ctx, 0, Literal(prefix)+"*", 1000).Iterator()
-	for keys.Next(ctx) {
-		if MayLock(keys.Val(), prefix) {
-			return keys.Val(), nil
+// process sends commands until one fails. The error stays with that command.
+func process(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
+	for _, cmd := range cmds {
+		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) {
+			return
 		}
 	}
-	return "", keys.Err()
-}
-
-// Literal returns the pattern of SCAN that matches s alone.
-func Literal(s string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
-}
-
-// MayLock returns whether a key with our prefix can be that of a lock. Our own keys are none, nor is the hash of another keyspace whose prefix
-// begins with ours.
-func MayLock(key, prefix string) bool {
-	return !strings.HasPrefix(key, prefix+Reserved) && !strings.HasSuffix(key, StateKey)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -127,10 +128,10 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 	if !c.ExchangeBlocking(blocks, cmds...) {
 		return false
 	}
-	if wait != nil && isForbidden(wait.Err()) {
+	if wait != nil && reason.IsForbidden(wait.Err()) {
 		m.noWait = reason.Text("it refuses WAIT, so a pool's first lock waits up to a second for its replicas: grant its user +wait")
 	}
-	if !m.noPublish && (isForbidden(write.Err()) || write.Err() != nil && strings.HasPrefix(write.Err().Error(), "ERR")) {
+	if !m.noPublish && (reason.IsForbidden(write.Err()) || write.Err() != nil && strings.HasPrefix(write.Err().Error(), "ERR")) {
 		m.noPublish, m.hurried = true, false
 		return m.renew(vs, c)
 	}
@@ -170,18 +171,13 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 // must work without that permission.
 func (m *mandate) write(vs *Voters) *redis.Cmd {
 	if m.noPublish {
-		return redis.NewCmd(context.Background(), "hset", vs.State, "probe", "")
+		return redis.NewCmd(context.Background(), "hset", vs.Keys.State(), protocol.ProbeField, "")
 	}
-	return redis.NewCmd(context.Background(), "publish", strings.TrimSuffix(vs.State, StateKey)+Reserved+"turn:probe", "")
+	return redis.NewCmd(context.Background(), "publish", vs.Keys.Channel("probe"), "")
 }
 
 func replicationInfo() *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "info", "replication")
-}
-
-// isForbidden returns whether our user may not call a command, or the server does not have it.
-func isForbidden(err error) bool {
-	return err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command"))
 }
 
 // nextProbe returns when the node's mandate is to be renewed; monotonic.

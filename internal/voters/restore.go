@@ -1,16 +1,18 @@
 package voters
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // How a node that has lost its vote gets it back.
 
 // restore brings a node that has lost its vote one step nearer to it.
-func (v *Voter) restore(c Conn, m marker) {
+func (v *Voter) restore(c Conn, s standing) {
 	vs := v.vs
 	now := vs.Clock.Mono()
 
@@ -27,8 +29,8 @@ func (v *Voter) restore(c Conn, m marker) {
 	}
 
 	// 2. Say until when it waits.
-	forgot := m.run != v.server.run || v.found == v.votingMarker() // the second: it was revoked
-	quarantine := parseNote(v.note, v.found).quarantine
+	forgot := s.needsNonce() || s == hasVote // the second: it was revoked
+	quarantine := v.found.Note().Quarantine
 	over := v.since + max(vs.watch, quarantine)
 	switch {
 	case r.action == listen && now < v.since+vs.Timeout: // acquires wait that long for the answers, too
@@ -36,10 +38,10 @@ func (v *Voter) restore(c Conn, m marker) {
 		v.dueAt = min(v.dueAt, v.since+vs.Timeout)
 	case forgot:
 		over = now + vs.watch
-	case m.isCleared():
+	case s == cleared:
 		over = now
 	}
-	isNew := v.found == "" || m.isNew() && !forgot
+	isNew := s == unmarked || s == watched && v.found.Marker.IsNew()
 	vs.update(v.index, func(n *status) { n.isNew = isNew })
 	over = max(over, r.until)
 	v.setState(waiting, r.why, over)
@@ -50,16 +52,16 @@ func (v *Voter) restore(c Conn, m marker) {
 		v.dueAt = min(v.dueAt, now+inspectOthers)
 	case now < v.writeAt: // another client wrote it a moment ago
 		v.dueAt = min(v.dueAt, v.writeAt)
-	case m.isLegacy():
+	case s == legacy:
 		v.migrate(c)
 	case forgot:
-		v.writeNonce(c, note{quarantine: quarantine})
+		v.writeNonce(c, protocol.Note{Quarantine: quarantine})
 	case now < over:
 		v.dueAt = min(v.dueAt, now+inspectOthers, over)
 	case r.action == nonceOnly:
 		v.dueAt = min(v.dueAt, now+inspectOthers)
-	case m.isCleared():
-		v.replace(c, v.votingMarker(), note{}, nil)
+	case s == cleared:
+		v.writeVote(c, nil)
 	case vs.check.Load() != nil || vs.Barred() > 0: // a guard cannot be measured by a clock in doubt
 		v.dueAt = min(v.dueAt, now+inspectOthers)
 	default:
@@ -69,7 +71,7 @@ func (v *Voter) restore(c Conn, m marker) {
 			counters, ok = v.leap(c, counters)
 		}
 		if ok {
-			v.replace(c, v.votingMarker(), note{}, counters)
+			v.writeVote(c, counters)
 		}
 	}
 }
@@ -77,19 +79,19 @@ func (v *Voter) restore(c Conn, m marker) {
 // migrate replaces a redlock/1 marker, which shuts its clients out. Their least ACL rule has no GETRANGE, without which we could neither renew
 // nor release. Then they keep the node.
 func (v *Voter) migrate(c Conn) {
-	probe := redis.NewStringCmd(context.Background(), "getrange", v.vs.State+":probe", 0, 0)
+	probe := redis.NewStringCmd(context.Background(), "getrange", v.vs.Keys.State()+":probe", 0, 0)
 	switch {
 	case !c.Exchange(probe):
 	case redis.HasErrorPrefix(probe.Err(), "NOPERM"):
-		v.markUnfit("it is not migrated from "+legacyFormat+" until its user has +getrange", probe.Err())
+		v.markUnfit("it is not migrated from "+protocol.LegacyFormat+" until its user has +getrange", probe.Err())
 	default:
-		v.adviseOnce(reason.Format("it is being migrated from %s, whose clients are refused from now on: it waits as after a restart", legacyFormat))
-		v.writeNonce(c, note{})
+		v.adviseOnce(reason.Format("it is being migrated from %s, whose clients are refused from now on: it waits as after a restart", protocol.LegacyFormat))
+		v.writeNonce(c, protocol.Note{})
 	}
 }
 
 // writeNonce makes every client wait for guard + F from when it first sees the nonce.
-func (v *Voter) writeNonce(c Conn, n note) {
+func (v *Voter) writeNonce(c Conn, n protocol.Note) {
 	vs := v.vs
 	var counters map[string]string
 	if len(vs.nodes) == 1 {
@@ -98,42 +100,33 @@ func (v *Voter) writeNonce(c Conn, n note) {
 			return
 		}
 	}
-	v.replace(c, marker{vs.settings, v.server.run, newNonce(v.found)}.String(), n, counters)
+	v.replace(c, vs.terms.Nonce(v.server.run, v.found.Marker).With(n), counters)
+}
+
+// writeVote gives the node its vote, after its fence counters are raised to the given ones.
+func (v *Voter) writeVote(c Conn, counters map[string]string) {
+	v.replace(c, protocol.State{Marker: v.vs.terms.Vote(v.server.run)}, counters)
 }
 
 // replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
-func (v *Voter) replace(c Conn, to string, n note, counters map[string]string) {
-	ctx := context.Background()
-	load := redis.NewStringCmd(ctx, "script", "load", markLua)
-	if !c.Exchange(load) {
+func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
+	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
+	mark := protocol.Mark{Key: v.vs.Keys.State(), From: v.found, To: to, Counters: counters}
+	cmds := mark.Commands()
+	if !c.Exchange(load) || !c.Exchange(cmds...) {
 		return
 	}
-	args := []any{"evalsha", load.Val(), 1, v.vs.State, v.found, to}
-	for stripe, counter := range counters {
-		args = append(args, stripe, counter)
-	}
-	if text := n.text(to); text != v.note {
-		args = append(args, noteField, text)
-	}
-	mark, noted := redis.NewCmd(ctx, args...), v.vs.readField(noteField)
-	if !c.Exchange(mark, noted) {
+	now, replaced, err := mark.Result(cmds)
+	if err != nil {
+		v.markUnfit("its marker cannot be written", cmp.Or(load.Err(), err))
 		return
 	}
-	switch there, err := mark.Result(); {
-	case load.Err() != nil:
-		v.markUnfit("its marker cannot be written", load.Err())
-	case err != nil:
-		v.markUnfit("its marker cannot be written", err)
-	case there == int64(1):
-		v.setMarker(to, n.text(to))
-		v.decide(c)
-	default: // another client was first: write again soon; if that goes on, once a second
+	if !replaced { // another client was first: write again soon; if that goes on, once a second
 		v.fails++
 		v.writeAt = v.vs.Clock.Mono() + min(inspectOthers, pauseBetween<<min(v.fails, 10))
-		text, _ := there.(string)
-		v.setMarker(text, noted.Val())
-		v.decide(c)
 	}
+	v.setMarker(now)
+	v.decide(c)
 }
 
 // markUnfit takes the vote of a server that refuses what its vote needs.

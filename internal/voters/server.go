@@ -6,12 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // server is what INFO says of a server.
 type server struct {
-	run        string // the process and its last promotion: run_id and master_replid2
+	run        protocol.Run
+	process    string // run_id
 	promoted   string // master_replid2
 	moved      bool   // it is no master: the node's name may lead to another server by now
 	fault      error  // why it must not vote
@@ -26,17 +28,17 @@ const noPromotion = "0000000000000000000000000000000000000000"
 // parseInfo reads the fields of INFO that decide whether a server may vote.
 func parseInfo(text string, evictionAllowed bool) server {
 	f := infoFields(text)
-	promoted := strings.Clone(f["master_replid2"]) // or else it keeps all of the text
-	s := server{promoted: promoted, moved: f["role"] != "master"}
-	if f["run_id"] != "" {
-		s.run = f["run_id"] + "-" + promoted
+	process, promoted := strings.Clone(f["run_id"]), strings.Clone(f["master_replid2"]) // or else they keep all of the text
+	s := server{process: process, promoted: promoted, moved: f["role"] != "master"}
+	if process != "" {
+		s.run = protocol.NewRun(process, promoted)
 	}
 	s.replicas, s.major = parseReplicas(f), majorVersion(f["redis_version"])
 	s.replicated = s.replicas.connected != 0 || s.replicas.required || promoted != "" && promoted != noPromotion
 	mode := cmp.Or(f["redis_mode"], f["server_mode"]) // the second is Valkey's
 
 	switch {
-	case s.run == "" || strings.ContainsAny(s.run, " ="):
+	case !s.run.IsValid():
 		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
 	case mode == "sentinel":
 		s.fault = reason.Text("it is a Sentinel, not a master: give a name that leads to the master")
@@ -73,10 +75,10 @@ func (s server) abandoned(failover time.Duration) error {
 
 // keepRun returns s with the run of its marker, if only the promotion is missing. A master that has had no replica for repl-backlog-ttl (an
 // hour) forgets its last promotion, but the marker does not.
-func (s server) keepRun(m marker) server {
-	process, promoted, _ := strings.Cut(m.run, "-")
-	if s.promoted == noPromotion && promoted != "" && s.run == process+"-"+noPromotion {
-		s.run = m.run
+func (s server) keepRun(m protocol.Marker) server {
+	process, promoted := m.Run().Split()
+	if s.promoted == noPromotion && promoted != "" && s.run == protocol.NewRun(process, noPromotion) {
+		s.run = m.Run()
 	}
 	return s
 }

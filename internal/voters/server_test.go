@@ -54,7 +54,7 @@ func TestRealMastersAreReadInFull(t *testing.T) {
 			require.False(t, r.passed(r.offset), "%s: an old acknowledgement counts", role)
 		}
 		var f Finding
-		f.readServer(info["master"])
+		f.describe(info["master"])
 		require.Equal(t, strings.Replace(filepath.Base(t.Name()), "-", " ", 1), f.Version)
 	})
 }

@@ -2,13 +2,12 @@ package voters
 
 import (
 	"cmp"
-	"context"
-	_ "embed"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -28,21 +27,20 @@ type Voter struct {
 
 	// What the last inspection has shown.
 	server    server
-	found     string        // the marker
-	since     time.Duration // when it was first seen; monotonic
-	note      string        // what is stored beside it
+	found     protocol.State
+	since     time.Duration // when its marker was first seen; monotonic
 	fault     error         // why the server must not vote; nil if it may
 	redial    bool          // the node's name may lead to another server by now
 	undecided bool          // decide has not run since
 
-	wantedMarker string        // what requests ask for, see Marker
-	provenAt     time.Duration // when the server was last seen to be in that run; monotonic
-	inspectedAt  time.Duration // when the last inspection began; monotonic
-	dueAt        time.Duration // when the next one is due; monotonic
-	generation   uint64        // the last one of Voters that was handled
-	writeAt      time.Duration // until then no marker is written; monotonic
-	fails        int           // writes in a row that came after another client's
-	reportedLost bool          // the operator knows that it has no vote
+	wantedMarker protocol.Marker // what requests ask for, see Marker
+	provenAt     time.Duration   // when the server was last seen to be in that run; monotonic
+	inspectedAt  time.Duration   // when the last inspection began; monotonic
+	dueAt        time.Duration   // when the next one is due; monotonic
+	generation   uint64          // the last one of Voters that was handled
+	writeAt      time.Duration   // until then no marker is written; monotonic
+	fails        int             // writes in a row that came after another client's
+	reportedLost bool            // the operator knows that it has no vote
 	advised      map[string]bool
 	mandate      mandate // of this run
 
@@ -67,28 +65,12 @@ type Exchanger interface {
 	ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool
 }
 
-//go:embed mark.lua
-var markLua string
-
 func newVoter(vs *Voters, i int) *Voter {
-	return &Voter{vs: vs, index: i, wantedMarker: noMarker, advised: map[string]bool{}}
+	return &Voter{vs: vs, index: i, wantedMarker: protocol.Unmatched, advised: map[string]bool{}}
 }
 
 // Marker returns the marker that a request must find on the server to get a vote; "" if every server without a marker votes.
-func (v *Voter) Marker() string { return v.wantedMarker }
-
-// Inspection returns the commands that show which run a server is in, and whether it may vote. They go first on each new connection.
-func (vs *Voters) Inspection() []redis.Cmder {
-	cmds := []redis.Cmder{redis.NewStringCmd(context.Background(), "info")}
-	if vs.Guard > 0 {
-		cmds = append(cmds, vs.readField(markerField), vs.readField(noteField))
-	}
-	return cmds
-}
-
-func (vs *Voters) readField(name string) *redis.StringCmd {
-	return redis.NewStringCmd(context.Background(), "hget", vs.State, name)
-}
+func (v *Voter) Marker() string { return string(v.wantedMarker) }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
 func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
@@ -148,7 +130,7 @@ func (v *Voter) Proven(proof redis.Cmder, asked time.Duration) bool {
 
 // DoubtMarker says that a request did not find the marker of a voting node.
 func (v *Voter) DoubtMarker() {
-	if v.vs.Votes(v.index) && v.wantedMarker != noMarker {
+	if v.vs.Votes(v.index) && v.wantedMarker != protocol.Unmatched {
 		v.dueAt = 0
 	}
 }
@@ -217,69 +199,50 @@ func (v *Voter) Step(c Conn) {
 
 // readInspection stores what an inspection has shown.
 func (v *Voter) readInspection(inspection []redis.Cmder) {
-	vs := v.vs
-	v.dueAt, v.undecided, v.redial = vs.Clock.Mono()+inspectVoting, true, false
-	info, infoErr := inspection[0].(*redis.StringCmd).Result()
-	if vs.Guard == 0 {
-		v.setServer(parseInfo(info, true))
-		v.fault, v.redial, v.dueAt = nil, false, clock.Forever
-		return
+	got := v.vs.read(inspection)
+	v.fault, v.redial, v.undecided = got.fault, got.redial, true
+	if v.dueAt = v.vs.Clock.Mono() + inspectVoting; v.vs.Guard == 0 {
+		v.dueAt = clock.Forever
 	}
-	text, err := inspection[1].(*redis.StringCmd).Result()
-	switch {
-	case infoErr != nil:
-		v.fault = infoRefused(infoErr)
-	case err != nil && err != redis.Nil:
-		v.setServer(parseInfo(info, vs.EvictionAllowed))
-		v.fault = cmp.Or(v.fault, error(reason.Text("its marker cannot be read: "+err.Error())))
-	default:
-		v.setServer(parseInfo(info, vs.EvictionAllowed).keepRun(parseMarker(text)))
-		v.setMarker(text, inspection[2].(*redis.StringCmd).Val())
+	if got.extent >= readServer {
+		v.setServer(got.server)
 	}
-}
-
-func infoRefused(err error) error {
-	if isForbidden(err) {
-		return reason.Text("may not call INFO (" + err.Error() + "): grant its user +info, or use WithRestartGuard(0)")
+	if got.extent == readAll {
+		v.setMarker(got.stored)
 	}
-	return reason.Text("INFO failed: " + err.Error())
 }
 
 // setServer stores which server an inspection has shown. Clocks can be compared only within one run.
 func (v *Voter) setServer(s server) {
 	other := s.run != v.server.run
-	v.server, v.fault, v.redial = s, s.fault, s.moved
-	if why := s.abandoned(v.vs.Failover); why != nil && v.fault == nil {
-		v.fault, v.redial = why, true
-	}
+	v.server = s
 	if other {
 		v.clocks = baselines{}
 		v.mandate = mandate{}
 	}
 	v.mandate.replicas = s.replicas
 	v.vs.update(v.index, func(n *status) {
-		if n.run = s.run; other {
+		if n.run, n.process = s.run, s.process; other {
 			n.excluded, n.clockFault, n.revoked = 0, nil, false
 		}
 	})
 }
 
 // setMarker stores the marker and its note. Its time begins when we see it first.
-func (v *Voter) setMarker(text, note string) {
-	if text != v.found || v.since == 0 && text == "" {
-		v.found, v.since = text, v.vs.Clock.Mono()
+func (v *Voter) setMarker(s protocol.State) {
+	if s.Marker != v.found.Marker || v.since == 0 && s.Marker == "" {
+		v.since = v.vs.Clock.Mono()
 		v.vs.update(v.index, func(n *status) { n.revoked = false })
 	}
-	c := v.vs.claimOf(text, note, v.server)
-	v.note, c.since = note, v.since
-	v.vs.setClaim(v.index, c)
+	v.found = s
+	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.since))
 }
 
 // decide decides from the last inspection whether the node votes.
 func (v *Voter) decide(c Conn) {
 	vs := v.vs
 	v.undecided = false
-	m := parseMarker(v.found)
+	s := vs.standingOf(v.found.Marker, v.server.run)
 	twins := vs.twins(v.index)
 	v.redial = v.redial || twins != nil
 	fault := cmp.Or(v.fault, twins)
@@ -288,32 +251,31 @@ func (v *Voter) decide(c Conn) {
 		v.fault = fault
 		v.dueAt = min(v.dueAt, vs.Clock.Mono()+inspectOthers)
 		v.setState(unfit, fault, 0)
-	case vs.Guard == 0, v.found == v.votingMarker() && !vs.isRevoked(v.index):
+	case s == hasVote && !vs.isRevoked(v.index):
 		v.fails = 0
 		v.setState(voting, nil, 0)
-		v.advise()
+		for _, what := range vs.adviceFor(v.server) {
+			v.adviseOnce(what)
+		}
 	default:
-		v.restore(c, m)
+		v.restore(c, s)
 	}
 	v.chooseMarker()
 }
-
-// votingMarker returns the marker of a node that votes in its present run.
-func (v *Voter) votingMarker() string { return marker{v.vs.settings, v.server.run, votes}.String() }
 
 // chooseMarker sets the marker that requests ask for.
 func (v *Voter) chooseMarker() {
 	until := v.vs.excludedUntil(v.index)
 	switch {
 	case v.fault != nil:
-		v.wantedMarker = noMarker
+		v.wantedMarker = protocol.Unmatched
 	case v.vs.Clock.Mono() < until:
-		v.wantedMarker = noMarker
+		v.wantedMarker = protocol.Unmatched
 		v.dueAt = min(v.dueAt, until)
 	case v.vs.Guard == 0:
 		v.wantedMarker = ""
 	default:
-		v.wantedMarker = v.votingMarker()
+		v.wantedMarker = v.vs.terms.Vote(v.server.run)
 	}
 }
 
@@ -339,15 +301,7 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 	}
 }
 
-// advise tells the operator once what to change on a server that votes.
-func (v *Voter) advise() {
-	if v.vs.Guard > 0 {
-		for _, what := range v.server.adviceOn(v.vs.Failover) {
-			v.adviseOnce(what)
-		}
-	}
-}
-
+// adviseOnce tells the operator what to change on the server, unless it has done so before.
 func (v *Voter) adviseOnce(what error) {
 	if what != nil && !v.advised[what.Error()] {
 		v.advised[what.Error()] = true

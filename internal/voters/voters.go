@@ -13,7 +13,8 @@
 // over gives the node its vote. A run is a server's process since its last promotion. F is how long an old master may go on granting locks
 // after its replica was promoted: the new master does not know these.
 //
-// A marker also has the settings of its clients. founding.go has the rules for markers of clients with other settings.
+// rules.go says what a node's replies mean. A pool acts on that in voter.go and restore.go; examine.go only explains it, for Check. A marker
+// also has the settings of its clients. founding.go has the rules for markers of clients with other settings.
 package voters
 
 import (
@@ -22,13 +23,14 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // Options are what all voters of a pool share.
 type Options struct {
-	Nodes           []string      // their names, for messages
-	State           string        // the key of each node's marker and fence counters
+	Nodes           []string // their names, for messages
+	Keys            protocol.Keyspace
 	Need            int           // how many must grant an acquire
 	Guard           time.Duration // no lock lives longer without a renewal; 0: every node that answers votes
 	Failover        time.Duration // F; 0: the nodes have no replicas
@@ -70,12 +72,8 @@ const (
 
 // Voters decides which nodes of a pool vote.
 type Voters struct {
-	Options                // set by New, then read-only, like the fields below
-	terms    Agreement     // ours
-	settings string        // the same, as markers have them
-	watch    time.Duration // how long a nonce is watched: guard + F, by the slowest clock
-	majority int
-	voters   []*Voter
+	rules  // set by New, then read-only, like the next one
+	voters []*Voter
 
 	started    atomic.Bool   // an acquire waits for the nodes
 	decided    atomic.Bool   // known is closed
@@ -100,7 +98,8 @@ type Voters struct {
 type status struct {
 	state        state
 	reconnecting bool          // it is being connected again, and may have lost its vote
-	run          string        // run of the server that its connection leads to
+	run          protocol.Run  // of the server that its connection leads to
+	process      string        // the same server's run_id
 	until        time.Duration // waiting: when it may vote; monotonic
 	why          error         // unfit: why; waiting: what it waits for, if not for time or counters
 	isNew        bool          // waiting: it had no marker
@@ -126,9 +125,7 @@ const (
 
 // New makes the voters of a pool.
 func New(o Options) *Voters {
-	terms := Agreement{Nodes: len(o.Nodes), Need: o.Need, Guard: o.Guard, Failover: o.Failover}
-	vs := &Voters{Options: o, terms: terms, settings: terms.String(), majority: len(o.Nodes)/2 + 1, watch: terms.wait(o.Drift),
-		known: make(chan struct{}), nodes: make([]status, len(o.Nodes)), claims: make(claims, len(o.Nodes))}
+	vs := &Voters{rules: newRules(o), known: make(chan struct{}), nodes: make([]status, len(o.Nodes)), claims: make(claims, len(o.Nodes))}
 	for i := range o.Nodes {
 		vs.voters = append(vs.voters, newVoter(vs, i))
 	}
@@ -368,16 +365,12 @@ func (vs *Voters) countLocked() (vote, wait, open int) {
 func (vs *Voters) twins(i int) error {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	var names []string
-	for j := range vs.nodes {
-		if n := &vs.nodes[j]; j != i && n.state != away && n.run != "" && n.run == vs.nodes[i].run {
-			names = append(names, vs.Nodes[j])
+	return twinError(vs.Nodes, i, func(j int) string {
+		if j != i && vs.nodes[j].state == away {
+			return ""
 		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return reason.Text("it is the same server as " + reason.Names(names) + ": one server must not vote twice")
+		return vs.nodes[j].process
+	})
 }
 
 // Readable returns a remaining time as messages show it, rounded up.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/spf13/cobra"
 )
 
@@ -58,7 +58,7 @@ func (r *doctorRun) run(ctx context.Context) error {
 	strangers := r.checkGroup(ctx, nodes)
 	agreed := r.group
 	if !r.used {
-		agreed = voters.Agreement{Guard: cli.DefaultGuard, Failover: cli.DefaultFailover}
+		agreed = protocol.Agreement{Guard: cli.DefaultGuard, Failover: cli.DefaultFailover}
 	}
 	if agreed.Legacy {
 		agreed.Failover = cli.DefaultFailover

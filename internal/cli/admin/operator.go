@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
@@ -29,8 +30,8 @@ type operator struct {
 	prefix string
 	cli.Streams
 
-	group voters.Agreement // what the services that use the nodes have agreed on; set by checkGroup
-	used  bool             // there is such an agreement
+	group protocol.Agreement // what the services that use the nodes have agreed on; set by checkGroup
+	used  bool               // there is such an agreement
 }
 
 func (o *operator) register(cmd *cobra.Command) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -113,8 +113,8 @@ func (r *releaseRun) run(ctx context.Context, key string) error {
 	if most == 0 {
 		most = 365 * 24 * time.Hour
 	}
-	own := r.prefix + voters.Reserved
-	done, left, errs := token.Revoke(ctx, nodes.Clients, r.prefix+key, own+"readers:"+r.prefix+key, r.id, left, most)
+	keys := protocol.Keyspace(r.prefix)
+	done, left, errs := token.Revoke(ctx, nodes.Clients, keys.Lock(key), keys.Readers(key), r.id, left, most)
 	for i, err := range errs {
 		if err != nil {
 			r.Log.Printf("node %s: %s", nodes.Addr(i), nodes.Redact(err.Error()))
