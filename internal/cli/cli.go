@@ -31,7 +31,7 @@ type Streams struct {
 // Group makes the commands of one package.
 type Group func(Streams) []*cobra.Command
 
-// Execute runs one command line and returns its exit code.
+// Execute runs one command line and returns its exit code. Any error but an ExitError means wrong arguments or configuration.
 func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	log := newLogger(stderr)
 	defer log.Flush(flushTimeout)

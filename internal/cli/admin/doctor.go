@@ -36,9 +36,7 @@ arguments, 130 if it was interrupted.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r.guardGiven, r.failoverGiven = cmd.Flags().Changed("guard"), cmd.Flags().Changed("failover")
-			ctx, stop := cli.Interruptible()
-			defer stop()
-			return r.run(ctx)
+			return r.withNodes(r.run)
 		},
 	}
 	r.register(cmd)
@@ -50,12 +48,30 @@ arguments, 130 if it was interrupted.`,
 }
 
 func (r *doctorRun) run(ctx context.Context) error {
-	// 1. The nodes know the settings of the services that use them.
-	nodes, pool, err := r.open()
+	pool, err := r.newPool(r.serviceOptions(ctx)...)
 	if err != nil {
 		return err
 	}
-	strangers := r.checkGroup(ctx, nodes)
+	defer pool.Close()
+	h, err := pool.Check(ctx)
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
+	if err != nil {
+		return cli.ExitWith(cli.ExitUsage, err)
+	}
+	for i, n := range h.Nodes {
+		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, n.Node, health(n)))
+		for _, advice := range n.Advice {
+			r.wrapped("  advice: " + advice)
+		}
+	}
+	return r.conclude(h)
+}
+
+// serviceOptions returns the options of the services that use the nodes: as the flags say, or else as the nodes do.
+func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
+	strangers := r.checkGroup(ctx)
 	agreed := r.group
 	if !r.used {
 		agreed = protocol.Agreement{Guard: cli.DefaultGuard, Failover: cli.DefaultFailover}
@@ -63,8 +79,6 @@ func (r *doctorRun) run(ctx context.Context) error {
 	if agreed.Legacy {
 		agreed.Failover = cli.DefaultFailover
 	}
-	_ = pool.Close()
-	nodes.Close()
 	if !r.guardGiven {
 		r.guard = agreed.Guard
 	}
@@ -84,28 +98,11 @@ func (r *doctorRun) run(ctx context.Context) error {
 	case r.used:
 		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(agreed.Need)))
 	}
+	return opts
+}
 
-	// 2. Check.
-	if nodes, pool, err = r.open(opts...); err != nil {
-		return err
-	}
-	defer nodes.Close()
-	defer pool.Close()
-	h, err := pool.Check(ctx)
-	if ctx.Err() != nil {
-		return errInterrupted
-	}
-	if err != nil {
-		return cli.ExitWith(cli.ExitUsage, err)
-	}
-	for i, n := range h.Nodes {
-		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, n.Node, health(n)))
-		for _, advice := range n.Advice {
-			r.wrapped("  advice: " + advice)
-		}
-	}
-
-	// 3. What does that mean for locks?
+// conclude says what the votes mean for locks, and returns the error with the exit code.
+func (r *doctorRun) conclude(h *redlock.Health) error {
 	switch votes := h.Votes(); {
 	case votes == len(h.Nodes):
 		r.wrapped(fmt.Sprintf("all %d nodes vote", votes))

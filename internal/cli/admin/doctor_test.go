@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -97,4 +98,10 @@ func TestANodeThatFailsUnderTheDoctorDoesNotVote(t *testing.T) {
 	ns.Node(0).DropReplies(1, "HSET")
 	out, _ := look(t, ns, nil, cli.ExitFailed, "doctor")
 	require.Contains(t, out, "2 of 3 nodes vote")
+}
+
+// As in --nodes-file <(a command that prints secrets).
+func TestDoctorReadsItsNodesFromAPipe(t *testing.T) {
+	urls := strings.NewReader(strings.Join(redlocktest.Start(t, 3).URLs(), "\n"))
+	clitest.Launch(t, nil, []string{"doctor", "--nodes-file", "/dev/stdin"}, clitest.Stdin(urls)).RequireExit(cli.ExitOK)
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,41 +91,32 @@ func (r *listRun) repeat(look func(ctx context.Context, p *redlock.Pool) error) 
 	if r.format != "text" && r.format != "json" {
 		return cli.Usagef("-o %s: give text or json", r.format)
 	}
-	nodes, pool, err := r.open()
-	if err != nil {
-		return err
-	}
-	defer nodes.Close()
-	defer pool.Close()
-	ctx, stop := cli.Interruptible()
-	defer stop()
-	if err := r.checkGroup(ctx, nodes); err != nil {
-		return err
-	}
-	for {
-		if r.watch && cli.Width(r.Out) > 0 {
+	return r.withPool(func(ctx context.Context, pool *redlock.Pool) error {
+		if r.watch {
+			r.keepLooking(ctx, func() error { return look(ctx, pool) })
+			return nil
+		}
+		if err := look(ctx, pool); ctx.Err() == nil {
+			return err
+		}
+		return errInterrupted
+	})
+}
+
+// keepLooking calls look until the user has seen enough.
+func (r *listRun) keepLooking(ctx context.Context, look func() error) {
+	for ctx.Err() == nil {
+		if cli.Width(r.Out) > 0 {
 			fmt.Fprint(r.Out, "\x1b[H\x1b[J") // clear the screen
 		}
-		err = look(ctx, pool)
-		if !r.watch || ctx.Err() != nil {
-			break
-		}
-		if err != nil {
+		if err := look(); err != nil && ctx.Err() == nil {
 			r.Log.Printf("%v", err)
 		}
 		select {
 		case <-time.After(watchInterval):
 		case <-ctx.Done():
-			return nil
 		}
 	}
-	switch {
-	case ctx.Err() == nil:
-		return err
-	case r.watch:
-		return nil // the user has seen enough
-	}
-	return errInterrupted
 }
 
 // list prints the locks in batches, so that a million of them needs no more memory than their names.
@@ -145,7 +135,7 @@ func (r *listRun) list(ctx context.Context, p *redlock.Pool, pattern string) err
 			return cli.ExitWith(cli.ExitIncomplete, err)
 		}
 		silent = h.Silent
-		if rows = append(rows, rowsOf(h, len(p.Stats().Nodes))...); len(rows) >= batch {
+		if rows = append(rows, rowsOf(h, r.nodes.Len())...); len(rows) >= batch {
 			flush()
 		}
 	}
@@ -158,104 +148,6 @@ func (r *listRun) list(ctx context.Context, p *redlock.Pool, pattern string) err
 	return nil
 }
 
-// row is one holder of one resource.
-type row struct {
-	*redlock.Holding
-	holder   *redlock.Holder
-	answered int // nodes
-}
-
-func rowsOf(h *redlock.Holding, nodes int) (rows []row) {
-	for _, holder := range append(slices.Clip(h.Holders), h.Stragglers...) {
-		rows = append(rows, row{h, holder, nodes - len(h.Silent)})
-	}
-	return rows
-}
-
-// print prints rows as a table; as JSON; or, if the terminal is too narrow for the table, as a few lines for each.
-func (r *listRun) print(rows []row, first bool) {
-	if r.format == "json" {
-		for _, row := range rows {
-			r.printJSON(row)
-		}
-		return
-	}
-	table := [][]string{{"KEY", "HOLDER", "HELD", "LEFT", "NODES", "WAITING", "ID"}}
-	for _, row := range rows {
-		table = append(table, row.cells())
-	}
-	widths, total := make([]int, len(table[0])), 0
-	for i := range widths {
-		for _, cells := range table {
-			widths[i] = max(widths[i], len([]rune(cells[i])))
-		}
-		total += widths[i] + 2
-	}
-	if most := cli.Width(r.Out); most > 0 && total-2 > most {
-		for _, cells := range table[1:] {
-			fmt.Fprintf(r.Out, "%s\n", cells[0])
-			for i := 1; i < len(cells); i++ {
-				fmt.Fprintf(r.Out, "  %-8s %s\n", strings.ToLower(table[0][i]), cells[i])
-			}
-		}
-		return
-	}
-	if !first {
-		table = table[1:]
-	}
-	for _, cells := range table {
-		if len(rows) == 0 {
-			break
-		}
-		var line strings.Builder
-		for i, cell := range cells {
-			fmt.Fprintf(&line, "%-*s", widths[i]+2, cell)
-		}
-		fmt.Fprintln(r.Out, strings.TrimRight(line.String(), " "))
-	}
-}
-
-func (r row) cells() []string {
-	held := "-"
-	if !r.holder.Since.IsZero() {
-		held = age(r.holder.Held)
-	}
-	id := r.holder.ID
-	if r.holder.Revoked {
-		id = "revoked"
-	}
-	return []string{printable(r.Resource), holderName(r.holder), held, age(r.holder.Left), fmt.Sprintf("%d/%d", r.holder.Nodes, r.answered),
-		fmt.Sprint(len(r.Waiting)), id}
-}
-
-func (r *listRun) printJSON(row row) {
-	entry := struct {
-		Resource string     `json:"resource"`
-		Label    string     `json:"label"`
-		Since    *time.Time `json:"since"` // null: not a lock of this library
-		Held     float64    `json:"held"`  // seconds
-		Left     *float64   `json:"left"`  // seconds; null: it never expires
-		Nodes    int        `json:"nodes"`
-		Majority bool       `json:"majority"`
-		Waiting  []string   `json:"waiting"`
-		ID       string     `json:"id"`
-	}{Resource: row.Resource, Label: row.holder.Label, Held: row.holder.Held.Seconds(),
-		Nodes: row.holder.Nodes, Majority: slices.Contains(row.Holders, row.holder), Waiting: []string{}, ID: row.holder.ID}
-	if !row.holder.Since.IsZero() {
-		since := row.holder.Since.UTC().Truncate(time.Second) // jq reads no fractions
-		entry.Since = &since
-	}
-	if row.holder.Left >= 0 {
-		left := row.holder.Left.Seconds()
-		entry.Left = &left
-	}
-	for _, w := range row.Waiting {
-		entry.Waiting = append(entry.Waiting, w.Label)
-	}
-	line, _ := json.Marshal(entry)
-	fmt.Fprintf(r.Out, "%s\n", line)
-}
-
 // inspect prints one resource.
 func (r *listRun) inspect(ctx context.Context, p *redlock.Pool, key string) error {
 	h, err := p.Inspect(ctx, key)
@@ -265,11 +157,9 @@ func (r *listRun) inspect(ctx context.Context, p *redlock.Pool, key string) erro
 	switch {
 	case err != nil && len(h.Holders)+len(h.Stragglers) == 0: // "free" would be a guess
 	case r.format == "json":
-		for _, row := range rowsOf(h, len(p.Stats().Nodes)) {
-			r.printJSON(row)
-		}
+		r.print(rowsOf(h, r.nodes.Len()), true)
 	default:
-		for _, line := range describe(h, len(p.Stats().Nodes)) {
+		for _, line := range describe(h, r.nodes.Len()) {
 			r.wrapped(line)
 		}
 		if err == nil && len(h.Holders) == 0 {

@@ -1,13 +1,10 @@
-// Package admin has the commands for operators, a file for each. None of them takes a lock.
+// Package admin has the commands for operators: init, doctor, list, inspect and release. None of them takes a lock.
 package admin
 
 import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,12 +21,13 @@ func Commands(s cli.Streams) []*cobra.Command {
 	return []*cobra.Command{newInit(s), newList(s), newInspect(s), newRelease(s), newDoctor(s)}
 }
 
-// operator is what the commands share that look at the nodes: list, inspect, release and doctor.
+// operator is what the commands share: their flags for the nodes, and the way to these nodes.
 type operator struct {
-	nodes  cli.NodeFlags
-	prefix string
 	cli.Streams
+	sources cli.NodeFlags
+	prefix  string
 
+	nodes *cli.Nodes         // set by withNodes
 	group protocol.Agreement // what the services that use the nodes have agreed on; set by checkGroup
 	used  bool               // there is such an agreement
 }
@@ -37,8 +35,8 @@ type operator struct {
 func (o *operator) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.SortFlags = false
-	o.nodes.UseEnv = true
-	o.nodes.Register(f)
+	o.sources.UseEnv = true
+	o.sources.Register(f)
 	f.StringVar(&o.prefix, "prefix", cli.DefaultPrefix, "text before each key in Redis, as in WithKeyPrefix")
 	cmd.DisableFlagsInUseLine = true
 }
@@ -51,11 +49,48 @@ func oneKey(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
+// withNodes calls run while o.nodes has the user's nodes. A signal ends its context.
+func (o *operator) withNodes(run func(context.Context) error) error {
+	list, err := o.sources.Read()
+	if err != nil {
+		return err
+	}
+	if o.nodes, err = cli.NewNodes(list); err != nil {
+		return err
+	}
+	defer o.nodes.Close()
+	logging.Disable() // the returned errors have the reason
+	ctx, stop := cli.Interruptible()
+	defer stop()
+	return run(ctx)
+}
+
+// withPool is withNodes with a pool. It refuses a part of a group.
+func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) error {
+	return o.withNodes(func(ctx context.Context) error {
+		pool, err := o.newPool()
+		if err != nil {
+			return err
+		}
+		defer pool.Close()
+		if err := o.checkGroup(ctx); err != nil {
+			return err
+		}
+		return run(ctx, pool)
+	})
+}
+
+// newPool makes a pool that takes no part in locks. People wait longer for an answer than locks.
+func (o *operator) newPool(opts ...redlock.Option) (*redlock.Pool, error) {
+	base := []redlock.Option{redlock.WithKeyPrefix(o.prefix), redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}
+	return redlock.New(o.nodes.Clients, append(base, opts...)...)
+}
+
 // checkGroup returns an error if the user has not named all nodes of a group: the others could hold another lock.
-func (o *operator) checkGroup(ctx context.Context, nodes *cli.Nodes) error {
-	o.group, o.used = voters.Agreed(ctx, nodes.Clients, o.prefix)
-	if o.used && o.group.Nodes != nodes.Len() {
-		return cli.Usagef("these nodes belong to a group of %d, and you have named %d: name all of them", o.group.Nodes, nodes.Len())
+func (o *operator) checkGroup(ctx context.Context) error {
+	o.group, o.used = voters.Agreed(ctx, o.nodes.Clients, o.prefix)
+	if o.used && o.group.Nodes != o.nodes.Len() {
+		return cli.Usagef("these nodes belong to a group of %d, and you have named %d: name all of them", o.group.Nodes, o.nodes.Len())
 	}
 	return nil
 }
@@ -72,123 +107,15 @@ func (o *operator) hint(key string) {
 	}
 }
 
-// open makes clients for the nodes, and a pool that takes no part in locks. Close both.
-func (o *operator) open(opts ...redlock.Option) (*cli.Nodes, *redlock.Pool, error) {
-	list, err := o.nodes.Read()
-	if err != nil {
-		return nil, nil, err
-	}
-	nodes, err := cli.NewNodes(list)
-	if err != nil {
-		return nil, nil, err
-	}
-	logging.Disable() // the returned errors have the reason
-	// People wait longer for an answer than locks.
-	opts = append([]redlock.Option{redlock.WithKeyPrefix(o.prefix), redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}, opts...)
-	pool, err := redlock.New(nodes.Clients, opts...)
-	if err != nil {
-		nodes.Close()
-		return nil, nil, cli.ExitWith(cli.ExitUsage, err)
-	}
-	return nodes, pool, nil
-}
-
 // errInterrupted is returned instead of a verdict, because a look that was cut short knows nothing.
 var errInterrupted = cli.Exitf(cli.ExitInterrupted, "interrupted")
 
-// age returns a duration with the two units that matter.
-func age(d time.Duration) string {
-	switch {
-	case d < 0:
-		return "never"
-	case d < time.Minute:
-		return d.Truncate(time.Second / 10).String()
-	case d < time.Hour:
-		return d.Truncate(time.Second).String()
-	case d < 48*time.Hour:
-		return strings.TrimSuffix(d.Truncate(time.Minute).String(), "0s")
-	}
-	return fmt.Sprintf("%dd%dh", d/(24*time.Hour), d%(24*time.Hour)/time.Hour)
-}
-
-// holderName returns the label of a holder.
-func holderName(h *redlock.Holder) string {
-	switch {
-	case h.Since.IsZero():
-		return "(another library or program)"
-	case h.Label == "":
-		return "(no label)"
-	case h.Reads:
-		return printable(h.Label) + " (reads)"
-	}
-	return printable(h.Label)
-}
-
-// printable returns a key or a label as it is, or quoted if it has characters that a terminal does not show, or obeys. Anybody who can write to
-// a node can write such a label.
-func printable(text string) string {
-	if quoted := strconv.Quote(text); strings.Contains(quoted, `\`) {
-		return quoted
-	}
-	return text
-}
-
 // wrapped prints a line, in several ones if the terminal is narrow.
 func (o *operator) wrapped(line string) {
-	lines := []string{line}
 	if most := cli.Width(o.Out); most > 0 {
-		lines = cli.Wrap(line, most)
+		line = strings.Join(cli.Wrap(line, most), "\n")
 	}
-	for _, l := range lines {
-		fmt.Fprintln(o.Out, l)
-	}
-}
-
-// describe returns what there is to say about a resource.
-func describe(h *redlock.Holding, nodes int) (lines []string) {
-	answered := nodes - len(h.Silent)
-	if len(h.Holders) == 0 {
-		lines = append(lines, printable(h.Resource)+" is free")
-	}
-	verb := "held"
-	if len(h.Holders) > 1 {
-		verb = "read"
-	}
-	for _, holder := range h.Holders {
-		lines = append(lines, printable(h.Resource)+" is "+verb+" by "+sentence(holder, answered))
-	}
-	for _, holder := range h.Stragglers {
-		lines = append(lines, "on too few nodes to keep anybody out: "+sentence(holder, answered))
-	}
-	for _, w := range h.Waiting {
-		what := "waits"
-		if w.Reads {
-			what = "waits to read"
-		}
-		lines = append(lines, fmt.Sprintf("%s %s, for %s", printable(w.Label), what, age(max(0, time.Since(w.Since)))))
-	}
-	return lines
-}
-
-// sentence says who holds a lock, since when, and until when.
-func sentence(h *redlock.Holder, answered int) string {
-	text := holderName(h)
-	if !h.Since.IsZero() {
-		text += fmt.Sprintf(" since %s (%s)", h.Since.Local().Format(time.DateTime), age(h.Held))
-	}
-	text += fmt.Sprintf(", on %d of %d nodes", h.Nodes, answered)
-	switch {
-	case h.Left < 0:
-		text += "; it never expires"
-	case h.Revoked:
-		text += "; revoked, and free within " + age(h.Left)
-	default:
-		text += "; it expires in " + age(h.Left) + " unless it is renewed"
-	}
-	if h.ID != "" {
-		text += "; ID " + h.ID
-	}
-	return text
+	fmt.Fprintln(o.Out, line)
 }
 
 // reportSilent says which nodes did not answer.
@@ -199,14 +126,14 @@ func (o *operator) reportSilent(nodes []*redlock.NodeError) {
 }
 
 // confirm asks the user. It returns nil if the answer is yes. noTerminal says what to do where nobody can answer.
-func confirm(ctx context.Context, in *os.File, out io.Writer, question, noTerminal string) error {
-	if !cli.IsTerminal(in) {
+func (o *operator) confirm(ctx context.Context, question, noTerminal string) error {
+	if !cli.IsTerminal(o.In) {
 		return cli.Usagef("there is no terminal to ask: %s", noTerminal)
 	}
-	fmt.Fprintf(out, "%s [y/N] ", question)
+	fmt.Fprintf(o.Out, "%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() { // ends after one line, or with the process
-		line, _ := bufio.NewReader(in).ReadString('\n')
+		line, _ := bufio.NewReader(o.In).ReadString('\n')
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -215,7 +142,7 @@ func confirm(ctx context.Context, in *os.File, out io.Writer, question, noTermin
 			return nil
 		}
 	case <-ctx.Done():
-		fmt.Fprintln(out)
+		fmt.Fprintln(o.Out)
 		return cli.Exitf(cli.ExitInterrupted, "interrupted: nothing was changed")
 	}
 	return cli.Exitf(cli.ExitIncomplete, "nothing was changed")

@@ -47,9 +47,10 @@ Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too fe
 		Example: `  redlock release account:42 --id 1f0c9a3e`,
 		Args:    oneKey,
 		RunE: func(_ *cobra.Command, args []string) error {
-			ctx, stop := cli.Interruptible()
-			defer stop()
-			return r.run(ctx, args[0])
+			if r.id == "" {
+				return cli.Usagef("which lock? Give --id, as redlock inspect shows it")
+			}
+			return r.withPool(func(ctx context.Context, p *redlock.Pool) error { return r.run(ctx, p, args[0]) })
 		},
 	}
 	r.register(cmd)
@@ -58,20 +59,8 @@ Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too fe
 	return cmd
 }
 
-func (r *releaseRun) run(ctx context.Context, key string) error {
+func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) error {
 	// 1. Who holds it?
-	if r.id == "" {
-		return cli.Usagef("which lock? Give --id, as redlock inspect shows it")
-	}
-	nodes, pool, err := r.open()
-	if err != nil {
-		return err
-	}
-	defer nodes.Close()
-	defer pool.Close()
-	if err := r.checkGroup(ctx, nodes); err != nil {
-		return err
-	}
 	h, err := pool.Inspect(ctx, key)
 	switch {
 	case h == nil:
@@ -79,7 +68,7 @@ func (r *releaseRun) run(ctx context.Context, key string) error {
 	case err != nil:
 		return cli.Exitf(cli.ExitIncomplete, "%s; nothing was changed", cli.Reason(err))
 	}
-	count := nodes.Len()
+	count := r.nodes.Len()
 	for _, line := range describe(h, count) {
 		r.wrapped(line)
 	}
@@ -98,7 +87,7 @@ func (r *releaseRun) run(ctx context.Context, key string) error {
 		question = fmt.Sprintf("Take the lock away from all %d readers?", len(h.Holders))
 	}
 	if !r.yes && !h.Holders[i].Revoked {
-		if err := confirm(ctx, r.In, r.Out, question, "look at the holder above, and give --yes"); err != nil {
+		if err := r.confirm(ctx, question, "look at the holder above, and give --yes"); err != nil {
 			return err
 		}
 	}
@@ -114,10 +103,10 @@ func (r *releaseRun) run(ctx context.Context, key string) error {
 		most = 365 * 24 * time.Hour
 	}
 	keys := protocol.Keyspace(r.prefix)
-	done, left, errs := token.Revoke(ctx, nodes.Clients, keys.Lock(key), keys.Readers(key), r.id, left, most)
+	done, left, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(key), keys.Readers(key), r.id, left, most)
 	for i, err := range errs {
 		if err != nil {
-			r.Log.Printf("node %s: %s", nodes.Addr(i), nodes.Redact(err.Error()))
+			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
 		}
 	}
 	if done <= count/2 {
