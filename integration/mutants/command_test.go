@@ -11,6 +11,6 @@ var commandMutants = []mutant{
 		one("internal/cli/run/watcher_unix.go", "go w.killWhenDue(order.KillAt)", ""),
 		check{"internal/cli/run", "TestTheJobOfAStoppedRedlockEndsByTheDeadline/run", "outlived its lock"}},
 	{"a full stderr delays the job's signal",
-		one("internal/cli/run/run.go", "r.log.Detach()", ""),
+		one("internal/cli/run/runner.go", "r.log.Detach()", ""),
 		check{"internal/cli/run", "TestAFullStderrDelaysNoSignal/run", `expected: "terminated"`}},
 }

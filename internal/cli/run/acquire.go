@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/signal"
-	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -19,7 +16,7 @@ import (
 func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	r.onRefusal(cancel)
+	r.observer.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
 	lock, err := r.lockKeys(ctx, pool, keys)
 	stop()
@@ -27,13 +24,6 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 		_ = lock.Unlock(context.Background())
 	}
 	return lock, err
-}
-
-// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil the wait goes on.
-func (r *runner) onRefusal(giveUp context.CancelCauseFunc) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.giveUp = giveUp
 }
 
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
@@ -73,9 +63,6 @@ func explain(err error) string {
 	return text
 }
 
-// triesOnce returns whether the user does not want to wait.
-func (r *runner) triesOnce() bool { return r.nonblock || r.waitGiven && r.wait == 0 }
-
 // lockKeys calls the pool as --shared, --wait and --min-hold say.
 func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
 	lock := func(ctx context.Context) (*redlock.Lock, error) { return pool.MultiLock(ctx, keys) }
@@ -105,47 +92,4 @@ func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string
 			return l, err
 		}
 	}
-}
-
-// catchSignals sends these signals to the returned channel. They no longer end redlock.
-func catchSignals(which []os.Signal) chan os.Signal {
-	signals := make(chan os.Signal, 64)
-	notifyUnlessIgnored(signals, which)
-	// By default SIGPIPE ends redlock if it writes a message that nobody reads. signal.Ignore would make the command ignore it, too.
-	signal.Notify(make(chan os.Signal, 1), brokenPipe)
-	return signals
-}
-
-// notifyUnlessIgnored subscribes to signals, except those that redlock's parent told it to ignore, as nohup does.
-func notifyUnlessIgnored(signals chan os.Signal, which []os.Signal) {
-	for _, sig := range which {
-		if !signal.Ignored(sig) {
-			signal.Notify(signals, sig)
-		}
-	}
-}
-
-// signalError is the cause of a wait that a signal ended.
-type signalError struct{ os.Signal }
-
-func (i signalError) Error() string { return i.String() }
-
-// endOnSignal has the first signal end a wait, until stop is called.
-func endOnSignal(signals <-chan os.Signal, cancel context.CancelCauseFunc) (stop func()) {
-	done := make(chan struct{})
-	var listener sync.WaitGroup
-	listener.Go(func() {
-		for {
-			select {
-			case sig := <-signals:
-				if slices.Contains(endingSignals, sig) {
-					cancel(signalError{sig})
-					return
-				}
-			case <-done:
-				return
-			}
-		}
-	})
-	return func() { close(done); listener.Wait() }
 }

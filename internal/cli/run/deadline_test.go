@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"os"
 	"os/exec"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,8 +31,7 @@ func freezeMajority(ns *redlocktest.Nodes) time.Time {
 }
 
 func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 2s --grace 900ms", "probe", "leader", "stubborn", "member"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 2s --grace 900ms", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	deadline := freezeMajority(ns)
 
@@ -51,8 +49,7 @@ func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 }
 
 func TestACommandThatEndsOnTermIsStillALoss(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 2s", "probe", "w"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 2s", "probe", "w"))
 	w := ws.next()
 	deadline := freezeMajority(ns)
 	require.True(t, clitest.Await(t, "death", w.death).Before(deadline))
@@ -82,12 +79,9 @@ func TestABackgroundChildOfAShellIsGoneAfterALoss(t *testing.T) {
 }
 
 func TestAShortOutageEndsNothing(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 4s --grace 500ms", "probe", "w"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 4s --grace 500ms", "probe", "w"))
 	w := ws.next()
-	for i := range 3 {
-		ns.Node(i).Freeze()
-	}
+	freezeMajority(ns)
 	require.Eventually(t, func() bool { return ns.Node(0).Pending() > 0 }, clitest.Patience, time.Millisecond, "no renewal came")
 	for i := range 3 {
 		ns.Node(i).Thaw()
@@ -99,8 +93,7 @@ func TestAShortOutageEndsNothing(t *testing.T) {
 }
 
 func TestAnEarlierLossKillsAtOnce(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 4s --grace 200ms", "probe", "leader", "stubborn", "member"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 4s --grace 200ms", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	for i := range 3 {
 		ns.Node(i).Set("lock:k", "another", 0)
@@ -129,8 +122,7 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 }
 
 func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 5s --grace 500ms", "probe", "leader", "stubborn", "member"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 5s --grace 500ms", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	leader.exit(4)
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", member.said))
@@ -141,21 +133,8 @@ func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
 	requireFree(t, ns, "lock:k")
 }
 
-func TestAKilledRedlockTakesItsCommandAlong(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux can do that")
-	}
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "w", "stubborn"), withProbes(ws))
-	w := ws.next()
-	r.Signal(syscall.SIGKILL)
-	clitest.Await(t, "death", w.death)
-	r.RequireExit(-int(syscall.SIGKILL))
-}
-
 func TestTheLockIsRenewedForAsLongAsTheCommandRuns(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k --ttl 3s", "probe", "w"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 3s", "probe", "w"))
 	w := ws.next()
 	moreRounds(t, ns.Node(0), 4) // one a second: longer than the lock would have lasted without
 	require.Empty(timing.Sensitive(t), w.said, "it was told to end")

@@ -4,12 +4,44 @@ import (
 	"context"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/token"
 )
+
+// The command's environment variables about its lock.
+const (
+	envKeys     = "REDLOCK_KEYS"     // the keys, sorted, one a line
+	envToken    = "REDLOCK_TOKEN"    // what the nodes store for this acquisition
+	envFence    = "REDLOCK_FENCE"    // rises with every owner; a store can refuse a lower one
+	envDeadline = "REDLOCK_DEADLINE" // when the lock ends if it is not renewed after the start
+)
+
+// environment returns the command's environment: ours without the nodes' URLs, which may have passwords, and with the lock's variables.
+func environment(ours []string, lock *redlock.Lock) []string {
+	set := map[string]string{
+		envKeys:      strings.Join(lock.Resources(), "\n"),
+		envToken:     lock.Token(),
+		envFence:     strconv.FormatUint(lock.Fence(), 10),
+		envDeadline:  lock.ValidUntil().UTC().Format(time.RFC3339Nano),
+		cli.EnvOuter: outerLocks(token.ID(lock.Token())),
+	}
+	var env []string
+	for _, entry := range ours {
+		name, _, _ := strings.Cut(entry, "=")
+		if _, replaced := set[name]; !replaced && name != cli.EnvNodes {
+			env = append(env, entry)
+		}
+	}
+	for _, name := range []string{envKeys, envToken, envFence, envDeadline, cli.EnvOuter} {
+		env = append(env, name+"="+set[name])
+	}
+	return env
+}
 
 const (
 	// maxOuter bounds the number of IDs in cli.EnvOuter: a job may start its successor again and again, and each would add one.

@@ -103,8 +103,7 @@ func TestAFullStderrDelaysNoSignal(t *testing.T) {
 
 func TestEveryProcessGroupOfTheJobEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws := redlocktest.Start(t, 5), startProbes(t)
-		clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"), withProbes(ws))
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --ttl 2s --grace 1s", "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"))
 		all := ws.byRole(2)
 		deadline := freezeMajority(ns)
 		for _, w := range all {
@@ -144,8 +143,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 }
 
 func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, shellJob("run k --grace 15s", "timeout 60 $P left stubborn & exec $P command"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, shellJob("run k --grace 15s", "timeout 60 $P left stubborn & exec $P command"))
 	command, left := ws.pair("command")
 	command.exit(4)
 	rival := clitest.Launch(t, ns, underLock("-w 0.3 k", "exit", "0"))
@@ -158,8 +156,7 @@ func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
 
 func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws := redlocktest.Start(t, 3), startProbes(t)
-		r := clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "timeout 60 $P work; exit"), withProbes(ws))
+		_, ws, r := launchProbed(t, 3, shellJob(verb+" k --ttl 2s --grace 1s", "timeout 60 $P work; exit"))
 		w := ws.next()
 		r.Signal(syscall.SIGSTOP)
 		requireEndedBy(t, time.Now().Add(guardTTL*99/100), w)
@@ -174,8 +171,7 @@ func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
 }
 
 func TestTheJobEndsWithItsWatcher(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, shellJob("run k", "timeout 60 $P work stubborn & exec $P command"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, shellJob("run k", "timeout 60 $P work stubborn & exec $P command"))
 	command, work := ws.pair("command")
 	require.NoError(t, syscall.Kill(parentOf(t, command), syscall.SIGKILL))
 	r.RequireExit(cli.ExitSignal + int(syscall.SIGKILL))
@@ -186,8 +182,7 @@ func TestTheJobEndsWithItsWatcher(t *testing.T) {
 
 // systemd signals all processes of a service.
 func TestSignalsToTheWatcherChangeNothing(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "command"), withProbes(ws))
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "command"))
 	command := ws.next()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGSTOP} {
 		require.NoError(t, syscall.Kill(parentOf(t, command), s))
@@ -235,4 +230,22 @@ func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
 	expired.RequireExit(cli.ExitLost, "not started")
 	require.Empty(t, expired.Stdout.String())
 	require.Zero(timing.Sensitive(t), renewed.Code(), renewed.Stderr.String())
+}
+
+// In some containers the first process never waits for the dead processes that it inherits. Here, this test is that process.
+func TestTheGroupEndsIfNobodyWaitsForItsDeadProcesses(t *testing.T) {
+	require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
+	defer func() { require.NoError(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)) }()
+	_, ws, r := launchProbed(t, 3, underLock("k --grace 100ms", "probe", "leader", "stubborn", "member"))
+	leader, _ := ws.pair("leader")
+	leader.exit(4)
+	r.RequireExit(4)
+}
+
+func TestAKilledRedlockTakesItsCommandAlong(t *testing.T) {
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w", "stubborn"))
+	w := ws.next()
+	r.Signal(syscall.SIGKILL)
+	clitest.Await(t, "death", w.death)
+	r.RequireExit(-int(syscall.SIGKILL))
 }

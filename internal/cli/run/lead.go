@@ -23,7 +23,7 @@ Nodes, environment, signals and exit codes are those of run, see redlock run --h
 exit with 117 or 118, because it goes on waiting.`
 
 func newLead(log *cli.Logger) *cobra.Command {
-	r := &runner{log: log, sources: cli.NodeFlags{UseEnv: true}, heldExit: cli.ExitHeld}
+	r := &runner{log: log, flags: flags{heldExit: cli.ExitHeld}}
 	cmd := &cobra.Command{
 		Use:                   "lead NAME -- COMMAND [ARG...]",
 		Short:                 "Run a command on one host of several at a time",
@@ -60,12 +60,12 @@ func (r *runner) lead(name string, args []string) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	signals := catchSignals(endingSignals)
-	r.onRefusal(cancel)
+	r.observer.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
 	for err = errTermEnded; errors.Is(err, errTermEnded) && ctx.Err() == nil; {
 		err = pool.Lead(ctx, name, func(term context.Context) error {
 			stop()
-			r.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
+			r.observer.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
 			defer func() { stop = endOnSignal(signals, cancel) }()
 			if ctx.Err() != nil {
 				return ctx.Err() // a signal came just before
@@ -89,7 +89,7 @@ func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, c
 	for _, sig := range whileAttached {
 		signal.Reset(sig) // or the command would ignore it
 	}
-	r.noteRenewal(nil)
+	r.observer.noteRenewal(nil)
 	notifyUnlessIgnored(signals, otherSignals)
 	defer func() {
 		for _, sig := range otherSignals {
@@ -98,7 +98,6 @@ func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, c
 	}()
 
 	// 2. Run the command until the whole job has ended.
-	cmd.env = environment(os.Environ(), lock)
 	s, err := r.supervise(lock, cmd, signals)
 	if errors.Is(err, errStartedLate) {
 		return errTermEnded

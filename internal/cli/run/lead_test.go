@@ -5,7 +5,6 @@ package run
 import (
 	"fmt"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -136,6 +135,5 @@ func TestASignalEndsACampaign(t *testing.T) {
 	r.RequireExit(cli.ExitSignal + int(syscall.SIGTERM))
 
 	r = clitest.Launch(t, ns, []string{"lead", "a", "b", "--", os.Args[0]})
-	r.RequireExit(cli.ExitUsage)
-	require.True(t, strings.Contains(r.Stderr.String(), "one"), r.Stderr.String())
+	r.RequireExit(cli.ExitUsage, "one")
 }

@@ -14,13 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func rivalPool(t *testing.T, ns *redlocktest.Nodes) *redlock.Pool {
-	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = pool.Close() })
-	return pool
-}
-
 // revokeKey revokes the lock of k, and returns when its keys expire.
 func revokeKey(t *testing.T, ns *redlocktest.Nodes) time.Time {
 	holder := func() *redlock.Holder {
@@ -36,8 +29,7 @@ func revokeKey(t *testing.T, ns *redlocktest.Nodes) time.Time {
 
 func TestARevokedJobGetsItsGraceAndEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws := redlocktest.Start(t, 3), startProbes(t)
-		clitest.Launch(t, ns, shellJob(verb+" k --ttl 3s --grace 1500ms", "exec $P job stubborn"), withProbes(ws))
+		ns, ws, _ := launchProbed(t, 3, shellJob(verb+" k --ttl 3s --grace 1500ms", "exec $P job stubborn"))
 		w := ws.next()
 		deadline := revokeKey(t, ns)
 		require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
@@ -49,8 +41,7 @@ func TestARevokedJobGetsItsGraceAndEndsByTheDeadline(t *testing.T) {
 
 func TestARevokedJobKeepsItsOtherKeysUntilItHasEnded(t *testing.T) {
 	t.Parallel()
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k other --ttl 4s --grace 2s", "probe", "job", "stubborn"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, underLock("k other --ttl 4s --grace 2s", "probe", "job", "stubborn"))
 	w := ws.next()
 	revokeKey(t, ns)
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
@@ -66,8 +57,7 @@ func TestARevokedJobKeepsItsOtherKeysUntilItHasEnded(t *testing.T) {
 func TestALossSinceTheLastRenewalIsReported(t *testing.T) {
 	for _, args := range []string{"run k", "run k --min-hold 20s", "lead k"} {
 		t.Run(args, func(t *testing.T) {
-			ns, ws := redlocktest.Start(t, 3), startProbes(t)
-			r := clitest.Launch(t, ns, shellJob(args, "exec $P job"), withProbes(ws))
+			ns, ws, r := launchProbed(t, 3, shellJob(args, "exec $P job"))
 			w := ws.next()
 			clitest.SetAll(ns, "lock:k", "a rival", time.Minute)
 			w.exit(0)

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -18,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli/admin"
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
@@ -47,8 +47,6 @@ func childMain(args []string) int {
 		}
 	case "args":
 		fmt.Printf("%q\n", args[1:])
-	case "cat":
-		_, _ = io.Copy(os.Stdout, os.Stdin)
 	case "line":
 		line, err := bufio.NewReader(os.Stdin).ReadString('\n')
 		fmt.Printf("line %q %v\n", line, err)
@@ -108,9 +106,6 @@ type probes struct {
 	t    *testing.T
 	path string
 	new  chan *probe
-
-	mu    sync.Mutex // guards conns
-	conns []net.Conn
 }
 
 type probe struct {
@@ -130,23 +125,15 @@ func startProbes(t *testing.T) *probes {
 	require.NoError(t, err)
 	var served sync.WaitGroup
 	t.Cleanup(served.Wait)
-	t.Cleanup(func() {
-		_ = l.Close()
-		ws.mu.Lock()
-		defer ws.mu.Unlock()
-		for _, c := range ws.conns {
-			_ = c.Close() // ends the process
-		}
-	})
+	ended, end := context.WithCancel(context.Background())
+	t.Cleanup(func() { _ = l.Close(); end() })
 	served.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			ws.mu.Lock()
-			ws.conns = append(ws.conns, conn)
-			ws.mu.Unlock()
+			context.AfterFunc(ended, func() { _ = conn.Close() }) // ends the process
 			served.Go(func() { ws.serve(conn) })
 		}
 	})
@@ -219,3 +206,17 @@ func notCalled(t *testing.T, ws *probes) {
 }
 
 func withProbes(ws *probes) clitest.Setup { return clitest.Env(envProbe + "=" + ws.path) }
+
+// launchProbed starts nodes, and redlock with a job whose probes report to the test.
+func launchProbed(t *testing.T, nodes int, args []string, with ...clitest.Setup) (*redlocktest.Nodes, *probes, *clitest.Process) {
+	t.Helper()
+	ns, ws := redlocktest.Start(t, nodes), startProbes(t)
+	return ns, ws, clitest.Launch(t, ns, args, append(with, withProbes(ws))...)
+}
+
+func rivalPool(t *testing.T, ns *redlocktest.Nodes) *redlock.Pool {
+	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	return pool
+}

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
@@ -99,7 +98,7 @@ func TestArgumentsAfterTheDashesBelongToTheCommand(t *testing.T) {
 func TestTheCommandReadsOurInput(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	text := strings.Repeat("all of it\n", 20000)
-	r := clitest.Launch(t, ns, underLock("k", "cat"), clitest.Stdin(strings.NewReader(text)))
+	r := clitest.Launch(t, ns, strings.Fields("run k -- cat"), clitest.Stdin(strings.NewReader(text)))
 	r.RequireExit(0)
 	require.Equal(t, text, r.Stdout.String())
 }
@@ -224,10 +223,7 @@ func TestAWaitWithoutAQuorumIsReported(t *testing.T) {
 
 func TestASignalEndsTheWait(t *testing.T) {
 	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	pool, err := redlock.Open(ns.URLs())
-	require.NoError(t, err)
-	defer pool.Close()
-	lock, err := pool.Lock(context.Background(), "k")
+	lock, err := rivalPool(t, ns).Lock(context.Background(), "k")
 	require.NoError(t, err)
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1} {
 		r := clitest.Launch(t, ns, underLock("k", "probe", "w"), withProbes(ws))
@@ -243,8 +239,7 @@ func TestASignalEndsTheWait(t *testing.T) {
 }
 
 func TestSignalsAreForwardedToTheWholeGroup(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "leader", "stubborn", "member"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, underLock("k", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
 		syscall.SIGUSR2, syscall.SIGWINCH} {
@@ -261,8 +256,7 @@ func TestSignalsAreForwardedToTheWholeGroup(t *testing.T) {
 }
 
 func TestATerminatedCommandKeepsItsExitCode(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "w"), withProbes(ws))
+	ns, ws, r := launchProbed(t, 3, underLock("k", "probe", "w"))
 	ws.next()
 	r.Signal(syscall.SIGTERM)
 	require.Zero(t, r.Code(), "the command exits with 0 on TERM")
@@ -270,8 +264,7 @@ func TestATerminatedCommandKeepsItsExitCode(t *testing.T) {
 }
 
 func TestIgnoredSignalsStayIgnored(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "w"), withProbes(ws), clitest.InShell(`trap '' HUP; exec "$0" "$@"`))
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w"), clitest.InShell(`trap '' HUP; exec "$0" "$@"`))
 	w := ws.next()
 	r.Signal(syscall.SIGHUP)
 	r.Signal(syscall.SIGUSR1)

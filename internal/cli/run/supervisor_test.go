@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/cli"
 	"github.com/stretchr/testify/require"
 )
 
@@ -29,43 +28,5 @@ func TestNextAction(t *testing.T) {
 			require.Equal(t, c.step, step)
 			require.Equal(t, c.wait, wait)
 		})
-	}
-}
-
-func TestImpossibleDurationsAreRefused(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		r    *runner
-		want string // "" if they are accepted
-	}{
-		{"defaults", &runner{ttl: cli.DefaultTTL}, ""},
-		{"tiny TTL", &runner{ttl: 50 * time.Millisecond}, "--ttl"},
-		{"negative wait", &runner{ttl: cli.DefaultTTL, waitGiven: true, wait: -1}, "--wait"},
-		{"grace of nothing", &runner{ttl: cli.DefaultTTL, graceGiven: true}, "--grace"},
-		{"grace beyond half of the TTL", &runner{ttl: time.Second, graceGiven: true, grace: 501 * time.Millisecond}, "--grace"},
-		{"grace of half of the TTL", &runner{ttl: time.Second, graceGiven: true, grace: 500 * time.Millisecond}, ""},
-		{"grace as long as max-hold", &runner{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second, graceGiven: true, grace: time.Second}, "--max-hold"},
-		{"no time to hold", &runner{ttl: time.Minute, maxHoldGiven: true}, "--max-hold"},
-		{"default grace fits a short max-hold", &runner{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second}, ""},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			err := c.r.checkFlags()
-			if c.want == "" {
-				require.NoError(t, err)
-				return
-			}
-			require.ErrorContains(t, err, c.want)
-		})
-	}
-}
-
-func TestDefaultGraceIsAThirdOfTheTTLAndAtMostFiveSeconds(t *testing.T) {
-	for ttl, want := range map[time.Duration]time.Duration{
-		3 * time.Second:  time.Second,
-		30 * time.Second: 5 * time.Second,
-	} {
-		r := runner{ttl: ttl}
-		require.NoError(t, r.checkFlags())
-		require.Equal(t, want, r.grace)
 	}
 }

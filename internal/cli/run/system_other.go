@@ -4,6 +4,7 @@ package run
 
 import (
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
@@ -51,3 +52,24 @@ func (ch *child) wake() error            { return nil }
 // setKillTime does nothing: there is no watcher.
 func (ch *child) setKillTime(time.Time) {}
 func (ch *child) checkGroup()           {}
+
+// terminal does nothing on this system.
+type terminal struct{}
+
+func openTerminal() *terminal { return nil }
+
+func (t *terminal) attach(*child)                                    {}
+func (t *terminal) give(*child) bool                                 { return false }
+func (t *terminal) takeBack(*child)                                  {}
+func (t *terminal) onStop(*child, os.Signal) (suspend, proceed bool) { return false, false }
+func (t *terminal) suspend(*child)                                   {}
+
+var (
+	endingSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
+	otherSignals  []os.Signal
+	whileAttached []os.Signal
+)
+
+const brokenPipe = syscall.SIGPIPE
+
+func isContinue(os.Signal) bool { return false }

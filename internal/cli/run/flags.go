@@ -1,0 +1,147 @@
+package run
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+const (
+	minTTL   = 100 * time.Millisecond // ending a process takes time
+	maxGrace = 5 * time.Second        // of the default grace
+	minGrace = 30 * time.Millisecond
+)
+
+// flags are those of run and lead.
+type flags struct {
+	sources  cli.NodeFlags
+	wait     time.Duration // 0: try once
+	ttl      time.Duration
+	grace    time.Duration
+	maxHold  time.Duration // 0: no limit
+	minHold  time.Duration // 0: none
+	guard    time.Duration // 0: off
+	failover time.Duration // how long an old master may go on; 0: no replicas
+	label    string
+	prefix   string
+	shared   bool // others may read at the same time
+	heldExit int  // the exit code if another client holds the lock
+
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven bool // which flags were given
+}
+
+// register adds the flags that run and lead share.
+func (f *flags) register(cmd *cobra.Command) {
+	set := cmd.Flags()
+	set.SortFlags = false
+	f.sources.UseEnv = true
+	f.sources.Register(set)
+	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long nodes keep the lock if nobody renews it; it is renewed every third of that time")
+	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
+	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; 0 turns it off")
+	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, the same for all clients; 0: the nodes have no replicas")
+	set.StringVar(&f.label, "label", "", "tells operators who holds the lock (default: host:pid)")
+	set.StringVar(&f.prefix, "prefix", cli.DefaultPrefix, "text before each key in Redis")
+	cmd.PreRun = func(*cobra.Command, []string) {
+		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
+		f.maxHoldGiven, f.minHoldGiven = set.Changed("max-hold"), set.Changed("min-hold")
+	}
+}
+
+// checkArgs checks that the arguments are keys, --, and a command. dash is the number of arguments before the --, or -1 if there is none.
+func (f *flags) checkArgs(dash int, args []string) error {
+	switch {
+	case dash < 0:
+		return cli.Usagef("put -- between the keys and the command: redlock run KEY... -- COMMAND [ARG...]")
+	case dash == 0:
+		return cli.Usagef("no key before the --: redlock run KEY... -- COMMAND [ARG...]")
+	case dash == len(args) || args[dash] == "":
+		return cli.Usagef("no command after the --: redlock run KEY... -- COMMAND [ARG...]")
+	}
+	for _, key := range args[:dash] {
+		if strings.ContainsAny(key, "\r\n") {
+			return cli.Usagef("a key has a line break: remove it, because %s has one key on each line", envKeys)
+		}
+	}
+	return f.sources.CheckSplitList(args[:dash])
+}
+
+// check sets the default grace, and returns an error if the flags do not fit together.
+func (f *flags) check() error {
+	if !f.graceGiven {
+		f.grace = min(f.ttl/3, maxGrace)
+		if f.maxHoldGiven {
+			f.grace = min(f.grace, f.maxHold/3)
+		}
+	}
+	switch {
+	case f.nonblock && f.waitGiven:
+		return cli.Usagef("-n tries once, and -w waits: give one of them")
+	case f.heldExit < 0 || f.heldExit > 255:
+		return cli.Usagef("-E %d is no exit code: give one from 0 to 255", f.heldExit)
+	case f.shared && f.minHoldGiven:
+		return cli.Usagef("-s and --min-hold do not fit together: several hosts can read at the same time, so the job would run on each of them")
+	case f.waitGiven && f.wait < 0:
+		return cli.Usagef("--wait %v is negative: give 0 to try once, or leave it out to wait for ever", f.wait)
+	case f.ttl < minTTL:
+		return cli.Usagef("--ttl %v is too short: give at least %v, because ending the command takes time", f.ttl, minTTL)
+	case f.maxHoldGiven && f.maxHold < minTTL:
+		return cli.Usagef("--max-hold %v is too short: give at least %v, because ending the command takes time", f.maxHold, minTTL)
+	case f.minHoldGiven && f.minHold <= 0:
+		return cli.Usagef("--min-hold %v: give a time that is longer than the hosts' clocks may differ", f.minHold)
+	case f.maxHoldGiven && f.minHold > f.maxHold:
+		return cli.Usagef("--min-hold %v is longer than the --max-hold of %v", f.minHold, f.maxHold)
+	case f.grace < minGrace:
+		return cli.Usagef("--grace %v is too short: give at least %v, because ending the command takes time", f.grace, minGrace)
+	case f.grace > f.ttl/2:
+		// A renewal begins after a third of the TTL, and may take a while.
+		return cli.Usagef("--grace %v is too long: give at most half of the TTL of %v, or the command ends before the lock is renewed",
+			f.grace, f.ttl)
+	case f.maxHoldGiven && f.grace >= f.maxHold:
+		return cli.Usagef("--grace %v is too long: it must be less than the --max-hold of %v", f.grace, f.maxHold)
+	}
+	return nil
+}
+
+// triesOnce returns whether the user does not want to wait.
+func (f *flags) triesOnce() bool { return f.nonblock || f.waitGiven && f.wait == 0 }
+
+func (f *flags) options(observer redlock.Observer) []redlock.Option {
+	opts := []redlock.Option{
+		redlock.WithTTL(f.ttl),
+		redlock.WithRestartGuard(f.guard),
+		redlock.WithFailover(f.failover),
+		redlock.WithLogger(nil), // the observer writes our own messages
+		redlock.WithKeyPrefix(f.prefix),
+		redlock.WithObserver(observer),
+	}
+	if f.labelGiven {
+		opts = append(opts, redlock.WithLabel(f.label))
+	}
+	if f.maxHoldGiven {
+		opts = append(opts, redlock.WithMaxHold(f.maxHold))
+	}
+	if f.minHoldGiven {
+		opts = append(opts, redlock.WithMinHold(f.minHold))
+	}
+	return opts
+}
+
+// seconds is a duration that may also be a number of seconds, as in flock -w 5.
+type seconds time.Duration
+
+func (s *seconds) String() string { return "" } // of the default
+func (s *seconds) Type() string   { return "duration" }
+
+func (s *seconds) Set(text string) error {
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		text += "s"
+	}
+	d, err := time.ParseDuration(text)
+	*s = seconds(d)
+	return err
+}

@@ -1,0 +1,47 @@
+package run
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/stretchr/testify/require"
+)
+
+func TestImpossibleDurationsAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		f    flags
+		want string // "" if they are accepted
+	}{
+		{"defaults", flags{ttl: cli.DefaultTTL}, ""},
+		{"tiny TTL", flags{ttl: 50 * time.Millisecond}, "--ttl"},
+		{"negative wait", flags{ttl: cli.DefaultTTL, waitGiven: true, wait: -1}, "--wait"},
+		{"grace of nothing", flags{ttl: cli.DefaultTTL, graceGiven: true}, "--grace"},
+		{"grace beyond half of the TTL", flags{ttl: time.Second, graceGiven: true, grace: 501 * time.Millisecond}, "--grace"},
+		{"grace of half of the TTL", flags{ttl: time.Second, graceGiven: true, grace: 500 * time.Millisecond}, ""},
+		{"grace as long as max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second, graceGiven: true, grace: time.Second}, "--max-hold"},
+		{"no time to hold", flags{ttl: time.Minute, maxHoldGiven: true}, "--max-hold"},
+		{"default grace fits a short max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			err := c.f.check()
+			if c.want == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorContains(t, err, c.want)
+		})
+	}
+}
+
+func TestDefaultGraceIsAThirdOfTheTTLAndAtMostFiveSeconds(t *testing.T) {
+	for ttl, want := range map[time.Duration]time.Duration{
+		3 * time.Second:  time.Second,
+		30 * time.Second: 5 * time.Second,
+	} {
+		f := flags{ttl: ttl}
+		require.NoError(t, f.check())
+		require.Equal(t, want, f.grace)
+	}
+}

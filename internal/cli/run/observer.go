@@ -1,0 +1,70 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// observer turns the pool's events into messages, and remembers why the lock is not renewed.
+type observer struct {
+	log         *cli.Logger // read-only, like the others of this group
+	waits       bool        // the user wants to wait for the lock
+	interactive bool        // stderr is a terminal
+
+	mu          sync.Mutex              // guards the fields below
+	giveUp      context.CancelCauseFunc // see onRefusal
+	renewalErr  error                   // why the last renewals failed; nil if the last one succeeded
+	lastMessage time.Time               // when the last "waiting" message was written
+}
+
+func (o *observer) callbacks() redlock.Observer {
+	return redlock.Observer{
+		Denied:        o.denied,
+		Renewed:       func(redlock.Event) { o.noteRenewal(nil) },
+		RenewalFailed: func(ev redlock.Event) { o.noteRenewal(ev.Err) },
+		Warning:       func(ev redlock.Event) { o.log.Printf("warning: %s", cli.Reason(ev.Err)) },
+	}
+}
+
+// onRefusal sets what ends the wait if the nodes belong to clients with other settings. With nil the wait goes on.
+func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.giveUp = giveUp
+}
+
+// denied says once a minute what the lock is held by, or which nodes fail. If another client holds the lock, it says so only on a terminal.
+func (o *observer) denied(ev redlock.Event) {
+	o.mu.Lock()
+	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
+	switch {
+	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
+		o.giveUp(ev.Err)
+	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.interactive:
+	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
+	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
+		o.lastMessage = time.Now()
+		o.log.Printf("waiting: %s", explain(ev.Err))
+	}
+}
+
+// noteRenewal keeps the error of the first renewal that failed. Later renewals ask only the nodes that still answer, so their errors say
+// less.
+func (o *observer) noteRenewal(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err == nil || o.renewalErr == nil {
+		o.renewalErr = err
+	}
+}
+
+func (o *observer) renewalError() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.renewalErr
+}

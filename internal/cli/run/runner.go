@@ -1,0 +1,118 @@
+// Package run has the commands run and lead, which hold a lock for a job: a command and the processes that it starts.
+//
+// The runner takes the lock. Its supervisor ends the job before the lock's deadline. The watcher, a second process, kills the job
+// if redlock itself is killed or stopped.
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+// Commands makes redlock run and redlock lead.
+func Commands(s cli.Streams) []*cobra.Command {
+	return []*cobra.Command{newRun(s.Log), newLead(s.Log)}
+}
+
+// runner runs a command under a lock: once for run, and in each term for lead.
+type runner struct {
+	flags
+	log      *cli.Logger
+	observer *observer // set by prepare
+}
+
+// prepare checks the arguments, and makes the pool. Nothing is locked yet.
+func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
+	if err := r.flags.check(); err != nil {
+		return command{}, nil, err
+	}
+	cmd, err := findCommand(args)
+	if err != nil {
+		return command{}, nil, err
+	}
+	nodes, err := r.sources.Read()
+	if err != nil {
+		return command{}, nil, err
+	}
+	r.log.Detach()
+	r.observer = &observer{log: r.log, waits: !r.triesOnce(), interactive: cli.IsTerminal(os.Stderr)}
+	pool, err := nodes.Open(r.options(r.observer.callbacks())...)
+	if err != nil {
+		return command{}, nil, err
+	}
+	if err := checkOuter(pool, keys); err != nil {
+		_ = pool.Close()
+		return command{}, nil, err
+	}
+	if runsAsAnother(cmd.path) {
+		r.log.Printf("warning: %s runs as another user, and redlock may be unable to end it if the lock is lost: run redlock as that user, "+
+			"as in sudo redlock run KEY -- COMMAND", args[0])
+	}
+	return cmd, pool, nil
+}
+
+// supervise runs the command. It returns once the whole job has ended.
+func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Signal) (*supervisor, error) {
+	cmd.env = environment(os.Environ(), lock)
+	if err := lock.Err(); err != nil {
+		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
+	}
+	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, grace: r.grace, reason: r.reason, log: r.log}
+	var err error
+	if s.child, err = start(cmd, func() time.Time { return s.killTime(lock.ValidUntil()) }); err != nil {
+		return nil, err
+	}
+	s.watch()
+	return s, nil
+}
+
+// reason returns why the lock is about to end.
+func (r *runner) reason() string {
+	switch err := r.observer.renewalError(); {
+	case err != nil:
+		return cli.Reason(err)
+	case r.maxHoldGiven:
+		return fmt.Sprintf("--max-hold %v is over", r.maxHold)
+	}
+	return "it was not renewed"
+}
+
+// release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.
+func (r *runner) release(lock *redlock.Lock) (lost error) {
+	if r.minHoldGiven {
+		_ = lock.Extend(context.Background()) // Unlock may ask no node, but reports a loss that this finds
+	}
+	switch err := lock.Unlock(context.Background()); {
+	case errors.Is(err, redlock.ErrLost):
+		return err
+	case errors.Is(err, redlock.ErrNotReleased):
+		r.log.Printf("others may have to wait up to %v for the lock: %s", r.ttl, cli.Reason(err))
+	}
+	return nil
+}
+
+// exitFor returns the error with redlock's exit code. lost is the lock's loss, if there was one.
+func exitFor(s *supervisor, lost error) error {
+	ending := fmt.Sprintf("it exited with %d", s.status.Code)
+	if s.status.Signal != 0 {
+		ending = fmt.Sprintf("signal %v ended it", s.status.Signal)
+	}
+	switch {
+	case s.stage == commandRuns:
+		return cli.Exitf(cli.ExitLost, "%s; the command still runs", cli.Reason(lost))
+	case s.stage == commandExited:
+		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s), but processes that it started still run", cli.Reason(lost), ending)
+	case lost != nil:
+		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s)", cli.Reason(lost), ending)
+	case s.endedByUs:
+		return cli.Exitf(cli.ExitLost, "the command was ended because its lock was about to expire (%s)", ending)
+	}
+	return &cli.ExitError{Code: s.status.exitCode()}
+}
