@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -40,7 +41,7 @@ func (s *NodeFlags) Read() (NodeList, error) {
 	}
 	if len(urls) == 0 {
 		switch {
-		case !s.UseEnv && s.isSet():
+		case !s.UseEnv && (len(s.list) > 0 || s.file != ""):
 			err = Usagef("the list of nodes is empty: name them with --nodes or --nodes-file")
 		case !s.UseEnv:
 		case os.Getenv(EnvOuter) != "":
@@ -89,8 +90,6 @@ func (s *NodeFlags) readURLs() ([]string, error) {
 	return list, nil
 }
 
-func (s *NodeFlags) isSet() bool { return len(s.list) > 0 || s.file != "" }
-
 // passwordHint says where to put a password.
 func (s *NodeFlags) passwordHint() string {
 	if s.UseEnv {
@@ -108,11 +107,8 @@ func lines(text string) ([]string, error) {
 	var list []string
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		fields := strings.Fields(line)
-		for at, f := range fields {
-			if strings.HasPrefix(f, "#") {
-				fields = fields[:at]
-				break
-			}
+		if at := slices.IndexFunc(fields, func(f string) bool { return strings.HasPrefix(f, "#") }); at >= 0 {
+			fields = fields[:at]
 		}
 		switch {
 		case len(fields) > 1 || len(fields) == 1 && strings.Contains(fields[0], ",") && strings.Count(fields[0], "://") > 1:
@@ -130,23 +126,10 @@ var urlStart = regexp.MustCompile(`(^|[,\s])[A-Za-z][A-Za-z0-9+.-]*://`)
 // hasPassword returns whether a list of URLs has a password: a colon before an @, or password=. A password may have unencoded commas and
 // slashes, so parsing the URLs could miss it. This checks the whole text, and returns true if in doubt.
 func hasPassword(list string) bool {
-	if strings.Contains(strings.ToLower(list), "password=") {
-		return true
-	}
-	starts := urlStart.FindAllStringIndex(list, -1)
-	from := 0
-	for i := 0; i <= len(starts); i++ {
-		to := len(list)
-		if i < len(starts) {
-			to = starts[i][0]
-		}
-		entry := list[from:to]
+	for _, entry := range urlStart.Split(list, -1) {
 		if at := strings.LastIndex(entry, "@"); at >= 0 && strings.Contains(entry[:at], ":") {
 			return true
 		}
-		if i < len(starts) {
-			from = starts[i][1]
-		}
 	}
-	return false
+	return strings.Contains(strings.ToLower(list), "password=")
 }

@@ -17,17 +17,18 @@ func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
+	return NewPool(settings, opts...)
+}
+
+// NewPool makes a pool for nodes with these settings.
+func NewPool(settings []*redis.Options, opts ...redlock.Option) (*redlock.Pool, error) {
 	var clients []*redis.Client
 	for _, s := range settings {
 		c := redis.NewClient(s)
 		defer c.Close() // the pool makes its own connections
 		clients = append(clients, c)
 	}
-	pool, err := redlock.New(clients, opts...)
-	if err != nil {
-		return nil, ExitWith(ExitUsage, err)
-	}
-	return pool, nil
+	return redlock.New(clients, opts...)
 }
 
 // Settings returns how to connect to each node. Its errors never quote a URL.

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,8 +17,7 @@ import (
 type Console struct {
 	t      *testing.T
 	master *os.File
-	mu     sync.Mutex // guards screen
-	screen bytes.Buffer
+	screen []byte // as far as Shows has read it
 }
 
 // OnConsole starts a process in its own session, with its own terminal.
@@ -37,23 +34,9 @@ func OnConsole(t *testing.T) (*Console, Setup) {
 	})
 	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
-	var reader sync.WaitGroup
-	reader.Go(func() {
-		buf := make([]byte, 4096)
-		for {
-			k, err := master.Read(buf)
-			c.mu.Lock()
-			c.screen.Write(buf[:k])
-			c.mu.Unlock()
-			if err != nil {
-				return
-			}
-		}
-	})
 	t.Cleanup(func() {
 		_ = slave.Close()
 		_ = master.Close() // closes the terminal, which ends its processes
-		reader.Wait()
 	})
 	return c, func(cmd *exec.Cmd) {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
@@ -61,7 +44,7 @@ func OnConsole(t *testing.T) (*Console, Setup) {
 	}
 }
 
-// control runs an ioctl. It does not use Fd, because after that Close would not end a blocked read.
+// control runs an ioctl. It does not use Fd, because after that reads would have no deadline.
 func (c *Console) control(f func(fd int) error) {
 	c.t.Helper()
 	raw, err := c.master.SyscallConn()
@@ -93,12 +76,10 @@ func (c *Console) Types(s string) {
 // Shows waits for a text on the screen.
 func (c *Console) Shows(s string) {
 	c.t.Helper()
-	seen := func() string {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.screen.String()
-	}
-	for end := time.Now().Add(Patience); !strings.Contains(seen(), s); time.Sleep(time.Millisecond) {
-		require.True(c.t, time.Now().Before(end), "%q is not on the screen:\n%s", s, seen())
+	require.NoError(c.t, c.master.SetReadDeadline(time.Now().Add(Patience)))
+	for buf := make([]byte, 4096); !bytes.Contains(c.screen, []byte(s)); {
+		n, err := c.master.Read(buf)
+		require.NoError(c.t, err, "%q is not on the screen:\n%s", s, c.screen)
+		c.screen = append(c.screen, buf[:n]...)
 	}
 }

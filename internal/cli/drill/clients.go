@@ -11,18 +11,18 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/redlocktest"
 )
 
 // client is one of the clients in a scenario. They share nothing but the nodes.
 type client struct {
-	name    string
-	quiet   bool // its events are not shown
-	pool    *redlock.Pool
-	record  *redlocktest.Recorder
-	links   []*redlocktest.Proxy // one to each node
-	clients []*redis.Client
-	events  []redlock.Event // only the scenario's goroutine uses them
+	name   string
+	quiet  bool // its events are not shown
+	pool   *redlock.Pool
+	record *redlocktest.Recorder
+	links  []*redlocktest.Proxy // one to each node
+	events []redlock.Event      // only the scenario's goroutine uses them
 
 	stop      func() // ends MeasureDelay
 	measuring sync.WaitGroup
@@ -35,6 +35,7 @@ func nodeTimeout(ttl time.Duration) time.Duration { return min(250*time.Millisec
 func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 	c := &client{name: name, quiet: quiet, record: s.history.Client(name)}
 	s.clients = append(s.clients, c)
+	var nodes []*redis.Options
 	for i := range s.nodes.Len() {
 		link, err := redlocktest.NewProxy(s.nodes.Addr(i))
 		if err != nil {
@@ -44,7 +45,7 @@ func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 		settings := s.nodes.Options(i)
 		dial := redis.NewDialer(&redis.Options{DialTimeout: s.nodeTimeout, TLSConfig: settings.TLSConfig})
 		settings.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "tcp", link.Addr()) }
-		c.clients = append(c.clients, redis.NewClient(settings))
+		nodes = append(nodes, settings)
 	}
 	var err error
 	s.keyspaces[s.keyspace] = true
@@ -55,7 +56,7 @@ func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 			default: // the scenario has ended, and nobody reads events
 			}
 		})))
-	if c.pool, err = redlock.New(c.clients, append(opts, s.opts...)...); err != nil {
+	if c.pool, err = cli.NewPool(nodes, append(opts, s.opts...)...); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -72,9 +73,6 @@ func (c *client) close() {
 		_ = c.record.Close(c.pool)
 		c.stop()
 		c.measuring.Wait()
-	}
-	for _, r := range c.clients {
-		_ = r.Close()
 	}
 	for _, l := range c.links {
 		_ = l.Close()
@@ -96,17 +94,6 @@ func withListener(o redlock.Observer, hear func(redlock.Event)) redlock.Observer
 	o.VoteLost, o.VoteBack, o.ClockStepped = join(o.VoteLost), join(o.VoteBack), join(o.ClockStepped)
 	o.Warning = join(o.Warning)
 	return o
-}
-
-// twoClients makes the clients of most scenarios, and waits until all nodes have a vote.
-func (s *scenarioRun) twoClients() (a, b *client, err error) {
-	if a, err = s.newClient("client A", false); err != nil {
-		return nil, nil, err
-	}
-	if b, err = s.newClient("client B", true); err != nil {
-		return nil, nil, err
-	}
-	return a, b, s.waitReady(a, b)
 }
 
 // waitReady waits until all nodes have a vote for each client. Scenarios break nothing before that.
@@ -173,12 +160,7 @@ func (s *scenarioRun) acquireFully(c *client) (*redlocktest.RecordedLock, error)
 // release releases the lock.
 func (s *scenarioRun) release(c *client, lock *redlocktest.RecordedLock) bool {
 	s.step(c.name+" unlocks", "")
-	if err := lock.Unlock(s.ctx); err != nil {
-		s.timeline.event(time.Now(), red, "not unlocked", "%s", s.explain(err))
-		return false
-	}
-	s.timeline.event(time.Now(), green, "unlocked", "a majority of the nodes has released it")
-	return true
+	return s.unlock(s.ctx, lock)
 }
 
 // handOver ends a scenario in which A still has the lock: A releases it, and B gets it.
@@ -247,28 +229,13 @@ func (r *contender) succeededAfter(since time.Time) bool {
 	return slices.ContainsFunc(r.successes, func(at time.Time) bool { return at.After(since) })
 }
 
-// checkShutOut stops the contender, and checks that it got no lock while holder still had it. A nil holder never loses the lock.
-func (s *scenarioRun) checkShutOut(r *contender, holder *client) {
-	r.stop()
-	at, tries := r.firstSuccess()
-	ok := at.IsZero() || holder != nil && holder.hasEventSince(0, func(ev redlock.Event) bool { return ev.Name == "lost" && ev.Time.Before(at) })
-	switch {
-	case at.IsZero():
-		s.timeline.event(time.Now(), plain, "client B", "tried %d times and never got the lock", tries)
-	case ok:
-		s.timeline.event(at, plain, "client B", "got the lock, after client A had lost it")
-	default:
-		s.timeline.event(at, red, "client B", "GOT THE LOCK while client A had it")
-	}
-	s.promise("shut-out", fmt.Sprintf("a second client never gets the lock while it is held (%d tries)", tries), ok)
-}
-
 // hasEventSince returns whether an event after the first n satisfies want.
 func (c *client) hasEventSince(n int, want func(redlock.Event) bool) bool {
-	for _, ev := range c.events[n:] {
-		if want(ev) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.events[n:], want)
+}
+
+// hasVote returns whether node i has a vote, as far as the client knows.
+func (c *client) hasVote(i int) bool {
+	n := c.pool.Stats().Nodes[i]
+	return n.Down == "" && n.Connected && n.Votes
 }

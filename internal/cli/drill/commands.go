@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"regexp"
@@ -43,7 +44,7 @@ func (c nodeCommands) check(o *userNodes) error {
 				"{host}, {port} or {addr} (host:port, or the path of a socket)", flag)
 		}
 		for i := range o.Len() {
-			host, port := o.hostPort(i)
+			host, port, _ := net.SplitHostPort(o.Addr(i)) // both empty for a unix socket
 			if host+port == "" && (strings.Contains(text, "{host}") || strings.Contains(text, "{port}")) {
 				return cli.Usagef("%s: node %d has a socket, so it has no {host} and {port}: use {node} or {addr}", flag, i+1)
 			}
@@ -57,7 +58,7 @@ func (c nodeCommands) check(o *userNodes) error {
 
 // expand replaces {node}, {host}, {port} and {addr}.
 func (c nodeCommands) expand(text string, o *userNodes, i int) string {
-	host, port := o.hostPort(i)
+	host, port, _ := net.SplitHostPort(o.Addr(i)) // both empty for a unix socket
 	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", o.Addr(i)).Replace(text)
 }
 

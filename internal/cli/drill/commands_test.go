@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,18 +42,7 @@ func newTeam(t *testing.T) *team {
 		}
 		t.Skip(err)
 	}
-	g := &team{t: t, dir: t.TempDir()}
-	for tries := 0; len(g.ports) < 5; tries++ {
-		require.Less(t, tries, 1000)
-		// Use ports below those of outgoing connections. Otherwise such a connection could take the port of a stopped server.
-		port := strconv.Itoa(10000 + rand.IntN(10000))
-		l, err := net.Listen("tcp", "127.0.0.1:"+port)
-		if err != nil {
-			continue
-		}
-		defer l.Close()
-		g.ports = append(g.ports, port)
-	}
+	g := &team{t: t, dir: t.TempDir(), ports: freePorts(t, 5)}
 	script := `#!/bin/sh
 set -e
 dir=` + g.dir + `/$2
@@ -61,19 +52,13 @@ start)
 	redis-server --port "$2" --bind 127.0.0.1 --requirepass '` + teamPassword + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
 	for i in $(seq 500); do [ -s "$dir/pid" ] && exit 0; sleep 0.02; done; exit 1 ;;
 stop)
-	echo "stop $2" >>` + g.dir + `/done
+	echo "$2" >>` + g.dir + `/done
 	kill -9 "$(cat "$dir/pid")"
 	rm "$dir/pid" ;;
 esac
 `
 	clitest.WriteScript(t, g.script(), script)
-	return g
-}
-
-// begin starts the servers.
-func (g *team) begin() {
-	g.t.Helper()
-	g.t.Cleanup(func() {
+	t.Cleanup(func() {
 		for _, port := range g.ports {
 			if text, err := os.ReadFile(filepath.Join(g.dir, port, "pid")); err == nil {
 				if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
@@ -84,8 +69,24 @@ func (g *team) begin() {
 	})
 	for _, port := range g.ports {
 		out, err := exec.Command(g.script(), "start", port).CombinedOutput()
-		require.NoError(g.t, err, string(out))
+		require.NoError(t, err, string(out))
 	}
+	return g
+}
+
+func freePorts(t *testing.T, n int) (ports []string) {
+	for tries := 0; len(ports) < n; tries++ {
+		require.Less(t, tries, 1000)
+		// Use ports below those of outgoing connections. Otherwise such a connection could take the port of a stopped server.
+		port := strconv.Itoa(10000 + rand.IntN(10000))
+		l, err := net.Listen("tcp", "127.0.0.1:"+port)
+		if err != nil {
+			continue
+		}
+		defer l.Close()
+		ports = append(ports, port)
+	}
+	return ports
 }
 
 func (g *team) script() string { return filepath.Join(g.dir, "ctl") }
@@ -121,21 +122,13 @@ func (g *team) answer() (up int) {
 
 // stops returns the ports of the stopped servers, in order.
 func (g *team) stops() []string {
-	text, err := os.ReadFile(filepath.Join(g.dir, "done"))
-	if err != nil {
-		return nil
-	}
-	var ports []string
-	for _, l := range strings.Split(strings.TrimSpace(string(text)), "\n") {
-		ports = append(ports, strings.TrimPrefix(l, "stop "))
-	}
-	return ports
+	text, _ := os.ReadFile(filepath.Join(g.dir, "done")) // missing until the first stop
+	return strings.Fields(string(text))
 }
 
 func TestADrillWithStopCommands(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	g.begin()
 	js := filepath.Join(g.dir, "result.json")
 	for _, drill := range [][]string{{"majority", "paused-holder", "--ttl", "1s"}, {"restart", "--ttl", "4s", "--node-timeout", "1s"}} {
 		r := clitest.Launch(t, nil, g.args(append(drill, "--allow-outage", "--json", js)...))
@@ -155,7 +148,6 @@ func TestADrillWithStopCommands(t *testing.T) {
 func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	g.begin()
 
 	// 1. The drill is interrupted while the stop command still runs.
 	r := clitest.Launch(t, nil, g.argsThen("; sleep 0.5", "one-node", "--ttl", "1s"))
@@ -183,7 +175,6 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	g.begin()
 	r := clitest.Launch(t, nil, g.args("one-node", "--ttl", "1s", "--start-cmd", "echo no unit redis-{node} >&2; exit 5"))
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5: no unit redis-5", g.ports[4]))
@@ -194,7 +185,6 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	g.begin()
 	r := clitest.Launch(t, nil, g.argsThen("; "+g.script()+" stop "+g.ports[0], "one-node", "--ttl", "1s"))
 	require.NotZero(t, r.Code(), r.Stdout.String())
 	says := fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0])
@@ -205,8 +195,69 @@ func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	g.begin()
 	r := clitest.Launch(t, nil, []string{"drill", "one-node", "--ttl", "1s", "--nodes-file", g.file(), "--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}",
 		"--cmd-timeout", "300ms"})
 	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 300ms")
+}
+
+// failsOver returns a command that fails over one of the nodes. The old master goes on for a while.
+func failsOver(t *testing.T, ns *redlocktest.Nodes, goesOn time.Duration) (command string) {
+	t.Helper()
+	ask, done := filepath.Join(t.TempDir(), "ask"), filepath.Join(t.TempDir(), "done")
+	require.NoError(t, syscall.Mkfifo(ask, 0o600))
+	require.NoError(t, syscall.Mkfifo(done, 0o600))
+	var served sync.WaitGroup
+	served.Go(func() {
+		which, _ := os.ReadFile(ask) // until the command has written, or the test is over
+		i, err := strconv.Atoi(strings.TrimSpace(string(which)))
+		if err != nil {
+			return
+		}
+		old, err := ns.Node(i - 1).Failover(nil)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		time.AfterFunc(goesOn, func() { _ = old.Demote() })
+		_ = os.WriteFile(done, nil, 0)
+	})
+	t.Cleanup(func() {
+		if f, err := os.OpenFile(ask, os.O_RDWR, 0); err == nil {
+			_ = f.Close()
+		}
+		served.Wait()
+	})
+	return "echo {node} >" + ask + " && cat " + done
+}
+
+func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
+	needsQuiet(t)
+	t.Parallel()
+	for _, count := range []int{1, 3} {
+		t.Run(strconv.Itoa(count), func(t *testing.T) {
+			t.Parallel()
+			ns := redlocktest.Start(t, count)
+			last := ns.Node(count - 1)
+			runs := []string{ns.Node(0).RunID(), last.RunID()}
+			r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "2s", "--nodes", clitest.List(ns), "--failover", "1s",
+				"--failover-cmd", failsOver(t, ns, 800*time.Millisecond)})
+			if !drillPasses(t, r) {
+				return
+			}
+			require.Contains(t, r.Stdout.String(), "answers at the address of node "+strconv.Itoa(count))
+			require.NotContains(t, r.Stdout.String(), "hold back")
+			require.NotEqual(t, runs[1], last.RunID())
+			if count > 1 {
+				require.Equal(t, runs[0], ns.Node(0).RunID(), "a second node failed over")
+			}
+		})
+	}
+}
+
+func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
+	t.Parallel()
+	ns := redlocktest.Start(t, 1)
+	r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "1s", "--nodes", ns.URLs()[0], "--failover", "0", "--failover-cmd", "true", "--cmd-timeout", "300ms"})
+	r.RequireExit(cli.ExitIncomplete)
+	require.Contains(t, r.Stderr.String(), "node 1 ("+ns.Node(0).Addr()+") has no other master")
 }

@@ -1,4 +1,7 @@
 // Package drill has the commands drill and report.
+//
+// A drill without a name is the tour. One with a name is a scenario: scenarios.go lists them, and play.go runs them. A scenario injects
+// faults (faults.go) between its clients and a nodeSet, and checks promises (checks.go).
 package drill
 
 import (
@@ -125,13 +128,10 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if len(nodes.URLs) == 0 && !o.commands.isEmpty() {
 		return cli.Usagef("--stop-cmd, --start-cmd and --failover-cmd are for your own nodes: name them with --nodes or --nodes-file")
 	}
-	for flag, path := range map[string]string{"report": o.report, "json": o.json, "history": o.history} {
-		if path == "" {
-			continue
-		}
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o666) // fail now, not at the end of the drill
+	for _, file := range o.outputFiles() {
+		f, err := os.OpenFile(file.path, os.O_CREATE|os.O_WRONLY, 0o666) // fail now, not at the end of the drill
 		if err != nil {
-			return cli.Usagef("--%s: %v", flag, err)
+			return cli.Usagef("%s: %v", file.flag, err)
 		}
 		_ = f.Close()
 	}

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/redlock/redlock/redlocktest/report"
-	"github.com/spf13/cobra"
 )
 
 // The files that a drill writes.
@@ -34,15 +35,8 @@ type promiseJSON struct {
 }
 
 func jsonOf(out outcome) outcomeJSON {
-	v := outcomeJSON{Name: out.name, Verdict: "pass", Seconds: out.took.Round(time.Millisecond).Seconds()}
-	switch {
-	case out.skipped != "":
-		v.Verdict, v.Reason = "skipped", out.skipped
-	case !out.kept():
-		v.Verdict = "fail"
-	case out.err != nil:
-		v.Verdict = "incomplete"
-	}
+	v := outcomeJSON{Name: out.name, Verdict: strings.ToLower(string(out.verdict())), Reason: out.skipped,
+		Seconds: out.took.Round(time.Millisecond).Seconds()}
 	if out.err != nil {
 		v.Reason = cli.Reason(out.err)
 	}
@@ -56,21 +50,21 @@ func jsonOf(out outcome) outcomeJSON {
 	return v
 }
 
-// write writes the files that the user asked for.
+// outputFile is a file that the user has asked for.
+type outputFile struct {
+	flag, path string
+	write      func([]outcome) error
+}
+
+func (o *drillOptions) outputFiles() []outputFile {
+	all := []outputFile{{"--report", o.report, o.writeReport}, {"--json", o.json, o.writeJSON}, {"--history", o.history, o.writeHistory}}
+	return slices.DeleteFunc(all, func(f outputFile) bool { return f.path == "" })
+}
+
 func (o *drillOptions) write(outcomes []outcome) error {
-	if o.report != "" {
-		if err := o.writeReport(outcomes); err != nil {
-			return cli.Exitf(cli.ExitIncomplete, "--report: %v", err)
-		}
-	}
-	if o.json != "" {
-		if err := o.writeJSON(outcomes); err != nil {
-			return cli.Exitf(cli.ExitIncomplete, "--json: %v", err)
-		}
-	}
-	if o.history != "" {
-		if err := o.writeHistory(outcomes); err != nil {
-			return cli.Exitf(cli.ExitIncomplete, "--history: %v", err)
+	for _, f := range o.outputFiles() {
+		if err := f.write(outcomes); err != nil {
+			return cli.Exitf(cli.ExitIncomplete, "%s: %v", f.flag, err)
 		}
 	}
 	return nil
@@ -112,40 +106,6 @@ func writeFile(path string, write func(io.Writer) error) error {
 	}
 	w := bufio.NewWriter(f)
 	return errors.Join(write(w), w.Flush(), f.Close())
-}
-
-// newReport makes the command redlock report.
-func newReport() *cobra.Command {
-	var out, title string
-	cmd := &cobra.Command{
-		Use:   "report HISTORY... -o FILE",
-		Short: "Draw recorded histories as a web page",
-		Long: `Report draws histories as one web page, which needs no network. A drill writes a history with
---history, and a test with redlocktest.OpenHistory. Report also checks the histories. If one
-breaks a rule, the page begins with that, and the exit code is 1.`,
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, paths []string) error {
-			if out == "" {
-				return cli.Usagef("name the file to write with -o FILE")
-			}
-			h, err := redlocktest.ReadHistory(paths...)
-			if err != nil {
-				return cli.Usagef("%v", err)
-			}
-			broken := errors.Join(h.CheckExclusive(), h.CheckFences(), h.CheckStore(), h.CheckClean())
-			err = writeFile(out, func(w io.Writer) error { return report.Write(w, h, report.Options{Title: title, Err: broken}) })
-			if err != nil {
-				return cli.Exitf(cli.ExitIncomplete, "%v", err)
-			}
-			if broken != nil {
-				return cli.Exitf(cli.ExitFailed, "the history breaks a rule: see the top of %s", out)
-			}
-			return nil
-		},
-	}
-	cmd.Flags().StringVarP(&out, "output", "o", "", "write the page to `FILE`")
-	cmd.Flags().StringVar(&title, "title", "History", "the page's heading")
-	return cmd
 }
 
 func (o *drillOptions) writeJSON(outcomes []outcome) error {

@@ -27,6 +27,13 @@ type nodeSet interface {
 	Close()
 }
 
+func addresses(nodes nodeSet) (all []string) {
+	for i := range nodes.Len() {
+		all = append(all, nodes.Addr(i))
+	}
+	return all
+}
+
 // capability is something that a scenario must be able to do to the nodes. Faults of the network need none, because each client has its own
 // proxies.
 type capability int

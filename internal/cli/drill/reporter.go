@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/redlocktest"
 )
 
 // reporter prints what happens in a drill, and collects which promises were kept.
@@ -25,17 +27,12 @@ type result struct {
 }
 
 // shortNames returns a replacer from addresses to "node 1" and so on.
-func shortNames(nodes []redlock.NodeStats) *strings.Replacer {
-	type pair struct{ address, name string }
-	var pairs []pair
-	for i, n := range nodes {
-		pairs = append(pairs, pair{n.Node, fmt.Sprintf("node %d", i+1)})
-	}
+func shortNames(addresses []string) *strings.Replacer {
 	// Sort by length, because an address may be the beginning of another.
-	slices.SortFunc(pairs, func(a, b pair) int { return len(b.address) - len(a.address) })
 	var all []string
-	for _, p := range pairs {
-		all = append(all, "node "+p.address, p.name, p.address, p.name)
+	for _, address := range slices.SortedFunc(slices.Values(addresses), func(a, b string) int { return len(b) - len(a) }) {
+		name := fmt.Sprintf("node %d", slices.Index(addresses, address)+1)
+		all = append(all, "node "+address, name, address, name)
 	}
 	return strings.NewReplacer(all...)
 }
@@ -80,6 +77,24 @@ func (t *reporter) show(ev redlock.Event) {
 	case "warning":
 		say(red, "warning", "%s", cli.Reason(ev.Err))
 	}
+}
+
+// unlock releases a lock, prints the result, and returns whether it worked.
+func (t *reporter) unlock(ctx context.Context, l *redlocktest.RecordedLock) bool {
+	if err := l.Unlock(ctx); err != nil {
+		t.timeline.event(time.Now(), red, "not unlocked", "%s", t.explain(err))
+		return false
+	}
+	t.timeline.event(time.Now(), green, "unlocked", "a majority of the nodes has released it")
+	return true
+}
+
+// showDeadline prints how late a loss was reported, and returns the time that was left until another client could own the lock.
+func (t *reporter) showDeadline(deadline time.Time, late, ttl time.Duration) (spare time.Duration) {
+	spare = driftAllowance(ttl) - late
+	t.timeline.event(time.Now(), plain, "deadline", "was at %.3f; reported %.1f ms later, %.1f ms before another client could own the lock",
+		deadline.Sub(t.timeline.start).Seconds(), milliseconds(late), milliseconds(spare))
+	return spare
 }
 
 // marginText explains a margin.

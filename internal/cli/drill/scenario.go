@@ -4,10 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -49,11 +46,7 @@ func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl, settle 
 	s := &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: "drill-" + rand.Text()[:8],
 		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]bool{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14)}
 	s.timeline = line
-	var nodes []redlock.NodeStats
-	for i := range f.Len() {
-		nodes = append(nodes, redlock.NodeStats{Node: f.Addr(i)})
-	}
-	s.names = shortNames(nodes)
+	s.names = shortNames(addresses(f))
 	return s
 }
 
@@ -102,19 +95,14 @@ func (s *scenarioRun) step(what, format string, args ...any) {
 func (s *scenarioRun) showFor(d time.Duration) { s.waitFor(d, func() bool { return false }) }
 
 // showWhile shows events while f runs. f must return soon after the drill's context ends.
-func (s *scenarioRun) showWhile(f func() error) (err error) {
-	var running sync.WaitGroup
-	done := make(chan struct{})
-	running.Go(func() {
-		defer close(done)
-		err = f()
-	})
-	defer running.Wait()
+func (s *scenarioRun) showWhile(f func() error) error {
+	done := make(chan error)
+	go func() { done <- f() }()
 	for {
 		select {
 		case t := <-s.events:
 			s.handle(t)
-		case <-done:
+		case err := <-done:
 			return err
 		}
 	}
@@ -126,153 +114,6 @@ func (s *scenarioRun) handle(t clientEvent) {
 	if !t.client.quiet && s.connected {
 		s.show(t.event)
 	}
-}
-
-// recordFault records a fault in the history. If i is negative, it is one of the client; if c is nil, one of the node; else one of their
-// connection.
-func (s *scenarioRun) recordFault(what string, i int, c *client) {
-	s.record(redlocktest.Fault, what, i, c)
-}
-
-// recordHealed records the end of a fault.
-func (s *scenarioRun) recordHealed(what string, i int, c *client) {
-	s.record(redlocktest.Healed, what, i, c)
-}
-
-func (s *scenarioRun) record(kind redlocktest.Kind, what string, i int, c *client) {
-	r := redlocktest.Record{Kind: kind, Text: what}
-	if i >= 0 {
-		r.Node = s.nodes.Addr(i)
-	}
-	if c != nil {
-		r.Client = c.name
-	}
-	s.history.Add(r)
-}
-
-// stop stops nodes. It never stops more than the scenario allows. It stops none while another node does not answer.
-func (s *scenarioRun) stop(nodes ...int) error {
-	for _, i := range nodes {
-		if len(s.stopped)+1 > s.maxStopped {
-			return fmt.Errorf("the scenario must not stop node %d: %d nodes are stopped, and it may stop %d at most", i+1, len(s.stopped), s.maxStopped)
-		}
-		if err := s.checkReachable(s.ctx); err != nil {
-			return fmt.Errorf("%w: repair it first, because the drill stops no other node meanwhile", err)
-		}
-		s.stopped[i] = true // even if the command fails, because it may have stopped the node
-		s.recordFault("stopped", i, nil)
-		began := time.Now()
-		err := s.showWhile(func() error { return s.nodes.stop(s.ctx, i) })
-		if err != nil {
-			return err
-		}
-		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is stopped", i+1), s.runningText()+tookText(began))
-	}
-	return nil
-}
-
-// tookText says how long a command took, if that was noticeable.
-func tookText(began time.Time) string {
-	if took := time.Since(began); took > 100*time.Millisecond {
-		return fmt.Sprintf(" (in %.1f s)", took.Seconds())
-	}
-	return ""
-}
-
-func (s *scenarioRun) runningText() string {
-	return fmt.Sprintf("%d of %d left", s.nodes.Len()-len(s.stopped), s.nodes.Len())
-}
-
-// checkReachable returns an error if one of the user's nodes does not answer, although the drill has not stopped it.
-func (s *scenarioRun) checkReachable(ctx context.Context) error {
-	o, real := s.nodes.(*userNodes)
-	if !real {
-		return nil
-	}
-	for i := range o.Len() {
-		if s.stopped[i] {
-			continue
-		}
-		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(err.Error()))
-		}
-	}
-	return nil
-}
-
-// start starts nodes again.
-func (s *scenarioRun) start(nodes ...int) error {
-	for _, i := range nodes {
-		began := time.Now()
-		if err := s.showWhile(func() error { return s.nodes.start(s.ctx, i) }); err != nil {
-			return err
-		}
-		delete(s.stopped, i)
-		s.recordHealed("stopped", i, nil)
-		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "it has no vote for a TTL, because it may have forgotten locks"+tookText(began))
-	}
-	return nil
-}
-
-// startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for each node that stays away.
-func (s *scenarioRun) startStopped() error {
-	ctx := context.WithoutCancel(s.ctx) // Ctrl-C must not leave nodes stopped
-	var errs []error
-	for i := range s.nodes.Len() {
-		if !s.stopped[i] {
-			continue
-		}
-		if err := s.nodes.start(ctx, i); err != nil {
-			s.timeline.event(time.Now(), red, "NOT STARTED", "node %d is still stopped: start it by hand", i+1)
-			errs = append(errs, fmt.Errorf("node %d (%s) is still stopped: %w", i+1, s.nodes.Addr(i), err))
-			continue
-		}
-		delete(s.stopped, i)
-		s.recordHealed("stopped", i, nil)
-		s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
-	}
-	if err := s.checkReachable(ctx); err != nil && s.maxStopped > 0 {
-		s.timeline.event(time.Now(), red, "NOT REACHABLE", "%v: if --stop-cmd has stopped it by mistake, start it by hand", err)
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// checkClean checks that no keys of the locks are left.
-func (s *scenarioRun) checkClean() {
-	var left []string
-	look := func() bool {
-		left = nil
-		for space := range s.keyspaces {
-			for i := range space.Nodes {
-				left = append(left, s.keysOn(i, space)...)
-			}
-		}
-		return len(left) == 0
-	}
-	clean := s.waitFor(s.ttl+3*time.Second, look)
-	if clean {
-		s.timeline.event(time.Now(), green, "clean", "no node has a key of the locks")
-	} else {
-		s.timeline.event(time.Now(), red, "left behind", "%s", strings.Join(left, ", "))
-		for i := range s.nodes.Len() {
-			s.history.Add(redlocktest.Record{Kind: redlocktest.Leftover, Node: s.nodes.Addr(i), Text: strings.Join(left, ", ")})
-		}
-	}
-	s.promise("clean", "no key of the locks is left on a node", clean)
-}
-
-// keysOn returns which keys of the locks node i still has.
-func (s *scenarioRun) keysOn(i int, space keyspace) (left []string) {
-	for _, key := range []string{s.resource, s.resource + "-other", s.resource + "-ready"} {
-		switch has, err := s.nodes.hasKey(s.ctx, i, space.prefix()+key); {
-		case err != nil:
-			left = append(left, fmt.Sprintf("node %d does not answer", i+1))
-		case has:
-			left = append(left, fmt.Sprintf("%s on node %d", key, i+1))
-		}
-	}
-	return left
 }
 
 // lastNodes returns the last n nodes.

@@ -1,9 +1,13 @@
 package drill
 
 import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -37,7 +41,7 @@ var scenarios = []scenario{
 	{name: "majority", text: "a majority crashes: the lock is lost by its deadline, and nobody gets it until the nodes are back",
 		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(5), run: withContender(loseMajority)},
 	{name: "restart", text: "a node restarts and forgets a lock: no other client may get the lock with its vote",
-		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(6), run: forgetLock},
+		needs: []capability{canStop, canOutage}, maxStopped: majorityOf, estimate: ttls(6), run: withClients(forgetLock)},
 	{name: "rolling", text: "all nodes restart, one after the other, while a lock is held", needs: []capability{canStop}, maxStopped: one,
 		estimate: func(n int, ttl, settle time.Duration) time.Duration {
 			return time.Duration(2*n)*ttl + time.Duration(n-1)*settle
@@ -47,9 +51,9 @@ var scenarios = []scenario{
 	{name: "frozen-node", text: "a node hangs: it accepts connections, but answers nothing", estimate: ttls(4), run: withContender(frozenNode)},
 	{name: "frozen-majority", text: "a majority hangs until the lock has expired, and then executes all requests of that time",
 		estimate: ttls(5), run: withContender(frozenMajority)},
-	{name: "slow-node", text: "two of five nodes answer late: locks are as fast as the others", estimate: ttls(3), run: slowNodes},
+	{name: "slow-node", text: "two of five nodes answer late: locks are as fast as the others", estimate: ttls(3), run: withClients(slowNodes)},
 	{name: "partition", text: "the holder is cut off from a majority, the other client is not", estimate: ttls(5), run: withContender(partition)},
-	{name: "lost-reply", text: "nodes execute their requests, but the answers get lost", estimate: ttls(4), run: lostReply},
+	{name: "lost-reply", text: "nodes execute their requests, but the answers get lost", estimate: ttls(4), run: withClients(lostReply)},
 	{name: "paused-holder", text: "the holder's process is paused (SIGSTOP) until its lock has expired, and then writes too late", pausesProcess: true,
 		estimate: ttls(4), run: pausedHolder},
 	{name: "clock", text: "the clock of one node jumps an hour ahead, that of another an hour back", needs: []capability{canClock}, estimate: ttls(6), run: withContender(clocks)},
@@ -63,146 +67,78 @@ var scenarios = []scenario{
 type contestedScenario func(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error
 
 // withContender sets up a contestedScenario and runs it.
-func withContender(play contestedScenario) func(*scenarioRun) error {
+func withContender(play contestedScenario) func(*scenarioRun) error { return withClients(play.begin) }
+
+func (play contestedScenario) begin(s *scenarioRun, a, b *client) error {
+	lock, err := s.acquireFully(a)
+	if err != nil {
+		return err
+	}
+	r := s.startContender(b)
+	defer r.stop()
+	return play(s, a, b, lock, r)
+}
+
+// withClients makes the two clients of most scenarios, and calls play once all nodes have a vote.
+func withClients(play func(s *scenarioRun, a, b *client) error) func(*scenarioRun) error {
 	return func(s *scenarioRun) error {
-		a, b, err := s.twoClients()
+		a, err := s.newClient("client A", false)
 		if err != nil {
 			return err
 		}
-		lock, err := s.acquireFully(a)
+		b, err := s.newClient("client B", true)
 		if err != nil {
 			return err
 		}
-		r := s.startContender(b)
-		defer r.stop()
-		return play(s, a, b, lock, r)
+		if err := s.waitReady(a, b); err != nil {
+			return err
+		}
+		return play(s, a, b)
 	}
 }
 
-// stopNodes stops some nodes and starts them again.
-func stopNodes(how func(int) int) contestedScenario {
-	return func(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-		n := how(s.nodes.Len())
-		s.step("stop", "%d of %d nodes", n, s.nodes.Len())
-		if err := s.stop(s.lastNodes(n)...); err != nil {
-			return err
-		}
-		s.promise("held", "the lock is held and renewed for more than a TTL on the other nodes",
-			s.keepsRenewing(a, lock, s.nodes.Len()-n))
-
-		s.step("start", "the stopped nodes")
-		if err := s.start(s.lastNodes(n)...); err != nil {
-			return err
-		}
-		back := s.waitFor(s.patience(), func() bool { return lock.Margin() == s.minority() })
-		s.promise("restored", "the nodes that come back get the lock, and it stays held", back && lock.Check())
-		s.checkShutOut(r, a)
-		s.handOver(a, b, lock)
-		return nil
+func scenarioNames() []string {
+	var names []string
+	for _, sc := range scenarios {
+		names = append(names, sc.name)
 	}
+	return names
 }
 
-// keepsRenewing returns whether the lock is still held after more than a TTL, with renewals on no more than n nodes.
-func (s *scenarioRun) keepsRenewing(c *client, lock interface{ Valid() bool }, n int) bool {
-	from, began := len(c.events), time.Now()
-	renewed := func(ev redlock.Event) bool {
-		return ev.Name == "renewed" && ev.Granted <= n && ev.Time.Sub(began) > s.ttl
+func listScenarios(w io.Writer) error {
+	for _, sc := range scenarios {
+		fmt.Fprintf(w, "%-16s %s\n", sc.name, sc.text)
 	}
-	return s.waitFor(s.patience(), func() bool { return !lock.Valid() || c.hasEventSince(from, renewed) }) && lock.Valid()
-}
-
-// rolling restarts every node, one after the other.
-func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-	n, steady := s.nodes.Len(), 0
-	for i := range n {
-		s.step("restart", "node %d, %d of %d", i+1, i+1, n)
-		from := len(a.events)
-		if err := s.stop(i); err != nil {
-			return err
-		}
-		missed := func(ev redlock.Event) bool { return ev.Name == "node_lost" && ev.Node == s.nodes.Addr(i) }
-		s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, missed) })
-		if err := s.start(i); err != nil {
-			return err
-		}
-		if s.waitFor(s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() }) {
-			steady++
-		}
-		if i < n-1 && s.settle > 0 {
-			s.timeline.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that "+s.names.Replace(s.nodes.Addr(i))+" has its vote for other locks, too")
-			s.showFor(s.settle)
-		}
-		if s.ctx.Err() != nil {
-			return s.ctx.Err()
-		}
-		if lock.Err() != nil { // the lock is lost, so the rest would show nothing
-			break
-		}
-	}
-	s.promise("vote-back", "each node gets its vote and the lock back, after about a TTL", steady == n)
-	s.promise("held", "the lock is held all the time, although each node has forgotten it once", lock.Check())
-	s.checkShutOut(r, a)
-	s.handOver(a, b, lock)
 	return nil
 }
 
-// hasVote returns whether node i has a vote, as far as the client knows.
-func (c *client) hasVote(i int) bool {
-	n := c.pool.Stats().Nodes[i]
-	return n.Down == "" && n.Connected && n.Votes
+// selectScenarios returns the scenarios with these names, in this order. The name "all" means all of them.
+func selectScenarios(names []string) (chosen []scenario, all bool, err error) {
+	if slices.Contains(names, "all") {
+		return scenarios, true, nil
+	}
+	for _, name := range names {
+		i := slices.IndexFunc(scenarios, func(sc scenario) bool { return sc.name == name })
+		if i < 0 {
+			return nil, false, cli.Usagef("there is no scenario %q: choose all, or some of %s", name, strings.Join(scenarioNames(), ", "))
+		}
+		chosen = append(chosen, scenarios[i])
+	}
+	return chosen, false, nil
 }
 
-// flush deletes the drill's data on every node, one after the other.
-func flush(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-	steady := 0
-	for i := range s.nodes.Len() {
-		from := len(a.events)
-		s.step("empty", "node %d: delete the drill's data", i+1)
-		s.recordFault("flushed", i, nil)
-		if err := s.nodes.deleteKeys(s.ctx, i, s.keyspace.prefix()+s.resource, s.keyspace.prefix()+"redlock:node"); err != nil {
-			return err
-		}
-		s.recordHealed("flushed", i, nil)
-		missed := func(ev redlock.Event) bool { return ev.Name == "vote_lost" && ev.Node == s.nodes.Addr(i) }
-		ok := s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, missed) })
-		ok = s.waitFor(s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() }) && ok
-		if ok {
-			steady++
-		}
-		if s.ctx.Err() != nil {
-			return s.ctx.Err()
-		}
-		if lock.Err() != nil { // the lock is lost, so the rest would show nothing
-			break
+// skipReason returns why the scenario cannot run on these nodes; "" if it can.
+func (sc scenario) skipReason(f nodeSet) string {
+	if sc.pausesProcess && !canPause {
+		return "this system cannot stop a process and let it go on"
+	}
+	if f.Len() < 3 && !(sc.singleNode && f.Len() == 1) {
+		return "it needs three nodes at least"
+	}
+	for _, p := range sc.needs {
+		if why := f.unsupported(p); why != "" {
+			return why
 		}
 	}
-	s.promise("noticed", "each node that loses its data has no vote for a TTL, and then gets the lock back", steady == s.nodes.Len())
-	s.promise("held", "the lock is held all the time, although each node has forgotten it once", lock.Check())
-	s.checkShutOut(r, a)
-	s.handOver(a, b, lock)
-	return nil
-}
-
-// clocks sets the clocks of two nodes.
-func clocks(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-	noticed := true
-	for k, step := range []time.Duration{time.Hour, -time.Hour} {
-		i := s.nodes.Len() - 1 - k
-		from, fromB := len(a.events), len(b.events)
-		s.step("move the clock", "of node %d by %v", i+1, step)
-		s.recordFault("clock set", i, nil)
-		s.nodes.stepClock(i, step)
-		s.recordHealed("clock set", i, nil)
-		// If a client is too busy to ask the other nodes in time, it blames its own clock, and takes no new locks.
-		seen := func(ev redlock.Event) bool {
-			return ev.Name == "clock_stepped" && (ev.Node == s.nodes.Addr(i) || ev.Node == "")
-		}
-		noticed = s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, seen) || b.hasEventSince(fromB, seen) }) && noticed // one of the clients notices it first
-		s.waitFor(s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() })
-	}
-	s.promise("noticed", "each node whose clock jumped has no vote for a TTL", noticed)
-	s.promise("held", "the lock is held all the time", lock.Check())
-	s.checkShutOut(r, a)
-	s.handOver(a, b, lock)
-	return nil
+	return ""
 }

@@ -16,29 +16,24 @@ func (onlyNode) Len() int { return 1 }
 // nodes, it fails over just one: their own locks need a while before they can survive the next failover.
 func failover(s *scenarioRun) error {
 	if s.nodes.Len() > 1 {
-		if err := failOverOne(s); err != nil || s.nodes.unsupported(canStopReplication) != "" {
+		if err := s.withStaleReplica(failOverOne); err != nil || s.nodes.unsupported(canStopReplication) != "" {
 			return err
 		}
 		s.close()
 		s.nodes, s.keyspace.Nodes, s.connected = onlyNode{s.nodes}, 1, false
 		s.timeline.text(bold, "\n%*s  The same with one node: nobody else knows of the lock", timeWidth, "")
 	}
-	return failOverOnly(s)
+	return s.withStaleReplica(failOverOnly)
 }
 
-// failOverOne fails over node i of several. The other nodes know the lock.
-func failOverOne(s *scenarioRun) error {
+// failOverOne fails over the last node of several. The other nodes know the lock.
+func failOverOne(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
 	i, n := s.nodes.Len()-1, s.nodes.Len()
-	a, b, lock, r, err := s.lockUnknownToReplica(i)
-	if err != nil {
-		return err
-	}
-	defer r.stop()
 	if _, err := s.failOver(i, b); err != nil {
 		return err
 	}
 	s.promise("held", "when one node fails over, the lock is held and renewed for more than a TTL", s.keepsRenewing(a, lock, n))
-	back := s.waitFor(s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() })
+	back := s.rejoins(i, a, b, lock)
 	s.promise("restored", "the new master gets its vote and the lock, and the lock stays held", back && lock.Check())
 	if back && lock.Valid() {
 		s.explainResult("one of %d nodes failed over: no lock was lost and nobody had to wait", n)
@@ -49,13 +44,7 @@ func failOverOne(s *scenarioRun) error {
 }
 
 // failOverOnly fails over the only node. The new master does not know the lock.
-func failOverOnly(s *scenarioRun) error {
-	a, b, lock, r, err := s.lockUnknownToReplica(0)
-	if err != nil {
-		return err
-	}
-	defer r.stop()
-
+func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
 	// 1. Client A renews its lock on the old master until it reaches the new one. Client B tries on the new one all the time.
 	from, deadline := len(a.events), lock.ValidUntil()
 	began, err := s.failOver(0, b)
@@ -97,30 +86,25 @@ func failOverOnly(s *scenarioRun) error {
 	return nil
 }
 
-// lockUnknownToReplica lets client A take a lock that the replica of node i does not know, if the drill can arrange that. Client B tries to
-// get it.
-func (s *scenarioRun) lockUnknownToReplica(i int) (a, b *client, lock *redlocktest.RecordedLock, r *contender, err error) {
-	if a, b, err = s.twoClients(); err != nil {
-		return nil, nil, nil, nil, err
-	}
-	if s.nodes.unsupported(canStopReplication) == "" {
-		s.step("stop the replication", "of node %d: its replicas get no more writes", i+1)
-		if err = s.nodes.stopReplication(i); err != nil {
-			return nil, nil, nil, nil, err
+// withStaleReplica plays a scenario whose lock the replica of the last node does not know, if the drill can arrange that.
+func (s *scenarioRun) withStaleReplica(play contestedScenario) error {
+	return withClients(func(s *scenarioRun, a, b *client) error {
+		if s.nodes.unsupported(canStopReplication) == "" {
+			s.step("stop the replication", "of node %d: its replicas get no more writes", s.nodes.Len())
+			if err := s.nodes.stopReplication(s.nodes.Len() - 1); err != nil {
+				return err
+			}
 		}
-	}
-	if lock, err = s.acquireFully(a); err != nil {
-		return nil, nil, nil, nil, err
-	}
-	return a, b, lock, s.startContender(b), nil
+		return play.begin(s, a, b)
+	})(s)
 }
 
 // failOver promotes a replica of node i. Client B reaches the new master at once. Client A stays with the old master until that is demoted,
 // shortly before the failover time ends.
 func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 	s.step("fail over", "node %d: a replica becomes the master; it may not know client A's lock", i+1)
-	s.recordFault("failed over", i, nil)
-	defer s.recordHealed("failed over", i, nil)
+	s.record(redlocktest.Fault, "failed over", i, nil)
+	defer s.record(redlocktest.Healed, "failed over", i, nil)
 	began = time.Now()
 	var demote func() error
 	err = s.showWhile(func() (err error) { demote, err = s.nodes.failOver(s.ctx, i); return err })

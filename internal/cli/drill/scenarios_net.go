@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -17,13 +18,12 @@ import (
 
 // frozenNode freezes one node.
 func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *contender) error {
-	hung := s.lastNodes(1)
 	s.step("freeze", "node %d, for both clients", s.nodes.Len())
-	s.changeLinks("frozen", true, hung, s.clients, (*redlocktest.Proxy).Freeze)
+	repair := s.breakLinks(frozen, s.lastNodes(1), s.clients...)
 	s.promise("held", "the lock is held and renewed for more than a TTL on the others", s.keepsRenewing(a, lock, s.nodes.Len()-1))
 	s.checkFast(a, s.nodeTimeout/2, "other locks do not wait for the node that hangs")
 	s.step("thaw", "the node: it executes the requests that came meanwhile")
-	s.changeLinks("frozen", false, hung, s.clients, (*redlocktest.Proxy).Thaw)
+	repair()
 	back := s.waitFor(s.patience(), func() bool { return lock.Margin() == s.minority() })
 	s.promise("restored", "the node gets the lock again, and it stays held", back && lock.Check())
 	s.checkShutOut(r, a)
@@ -31,42 +31,12 @@ func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r 
 	return nil
 }
 
-// checkFast takes and releases another lock some times, and checks that half of the rounds take less than limit.
-func (s *scenarioRun) checkFast(c *client, limit time.Duration, why string) {
-	const rounds = 20
-	var took []time.Duration
-	for range rounds {
-		began := time.Now()
-		lock, err := c.record.TryLock(s.ctx, c.pool, s.resource+"-other")
-		if err != nil {
-			s.timeline.event(time.Now(), red, "not acquired", "%s", s.explain(err))
-			continue
-		}
-		_ = lock.Unlock(s.ctx)
-		took = append(took, time.Since(began))
-		s.waitFor(0, func() bool { return false })
-	}
-	slices.Sort(took)
-	ok := len(took) == rounds
-	if ok {
-		half, worst := took[rounds/2], took[rounds-1]
-		s.timeline.event(time.Now(), plain, "another lock", "acquired and released %d times: half of them within %.1f ms, all within %.1f ms", rounds,
-			milliseconds(half), milliseconds(worst))
-		ok = half < limit
-	}
-	s.promise("fast", fmt.Sprintf("%s: half of %d rounds took less than %s", why, rounds, ms(limit)), ok)
-}
-
 // slowNodes delays the answers of a minority.
-func slowNodes(s *scenarioRun) error {
-	a, b, err := s.twoClients()
-	if err != nil {
-		return err
-	}
+func slowNodes(s *scenarioRun, a, b *client) error {
 	delay := s.nodeTimeout * 4 / 5
 	slow := s.lastNodes(s.minority())
 	s.step("slow down", "%d of %d nodes: each answer takes %v longer", len(slow), s.nodes.Len(), delay)
-	s.changeLinks("slow", true, slow, s.clients, func(p *redlocktest.Proxy) { p.Delay(delay) })
+	repair := s.breakLinks(delayed(delay), slow, s.clients...)
 	lock, err := s.acquire(a)
 	s.promise("acquire", "a free lock is acquired", err == nil)
 	if err != nil {
@@ -77,34 +47,29 @@ func slowNodes(s *scenarioRun) error {
 	s.checkFast(a, delay/2, "locks are as fast as the fastest majority")
 	s.promise("held", "the lock is held and renewed for more than a TTL", s.keepsRenewing(a, lock, s.nodes.Len()))
 	s.step("speed up", "the slow nodes")
-	s.changeLinks("slow", false, slow, s.clients, func(p *redlocktest.Proxy) { p.Delay(0) })
+	repair()
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)
 	return nil
 }
 
 // lostReply drops answers.
-func lostReply(s *scenarioRun) error {
-	a, b, err := s.twoClients()
-	if err != nil {
-		return err
-	}
-
+func lostReply(s *scenarioRun, a, b *client) error {
 	// 1. Lose a minority's answers. The client gets the lock all the same.
 	few, many := s.lastNodes(s.minority()), s.lastNodes(s.majority())
 	s.step("lose", "the next answer of %d of %d nodes to client A", len(few), s.nodes.Len())
-	s.changeLinks("reply lost", true, few, []*client{a}, func(p *redlocktest.Proxy) { p.DropReplies(1) })
+	repair := s.breakLinks(nextReplyLost, few, a)
 	lock, err := s.acquire(a)
 	s.promise("acquire", "the lock is acquired although answers are lost", err == nil)
 	if err != nil {
 		return err
 	}
-	s.changeLinks("reply lost", false, few, []*client{a}, func(p *redlocktest.Proxy) { p.DropReplies(0) })
+	repair()
 	s.handOver(a, b, lock)
 
 	// 2. Lose a majority's answers. These nodes have the lock, but the client does not know.
 	s.step("lose", "all answers of %d of %d nodes to client A", len(many), s.nodes.Len())
-	s.changeLinks("reply lost", true, many, []*client{a}, func(p *redlocktest.Proxy) { p.SwallowReplies(1 << 20) })
+	repair = s.breakLinks(allRepliesLost, many, a)
 	s.step("client A tries", "once")
 	_, err = a.record.TryLock(s.ctx, a.pool, s.resource)
 	if err != nil {
@@ -112,7 +77,7 @@ func lostReply(s *scenarioRun) error {
 	}
 	s.promise("no-quorum", "without a majority's answers, the lock is not acquired", errors.Is(err, redlock.ErrNoQuorum))
 	s.step("repair", "the network")
-	s.changeLinks("reply lost", false, many, []*client{a}, func(p *redlocktest.Proxy) { p.SwallowReplies(0) })
+	repair()
 	began := time.Now()
 	next, err := s.acquire(b)
 	ok := err == nil && time.Since(began) < s.ttl*2/3
@@ -140,9 +105,8 @@ func contend(s *scenarioRun) error {
 
 	// 1. All clients compete until stop is called.
 	ctx, stop := context.WithCancel(s.ctx)
-	defer stop()
-	counts := make([]int, competitors)
-	var mu sync.Mutex // guards counts
+	counts := make([]int, competitors) // each client has its own, until all have ended
+	var total atomic.Int64
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer stop()
@@ -155,9 +119,8 @@ func contend(s *scenarioRun) error {
 				if err != nil {
 					continue
 				}
-				mu.Lock()
 				counts[k]++
-				mu.Unlock()
+				total.Add(1)
 				_ = lock.Write(s.ctx, store)
 				select {
 				case <-ctx.Done():
@@ -168,24 +131,16 @@ func contend(s *scenarioRun) error {
 			}
 		})
 	}
-	total := func() (sum int) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, n := range counts {
-			sum += n
-		}
-		return sum
-	}
 
 	// 2. Meanwhile, the nodes hang, one after the other.
 	n := s.nodes.Len()
 	pause := max(6*s.ttl/time.Duration(2*n), 2*s.nodeTimeout)
 	for i := range n {
-		s.changeLinks("frozen", true, []int{i}, s.clients, (*redlocktest.Proxy).Freeze)
+		repair := s.breakLinks(frozen, []int{i}, s.clients...)
 		s.showFor(pause)
-		s.changeLinks("frozen", false, []int{i}, s.clients, (*redlocktest.Proxy).Thaw)
+		repair()
 		s.showFor(pause)
-		s.timeline.row(time.Now(), plain, fmt.Sprintf("node %d hung", i+1), fmt.Sprintf("for %v; %d locks acquired so far", pause, total()))
+		s.timeline.row(time.Now(), plain, fmt.Sprintf("node %d hung", i+1), fmt.Sprintf("for %v; %d locks acquired so far", pause, total.Load()))
 		if s.ctx.Err() != nil {
 			return s.ctx.Err()
 		}
@@ -193,8 +148,8 @@ func contend(s *scenarioRun) error {
 	stop()
 	all.Wait()
 	fewest := slices.Min(counts)
-	s.promise("served", fmt.Sprintf("every client got the lock (%d times in all, at least %d times each)", total(), fewest), fewest > 0)
+	s.promise("served", fmt.Sprintf("every client got the lock (%d times in all, at least %d times each)", total.Load(), fewest), fewest > 0)
 	written := store.Value(resources[0]) + store.Value(resources[1])
-	s.promise("written", fmt.Sprintf("no write under a lock was lost or refused (%d writes for %d locks)", written, total()), int(written) == total())
+	s.promise("written", fmt.Sprintf("no write under a lock was lost or refused (%d writes for %d locks)", written, total.Load()), written == total.Load())
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -29,10 +28,8 @@ var drillTook = regexp.MustCompile(`(?m)^(PASS|FAIL|INCOMPLETE) (\d+) of (\d+) p
 // readPlayed reads what --json wrote.
 func readPlayed(t *testing.T, path string) []outcomeJSON {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	require.NoError(t, err)
 	var all struct{ Scenarios []outcomeJSON }
-	require.NoError(t, json.Unmarshal(text, &all))
+	require.NoError(t, json.Unmarshal([]byte(clitest.ReadFile(t, path)), &all))
 	return all.Scenarios
 }
 
@@ -73,12 +70,9 @@ func TestEveryScenarioKeepsItsPromises(t *testing.T) {
 		played := readPlayed(t, filepath.Join(dir, sc.name+".json"))
 		require.Len(t, played, 1)
 		require.Equal(t, "pass", played[0].Verdict)
-		kept := map[string]bool{}
-		for _, p := range played[0].Promises {
-			kept[p.Name] = p.Kept
-		}
 		for _, always := range []string{"exclusive", "fences", "honest", "clean"} {
-			require.True(t, kept[always], "%s: %s", sc.name, always)
+			kept := func(p promiseJSON) bool { return p.Name == always && p.Kept }
+			require.True(t, slices.ContainsFunc(played[0].Promises, kept), "%s: %s", sc.name, always)
 		}
 		if len(sc.needs) > 0 || sc.name == "contend" {
 			require.Positive(t, played[0].Numbers.Faults, "%s broke nothing", sc.name)
@@ -121,41 +115,35 @@ func TestAReportOfAWrongHistoryFails(t *testing.T) {
 	require.Contains(t, page, "Violation 1: exclusive")
 }
 
-// inProcess runs a drill inside this process, so that it can use other options for the lock.
-func inProcess(t *testing.T, o drillOptions) (code int, out string) {
-	t.Helper()
-	var b strings.Builder
-	err := o.run(t.Context(), &b)
-	if err == nil {
-		return cli.ExitOK, b.String()
+// failsWithoutGuard plays a scenario without the restart guard, requires that the history shows two owners, and returns the output.
+func failsWithoutGuard(t *testing.T, name string) string {
+	needsQuiet(t)
+	t.Parallel()
+	o := drillOptions{names: []string{name}, ttl: time.Second, commands: nodeCommands{timeout: time.Minute},
+		opts: []redlock.Option{redlock.WithRestartGuard(0)}}
+	var out strings.Builder
+	exit := &cli.ExitError{}
+	if err := o.run(t.Context(), &out); err != nil {
+		require.ErrorAs(t, err, &exit)
 	}
-	var exit *cli.ExitError
-	require.ErrorAs(t, err, &exit)
-	return exit.Code, b.String()
+	require.Equal(timing.Sensitive(t), cli.ExitFailed, exit.Code, "the rival has to come within the TTL:\n%s", &out)
+	require.Regexp(t, `FAILED +exclusive: two clients never had the lock at the same time`, out.String())
+	require.Contains(t, out.String(), name+"=FAIL")
+	return out.String()
 }
 
 // Without the restart guard, two clients get the lock. The scenario's own promise and the check of the history must both find that.
 func TestTheDrillFindsALockWithoutARestartGuard(t *testing.T) {
-	needsQuiet(t)
-	t.Parallel()
-	code, out := inProcess(t, drillOptions{names: []string{"restart"}, ttl: time.Second, commands: nodeCommands{timeout: time.Minute}, opts: []redlock.Option{redlock.WithRestartGuard(0)}})
-	require.Equal(timing.Sensitive(t), cli.ExitFailed, code, "the rival has to come within the TTL:\n%s", out)
+	out := failsWithoutGuard(t, "restart")
 	require.Contains(t, out, "FAIL ")
 	require.Regexp(t, `FAILED +guarded: nobody gets the lock from nodes that have forgotten it`, out)
-	require.Regexp(t, `FAILED +exclusive: two clients never had the lock at the same time`, out)
-	require.Contains(t, out, "restart=FAIL")
 	require.False(t, onlyLate(out+"FAILED held: late as well"), "two owners would get a second try")
 }
 
 // If a promoted replica votes at once, a second client gets the lock.
 func TestTheDrillFindsALockThatTrustsAPromotedReplica(t *testing.T) {
-	needsQuiet(t)
-	t.Parallel()
-	code, out := inProcess(t, drillOptions{names: []string{"failover"}, ttl: time.Second, commands: nodeCommands{timeout: time.Minute}, opts: []redlock.Option{redlock.WithRestartGuard(0)}})
-	require.Equal(timing.Sensitive(t), cli.ExitFailed, code, "the rival has to come within the TTL:\n%s", out)
+	out := failsWithoutGuard(t, "failover")
 	require.Regexp(t, `FAILED +alone: when the only node fails over, nobody else gets the lock`, out)
-	require.Regexp(t, `FAILED +exclusive: two clients never had the lock at the same time`, out)
-	require.Contains(t, out, "failover=FAIL")
 }
 
 func TestABrokenPromiseFailsTheDrill(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -27,8 +28,40 @@ type tour struct {
 	rival          *redlock.Pool
 	lock           *redlocktest.RecordedLock
 	resource       string
-	count          int  // of the nodes
-	degraded       bool // an event has said so
+	addresses      []string // of the nodes
+	degraded       bool     // an event has said so
+}
+
+// runTour runs the drill without a name.
+func (o *drillOptions) runTour(ctx context.Context, w io.Writer, nodes cli.NodeList) error {
+	line := newTimeline(w)
+	d, err := newTour(ctx, line, nodes, o.ttl)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+	d.printIntro()
+	d.play()
+	if ctx.Err() != nil {
+		return cli.Exitf(cli.ExitInterrupted, "the drill was interrupted")
+	}
+	out := outcome{name: "drill", text: "one lock while nodes fail and come back", took: time.Since(line.start), results: d.results, history: d.history}
+	out.nodes = d.addresses
+	fmt.Fprintln(w)
+	all, kept := d.printPromises()
+	fmt.Fprintln(w)
+	verdict, style := "PASS", green
+	if !out.kept() {
+		verdict, style = "FAIL", red
+	}
+	line.text(style, "%s %d of %d promises kept in %.1f s:%s", verdict, kept, len(out.results), out.took.Seconds(), all)
+	if err := o.write([]outcome{out}); err != nil {
+		return err
+	}
+	if !out.kept() {
+		return &cli.ExitError{Code: cli.ExitFailed}
+	}
+	return nil
 }
 
 // newTour starts nodes if the user has named none, and opens the clients. The caller closes it.
@@ -81,11 +114,12 @@ func (d *tour) close() {
 // printIntro prints the nodes and the settings.
 func (d *tour) printIntro() {
 	nodes := d.holder.Stats().Nodes
-	d.count, d.names = len(nodes), shortNames(nodes)
-	d.timeline.text(bold, "redlock drill: one lock on %d nodes, TTL %v; %d of them decide", d.count, d.ttl, d.count/2+1)
+	d.timeline.text(bold, "redlock drill: one lock on %d nodes, TTL %v; %d of them decide", len(nodes), d.ttl, majorityOf(len(nodes)))
 	for i, n := range nodes {
+		d.addresses = append(d.addresses, n.Node)
 		d.timeline.text(dim, "  node %d = %s", i+1, n.Node)
 	}
+	d.names = shortNames(d.addresses)
 	if d.nodes == nil {
 		d.timeline.text(plain, "The drill does not stop these nodes, so it skips the steps in which nodes fail. Without --nodes")
 		d.timeline.text(plain, "it starts its own nodes and shows all steps.")

@@ -12,6 +12,8 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
+const tourInterval = 2 * time.Millisecond // how often to look at what no event reports
+
 // play runs the steps. It stops after a step that failed if the next ones need it.
 func (d *tour) play() {
 	if !d.acquire() {
@@ -50,19 +52,9 @@ func (d *tour) acquire() bool {
 		ms(time.Until(lock.ValidUntil())))
 
 	// A majority is enough for the lock, so the other nodes' answers may still be on their way.
-	full := d.waitFor(time.Second, func() bool { return lock.Margin() == d.count-d.count/2-1 })
+	full := poll(d.ctx, tourInterval, time.Second, func() bool { return lock.Margin() == minorityOf(len(d.addresses)) })
 	d.timeline.event(time.Now(), plain, "margin", "%d: %s", lock.Margin(), marginText(lock.Margin()))
 	return d.promise("acquire", "a free lock is acquired, on all nodes", full)
-}
-
-// waitFor waits for something that no event reports.
-func (d *tour) waitFor(within time.Duration, done func() bool) bool {
-	for end := time.Now().Add(within); !done(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) || d.ctx.Err() != nil {
-			return false
-		}
-	}
-	return true
 }
 
 func (d *tour) tryAsRival() {
@@ -91,23 +83,13 @@ func (d *tour) renew() {
 // handOver ends a drill without faults: A releases the lock, and B gets it.
 func (d *tour) handOver() {
 	d.timeline.step("client A unlocks", "")
-	if !d.unlock(d.lock) {
+	if !d.unlock(d.ctx, d.lock) {
 		d.promise("next", "the next client gets the lock after the release", false)
 		return
 	}
 	d.timeline.step("client B locks", "%s", d.resource)
 	lock, ok := d.lockFor(d.rivalRecorder, d.rival)
-	d.promise("next", "the next client gets the lock after the release", ok && d.unlock(lock))
-}
-
-func (d *tour) unlock(l *redlocktest.RecordedLock) bool {
-	err := l.Unlock(d.ctx)
-	if err != nil {
-		d.timeline.event(time.Now(), red, "not unlocked", "%s", d.explain(err))
-		return false
-	}
-	d.timeline.event(time.Now(), green, "unlocked", "a majority of the nodes has released it")
-	return true
+	d.promise("next", "the next client gets the lock after the release", ok && d.unlock(d.ctx, lock))
 }
 
 func (d *tour) oneAway() bool {
@@ -148,16 +130,6 @@ func (d *tour) stop(i int) {
 	d.nodes.Node(i).Stop()
 }
 
-func (d *tour) freeze(i int) {
-	d.recordChange(redlocktest.Fault, "frozen", i)
-	d.nodes.Node(i).Freeze()
-}
-
-func (d *tour) thaw(i int) {
-	d.nodes.Node(i).Thaw()
-	d.recordChange(redlocktest.Healed, "frozen", i)
-}
-
 // recordChange records what the drill does to a node.
 func (d *tour) recordChange(kind redlocktest.Kind, what string, i int) {
 	d.history.Add(redlocktest.Record{Kind: kind, Text: what, Node: d.nodes.Node(i).Addr()})
@@ -167,8 +139,7 @@ func (d *tour) restart(i int) bool {
 	err := d.nodes.Node(i).Restart()
 	if err == nil {
 		d.recordChange(redlocktest.Healed, "stopped", i)
-	}
-	if err != nil {
+	} else {
 		d.timeline.event(time.Now(), red, "no restart", "node %d: %v", i+1, err)
 	}
 	return err == nil
@@ -184,7 +155,8 @@ func (d *tour) threeAway() bool {
 	d.timeline.step("nodes 3 and 5 are stopped,", "only 2 of 5 answer: no majority")
 	d.timeline.row(time.Now(), bold, "node 4 is frozen", "")
 	d.stop(2)
-	d.freeze(3)
+	d.recordChange(redlocktest.Fault, "frozen", 3)
+	d.nodes.Node(3).Freeze()
 	d.stop(4)
 
 	// 1. The lock cannot be renewed. It is still held.
@@ -202,10 +174,7 @@ func (d *tour) threeAway() bool {
 	if !lost {
 		return d.promise("lost", "a lock that cannot be renewed is lost by its deadline", false)
 	}
-	late := (<-told).Sub(deadline)
-	spare := time.Duration(float64(d.ttl)*driftFactor) + driftFloor - late
-	d.timeline.event(time.Now(), plain, "deadline", "was at %.3f; reported %.1f ms later, %.1f ms before another client could own the lock",
-		deadline.Sub(d.timeline.start).Seconds(), milliseconds(late), milliseconds(spare))
+	spare := d.showDeadline(deadline, (<-told).Sub(deadline), d.ttl)
 	if spare <= 0 {
 		d.timeline.event(time.Now(), red, "too late", "this machine was too busy for the drill: run it again on a quieter one")
 	}
@@ -215,7 +184,8 @@ func (d *tour) threeAway() bool {
 
 func (d *tour) recover() bool {
 	d.timeline.step("all nodes return", "")
-	d.thaw(3)
+	d.nodes.Node(3).Thaw()
+	d.recordChange(redlocktest.Healed, "frozen", 3)
 	ok := d.restart(2) && d.restart(4)
 	if ok {
 		d.timeline.step("client A locks", "%s, once more", d.resource)
@@ -241,21 +211,16 @@ func (d *tour) lockFor(r *redlocktest.Recorder, p *redlock.Pool) (*redlocktest.R
 
 // showPending prints the events that have arrived.
 func (d *tour) showPending() {
-	for {
-		select {
-		case ev := <-d.events:
-			d.show(ev)
-		default:
-			return
-		}
+	for len(d.events) > 0 {
+		d.show(<-d.events)
 	}
 }
 
 // checkClean checks that no key is left, not even on node 4, which was frozen.
 func (d *tour) checkClean() {
 	d.timeline.step("client A unlocks", "")
-	ok := d.unlock(d.lock)
-	ok = d.waitFor(d.ttl+3*time.Second, func() bool { return len(d.nodesWithKey()) == 0 }) && ok
+	ok := d.unlock(d.ctx, d.lock)
+	ok = poll(d.ctx, tourInterval, d.ttl+3*time.Second, func() bool { return len(d.nodesWithKey()) == 0 }) && ok
 	d.showPending()
 	if left := d.nodesWithKey(); len(left) > 0 {
 		d.timeline.event(time.Now(), red, "left behind", "%s", strings.Join(left, ", "))
@@ -269,7 +234,7 @@ func (d *tour) checkClean() {
 func (d *tour) nodesWithKey() []string {
 	var left []string
 	for i, n := range d.nodes.All() {
-		if slices.Contains(n.Keys(), d.space().prefix()+d.resource) {
+		if slices.Contains(n.Keys(), d.space().keys().Lock(d.resource)) {
 			left = append(left, fmt.Sprintf("node %d", i+1))
 		}
 	}

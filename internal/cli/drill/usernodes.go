@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -47,22 +46,21 @@ func (o *userNodes) unsupported(p capability) string {
 	return ""
 }
 
-// stateTimeout is how long a node may take to stop or start after its command has returned.
-const stateTimeout = 15 * time.Second
+const (
+	stateTimeout  = 15 * time.Second // how long a node may take to stop or start after its command has returned
+	stateInterval = 20 * time.Millisecond
+)
 
 func (o *userNodes) stop(ctx context.Context, i int) error {
 	if err := o.commands.run(ctx, "--stop-cmd", o.commands.stop, o, i); err != nil {
 		return err
 	}
-	err := o.waitUntil(ctx, stateTimeout, func() bool { return o.ping(ctx, i) != nil })
-	if ctx.Err() != nil {
+	ok := poll(ctx, stateInterval, stateTimeout, func() bool { return o.ping(ctx, i) != nil })
+	if ok || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil {
-		return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
-			"a supervisor has started the node again", i+1, o.Addr(i))
-	}
-	return nil
+	return fmt.Errorf("--stop-cmd succeeded, but node %d still answers at %s: check whether it stopped another server, or whether "+
+		"a supervisor has started the node again", i+1, o.Addr(i))
 }
 
 func (o *userNodes) start(ctx context.Context, i int) error {
@@ -70,14 +68,11 @@ func (o *userNodes) start(ctx context.Context, i int) error {
 		return err
 	}
 	var last error
-	err := o.waitUntil(ctx, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil })
-	if ctx.Err() != nil {
+	ok := poll(ctx, stateInterval, stateTimeout, func() bool { last = o.ping(ctx, i); return last == nil })
+	if ok || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil {
-		return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
-	}
-	return nil
+	return fmt.Errorf("--start-cmd succeeded, but node %d does not answer at %s: %v", i+1, o.Addr(i), last)
 }
 
 // ping returns nil if the node answers. It uses TIME, because the library's user has the right to that.
@@ -92,17 +87,14 @@ func (o *userNodes) ping(ctx context.Context, i int) error {
 	return err
 }
 
-func (o *userNodes) waitUntil(ctx context.Context, within time.Duration, done func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	for !done() {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
+// poll returns whether done returns true in time, and before ctx ends.
+func poll(ctx context.Context, interval, within time.Duration, done func() bool) bool {
+	for end := time.Now().Add(within); !done(); time.Sleep(interval) {
+		if time.Now().After(end) || ctx.Err() != nil {
+			return false
 		}
 	}
-	return nil
+	return true
 }
 
 func (o *userNodes) deleteKeys(ctx context.Context, i int, keys ...string) error {
@@ -130,7 +122,7 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 	if err := o.commands.run(ctx, "--failover-cmd", o.commands.failover, o, i); err != nil {
 		return nil, err
 	}
-	err = o.waitUntil(ctx, o.commands.timeout, func() bool {
+	ok := poll(ctx, stateInterval, o.commands.timeout, func() bool {
 		fresh := o.NewClient(i) // the old client stays connected to the old master
 		now, err := masterRunID(ctx, fresh)
 		if err != nil || now == before {
@@ -141,13 +133,10 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 		o.Clients[i] = fresh
 		return true
 	})
-	if ctx.Err() != nil {
+	if ok || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if err != nil {
-		return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica", o.commands.timeout, i+1, o.Addr(i))
-	}
-	return nil, nil
+	return nil, fmt.Errorf("--failover-cmd succeeded, but %v later node %d (%s) has no other master: check that the command promotes its replica", o.commands.timeout, i+1, o.Addr(i))
 }
 
 // masterRunID returns the run id of the server that c reaches. It returns an error if that is not a master.
@@ -160,13 +149,4 @@ func masterRunID(ctx context.Context, c *redis.Client) (string, error) {
 		return "", fmt.Errorf("it is a %s, not a master", role)
 	}
 	return info.Item("Server", "run_id"), nil
-}
-
-// hostPort returns the node's host and port, or nothing for a unix socket.
-func (o *userNodes) hostPort(i int) (host, port string) {
-	host, port, err := net.SplitHostPort(o.Addr(i))
-	if err != nil {
-		return "", "" // a unix socket
-	}
-	return host, port
 }

@@ -1,0 +1,145 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// stop stops nodes. It never stops more than the scenario allows. It stops none while another node does not answer.
+func (s *scenarioRun) stop(nodes ...int) error {
+	for _, i := range nodes {
+		if len(s.stopped)+1 > s.maxStopped {
+			return fmt.Errorf("the scenario must not stop node %d: %d nodes are stopped, and it may stop %d at most", i+1, len(s.stopped), s.maxStopped)
+		}
+		if err := s.checkReachable(s.ctx); err != nil {
+			return fmt.Errorf("%w: repair it first, because the drill stops no other node meanwhile", err)
+		}
+		s.stopped[i] = true // even if the command fails, because it may have stopped the node
+		s.record(redlocktest.Fault, "stopped", i, nil)
+		began := time.Now()
+		err := s.showWhile(func() error { return s.nodes.stop(s.ctx, i) })
+		if err != nil {
+			return err
+		}
+		left := fmt.Sprintf("%d of %d left", s.nodes.Len()-len(s.stopped), s.nodes.Len())
+		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is stopped", i+1), left+tookText(began))
+	}
+	return nil
+}
+
+// tookText says how long a command took, if that was noticeable.
+func tookText(began time.Time) string {
+	if took := time.Since(began); took > 100*time.Millisecond {
+		return fmt.Sprintf(" (in %.1f s)", took.Seconds())
+	}
+	return ""
+}
+
+// checkReachable returns an error if one of the user's nodes does not answer, although the drill has not stopped it.
+func (s *scenarioRun) checkReachable(ctx context.Context) error {
+	o, real := s.nodes.(*userNodes)
+	if !real {
+		return nil
+	}
+	for i := range o.Len() {
+		if s.stopped[i] {
+			continue
+		}
+		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
+			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(err.Error()))
+		}
+	}
+	return nil
+}
+
+// start starts nodes again.
+func (s *scenarioRun) start(nodes ...int) error {
+	for _, i := range nodes {
+		began := time.Now()
+		if err := s.showWhile(func() error { return s.nodes.start(s.ctx, i) }); err != nil {
+			return err
+		}
+		delete(s.stopped, i)
+		s.record(redlocktest.Healed, "stopped", i, nil)
+		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "it has no vote for a TTL, because it may have forgotten locks"+tookText(began))
+	}
+	return nil
+}
+
+// startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for each node that stays away.
+func (s *scenarioRun) startStopped() error {
+	ctx := context.WithoutCancel(s.ctx) // Ctrl-C must not leave nodes stopped
+	var errs []error
+	for i := range s.nodes.Len() {
+		if !s.stopped[i] {
+			continue
+		}
+		if err := s.nodes.start(ctx, i); err != nil {
+			s.timeline.event(time.Now(), red, "NOT STARTED", "node %d is still stopped: start it by hand", i+1)
+			errs = append(errs, fmt.Errorf("node %d (%s) is still stopped: %w", i+1, s.nodes.Addr(i), err))
+			continue
+		}
+		delete(s.stopped, i)
+		s.record(redlocktest.Healed, "stopped", i, nil)
+		s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
+	}
+	if err := s.checkReachable(ctx); err != nil && s.maxStopped > 0 {
+		s.timeline.event(time.Now(), red, "NOT REACHABLE", "%v: if --stop-cmd has stopped it by mistake, start it by hand", err)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// linkFault is a fault of the connection between a client and a node.
+type linkFault struct {
+	name       string // in the history
+	begin, end func(*link)
+}
+
+type link = redlocktest.Proxy
+
+var (
+	frozen         = linkFault{"frozen", (*link).Freeze, (*link).Thaw}
+	cutOff         = linkFault{"cut off", func(l *link) { l.BlackHole(true) }, func(l *link) { l.BlackHole(false) }}
+	nextReplyLost  = linkFault{"reply lost", func(l *link) { l.DropReplies(1) }, func(l *link) { l.DropReplies(0) }}
+	allRepliesLost = linkFault{"reply lost", func(l *link) { l.SwallowReplies(1 << 20) }, func(l *link) { l.SwallowReplies(0) }}
+)
+
+func delayed(d time.Duration) linkFault {
+	return linkFault{"slow", func(l *link) { l.Delay(d) }, func(l *link) { l.Delay(0) }}
+}
+
+// breakLinks injects a fault between these nodes and clients, until repair is called.
+func (s *scenarioRun) breakLinks(f linkFault, nodes []int, clients ...*client) (repair func()) {
+	for _, i := range nodes {
+		for _, c := range clients {
+			s.record(redlocktest.Fault, f.name, i, c)
+			f.begin(c.links[i])
+		}
+	}
+	return func() {
+		for _, i := range nodes {
+			for _, c := range clients {
+				f.end(c.links[i])
+				s.record(redlocktest.Healed, f.name, i, c)
+			}
+		}
+	}
+}
+
+// record adds a fault or its end to the history. If i is negative, it is one of the client; if c is nil, one of the node; else one of
+// their connection.
+func (s *scenarioRun) record(kind redlocktest.Kind, what string, i int, c *client) {
+	r := redlocktest.Record{Kind: kind, Text: what}
+	if i >= 0 {
+		r.Node = s.nodes.Addr(i)
+	}
+	if c != nil {
+		r.Client = c.name
+	}
+	s.history.Add(r)
+}
