@@ -11,8 +11,8 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
-	"os"
-	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,10 +24,21 @@ import (
 	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/redlock/redlock/redlocktest"
+	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, run.Commands, admin.Commands, drill.Commands) }
+
+func TestTheManualNamesEveryFlag(t *testing.T) {
+	page, s := clitest.ReadFile(t, "../../docs/command.md"), cli.Streams{}
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			assert.True(t, regexp.MustCompile("`--"+f.Name+"[` ]").MatchString(page), "%s --%s", cmd.Name(), f.Name)
+		})
+	}
+}
 
 // issue writes a certificate for 127.0.0.1 that is its own authority, and its key. It returns their paths.
 func issue(t *testing.T, end time.Time) cli.TLSFiles {
@@ -40,11 +51,10 @@ func issue(t *testing.T, end time.Time) cli.TLSFiles {
 	require.NoError(t, err)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	require.NoError(t, err)
-	dir := t.TempDir()
-	f := cli.TLSFiles{CACert: filepath.Join(dir, "cert"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}
-	require.NoError(t, os.WriteFile(f.Cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
-	require.NoError(t, os.WriteFile(f.Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), 0o600))
-	return f
+	write := func(kind string, der []byte) string {
+		return clitest.TempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
+	}
+	return cli.TLSFiles{CACert: write("CERTIFICATE", der), Cert: write("CERTIFICATE", der), Key: write("PRIVATE KEY", secret)}
 }
 
 // behindTLS puts a TLS server in front of each node. It wants clients to have the given certificate, and returns the URLs.
@@ -77,7 +87,8 @@ func TestNodesWithTLSGetOurCertificateAndShowTheirs(t *testing.T) {
 
 	// From the environment, which the command has, too: these are names of files, and no secrets.
 	const envCACert, envCert, envKey = "REDLOCK_TLS_CACERT", "REDLOCK_TLS_CERT", "REDLOCK_TLS_KEY"
-	r = clitest.Launch(t, nil, strings.Fields("run k -n -- env"), clitest.Env(cli.EnvNodes+"="+urls, envCACert+"="+theirs.CACert, envCert+"="+ours.Cert, envKey+"="+ours.Key))
+	r = clitest.Launch(t, nil, strings.Fields("run k -n -- env"),
+		clitest.Env(cli.EnvNodes+"="+urls, envCACert+"="+theirs.CACert, envCert+"="+ours.Cert, envKey+"="+ours.Key))
 	r.RequireExit(0)
 	for _, name := range []string{envCACert, envCert, envKey} {
 		require.Contains(t, r.Stdout.String(), name)
