@@ -83,13 +83,12 @@ func (d *tour) renew() {
 // handOver ends a drill without faults: A releases the lock, and B gets it.
 func (d *tour) handOver() {
 	d.timeline.step("client A unlocks", "")
-	if !d.unlock(d.ctx, d.lock) {
-		d.promise("next", "the next client gets the lock after the release", false)
-		return
+	ok := d.unlock(d.ctx, d.lock)
+	if ok {
+		d.timeline.step("client B locks", "%s", d.resource)
+		d.lock, ok = d.lockFor(d.rivalRecorder, d.rival)
 	}
-	d.timeline.step("client B locks", "%s", d.resource)
-	lock, ok := d.lockFor(d.rivalRecorder, d.rival)
-	d.promise("next", "the next client gets the lock after the release", ok && d.unlock(d.ctx, lock))
+	d.promise("next", "the next client gets the lock after the release", ok && d.unlock(d.ctx, d.lock))
 }
 
 func (d *tour) oneAway() bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -79,12 +78,10 @@ func (o *userNodes) start(ctx context.Context, i int) error {
 func (o *userNodes) ping(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	err := o.Clients[i].Time(ctx).Err()
-	var said redis.Error
-	if errors.As(err, &said) && strings.HasPrefix(err.Error(), "NOPERM") {
-		return nil
+	if err := o.Clients[i].Time(ctx).Err(); !redis.HasErrorPrefix(err, "NOPERM") {
+		return err
 	}
-	return err
+	return nil
 }
 
 // poll returns whether done returns true in time, and before ctx ends.

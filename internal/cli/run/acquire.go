@@ -28,8 +28,7 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
 func (r *runner) notAcquired(ctx context.Context, err error) error {
-	var by signalError
-	if errors.As(context.Cause(ctx), &by) {
+	if by, ok := errors.AsType[signalError](context.Cause(ctx)); ok {
 		number, _ := by.Signal.(syscall.Signal)
 		return cli.Exitf(cli.ExitSignal+int(number), "not acquired: %v while waiting", by.Signal)
 	}
