@@ -99,7 +99,7 @@ func TestAnotherRedlockLibraryIsExcludedAndExcludes(t *testing.T) {
 		for _, c := range r.Clients() {
 			theirs = append(theirs, goredis.NewPool(c))
 		}
-		m := redsync.New(theirs...).NewMutex("a", redsync.WithExpiry(ten), redsync.WithTries(1))
+		m := redsync.New(theirs...).NewMutex("a", redsync.WithExpiry(10*time.Second), redsync.WithTries(1))
 
 		// 1. Our lock keeps theirs out, also after renewals. After our release they get in.
 		l := mustLock(t, p, redlock.WithTTL(time.Second))
@@ -141,7 +141,7 @@ func TestAnotherRedlockLibraryIsExcludedAndExcludes(t *testing.T) {
 		done := make(chan error)
 		go func() {
 			for range 50 {
-				m := redsync.New(theirs...).NewMutex("a", redsync.WithExpiry(ten), redsync.WithTries(1000),
+				m := redsync.New(theirs...).NewMutex("a", redsync.WithExpiry(10*time.Second), redsync.WithTries(1000),
 					redsync.WithRetryDelay(5*time.Millisecond))
 				if err := m.Lock(); err != nil {
 					done <- err

@@ -30,7 +30,7 @@ plan() {
 	if [[ $1 = *valkey* ]]; then
 		printf 'processes ./failover ^Test%s$\n' AnOldMasterThatWakesMakesNoSecondOwner ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked
 	fi
-	printf 'processes . ^Test%s$\n' {Acquire,Renew,Release}Script QueuesInTheScripts AUserWithTheLeastRightsCanDoEverything WaitingEndsWithTheReleaseElsewhere
+	printf 'processes . ^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike AUserWithTheLeastRightsCanDoEverything WaitingEndsWithTheReleaseElsewhere
 }
 
 # tests PATTERN lists the tests that have such a line in the runner's results.

@@ -43,13 +43,13 @@ func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 func TestOnlyThisLibraryWaitsForLocksThatServersForgot(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
 		require.NoError(t, voters.Init(bg, r.Clients(), ""))
-		p := r.pool(redlock.WithKeyPrefix(""), redlock.WithTTL(ten), redlock.WithRestartGuard(ten))
+		p := r.pool(redlock.WithKeyPrefix(""), redlock.WithTTL(10*time.Second), redlock.WithRestartGuard(10*time.Second))
 		var theirs []syncredis.Pool
 		for _, c := range r.Clients() {
 			theirs = append(theirs, goredis.NewPool(c))
 		}
 		mutex := func(name string) *redsync.Mutex {
-			return redsync.New(theirs...).NewMutex(name, redsync.WithExpiry(ten), redsync.WithTries(1))
+			return redsync.New(theirs...).NewMutex(name, redsync.WithExpiry(10*time.Second), redsync.WithTries(1))
 		}
 		forget := func() {
 			for _, i := range majority {

@@ -28,7 +28,7 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 		for package in ./soak ./nemesis ./servers ./fenced; do echo "$provider $package ."; done
 		elsewhere=Clock
 		if [ "$provider" = containers ] && [ $# -gt 1 ]; then
-			elsewhere+='|Script$|InTheScripts|OfSeveralKeys|ScriptsNeed|Right|Rule|Fence|Read|Waiting|TLS|Check|Memory|Revoked|Operator'
+			elsewhere+='|^TestScript[A-Z]|Transcripts|Right|Rule|Fence|Read|Waiting|TLS|Check|Memory|Revoked|Operator'
 			elsewhere+='|ServerErrors|NoReply|AnyClients'
 		fi
 		"$bin/integration.test" -test.list ^Test | grep -vE "$elsewhere" | xargs -n 10 | sed -E "s/ /|/g; s/.*/$provider . ^(&)\$/"

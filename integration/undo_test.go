@@ -276,7 +276,7 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 					if creates(call) || !creating {
 						reply, err := r.Server(i).Client().Do(bg, call...).Result()
 						require.NoError(t, err)
-						replies = append(replies, answers(reply)[1])
+						replies = append(replies, soleAnswer(reply))
 					}
 				}
 			}
@@ -349,4 +349,17 @@ func TestUnlockDuringCloseLeavesNothing(t *testing.T) {
 			require.NoError(t, none(r.keys()))
 		}
 	})
+}
+
+// soleAnswer returns the answer in the script's reply to one request. If all went as asked, that reply is the server's time alone.
+func soleAnswer(reply any) any {
+	if micros, ok := reply.(int64); ok {
+		return min(micros, 1)
+	}
+	return reply.([]any)[1]
+}
+
+func granted(answer any) bool {
+	fence, _ := answer.(int64)
+	return fence > 0
 }

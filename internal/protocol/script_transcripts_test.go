@@ -1,0 +1,32 @@
+package protocol_test
+
+import (
+	"flag"
+	"testing"
+	"testing/synctest"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/transcript"
+)
+
+var rewrite = flag.Bool("rewrite", false, "record the transcripts in testdata anew")
+
+// The test of the same name in integration/ plays them on real servers.
+func TestTranscripts(t *testing.T) {
+	if *rewrite {
+		transcript.Rewrite(t, "testdata", onFake)
+	}
+	transcript.Run(t, "testdata", onFake)
+}
+
+func onFake(t *testing.T, play func(*testing.T, *redis.Client)) {
+	synctest.Test(t, func(t *testing.T) {
+		server := peer.NewFaulty("127.0.0.1:1")
+		defer server.Stop()
+		c := redis.NewClient(&redis.Options{Addr: server.Name, Dialer: server.Dial, Protocol: 2})
+		defer c.Close()
+		play(t, c)
+	})
+}
