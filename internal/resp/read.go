@@ -114,9 +114,9 @@ func parseHeader(line []byte) (header, error) {
 	}
 	const longest = 512 << 20 // Redis' default limit
 	switch n, err := strconv.Atoi(string(rest)); {
-	case err != nil, n < -1, n > longest:
-	case n == -1:
+	case n == -1 && (kind == Bulk || kind == Array):
 		return header{kind: Null}, nil
+	case err != nil, n < 0, n > longest:
 	case kind == Bulk, kind == '=', kind == '!': // verbatim string, bulk error
 		return header{kind: kind, body: n + len(crlf)}, nil
 	case kind == Array, kind == '~', kind == '>': // set, push

@@ -54,7 +54,7 @@ func TestReadTakesExactlyOneValue(t *testing.T) {
 }
 
 func TestMalformedInputIsRefused(t *testing.T) {
-	for _, text := range []string{"\r\n", "+OK\n", "?1\r\n", "$\r\n", "$-2\r\n", "$1\r\nab\r\n", "*9999999999\r\n", "*1\r\nx\r\n"} {
+	for _, text := range []string{"\r\n", "+OK\n", "?1\r\n", "$\r\n", "$-2\r\n", ">-1\r\n", "$1\r\nab\r\n", "*9999999999\r\n", "*1\r\nx\r\n"} {
 		_, err := Read(reader(text))
 		require.ErrorIs(t, err, ErrSyntax, "%q", text)
 	}
