@@ -72,6 +72,14 @@ var voterMutants = []mutant{
 		one("internal/voters/claim.go", " && terms.Guard <= r.Guard", ""),
 		check{".", "TestAMigrationThatCannotWorkChangesNothing", "migrated"}},
 
+	// One rule for pools and for Check.
+	{"twins are compared by their markers' runs",
+		one(voters, "return vs.nodes[j].process", "return string(vs.nodes[j].run)"),
+		check{"internal/locktest", "TestTwinsWithMarkersOfDifferentRunsHaveNoVote", "one server votes twice"}},
+	{"Check ignores the marker where there is no guard",
+		one("internal/voters/rules.go", "r.Guard == 0 && m.AdmitsUnguarded()", "r.Guard == 0"),
+		check{"internal/locktest", "TestCheckAgreesWithAPool/healthy/no guard/vote beside vote", "Check disagrees"}},
+
 	// Old masters.
 	{"an open connection needs no mandate",
 		one(voter, "if v.NoMandate() != nil {", "if false {"),

@@ -1,0 +1,127 @@
+package locktest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/stretchr/testify/require"
+)
+
+const defaultSettings = "redlock/2 n=3 k=2 guard=30000 failover=15000 stripes=1024"
+
+// storedStates are markers and their notes, as a pool of three nodes with the default settings sees them. RUN is the server's run.
+var storedStates = map[string]struct{ marker, note string }{
+	"none":           {},
+	"vote":           {marker: defaultSettings + " run=RUN votes"},
+	"old vote":       {marker: defaultSettings + " run=a-b votes"},
+	"nonce":          {marker: defaultSettings + " run=RUN nonce=1"},
+	"quarantine":     {defaultSettings + " run=RUN nonce=1", "nodes=0 quarantine=60000"},
+	"init":           {"redlock/2 cleared run=RUN", "nodes=3 quarantine=0"},
+	"init of 2":      {"redlock/2 cleared run=RUN", "nodes=2 quarantine=0"},
+	"init of 5":      {"redlock/2 cleared run=RUN", "nodes=5 quarantine=0"},
+	"old init":       {marker: "redlock/2 cleared run=a-b"},
+	"half an init":   {marker: "redlock/2 cleared run=RUN new=1"},
+	"foreign vote":   {marker: "redlock/2 n=3 k=2 guard=1000 failover=0 stripes=1024 run=RUN votes"},
+	"foreign nonce":  {marker: "redlock/2 n=3 k=2 guard=1000 failover=0 stripes=1024 run=RUN new=1"},
+	"foreign quorum": {marker: "redlock/2 n=1 k=1 guard=1000 failover=0 stripes=1024 run=RUN votes"},
+	"legacy":         {marker: "redlock/1 n=3 k=2 guard=30000 stripes=1024 run=a steady"},
+	"later format":   {marker: "redlock/3"},
+	"damaged":        {marker: "x"},
+}
+
+func storeState(x *peer.Faulty, name string) {
+	clear(x.Fields)
+	if s := storedStates[name]; s.marker != "" {
+		x.Fields["marker"] = strings.Replace(s.marker, "RUN", x.Run+"-"+x.Promoted, 1)
+		x.Fields["note"] = s.note + " for " + x.Fields["marker"]
+	}
+}
+
+// The first node has each kind of server with each marker. The other two are healthy.
+func TestCheckAgreesWithAPool(t *testing.T) {
+	servers := map[string]func(x, other *peer.Faulty){
+		"healthy":  func(_, _ *peer.Faulty) {},
+		"down":     func(x, _ *peer.Faulty) { x.Refuse() },
+		"no INFO":  func(x, _ *peer.Faulty) { x.Errs["info"] = "NOPERM info" },
+		"evicting": func(x, _ *peer.Faulty) { x.Info["maxmemory"], x.Info["maxmemory_policy"] = "1", "allkeys-lru" },
+		"twin":     func(x, other *peer.Faulty) { x.Run = other.Run },
+		"replica":  func(x, other *peer.Faulty) { x.Demote(other.Server); x.Errs["hset"] = "READONLY replica" },
+		"no hash":  func(x, _ *peer.Faulty) { x.Errs["hget"], x.Errs["hmget"] = "WRONGTYPE", "WRONGTYPE" },
+		"old master": func(x, _ *peer.Faulty) {
+			x.Info["connected_slaves"], x.Info["min_slaves_good_slaves"], x.Deserted = "1", "1", true
+		},
+	}
+	settings := map[string][]Option{"defaults": nil, "no guard": {WithRestartGuard(0)}, "lenient": {WithFailover(0), WithEvictionAllowed()}}
+	for server, prepare := range servers {
+		for setting, opts := range settings {
+			for first := range storedStates {
+				for _, others := range []string{"vote", "init", "init of 2"} {
+					runOnPeers(t, fmt.Sprintf("%s/%s/%s beside %s", server, setting, first, others), 3, func(t *testing.T, ps Peers) {
+						prepare(ps[0], ps[1])
+						for i, name := range []string{first, others, others} {
+							storeState(ps[i], name)
+						}
+						requireCheckAgrees(t, ps, opts...)
+					})
+				}
+			}
+		}
+	}
+}
+
+// requireCheckAgrees checks that the nodes without a problem are those that grant a lock, before the pool has used them and afterwards.
+func requireCheckAgrees(t *testing.T, ps []*peer.Faulty, opts ...Option) (granted []bool) {
+	for _, x := range ps {
+		x.Delay = time.Millisecond // every request has left before the first answer decides the round
+	}
+	p := foundingPool(t, ps, append(opts, WithLogger(nil))...)
+	before, err := p.Check(bg)
+	require.NoError(t, err)
+	warmOthers(t, p)
+	time.Sleep(3 * time.Second) // for replicas, but for no guard
+	granted = make([]bool, len(ps))
+	for i, x := range ps {
+		x.Do(func() { x.Voted = func(string, []string, time.Duration, uint64) { granted[i] = true } })
+	}
+	_, lockErr := p.TryLock(bg, "a")
+	after, err := p.Check(bg)
+	require.NoError(t, err)
+	for when, h := range map[string]*Health{"before": before, "after": after} {
+		for i, n := range h.Nodes {
+			ps[i].Do(func() {
+				require.Equal(t, granted[i], n.Problem == "", "Check disagrees on node %d %s: %q; %v", i, when, n.Problem, lockErr)
+			})
+		}
+		require.Equal(t, lockErr == nil, h.Votes() >= h.Need, "%s: %v", when, lockErr)
+	}
+	return granted
+}
+
+// Two databases of one server, which has forgotten the promotion that one of the markers names.
+func TestTwinsWithMarkersOfDifferentRunsHaveNoVote(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps[0].Run = ps[1].Run
+		ps[0].Fields["marker"] = defaultSettings + " run=" + ps[0].Run + "-forgotten votes"
+		storeState(ps[1], "vote")
+		storeState(ps[2], "vote")
+		require.Equal(t, []bool{false, false, true}, requireCheckAgrees(t, ps), "one server votes twice")
+	})
+}
+
+func TestInitRefusesTwinsAndChangesNothing(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := NewPeer(t, 0)
+		x.Flush()
+		x.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n"
+		c := redis.NewClient(&redis.Options{Addr: x.Name, Dialer: x.Dial, Protocol: 2})
+		defer c.Close()
+		require.ErrorContains(t, voters.Init(bg, []*redis.Client{c, c}, "lock:"), "one server must not vote twice")
+		require.Empty(t, x.Marker())
+	})
+}
