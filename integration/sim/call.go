@@ -135,6 +135,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	case byDo:
 		err = pool.Do(ctx, k.names[0], fn, k.options()...)
 	case byLead:
+		defer check.campaigns(k.names[0])()
 		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
 	default:
 		var l *redlock.Lock

@@ -57,6 +57,7 @@ type checker struct {
 	held     []*hold                   // in use, or owners still
 	tampered map[string]tampering      // by token
 	calls    map[*waiting]bool         // that wait
+	led      []string                  // the resource of each call of Lead that has not returned
 	last     map[string]*hold          // by resource: its latest owner; of readers, the one with the highest fence
 	wrote    map[string]*hold          // by resource: the latest owner that was no reader
 	reads    map[string]bool           // the tokens of readers

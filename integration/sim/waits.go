@@ -48,6 +48,19 @@ func (k *checker) asks(c *client, what call) (answered func(got bool)) {
 	}
 }
 
+// campaigns notes a call of Lead. After a lost term it waits to write again, and nothing shows from when on.
+func (k *checker) campaigns(resource string) (returned func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.led = append(k.led, resource)
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		i := slices.Index(k.led, resource)
+		k.led = slices.Delete(k.led, i, i+1)
+	}
+}
+
 // blur returns how exact the place of a fair call is that begins now. Nodes skip a process that is not subscribed, and it takes a new pool a
 // dozen round trips to connect, be denied and subscribe.
 func (c *client) blur() time.Duration {
@@ -196,6 +209,9 @@ func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 			if !other.reads && slices.Contains(other.resources, resource) {
 				return true // it waits to write, and may have come earlier
 			}
+		}
+		if slices.Contains(k.led, resource) {
+			return true // so may a former leader
 		}
 		// A round with a split vote waits for the last node, however slow. As for a writer, its own grants show that.
 		undecided := func(token string) bool { return !k.reads[token] && k.poolOf(token).c == w.c }
