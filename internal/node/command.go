@@ -32,7 +32,7 @@ func (n *Node) pack(batch []*Request) {
 		k, latest := together(batch)
 		n.calls = slices.Grow(n.calls, 1)[:len(n.calls)+1]
 		c := &n.calls[len(n.calls)-1]
-		c.Call = protocol.Call{Questions: c.Questions[:0], State: n.state, Marker: protocol.Marker(n.voter.Marker()), Latest: latest}
+		c.Call = protocol.Call{Questions: c.Questions[:0], State: n.state, Marker: n.voter.Marker(), Latest: latest}
 		for _, r := range batch[:k] {
 			c.Questions = append(c.Questions, r.Question)
 		}

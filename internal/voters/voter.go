@@ -70,7 +70,7 @@ func newVoter(vs *Voters, i int) *Voter {
 }
 
 // Marker returns the marker that a request must find on the server to get a vote; "" if every server without a marker votes.
-func (v *Voter) Marker() string { return string(v.wantedMarker) }
+func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
 func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
