@@ -16,14 +16,8 @@ func AppendArray(out []byte, n int) []byte { return appendHeader(out, Array, int
 
 // AppendBulk appends a bulk string.
 func AppendBulk(out []byte, s string) []byte {
-	return appendLine(appendHeader(out, Bulk, int64(len(s))), s)
+	return append(append(appendHeader(out, Bulk, int64(len(s))), s...), crlf...)
 }
-
-// AppendInt appends an integer.
-func AppendInt(out []byte, n int64) []byte { return appendHeader(out, Int, n) }
-
-// AppendError appends an error reply.
-func AppendError(out []byte, text string) []byte { return appendLine(append(out, byte(Error)), text) }
 
 // AppendNull appends the null of RESP2.
 func AppendNull(out []byte) []byte { return appendHeader(out, Bulk, -1) }
@@ -31,5 +25,3 @@ func AppendNull(out []byte) []byte { return appendHeader(out, Bulk, -1) }
 func appendHeader(out []byte, kind Kind, n int64) []byte {
 	return append(strconv.AppendInt(append(out, byte(kind)), n, 10), crlf...)
 }
-
-func appendLine(out []byte, s string) []byte { return append(append(out, s...), crlf...) }
