@@ -86,7 +86,7 @@ func (r *run) keysOn(i int) (found []seenKey) {
 			continue
 		}
 		tokens := []string{token}
-		if token == "&readers" {
+		if token == protocol.SharedValue {
 			tokens = readersOn(ctx, c, k)
 		}
 		for _, token := range tokens {
