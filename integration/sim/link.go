@@ -7,12 +7,12 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -242,7 +242,7 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, reply []b
 		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
 			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
 		}
-		if len(args) > 5 && strings.HasSuffix(args[5], votesWord) { // the new marker: the node gets its vote
+		if len(args) > 5 && args[1] == protocol.MarkScript.Digest && protocol.Marker(args[5]).IsVote() { // the new marker: the node gets its vote
 			if p.replaced.ago() >= 0 && hasVote(p.server()) {
 				l.n.restored.Store(p)
 			}

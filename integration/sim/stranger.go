@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // stranger is a client with another list or other settings. It must get no lock and change nothing. That is promised only if it can reach
@@ -56,7 +57,8 @@ func (k *checker) unchanged(l *link, s *peer.Server) (check func()) {
 	_, before := s.Snapshot()
 	return func() {
 		if _, after := s.Snapshot(); !maps.Equal(before, after) {
-			k.report(ruleStranger, "%+v wrote to %s: its marker was %q and is %q", l.c.config, l.n.name, before["marker"], after["marker"])
+			k.report(ruleStranger, "%+v wrote to %s: its marker was %q and is %q",
+				l.c.config, l.n.name, before[protocol.MarkerField], after[protocol.MarkerField])
 		}
 	}
 }

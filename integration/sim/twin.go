@@ -14,9 +14,6 @@ func twin(name string) string {
 	}
 }
 
-// votesWord ends the marker of a node that votes.
-const votesWord = " votes"
-
 // stripe returns the number of a name's fence counter. All clients must agree on it.
 func stripe(name string) uint32 {
 	h := fnv.New32a()
