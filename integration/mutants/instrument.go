@@ -28,18 +28,12 @@ import "os"
 
 var activeMutant = os.Getenv("` + envMutant + `")
 
-func mutantScript(file string) string {
-	text, err := os.ReadFile(os.Getenv("` + envScripts + `") + "/" + file)
-	if err != nil {
-		panic(err)
-	}
-	return string(text)
-}
+var mutantScripts = os.DirFS(os.Getenv("` + envScripts + `") + "/%s")
 `
 
 var (
 	packageClause  = regexp.MustCompile(`(?m)^package \w+`)
-	embeddedScript = regexp.MustCompile(`//go:embed (\S+\.lua)\n(var \w+) string`)
+	embeddedScript = regexp.MustCompile(`//go:embed \*\.lua\n(var \w+) (embed\.FS)`)
 )
 
 // writeOverlay instruments the packages that the mutants edit. It writes to dir, and returns the file for go build -overlay.
@@ -69,8 +63,8 @@ func writeOverlay(root, dir string, mutants []mutant) (string, error) {
 			if err != nil {
 				return "", err
 			}
-			texts[file] = embeddedScript.ReplaceAllString(text, "\n$2 = mutantScript(\""+pkg+"/$1\")")
-			texts[filepath.Join(pkg, "mutant_support.go")] = packageClause.FindString(text) + support
+			texts[file] = embeddedScript.ReplaceAllString(text, "var _ $2\n$1 = mutantScripts")
+			texts[filepath.Join(pkg, "mutant_support.go")] = packageClause.FindString(text) + fmt.Sprintf(support, pkg)
 		}
 	}
 	replace := map[string]string{}

@@ -68,13 +68,17 @@ func (c check) validate(root string) error {
 		return err
 	}
 	function, subtests, _ := strings.Cut(c.test, "/")
-	subtest, _, _ := strings.Cut(subtests, "/")
+	subtest, name, _ := strings.Cut(subtests, "/")
+	transcript, _ := os.ReadFile(filepath.Join(root, c.dir, "testdata", subtest+".txt"))
+	if transcript != nil && !strings.Contains(string(transcript), "== "+name+"\n") {
+		return fmt.Errorf("%s.txt has no case %q", subtest, name)
+	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		if strings.Contains(string(text), "\nfunc "+function+"(") && strings.Contains(string(text), subtest) {
+		if strings.Contains(string(text), "\nfunc "+function+"(") && (transcript != nil || strings.Contains(string(text), subtest)) {
 			return nil
 		}
 	}

@@ -41,20 +41,9 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 }
 
-// candidates returns the mutants that can run here. With -short, these are the library's and every third one of each script.
+// candidates returns the mutants that can run here. -short leaves out those of the command.
 func candidates() []mutant {
-	if testing.Short() {
-		share, seen := slices.Clone(libraryMutants), map[string]int{}
-		for _, m := range scriptMutants {
-			script := m.edits[0].file
-			if seen[script]%3 == 0 {
-				share = append(share, m)
-			}
-			seen[script]++
-		}
-		return share
-	}
-	if runtime.GOOS != "linux" {
+	if testing.Short() || runtime.GOOS != "linux" {
 		return slices.Concat(libraryMutants, scriptMutants)
 	}
 	return slices.Clone(all)

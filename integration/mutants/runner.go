@@ -92,7 +92,7 @@ func (r *runner) run(exe string, m mutant, active string, edits []edit) (output,
 	root := r.root
 	if slices.ContainsFunc(m.edits, edit.isScript) {
 		var err error
-		if root, err = r.copyScripts(m.killer.dir, edits); err != nil {
+		if root, err = r.copyScripts(edits); err != nil {
 			return "", err
 		}
 	}
@@ -100,7 +100,7 @@ func (r *runner) run(exe string, m mutant, active string, edits []edit) (output,
 	defer cancel()
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(printed(m.killer.test)), "/", "$/^") + "$"
 	cmd := exec.CommandContext(ctx, exe, "-test.v", "-test.fullpath", "-test.run", pattern)
-	cmd.Dir, cmd.WaitDelay = filepath.Join(root, m.killer.dir), time.Second
+	cmd.Dir, cmd.WaitDelay = filepath.Join(r.root, m.killer.dir), time.Second
 	cmd.Env = append(cmd.Environ(), envMutant+"="+active, envScripts+"="+root, "REDLOCK_TEST_PROVIDER=processes")
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
@@ -109,8 +109,8 @@ func (r *runner) run(exe string, m mutant, active string, edits []edit) (output,
 	return output(out), err
 }
 
-// copyScripts returns a new root with the edited scripts, and the directory dir to run in: the tests of scripts read them by relative paths.
-func (r *runner) copyScripts(dir string, edits []edit) (string, error) {
+// copyScripts returns a new root with the edited scripts.
+func (r *runner) copyScripts(edits []edit) (string, error) {
 	files, err := fs.Glob(os.DirFS(r.root), "internal/*/*.lua")
 	if err != nil {
 		return "", err
@@ -134,5 +134,5 @@ func (r *runner) copyScripts(dir string, edits []edit) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return root, errors.Join(writeFiles(root, texts), os.MkdirAll(filepath.Join(root, dir), 0o755))
+	return root, writeFiles(root, texts)
 }

@@ -24,7 +24,6 @@ func TestOnlyTheNamedAssertionKills(t *testing.T) {
 		{nil, mutant{"named by its code", offByOne, check{toy, "TestSum", `sum("") == 0`}}},
 		{nil, mutant{"in a subtest", subtracts, check{toy, "TestCases/0 + 0 + 1", "not so"}}},
 		{nil, mutant{"an embedded script", script, check{toy, "TestEmbedded", "not so"}}},
-		{nil, mutant{"a script that the test reads", script, check{toy, "TestFile", "not so"}}},
 		{errSurvived, mutant{"a harmless edit", one(toyGo, "total += n", "total = n + total"), wrongTotal}},
 		{errSurvived, mutant{"edits that cancel out", append(one(toyGo, "\treturn\n", "return -total\n"), subtracts...), wrongTotal}},
 		{errSurvived, mutant{"another subtest", subtracts, check{toy, "TestCases/0 + 0", "not so"}}},
@@ -64,6 +63,7 @@ func TestABuildErrorKillsNothingAndNamesItsMutant(t *testing.T) {
 
 func TestAStaleMutantIsFoundWithoutABuild(t *testing.T) {
 	require.NoError(t, mutant{edits: subtracts, killer: wrongTotal}.validate(toyRoot))
+	require.ErrorContains(t, transcript("mark/is a", "m1").validate(checkout), "has no case")
 	for want, m := range map[string]mutant{
 		"0 times":               {edits: one(toyGo, "total *= n", ""), killer: wrongTotal},
 		"2 times":               {edits: one(toyGo, "numbers", ""), killer: wrongTotal},

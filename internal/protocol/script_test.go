@@ -1,11 +1,82 @@
 package protocol
 
 import (
+	"io/fs"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/parse"
 )
 
+// Such a server closes a connection without one that sends it more than 16 KiB at once. We would never learn that it wants a password.
 func TestAServerThatWantsAPasswordReadsTheScriptToItsEnd(t *testing.T) {
 	require.Less(t, len(LockScript.Source), 16<<10)
+}
+
+// To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
+func TestScriptsHaveNoUnknownNames(t *testing.T) {
+	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs")
+	for _, script := range []Script{LockScript, MarkScript, RevokeScript} {
+		require.Subset(t, known, globals(t, script.Source))
+	}
+	require.Equal(t, []string{"a", "GRANTD"}, globals(t, assemble(luaConstants, "a = GRANTED", "function f()\n return GRANTD\nend")))
+}
+
+// An inlined function could see the locals of lock.lua, which its source does not show.
+func TestFunctionsUseNoLocalsOfTheMainFile(t *testing.T) {
+	files, err := fs.Glob(luaFiles, "*.lua")
+	require.NoError(t, err)
+	var libraries []string
+	for _, file := range files {
+		if text, _ := fs.ReadFile(luaFiles, file); strings.Contains(string(text), "\nfunction ") {
+			libraries = append(libraries, string(text))
+		}
+	}
+	require.Subset(t, globals(t, LockScript.Source), globals(t, assemble(luaConstants, "", libraries...)))
+}
+
+func globals(t *testing.T, source string) (names []string) {
+	chunk, err := parse.Parse(strings.NewReader(source), "script")
+	require.NoError(t, err)
+	main, err := lua.Compile(chunk, "script")
+	require.NoError(t, err)
+	for todo := []*lua.FunctionProto{main}; len(todo) > 0; todo = append(todo[1:], todo[0].FunctionPrototypes...) {
+		for _, instruction := range todo[0].Code {
+			if op, constant := int(instruction>>26), instruction&(1<<18-1); op == lua.OP_GETGLOBAL || op == lua.OP_SETGLOBAL {
+				names = append(names, todo[0].Constants[constant].String())
+			}
+		}
+	}
+	return names
+}
+
+func TestAssemblyKeepsTheMeaning(t *testing.T) {
+	const library = `
+local gap = ', ONE = ' -- text is left alone
+function swap(b, a)
+  local c = wrap(a)
+  return c, b
+end
+function wrap(x)
+  return twice(x) .. gap
+end
+function twice(x)
+  return x .. x
+end
+`
+	const main = "local a, b, c = 'a', 'b', 'c'\na, b = swap(a, b)\nreturn a .. b .. c .. twice(ONE)"
+	for _, source := range []string{"ONE = 1" + library + main, assemble(map[string]any{"ONE": 1}, main, library)} {
+		state := lua.NewState()
+		require.NoError(t, state.DoString(source))
+		require.Equal(t, "bb, ONE = ac11", state.ToString(-1))
+		state.Close()
+	}
+}
+
+func TestAFunctionThatReturnsEarlyIsNotInlined(t *testing.T) {
+	for _, early := range []string{"return", "return 1"} {
+		require.Panics(t, func() { assemble(nil, "a = f(1)\nreturn a", "function f(x)\nif x then\n"+early+"\nend\nreturn 2\nend") })
+	}
 }

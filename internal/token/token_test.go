@@ -1,7 +1,6 @@
 package token
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +27,6 @@ func TestTokensAreRandomAndSayWhoAndSinceWhen(t *testing.T) {
 		}
 	}
 	require.Len(t, New(now, strings.Repeat("x", protocol.MaxLabel)), protocol.MaxToken)
-	require.Contains(t, protocol.LockScript.Source, fmt.Sprintf(", '0', '%d')", protocol.MaxToken), "one byte more")
 }
 
 func TestAForeignValueIsNoToken(t *testing.T) {

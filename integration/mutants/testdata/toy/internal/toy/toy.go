@@ -2,13 +2,13 @@
 package toy
 
 import (
-	_ "embed"
+	"embed"
 	"runtime"
 	"time"
 )
 
-//go:embed toy.lua
-var script string
+//go:embed *.lua
+var scripts embed.FS
 
 const pause = 0
 

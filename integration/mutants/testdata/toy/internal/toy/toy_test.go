@@ -1,7 +1,7 @@
 package toy
 
 import (
-	"os"
+	"io/fs"
 	"strings"
 	"testing"
 )
@@ -26,12 +26,11 @@ func TestCases(t *testing.T) {
 	t.Run("0 + 0 + 1", func(t *testing.T) { want(t, sum("", 0, 0, 1) == 1) })
 }
 
-func TestBroken(t *testing.T)   { want(t, false) }
-func TestSkipped(t *testing.T)  { t.Skip() }
-func TestCaller(t *testing.T)   { want(t, strings.HasSuffix(caller(), "_test.go")) }
-func TestEmbedded(t *testing.T) { want(t, script == "return 1\n") }
+func TestBroken(t *testing.T)  { want(t, false) }
+func TestSkipped(t *testing.T) { t.Skip() }
+func TestCaller(t *testing.T)  { want(t, strings.HasSuffix(caller(), "_test.go")) }
 
-func TestFile(t *testing.T) {
-	text, _ := os.ReadFile("toy.lua")
+func TestEmbedded(t *testing.T) {
+	text, _ := fs.ReadFile(scripts, "toy.lua")
 	want(t, string(text) == "return 1\n")
 }

@@ -1,0 +1,59 @@
+-- ACQUIRE token ttl fence place: give all keys to the token, or none.
+--
+--   token  one that begins with READER_MARK shares its single key, see readers.lua
+--   ttl    in milliseconds
+--   fence  the proposal, or NO_FENCE
+--   place  since when the call waits, see queue.lua
+--
+-- Replies, besides the refusals of state.lua
+--   GRANTED     with the proposed fence
+--   f           granted with fence f: one more than the highest counter
+--   {i, ms, v}  denied: key i holds v for another ms milliseconds (-1: without expiry). A waiter's place is now in that key's queue, or
+--               a fourth element says why the server refuses queues
+--   NO_VOTE     the server lacks the expected marker
+--   DAMAGED     a counter is damaged, or used up
+--
+-- The same token twice is granted twice, so a request whose reply was cut off can be sent again; but with another fence, for the first
+-- copy may have failed before it wrote its counter.
+
+-- acquire returns the reply, and the fence if it is granted. It also serves ADOPT and HANDOFF, see handoff.lua.
+function acquire(op, at, first, last, micros, votes, refusal, fence)
+  local token, ttl, proposal, place = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3], ARGV[at + 4]
+  if refusal or not votes then
+    refusal = refusal or NO_VOTE
+  elseif not fence then
+    refusal = DAMAGED
+  elseif op ~= ACQUIRE then
+    refusal = takeOver(op, first, last, token, ttl, ARGV[at + 4])
+  elseif string.byte(token) == READER_BYTE then
+    refusal = claimShared(first, token, ttl, place, micros)
+  else
+    local set = first == last and redis.pcall('SET', KEYS[first], token, 'NX', 'PX', ttl) -- a single free key costs one command
+    if set then
+      refusal = set.err
+    else
+      refusal = claim(first, last, token, ttl, place)
+    end
+  end
+  return refusal or (fence == proposal and GRANTED or tonumber(fence)), not refusal and fence
+end
+
+-- claim takes keys that are missing, ours already, or offered. It returns nil, or the reply that refuses the request.
+function claim(first, last, token, ttl, place)
+  local replaced, obstacle, value, left = survey(first, last, token, place)
+  if obstacle then
+    local key = KEYS[obstacle]
+    return value.err or {obstacle - first + 1, left, value == SHARED and lastReader(key) or value, enqueue(key, place)}
+  end
+  for i = first, last do
+    local err
+    if replaced and replaced[i] then
+      err = occupy(KEYS[i], replaced[i], token, ttl, place)
+    else
+      err = topUp(KEYS[i], ttl)
+    end
+    if err then
+      return err
+    end
+  end
+end

@@ -1,0 +1,79 @@
+-- RELEASE token action: free the keys that hold the token, are offered to our place, or are missing, and wake their next waiters.
+-- UNLOCK  token action: the same, and say whether the keys held the token.
+--
+--   token   empty for a call that only turns down offers, or changes its place
+--   action  empty if we have no place, or one of
+--             STAY place       leave the queue as it is
+--             LEAVE place      remove our waiter from the queue
+--             JOIN place       put the place into the queue first, for we still wait
+--             RETAKE place     our next acquire follows at once: leave the key free for it, unless another process has an earlier place
+--             GIVE_BACK token  undo an ADOPT, see handoff.lua
+--
+-- Replies
+--   RELEASED   no key holds the token any more
+--   NO_QUEUES  the same, but the server refuses queues or messages
+--   {r, l, m}  UNLOCK, if a key did not hold the token. r: one of the above; l: REVOKED or NOT_OURS; m: the marker, which tells whether
+--              the server votes
+
+function release(op, at, first, last)
+  local token, action, verb, place = ARGV[at + 1], ARGV[at + 2], nil, NO_PLACE
+  if action ~= '' then
+    verb, place = string.sub(action, 1, 1), string.sub(action, 2)
+  end
+  local reply, loss = RELEASED, nil
+  for i = first, last do
+    local outcome, lost = releaseKey(KEYS[i], token, verb, place)
+    if lost and loss ~= REVOKED then
+      loss = lost
+    end
+    if outcome == NO_QUEUES then
+      reply = NO_QUEUES
+    elseif outcome ~= RELEASED then -- an error
+      reply, loss = outcome, nil
+      break
+    end
+  end
+  if loss and op == UNLOCK then
+    reply = {reply, loss, redis.pcall('HMGET', KEYS[#KEYS], MARKER_FIELD)[1] or ''}
+  end
+  return reply
+end
+
+-- releaseKey returns RELEASED, NO_QUEUES or an error; and REVOKED or NOT_OURS if the key did not hold the token.
+function releaseKey(key, token, verb, place)
+  local value = redis.pcall('GETRANGE', key, '0', VALUE_END)
+  if value.err then
+    return isWrongType(value.err) and RELEASED or value.err, NOT_OURS
+  end
+  if verb == JOIN then
+    enqueue(key, place)
+  elseif verb == LEAVE then
+    dequeue(key, waiterOf(place))
+  end
+
+  local ours, loss = value == token and token ~= '', nil
+  if value == SHARED then
+    ours, loss = removeReader(key, token)
+    if verb == LEAVE and not ours then
+      wakeReaders(key, place) -- they may have waited behind us
+    end
+  elseif value ~= token then
+    loss = lossOf(token, value)
+    closeTry(key, token)
+  end
+
+  local missing = value == '' and redis.call('PTTL', key) == TTL_MISSING
+  if verb == GIVE_BACK then
+    return ours and giveBack(key, place) or RELEASED, loss
+  elseif not (ours or missing or isOfferTo(value, place)) then
+    return RELEASED, loss
+  end
+  local offered, refused = wakeNext(key, place, verb == RETAKE)
+  if not (offered or missing) then
+    local deleted = redis.pcall('DEL', key)
+    if type(deleted) == 'table' then
+      return deleted.err
+    end
+  end
+  return refused and NO_QUEUES or RELEASED, loss
+end

@@ -1,0 +1,64 @@
+-- RENEW token ttl fence: give all keys the TTL anew, or none, and raise their counters to the fence.
+--
+-- Replies, besides the refusals of state.lua
+--   GRANTED       still ours: every key held the token
+--   REFILLED      some keys were missing or offered, and are set again. This is no vote, for the server forgot the lock for a while
+--   NO_VOTE_OURS  one of these two, but the server lacks the expected marker
+--   NOT_OURS      a key belongs to another, or holds foreign data
+--   REVOKED       an operator has revoked the lock, see revoke.lua
+--   NO_VOTE       one of these two, and the server lacks the expected marker
+--
+-- A renewal has a last second, too: a late one could keep alive, for a TTL, a key that an earlier one gave back in time to a lock that has
+-- ended since.
+
+-- renew returns the reply, and the fence if the keys are ours. It also serves PROLONG, see handoff.lua.
+function renew(op, at, first, last, micros, votes, refusal)
+  local token, ttl, fence, refilled = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3], false
+  if not refusal then
+    if op == PROLONG then
+      refusal = prolong(first, last, token, ttl, votes)
+    elseif string.byte(token) == READER_BYTE then
+      refusal, refilled = extendShared(first, token, ttl, votes, micros)
+    else
+      refusal, refilled = extend(first, last, token, ttl, votes)
+    end
+  end
+  local vote = refilled and REFILLED or GRANTED
+  return refusal or (votes and vote or NO_VOTE_OURS), not refusal and fence
+end
+
+-- extend returns the reply that refuses the request; or nil, and whether it has set a key again.
+function extend(first, last, token, ttl, votes)
+  local replaced, obstacle, value = survey(first, last, token, HELD_PLACE)
+  if obstacle then
+    return refuseRenewal(value, token, votes)
+  end
+  -- PEXPIRE comes first, even for a missing key: a script that has written may go on writing on a full server.
+  for i = first, last do
+    local offered = replaced and replaced[i] and replaced[i] ~= ''
+    local done = offered or redis.pcall('PEXPIRE', KEYS[i], ttl)
+    if type(done) == 'table' then
+      return done.err
+    end
+  end
+  if not replaced then
+    return nil, false
+  end
+  for i = first, last do
+    local err = replaced[i] and occupy(KEYS[i], replaced[i], token, ttl, HELD_PLACE)
+    if err then
+      return err
+    end
+  end
+  return nil, true
+end
+
+-- refuseRenewal returns the reply for a key that holds a value instead of the token.
+function refuseRenewal(value, token, votes)
+  if value.err and not isWrongType(value.err) then
+    return value.err
+  elseif not votes then
+    return NO_VOTE
+  end
+  return value.err and NOT_OURS or lossOf(token, value)
+end

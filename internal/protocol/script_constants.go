@@ -1,0 +1,63 @@
+package protocol
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/fence"
+)
+
+// luaConstants are substituted into the scripts, so they cost the server nothing. A number that goes to a command is given as a string:
+// Redis takes as long to format one as for the command.
+var luaConstants = map[string]any{
+	// Requests.
+	"ACQUIRE": Acquire.String(), "ADOPT": Adopt.String(), "HANDOFF": Handoff.String(),
+	"RENEW": Renew.String(), "PROLONG": Prolong.String(),
+	"RELEASE": Release.String(), "UNLOCK": Unlock.String(),
+	"PEEK": Peek.String(), "SEVERAL_KEYS": KeysWord,
+	"STAY": StayMark, "LEAVE": LeaveMark, "JOIN": JoinMark, "RETAKE": RetakeMark, "GIVE_BACK": GiveBackMark,
+
+	// Replies.
+	"GRANTED": ReplyGranted, "LATE": ReplyLate, "NO_VOTE": ReplyNoVote, "DAMAGED": ReplyDamaged,
+	"REFILLED": ReplyRefilled, "NO_VOTE_OURS": ReplyNoVoteOurs, "NOT_OURS": ReplyNotOurs, "REVOKED": ReplyRevoked,
+	"RELEASED": ReplyReleased, "NO_QUEUES": ReplyNoQueues,
+	"TRY_OPEN": ReplyTryOpen, "TRY_NONE": ReplyTryNone,
+	"TTL_MISSING": TTLMissing, "REPLACED": markReplaced,
+
+	// Names of keys and channels.
+	"STATE": StatePart, "QUEUE": QueuePart, "READERS": ReadersPart, "TRY": TryPart, "CHANNEL": ChannelPart,
+
+	// The state.
+	"MARKER_FIELD": MarkerField,
+	"CLEARED":      clearedSettings,
+	"FENCE_DIGITS": fence.TextLen,
+	"FENCE_FORMAT": fmt.Sprintf("%%0%d.0f", fence.TextLen),
+	"NO_FENCE":     strings.Repeat("0", fence.TextLen),
+	"MAX_FENCE":    int64(fence.Max),
+
+	// Values of keys.
+	"VALUE_END":         fmt.Sprint(MaxToken),
+	"TRY_END":           fmt.Sprint(len(GiveBackMark) + MaxToken),
+	"TOKEN_BITS_LEN":    TokenBitsLen,
+	"TOKEN_ID_LEN":      TokenIDLen,
+	"REVOKED_PREFIX":    RevokedPrefix,
+	"REVOKED_BYTE":      int(RevokedPrefix[0]),
+	"READER_MARK":       ReaderMark,
+	"READER_BYTE":       int(ReaderMark[0]),
+	"SHARED":            SharedValue,
+	"READERS_MARGIN_MS": time.Second.Milliseconds(), // the list of readers must not end before their key
+
+	// Queues.
+	"NO_PLACE":        NoPlace,
+	"HELD_PLACE":      HeldPlace,
+	"PLACE_DIGITS":    PlaceDigits,
+	"PLACE_FORMAT":    fmt.Sprintf("%%0%d.0f", PlaceDigits),
+	"PROCESS_PATTERN": "^[^" + CallMark + ReaderMark + "]*",
+	"PROBE_MARK":      ProbeMark,
+	"OFFER_PATTERN":   "^" + strings.Repeat("%d", PlaceDigits) + WaiterMark,
+	"OFFER_MS":        OfferLasts.Milliseconds(),
+	"OFFER_TTL":       fmt.Sprint(OfferLasts.Milliseconds()),
+	"QUEUE_TTL":       fmt.Sprint((10 * time.Minute).Milliseconds()),
+	"MAX_WAKE_UPS":    1000, // for one key in one request: the server does nothing else meanwhile
+}

@@ -1,0 +1,78 @@
+-- The server's state: its time, its marker and its fence counters. A call reads it once before its requests, and writes it once after them.
+--
+-- ARGV[1]  how many stripes follow: one for each key of an acquire or a renewal. A stripe is the field of a fence counter in the hash
+--          ... the stripes, and unless there are none:
+--          the marker of a server that votes; empty where every server votes that has none
+--          the last second of this server's clock at which an acquire or a renewal may be applied
+--
+-- Every acquire and renewal of the call may be refused with
+--   LATE   the last second has passed
+--   text   the marker, where none was expected
+--
+-- Fences and counters are decimals of FENCE_DIGITS, and are compared as text.
+
+-- readState returns the time, whether the server votes, the refusal if there is one, and the counters by stripe.
+function readState(lastStripe, expected, lastSecond)
+  local time = redis.call('TIME')
+  local micros = time[1] * 1000000 + time[2]
+  local fields = redis.pcall('HMGET', KEYS[#KEYS], MARKER_FIELD, unpack(ARGV, 2, lastStripe))
+  local marker, counters, refusal = fields[1], {}, fields.err
+  for i = 2, lastStripe do
+    counters[ARGV[i]] = fields[i] or ''
+  end
+  if micros >= (lastSecond + 1) * 1000000 then
+    refusal = LATE
+  elseif expected == '' and marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
+    refusal = marker
+  end
+  return micros, expected == '' or marker == expected, refusal, counters
+end
+
+-- nextFence returns a fence above all counters of a request: the proposed one, if that is. There is none if a counter is damaged, or used up.
+function nextFence(counters, firstStripe, lastStripe, fence)
+  local highest = counters[ARGV[firstStripe]]
+  for i = firstStripe + 1, lastStripe do
+    if counters[ARGV[i]] > highest then
+      highest = counters[ARGV[i]]
+    end
+  end
+  if highest >= fence then
+    local number = #highest == FENCE_DIGITS and tonumber(highest)
+    fence = number and number < MAX_FENCE and string.format(FENCE_FORMAT, number + 1)
+  elseif fence == NO_FENCE then
+    fence = string.format(FENCE_FORMAT, 1)
+  end
+  return fence
+end
+
+-- raiseCounters raises the counters of a request to its fence, and appends them to raised, which may be nil. Every key of the request must
+-- be ours: otherwise two owners could get one fence.
+function raiseCounters(counters, raised, firstStripe, lastStripe, fence)
+  for i = firstStripe, lastStripe do
+    local stripe = ARGV[i]
+    if counters[stripe] < fence then
+      counters[stripe] = fence
+      if raised then
+        local n = #raised
+        raised[n + 1] = stripe
+        raised[n + 2] = fence
+      else
+        raised = {stripe, fence}
+      end
+    end
+  end
+  return raised
+end
+
+-- storeCounters writes what was raised. If that fails, every grant and renewal is answered with the error, so that it is undone.
+function storeCounters(raised, replies)
+  local done = redis.pcall('HSET', KEYS[#KEYS], unpack(raised))
+  if type(done) == 'table' then
+    for i = 2, #replies do
+      if type(replies[i]) == 'number' and replies[i] >= GRANTED then
+        replies[i] = done.err
+      end
+    end
+  end
+  return replies
+end
