@@ -37,7 +37,11 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 	if lazy != nil {
 		code = fmt.Sprintf(compact(loader), locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + "\n" + code
 	}
-	return luaWord.ReplaceAllStringFunc(code, func(word string) string { return cmp.Or(names[word], strings.TrimSpace(word)) })
+	var script strings.Builder
+	for line := range strings.Lines(code) { // faster than all at once, and every program pays for this at its start
+		script.WriteString(luaWord.ReplaceAllStringFunc(line, func(word string) string { return cmp.Or(names[word], strings.TrimSpace(word)) }))
+	}
+	return script.String()
 }
 
 // luaWord matches a string, a field, a name (with the parenthesis if it is called), or an operator with its spaces.
