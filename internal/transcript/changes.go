@@ -82,20 +82,32 @@ func (s snapshot) since(before snapshot) (changes []string) {
 	return changes
 }
 
-// messages returns what was published since the last call: that arrives before the answer to a PING.
+// messages returns what was published since the last call: that arrives before an empty message that is published now.
 func (s *Session) messages() (all []string) {
 	if s.sub == nil {
 		return nil
 	}
-	require.NoError(s.t, s.sub.Ping(s.t.Context()))
+	require.NoError(s.t, s.c.Publish(s.t.Context(), s.channels[0], "").Err())
 	for {
-		got, err := s.sub.ReceiveTimeout(s.t.Context(), time.Minute)
-		require.NoError(s.t, err)
-		switch got := got.(type) {
-		case *redis.Message:
-			all = append(all, fmt.Sprintf("%s hears %q", got.Channel, got.Payload))
-		case *redis.Pong:
+		m := s.receive().(*redis.Message)
+		if m.Payload == "" {
 			return all
 		}
+		all = append(all, fmt.Sprintf("%s hears %q", m.Channel, m.Payload))
 	}
+}
+
+// awaitChannels waits until the server confirms that the session has n subscriptions.
+func (s *Session) awaitChannels(n int) {
+	for {
+		if got, ok := s.receive().(*redis.Subscription); ok && got.Count == n {
+			return
+		}
+	}
+}
+
+func (s *Session) receive() any {
+	got, err := s.sub.ReceiveTimeout(s.t.Context(), time.Minute)
+	require.NoError(s.t, err)
+	return got
 }

@@ -44,7 +44,7 @@ func NewSession(t *testing.T, c *redis.Client) *Session {
 func (s *Session) Close() {
 	if s.sub != nil {
 		require.NoError(s.t, s.sub.Unsubscribe(s.t.Context(), s.channels...))
-		s.messages() // the server may notice a closed connection only after the next session has begun
+		s.awaitChannels(0) // the server may notice a closed connection only after the next session has begun
 		_ = s.sub.Close()
 	}
 	require.NoError(s.t, s.c.FlushAll(s.t.Context()).Err())
@@ -53,7 +53,7 @@ func (s *Session) Close() {
 // Subscribe makes the session listen as waiting processes do. It may be called once.
 func (s *Session) Subscribe(channels ...string) {
 	s.sub, s.channels = s.c.Subscribe(s.t.Context(), channels...), channels
-	s.messages()
+	s.awaitChannels(len(channels))
 }
 
 // command sends a Redis command. SLEEP waits for some milliseconds instead.
