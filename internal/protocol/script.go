@@ -31,7 +31,10 @@ func newScript(files ...string) Script {
 		}
 		texts[i] = string(text)
 	}
-	source := "-- " + files[0] + ": a script of redlock\n" + assemble(luaConstants, texts[0], texts[1:]...)
+	return withDigest("-- " + files[0] + ": a script of redlock\n" + assemble(luaConstants, texts[0], texts[1:]...))
+}
+
+func withDigest(source string) Script {
 	var sum [sha1.Size]byte
 	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(source)) }) // Redis names scripts so: it protects nothing
 	return Script{source, hex.EncodeToString(sum[:])}

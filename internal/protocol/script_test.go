@@ -26,15 +26,36 @@ func TestScriptsHaveNoUnknownNames(t *testing.T) {
 
 // An inlined function could see the locals of lock.lua, which its source does not show.
 func TestFunctionsUseNoLocalsOfTheMainFile(t *testing.T) {
+	require.Subset(t, globals(t, LockScript.Source), globals(t, assemble(luaConstants, "", libraries(t)...)))
+}
+
+func libraries(t *testing.T) (texts []string) {
 	files, err := fs.Glob(luaFiles, "*.lua")
 	require.NoError(t, err)
-	var libraries []string
 	for _, file := range files {
 		if text, _ := fs.ReadFile(luaFiles, file); strings.Contains(string(text), "\nfunction ") {
-			libraries = append(libraries, string(text))
+			texts = append(texts, string(text))
 		}
 	}
-	require.Subset(t, globals(t, LockScript.Source), globals(t, assemble(luaConstants, "", libraries...)))
+	return texts
+}
+
+// UseLockScriptAsWritten replaces LockScript, until the test ends, by its files one after the other: nothing is inlined or defined late.
+func UseLockScriptAsWritten(t *testing.T) {
+	main, err := fs.ReadFile(luaFiles, "lock.lua")
+	require.NoError(t, err)
+	var locals, functions string
+	for _, text := range libraries(t) {
+		parts := strings.Split(text, "\nfunction ")
+		locals += parts[0] + "\n"
+		for _, function := range parts[1:] {
+			name, _, _ := strings.Cut(function, "(")
+			locals, functions = locals+"local "+name+"\n", functions+"\nfunction "+function
+		}
+	}
+	assembled := LockScript
+	t.Cleanup(func() { LockScript = assembled })
+	LockScript = withDigest(assemble(luaConstants, locals+functions+string(main)))
 }
 
 func globals(t *testing.T, source string) (names []string) {

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/transcript"
 )
 
@@ -18,6 +19,11 @@ func TestTranscripts(t *testing.T) {
 	if *rewrite {
 		transcript.Rewrite(t, "testdata", onFake)
 	}
+	transcript.Run(t, "testdata", onFake)
+}
+
+func TestTheLuaAsWrittenHasTheSameTranscripts(t *testing.T) {
+	protocol.UseLockScriptAsWritten(t)
 	transcript.Run(t, "testdata", onFake)
 }
 
