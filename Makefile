@@ -62,8 +62,8 @@ model: ## walk through the protocols' models; make model STATES=100000000 to go 
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)
 
-bench: ## the figures of docs/performance.md; about six minutes, on redis-server processes
-	cd integration && go test -run '^$$' -bench . -benchtime 1x -timeout 30m ./bench
+bench: ## the figures of docs/performance.md, on redis-server processes; up to half an hour
+	cd integration && go test -run '^$$' -bench . -benchtime 1x -timeout 1h ./bench
 
 TURNS := 10
 
