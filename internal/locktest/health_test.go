@@ -49,6 +49,7 @@ func TestCheckAgreesWithAPool(t *testing.T) {
 		"healthy":  func(_, _ *peer.Faulty) {},
 		"down":     func(x, _ *peer.Faulty) { x.Refuse() },
 		"no INFO":  func(x, _ *peer.Faulty) { x.Errs["info"] = "NOPERM info" },
+		"no HGET":  func(x, _ *peer.Faulty) { x.Errs["hget"] = "NOPERM hget" },
 		"evicting": func(x, _ *peer.Faulty) { x.Info["maxmemory"], x.Info["maxmemory_policy"] = "1", "allkeys-lru" },
 		"twin":     func(x, other *peer.Faulty) { x.Run = other.Run },
 		"replica":  func(x, other *peer.Faulty) { x.Demote(other.Server); x.Errs["hset"] = "READONLY replica" },
@@ -101,6 +102,15 @@ func requireCheckAgrees(t *testing.T, ps []*peer.Faulty, opts ...Option) (grante
 		require.Equal(t, lockErr == nil, h.Votes() >= h.Need, "%s: %v", when, lockErr)
 	}
 	return granted
+}
+
+func TestCheckNamesEachMissingPermissionOnce(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Errs["hget"], ps[0].Errs["hmget"] = "NOPERM hget", "NOPERM hmget"
+		h, err := foundingPool(t, ps).Check(bg)
+		require.NoError(t, err)
+		require.Contains(t, h.Nodes[0].Problem, "grant it +hget +hmget, ")
+	})
 }
 
 // Two databases of one server, which has forgotten the promotion that one of the markers names.

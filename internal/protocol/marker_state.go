@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -33,8 +34,16 @@ func readField(key, field string) *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "hget", key, field)
 }
 
-// ParseState reads the replies to ReadState. It returns an error if the marker cannot be read.
+// ReadMarker returns a command that reads only the marker, as the lock script does. So it needs no further ACL permission.
+func ReadMarker(key string) redis.Cmder {
+	return redis.NewStringSliceCmd(context.Background(), "hmget", key, MarkerField)
+}
+
+// ParseState reads the replies to ReadState, or that to ReadMarker. It returns an error if the marker cannot be read.
 func ParseState(replies []redis.Cmder) (State, error) {
+	if fields, ok := replies[0].(*redis.StringSliceCmd); ok {
+		return State{Marker: Marker(cmp.Or(fields.Val()...))}, fields.Err()
+	}
 	marker, err := replies[0].(*redis.StringCmd).Result()
 	if err != nil && err != redis.Nil {
 		return State{}, err

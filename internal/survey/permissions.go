@@ -2,6 +2,7 @@ package survey
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -16,7 +17,7 @@ func (s *Survey) TryCommands(c *node.Session) (locks, queues error) {
 	key, channel := s.keys.Own("check"), s.keys.Channel("check")
 	peek := protocol.Call{Questions: []*protocol.Question{{Op: protocol.Peek, Keys: []string{key}}}, State: s.keys.State()}
 	forLocks := s.commands([][]any{
-		{"hset", key, "x", "x"}, {"hget", key, "x"}, {"hmget", key, "x"}, {"pexpire", key, 1000}, {"pttl", key}, {"del", key},
+		{"hset", key, "x", "x"}, {"hmget", key, "x"}, {"pexpire", key, 1000}, {"pttl", key}, {"del", key},
 		{"set", key, "x", "xx"}, {"getrange", key, 0, 0}, peek.AppendArgs([]any{"evalsha", protocol.LockScript.Digest}),
 	})
 	forQueues := s.commands([][]any{
@@ -26,7 +27,9 @@ func (s *Survey) TryCommands(c *node.Session) (locks, queues error) {
 		return err, nil
 	}
 	_ = c.Do(forQueues...) // locks do without these
-	return cmp.Or(s.forbidden(forLocks), refusedWrite(forLocks)), s.forbidden(forQueues)
+
+	stateReads := c.Inspection[1:] // none without a restart guard: such a pool needs no HGET
+	return cmp.Or(s.forbidden(slices.Concat(stateReads, forLocks)), refusedWrite(forLocks)), s.forbidden(forQueues)
 }
 
 func (s *Survey) commands(all [][]any) (cmds []redis.Cmder) {
@@ -49,7 +52,7 @@ func (s *Survey) forbidden(cmds []redis.Cmder) error {
 		return nil
 	}
 	return reason.Format("its user lacks rights (%v): grant it %s, the keys that begin with %s and the channels %s",
-		why, strings.Join(refused, " "), reason.Quote(string(s.keys)), s.keys.Channel("*"))
+		why, strings.Join(slices.Compact(refused), " "), reason.Quote(string(s.keys)), s.keys.Channel("*"))
 }
 
 // refusedWrite returns the error of a server that would refuse a lock, whatever its marker says. Other errors may come from a concurrent check.

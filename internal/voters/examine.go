@@ -29,8 +29,8 @@ type Finding struct {
 
 // Examine looks at one server, given its replies to Inspection. It changes no marker. It takes up to a few seconds, or until c breaks.
 func (vs *Voters) Examine(c Exchanger, inspection []redis.Cmder) *Finding {
-	if state := protocol.ReadState(vs.Keys.State()); vs.Guard == 0 && c.ExchangeBlocking(0, state...) {
-		inspection = slices.Concat(inspection, state)
+	if marker := protocol.ReadMarker(vs.Keys.State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
+		inspection = append(slices.Clip(inspection), marker)
 	}
 	f := &Finding{view: vs.read(inspection)}
 	if vs.needsMandate(f.server) {
