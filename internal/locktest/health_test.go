@@ -107,9 +107,29 @@ func requireCheckAgrees(t *testing.T, ps []*peer.Faulty, opts ...Option) (grante
 func TestCheckNamesEachMissingPermissionOnce(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Errs["hget"], ps[0].Errs["hmget"] = "NOPERM hget", "NOPERM hmget"
-		h, err := foundingPool(t, ps).Check(bg)
+		h, err := foundingPool(t, ps, WithLogger(nil)).Check(bg)
 		require.NoError(t, err)
 		require.Contains(t, h.Nodes[0].Problem, "grant it +hget +hmget, ")
+	})
+}
+
+func TestCheckKnowsOfAQuarantineWhoseNodeIsDown(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		for i, name := range []string{"quarantine", "vote", "vote"} {
+			storeState(ps[i], name)
+		}
+		p := foundingPool(t, ps, WithLogger(nil))
+		warmOthers(t, p)
+		time.Sleep(time.Second)
+		ps[0].Refuse()
+		for _, votes := range []int{0, 2} {
+			_, lockErr := p.TryLock(bg, "a")
+			require.Equal(t, votes > 0, lockErr == nil, lockErr)
+			h, err := p.Check(bg)
+			require.NoError(t, err)
+			require.Equal(t, votes, h.Votes(), "Check disagrees: %v", lockErr)
+			time.Sleep(time.Minute)
+		}
 	})
 }
 

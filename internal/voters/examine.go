@@ -97,6 +97,7 @@ func (vs *Voters) Judge(findings []*Finding) {
 // newcomer returns the voters of a pool with our settings that has just heard all nodes. Nobody else has them, so they need no lock.
 func (vs *Voters) newcomer(findings []*Finding) *Voters {
 	fresh := New(vs.Options)
+	fresh.quarantined.Store(vs.quarantined.Load()) // the node that caused it may no longer show it
 	for i, f := range findings {
 		if fresh.nodes[i].state = away; f != nil {
 			fresh.nodes[i] = status{state: waiting, process: f.server.process}
