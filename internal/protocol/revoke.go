@@ -27,11 +27,9 @@ type Revocation struct {
 	Least, Most  time.Duration // bounds for how long the mark lasts
 }
 
-// Run makes the call on one server. It returns how long the mark lasts there; 0 if there is neither the token nor a mark.
-func (r Revocation) Run(ctx context.Context, c redis.Scripter) (time.Duration, error) {
-	if err := c.ScriptLoad(ctx, RevokeScript.Source).Err(); err != nil {
-		return 0, err
-	}
-	ms, err := c.EvalSha(ctx, RevokeScript.Digest, []string{r.Key, r.Readers}, r.ID, r.Least.Milliseconds(), r.Most.Milliseconds()).Int64()
-	return time.Duration(ms) * time.Millisecond, err
+// Command returns the call, whose script must be loaded. Its result is how long the mark lasts on that server; 0 if there is neither the
+// token nor a mark.
+func (r Revocation) Command() *redis.DurationCmd {
+	return redis.NewDurationCmd(context.Background(), time.Millisecond,
+		"evalsha", RevokeScript.Digest, 2, r.Key, r.Readers, r.ID, r.Least.Milliseconds(), r.Most.Milliseconds())
 }

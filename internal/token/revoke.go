@@ -23,7 +23,13 @@ func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id strin
 	errs = make([]error, len(clients))
 	marks := make([]time.Duration, len(clients)) // how long each one lasts; 0: there is none
 	call := protocol.Revocation{Key: key, Readers: readers, ID: id, Least: left.Truncate(time.Millisecond), Most: most}
-	ask := func(i int) { marks[i], errs[i] = call.Run(ctx, clients[i]) }
+	ask := func(i int) {
+		cmd := call.Command()
+		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript.Source).Err(); errs[i] == nil {
+			errs[i] = clients[i].Process(ctx, cmd)
+		}
+		marks[i] = cmd.Val()
+	}
 	var all sync.WaitGroup
 	for i := range clients {
 		all.Go(func() { ask(i) })
