@@ -111,15 +111,15 @@ func (p *Pool) stopCalls() {
 
 // endLocks ends all handles, and all locks under which no work runs. It waits for the nodes until enough is closed.
 func (q *quorum) endLocks(enough <-chan struct{}) {
-	type ending struct {
+	type lastRound struct {
 		r  *round
 		ev Event
 	}
-	var all []ending
+	var all []lastRound
 	q.unlocking.Lock()
 	for _, a := range q.watchdog.all() {
 		if r, ev := q.startEnding(a); r != nil {
-			all = append(all, ending{r, ev})
+			all = append(all, lastRound{r, ev})
 		}
 	}
 	q.unlocking.Unlock()

@@ -119,7 +119,7 @@ func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Poo
 	q.watchdog = newWatchdog(q)
 	p := &Pool{opts: o, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
-	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: protocol.Keyspace(o.prefix), Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
+	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
@@ -257,7 +257,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 func (p *Pool) keysOf(resources []string) []string {
 	keys := make([]string, len(resources))
 	for i, r := range resources {
-		keys[i] = protocol.Keyspace(p.opts.prefix).Lock(r)
+		keys[i] = p.quorum.voters.Keys.Lock(r)
 	}
 	return keys
 }

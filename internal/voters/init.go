@@ -49,7 +49,7 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 func lookAlone(ctx context.Context, client *redis.Client, keys protocol.Keyspace, n int) (view, error) {
 	r := newRules(Options{Keys: keys, Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
 	inspection := r.Inspection()
-	process(ctx, client, inspection)
+	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
 		return view{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
@@ -79,7 +79,7 @@ func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark)
 		return err
 	}
 	cmds := mark.Commands()
-	process(ctx, client, cmds)
+	sendInTurn(ctx, client, cmds)
 	_, replaced, err := mark.Result(cmds)
 	if err == nil && !replaced {
 		err = reason.Text("its marker has just been changed: a client is at work")
@@ -87,8 +87,8 @@ func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark)
 	return err
 }
 
-// process sends commands until one fails. The error stays with that command.
-func process(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
+// sendInTurn sends commands until one fails. The error stays with that command.
+func sendInTurn(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
 	for _, cmd := range cmds {
 		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) {
 			return

@@ -7,7 +7,7 @@
 //	votes --(its clock went wrong)--> nonce
 //
 // A restarted node loses its vote when it is connected again. Voter.Connected sees the new run, requests name the marker of that run, and the
-// node's script (lock.lua) does not find it.
+// node's script (state.lua) does not find it.
 //
 // Every arrow is a compare-and-set. Each client watches the nonce by its own clock, from when it first saw it. The first client whose time is
 // over gives the node its vote. A run is a server's process since its last promotion. F is how long an old master may go on granting locks
