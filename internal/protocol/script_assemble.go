@@ -12,66 +12,84 @@ import (
 //
 //   - A function that main calls, in a line "a, b = f(x)", is inlined there. It must return only in its last line, and must not use the
 //     locals that libraries declare before their first function.
-//   - Any other function is defined when a call first needs it: f(x) becomes fn(7)(x).
+//   - Any other function is defined when a call first needs it: f(x) becomes _f(7)(x).
 //   - Constants are replaced by their values. Comments and most spaces are dropped, as the size of a script is limited.
+//
+// It works on text, and panics on Lua for which that is not enough. Names that begin with an underscore are its own.
 func assemble(constants map[string]any, main string, libraries ...string) string {
 	names := map[string]string{}
 	for name, value := range constants {
-		names[name] = fmt.Sprintf("%#v", value)
+		if names[name] = fmt.Sprintf("%#v", value); names[name][0] == '-' {
+			names[name] = "(" + names[name] + ")" // after a minus it would begin a comment
+		}
 	}
-	code, locals := compact(main), ""
+	main = compact(main)
+	code, locals, functions := main, "", map[string]bool{}
 	var lazy []string
 	for _, library := range libraries {
-		parts := strings.Split("\n"+compact(library), "\nfunction ")
-		locals += parts[0]
+		parts := strings.Split("\n"+library, "\nfunction ")
+		locals += compact(parts[0]) + "\n"
 		for _, function := range parts[1:] {
-			name, definition, _ := strings.Cut(function, "(")
+			name, definition, _ := strings.Cut(compact(function), "(")
+			_, rest, closed := strings.Cut(function, "\nend")
+			must(closed && compact(rest) == "", "only comments may follow a function's end", name)
+			must(!functions[name], "a function is defined twice", name)
+			functions[name] = true
 			if strings.Contains(main, " = "+name+"(") {
 				code = inline(code, name, definition)
 			} else {
 				lazy = append(lazy, definition)
-				names[name+"("] = fmt.Sprintf("fn(%d)(", len(lazy))
+				names[name+"("] = fmt.Sprintf("_f(%d)(", len(lazy))
 			}
 		}
 	}
 	if lazy != nil {
-		code = fmt.Sprintf(compact(loader), locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + "\n" + code
+		code = fmt.Sprintf(loader, locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + code
 	}
 	var script strings.Builder
 	for line := range strings.Lines(code) { // faster than all at once, and every program pays for this at its start
-		script.WriteString(luaWord.ReplaceAllStringFunc(line, func(word string) string { return cmp.Or(names[word], strings.TrimSpace(word)) }))
+		script.WriteString(luaWord.ReplaceAllStringFunc(strings.TrimLeft(line, " "), func(word string) string {
+			word = cmp.Or(names[word], strings.TrimSpace(word))
+			must(!functions[strings.TrimSuffix(word, "(")], "a function's name is only for calls, and for one if it is inlined", line)
+			return word
+		}))
 	}
 	return script.String()
 }
 
-// luaWord matches a string, a field, a name (with the parenthesis if it is called), or an operator with its spaces.
-var luaWord = regexp.MustCompile(`'[^']*'|\.?\w+\(?| ?[,=~<>+]+ `)
+var (
+	// luaWord matches a string, a field, a name (with the parenthesis if it is called), or an operator with its spaces.
+	luaWord     = regexp.MustCompile(`'[^']*'|\.?\w+\(?| ?[,=~<>+]+ `)
+	inlinedCall = regexp.MustCompile(`^\w+(, \w+)* = [^()\n]+$`) // the targets and the arguments
+	longBracket = regexp.MustCompile(`\[=*\[`)
+	ownName     = regexp.MustCompile(`\b_\w`)
+)
 
-const loader = `
-local function fn(n) -- replaces itself at its first call, which a free lock does not need
-  %s
-  local defined = {%s}
-  fn = function(n)
-    local f = defined[n]
-    if not f then
+// loader defines _f. That replaces itself at its first call, which a free lock does not need.
+const loader = `local function _f(_n)
+  %slocal _defined = {%s}
+  _f = function(_n)
+    local _g = _defined[_n]
+    if not _g then
       %s
-      defined[n] = f
+      _defined[_n] = _g
     end
-    return f
+    return _g
   end
-  return fn(n)
-end`
+  return _f(_n)
+end
+`
 
-// search returns a binary search that sets f to function n. first is the number of definitions[0].
+// search returns a binary search that sets _g to function _n. first is the number of definitions[0].
 func search(definitions []string, first int) string {
 	half := len(definitions) / 2
 	if half == 0 {
-		return "f = function(" + definitions[0]
+		return "_g = function(" + definitions[0]
 	}
-	return fmt.Sprintf("if n < %d then %s else %s end", first+half, search(definitions[:half], first), search(definitions[half:], first+half))
+	return fmt.Sprintf("if _n < %d then %s else %s end", first+half, search(definitions[:half], first), search(definitions[half:], first+half))
 }
 
-// inline replaces the call of a function by its body. The results pass through _a, _b, as the body may have its own a and b.
+// inline replaces the call of a function by its body. The results pass through __a, __b, as the body may have its own a and b.
 func inline(code, name, definition string) string {
 	before, after, _ := strings.Cut(code, " = "+name+"(")
 	line := strings.LastIndex(before, "\n") + 1
@@ -79,23 +97,31 @@ func inline(code, name, definition string) string {
 	params, body, _ := strings.Cut(definition, ")\n")
 	body, results, _ := strings.Cut(body, "return")
 	targets := before[line:]
-	if strings.Count(results, "\n") != 1 || strings.HasPrefix(targets, "local ") {
-		panic("redlock: cannot inline " + name)
-	}
+	must(inlinedCall.MatchString(targets+" = "+args), "an inlined call must be a line like a, b = f(x)", name)
+	must(strings.HasSuffix("\n"+body, "\n") && strings.Count(results, "\n") == 1, "an inlined function must return only at its end", name)
 	// results ends with the function's "end", which closes the inner block.
-	temps := "_" + strings.ReplaceAll(targets, ", ", ", _")
+	temps := "__" + strings.ReplaceAll(targets, ", ", ", __")
 	return fmt.Sprintf("%sdo local %s do local %s = %s\n%s%s =%s %s = %s end\n%s",
 		before[:line], temps, params, args, body, temps, results, targets, temps, after)
 }
 
 // compact removes comments, indentation and empty lines.
 func compact(code string) string {
+	must(!longBracket.MatchString(code), "long strings and block comments are not supported", code)
 	var lines []string
 	for line := range strings.Lines(code) {
 		line, _, _ = strings.Cut(line, "--")
 		if line = strings.TrimSpace(line); line != "" {
+			must(!strings.ContainsAny(line, `"\`) && strings.Count(line, "'")%2 == 0, "strings have single quotes, no escapes and no --", line)
+			must(!strings.Contains(line, "_") || !ownName.MatchString(line), "a name begins with an underscore", line)
 			lines = append(lines, line)
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+func must(holds bool, rule, where string) {
+	if !holds {
+		panic("redlock: cannot assemble the script: " + rule + ": " + where)
+	}
 }

@@ -21,7 +21,7 @@ func TestScriptsHaveNoUnknownNames(t *testing.T) {
 	for _, script := range []Script{LockScript, MarkScript, RevokeScript} {
 		require.Subset(t, known, globals(t, script.Source))
 	}
-	require.Equal(t, []string{"a", "GRANTD"}, globals(t, assemble(luaConstants, "a = GRANTED", "function f()\n return GRANTD\nend")))
+	require.Equal(t, []string{"a", "GRANTD", "n"}, globals(t, assemble(luaConstants, "a = GRANTED", "function f()\n return GRANTD, n\nend")))
 }
 
 // An inlined function could see the locals of lock.lua, which its source does not show.
@@ -87,17 +87,36 @@ function twice(x)
   return x .. x
 end
 `
-	const main = "local a, b, c = 'a', 'b', 'c'\na, b = swap(a, b)\nreturn a .. b .. c .. twice(ONE)"
-	for _, source := range []string{"ONE = 1" + library + main, assemble(map[string]any{"ONE": 1}, main, library)} {
+	const main = "local a, b, c = 'a', 'b', 'c'\na, b = swap(a, b)\nreturn a .. b .. c .. twice(ONE) .. 5-LOW"
+	for _, source := range []string{"ONE, LOW = 1, -1" + library + main, assemble(map[string]any{"ONE": 1, "LOW": -1}, main, library)} {
 		state := lua.NewState()
 		require.NoError(t, state.DoString(source))
-		require.Equal(t, "bb, ONE = ac11", state.ToString(-1))
+		require.Equal(t, "bb, ONE = ac116", state.ToString(-1))
 		state.Close()
 	}
 }
 
-func TestAFunctionThatReturnsEarlyIsNotInlined(t *testing.T) {
-	for _, early := range []string{"return", "return 1"} {
-		require.Panics(t, func() { assemble(nil, "a = f(1)\nreturn a", "function f(x)\nif x then\n"+early+"\nend\nreturn 2\nend") })
+func TestAssemblyRefusesWhatItCouldMiscompile(t *testing.T) {
+	const call, end = "a = f(1)\nreturn a", "\n  return 2\nend"
+	build := func(main, body string) func() { return func() { assemble(nil, main, "function f(x)\n  "+body) } }
+	require.NotPanics(t, build(call, "x = 1"+end))
+	for name, assembly := range map[string]func(){
+		"early return":            build(call, "if x then\n    return\n  end"+end),
+		"early return of a value": build(call, "if x then\n    return 1\n  end"+end),
+		"return from a loop":      build(call, "for i = 1, 2 do return i end\nend"),
+		"targets without a space": build("a,b = f(1)\nreturn b", end),
+		"call inside a line":      build("a = f(1) or g(2)\nreturn a", end),
+		"second inlined call":     build("b = f(1)\n"+call, end),
+		"double quotes":           build(call, `x = "a, b"`+end),
+		"escaped quotes":          build(call, `x = '\'a, b\''`+end),
+		"long string":             build(call, "x = [[a, b]]"+end),
+		"dashes in a string":      build(call, "x = '--'"+end),
+		"block comment":           build(call, "--[[\n  x = 1\n  --]]"+end),
+		"reserved name":           build(call, "local _a"+end),
+		"shadowed function":       build("local f = type\nreturn f(1)", end),
+		"function defined twice":  build("", end+"\nfunction f(x)"+end),
+		"code between functions":  build("", end+"\ndo\n  g()\nend"),
+	} {
+		t.Run(name, func(t *testing.T) { require.Panics(t, assembly) })
 	}
 }
