@@ -36,6 +36,7 @@ type Server func(t *testing.T, play func(*testing.T, *redis.Client))
 var (
 	step     = regexp.MustCompile(`(?m)^[A-Za-z].*(\n[+ ].*)*`)
 	recorded = regexp.MustCompile(` -> .*|\n .*`)
+	stray    = regexp.MustCompile(`(?m)^[^#\n].*`)
 	seconds  = regexp.MustCompile(`\b[\d.]+s\b`)
 )
 
@@ -48,6 +49,8 @@ func Run(t *testing.T, dir string, on Server) {
 			t.Run(name, func(t *testing.T) {
 				on(t, func(t *testing.T, c *redis.Client) {
 					want := step.FindAllString(body, -1)
+					require.Empty(t, stray.FindString(step.ReplaceAllString(body, "")), "a line is neither a comment nor part of a step")
+					require.Regexp(t, `(?m)^[a-z]`, body, "the case has no request")
 					for _, batched := range []bool{false, true} {
 						got, took := play(t, c, want, batched)
 						for i := range want {
