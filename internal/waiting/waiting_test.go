@@ -492,3 +492,13 @@ func TestCloseEndsAllWaiting(t *testing.T) {
 		c.Leave()
 	})
 }
+
+// Passing it on would read whatever key it names, and delete that if its value ends with the name.
+func TestAMessageForNoWaiterOfOursIsIgnored(t *testing.T) {
+	inPool(t, 0, func(_ *testing.T, p *pool) {
+		for _, text := range []string{"", "?", "back at noon", "@them @them a"} {
+			p.offered(0, protocol.ParseWakeUp(text))
+		}
+		p.quiet(time.Second)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -145,6 +146,9 @@ func (ls *Lines) subscribe(ctx context.Context, node int) {
 
 // offered takes a node's wake-up. K of them begin a round at once, and fewer after a while.
 func (ls *Lines) offered(node int, m protocol.WakeUp) {
+	if !strings.HasPrefix(string(m.To), string(ls.name)) {
+		return // no script has published this, and its key need not be a lock
+	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l := cmp.Or(ls.lines[lineID{m.To, m.Key}], ls.lines[lineID{name: m.To}])
