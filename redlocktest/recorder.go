@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Recorder records what one client does: one pool in one process. Any number of goroutines may use it.
@@ -106,7 +107,7 @@ func (r *Recorder) acquire(resources []string, acquire func() (*redlock.Lock, er
 // soon as you have the lock.
 func (r *Recorder) AddLock(lock *redlock.Lock, began time.Duration) *RecordedLock {
 	l := &RecordedLock{Lock: lock, recorder: r, resources: lock.Resources(), hold: lock.Token(), unlocked: make(chan struct{})}
-	reads := strings.HasPrefix(l.hold, "&")
+	reads := strings.HasPrefix(l.hold, protocol.ReaderMark)
 	if reads { // calls of one pool may share a token
 		r.mu.Lock()
 		r.readers++

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -70,7 +71,7 @@ func (p *Faulty) Reboot(keeping bool) {
 
 // Marker returns the server's marker.
 func (p *Faulty) Marker() (s string) {
-	p.Do(func() { s = p.Fields["marker"] })
+	p.Do(func() { s = p.Fields[protocol.MarkerField] })
 	return s
 }
 

@@ -151,7 +151,8 @@ func (s *Survey) Look(resources []string) [][]Key {
 			if ms.Err() != nil {
 				return reason.Of(ms.Err())
 			}
-			k := Key{Exists: ms.Val() != -2, Value: value.Val(), Left: time.Duration(ms.Val()) * time.Millisecond, Queue: cmds[4*j+3].(*redis.ZSliceCmd).Val()}
+			k := Key{Exists: ms.Val() != protocol.TTLMissing, Value: value.Val(), Left: time.Duration(ms.Val()) * time.Millisecond,
+				Queue: cmds[4*j+3].(*redis.ZSliceCmd).Val()}
 			if k.Value == protocol.SharedValue {
 				k.Readers = cmds[4*j+2].(*redis.ZSliceCmd).Val()
 			}
