@@ -12,7 +12,8 @@ import (
 )
 
 // A request without an answer may be applied later: its bytes wait in the socket buffer of a frozen server, even after the connection was
-// closed. So a release that the server confirms may have run too early:
+// closed. So each acquire and renewal carries a latest second, one to two seconds past its timeout, after which the script refuses it.
+// Until then, a release that the server confirms may have run too early:
 //
 //	the server's clock ----------------------------------------- latest second ------------------>
 //	    acquire times out:   released, and put     the acquire        |        released again:

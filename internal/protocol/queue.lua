@@ -2,15 +2,17 @@
 --
 --   1. An acquire that is denied puts its place into the key's queue: enqueue.
 --   2. A release takes the first place out, sends its process a message, and leaves the place in the key as an offer: wakeNext.
---   3. That process acquires again, and takes the offer: mayTakeOffer, occupy. If it does not, the offer expires after OFFER_MS.
+--   3. That process acquires again, and takes the offer: mayTakeOffer, occupy. If it does not, the offer expires after OFFER_MS,
+--      and the poll of the other waiters finds the key free.
 --
 -- Readers need no offer to join others. They get only the message: wakeReaders.
 --
+--   waiter      a process, its calls that read, or one of its calls for several keys: Waiter in queue.go
 --   place       a time in microseconds and a waiter: 1797564678123456@Jk3tN0p8RsY.host-7:4211. Places are compared as text.
 --   NO_PLACE    of a call that does not wait. It takes no offer.
 --   HELD_PLACE  of a lock that is held on other servers: before all others, and in no queue. Without it, calls that ask again and
 --               again would keep the lock off this server.
---   queue       own .. QUEUE .. key: a sorted set of waiters, with the time as the score
+--   queue       own .. QUEUE .. key, such as lock:redlock:queue:lock:a: a sorted set of waiters, with the time as the score
 --   message     the waiter, the waiter that woke it (or nothing) and the key, with spaces between; on the channel of its process
 --
 -- A server that refuses these commands has no queues; locks still work.

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A wake-up begins a round for the first call of a line, and then wakes that call to count the answers:
+// The calls of a process that wait for the same key form a line, and sleep in Turn. A wake-up begins a round, an acquire on all nodes, for
+// the first of them, and then wakes that call to count the answers. K is the quorum:
 //
 //	process A                  each node                            process B
 //	                           denied: B joins the queue <--------- Lock: acquire
