@@ -8,7 +8,6 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -95,9 +94,7 @@ func TestAdoptWaitsOutWhatMayBeTheTryOfAnOlderClient(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		kept := ps[0].Owner("lock:a")
 		set := func(value string) {
-			for _, x := range ps {
-				x.Do(func() { x.Keys["lock:a"] = peer.Value{S: value, Expires: x.Now().Add(defaultTTL)} })
-			}
+			ps.setFor("lock:a", value, defaultTTL)
 		}
 		older := func() { set("Jk3tN0p8RsyVdQ2aLxFh7w " + strconv.FormatInt(time.Now().UnixMilli(), 10)) }
 		older()

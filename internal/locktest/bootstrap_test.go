@@ -17,6 +17,11 @@ func blankPeers(t *testing.T, n int) Peers {
 	return ps
 }
 
+func onBlankPeers(t *testing.T, n int, f func(*testing.T, Peers)) {
+	t.Helper()
+	bubble(t, func(t *testing.T) { f(t, blankPeers(t, n)) })
+}
+
 // initPeers leaves on the servers what redlock init does.
 func initPeers(ps Peers) {
 	for _, p := range ps {
@@ -54,35 +59,32 @@ func TestAListThatGrewIsRefusedAndWritesNothing(t *testing.T) {
 		"init on the new nodes":            {old: 1, all: 3, initialised: true},
 		"init on the new ones, old is far": {old: 1, all: 3, delay: 200 * time.Millisecond, initialised: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := blankPeers(t, row.all)
-				markPeers(ps[:row.old], row.old, guard, "votes")
-				ps[0].Delay = row.delay
-				if row.initialised {
-					initPeers(ps[row.old:])
-				}
-				held, err := guarded(t, ps[:row.old]).TryLock(bg, "a")
-				require.NoError(t, err)
-				before := markersOf(ps)
+		runInBubble(t, name, func(t *testing.T) {
+			ps := blankPeers(t, row.all)
+			markPeers(ps[:row.old], row.old, guard, "votes")
+			ps[0].Delay = row.delay
+			if row.initialised {
+				initPeers(ps[row.old:])
+			}
+			held, err := guarded(t, ps[:row.old]).TryLock(bg, "a")
+			require.NoError(t, err)
+			before := markersOf(ps)
 
-				_, err = lockWithin(guarded(t, ps), 2*guardOver)
-				require.Error(t, err, "two owners")
-				require.Equal(t, before, markersOf(ps), "a refused pool wrote a marker")
-				require.ErrorIs(t, err, ErrSettings)
-				require.ErrorIs(t, err, ErrNoQuorum)
-				require.ErrorContains(t, err, fmt.Sprintf("n=%d ", row.old))
-				require.ErrorContains(t, err, fmt.Sprintf("n=%d ", row.all))
-				require.ErrorContains(t, err, "HDEL lock:redlock:node marker")
-				require.NoError(t, held.Unlock(bg))
-			})
+			_, err = lockWithin(guarded(t, ps), 2*guardOver)
+			require.Error(t, err, "two owners")
+			require.Equal(t, before, markersOf(ps), "a refused pool wrote a marker")
+			require.ErrorIs(t, err, ErrSettings)
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.ErrorContains(t, err, fmt.Sprintf("n=%d ", row.old))
+			require.ErrorContains(t, err, fmt.Sprintf("n=%d ", row.all))
+			require.ErrorContains(t, err, "HDEL lock:redlock:node marker")
+			require.NoError(t, held.Unlock(bg))
 		})
 	}
 }
 
 func TestARefusedPoolStaysRefusedWhileTheDissentingNodeIsAway(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 1, guard, "votes")
 		p := guarded(t, ps)
 		_, err := p.TryLock(bg, "a")
@@ -98,8 +100,7 @@ func TestARefusedPoolStaysRefusedWhileTheDissentingNodeIsAway(t *testing.T) {
 }
 
 func TestAPoolWithFewerNodesThanInitHadIsRefused(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		initPeers(ps)
 		before := markersOf(ps)
 		_, err := guarded(t, ps[:1]).TryLock(bg, "a")
@@ -111,8 +112,7 @@ func TestAPoolWithFewerNodesThanInitHadIsRefused(t *testing.T) {
 }
 
 func TestTheNoteOfInitEndsWithItsMarker(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		initPeers(ps)
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
@@ -123,8 +123,7 @@ func TestTheNoteOfInitEndsWithItsMarker(t *testing.T) {
 }
 
 func TestInitOfSomeNodesDoesNotSpeakForOneThatLostItsData(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 1, guard, "votes")
 		held, err := guarded(t, ps[:1]).TryLock(bg, "a")
 		require.NoError(t, err)
@@ -137,8 +136,7 @@ func TestInitOfSomeNodesDoesNotSpeakForOneThatLostItsData(t *testing.T) {
 }
 
 func TestAHungNodeDelaysTheFirstLockAfterInitByANodeTimeout(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		initPeers(ps)
 		ps[0].SetBlackHole(true)
 		p, began := guarded(t, ps), time.Now()
@@ -148,8 +146,7 @@ func TestAHungNodeDelaysTheFirstLockAfterInitByANodeTimeout(t *testing.T) {
 }
 
 func TestAStrayClientChangesNothingOnNodesThatRestarted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 3, guard, "votes")
 		ps[0].Delay = 20 * time.Millisecond
 		before := markersOf(ps)
@@ -165,8 +162,7 @@ func TestAStrayClientChangesNothingOnNodesThatRestarted(t *testing.T) {
 
 func TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait(t *testing.T) {
 	for _, voting := range []int{0, 1} {
-		bubble(t, func(t *testing.T) {
-			ps := blankPeers(t, 3)
+		onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 			markPeers(ps[:voting], 3, guard, "votes")
 			markPeers(ps[1:], 3, 2*guard, "new=1")
 			p, before := guarded(t, ps), markersOf(ps)
@@ -187,29 +183,26 @@ func TestOneOfTwoFoundersWins(t *testing.T) {
 	}{
 		"a part of the list": {1, guard}, "a part, and a longer guard": {1, 2 * guard}, "the whole list, and a longer guard": {3, 2 * guard},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := blankPeers(t, 3)
-				markPeers(ps[:1], row.nodes, row.guard, "new=1")
-				markPeers(ps[1:], 3, guard, "new=2")
-				errs := make(chan error)
-				for _, p := range []*Pool{guarded(t, ps), guarded(t, ps[:row.nodes], WithRestartGuard(row.guard))} {
-					go func() {
-						_, err := lockWithin(p, 5*guard)
-						errs <- err
-					}()
-				}
-				first, second := <-errs, <-errs
-				require.NoError(t, first, "nobody won")
-				require.ErrorIs(t, second, ErrSettings, "both won")
-			})
+		runInBubble(t, name, func(t *testing.T) {
+			ps := blankPeers(t, 3)
+			markPeers(ps[:1], row.nodes, row.guard, "new=1")
+			markPeers(ps[1:], 3, guard, "new=2")
+			errs := make(chan error)
+			for _, p := range []*Pool{guarded(t, ps), guarded(t, ps[:row.nodes], WithRestartGuard(row.guard))} {
+				go func() {
+					_, err := lockWithin(p, 5*guard)
+					errs <- err
+				}()
+			}
+			first, second := <-errs, <-errs
+			require.NoError(t, first, "nobody won")
+			require.ErrorIs(t, second, ErrSettings, "both won")
 		})
 	}
 }
 
 func TestAFounderWaitsAgainWhereAForeignNonceVanishes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 1, guard, "new=1")
 		markPeers(ps[1:], 3, guard, "new=2")
 		p := guarded(t, ps)
@@ -229,8 +222,7 @@ func TestAFounderWaitsAgainWhereAForeignNonceVanishes(t *testing.T) {
 
 func TestAMajorityTakesAForeignNodeBackWithoutAPause(t *testing.T) {
 	for state, nodes := range map[string]int{"votes": 5, "new=1": 1} {
-		bubble(t, func(t *testing.T) {
-			ps := blankPeers(t, 3)
+		onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 			markPeers(ps[:1], nodes, 2*guard, state)
 			markPeers(ps[1:], 3, guard, "votes")
 			var alarm atomic.Value
@@ -247,37 +239,34 @@ func TestAMajorityTakesAForeignNodeBackWithoutAPause(t *testing.T) {
 
 func TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt(t *testing.T) {
 	for _, process := range []string{"the one that took the node back", "a later one"} {
-		t.Run(process, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := blankPeers(t, 3)
-				markPeers(ps, 3, guard, "votes")
-				p := guarded(t, ps)
-				own := mustTryLock(t, p, "b")
-				time.Sleep(time.Millisecond) // until all three are connected
-				markPeers(ps[:1], 1, 2*guard, "votes")
-				foreign, err := guarded(t, ps[:1], WithRestartGuard(2*guard)).TryLock(bg, "a", WithTTL(2*guard))
-				require.NoError(t, err)
-				time.Sleep(11 * time.Second) // until the next inspection
-				if process == "a later one" {
-					ps.delay(time.Millisecond)
-					ps[0].Do(func() { ps[0].Delay += time.Millisecond / 10 }) // it answers while the first round is under way
-					p = guarded(t, ps)
-				}
-				_, err = p.TryLock(bg, "a")
-				require.ErrorContains(t, err, "may hold locks", "two owners")
-				_, err = lockWithin(p, 2*guardOver)
-				require.NoError(t, err)
-				require.False(t, foreign.Valid(), "two owners")
-				require.True(t, own.Valid())
-			})
+		runInBubble(t, process, func(t *testing.T) {
+			ps := blankPeers(t, 3)
+			markPeers(ps, 3, guard, "votes")
+			p := guarded(t, ps)
+			own := mustTryLock(t, p, "b")
+			time.Sleep(time.Millisecond) // until all three are connected
+			markPeers(ps[:1], 1, 2*guard, "votes")
+			foreign, err := guarded(t, ps[:1], WithRestartGuard(2*guard)).TryLock(bg, "a", WithTTL(2*guard))
+			require.NoError(t, err)
+			time.Sleep(11 * time.Second) // until the next inspection
+			if process == "a later one" {
+				ps.delay(time.Millisecond)
+				ps[0].Do(func() { ps[0].Delay += time.Millisecond / 10 }) // it answers while the first round is under way
+				p = guarded(t, ps)
+			}
+			_, err = p.TryLock(bg, "a")
+			require.ErrorContains(t, err, "may hold locks", "two owners")
+			_, err = lockWithin(p, 2*guardOver)
+			require.NoError(t, err)
+			require.False(t, foreign.Valid(), "two owners")
+			require.True(t, own.Valid())
 		})
 	}
 }
 
 func TestAMarkerThatCannotBeReadIsNeverReplaced(t *testing.T) {
 	for marker, why := range map[string]string{"redlock/3 n=3 run=r votes": "its clients have agreed on", "hello": "its marker is damaged"} {
-		bubble(t, func(t *testing.T) {
-			ps := blankPeers(t, 3)
+		onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 			markPeers(ps, 3, guard, "votes")
 			ps[0].Fields["marker"] = marker
 			p := guarded(t, ps)
@@ -290,8 +279,7 @@ func TestAMarkerThatCannotBeReadIsNeverReplaced(t *testing.T) {
 }
 
 func TestAMajorityThatRestartsWithItsDataKeepsItsKeyspace(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:2], 3, guard, "votes")
 		markPeers(ps[2:], 3, 2*guard, "votes")
 		ps[0].Reboot(true)
@@ -302,8 +290,7 @@ func TestAMajorityThatRestartsWithItsDataKeepsItsKeyspace(t *testing.T) {
 }
 
 func TestANameThatLeadsToAForeignReplicaCostsOneVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 1, guard, "votes")
 		markPeers(ps[1:], 3, guard, "votes")
 		demote(ps[0])
@@ -315,8 +302,7 @@ func TestANameThatLeadsToAForeignReplicaCostsOneVote(t *testing.T) {
 }
 
 func TestASingleNodeThatRestartedMayStillHoldForeignLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ps := blankPeers(t, 3)
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		markPeers(ps[:1], 1, guard, "votes")
 		markPeers(ps[1:], 3, guard, "votes")
 		ps[1:].delay(time.Millisecond)

@@ -67,15 +67,13 @@ func (d distant) blamed() (nodes []string) {
 // atEveryDistance runs a claim in every topology, on a pool of the given age and up to a second more.
 func atEveryDistance(t *testing.T, what any, age time.Duration, claim func(t *testing.T, d distant)) {
 	for _, top := range topologies {
-		t.Run(fmt.Sprint(what, "/", top.name), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				events, observe := stepEvents()
-				d := distant{topology: top, peers: NewPeers(t, 5), events: events}
-				d.p = top.pool(t, d.peers, observe)
-				d.held = mustLock(t, d.p)
-				time.Sleep(age + rand.N(time.Second))
-				claim(t, d)
-			})
+		runInBubble(t, fmt.Sprint(what, "/", top.name), func(t *testing.T) {
+			events, observe := stepEvents()
+			d := distant{topology: top, peers: NewPeers(t, 5), events: events}
+			d.p = top.pool(t, d.peers, observe)
+			d.held = mustLock(t, d.p)
+			time.Sleep(age + rand.N(time.Second))
+			claim(t, d)
 		})
 	}
 }
@@ -177,9 +175,7 @@ func TestAWrongRateCostsOnlyItsNodeAtEveryDistance(t *testing.T) {
 func TestOurOwnWrongRateBlamesNoNodeAtAnyDistance(t *testing.T) {
 	for rate, within := range map[float64]time.Duration{0.08: 10 * time.Second, -0.08: 10 * time.Second, 0.015: 70 * time.Second} {
 		atEveryDistance(t, rate, 0, func(t *testing.T, d distant) {
-			for _, x := range d.peers {
-				x.Speed(rate)
-			}
+			d.peers.speed(rate)
 			time.Sleep(within)
 			require.Equal(t, []string{""}, d.blamed())
 			require.Equal(t, 5, steadies(d.peers))

@@ -90,16 +90,12 @@ func TestOurOwnSlewMarksNobody(t *testing.T) {
 							time.Sleep(time.Second)
 							continue
 						}
-						if l, err := p.TryLock(bg, "b"); err == nil {
-							_ = l.Unlock(bg)
-						}
+						_ = unlocked(p.TryLock(bg, "b"))
 						time.Sleep(pause)
 					}
 				}
 				traffic(20 * time.Second)
-				for _, x := range ps {
-					x.Speed(rate)
-				}
+				ps.speed(rate)
 				lowest := 5
 				for range 20 {
 					traffic(time.Second)
@@ -126,9 +122,7 @@ func TestAClientWithASlewedClockCostsTheOthersNothing(t *testing.T) {
 		p := newPoolAt(t, ps, slewed, WithFailover(0))
 		lowest := 5
 		for time.Since(began) < 90*time.Second {
-			if b, err := p.TryLock(bg, "b"); err == nil {
-				_ = b.Unlock(bg)
-			}
+			_ = unlocked(p.TryLock(bg, "b"))
 			time.Sleep(37 * time.Millisecond)
 			lowest = min(lowest, steadies(ps))
 		}

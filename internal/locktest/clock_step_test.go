@@ -45,8 +45,7 @@ func TestASteppedServerHasNoVoteForAGuard(t *testing.T) {
 
 			time.Sleep(guard - 3*time.Second)
 			require.Equal(t, want, grants(t, p, ps, "b"))
-			_, err := guarded(t, ps).TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrHeld)
+			requireHeld(t, guarded(t, ps), "a")
 			time.Sleep(6 * time.Second)
 			require.Equal(t, []bool{true, true, true, true, true}, grants(t, p, ps, "b"))
 			time.Sleep(11 * time.Second)
@@ -63,8 +62,7 @@ func TestAStepBeforeAGrantShowsInThatGrant(t *testing.T) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
 		time.Sleep(10 * time.Second)
-		ps[0].Do(func() { ps[0].Refusing = true })
-		ps[0].Cut()
+		ps[0].Refuse()
 		ps[1].Step(600 * time.Millisecond) // more would be too late anyway
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -165,9 +163,7 @@ func TestOurOwnSlowClockTakesNoLocks(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "b")
-		for _, x := range ps {
-			x.Speed(0.08)
-		}
+		ps.speed(0.08)
 		time.Sleep(3 * time.Second)
 		for range 10 {
 			_, err := p.TryLock(bg, "b")

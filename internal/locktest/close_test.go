@@ -76,11 +76,7 @@ func TestCloseReleasesWhatIsBeingRenewed(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		for range 5 {
 			p := testPool(t, ps, WithTTL(9*time.Second))
-			var locks []*Lock
-			for i := range 300 {
-				l := mustAcquire(t, p, fmt.Sprint("r", i))
-				locks = append(locks, l)
-			}
+			locks := lockMany(t, p, "r", 300)
 			time.Sleep(2625*time.Millisecond + time.Duration(len(locks)))
 			for p.Stats().Renewed == 0 {
 				time.Sleep(time.Millisecond)

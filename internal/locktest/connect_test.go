@@ -19,18 +19,16 @@ import (
 // dialedBy has a pool's clients dial in their own way.
 func dialedBy(t *testing.T, ps Peers, opts func(i int) redis.Options, more ...Option) *Pool {
 	t.Helper()
-	var clients []*redis.Client
+	var nodes []*redis.Options
 	for i, x := range ps {
 		o := opts(i)
 		o.Addr = x.Name
 		if o.Dialer == nil {
 			o.Dialer = x.Dial
 		}
-		c := redis.NewClient(&o)
-		t.Cleanup(func() { _ = c.Close() })
-		clients = append(clients, c)
+		nodes = append(nodes, &o)
 	}
-	p, err := New(clients, more...)
+	p, err := New(newClients(t, nodes), more...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
@@ -117,12 +115,10 @@ func TestAMajorityThatHangsInConnectingEndsWithTheDialTimeoutOrTheCtx(t *testing
 		_, err := p.TryLock(ctx, "a")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, time.Second, time.Since(start))
-		_, err = p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.InDelta(t, 3, time.Since(start).Seconds(), 0.3)
 		start = time.Now()
-		_, err = p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.Zero(t, time.Since(start), "known by now")
 	})
 }
@@ -137,8 +133,7 @@ func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
 			return redis.Options{}
 		})
 		start := time.Now()
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.LessOrEqual(t, time.Since(start), 250*time.Millisecond)
 	})
 }
@@ -149,8 +144,7 @@ func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 		p := dialedBy(t, ps, func(int) redis.Options { return redis.Options{DialTimeout: time.Hour} })
 		warm(t, p)
 		ps.blackHole(true)
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		time.Sleep(20 * time.Second)
 		ps.blackHole(false)
 		time.Sleep(300 * time.Millisecond)
@@ -170,8 +164,7 @@ func TestDialersThatHangDoNotPileUp(t *testing.T) {
 				return nil, errors.New("at last")
 			}}
 		})
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		time.Sleep(time.Minute)
 		require.EqualValues(t, 6, calls.Load())
 		start := time.Now()
@@ -192,8 +185,7 @@ func TestANodeThatRefusesWhileADialHangsIsAskedOnceInANodeTimeout(t *testing.T) 
 				return nil, errors.New("connection refused")
 			}}
 		})
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.LessOrEqual(t, calls.Load(), int32(5*time.Second/(250*time.Millisecond)+2))
 	})
 }
@@ -232,8 +224,7 @@ func TestConnectionsWithoutDeadlinesWorkAndHangForANodeTimeoutAtMost(t *testing.
 			require.NoError(t, l.Extend(bg))
 			ps.blackHole(true)
 			start := time.Now()
-			_, err := p.TryLock(bg, "b")
-			require.ErrorIs(t, err, ErrNoQuorum)
+			requireNoQuorum(t, p, "b")
 			require.Equal(t, 250*time.Millisecond, time.Since(start))
 			ps.blackHole(false)
 			time.Sleep(4 * time.Second) // nothing is to be undone any more

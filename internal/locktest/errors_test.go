@@ -69,8 +69,7 @@ func TestAnErrorOfTheWorkNeverSaysThatItWasNotBegun(t *testing.T) {
 			_, inner = p.Lock(ctx, "a")
 			return &refusal{inner}
 		}
-		l, err := p.Lock(bg, "c")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "c")
 		for name, err := range map[string]error{
 			"Pool.Do":            p.Do(bg, "b", work),
 			"Lock.Do":            l.Do(work),
@@ -172,9 +171,7 @@ func TestWhoSortsAnErrorHarmsNobody(t *testing.T) {
 func TestWhoIsRefusedIsToldWhoHoldsTheLockAndSinceWhen(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps.step(time.Hour) // the clocks that all clients share
-		p, rival := testPool(t, ps), testPool(t, ps)
-		warm(t, p)
-		warm(t, rival)
+		p, rival := warmPool(t, ps), warmPool(t, ps)
 		l := mustLock(t, p, WithLabel("nightly settlement"))
 		since := time.Now().Add(time.Hour)
 		time.Sleep(95 * time.Second)
@@ -233,11 +230,7 @@ func TestWhoIsRefusedIsToldWhoHoldsTheLockAndSinceWhen(t *testing.T) {
 func TestAKeyThatIsOfferedToAnotherIsNobodysLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
-		for _, x := range ps {
-			x.Do(func() {
-				x.Keys["lock:a"] = peer.Value{S: "1797564678123456@Jk3tN0p8RsY", Expires: x.Now().Add(200 * time.Millisecond)}
-			})
-		}
+		ps.setFor("lock:a", "1797564678123456@Jk3tN0p8RsY", 200*time.Millisecond)
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrHeld)
 		require.ErrorContains(t, err, "another call waits for \"a\", and comes first")

@@ -162,8 +162,7 @@ func TestAdoptEndsInOneEvent(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var r scenario.Recorder
 		giver, p := testPool(t, ps), testPool(t, ps, WithObserver(r.Observer()))
-		handoff, err := mustLock(t, giver).Handoff(bg, time.Minute)
-		require.NoError(t, err)
+		handoff := mustHandOff(t, mustLock(t, giver), time.Minute)
 		require.NoError(t, unlocked(p.Adopt(bg, handoff)))
 		require.Equal(t, "acquired", ending(t, &r).Name)
 		require.ErrorIs(t, unlocked(p.Adopt(bg, handoff)), ErrHandoffSpent)

@@ -18,8 +18,7 @@ import (
 
 // Each batch follows the one before it within 5 ms, so no proof is ever asked for: a grant renews it.
 func TestUnderLoadAMasterThatIsPromotedAgainHasNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		holder, busy := groupPool(t, gs), groupPool(t, gs)
 		warm(t, busy)
 		keys, fields := gs[0].now().Snapshot()
@@ -28,9 +27,7 @@ func TestUnderLoadAMasterThatIsPromotedAgainHasNoVote(t *testing.T) {
 			if i == 50 {
 				gs[0].now().Promote(keys, fields)
 			}
-			if b, err := busy.TryLock(bg, "b"); err == nil {
-				_ = b.Unlock(bg)
-			}
+			_ = unlocked(busy.TryLock(bg, "b"))
 			time.Sleep(2 * time.Millisecond)
 		}
 		_, err := busy.TryLock(bg, "a")
@@ -40,8 +37,7 @@ func TestUnderLoadAMasterThatIsPromotedAgainHasNoVote(t *testing.T) {
 
 // The request leaves within 5 ms of the last proof, and is executed much later.
 func TestARequestThatArrivesAfterAPromotionGetsNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		holder, late := groupPool(t, gs), groupPool(t, gs)
 		warm(t, late)
 		keys, fields := gs[0].now().Snapshot()
@@ -163,15 +159,13 @@ func TestAMisconfiguredServerIsNotDialledWithoutEnd(t *testing.T) {
 // The machine of the old master was paused for a minute. Redis refuses writes for the lack of replicas only once its cron has run, up
 // to a second after waking; until then INFO alone shows for how long they have been silent. A client still has the old address.
 func TestAnOldMasterThatWakesAfterAMinuteHasNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		old := gs[0].now()
 		stale, rival := poolOf(t, ClientOptions(Peers{old})), groupPool(t, gs)
 		warm(t, stale)
 		old.Freeze()
 		gs[0].promote(func(*peer.Faulty) {})
-		l, err := rival.Lock(bg, "a")
-		require.NoError(t, err)
+		l := mustLock(t, rival)
 		old.Do(func() {
 			old.Info = maps.Clone(old.Info)
 			old.Info["slave0"] = "ip=10.0.1.2,port=6379,state=online,offset=1,lag=60"
@@ -220,8 +214,7 @@ func TestClientsWithOneAddressAreNodesOfTheirOwn(t *testing.T) {
 
 // The old master is back, empty, and knows no better than that it is one. It has no replicas, so it takes no writes.
 func TestAMasterThatMayNotWriteItsMarkerIsDialledAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		p := groupPool(t, gs)
 		l := mustLock(t, p)
 		old := gs[0].now()

@@ -15,14 +15,12 @@ import (
 // withEachPermission runs a test on one replicated node, for users with and without the commands that probes prefer.
 func withEachPermission(t *testing.T, test func(t *testing.T, gs []*group, mayWait bool)) {
 	for _, forbidden := range [][]string{nil, {"wait"}, {"publish"}, {"wait", "publish"}} {
-		t.Run(fmt.Sprint("without ", forbidden), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				gs := newGroups(t, 1)
-				for _, cmd := range forbidden {
-					gs[0].now().Errs[cmd] = "NOPERM this user has no permissions to run the '" + cmd + "' command"
-				}
-				test(t, gs, gs[0].now().Errs["wait"] == "")
-			})
+		runInBubble(t, fmt.Sprint("without ", forbidden), func(t *testing.T) {
+			gs := newGroups(t, 1)
+			for _, cmd := range forbidden {
+				gs[0].now().Errs[cmd] = "NOPERM this user has no permissions to run the '" + cmd + "' command"
+			}
+			test(t, gs, gs[0].now().Errs["wait"] == "")
 		})
 	}
 }
@@ -60,8 +58,7 @@ func TestAnOldMasterThatWakesWithoutLagHasNoVote(t *testing.T) {
 
 // The node timeout is so long that the connection outlives the freeze, with a request on its way.
 func TestAConnectionThatOutlivesAFreezeGetsNoVote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		old := gs[0].now()
 		p := pinned(t, old, WithRestartGuard(2*time.Minute), WithTTL(2*time.Minute), WithNodeTimeout(30*time.Second))
 		warm(t, p)
@@ -120,14 +117,12 @@ func TestAHealthyMasterGrantsEveryTryLock(t *testing.T) {
 }
 
 func TestNewReplicatedNodesGrantAFirstTryLockWithoutWait(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 3)
+	onGroups(t, 3, func(t *testing.T, gs []*group) {
 		for i, g := range gs {
 			g.now().Errs["wait"] = "ERR unknown command 'wait'"
 			g.now().Delay = time.Duration(i) * 100 * time.Millisecond
 		}
-		_, err := groupPool(t, gs).TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, groupPool(t, gs), "a")
 	})
 }
 
@@ -170,8 +165,7 @@ func TestAMasterVotesAgainWhenItsReplicasAreBack(t *testing.T) {
 }
 
 func TestADesertedMinorityDelaysNoLock(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 3)
+	onGroups(t, 3, func(t *testing.T, gs []*group) {
 		warm(t, groupPool(t, gs))
 		desert(gs[1].now())
 		p := groupPool(t, gs)
@@ -192,8 +186,7 @@ func TestAMasterWhoseReplicasCannotBeReadHasNoVote(t *testing.T) {
 		{"connected_slaves": "1", "slave0": "state=online,offset=1,lag=48s"},
 		{"connected_slaves": "1", "slave0": "state=online,offset=99999,lag=0"},
 	} {
-		bubble(t, func(t *testing.T) {
-			gs := newGroups(t, 1)
+		onGroups(t, 1, func(t *testing.T, gs []*group) {
 			maps.Copy(gs[0].now().Info, info)
 			_, err := groupPool(t, gs).TryLock(bg, "a")
 			require.ErrorContains(t, err, "its INFO does not show", "%v", info)
@@ -211,8 +204,7 @@ func TestAShortDialTimeoutStillWaitsForTheFirstAcknowledgement(t *testing.T) {
 }
 
 func TestNoAcquireWaitsForReplicasWhileTheMandateLasts(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		p := groupPool(t, gs)
 		warm(t, p)
 		time.Sleep(5900 * time.Millisecond)
@@ -227,11 +219,9 @@ func TestNoAcquireWaitsForReplicasWhileTheMandateLasts(t *testing.T) {
 }
 
 func TestAProxyThatRefusesPublishIsProbedByAWrite(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		gs[0].now().Errs["publish"] = "ERR command not allowed"
-		_, err := groupPool(t, gs).TryLock(bg, "a")
-		require.NoError(t, err)
+		mustTryLock(t, groupPool(t, gs), "a")
 	})
 }
 
@@ -241,8 +231,7 @@ func TestNobodyWaitsForReplicasThatTheMasterHasGivenUp(t *testing.T) {
 		desert(old)
 		old.Do(func() { old.Info["min_slaves_good_slaves"] = "0" })
 		began := time.Now()
-		_, err := pinned(t, old).TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, pinned(t, old), "a")
 		time.Sleep(time.Until(began.Add(600 * time.Millisecond)))
 		require.Less(t, time.Since(began), time.Second)
 		old.Do(func() { require.Greater(t, old.Dials, 1, "its name may lead to the new master by now") })

@@ -39,6 +39,11 @@ func newGroups(t *testing.T, n int) []*group {
 	return gs
 }
 
+func onGroups(t *testing.T, n int, f func(*testing.T, []*group)) {
+	t.Helper()
+	bubble(t, func(t *testing.T) { f(t, newGroups(t, n)) })
+}
+
 func (g *group) now() *peer.Faulty {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -87,37 +92,35 @@ func groupPool(t *testing.T, gs []*group, opts ...Option) *Pool {
 // The lock is taken after the last that the replicas get, and then all masters die. A rival tries at once.
 func TestPromotedReplicasThatDoNotKnowALockGiveItToNobody(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				gs := newGroups(t, n)
-				p, rival := groupPool(t, gs), groupPool(t, gs)
-				lockAndUnlock(t, p, "warm")
-				lockAndUnlock(t, rival, "warm")
-				var l *Lock
-				for i, g := range gs {
-					old := g.promote(func(*peer.Faulty) {
-						if i == 0 {
-							l = mustLock(t, p)
-							synctest.Wait()
-						}
-					})
-					old.Refuse()
-				}
-				began := time.Now()
-				for time.Since(began) < guard+failover {
-					if other, err := rival.TryLock(bg, "a"); err == nil {
-						require.False(t, l.Valid(), "two owners after %v", time.Since(began))
-						require.Greater(t, other.Fence(), l.Fence())
-						t.Fatalf("a promoted replica votes after %v", time.Since(began))
+		runInBubble(t, fmt.Sprint(n), func(t *testing.T) {
+			gs := newGroups(t, n)
+			p, rival := groupPool(t, gs), groupPool(t, gs)
+			lockAndUnlock(t, p, "warm")
+			lockAndUnlock(t, rival, "warm")
+			var l *Lock
+			for i, g := range gs {
+				old := g.promote(func(*peer.Faulty) {
+					if i == 0 {
+						l = mustLock(t, p)
+						synctest.Wait()
 					}
-					time.Sleep(300 * time.Millisecond)
+				})
+				old.Refuse()
+			}
+			began := time.Now()
+			for time.Since(began) < guard+failover {
+				if other, err := rival.TryLock(bg, "a"); err == nil {
+					require.False(t, l.Valid(), "two owners after %v", time.Since(began))
+					require.Greater(t, other.Fence(), l.Fence())
+					t.Fatalf("a promoted replica votes after %v", time.Since(began))
 				}
-				fence := l.Fence()
-				_ = l.Unlock(bg) // three nodes without votes have lost it, one has kept it
-				next := mustLock(t, rival)
-				require.Less(t, time.Since(began), wait+2*time.Second)
-				require.Greater(t, next.Fence(), fence)
-			})
+				time.Sleep(300 * time.Millisecond)
+			}
+			fence := l.Fence()
+			_ = l.Unlock(bg) // three nodes without votes have lost it, one has kept it
+			next := mustLock(t, rival)
+			require.Less(t, time.Since(began), wait+2*time.Second)
+			require.Greater(t, next.Fence(), fence)
 		})
 	}
 }
@@ -129,8 +132,7 @@ func TestAMasterThatIsPromotedAgainIsANewRun(t *testing.T) {
 }
 
 func promotedAgain(t *testing.T, cut bool) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		p, rival := groupPool(t, gs), groupPool(t, gs)
 		warm(t, p)
 		keys, fields := gs[0].now().Snapshot()
@@ -141,8 +143,7 @@ func promotedAgain(t *testing.T, cut bool) {
 		if cut {
 			gs[0].now().Cut()
 		}
-		_, err := rival.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, rival, "a")
 		require.True(t, l.Valid())
 		time.Sleep(time.Second)
 		require.Empty(t, gs[0].now().Owner("lock:a"))
@@ -151,16 +152,14 @@ func promotedAgain(t *testing.T, cut bool) {
 
 // One client goes on with the old master, which does not know yet that it is none any more; another finds the new one.
 func TestAnOldMasterThatGoesOnMakesNoSecondOwner(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 1)
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
 		p := groupPool(t, gs)
 		l := mustLock(t, p)
 		old := gs[0].promote(func(*peer.Faulty) {})
 		rival := groupPool(t, gs)
 		began := time.Now()
 		for time.Since(began) < failover-time.Second {
-			_, err := rival.TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrNoQuorum)
+			requireNoQuorum(t, rival, "a")
 			lockAndUnlock(t, p, "b") // the old master still votes for those who are connected to it
 			time.Sleep(time.Second)
 		}
@@ -169,14 +168,12 @@ func TestAnOldMasterThatGoesOnMakesNoSecondOwner(t *testing.T) {
 		require.Greater(t, time.Since(began), guard+failover)
 		require.NoError(t, late.Unlock(bg))
 		require.True(t, l.Valid(), "it was renewed at the new master, which had no vote for anybody else")
-		_, err := rival.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrHeld)
+		requireHeld(t, rival, "a")
 	})
 }
 
 func TestOneGroupOfThreeThatFailsOverCostsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		gs := newGroups(t, 3)
+	onGroups(t, 3, func(t *testing.T, gs []*group) {
 		p, rival := groupPool(t, gs), groupPool(t, gs)
 		l := mustLock(t, p)
 		lockAndUnlock(t, rival, "b")
@@ -189,8 +186,7 @@ func TestOneGroupOfThreeThatFailsOverCostsNothing(t *testing.T) {
 				began := time.Now()
 				lockAndUnlock(t, rival, "b")
 				require.Less(t, time.Since(began), 10*time.Millisecond)
-				_, err := rival.TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrHeld)
+				requireHeld(t, rival, "a")
 				time.Sleep(100 * time.Millisecond)
 			}
 		}
@@ -202,19 +198,17 @@ func TestOneGroupOfThreeThatFailsOverCostsNothing(t *testing.T) {
 // The connection to the old master stays open; only the name leads elsewhere.
 func TestADemotedMasterIsDialledAgain(t *testing.T) {
 	for name, within := range map[string]time.Duration{"by a request that it refuses": time.Second, "by a look": 12 * time.Second} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				gs := newGroups(t, 3)
-				p := groupPool(t, gs)
+		runInBubble(t, name, func(t *testing.T) {
+			gs := newGroups(t, 3)
+			p := groupPool(t, gs)
+			lockAndUnlock(t, p, "a")
+			demote(gs[0].promote(func(*peer.Faulty) {}))
+			if within == time.Second {
 				lockAndUnlock(t, p, "a")
-				demote(gs[0].promote(func(*peer.Faulty) {}))
-				if within == time.Second {
-					lockAndUnlock(t, p, "a")
-				}
-				time.Sleep(wait + within)
-				require.True(t, p.Stats().Nodes[0].Votes, "%+v", p.Stats().Nodes[0])
-				require.Less(t, p.Stats().Nodes[0].Reconnects, uint64(5))
-			})
+			}
+			time.Sleep(wait + within)
+			require.True(t, p.Stats().Nodes[0].Votes, "%+v", p.Stats().Nodes[0])
+			require.Less(t, p.Stats().Nodes[0].Reconnects, uint64(5))
 		})
 	}
 }
@@ -225,22 +219,20 @@ func TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster(t *testing.T) {
 		detected time.Duration // from the master's end to the promotion
 		kept     bool
 	}{"found out soon": {4 * time.Second, true}, "found out late": {16 * time.Second, false}} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				gs := newGroups(t, 1)
-				p := groupPool(t, gs)
-				warm(t, p)
-				l := mustLock(t, p)
-				time.Sleep(time.Minute)
-				gs[0].now().Refuse()
-				time.Sleep(row.detected)
-				gs[0].promote(func(*peer.Faulty) {}).Refuse()
-				time.Sleep(time.Minute)
-				require.Equal(t, row.kept, l.Valid())
-				if !row.kept {
-					require.ErrorIs(t, l.Err(), ErrLost)
-				}
-			})
+		runInBubble(t, name, func(t *testing.T) {
+			gs := newGroups(t, 1)
+			p := groupPool(t, gs)
+			warm(t, p)
+			l := mustLock(t, p)
+			time.Sleep(time.Minute)
+			gs[0].now().Refuse()
+			time.Sleep(row.detected)
+			gs[0].promote(func(*peer.Faulty) {}).Refuse()
+			time.Sleep(time.Minute)
+			require.Equal(t, row.kept, l.Valid())
+			if !row.kept {
+				require.ErrorIs(t, l.Err(), ErrLost)
+			}
 		})
 	}
 }
@@ -248,8 +240,7 @@ func TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster(t *testing.T) {
 // Of what the replica did not get, its clock keeps the fences apart; where the old master's was far ahead, an hour does.
 func TestFencesRiseOverAFailoverOfTheOnlyNode(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 10 * time.Second, time.Minute, 24 * time.Hour} {
-		bubble(t, func(t *testing.T) {
-			gs := newGroups(t, 1)
+		onGroups(t, 1, func(t *testing.T, gs []*group) {
 			gs[0].now().Step(ahead)
 			highest := uint64(0)
 			for range 3 {

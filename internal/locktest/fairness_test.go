@@ -24,19 +24,14 @@ func queueUp(ps Peers, name string) {
 }
 
 func TestFairWaitersAreServedInTheOrderInWhichTheyCame(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
-		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
-		for _, p := range pools {
-			warm(t, p)
-		}
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
+		pools := []*Pool{warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)}
 		l := mustLock(t, pools[0])
 		const n = 30
 		order := make(chan int, n)
 		for i := range n {
 			go func() {
-				l, err := pools[(i*i+i/7)%3].Lock(bg, "a", WithFair())
-				require.NoError(t, err)
+				l := mustLock(t, pools[(i*i+i/7)%3], WithFair())
 				order <- i
 				time.Sleep(time.Millisecond)
 				require.NoError(t, l.Unlock(bg))
@@ -61,10 +56,8 @@ func TestFairWaitersAreServedInTheOrderInWhichTheyCame(t *testing.T) {
 // A process that waited was killed, or froze: a connection of its own still listens.
 func TestAWaiterThatIsGoneCostsMillisecondsAndAFrozenOneAPoll(t *testing.T) {
 	for _, frozen := range []bool{false, true} {
-		onPeers(t, 5, func(t *testing.T, ps Peers) {
-			slowly(ps)
-			p, next := testPool(t, ps), testPool(t, ps)
-			warm(t, next)
+		onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
+			p, next := testPool(t, ps), warmPool(t, ps)
 			l := mustLock(t, p)
 			queueUp(ps, "@gone")
 			limit := 10 * time.Millisecond
@@ -121,17 +114,14 @@ func TestFairQueuesSurviveNodesThatForgetThem(t *testing.T) {
 		order := make(chan int, 2)
 		for i := range 2 {
 			go func() {
-				l, err := []*Pool{other, p}[i].Lock(bg, "a", WithFair())
-				require.NoError(t, err)
+				l := mustLock(t, []*Pool{other, p}[i], WithFair())
 				order <- i
 				require.NoError(t, l.Unlock(bg))
 			}()
 			time.Sleep(10 * time.Millisecond)
 		}
 		ps[0].Refuse()
-		for _, x := range ps[1:3] {
-			x.Do(func() { delete(x.Keys, "lock:redlock:queue:lock:a") })
-		}
+		ps[1:3].del("lock:redlock:queue:lock:a")
 		time.Sleep(2 * time.Second)
 		require.NoError(t, l.Unlock(bg))
 		require.Equal(t, 0, <-order)
@@ -141,8 +131,7 @@ func TestFairQueuesSurviveNodesThatForgetThem(t *testing.T) {
 
 // Nobody has to let others go first who is behind them anyway.
 func TestFairCallersOfSeveralProcessesDoNotPause(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		ctx := timeout(t, time.Second)
 		var all [9]int
 		var wg sync.WaitGroup
@@ -166,9 +155,7 @@ func TestAFairCallThatTooFewNodesKnowKeepsNobodyOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps, away := NewPeers(t, 4), NewPeers(t, 4)
 		slowly(ps)
-		p, cutOff := testPool(t, ps), testPool(t, append(ps[:2:2], away[2:]...))
-		warm(t, p)
-		warm(t, cutOff)
+		p, cutOff := warmPool(t, ps), warmPool(t, append(ps[:2:2], away[2:]...))
 		away[2].Refuse()
 		away[3].Refuse()
 		ctx, cancel := context.WithCancel(bg)
@@ -176,8 +163,7 @@ func TestAFairCallThatTooFewNodesKnowKeepsNobodyOut(t *testing.T) {
 		go func() { _, err := cutOff.Lock(ctx, "a", WithFair()); ended <- err }()
 		time.Sleep(5 * time.Second)
 		slow := 0
-		bounded, release := context.WithTimeout(bg, time.Minute)
-		defer release()
+		bounded := timeout(t, time.Minute)
 		for range 50 {
 			start := time.Now()
 			l, err := p.Lock(bounded, "a", WithFair(), never)
@@ -240,8 +226,7 @@ func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
 				p    *Pool
 			}{{"first", p}, {"second", holder}} {
 				go func() {
-					l, err := each.p.Lock(bg, "a", WithFair())
-					require.NoError(t, err)
+					l := mustLock(t, each.p, WithFair())
 					order <- each.name
 					require.NoError(t, l.Unlock(bg))
 				}()
@@ -256,14 +241,12 @@ func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
 
 // If that ran out, whoever asks first would be next, and those who have been told nothing would ask after a second.
 func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
-	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 1, func(t *testing.T, ps Peers) {
 		p, set, other, late := testPool(t, ps), testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		warm(t, other)
 		warm(t, late)
 		a := mustLock(t, p)
-		_, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		mustAcquire(t, p, "b")
 		ctx, cancel := context.WithCancel(bg)
 		ended := make(chan error, 2)
 		go func() { _, err := set.MultiLock(ctx, []string{"a", "b"}, WithFair()); ended <- err }()
@@ -280,12 +263,9 @@ func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
 
 // Some nodes had granted what it wants, and it gave that back: there, too, it is told when the others are free.
 func TestAMultiLockWaitsOnAllNodesForWhatWasInItsWay(t *testing.T) {
-	onPeers(t, 4, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 4, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
-		for _, x := range ps[:2] {
-			x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(time.Minute)} })
-		}
+		ps[:2].setFor("lock:b", "another's", time.Minute)
 		ctx := timeout(t, 5*time.Second)
 		ended := make(chan error, 1)
 		go func() { _, err := p.MultiLock(ctx, []string{"a", "b"}); ended <- err }()

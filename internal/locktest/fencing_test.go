@@ -1,7 +1,6 @@
 package locktest
 
 import (
-	"context"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -33,11 +32,10 @@ func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 		}
 		last := uint64(0)
 		for i := range 300 {
-			l, err := pools[i%3].Lock(context.Background(), "r")
-			require.NoError(t, err)
+			l := mustAcquire(t, pools[i%3], "r")
 			require.Greater(t, l.Fence(), last)
 			last = l.Fence()
-			require.NoError(t, l.Unlock(context.Background()))
+			require.NoError(t, l.Unlock(bg))
 		}
 	})
 }
@@ -48,10 +46,8 @@ func TestAFenceIsCarriedByTheNodesThatGranted(t *testing.T) {
 		lockAndUnlock(t, p, "r")
 		setCounter(ps[1], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		time.Sleep(time.Millisecond) // until all have released it
-		ps[4].Do(func() { ps[4].Refusing = true })
-		ps[4].Cut()
-		l, err := p.Lock(context.Background(), "r")
-		require.NoError(t, err)
+		ps[4].Refuse()
+		l := mustAcquire(t, p, "r")
 		carry := 0
 		for _, x := range ps[:4] {
 			if x.Owner("lock:r") == l.Token() && counter(x, "r") >= l.Fence() {
@@ -67,22 +63,19 @@ func TestAnswersThatDifferAreRaisedToTheHighestCounted(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Refusing = true })
-			x.Cut()
-		}
+		ps[3:].refuse()
 		ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
 		setCounter(ps[0], "r", ahead)
-		l, err := p.Lock(context.Background(), "r")
+		l, err := p.Lock(bg, "r")
 		require.NoError(t, err)
 		require.Equal(t, ahead+1, l.Fence())
 		for _, x := range ps[:3] {
 			require.Equal(t, ahead+1, counter(x, "r"))
 		}
 		require.Equal(t, uint64(1), p.Stats().FencesRaised)
-		require.NoError(t, l.Unlock(context.Background()))
+		require.NoError(t, l.Unlock(bg))
 
-		next, err := p.Lock(context.Background(), "r")
+		next, err := p.Lock(bg, "r")
 		require.NoError(t, err)
 		require.Greater(t, next.Fence(), ahead+1)
 		require.Equal(t, uint64(1), p.Stats().FencesRaised, "all counters are alike now, and the proposal above them")
@@ -94,11 +87,10 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
-		ps[2].Do(func() { ps[2].Refusing = true })
-		ps[2].Cut()
+		ps[2].Refuse()
 		setCounter(ps[0], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		ps[1].Do(func() { ps[1].Errs["renew"] = "MISCONF no" })
-		_, err := p.TryLock(context.Background(), "r")
+		_, err := p.TryLock(bg, "r")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorContains(t, err, "redlock: acquire")
 		require.ErrorContains(t, err, "MISCONF")
@@ -109,8 +101,7 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 
 // Between the grants and the raising a node may forget the key and grant it to another.
 func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
@@ -135,8 +126,7 @@ func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 
 // The same for several resources, while another node denies them: the call waits for one of those, whichever the node had no name for.
 func TestACallForSeveralOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
@@ -162,15 +152,14 @@ func TestACounterYearsAheadDoesNotCount(t *testing.T) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
 		setCounter(ps[0], "r", fence.Max-1)
-		l, err := p.Lock(context.Background(), "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "r")
 		require.Less(t, l.Fence(), uint64(time.Now().Add(time.Minute).UnixMicro()))
-		require.NoError(t, l.Unlock(context.Background()))
+		require.NoError(t, l.Unlock(bg))
 
 		for _, x := range ps[:3] {
 			setCounter(x, "r", fence.Max)
 		}
-		_, err = p.TryLock(context.Background(), "r")
+		_, err := p.TryLock(bg, "r")
 		require.ErrorContains(t, err, "DEL lock:redlock:node")
 	})
 }
@@ -184,10 +173,9 @@ func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
 		ps[1:].delay(5 * time.Millisecond)
 		p := testPool(t, ps)
 		for _, r := range []string{"r", "other", "other"} {
-			l, err := p.Lock(context.Background(), r)
-			require.NoError(t, err)
+			l := mustAcquire(t, p, r)
 			require.Less(t, l.Fence(), uint64(time.Now().Add(time.Minute).UnixMicro()))
-			require.NoError(t, l.Unlock(context.Background()))
+			require.NoError(t, l.Unlock(bg))
 		}
 		lockAndUnlock(t, testPool(t, ps), "other")
 	})
@@ -197,8 +185,7 @@ func TestANearNodeThatIsYearsAheadSpoilsNoNewPool(t *testing.T) {
 func TestTheFirstFenceOfANewPoolIsTheNodesTime(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		now := time.Now().UnixMicro()
-		l, err := testPool(t, ps).Lock(context.Background(), "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, testPool(t, ps), "r")
 		require.GreaterOrEqual(t, l.Fence(), uint64(now))
 	})
 }
@@ -211,7 +198,7 @@ func TestALockOfSeveralResourcesHasOneFenceAboveAll(t *testing.T) {
 		for _, x := range ps {
 			setCounter(x, "b", ahead)
 		}
-		l, err := p.MultiLock(context.Background(), []string{"a", "b", "c"})
+		l, err := p.MultiLock(bg, []string{"a", "b", "c"})
 		require.NoError(t, err)
 		require.Equal(t, ahead+1, l.Fence())
 		synctest.Wait() // for the nodes that were not needed
@@ -228,8 +215,7 @@ func TestToppedUpNodesAreRaisedToTheFence(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		ps[4].Do(func() { ps[4].Refusing = true })
-		l, err := p.Lock(context.Background(), "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "r")
 		require.Zero(t, counter(ps[4], "r"))
 		ps[4].Accept()
 		time.Sleep(11 * time.Second)
@@ -246,8 +232,7 @@ func TestAResentAcquireGetsAFenceOfItsOwn(t *testing.T) {
 		lockAndUnlock(t, p, "r")
 		ps[0].Do(func() { ps[0].Drop = "acquire" })
 		setCounter(ps[0], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
-		l, err := p.Lock(context.Background(), "r")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "r")
 		require.Equal(t, l.Fence(), counter(ps[0], "r"))
 		require.Equal(t, uint64(time.Now().Add(time.Hour).UnixMicro())+2, l.Fence())
 	})

@@ -20,8 +20,7 @@ func TestALockIsHandedOverOnce(t *testing.T) {
 		l, err := api.MultiLock(bg, []string{"a", "b"})
 		require.NoError(t, err)
 		ctx := l.Context()
-		text, err := l.Handoff(bg, 10*time.Minute)
-		require.NoError(t, err)
+		text := mustHandOff(t, l, 10*time.Minute)
 
 		// The giver has nothing any more, and no error says that it lost something.
 		require.ErrorIs(t, context.Cause(ctx), ErrHandedOver)
@@ -33,8 +32,7 @@ func TestALockIsHandedOverOnce(t *testing.T) {
 
 		// Nobody gets the lock, long after the TTL.
 		time.Sleep(5 * time.Minute)
-		_, err = rival.TryLock(bg, "b")
-		require.ErrorIs(t, err, ErrHeld)
+		requireHeld(t, rival, "b")
 
 		adopted, err := worker.Adopt(bg, text, WithLabel("worker"))
 		require.NoError(t, err)
@@ -69,10 +67,9 @@ func TestAHandoffEndsAfterItsLimit(t *testing.T) {
 			"max hold": {WithMaxHold(time.Minute), time.Minute},
 		} {
 			l := mustAcquire(t, api, "r", c.opt)
-			text, err := l.Handoff(bg, 3*time.Minute)
-			require.NoError(t, err)
+			text := mustHandOff(t, l, 3*time.Minute)
 			time.Sleep(c.limit - 2*time.Second)
-			_, err = other.TryLock(bg, "r")
+			_, err := other.TryLock(bg, "r")
 			require.ErrorIs(t, err, ErrHeld, name)
 			time.Sleep(3 * time.Second)
 			_, err = other.Adopt(bg, text)
@@ -87,8 +84,7 @@ func TestAHandoffOutlivesItsPoolForATTL(t *testing.T) {
 		for _, wait := range []time.Duration{25 * time.Second, 31 * time.Second} {
 			api := testPool(t, ps)
 			l := mustAcquire(t, api, "r")
-			text, err := l.Handoff(bg, time.Hour)
-			require.NoError(t, err)
+			text := mustHandOff(t, l, time.Hour)
 			time.Sleep(time.Minute)
 			require.NoError(t, api.Close())
 			time.Sleep(wait)
@@ -114,8 +110,7 @@ func TestManyAdoptOneStringAtOnce(t *testing.T) {
 		}
 		for range 50 {
 			l := mustAcquire(t, api, "r")
-			text, err := l.Handoff(bg, time.Minute)
-			require.NoError(t, err)
+			text := mustHandOff(t, l, time.Minute)
 			var calls sync.WaitGroup
 			got := make(chan *Lock, len(pools))
 			for _, p := range pools {
@@ -162,16 +157,14 @@ func TestWhatCannotBeHandedOver(t *testing.T) {
 		require.ErrorContains(t, err, "other handles")
 		require.NoError(t, nested.Unlock(bg))
 		require.True(t, l.Valid(), "a mistake in the arguments costs nothing")
-		read, err := p.RLock(bg, "read")
-		require.NoError(t, err)
+		read := mustRLock(t, p, "read")
 		_, err = read.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "read lock")
 		bare := mustAcquire(t, unguarded, "r")
 		_, err = bare.Handoff(bg, time.Minute)
 		require.ErrorContains(t, err, "WithRestartGuard(0)")
 
-		text, err := l.Handoff(bg, time.Minute)
-		require.NoError(t, err)
+		text := mustHandOff(t, l, time.Minute)
 		_, err = unguarded.Adopt(bg, text)
 		require.ErrorContains(t, err, "WithRestartGuard(0)")
 		_, err = testPool(t, ps, WithKeyPrefix("other:")).Adopt(bg, text)
@@ -204,9 +197,7 @@ func TestWorkUnderDoMayHandTheLockOver(t *testing.T) {
 // A try that gives up must neither look like a new owner, nor cost the string its time.
 func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		for _, x := range ps {
-			x.Do(func() { x.Lag = 10 * time.Millisecond })
-		}
+		ps.lag(10 * time.Millisecond)
 		api, rival := testPool(t, ps), testPool(t, ps)
 		hasty, worker := testPool(t, ps, WithTTL(2*time.Second)), testPool(t, ps)
 		for _, p := range []*Pool{rival, hasty, worker} {
@@ -214,8 +205,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 			require.True(t, err == nil || errors.Is(err, ErrHeld))
 		}
 		l := mustAcquire(t, api, "r")
-		text, err := l.Handoff(bg, 10*time.Minute)
-		require.NoError(t, err)
+		text := mustHandOff(t, l, 10*time.Minute)
 		fails := func() {
 			ctx := timeout(t, 9*time.Millisecond)
 			_, err := hasty.Adopt(ctx, text)
@@ -223,7 +213,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 		}
 		fails()
 		time.Sleep(5 * time.Second)
-		_, err = rival.TryLock(bg, "r")
+		_, err := rival.TryLock(bg, "r")
 		require.ErrorIs(t, err, ErrHeld, "the key has kept its TTL")
 		go fails()
 		time.Sleep(time.Millisecond)
@@ -237,8 +227,7 @@ func TestATryToAdoptThatFailsLeavesTheStringAsItWas(t *testing.T) {
 func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		api := testPool(t, ps)
-		_, err := api.Lock(bg, "to connect")
-		require.NoError(t, err)
+		mustAcquire(t, api, "to connect")
 		ps[2].Do(func() { ps[2].Delay = 5 * time.Millisecond })
 		busy := func() {
 			go func() { _, _ = api.TryLock(bg, "to connect") }()
@@ -253,8 +242,7 @@ func TestAllNodesKnowALockThatIsHandedOver(t *testing.T) {
 				time.Sleep(time.Second)
 				busy()
 			}
-			text, err := l.Handoff(bg, time.Minute)
-			require.NoError(t, err)
+			text := mustHandOff(t, l, time.Minute)
 			time.Sleep(100 * time.Millisecond)
 			for _, x := range ps {
 				require.NotEmpty(t, x.Tokens("lock:r"), "busy when it was acquired: %v", sooner)
@@ -272,11 +260,10 @@ func TestAMajorityIsEnoughToAdopt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithQuorum(All))
 		l := mustAcquire(t, p, "r")
-		text, err := l.Handoff(bg, time.Hour)
-		require.NoError(t, err)
+		text := mustHandOff(t, l, time.Hour)
 		ps[0].Reboot(false)
 		time.Sleep(5 * time.Minute)
-		_, err = p.Adopt(bg, text)
+		_, err := p.Adopt(bg, text)
 		require.NoError(t, err)
 	})
 }
@@ -288,13 +275,12 @@ func TestAStringSurvivesAsManyRestartsAsNodesMayBeAway(t *testing.T) {
 				ps := NewPeers(t, n)
 				p := testPool(t, ps)
 				l := mustAcquire(t, p, "r")
-				text, err := l.Handoff(bg, time.Hour)
-				require.NoError(t, err)
+				text := mustHandOff(t, l, time.Hour)
 				for _, x := range ps[:restarts] {
 					x.Reboot(true)
 					time.Sleep(3 * time.Minute)
 				}
-				_, err = p.Adopt(bg, text)
+				_, err := p.Adopt(bg, text)
 				if restarts == survives {
 					require.NoError(t, err)
 				} else {

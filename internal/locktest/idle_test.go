@@ -57,8 +57,7 @@ func TestAnIdlePoolWithDeadNodesFallsSilentAndFindsThemBack(t *testing.T) {
 				x.SetBlackHole(true)
 			}
 		}
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		time.Sleep(3 * time.Minute) // what was not undone has run out by itself
 		tries := dials(ps)
 		for _, x := range ps {
@@ -96,9 +95,7 @@ func TestNoLockFailsForConnectionsThatVanishedWhileTheMachineSlept(t *testing.T)
 			p := newPoolAt(t, ps, &c)
 			for range 5 {
 				warm(t, p)
-				for _, x := range ps {
-					x.Vanish()
-				}
+				ps.vanish()
 				c.Suspend(5*time.Second, ps)
 				l := mustTryLock(t, p, "a")
 				require.NoError(t, l.Unlock(bg))
@@ -114,9 +111,7 @@ func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
 		l := mustLock(t, other)
 		go func() { lockAndUnlock(t, p, "a") }()
 		time.Sleep(30 * time.Second)
-		for _, x := range ps {
-			x.Vanish()
-		}
+		ps.vanish()
 		c.Suspend(5*time.Second, ps)
 		time.Sleep(4*time.Second + 200*time.Millisecond)
 		for _, x := range ps {

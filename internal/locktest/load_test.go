@@ -67,11 +67,7 @@ func load(p *Pool, callers int, d time.Duration) int {
 func TestNoLoadOfItsOwnProcessCostsAHeldLock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, farPeers(t, 150*time.Microsecond))
-		var held []*Lock
-		for i := range 10 {
-			l := mustAcquire(t, p, fmt.Sprint("held", i), WithTTL(2*time.Second))
-			held = append(held, l)
-		}
+		held := lockMany(t, p, "held", 10, WithTTL(2*time.Second))
 		load(p, 12_000, 5*time.Second/2)
 		for _, l := range held {
 			require.NoError(t, l.Err())
@@ -163,36 +159,29 @@ func TestABurstOfAcquiresGoesAtThePaceOfTheQuorum(t *testing.T) {
 		"one is slow":                      {work: [3]time.Duration{0, 0, slow}, within: 300 * time.Millisecond},
 		"one hangs":                        {work: [3]time.Duration{0, 0, 10 * slow}, within: 300 * time.Millisecond},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				ps := farPeers(t, 0)
-				p := testPool(t, ps)
-				require.NoError(t, mustLock(t, p).Unlock(bg))
-				if row.flushed {
-					ps[0].Flush()
-					mustLock(t, p)
-				}
-				time.Sleep(time.Second)
-				for i, x := range ps {
-					x.Do(func() { x.Work = row.work[i] })
-				}
+		runInBubble(t, name, func(t *testing.T) {
+			ps := farPeers(t, 0)
+			p := testPool(t, ps)
+			require.NoError(t, mustLock(t, p).Unlock(bg))
+			if row.flushed {
+				ps[0].Flush()
+				mustLock(t, p)
+			}
+			time.Sleep(time.Second)
+			for i, x := range ps {
+				x.Do(func() { x.Work = row.work[i] })
+			}
 
-				began, errs := time.Now(), make([]error, callers)
-				var calls sync.WaitGroup
-				for i := range callers {
-					calls.Go(func() {
-						l, err := p.TryLock(bg, fmt.Sprint("r", i), WithTTL(ttl))
-						if errs[i] = err; err == nil {
-							errs[i] = l.Unlock(bg)
-						}
-					})
-				}
-				calls.Wait()
-				for _, err := range errs {
-					require.NoError(t, err, "a free resource")
-				}
-				require.Less(t, time.Since(began), row.within)
-			})
+			began, errs := time.Now(), make([]error, callers)
+			var calls sync.WaitGroup
+			for i := range callers {
+				calls.Go(func() { errs[i] = unlocked(p.TryLock(bg, fmt.Sprint("r", i), WithTTL(ttl))) })
+			}
+			calls.Wait()
+			for _, err := range errs {
+				require.NoError(t, err, "a free resource")
+			}
+			require.Less(t, time.Since(began), row.within)
 		})
 	}
 }

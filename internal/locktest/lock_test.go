@@ -92,8 +92,7 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 		ps[1].Errs["hello"], ps[1].Errs["time"] = "WRONGPASS invalid username-password pair", "NOAUTH Authentication required."
 		ps[2].Errs["acquire"] = "OOM command not allowed when used memory > 'maxmemory'."
 		p := testPool(t, ps)
-		l := mustLock(t, p)
-		require.NoError(t, l.Unlock(bg))
+		lockAndUnlock(t, p, "a")
 
 		ps[3].Do(func() { ps[3].Raw["acquire"] = "$3\r\nwat\r\n" })
 		_, err := p.TryLock(bg, "a")
@@ -114,8 +113,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 		runOnPeers(t, strings.Fields(reply)[0], 5, func(t *testing.T, ps Peers) {
 			ps[:2].fail("acquire", reply)
 			p := testPool(t, ps)
-			l := mustLock(t, p)
-			require.NoError(t, l.Unlock(bg))
+			lockAndUnlock(t, p, "a")
 
 			ps[2].Do(func() { ps[2].Errs["acquire"] = reply })
 			before := ps[2].Count("acquire")
@@ -154,9 +152,7 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps.refuse()
 		p := testPool(t, ps)
-		time.AfterFunc(10*time.Second, func() {
-			ps.accept()
-		})
+		time.AfterFunc(10*time.Second, ps.accept)
 		start := time.Now()
 		mustLock(t, p)
 		require.InDelta(t, 10, time.Since(start).Seconds(), 1.3)
@@ -166,9 +162,7 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 func TestALostReplyCountsAsOurs(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
-		for _, x := range ps {
-			x.Do(func() { x.Drop = "acquire" })
-		}
+		ps.dropReply("acquire")
 		l := mustTryLock(t, p, "a")
 		synctest.Wait()
 		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))

@@ -60,8 +60,7 @@ func TestTenThousandLocksWithoutAMajorityAreAFewLinesASecond(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range locks {
 			all.Go(func() {
-				_, err := p.Lock(bg, "account:"+strconv.Itoa(i))
-				require.NoError(t, err)
+				mustAcquire(t, p, "account:"+strconv.Itoa(i))
 			})
 		}
 		all.Wait()
@@ -98,8 +97,7 @@ func TestALockWhoseHandleWasDroppedIsWarnedOfWithItsLine(t *testing.T) {
 		ps := NewPeers(t, 3)
 		p := testPool(t, ps, WithObserver(r.Observer()))
 		kept := mustLock(t, p)
-		_, err := p.Lock(bg, "first")
-		require.NoError(t, err)
+		mustAcquire(t, p, "first")
 		collect := func() {
 			for range 4 {
 				time.Sleep(10 * time.Second)

@@ -25,8 +25,7 @@ func TestAMinimumHoldRunsAJobOnceThoughHostsStartItApart(t *testing.T) {
 			const atLeast = 5 * time.Second
 			var events scenario.Recorder
 			p := testPool(t, ps, WithObserver(events.Observer()))
-			l, err := p.TryLock(bg, "a", append(opts, WithMinHold(atLeast))...)
-			require.NoError(t, err)
+			l := mustTryLock(t, p, "a", append(opts, WithMinHold(atLeast))...)
 			began := time.Now()
 			require.NoError(t, l.Unlock(bg))
 			require.Zero(t, time.Since(began))
@@ -34,8 +33,7 @@ func TestAMinimumHoldRunsAJobOnceThoughHostsStartItApart(t *testing.T) {
 			require.False(t, l.Valid())
 			for _, other := range []*Pool{testPool(t, ps), testPool(t, ps), p} {
 				time.Sleep(100 * time.Millisecond)
-				_, err := other.TryLock(bg, "a")
-				require.ErrorIs(t, err, ErrHeld)
+				requireHeld(t, other, "a")
 			}
 			require.Equal(t, 1, p.Stats().Held)
 

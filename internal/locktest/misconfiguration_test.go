@@ -68,8 +68,7 @@ func TestATTLAboveTheGuardIsRefused(t *testing.T) {
 			_, err := p.TryLock(bg, "a", o)
 			require.ErrorContains(t, err, "more than the restart guard of 30s")
 		}
-		_, err := testPool(t, NewPeers(t, 3), WithRestartGuard(0)).TryLock(bg, "a", WithTTL(time.Hour))
-		require.NoError(t, err)
+		mustTryLock(t, testPool(t, NewPeers(t, 3), WithRestartGuard(0)), "a", WithTTL(time.Hour))
 	})
 }
 

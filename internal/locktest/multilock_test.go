@@ -28,8 +28,7 @@ func takes(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, resou
 
 // A fair call for two resources comes while another call of its process takes one of them. Nobody else is there.
 func TestAFairCallForSeveralIsWokenWhenItsProcessFreesOneOfThem(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		go takes(t, bg, p, 10*time.Millisecond, []string{"a"})
 		time.Sleep(20 * time.Microsecond)
@@ -43,8 +42,7 @@ func TestAFairCallForSeveralIsWokenWhenItsProcessFreesOneOfThem(t *testing.T) {
 // b is free, and wanted by a call for both, which is behind one that waits for a.
 func TestACallForSeveralBehindAnotherKeepsNobodyFromTheRest(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p, other := testPool(t, ps), testPool(t, ps)
-		warm(t, p)
+		p, other := warmPool(t, ps), testPool(t, ps)
 		a := mustLock(t, other)
 		var wg sync.WaitGroup
 		for _, set := range [][]string{{"a"}, {"a", "b"}} {
@@ -63,8 +61,7 @@ func TestACallForSeveralBehindAnotherKeepsNobodyFromTheRest(t *testing.T) {
 // Everybody takes what he takes one by one in the order of the alphabet, or all at once.
 func TestLocksInOrderAndOneForSeveralDoNotDeadlock(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p, other := testPool(t, ps), testPool(t, ps)
-		warm(t, p)
+		p, other := warmPool(t, ps), testPool(t, ps)
 		ctx := timeout(t, time.Hour)
 		var wg sync.WaitGroup
 		both := func(p *Pool, first, second string) {
@@ -93,16 +90,10 @@ func TestAReleaseThatACallForSeveralCannotUseIsNotLostForTheNext(t *testing.T) {
 		_, p, other := slowPools(t)
 		warm(t, p)
 		a := mustLock(t, other)
-		b, err := other.Lock(bg, "b")
-		require.NoError(t, err)
+		b := mustAcquire(t, other, "b")
 		go takes(t, bg, p, 0, []string{"a", "b"})
 		time.Sleep(100 * time.Millisecond)
-		got := make(chan time.Time)
-		go func() {
-			l := mustAcquire(t, p, "b")
-			got <- time.Now()
-			require.NoError(t, l.Unlock(bg))
-		}()
+		got := acquiredAt(t, p, "b")
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, a.Unlock(bg))
 		time.Sleep(20 * time.Microsecond)
@@ -125,20 +116,13 @@ func TestTheWordOfATurnIsNotLostWhileAnotherCallIsBeforeIt(t *testing.T) {
 		warm(t, p)
 		warm(t, other)
 		a := mustLock(t, other, WithFair())
-		b, err := other.Lock(bg, "b")
-		require.NoError(t, err)
+		b := mustAcquire(t, other, "b")
 		go takes(t, bg, p, time.Millisecond, []string{"a", "b"})
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, a.Unlock(bg)) // free for a moment, and b denies the call for both
 		time.Sleep(100 * time.Millisecond)
-		a, err = other.Lock(bg, "a", WithFair())
-		require.NoError(t, err)
-		got := make(chan time.Time)
-		go func() {
-			l := mustLock(t, p, WithFair(), never)
-			got <- time.Now()
-			require.NoError(t, l.Unlock(bg))
-		}()
+		a = mustLock(t, other, WithFair())
+		got := acquiredAt(t, p, "a", WithFair(), never)
 		time.Sleep(1500 * time.Millisecond)
 		start := time.Now()
 		require.NoError(t, b.Unlock(bg)) // now the call for both is before it
@@ -151,8 +135,7 @@ func TestTheWordOfATurnIsNotLostWhileAnotherCallIsBeforeIt(t *testing.T) {
 
 // Each of three nodes is away for 300 ms, one after the other, while a fair lock is given back. Nobody dies.
 func TestPlacesThatANodeWasNotToldToForgetKeepNobodyOut(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		for _, x := range ps[:3] {
 			l := mustLock(t, p, WithFair())
@@ -172,8 +155,7 @@ func TestPlacesThatANodeWasNotToldToForgetKeepNobodyOut(t *testing.T) {
 
 // Each of the two resources is always somebody's. Where all calls are fair, nobody who comes later passes the one for both.
 func TestAFairCallForSeveralGetsItsTurnWhereItsResourcesAreAlwaysBusy(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		pools := []*Pool{testPool(t, ps), testPool(t, ps)}
 		ctx, cancel := context.WithCancel(bg)
 		var wg sync.WaitGroup
@@ -228,9 +210,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 
 func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		for i, x := range ps {
-			x.Delay = time.Duration(i+1) * time.Millisecond
-		}
+		ps.stagger(time.Millisecond, time.Millisecond)
 		pools := []*Pool{testPool(t, ps), testPool(t, ps), testPool(t, ps)}
 		sets := [][]string{{"a", "b"}, {"b", "c"}, {"c", "a"}, {"a", "b", "c", "a"}, {"c"}, {"b", "a"}}
 		for _, err := range scenario.OverlappingMultiLocks(t, pools, func(i int) [][]string { return [][]string{sets[i%len(sets)]} }) {
@@ -245,16 +225,9 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 func TestACallForSeveralKeepsNobodyFromOneOfThem(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, NewPeers(t, 5))
-		b, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		b := mustAcquire(t, p, "b")
 		both := make(chan error)
-		go func() {
-			l, err := p.MultiLock(bg, []string{"a", "b"})
-			if err == nil {
-				err = l.Unlock(bg)
-			}
-			both <- err
-		}()
+		go func() { both <- unlocked(p.MultiLock(bg, []string{"a", "b"})) }()
 		inLine(t, p, 1)
 		lockAndUnlock(t, p, "a")
 		ctx := timeout(t, time.Minute)
@@ -271,16 +244,9 @@ func TestACallForSeveralThatWaitsForOthersKeepsNobodyFromTheRest(t *testing.T) {
 	for _, opts := range [][]LockOption{{never}, {never, WithFair()}} {
 		onPeers(t, 5, func(t *testing.T, ps Peers) {
 			p, other := testPool(t, ps), testPool(t, ps)
-			b, err := other.Lock(bg, "b")
-			require.NoError(t, err)
+			b := mustAcquire(t, other, "b")
 			both := make(chan error)
-			go func() {
-				l, err := p.MultiLock(bg, []string{"a", "b"}, opts...)
-				if err == nil {
-					err = l.Unlock(bg)
-				}
-				both <- err
-			}()
+			go func() { both <- unlocked(p.MultiLock(bg, []string{"a", "b"}, opts...)) }()
 			inLine(t, p, 1)
 			ctx := timeout(t, time.Minute)
 			a, err := p.Lock(ctx, "a")
@@ -296,8 +262,7 @@ func TestACallForSeveralThatWaitsForOthersKeepsNobodyFromTheRest(t *testing.T) {
 
 // Once an offer has expired, any call could take the key out of order.
 func TestAFairMultiLockPassesOnAnOfferThatItCannotUse(t *testing.T) {
-	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 1, func(t *testing.T, ps Peers) {
 		holder, several, next := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		a := mustLock(t, holder)
 		_, err := holder.Lock(bg, "b")

@@ -25,6 +25,7 @@ func TestBadOptionsAreRefusedWithAdvice(t *testing.T) {
 		"zero TTL":              {[]Option{WithTTL(0)}, "must be positive"},
 		"negative TTL":          {[]Option{WithTTL(-time.Second)}, "must be positive"},
 		"tiny TTL":              {[]Option{WithTTL(time.Microsecond)}, "the smallest that works is 4ms"},
+		"TTL at the floor":      {[]Option{WithTTL(2 * time.Millisecond)}, "the smallest that works is 4ms"},
 		"TTL below the floor":   {[]Option{WithTTL(time.Second), WithDrift(0.01, time.Second)}, "the smallest that works is 1.012s"},
 		"zero lease":            {[]Option{WithLease(0)}, "must be positive"},
 		"lease and max hold":    {[]Option{WithLease(time.Second), WithMaxHold(time.Minute)}, "exclude each other"},
@@ -50,8 +51,9 @@ func TestBadOptionsAreRefusedWithAdvice(t *testing.T) {
 		"label with a new line": {[]Option{WithLabel("a\nb")}, "printable"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := Open(urls, c.opts...)
+			p, err := Open(urls, c.opts...)
 			require.ErrorContains(t, err, c.want)
+			require.Nil(t, p)
 			require.True(t, strings.HasPrefix(err.Error(), "redlock: "), err.Error())
 		})
 	}
@@ -73,9 +75,7 @@ func TestExtremeDurationsWork(t *testing.T) {
 		ps.set("lock:a", peer.Value{S: "another's"})
 		_, err := p.Lock(ctx, "a")
 		require.ErrorIs(t, err, ErrHeld)
-		for _, x := range ps {
-			dropKeys(x)
-		}
+		ps.each(dropKeys)
 
 		p = testPool(t, ps, WithTTL(1), WithDrift(0, 0))
 		l = mustLock(t, p)
@@ -105,8 +105,10 @@ func TestBadNodesAreRefusedWithAdvice(t *testing.T) {
 			require.ErrorContains(t, err, r.want)
 		})
 	}
-	_, err := Open(nil)
+	p, err := Open(nil)
 	require.ErrorContains(t, err, "no nodes")
+	require.ErrorContains(t, err, "give at least one")
+	require.Nil(t, p)
 }
 
 func TestANodeIsNamedByItsAddress(t *testing.T) {
@@ -194,8 +196,7 @@ func TestEvenAndSingleNodesAreWarnedOf(t *testing.T) {
 		for n, want := range map[int]int{1: 1, 2: 1, 3: 0, 4: 1, 5: 0} {
 			var r scenario.Recorder
 			p := testPool(t, NewPeers(t, n), WithObserver(r.Observer()))
-			l := mustLock(t, p)
-			require.NoError(t, l.Unlock(bg))
+			lockAndUnlock(t, p, "a")
 			synctest.Wait()
 			require.Len(t, r.Of("warning"), want, "%d nodes", n)
 		}

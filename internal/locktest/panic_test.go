@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -50,9 +49,7 @@ func TestAPanicOfAClientsCallbackCostsItsNodeAlone(t *testing.T) {
 			l := mustLock(t, p)
 			synctest.Wait()
 			require.Regexp(t, "a bug|neither a connection|nil pointer", p.Stats().Nodes[0].Down)
-			for _, x := range ps[1:] {
-				x.Do(func() { x.Keys["lock:b"] = peer.Value{S: "another's", Expires: x.Now().Add(5 * time.Second)} })
-			}
+			ps[1:].setFor("lock:b", "another's", 5*time.Second)
 			lockAndUnlock(t, p, "b") // who waits subscribes, by connections of their own
 			require.NoError(t, l.Unlock(bg))
 		})
@@ -61,14 +58,9 @@ func TestAPanicOfAClientsCallbackCostsItsNodeAlone(t *testing.T) {
 
 func TestADialerThatPanicsIsAFailedNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := redis.NewClient(&redis.Options{Addr: "10.0.0.1:6379", Dialer: func(context.Context, string, string) (net.Conn, error) {
-			panic("a bug of the user's")
-		}})
-		defer c.Close()
-		p, err := New([]*redis.Client{c})
-		require.NoError(t, err)
-		defer p.Close()
-		_, err = p.TryLock(bg, "a")
+		dial := func(context.Context, string, string) (net.Conn, error) { panic("a bug of the user's") }
+		p := poolOf(t, []*redis.Options{{Addr: "10.0.0.1:6379", Dialer: dial}})
+		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorContains(t, err, "a bug of the user's")
 	})
@@ -103,19 +95,17 @@ func TestAPanicOfAnObserverOrLoggerIsToldOnceAndHarmsNobody(t *testing.T) {
 			return []Option{WithObserver(r.Observer()), WithLogger(slog.New(brokenHandler{}))}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				var r scenario.Recorder
-				p := testPool(t, NewPeers(t, 3), opts(&r)...)
-				for range 10 {
-					lockAndUnlock(t, p, "a")
-					time.Sleep(time.Second)
-				}
-				require.Len(t, r.Of("released"), 10)
-				require.Len(t, r.Of("warning"), 1)
-				require.ErrorContains(t, r.Of("warning")[0].Err, "panic_test.go:")
-				require.ErrorContains(t, r.Of("warning")[0].Err, "a bug")
-			})
+		runInBubble(t, name, func(t *testing.T) {
+			var r scenario.Recorder
+			p := testPool(t, NewPeers(t, 3), opts(&r)...)
+			for range 10 {
+				lockAndUnlock(t, p, "a")
+				time.Sleep(time.Second)
+			}
+			require.Len(t, r.Of("released"), 10)
+			require.Len(t, r.Of("warning"), 1)
+			require.ErrorContains(t, r.Of("warning")[0].Err, "panic_test.go:")
+			require.ErrorContains(t, r.Of("warning")[0].Err, "a bug")
 		})
 	}
 }

@@ -15,6 +15,9 @@ func (ps Peers) thaw()                { ps.each((*peer.Faulty).Thaw) }
 func (ps Peers) refuse()              { ps.each((*peer.Faulty).Refuse) }
 func (ps Peers) accept()              { ps.each((*peer.Faulty).Accept) }
 func (ps Peers) flush()               { ps.each((*peer.Faulty).Flush) }
+func (ps Peers) cut()                 { ps.each((*peer.Faulty).Cut) }
+func (ps Peers) vanish()              { ps.each((*peer.Faulty).Vanish) }
+func (ps Peers) speed(rate float64)   { ps.each(func(x *peer.Faulty) { x.Speed(rate) }) }
 func (ps Peers) blackHole(on bool)    { ps.each(func(x *peer.Faulty) { x.SetBlackHole(on) }) }
 func (ps Peers) step(d time.Duration) { ps.each(func(x *peer.Faulty) { x.Step(d) }) }
 
@@ -25,7 +28,21 @@ func (ps Peers) fail(command, reply string) {
 	ps.locked(func(x *peer.Faulty) { x.Errs[command] = reply })
 }
 func (ps Peers) set(key string, v peer.Value) { ps.locked(func(x *peer.Faulty) { x.Keys[key] = v }) }
+func (ps Peers) lag(d time.Duration)          { ps.locked(func(x *peer.Faulty) { x.Lag = d }) }
+func (ps Peers) dropReply(op string)          { ps.locked(func(x *peer.Faulty) { x.Drop = op }) }
 func (ps Peers) del(key string)               { ps.locked(func(x *peer.Faulty) { delete(x.Keys, key) }) }
+
+// setFor sets a key that expires by each peer's own clock.
+func (ps Peers) setFor(key, value string, ttl time.Duration) {
+	ps.locked(func(x *peer.Faulty) { x.Keys[key] = peer.Value{S: value, Expires: x.Now().Add(ttl)} })
+}
+
+// stagger gives each peer a round trip that is a step longer than that of the one before.
+func (ps Peers) stagger(first, step time.Duration) {
+	for i, x := range ps {
+		x.Do(func() { x.Delay = first + time.Duration(i)*step })
+	}
+}
 
 func (ps Peers) each(f func(*peer.Faulty)) {
 	for _, x := range ps {
@@ -54,53 +71,30 @@ func owners(ps Peers, key, token string) int {
 // dropKeys deletes a peer's lock keys. Unlike a flush it leaves the marker, so the peer keeps its vote.
 func dropKeys(p *peer.Faulty) { p.Do(func() { clear(p.Keys) }) }
 
-// leftovers counts the keys on all peers.
-func leftovers(ps Peers) int {
-	n := 0
-	for _, p := range ps {
-		p.Do(func() { n += p.Live() })
-	}
+// sum adds up a count of all peers.
+func (ps Peers) sum(count func(*peer.Faulty) int) (n int) {
+	ps.locked(func(x *peer.Faulty) { n += count(x) })
 	return n
+}
+
+func leftovers(ps Peers) int   { return ps.sum((*peer.Faulty).Live) }    // keys
+func places(ps Peers) int      { return ps.sum((*peer.Faulty).Waiting) } // in queues
+func connections(ps Peers) int { return ps.sum((*peer.Faulty).Connections) }
+
+// dials counts all connections that were tried.
+func dials(ps Peers) int { return ps.sum(func(x *peer.Faulty) int { return x.Dials }) }
+
+func counts(ps Peers, name string) int {
+	return ps.sum(func(x *peer.Faulty) int { return x.Counts[name] })
 }
 
 // commands counts all that the peers were asked.
 func commands(ps Peers) (n int) {
-	for _, x := range ps {
-		x.Do(func() {
-			for _, c := range x.Counts {
-				n += c
-			}
-		})
-	}
-	return n
-}
-
-func connections(ps Peers) (n int) {
-	for _, x := range ps {
-		x.Do(func() { n += x.Connections() })
-	}
-	return n
-}
-
-// dials counts all connections that were tried.
-func dials(ps Peers) (n int) {
-	for _, x := range ps {
-		x.Do(func() { n += x.Dials })
-	}
-	return n
-}
-
-func counts(ps Peers, name string) (n int) {
-	for _, x := range ps {
-		n += x.Count(name)
-	}
-	return n
-}
-
-func places(ps Peers) (n int) {
-	for _, x := range ps {
-		x.Do(func() { n += x.Waiting() })
-	}
+	ps.locked(func(x *peer.Faulty) {
+		for _, c := range x.Counts {
+			n += c
+		}
+	})
 	return n
 }
 

@@ -102,9 +102,7 @@ func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
 			// won by the fastest need nodes
 			ps := NewPeers(t, n)
 			p := warmPool(t, ps)
-			for i, x := range ps {
-				x.Do(func() { x.Delay = time.Duration(i+1) * time.Millisecond })
-			}
+			ps.stagger(time.Millisecond, time.Millisecond)
 			start := time.Now()
 			l := mustLock(t, p)
 			require.Equal(t, time.Duration(need)*time.Millisecond, time.Since(start), "%d nodes", n)
@@ -114,8 +112,7 @@ func TestARoundIsDecidedAsSoonAsItCanBe(t *testing.T) {
 			// out of reach once n-need+1 have denied
 			ps.set("lock:a", peer.Value{S: "another's"})
 			start = time.Now()
-			_, err := p.TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrHeld)
+			requireHeld(t, p, "a")
 			require.Equal(t, time.Duration(n-need+1)*time.Millisecond, time.Since(start), "%d nodes", n)
 		}
 	})
@@ -152,9 +149,7 @@ func TestAFastMinorityDecidesNothing(t *testing.T) {
 func TestANodeThatAnsweredAHigherFenceDoesNotCarryIt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
-		for i, x := range ps {
-			x.Do(func() { x.Delay = time.Duration(i+1) * time.Millisecond })
-		}
+		ps.stagger(time.Millisecond, time.Millisecond)
 		setCounter(ps[0], "a", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		ps[1].Do(func() { ps[1].Errs["renew"] = "OOM" })
 		setCounter(ps[2], "a", uint64(time.Now().Add(2*time.Hour).UnixMicro()))

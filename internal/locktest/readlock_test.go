@@ -14,20 +14,16 @@ import (
 func TestReadersShareAndExcludeWriters(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		a, b, c := testPool(t, ps), testPool(t, ps), testPool(t, ps)
-		first, err := a.RLock(bg, "r")
-		require.NoError(t, err)
-		second, err := b.RLock(bg, "r")
-		require.NoError(t, err)
+		first := mustRLock(t, a, "r")
+		second := mustRLock(t, b, "r")
 		require.True(t, first.Valid() && second.Valid())
-		_, err = c.TryLock(bg, "r")
-		require.ErrorIs(t, err, ErrHeld)
+		requireHeld(t, c, "r")
 		require.NoError(t, first.Unlock(bg))
-		_, err = c.TryLock(bg, "r")
-		require.ErrorIs(t, err, ErrHeld)
+		requireHeld(t, c, "r")
 		require.NoError(t, second.Unlock(bg))
 		writer := mustTryLock(t, c, "r")
 		require.Greater(t, writer.Fence(), max(first.Fence(), second.Fence()))
-		_, err = a.TryRLock(bg, "r")
+		_, err := a.TryRLock(bg, "r")
 		require.ErrorIs(t, err, ErrHeld)
 		require.NoError(t, writer.Unlock(bg))
 		third, err := a.TryRLock(bg, "r")
@@ -74,13 +70,11 @@ func TestReadersOfOnePoolShareALock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps.delay(5 * time.Millisecond)
 		p, other := testPool(t, ps), testPool(t, ps)
-		writer, err := other.Lock(bg, "r")
-		require.NoError(t, err)
+		writer := mustAcquire(t, other, "r")
 		got := make(chan *Lock)
 		for i := range 10 {
 			go func() {
-				l, err := p.RLock(bg, "r", WithTTL(time.Duration(10+i/9)*time.Second)) // the last one wants another TTL
-				require.NoError(t, err)
+				l := mustRLock(t, p, "r", WithTTL(time.Duration(10+i/9)*time.Second)) // the last one wants another TTL
 				got <- l
 			}()
 		}
@@ -116,8 +110,7 @@ func TestAReadLockWithAnEndOfItsOwnIsNotShared(t *testing.T) {
 			var mu sync.Mutex
 			for range 5 {
 				calls.Go(func() {
-					l, err := p.RLock(bg, "r", opt)
-					require.NoError(t, err)
+					l := mustRLock(t, p, "r", opt)
 					mu.Lock()
 					defer mu.Unlock()
 					tokens[l.Token()] = true
@@ -132,14 +125,13 @@ func TestAReadLockWithAnEndOfItsOwnIsNotShared(t *testing.T) {
 func TestAReadLockUnderALockOfTheSameCtx(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, NewPeers(t, 3))
-		read, err := p.RLock(bg, "r")
-		require.NoError(t, err)
+		read := mustRLock(t, p, "r")
 		for _, opts := range [][]LockOption{nil, {WithNested()}} {
-			_, err = p.Lock(read.Context(), "r", opts...)
+			_, err := p.Lock(read.Context(), "r", opts...)
 			require.ErrorIs(t, err, ErrWithin)
 			require.ErrorContains(t, err, "for reading")
 		}
-		_, err = p.RLock(read.Context(), "r")
+		_, err := p.RLock(read.Context(), "r")
 		require.ErrorIs(t, err, ErrWithin, "it could wait behind a call that waits to write, which waits for it")
 		again, err := p.RLock(read.Context(), "r", WithNested())
 		require.NoError(t, err)
@@ -159,8 +151,7 @@ func TestAReadLockUnderALockOfTheSameCtx(t *testing.T) {
 func TestAReadLockIsLostWithItsMajority(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
-		l, err := p.RLock(bg, "r")
-		require.NoError(t, err)
+		l := mustRLock(t, p, "r")
 		synctest.Wait() // the third node has it, too
 		ps[:2].del("lock:r")
 		<-l.Lost()
@@ -178,12 +169,10 @@ func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, other, writer := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		mustAcquire(t, other, "another")
-		_, err := reader.RLock(bg, "r")
-		require.NoError(t, err)
+		mustRLock(t, reader, "r")
 		ctx, giveUp := context.WithCancel(bg)
 		go func() { _, _ = writer.Lock(ctx, "r") }()
-		waits, stop := context.WithTimeout(bg, time.Minute)
-		defer stop()
+		waits := timeout(t, time.Minute)
 		go func() { _, _ = writer.Lock(waits, "another") }() // so its process stays subscribed
 		time.Sleep(3 * time.Second)
 		ps.refuse()
@@ -193,8 +182,7 @@ func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 		ps.accept()
 		time.Sleep(5 * time.Second)
 		began := time.Now()
-		_, err = other.RLock(bg, "r")
-		require.NoError(t, err)
+		mustRLock(t, other, "r")
 		require.Less(t, time.Since(began), time.Second)
 	})
 }
@@ -203,8 +191,7 @@ func TestAPlaceThatWasLeftBehindKeepsNoReaderOut(t *testing.T) {
 func TestAWriterWhoseSubscriptionBreaksIsQueuedAgain(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, writer, third := testPool(t, ps), testPool(t, ps), testPool(t, ps)
-		_, err := reader.RLock(bg, "r")
-		require.NoError(t, err)
+		mustRLock(t, reader, "r")
 		go func() { _, _ = writer.Lock(bg, "r") }()
 		time.Sleep(3 * time.Second)
 		for _, x := range ps {

@@ -57,9 +57,7 @@ func TestUnlockReportsNoLossWithoutProof(t *testing.T) {
 		"a minority lacks the key": func(ps Peers, l *Lock) { deleteOn(ps[:1], l, "a") },
 		"the nodes have no vote":   func(ps Peers, _ *Lock) { ps[0].Flush(); ps[1].Flush() },
 		"the releases are resent": func(ps Peers, _ *Lock) {
-			for _, x := range ps {
-				x.Do(func() { x.Drop = "release" })
-			}
+			ps.dropReply("release")
 		},
 		"the keys expire on the way": func(ps Peers, l *Lock) {
 			time.Sleep(time.Until(l.ValidUntil()) - time.Millisecond)

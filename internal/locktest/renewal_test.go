@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -69,9 +68,7 @@ func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		require.NotEmpty(t, r.Of("renewal_failed"))
 		require.Contains(t, r.Of("renewal_failed")[0].Err.Error(), "BUSY")
-		for _, x := range ps {
-			x.Do(func() { clear(x.Errs) })
-		}
+		ps.fail("renew", "")
 		time.Sleep(20 * time.Second)
 		require.True(t, l.Valid())
 		require.Empty(t, r.Of("lost"))
@@ -119,11 +116,7 @@ func TestMoreRenewalsThanAPipelineTakesLoseNothing(t *testing.T) {
 		var readings atomic.Int64
 		c.Hook = func() time.Duration { readings.Add(1); return 0 }
 		p := newPoolAt(t, ps, c, WithTTL(9*time.Second))
-		var locks []*Lock
-		for i := range 3 * node.MaxBatch {
-			l := mustAcquire(t, p, fmt.Sprint("r", i))
-			locks = append(locks, l)
-		}
+		locks := lockMany(t, p, "r", 3*node.MaxBatch)
 		time.Sleep(time.Second)
 		ps.delay(50 * time.Millisecond)
 		before := readings.Load()
@@ -206,9 +199,7 @@ func TestAToppedUpNodeVouchesForNoMoreThanTheLease(t *testing.T) {
 		p := testPool(t, ps)
 		l := mustLock(t, p, WithLease(10*time.Second))
 		synctest.Wait()
-		for _, x := range ps[3:] {
-			x.Do(func() { clear(x.Errs) })
-		}
+		ps[3:].fail("acquire", "")
 		time.Sleep(time.Second)
 		require.Equal(t, 5, owners(ps, "lock:a", l.Token()))
 		until := l.ValidUntil()
@@ -329,8 +320,7 @@ func TestALockAboveTheMajorityIsKeptByAMajority(t *testing.T) {
 		ps[:2].freeze()
 		time.Sleep(10 * time.Second)
 		require.True(t, l.Valid())
-		_, err := p.TryLock(bg, "b")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "b")
 	})
 }
 
@@ -338,11 +328,7 @@ func TestManyHeldLocksCostNoGoroutines(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps[2].BlackHole = true
 		p := testPool(t, ps, WithTTL(9*time.Second))
-		var locks []*Lock
-		for i := range 5000 {
-			l := mustAcquire(t, p, fmt.Sprint("r", i))
-			locks = append(locks, l)
-		}
+		locks := lockMany(t, p, "r", 5000)
 		time.Sleep(30 * time.Second)
 		for _, l := range locks {
 			require.True(t, l.Valid())

@@ -44,10 +44,7 @@ func TestAClientThatIsCutOffHealsNobody(t *testing.T) {
 		ps[3:].fail("acquire", "")
 		ps[0].Reboot(false)
 		time.Sleep(guard - time.Second)
-		for _, x := range ps[1:] {
-			x.Do(func() { x.Refusing = true })
-			x.Cut()
-		}
+		ps[1:].refuse()
 		time.Sleep(3 * time.Second)
 		require.NoError(t, p.Close())
 		ps[3:].accept()
@@ -82,8 +79,7 @@ func TestANodeThatIsHealedIsNotAskedWithoutEnd(t *testing.T) {
 		ps.delay(100 * time.Microsecond)
 		p := guarded(t, ps)
 		l := mustLock(t, p)
-		ps[4].Do(func() { ps[4].Refusing = true })
-		ps[4].Cut()
+		ps[4].Refuse()
 		ps[0].Reboot(false)
 		time.Sleep(guardOver - 100*time.Millisecond)
 		ps[3].Do(func() { ps[3].Delay = 200 * time.Millisecond })

@@ -11,7 +11,6 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,9 +46,7 @@ func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
 
 func TestPoolsThatStartTogetherShareAClearedKeyspace(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		for i, p := range ps {
-			p.Delay = time.Duration(i) * time.Millisecond
-		}
+		ps.stagger(0, time.Millisecond)
 		errs := make(chan error)
 		for i := range 4 {
 			p := guarded(t, ps)
@@ -162,10 +159,7 @@ func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 		p := guarded(t, ps, WithTTL(9*time.Second))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
-		for _, x := range ps[3:] {
-			x.Do(func() { x.Refusing = true })
-			x.Cut()
-		}
+		ps[3:].refuse()
 		ps[2].Reboot(false)
 		time.Sleep(5 * time.Second)
 		require.Equal(t, l.Token(), ps[2].Owner("lock:a"), "it is refilled")
@@ -184,8 +178,7 @@ func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
 		for _, x := range ps {
 			x.Reboot(false)
 			time.Sleep(guardOver + 11*time.Second)
-			_, err := rival.TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrHeld)
+			requireHeld(t, rival, "a")
 		}
 		require.True(t, l.Valid())
 		require.Equal(t, 2, l.Margin())
@@ -202,15 +195,7 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 		p := guarded(t, ps)
 		old := mustLock(t, p)
 		time.Sleep(time.Second)
-		keys, fields := map[string]peer.Value{}, map[string]string{}
-		ps[0].Do(func() {
-			for k, v := range ps[0].Keys {
-				keys[k] = v
-			}
-			for f, v := range ps[0].Fields {
-				fields[f] = v
-			}
-		})
+		keys, fields := ps[0].Snapshot()
 		require.NoError(t, old.Unlock(bg))
 		next := mustLock(t, p)
 		require.Greater(t, next.Fence(), old.Fence())

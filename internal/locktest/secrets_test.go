@@ -31,6 +31,10 @@ func (l *clientLog) Printf(_ context.Context, format string, v ...any) {
 	fmt.Fprintf(os.Stderr, format+"\n", v...)
 }
 
+func login(user, password string) func(int) redis.Options {
+	return func(int) redis.Options { return redis.Options{Username: user, Password: password} }
+}
+
 func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 	const secret = "s3cr3t"
 	var client clientLog
@@ -39,19 +43,12 @@ func TestNothingThatIsPrintedShowsAPassword(t *testing.T) {
 		// 1. Five nodes; one of them refuses the password, and quotes it.
 		ps := NewPeers(t, 5)
 		ps[4].Errs["hello"], ps[4].Errs["auth"] = "ERR unknown command 'hello', with args beginning with: '2' 'auth' 'joe' '"+secret+"' ", "WRONGPASS "+secret
-		var clients []*redis.Client
-		for _, p := range ps {
-			c := redis.NewClient(&redis.Options{Addr: p.Name, Username: "joe", Password: secret, Dialer: p.Dial})
-			defer c.Close()
-			clients = append(clients, c)
-		}
 		var log bytes.Buffer
 		var seen, events []any
 		note := func(e Event) { events = append(events, e) } // read behind synctest.Wait
-		p, err := New(clients, WithTTL(time.Second),
+		p := dialedBy(t, ps, login("joe", secret), WithTTL(time.Second),
 			WithLogger(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
 			WithObserver(Observer{Acquired: note, Denied: note, Renewed: note, Degraded: note, Lost: note, NodeLost: note, UndoPending: note}))
-		require.NoError(t, err)
 		l := mustTryLock(t, p, "a")
 		_, held := p.TryLock(bg, "a")
 		time.Sleep(2 * time.Second)
@@ -99,11 +96,8 @@ func TestNoErrorShowsAPassword(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Errs["hello"], ps[0].Errs["auth"] = "ERR unknown command", "WRONGPASS invalid username-password pair or user is disabled."
 		var log bytes.Buffer
-		c := redis.NewClient(&redis.Options{Addr: ps[0].Name, Username: "u", Password: secret, Dialer: ps[0].Dial})
-		defer c.Close()
-		p, err := New([]*redis.Client{c}, WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
-		require.NoError(t, err)
-		_, err = p.TryLock(bg, "a")
+		p := dialedBy(t, ps, login("u", secret), WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		_, err := p.TryLock(bg, "a")
 		require.ErrorContains(t, err, "WRONGPASS")
 		require.NoError(t, p.Close())
 		for _, s := range []string{err.Error(), fmt.Sprintf("%+v %#v", err, err), log.String(), fmt.Sprintf("%+v", p.Stats())} {
@@ -120,12 +114,8 @@ func TestAServerThatQuotesItsArgumentsShowsNoPassword(t *testing.T) {
 	} {
 		onPeers(t, 1, func(t *testing.T, ps Peers) {
 			ps[0].Errs["hello"], ps[0].Errs["auth"] = "ERR unknown command 'HELLO', with args beginning with: '2' 'auth' '"+secret+"' ", said
-			c := redis.NewClient(&redis.Options{Addr: ps[0].Name, Username: "joe", Password: secret, Dialer: ps[0].Dial})
-			defer c.Close()
-			p, err := New([]*redis.Client{c})
-			require.NoError(t, err)
-			defer p.Close()
-			_, err = p.TryLock(bg, "a")
+			p := dialedBy(t, ps, login("joe", secret))
+			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, ErrNoQuorum)
 			for _, s := range []string{err.Error(), fmt.Sprintf("%+v", p.Stats())} {
 				require.NotContains(t, s, secret)

@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,12 @@ var bg = context.Background()
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
+}
+
+// runInBubble is bubble in a subtest.
+func runInBubble(t *testing.T, name string, f func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { bubble(t, f) })
 }
 
 // inBubbles runs a subtest in virtual time for each case.
@@ -140,6 +147,36 @@ func mustTryLock(t *testing.T, p *Pool, resource string, opts ...LockOption) *Lo
 	return l
 }
 
+func mustRLock(t *testing.T, p *Pool, resource string, opts ...LockOption) *Lock {
+	t.Helper()
+	l, err := p.RLock(bg, resource, opts...)
+	require.NoError(t, err)
+	return l
+}
+
+// lockMany locks n resources, whose names are the prefix and a number.
+func lockMany(t *testing.T, p *Pool, prefix string, n int, opts ...LockOption) (locks []*Lock) {
+	t.Helper()
+	for i := range n {
+		locks = append(locks, mustAcquire(t, p, fmt.Sprint(prefix, i), opts...))
+	}
+	return locks
+}
+
+// requireHeld checks that a try fails because another has the lock.
+func requireHeld(t *testing.T, p *Pool, resource string) {
+	t.Helper()
+	_, err := p.TryLock(bg, resource)
+	require.ErrorIs(t, err, ErrHeld)
+}
+
+// requireNoQuorum checks that a try fails because too few nodes vote.
+func requireNoQuorum(t *testing.T, p *Pool, resource string) {
+	t.Helper()
+	_, err := p.TryLock(bg, resource)
+	require.ErrorIs(t, err, ErrNoQuorum)
+}
+
 // lockWithin waits for "a".
 func lockWithin(p *Pool, d time.Duration, opts ...LockOption) (*Lock, error) {
 	ctx, cancel := context.WithTimeout(bg, d)
@@ -149,9 +186,7 @@ func lockWithin(p *Pool, d time.Duration, opts ...LockOption) (*Lock, error) {
 
 func lockAndUnlock(t *testing.T, p *Pool, resource string) {
 	t.Helper()
-	l, err := p.Lock(context.Background(), resource)
-	require.NoError(t, err)
-	require.NoError(t, l.Unlock(context.Background()))
+	require.NoError(t, mustAcquire(t, p, resource).Unlock(bg))
 }
 
 func unlocked(l *Lock, err error) error {

@@ -30,11 +30,8 @@ func loop(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, opts .
 
 // 4 callers of one process hand a lock to each other, a fifth is in another.
 func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
-		busy, other := testPool(t, ps), testPool(t, ps)
-		warm(t, busy)
-		warm(t, other)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
+		busy, other := warmPool(t, ps), warmPool(t, ps)
 		ctx := timeout(t, time.Second)
 		var locals [4]int
 		var wg sync.WaitGroup
@@ -54,11 +51,8 @@ func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
 
 // A lone caller that locks again and again keeps nobody out either.
 func TestACallerThatLocksInALoopLetsOthersGoFirst(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
-		busy, other := testPool(t, ps), testPool(t, ps)
-		warm(t, busy)
-		warm(t, other)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
+		busy, other := warmPool(t, ps), warmPool(t, ps)
 		ctx, cancel := context.WithCancel(bg)
 		var wg sync.WaitGroup
 		wg.Go(func() { loop(t, ctx, busy, 0) })
@@ -78,11 +72,8 @@ func TestACallerThatLocksInALoopLetsOthersGoFirst(t *testing.T) {
 func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
 	for _, callers := range []int{1, 2, 3} {
 		for _, hold := range []time.Duration{time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond} {
-			onPeers(t, 5, func(t *testing.T, ps Peers) {
-				slowly(ps)
-				busy, other := testPool(t, ps), testPool(t, ps)
-				warm(t, busy)
-				warm(t, other)
+			onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
+				busy, other := warmPool(t, ps), warmPool(t, ps)
 				ctx, cancel := context.WithCancel(bg)
 				var wg sync.WaitGroup
 				for range callers {
@@ -91,9 +82,7 @@ func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
 				for range 5 {
 					time.Sleep(200 * time.Millisecond)
 					denied, start := busy.Stats().Denied, time.Now()
-					within, stop := context.WithTimeout(bg, time.Minute)
-					l, err := other.Lock(within, "a")
-					stop()
+					l, err := other.Lock(timeout(t, time.Minute), "a")
 					require.NoError(t, err, "%d callers that hold it for %v", callers, hold)
 					require.Less(t, time.Since(start), 20*time.Millisecond+2*hold+10*time.Millisecond, "%d callers that hold it for %v", callers, hold)
 					require.LessOrEqual(t, busy.Stats().Denied, denied+2, "only the first asks, and seldom in vain")
@@ -109,8 +98,7 @@ func TestALoneCallerComesAfterOneTurnOfABusyProcess(t *testing.T) {
 
 func TestBusyProcessesTakeTurns(t *testing.T) {
 	for _, hold := range []time.Duration{0, 100 * time.Millisecond} {
-		onPeers(t, 5, func(t *testing.T, ps Peers) {
-			slowly(ps)
+		onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 			ctx := timeout(t, time.Second+100*hold)
 			var counts [5]int
 			var longest [20]time.Duration
@@ -139,9 +127,7 @@ func TestBusyProcessesTakeTurns(t *testing.T) {
 // let others go first all the same.
 func TestProcessesThatNeedEveryNodeTakeTurns(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		for i, x := range ps {
-			x.Do(func() { x.Delay = time.Duration(100+10*i) * time.Microsecond })
-		}
+		ps.stagger(100*time.Microsecond, 10*time.Microsecond)
 		ctx := timeout(t, 3*time.Second)
 		var counts [2]int
 		var wg sync.WaitGroup
@@ -158,9 +144,7 @@ func TestProcessesThatNeedEveryNodeTakeTurns(t *testing.T) {
 // At 10 ms a round trip nobody has the lock nearly for himself either.
 func TestProcessesFarFromTheNodesTakeTurns(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		for i, x := range ps {
-			x.Do(func() { x.Delay = time.Duration(10+i) * time.Millisecond })
-		}
+		ps.stagger(10*time.Millisecond, time.Millisecond)
 		ctx := timeout(t, time.Minute)
 		var got [6]int
 		var wg sync.WaitGroup
@@ -177,8 +161,7 @@ func TestProcessesFarFromTheNodesTakeTurns(t *testing.T) {
 
 // One process is next to the nodes, the other 5 ms away: it hears of each release later, and its requests come later.
 func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		near, far := testPool(t, ps), farPool(t, ps, 5*time.Millisecond)
 		lockAndUnlock(t, near, "warm")
 		lockAndUnlock(t, far, "warm")
@@ -223,9 +206,7 @@ func TestABusyProcessLetsOthersInWhereServersRefuseQueuesOrMessages(t *testing.T
 			time.Sleep(3 * time.Second)
 			for range 5 {
 				time.Sleep(100 * time.Millisecond)
-				soon, end := context.WithTimeout(bg, 30*time.Second)
-				l, err := other.Lock(soon, "a")
-				end()
+				l, err := other.Lock(timeout(t, 30*time.Second), "a")
 				require.NoError(t, err)
 				require.NoError(t, l.Unlock(bg))
 			}
@@ -246,9 +227,7 @@ func TestQueuesThatWereRefusedForAMomentAreUsedAgain(t *testing.T) {
 		ps.fail("queue", "OOM command not allowed when used memory > 'maxmemory'.")
 		lockAndUnlock(t, other, "b")
 		time.Sleep(time.Second)
-		for _, x := range ps {
-			x.Do(func() { delete(x.Errs, "queue") })
-		}
+		ps.fail("queue", "")
 		time.Sleep(time.Minute)
 		before := counts(ps, "acquire")
 		time.Sleep(30 * time.Second)

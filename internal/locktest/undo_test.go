@@ -17,8 +17,7 @@ func TestAFailedRoundOfAFrozenMajorityLeavesNothing(t *testing.T) {
 		p := warmPool(t, ps, WithTTL(ttl))
 		ps[:3].freeze()
 		start := time.Now()
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.Equal(t, 250*time.Millisecond, time.Since(start))
 
 		time.Sleep(ttl + ttl/2)
@@ -47,8 +46,7 @@ func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps[0].Freeze()
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		_ = p.Close() // nobody is left to undo anything
 		time.Sleep(4 * time.Second)
 		ps[0].Thaw()
@@ -62,9 +60,7 @@ func TestALostReplyToTheReleaseIsAskedAgain(t *testing.T) {
 		p := testPool(t, ps)
 		l := mustLock(t, p)
 		synctest.Wait()
-		for _, x := range ps {
-			x.Do(func() { x.Drop = "release" })
-		}
+		ps.dropReply("release")
 		require.NoError(t, l.Unlock(bg))
 		require.NoError(t, l.Unlock(bg))
 		synctest.Wait()

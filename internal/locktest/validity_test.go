@@ -57,9 +57,7 @@ func TestALateTopUpShortensNoLease(t *testing.T) {
 	type lockFunc = func(*Pool, context.Context, string, ...LockOption) (*Lock, error)
 	inBubbles(t, map[string]lockFunc{"reader": (*Pool).RLock, "writer": (*Pool).Lock}, func(t *testing.T, _ string, lock lockFunc) {
 		ps := NewPeers(t, 3)
-		p, rival := testPool(t, ps, WithLogger(nil)), testPool(t, ps)
-		warm(t, p)
-		warm(t, rival)
+		p, rival := warmPool(t, ps, WithLogger(nil)), warmPool(t, ps)
 		b, c := ps[1], ps[2]
 		c.Do(func() { c.Lag = 200 * time.Millisecond })
 		mustTryLock(t, p, "keeps c busy")

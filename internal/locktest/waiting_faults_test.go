@@ -17,8 +17,7 @@ import (
 // One asks for b; a call for a and b comes after it, and one for a. When the first has b, the last is in nobody's way, and
 // nothing else will tell it.
 func TestACallIsWokenWhenTheOneBeforeItHasToWaitForAnother(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ctx := timeout(t, time.Minute)
 		var wg sync.WaitGroup
@@ -98,9 +97,7 @@ func TestAServerThatIsLoadingIsHeardAgainSoon(t *testing.T) {
 		ps.fail("subscribe", "LOADING Redis is loading the dataset in memory")
 		l := mustLock(t, p)
 		time.AfterFunc(500*time.Millisecond, func() {
-			for _, x := range ps {
-				x.Do(func() { delete(x.Errs, "subscribe") })
-			}
+			ps.fail("subscribe", "")
 		})
 		require.Less(t, waitsFor(t, l, other, never), 10*time.Millisecond)
 		require.Empty(t, warnings, "it is no refusal")
@@ -110,8 +107,7 @@ func TestAServerThatIsLoadingIsHeardAgainSoon(t *testing.T) {
 // Those who wait ask again and again, and so are offered what the lock is missing on.
 func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 	for _, opts := range [][]LockOption{nil, {WithLease(30 * time.Second)}} {
-		onPeers(t, 5, func(t *testing.T, ps Peers) {
-			slowly(ps)
+		onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			offer := func() {
 				for _, x := range ps[3:] {
@@ -140,17 +136,14 @@ func TestAHeldLockGetsNodesBackThatAreOfferedToOthers(t *testing.T) {
 
 // Those who give up while the one before them asks: all nodes are well, and somebody of ours has the lock.
 func TestACallThatGivesUpInALineSaysThatItIsHeld(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		end := time.Now().Add(time.Second)
 		var wg sync.WaitGroup
 		for i := range 20 {
 			wg.Go(func() {
 				for time.Now().Before(end) {
-					ctx, cancel := context.WithTimeout(bg, time.Duration(2000+37*i)*time.Microsecond)
-					l, err := p.Lock(ctx, "a")
-					cancel()
+					l, err := p.Lock(timeout(t, time.Duration(2000+37*i)*time.Microsecond), "a")
 					if err != nil {
 						require.NotContains(t, err.Error(), "not its turn")
 						continue
@@ -167,14 +160,11 @@ func TestACallThatGivesUpInALineSaysThatItIsHeld(t *testing.T) {
 
 // Three nodes were away, and a call gave up. They are back, and the resource is free.
 func TestThePauseOfACallEndsWithIt(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		for range 20 {
 			ps[:3].refuse()
-			ctx, cancel := context.WithTimeout(bg, 8*time.Second)
-			_, err := p.Lock(ctx, "a")
-			cancel()
+			_, err := p.Lock(timeout(t, 8*time.Second), "a")
 			require.ErrorIs(t, err, ErrNoQuorum)
 			ps[:3].accept()
 			for l, err := p.TryLock(bg, "a"); ; l, err = p.TryLock(bg, "a") {
@@ -216,8 +206,7 @@ func TestCallsThatTimeOutInTheirOrderAskNothing(t *testing.T) {
 }
 
 func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps[:3].refuse()
 		ctx := timeout(t, 8*time.Second)
@@ -236,8 +225,7 @@ func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
 
 // The servers' user may SET and not HSET: every acquire fails half way, and is undone. That is heard as a release.
 func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps.fail("hset", "ERR this user has no permissions")
 		ctx := timeout(t, 2*time.Second)
@@ -250,8 +238,7 @@ func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
 // A round that was won too late is no reason to ask again at once: what it gives back is heard as a release.
 func TestARoundThatIsWonTooLateIsFollowedByAPause(t *testing.T) {
 	for _, opts := range [][]LockOption{{WithMaxHold(150 * time.Microsecond)}, {WithMaxHold(150 * time.Microsecond), WithFair()}} {
-		onPeers(t, 5, func(t *testing.T, ps Peers) {
-			slowly(ps)
+		onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			ps.delay(200 * time.Microsecond)
 			ctx := timeout(t, 2*time.Second)
@@ -268,18 +255,12 @@ func TestACallThatGivesUpInARoundLeavesWhatWasKnown(t *testing.T) {
 		_, p, other := slowPools(t)
 		warm(t, p)
 		a := mustLock(t, other)
-		b, err := other.Lock(bg, "b")
-		require.NoError(t, err)
+		b := mustAcquire(t, other, "b")
 		ctx, cancel := context.WithCancel(bg)
 		gone := make(chan error, 1)
 		go func() { _, err := p.MultiLock(ctx, []string{"a", "b"}); gone <- err }()
 		time.Sleep(100 * time.Millisecond)
-		got := make(chan time.Time, 1)
-		go func() {
-			l := mustLock(t, p)
-			got <- time.Now()
-			require.NoError(t, l.Unlock(bg))
-		}()
+		got := acquiredAt(t, p, "a")
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, b.Unlock(bg))
 		b = mustTryLock(t, other, "b")
@@ -298,8 +279,7 @@ func TestTheErrorNamesTheResourceThatIsInTheWay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, NewPeers(t, 5))
 		ctx := timeout(t, time.Minute)
-		l, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		l := mustAcquire(t, p, "b")
 		go func() { // waits, and so its process knows who has both
 			l, err := p.MultiLock(bg, []string{"a", "b"})
 			require.NoError(t, err)
@@ -309,14 +289,13 @@ func TestTheErrorNamesTheResourceThatIsInTheWay(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		ended := make(chan error, 2)
 		for range 2 { // the first of them gets it and waits on
-			short, stop := context.WithTimeout(bg, 10*time.Second)
-			defer stop()
+			short := timeout(t, 10*time.Second)
 			go func() { _, err := p.Lock(short, "b"); ended <- err }()
 		}
 		synctest.Wait()
 		require.NoError(t, l.Unlock(bg))
 		for range 2 {
-			err = <-ended
+			err := <-ended
 			require.ErrorIs(t, err, ErrHeld)
 			require.NotContains(t, err.Error(), `has "a"`)
 		}

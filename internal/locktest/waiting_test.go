@@ -29,6 +29,17 @@ func waitsFor(t *testing.T, l *Lock, other *Pool, opts ...LockOption) time.Durat
 	return took
 }
 
+// acquiredAt waits for a lock in the background, reports when it got it, and unlocks it.
+func acquiredAt(t *testing.T, p *Pool, resource string, opts ...LockOption) <-chan time.Time {
+	got := make(chan time.Time)
+	go func() {
+		l := mustAcquire(t, p, resource, opts...)
+		got <- time.Now()
+		require.NoError(t, l.Unlock(bg))
+	}()
+	return got
+}
+
 // later unlocks a lock after a while.
 func later(t *testing.T, l *Lock, d time.Duration) {
 	time.AfterFunc(d, func() { require.NoError(t, l.Unlock(bg)) })
@@ -44,6 +55,14 @@ func inLine(t *testing.T, p *Pool, n int) {
 // slowly gives the peers a round trip, so that loops take time.
 func slowly(ps Peers) {
 	ps.delay(100 * time.Microsecond)
+}
+
+func onSlowPeers(t *testing.T, n int, f func(*testing.T, Peers)) {
+	t.Helper()
+	onPeers(t, n, func(t *testing.T, ps Peers) {
+		slowly(ps)
+		f(t, ps)
+	})
 }
 
 // slowPools returns the pools of two processes on five nodes with a round trip.
@@ -102,8 +121,7 @@ func TestTheNextAcquireRidesBehindTheRelease(t *testing.T) {
 
 // Many calls end just when the lock is handed to them. Whoever has the turn must not keep it.
 func TestACancelledWaiterLeavesTheLineAtOnce(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		var wg sync.WaitGroup
 		for round := range 200 {
@@ -196,8 +214,7 @@ func TestNoMoreWaitThanWithMaxWaitersAllows(t *testing.T) {
 }
 
 func TestMultiLocksQueueUpWithoutDeadlock(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		slowly(ps)
+	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		pools := []*Pool{testPool(t, ps), testPool(t, ps)}
 		names := []string{"a", "b", "c", "d"}
 		var wg sync.WaitGroup
@@ -209,9 +226,7 @@ func TestMultiLocksQueueUpWithoutDeadlock(t *testing.T) {
 					for range 1 + random.IntN(3) {
 						set = append(set, names[random.IntN(len(names))])
 					}
-					ctx, cancel := context.WithTimeout(bg, time.Minute)
-					l, err := pools[i%2].MultiLock(ctx, set)
-					cancel()
+					l, err := pools[i%2].MultiLock(timeout(t, time.Minute), set)
 					require.NoError(t, err)
 					require.NoError(t, l.Unlock(bg))
 				}
@@ -225,9 +240,7 @@ func TestMultiLocksQueueUpWithoutDeadlock(t *testing.T) {
 
 func TestProcessesHandALockToEachOtherWithFewRequests(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		for i, x := range ps {
-			x.Do(func() { x.Delay = time.Duration(100+10*i) * time.Microsecond })
-		}
+		ps.stagger(100*time.Microsecond, 10*time.Microsecond)
 		var pools []*Pool
 		for range 5 {
 			p := warmPool(t, ps)

@@ -43,8 +43,7 @@ func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
 
 func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p, other := testPool(t, ps), testPool(t, ps)
-		warm(t, other)
+		p, other := testPool(t, ps), warmPool(t, ps)
 		for i := range 20 {
 			l := mustLock(t, p)
 			ps.delay(time.Millisecond) // the release comes between the try and the subscription's end
@@ -66,16 +65,12 @@ func TestAReleaseDuringATryIsNotMissed(t *testing.T) {
 		waitsFor(t, mustLock(t, p), other) // from now on it is subscribed
 		for _, n := range []int{5, 3, 1} {
 			l := mustLock(t, p)
-			for _, x := range ps[:n] {
-				x.Do(func() { x.Lag = 5 * time.Millisecond })
-			}
+			ps[:n].lag(5 * time.Millisecond)
 			later(t, l, 2*time.Millisecond)
 			start := time.Now()
 			next := mustLock(t, other, never)
 			require.Less(t, time.Since(start), 50*time.Millisecond)
-			for _, x := range ps {
-				x.Do(func() { x.Lag = 0 })
-			}
+			ps.lag(0)
 			require.NoError(t, next.Unlock(bg))
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -86,21 +81,13 @@ func TestASubscriptionThatWasCutIsMadeAgain(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), testPool(t, ps)
 		l := mustLock(t, p)
-		time.AfterFunc(400*time.Millisecond, func() {
-			for _, x := range ps {
-				x.Cut()
-			}
-		})
+		time.AfterFunc(400*time.Millisecond, ps.cut)
 		subscribed := counts(ps, "subscribe")
 		require.Less(t, waitsFor(t, l, other, never), 10*time.Millisecond, "it hears again")
 		require.Equal(t, subscribed+2*5, counts(ps, "subscribe"))
 
 		l = mustLock(t, p) // and a release while it does not hear costs no more than the pause until it does
-		time.AfterFunc(999*time.Millisecond, func() {
-			for _, x := range ps {
-				x.Cut()
-			}
-		})
+		time.AfterFunc(999*time.Millisecond, ps.cut)
 		require.Less(t, waitsFor(t, l, other, never), 100*time.Millisecond+10*time.Millisecond)
 	})
 }
@@ -210,8 +197,7 @@ func TestOneSubscriptionConnectionServesAllWaiters(t *testing.T) {
 		got := make(chan int, n)
 		for i := range n {
 			name := fmt.Sprint("r", i)
-			l, err := p.Lock(bg, name)
-			require.NoError(t, err)
+			l := mustAcquire(t, p, name)
 			locks = append(locks, l)
 			go func() {
 				next := mustAcquire(t, other, name, never)
