@@ -43,9 +43,7 @@ func (r *rig) grant(commands string) {
 		rules = append(rules, leastChannels)
 	}
 	rules = append(rules, words(commands)...)
-	for i := range r.Len() {
-		require.NoError(r.t, r.Server(i).Client().Do(bg, rules...).Err())
-	}
+	r.do(r.t, all, rules...)
 }
 
 func words(s string) (ws []any) {
@@ -89,8 +87,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 		// 1. Lock one resource, then several, then a resource that another holds.
 		l := mustLock(t, p)
 		guarded.owned(l, 5, nodeTimeout+slack)
-		_, err := rival.TryLock(bg, "a")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		requireHeld(t, rival, "a")
 		many, err := p.TryMultiLock(bg, []string{"b", "c", "d"})
 		require.NoError(t, err)
 		require.NoError(t, many.Extend(bg))
@@ -105,8 +102,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 
 		// 3. A majority is frozen: the failed acquire is undone, and forgotten scripts are loaded again.
 		guarded.freeze(0, 1, 2)
-		_, err = rival.TryLock(bg, "undone")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		requireNoQuorum(t, rival, "undone")
 		guarded.thaw(0, 1, 2)
 		eventually(t, undoBound+slack, "it is undone", func() error {
 			for i := range own.Len() {
@@ -116,9 +112,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 			}
 			return nil
 		})
-		for i := range own.Len() {
-			require.NoError(t, own.Server(i).Client().ScriptFlush(bg).Err())
-		}
+		guarded.do(t, all, "SCRIPT", "FLUSH")
 		_ = l.Unlock(bg) // it may be lost by now
 		l = mustLock(t, p)
 		require.NoError(t, l.Extend(bg))
@@ -135,8 +129,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 
 		// 5. Waiting calls are woken, with and without WithFair.
 		warnings := &scenario.Recorder{}
-		waiting := r.poolOf(urls, redlock.WithTTL(ttl), redlock.WithRestartGuard(time.Second), redlock.WithObserver(warnings.Observer()))
-		warm(t, waiting)
+		waiting := r.warmPoolOf(urls, redlock.WithTTL(ttl), redlock.WithRestartGuard(time.Second), redlock.WithObserver(warnings.Observer()))
 		for _, opts := range [][]redlock.LockOption{{never}, {never, redlock.WithFair()}} {
 			l = mustLock(t, p)
 			w := awaits(t, waiting, opts...)
@@ -161,14 +154,10 @@ func TestEachRightIsNeeded(t *testing.T) {
 		urls := r.leastUser(leastCommands)
 		for _, right := range append(strings.Fields(strings.TrimSuffix(leastCommands, waitingCommands)), leastKeys) {
 			t.Run(right, func(t *testing.T) {
-				for i := range r.Len() { // an empty keyspace: the marker has to be written
-					require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
-				}
+				r.do(t, all, "FLUSHALL") // an empty keyspace: the marker has to be written
 				r.grant(strings.Replace(leastCommands, right, "", 1))
 				if right == leastKeys {
-					for i := range r.Len() {
-						require.NoError(t, r.Server(i).Client().Do(bg, "ACL", "SETUSER", "redlock", "resetkeys", "~other:*").Err())
-					}
+					r.do(t, all, "ACL", "SETUSER", "redlock", "resetkeys", "~other:*")
 				}
 				p, err := redlock.Open(urls, redlock.WithTTL(time.Second/2), redlock.WithRestartGuard(time.Second/2), redlock.WithFailover(0))
 				require.NoError(t, err)
@@ -191,9 +180,7 @@ func TestEachRightIsNeeded(t *testing.T) {
 			return is(len(complaint(t, p)) == 0)
 		})
 		_ = p.Close()
-		for i := range r.Len() {
-			require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
-		}
+		r.do(t, all, "FLUSHALL")
 	})
 }
 
@@ -222,9 +209,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				if right == leastChannels {
 					r.grant(leastCommands + " resetchannels")
 				}
-				for i := range r.Len() {
-					require.NoError(t, r.Server(i).Client().ACLLogReset(bg).Err())
-				}
+				r.do(t, all, "ACL", "LOG", "RESET")
 				events := &scenario.Recorder{}
 				p, waiting := r.poolOf(urls, redlock.WithObserver(events.Observer())), r.poolOf(urls, redlock.WithObserver(events.Observer()))
 				warm(t, p)
@@ -271,9 +256,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				for _, pool := range []*redlock.Pool{p, waiting} {
 					require.NoError(t, pool.Close())
 				}
-				for i := range r.Len() { // a call that may not leave a queue stays there for a while
-					require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
-				}
+				r.do(t, all, "FLUSHALL") // a call that may not leave a queue stays there for a while
 				r.startOver()
 			})
 		}

@@ -43,51 +43,46 @@ func TestAnyClientsGiveTheSameOutcomes(t *testing.T) {
 		},
 		"many retries": func(int) redis.Options { return redis.Options{MaxRetries: 50, MinRetryBackoff: time.Second} },
 	} {
-		t.Run(name, func(t *testing.T) {
-			onEvery(t, func(t *testing.T, r *rig) {
-				const ttl = time.Second
-				clients := r.clients(options)
-				if name == "one connection, in use" {
-					for _, c := range clients {
-						conn := c.Conn() // the user keeps it
-						require.NoError(t, conn.Ping(bg).Err())
-						r.last(func() { _ = conn.Close() })
-						require.Error(t, c.Ping(bg).Err())
+		subtest(t, name, onEvery, func(t *testing.T, r *rig) {
+			const ttl = time.Second
+			clients := r.clients(options)
+			if name == "one connection, in use" {
+				for _, c := range clients {
+					conn := c.Conn() // the user keeps it
+					require.NoError(t, conn.Ping(bg).Err())
+					r.last(func() { _ = conn.Close() })
+					require.Error(t, c.Ping(bg).Err())
+				}
+			}
+			p, rival := r.poolOn(clients, redlock.WithTTL(ttl)), r.pool(redlock.WithTTL(ttl))
+			warm(t, p)
+			warm(t, rival)
+
+			l := mustLock(t, p)
+			r.owned(l, 5, nodeTimeout)
+			requireHeld(t, rival, "a")
+			require.NoError(t, l.Extend(bg))
+			require.NoError(t, l.Unlock(bg))
+			other := mustLock(t, rival)
+			requireHeld(t, p, "a")
+			require.NoError(t, other.Unlock(bg))
+
+			// Faults end in the same way: after the pool's node timeout, not after the client's.
+			l = mustLock(t, p)
+			r.freeze(majority...)
+			within(t, nodeTimeout, "TryLock", func() {
+				requireNoQuorum(t, p, "b")
+			})
+			eventually(t, slack, "the nodes are out", func() error {
+				for _, n := range p.Stats().Nodes[:len(majority)] {
+					if n.Down != "no answer within 250ms" {
+						return fmt.Errorf("%q", n.Down)
 					}
 				}
-				p, rival := r.poolOn(clients, redlock.WithTTL(ttl)), r.pool(redlock.WithTTL(ttl))
-				warm(t, p)
-				warm(t, rival)
-
-				l := mustLock(t, p)
-				r.owned(l, 5, nodeTimeout)
-				_, err := rival.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrHeld)
-				require.NoError(t, l.Extend(bg))
-				require.NoError(t, l.Unlock(bg))
-				other := mustLock(t, rival)
-				_, err = p.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrHeld)
-				require.NoError(t, other.Unlock(bg))
-
-				// Faults end in the same way: after the pool's node timeout, not after the client's.
-				l = mustLock(t, p)
-				r.freeze(majority...)
-				within(t, nodeTimeout, "TryLock", func() {
-					_, err := p.TryLock(bg, "b")
-					require.ErrorIs(t, err, redlock.ErrNoQuorum)
-				})
-				eventually(t, slack, "the nodes are out", func() error {
-					for _, n := range p.Stats().Nodes[:len(majority)] {
-						if n.Down != "no answer within 250ms" {
-							return fmt.Errorf("%q", n.Down)
-						}
-					}
-					return nil
-				})
-				assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
-				scenario.RequireLost(t, l.Err(), redlock.LossSilence)
+				return nil
 			})
+			assert.Less(timing.Sensitive(t), awaitLoss(t, l), slack)
+			scenario.RequireLost(t, l.Err(), redlock.LossSilence)
 		})
 	}
 }
@@ -114,8 +109,7 @@ func TestAnotherRedlockLibraryIsExcludedAndExcludes(t *testing.T) {
 		// 2. And the other way round.
 		eventually(t, slack, "free", func() error { return none(r.keys()) })
 		require.NoError(t, m.TryLock())
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		requireHeld(t, p, "a")
 		require.Equal(t, 5, r.owners("a", m.Value()), "ours touches nothing of theirs")
 		ok, err := m.Extend()
 		require.NoError(t, err)
@@ -166,41 +160,12 @@ func TestAnotherRedlockLibraryIsExcludedAndExcludes(t *testing.T) {
 	})
 }
 
-func TestPoolsThatCannotBeSafeAreRefused(t *testing.T) {
-	some := func(n int) (urls []string) {
-		for i := range n {
-			urls = append(urls, fmt.Sprintf("redis://10.0.0.%d:6379", i+1))
-		}
-		return urls
-	}
-	for name, row := range map[string]struct {
-		urls []string
-		opts []redlock.Option
-		word string // of the sentence that says what to do
-	}{
-		"no nodes":           {nil, nil, "give at least one"},
-		"below a majority":   {some(5), []redlock.Option{redlock.WithQuorum(redlock.AtLeast(2))}, "at least 3 must grant"},
-		"above all":          {some(5), []redlock.Option{redlock.WithQuorum(redlock.AtLeast(6))}, "use at most 5"},
-		"nonsense":           {some(5), []redlock.Option{redlock.WithQuorum(redlock.AtLeast(-3))}, "at least 3 must grant"},
-		"a long timeout":     {some(5), []redlock.Option{redlock.WithTTL(time.Second), redlock.WithNodeTimeout(time.Second)}, "set at most 250ms"},
-		"a lease and a hold": {some(5), []redlock.Option{redlock.WithLease(time.Second), redlock.WithMaxHold(time.Second)}, "exclude each other"},
-		"no TTL left":        {some(5), []redlock.Option{redlock.WithTTL(2 * time.Millisecond)}, "the smallest that works"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			p, err := redlock.Open(row.urls, row.opts...)
-			require.ErrorContains(t, err, row.word)
-			require.Nil(t, p)
-		})
-	}
-}
-
 func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		for n, failures := range map[int]int{1: 0, 2: 0, 4: 1} {
 			r.startOver()
 			var rec scenario.Recorder
-			p := r.poolOf(r.URLs()[:n], redlock.WithObserver(rec.Observer()))
-			warm(t, p)
+			p := r.warmPoolOf(r.URLs()[:n], redlock.WithObserver(rec.Observer()))
 			r.freeze(all[:failures]...)
 			l := mustLock(t, p)
 			require.NoError(t, l.Unlock(bg))

@@ -10,7 +10,6 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -154,8 +153,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			p := r.ready(1, redlock.WithTTL(ttl), redlock.WithRestartGuard(ttl), redlock.WithObserver(seen.Observer()),
 				redlock.WithRetry(10*time.Millisecond, 50*time.Millisecond))[0]
 			kept := mustLock(t, p)
-			leased, err := p.Lock(bg, "leased", redlock.WithLease(ttl))
-			require.NoError(t, err)
+			leased := mustAcquire(t, p, "leased", redlock.WithLease(ttl))
 			r.owned(kept, 5, slack)
 			r.owned(leased, 5, slack)
 			until := deadline(leased)
@@ -167,11 +165,10 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			earlier := until.Sub(deadline(leased))
 			require.GreaterOrEqual(t, earlier, max(0, jump)-10*time.Millisecond, "%v: its deadline is earlier", jump)
 			assert.LessOrEqual(timing.Sensitive(t), earlier, max(0, jump)+50*time.Millisecond, "%v: by no more than that and the round trips", jump)
-			_, err = p.TryLock(bg, "b")
+			_, err := p.TryLock(bg, "b")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			require.ErrorContains(t, err, "our own clock was wrong: no new lock for another")
-			l, err := p.Lock(bg, "b")
-			require.NoError(t, err)
+			l := mustAcquire(t, p, "b")
 			require.GreaterOrEqual(t, time.Since(noticed), ttl-2*slack, "%v: not for a guard", jump)
 			require.NoError(t, l.Unlock(bg))
 			require.ErrorIs(t, leased.Err(), redlock.ErrLost)
@@ -189,14 +186,11 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 
 // distantPool returns a pool with default settings whose nodes answer after the given delay and up to 20 ms more, and their names.
 func (r *rig) distantPool(delay time.Duration, seen *scenario.Recorder) (p *redlock.Pool, nodes []string) {
-	var urls []string
-	for i := range r.Len() {
-		proxy, err := redlocktest.NewProxy(r.Server(i).Addr())
-		require.NoError(r.t, err)
-		r.proxies = append(r.proxies, proxy)
+	proxies, urls := r.behindProxies()
+	for i, proxy := range proxies {
 		proxy.Delay(delay)
 		proxy.Jitter(20*time.Millisecond, uint64(i))
-		nodes, urls = append(nodes, proxy.Addr()), append(urls, "redis://"+proxy.Addr())
+		nodes = append(nodes, proxy.Addr())
 	}
 	p, err := redlock.Open(urls, redlock.WithObserver(seen.Observer()))
 	require.NoError(r.t, err)
@@ -283,8 +277,7 @@ func TestFencesRiseOverClocksThatAreAMinuteApart(t *testing.T) {
 		handovers := 0
 		over := func() {
 			p := ps[handovers%len(ps)]
-			l, err := p.Lock(bg, "a")
-			require.NoError(t, err)
+			l := mustLock(t, p)
 			require.Greater(t, l.Fence(), fence, "handover %d", handovers)
 			fence = l.Fence()
 			require.NoError(t, l.Unlock(bg))

@@ -11,8 +11,7 @@ import (
 // If nobody else wants the resource, the ability to wait costs nearly nothing.
 func TestLockAllocatesHardlyMoreThanTryLock(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
-		p := r.poolOf(r.URLs()[:1]) // with several nodes, some may not be asked before there is a quorum
-		warm(t, p)
+		p := r.warmPoolOf(r.URLs()[:1]) // with several nodes, some may not be asked before there is a quorum
 		cost := func(lock func() (*redlock.Lock, error)) float64 {
 			return testing.AllocsPerRun(500, func() {
 				l, err := lock()

@@ -24,12 +24,9 @@ type distantPool struct {
 
 func newDistantPool(t *testing.T, r *rig) distantPool {
 	proxies, urls := r.behindProxies()
-	p := distantPool{proxies: proxies}
-	for i, proxy := range proxies {
-		proxy.Delay(20 * time.Millisecond)
-		p.servers = append(p.servers, r.Server(i).Client())
-		require.NoError(t, p.servers[i].FlushAll(bg).Err())
-	}
+	p := distantPool{proxies: proxies, servers: r.Clients()}
+	proxies.delay(20 * time.Millisecond)
+	r.do(t, all, "FLUSHALL")
 	redlocktest.Init(t, p.servers...)
 	open := func(urls []string) *redlock.Pool {
 		pool, err := redlock.Open(urls, redlock.WithLogger(nil))
@@ -59,8 +56,7 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 			require.NoError(t, p.Do(bg, "a", func(ctx context.Context) error {
 				require.NoError(timing.Sensitive(t), p.Close())
 				<-ctx.Done()
-				_, err := p.rival.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrHeld)
+				requireHeld(t, p.rival, "a")
 				return nil
 			}))
 		},
@@ -69,9 +65,7 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 				r.owned(redlock.FromContext(ctx), len(p.servers), patience)
 				p.delete(t)
 				mustLock(t, p.rival)
-				for _, c := range p.servers {
-					require.NoError(t, c.ScriptFlush(bg).Err())
-				}
+				r.do(t, all, "SCRIPT", "FLUSH")
 				return nil
 			}), redlock.LossTaken)
 		},
@@ -117,13 +111,11 @@ func TestLocksEndSafelyAtADistance(t *testing.T) {
 			require.ErrorIs(t, err, redlock.ErrHandoffSpent)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			onProcesses(t, func(t *testing.T, r *rig) {
-				p := newDistantPool(t, r)
-				claim(t, r, p)
-				_, _ = p.Close(), p.rival.Close()
-				p.delete(t) // what is left to expire
-			})
+		subtest(t, name, onProcesses, func(t *testing.T, r *rig) {
+			p := newDistantPool(t, r)
+			claim(t, r, p)
+			_, _ = p.Close(), p.rival.Close()
+			p.delete(t) // what is left to expire
 		})
 	}
 }

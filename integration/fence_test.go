@@ -195,9 +195,7 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		r := &rig{Set: servers.Start(t, 5, servers.WithProvider(outer.Provider()), servers.WithAOF()), t: t}
 		list := servers.Start(t, 1, servers.WithProvider(outer.Provider())).Server(0)
 		ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
-		for i := range r.Len() {
-			require.NoError(t, r.Server(i).Client().HSet(bg, "lock:"+stateKey, stripeOf("a"), ahead).Err())
-		}
+		r.do(t, all, "HSET", "lock:"+stateKey, stripeOf("a"), ahead)
 		p := outer.open(r.URLs(), redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
 		t.Setenv(holderGuardEnv, "0s")
 		var holders []*process
@@ -213,8 +211,7 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		faults := 0
 		forget := func(how func(i int)) {
 			i := faults % r.Len()
-			l, err := p.Lock(bg, "a", redlock.WithRetry(time.Millisecond, 4*time.Millisecond))
-			require.NoError(t, err)
+			l := mustLock(t, p, redlock.WithRetry(time.Millisecond, 4*time.Millisecond))
 			require.NoError(t, enter(list.Client(), "test", l))
 			require.NoError(t, l.Extend(bg)) // some answered late or with a lower fence: this raises them
 			r.owned(l, r.Len(), patience)
@@ -286,10 +283,7 @@ func requireRising(t *testing.T, entries []string, above uint64) (handovers int)
 // The rest of the majority is then raised to its fence before Lock returns.
 func TestFencesRiseWhateverServersAreAway(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		pools := []*redlock.Pool{r.pool(), r.pool(), r.pool()}
-		for _, p := range pools {
-			warm(t, p)
-		}
+		pools := []*redlock.Pool{r.warmPool(), r.warmPool(), r.warmPool()}
 		require.NoError(t, r.Server(0).Client().HSet(bg, "lock:"+stateKey, stripeOf("a"),
 			time.Now().Add(time.Hour).UnixMicro()).Err())
 		last := uint64(0)

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -62,9 +63,7 @@ func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
 		h := r.holder(urls, ttl)
 
 		// 1. All nodes grant the lock, and the holder is frozen before it gets their answers.
-		for _, p := range proxies {
-			p.Delay(time.Minute)
-		}
+		proxies.delay(time.Minute)
 		h.tell("try")
 		eventually(t, nodeTimeout, "granted by all", func() error {
 			for i := range r.Len() {
@@ -75,9 +74,7 @@ func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
 			return nil
 		})
 		h.freeze()
-		for _, p := range proxies {
-			p.Delay(0) // the grants now wait in its sockets
-		}
+		proxies.delay(0) // the grants now wait in its sockets
 
 		// 2. The grants expire before the holder continues.
 		eventually(t, ttl+slack, "the keys have run out", func() error { return none(r.keys()) })
@@ -93,23 +90,17 @@ func TestALossIsToldInTimeByABusyProcess(t *testing.T) { // GOMAXPROCS=1, forced
 		const ttl = time.Second
 		p := r.pool(redlock.WithTTL(ttl))
 		l := mustLock(t, p)
-		asked, err := p.Lock(bg, "asked")
-		require.NoError(t, err)
+		asked := mustAcquire(t, p, "asked")
 
-		stop := make(chan struct{})
+		ctx, stop := context.WithCancel(bg)
 		var busy sync.WaitGroup
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 		defer busy.Wait()
-		defer sync.OnceFunc(func() { close(stop) })()
+		defer stop()
 		work := func(f func()) {
 			busy.Go(func() {
-				for {
-					select {
-					case <-stop:
-						return
-					default:
-						f()
-					}
+				for ctx.Err() == nil {
+					f()
 				}
 			})
 		}

@@ -32,8 +32,7 @@ func TestOneOfSeveralAdoptersGetsTheLockEachTime(t *testing.T) {
 		}
 		require.NoError(t, proxies[4].Refuse(true))
 		for round := range rounds {
-			l, err := api.Lock(bg, "a")
-			require.NoError(t, err)
+			l := mustLock(t, api)
 			text, err := l.Handoff(bg, time.Minute)
 			require.NoError(t, err)
 			for _, p := range proxies[:4] {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -102,14 +103,42 @@ func succeeds(t testing.TB, err error) {
 	require.NoError(ifSlow(t, err), err)
 }
 
-// mustLock takes the lock "a". If it gets none within a minute, the test fails with each node's reason.
+// mustLock locks the resource "a".
 func mustLock(t *testing.T, p *redlock.Pool, opts ...redlock.LockOption) *redlock.Lock {
+	t.Helper()
+	return mustAcquire(t, p, "a", opts...)
+}
+
+// mustAcquire waits for a lock. If it gets none within a minute, the test fails with each node's reason.
+func mustAcquire(t *testing.T, p *redlock.Pool, resource string, opts ...redlock.LockOption) *redlock.Lock {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(bg, time.Minute)
 	defer cancel()
-	l, err := p.Lock(ctx, "a", opts...)
+	l, err := p.Lock(ctx, resource, opts...)
 	require.NoError(t, err)
 	return l
+}
+
+// requireHeld checks that a try fails because another has the lock.
+func requireHeld(t *testing.T, p *redlock.Pool, resource string) {
+	t.Helper()
+	_, err := p.TryLock(bg, resource)
+	require.ErrorIs(t, err, redlock.ErrHeld)
+}
+
+// requireNoQuorum checks that a try fails because too few nodes vote.
+func requireNoQuorum(t *testing.T, p *redlock.Pool, resource string) {
+	t.Helper()
+	_, err := p.TryLock(bg, resource)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+}
+
+// unlocked releases the result of an acquire, and returns the error of either.
+func unlocked(l *redlock.Lock, err error) error {
+	if err != nil {
+		return err
+	}
+	return l.Unlock(bg)
 }
 
 // accuracy is the largest error of a deadline that the function deadline returns.
@@ -120,12 +149,12 @@ const accuracy = 100 * time.Microsecond
 func deadline(l *redlock.Lock) time.Time {
 	latest := l.ValidUntil()
 	for range 20 {
-		if at := l.ValidUntil(); at.After(latest) {
-			latest = at
-		}
+		latest = later(latest, l.ValidUntil())
 	}
 	return latest
 }
+
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
 // awaitLoss waits for a loss that nothing can avert any more. It returns how long after the deadline the library
 // reported it. It calls no method that would itself find the lock lost: the library must report the loss unasked.
@@ -135,9 +164,7 @@ func awaitLoss(t *testing.T, l *redlock.Lock) (late time.Duration) {
 	timeout := time.After(time.Until(until) + patience)
 	for {
 		if time.Since(began) < nodeTimeout { // a renewal that was answered before the fault may still be counted
-			if at := deadline(l); at.After(until) {
-				until = at
-			}
+			until = later(until, deadline(l))
 		}
 		select {
 		case <-l.Lost():
@@ -157,9 +184,7 @@ func tillLost(t *testing.T, l *redlock.Lock) {
 		if !l.Valid() {
 			return
 		}
-		if at := deadline(l); at.After(until) {
-			until = at
-		}
+		until = later(until, deadline(l))
 		if late := asked.Sub(until); late > accuracy {
 			t.Errorf("Valid %v after the deadline", late)
 			return
@@ -201,6 +226,14 @@ func (r *rig) gone() {
 func percentile(ds []time.Duration, p float64) time.Duration {
 	slices.Sort(ds)
 	return ds[min(len(ds)-1, int(float64(len(ds))*p))]
+}
+
+// contains is strings.Contains as an answer for eventually.
+func contains(text, part string) error {
+	if !strings.Contains(text, part) {
+		return fmt.Errorf("%q does not contain %q", text, part)
+	}
+	return nil
 }
 
 var errNotYet = errors.New("not yet")

@@ -134,9 +134,7 @@ func (w *watch) look() {
 		last = asked
 		w.mu.Lock()
 		if valid {
-			if at := deadline(w.l); at.After(w.until) {
-				w.until = at
-			}
+			w.until = later(w.until, deadline(w.l))
 			w.r.Wrong = max(w.r.Wrong, asked.Sub(w.until)-accuracy)
 			w.r.Revived = w.r.Revived || wasFalse || gap > w.ttl
 		}
@@ -159,9 +157,7 @@ func (w *watch) hear(l *redlock.Lock) {
 			w.r.Told, w.r.Late = true, now.Sub(until)
 			return
 		case <-time.After(time.Millisecond):
-			if at := deadline(l); at.After(until) {
-				until = at
-			}
+			until = later(until, deadline(l))
 		}
 	}
 }

@@ -33,10 +33,7 @@ func TestAnOperatorSeesWhoHoldsWhatAndWhoWaits(t *testing.T) {
 		eventually(t, patience, "b waits", func() error {
 			h, err = operator.Inspect(bg, "a")
 			require.NoError(t, err)
-			if len(h.Waiting) != 1 {
-				return errNotYet
-			}
-			return nil
+			return is(len(h.Waiting) == 1)
 		})
 		require.Len(t, h.Holders, 1)
 		require.Equal(t, "host-a 1/2", h.Holders[0].Label)
@@ -74,10 +71,7 @@ func TestARevokedLockIsLostAtItsNextRenewalAndNobodyHasItBefore(t *testing.T) {
 			h, err := b.Inspect(bg, "a")
 			require.NoError(t, err)
 			require.Len(t, h.Holders, 1)
-			var clients []*redis.Client
-			for i := range r.Len() {
-				clients = append(clients, r.Server(i).Client())
-			}
+			clients := r.Clients()
 			for _, other := range []string{"00000000", ""} {
 				nodes, _, errs := token.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", other, h.Holders[0].Left, time.Minute)
 				require.Zero(t, nodes, "%v", errs)
@@ -88,8 +82,7 @@ func TestARevokedLockIsLostAtItsNextRenewalAndNobodyHasItBefore(t *testing.T) {
 			_, err = b.TryLock(bg, "a")
 			require.ErrorIs(t, err, redlock.ErrHeld)
 			require.ErrorContains(t, err, "revoked: free within")
-			next, err := b.Lock(bg, "a")
-			require.NoError(t, err)
+			next := mustLock(t, b)
 			var lost *redlock.LostError
 			require.ErrorAs(t, l.Err(), &lost)
 			require.Equal(t, redlock.LossRevoked, lost.Reason)
@@ -102,12 +95,9 @@ func TestAllMarksOfARevokedLockLastAsLongAsTheLongest(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		p := r.pool()
 		value := token.New(time.Now(), "me")
-		var clients []*redis.Client
-		for i := range r.Len() {
-			clients = append(clients, r.Server(i).Client())
-			if i > 0 { // the first node lacks the lock, and the others got their last renewals at different times
-				require.NoError(t, clients[i].Set(bg, "lock:a", value, time.Duration(i)*10*time.Second).Err())
-			}
+		clients := r.Clients()
+		for i := 1; i < r.Len(); i++ { // the first node lacks the lock, and the others got their last renewals at different times
+			require.NoError(t, clients[i].Set(bg, "lock:a", value, time.Duration(i)*10*time.Second).Err())
 		}
 		revoke := func(clients []*redis.Client) (int, time.Duration) {
 			nodes, lasts, errs := token.Revoke(bg, clients, "lock:a", "lock:redlock:readers:lock:a", token.ID(value), time.Second, time.Minute)
@@ -133,9 +123,7 @@ func TestAllMarksOfARevokedLockLastAsLongAsTheLongest(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, h.Holders[0].Revoked)
 		require.Equal(t, token.ID(value), h.Holders[0].ID)
-		for _, c := range clients {
-			require.NoError(t, c.Del(bg, "lock:a").Err())
-		}
+		r.del("lock:a", all...)
 	})
 }
 
@@ -163,18 +151,13 @@ func TestAHolderIsNotToldThatItWasRevokedWhenAnotherWas(t *testing.T) {
 		require.ErrorAs(t, l.Extend(bg), &lost)
 		require.Equal(t, redlock.LossTaken, lost.Reason, "%v", lost)
 		scenario.RequireLost(t, l.Unlock(bg), redlock.LossTaken)
-		for i := range 3 {
-			require.NoError(t, r.Server(i).Client().Del(bg, "lock:a").Err())
-		}
+		r.del("lock:a", majority...)
 	})
 }
 
 func TestCheckSaysWhichNodesVoteAndWhyNot(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		var clients []*redis.Client
-		for i := range r.Len() {
-			clients = append(clients, r.Server(i).Client())
-		}
+		clients := r.Clients()
 		require.NoError(t, voters.Init(bg, clients, "lock:"))
 		guarded := redlock.WithRestartGuard(30 * time.Second)
 		user, p := r.pool(guarded), r.pool(guarded)

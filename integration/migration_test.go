@@ -27,12 +27,10 @@ func TestALockOnOneServerKeepsOutOnlyThoseWhoNeedThatServer(t *testing.T) {
 
 		// 2. A pool of only that server needs it. So does a pool that needs every server.
 		r.startOver()
-		_, err := r.pool(redlock.WithKeyPrefix(""), redlock.WithQuorum(redlock.All)).TryLock(bg, "a")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		requireHeld(t, r.pool(redlock.WithKeyPrefix(""), redlock.WithQuorum(redlock.All)), "a")
 		r.startOver()
 		alone := r.poolOn([]*redis.Client{one}, redlock.WithKeyPrefix(""))
-		_, err = alone.TryLock(bg, "a")
-		require.ErrorIs(t, err, redlock.ErrHeld)
+		requireHeld(t, alone, "a")
 
 		// 3. Nobody sends a message when the other library releases the lock. A waiting call finds out by its poll.
 		time.AfterFunc(100*time.Millisecond, func() { one.Del(bg, "a") })
@@ -51,16 +49,11 @@ func TestOnlyThisLibraryWaitsForLocksThatServersForgot(t *testing.T) {
 		mutex := func(name string) *redsync.Mutex {
 			return redsync.New(theirs...).NewMutex(name, redsync.WithExpiry(10*time.Second), redsync.WithTries(1))
 		}
-		forget := func() {
-			for _, i := range majority {
-				require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
-			}
-		}
 
 		// 1. Servers forget our lock, and redsync takes it while we have it: two owners.
 		l := mustLock(t, p)
 		eventually(t, nodeTimeout, "on all", func() error { return is(r.owners("a", l.Token()) == 5) })
-		forget()
+		r.do(t, majority, "FLUSHALL")
 		m := mutex("a")
 		require.NoError(t, m.TryLock())
 		require.True(t, l.Valid())
@@ -71,9 +64,8 @@ func TestOnlyThisLibraryWaitsForLocksThatServersForgot(t *testing.T) {
 		// 2. Servers forget redsync's lock, and we do not take it.
 		m = mutex("b")
 		require.NoError(t, m.TryLock())
-		forget()
-		_, err = p.TryLock(bg, "b")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		r.do(t, majority, "FLUSHALL")
+		requireNoQuorum(t, p, "b")
 		_, _ = m.Unlock()
 	})
 }

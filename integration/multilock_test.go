@@ -38,14 +38,11 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 
 func TestMultiLockIsAllOrNothing(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		p, rival := r.pool(redlock.WithTTL(2*time.Second)), r.pool()
-		warm(t, p)
-		warm(t, rival)
-		b, err := rival.Lock(bg, "b")
-		require.NoError(t, err)
+		p, rival := r.warmPool(redlock.WithTTL(2*time.Second)), r.warmPool()
+		b := mustAcquire(t, rival, "b")
 		r.owned(b, 5, nodeTimeout)
 		before := r.sets(0)
-		_, err = p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
+		_, err := p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.ErrorContains(t, err, `: "b"`)
 		throughout(t, nodeTimeout, func() error {

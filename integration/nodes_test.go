@@ -76,35 +76,32 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types and huge rep
 		"huge array": "*999999999\r\n", "deep": strings.Repeat("*1\r\n", 10_000), "noise": "\x00\xff\x17\r\n", "number": ":-77\r\n",
 		"HTTP": "HTTP/1.1 400 Bad Request\r\n\r\n", "endless line": "+" + strings.Repeat("x", 1<<20), "error": "-\r\n",
 	} {
-		t.Run(name, func(t *testing.T) {
-			onEvery(t, func(t *testing.T, r *rig) {
-				tapes, urls := r.behindTapes()
-				p := r.poolOf(urls, redlock.WithTTL(2*guard), redlock.WithRestartGuard(2*guard)) // garbage may look like a clock step
-				warm(t, p)
+		subtest(t, name, onEvery, func(t *testing.T, r *rig) {
+			tapes, urls := r.behindTapes()
+			p := r.warmPoolOf(urls, redlock.WithTTL(2*guard), redlock.WithRestartGuard(2*guard)) // garbage may look like a clock step
 
-				// 1. A minority sends wrong replies: nothing happens.
-				tapes[0].forge(reply)
-				tapes[1].forge(reply)
-				for range 3 {
-					l := mustLock(t, p)
-					require.NoError(t, l.Extend(bg))
-					require.NoError(t, l.Unlock(bg))
-				}
+			// 1. A minority sends wrong replies: nothing happens.
+			tapes[0].forge(reply)
+			tapes[1].forge(reply)
+			for range 3 {
+				l := mustLock(t, p)
+				require.NoError(t, l.Extend(bg))
+				require.NoError(t, l.Unlock(bg))
+			}
 
-				// 2. A majority does so: there is no quorum, and the error names the reasons.
-				tapes[2].forge(reply)
-				within(t, nodeTimeout, "TryLock", func() {
-					_, err := p.TryLock(bg, "a")
-					require.ErrorIs(t, err, redlock.ErrNoQuorum)
-					require.GreaterOrEqual(t, len(scenario.NodeReasons(t, err)), 3)
-				})
-
-				// 3. The replies are right again.
-				for _, tape := range tapes {
-					tape.forge("")
-				}
-				warm(t, p)
+			// 2. A majority does so: there is no quorum, and the error names the reasons.
+			tapes[2].forge(reply)
+			within(t, nodeTimeout, "TryLock", func() {
+				_, err := p.TryLock(bg, "a")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				require.GreaterOrEqual(t, len(scenario.NodeReasons(t, err)), 3)
 			})
+
+			// 3. The replies are right again.
+			for _, tape := range tapes {
+				tape.forge("")
+			}
+			warm(t, p)
 		})
 	}
 }
@@ -136,10 +133,7 @@ func TestLockWaitsForNodesToComeBack(t *testing.T) {
 }
 
 func TestTLSIsSpokenAndChecked(t *testing.T) {
-	onReal(t, func(t *testing.T, r *rig) {
-		if r.Provider() != servers.Processes {
-			t.Skip("needs servers that read the test's files")
-		}
+	onProcesses(t, func(t *testing.T, r *rig) { // they can read the test's files
 		trusted, strange := newAuthority(t), newAuthority(t)
 		dir := t.TempDir()
 		trusted.issue(t, dir)
@@ -172,10 +166,7 @@ func TestTLSIsSpokenAndChecked(t *testing.T) {
 		l = mustLock(t, p)
 		require.NoError(t, l.Unlock(bg))
 		eventually(t, patience, "it says why", func() error {
-			if down := p.Stats().Nodes[0].Down; !strings.Contains(down, "certificate") {
-				return fmt.Errorf("it says %q", down)
-			}
-			return nil
+			return contains(p.Stats().Nodes[0].Down, "certificate")
 		})
 
 		// With a URL alone the system's authorities decide: none of them signed this.
@@ -183,10 +174,7 @@ func TestTLSIsSpokenAndChecked(t *testing.T) {
 		eventually(t, patience, "it says why", func() error { // to read the system's takes longer than a node timeout at times
 			_, err := open.TryLock(bg, "a")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
-			if !strings.Contains(err.Error(), "certificate") {
-				return err
-			}
-			return nil
+			return contains(err.Error(), "certificate")
 		})
 	})
 }
@@ -217,7 +205,6 @@ func (r *rig) tlsFor(i int, dir, demand string) string {
 // authority signs certificates for 127.0.0.1.
 type authority struct {
 	cert *x509.Certificate
-	der  []byte
 	key  *ecdsa.PrivateKey
 }
 
@@ -230,15 +217,14 @@ func newAuthority(t *testing.T) authority {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, cert, cert, &key.PublicKey, key)
 	require.NoError(t, err)
-	return authority{cert, der, key}
+	cert, err = x509.ParseCertificate(der)
+	require.NoError(t, err)
+	return authority{cert, key}
 }
 
 func (a authority) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
-	cert, err := x509.ParseCertificate(a.der)
-	if err == nil {
-		pool.AddCert(cert)
-	}
+	pool.AddCert(a.cert)
 	return pool
 }
 
@@ -257,7 +243,7 @@ func (a authority) issue(t *testing.T, dir string) {
 	require.NoError(t, err)
 	for name, block := range map[string]*pem.Block{
 		"cert": {Type: "CERTIFICATE", Bytes: der}, "key": {Type: "PRIVATE KEY", Bytes: secret},
-		"ca": {Type: "CERTIFICATE", Bytes: a.der},
+		"ca": {Type: "CERTIFICATE", Bytes: a.cert.Raw},
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600))
 	}

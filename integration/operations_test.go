@@ -39,8 +39,7 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 		}
 		require.NotZero(t, counters)
 		began := time.Now()
-		l, err = p.Lock(bg, "a")
-		require.NoError(t, err)
+		l = mustLock(t, p)
 		require.GreaterOrEqual(t, time.Since(began), longer)
 		require.Greater(t, l.Fence(), before)
 		require.NoError(t, l.Unlock(bg))

@@ -57,9 +57,7 @@ func TestWaitingInOrderWhateverTheNodesAre(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const distance = 20 * time.Millisecond
 		proxies, far := r.behindProxies()
-		for _, p := range proxies {
-			p.Delay(distance / 2)
-		}
+		proxies.delay(distance / 2)
 		urls := r.URLs()
 		reversed := slices.Clone(urls)
 		slices.Reverse(reversed)
@@ -77,8 +75,7 @@ func TestWaitingInOrderWhateverTheNodesAre(t *testing.T) {
 		} {
 			var pools []*redlock.Pool
 			for i := range 3 {
-				p := r.poolOf(nodes.lists[i%len(nodes.lists)], nodes.opts...)
-				warm(t, p)
+				p := r.warmPoolOf(nodes.lists[i%len(nodes.lists)], nodes.opts...)
 				pools = append(pools, p)
 			}
 			took := inTurn(t, pools...)

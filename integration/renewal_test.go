@@ -28,9 +28,7 @@ func TestAHeldLockKeepsRivalsOut(t *testing.T) {
 		assert.Greater(timing.Sensitive(t), rival.Stats().Denied, uint64(100))
 		require.True(t, l.Valid())
 		require.NoError(t, l.Unlock(bg))
-		l, err := rival.TryLock(bg, "a")
-		require.NoError(t, err)
-		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, unlocked(rival.TryLock(bg, "a")))
 	})
 }
 
@@ -73,7 +71,7 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		late := awaitLoss(t, l)
 		t.Log("the loss was told after the deadline by", late)
 		assert.Less(timing.Sensitive(t), late, slack, "what a busy machine takes to run a goroutine; the library itself is in time")
-		eventually(t, slack, "its ctx has ended", ctxEnded(ctx))
+		eventually(t, slack, "its ctx has ended", func() error { return is(ctx.Err() != nil) })
 		for _, err := range []error{l.Err(), context.Cause(ctx)} {
 			scenario.RequireLost(t, err, redlock.LossSilence)
 			why := scenario.NodeReasons(t, err)
@@ -90,10 +88,6 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 		require.NoError(t, again.Unlock(bg))
 		require.Len(t, rec.Of("lost"), 1)
 	})
-}
-
-func ctxEnded(ctx context.Context) func() error {
-	return func() error { return is(ctx.Err() != nil) }
 }
 
 func TestKeysGoneOnAMajorityAreALossAtTheNextRenewal(t *testing.T) {
@@ -123,27 +117,24 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 		"flushed":   func(s *servers.Server) { _ = s.Client().FlushAll(bg) },
 		"restarted": (*servers.Server).Restart,
 	} {
-		t.Run(name, func(t *testing.T) {
-			onEvery(t, func(t *testing.T, r *rig) {
-				const ttl = 1500 * time.Millisecond
-				p := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
-				l := mustLock(t, p)
-				rival := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
-				r.owned(l, 5, nodeTimeout+slack)
-				for i := range r.Len() {
-					forget(r.Server(i))
-					_, err := rival.TryLock(bg, "a")
-					require.ErrorIs(t, err, redlock.ErrHeld)
-					eventually(t, ttl/2+2*nodeTimeout, "it is healed", func() error {
-						return is(r.owners("lock:a", l.Token()) == 5 && l.Margin() == 2)
-					})
-					renewals(t, p, 2)
-				}
-				require.True(t, l.Valid())
-				require.Zero(t, p.Stats().Lost)
-				require.GreaterOrEqual(t, p.Stats().Refilled, uint64(5))
-				require.NoError(t, l.Unlock(bg))
-			})
+		subtest(t, name, onEvery, func(t *testing.T, r *rig) {
+			const ttl = 1500 * time.Millisecond
+			p := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
+			l := mustLock(t, p)
+			rival := r.pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
+			r.owned(l, 5, nodeTimeout+slack)
+			for i := range r.Len() {
+				forget(r.Server(i))
+				requireHeld(t, rival, "a")
+				eventually(t, ttl/2+2*nodeTimeout, "it is healed", func() error {
+					return is(r.owners("lock:a", l.Token()) == 5 && l.Margin() == 2)
+				})
+				renewals(t, p, 2)
+			}
+			require.True(t, l.Valid())
+			require.Zero(t, p.Stats().Lost)
+			require.GreaterOrEqual(t, p.Stats().Refilled, uint64(5))
+			require.NoError(t, l.Unlock(bg))
 		})
 	}
 }
@@ -193,14 +184,9 @@ func TestASlowObserverDelaysNothing(t *testing.T) {
 		defer close(block)
 		l := mustLock(t, p)
 		eventually(t, patience, "more events than anybody keeps", func() error {
-			other, err := p.Lock(bg, "b")
-			if err == nil {
-				err = other.Unlock(bg)
-			}
+			err := unlocked(p.Lock(bg, "b"))
 			for range 100 {
-				if l, err := p.TryLock(bg, "b"); err == nil {
-					_ = l.Unlock(bg)
-				}
+				_ = unlocked(p.TryLock(bg, "b"))
 			}
 			if err == nil && p.Stats().EventsDropped == 0 {
 				err = errNotYet

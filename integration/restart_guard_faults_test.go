@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -68,65 +69,61 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 		"NOPERM of hset": command(deniedInAScript, []any{"ACL", "SETUSER", "default", "-hset"}, []any{"ACL", "SETUSER", "default", "+@all"}),
 		"NOPERM of info": command("", []any{"ACL", "SETUSER", "default", "-info"}, []any{"ACL", "SETUSER", "default", "+@all"}),
 	}
-	for name, trouble := range troubles {
-		rows[name] = trouble
-	}
+	maps.Copy(rows, troubles)
 	for name, trouble := range rows {
-		t.Run(name, func(t *testing.T) {
-			onProcesses(t, func(t *testing.T, r *rig) {
-				if name == "NOREPLICAS" {
-					r.Server(0).NeedsMinReplicas(t)
+		subtest(t, name, onProcesses, func(t *testing.T, r *rig) {
+			if name == "NOREPLICAS" {
+				r.Server(0).NeedsMinReplicas(t)
+			}
+			if name == "NOPERM of info" { // one that was a replica once has to show it behind each vote
+				r.each(all, func(s *servers.Server) { s.Restart() })
+			}
+			p := r.allSteady()
+			troubled := map[int]bool{}
+			begin := func(i int) { trouble.begin(r, r.Server(i)); troubled[i] = true }
+			end := func() {
+				for i := range troubled {
+					trouble.end(r, r.Server(i))
+					delete(troubled, i)
 				}
-				if name == "NOPERM of info" { // one that was a replica once has to show it behind each vote
-					r.each(all, func(s *servers.Server) { s.Restart() })
-				}
-				p := r.allSteady()
-				troubled := map[int]bool{}
-				begin := func(i int) { trouble.begin(r, r.Server(i)); troubled[i] = true }
-				end := func() {
-					for i := range troubled {
-						trouble.end(r, r.Server(i))
-						delete(troubled, i)
-					}
-				}
-				defer end()
+			}
+			defer end()
 
-				// 1. A minority has the trouble: a held lock stays, and others can be taken.
-				held, err := p.TryLock(bg, "held")
-				succeeds(t, err)
-				for _, i := range minority {
-					begin(i)
-				}
-				l := mustLock(t, p)
-				succeeds(t, l.Extend(bg))
-				succeeds(t, l.Unlock(bg))
-				succeeds(t, held.Err())
-				succeeds(t, held.Unlock(bg))
+			// 1. A minority has the trouble: a held lock stays, and others can be taken.
+			held, err := p.TryLock(bg, "held")
+			succeeds(t, err)
+			for _, i := range minority {
+				begin(i)
+			}
+			l := mustLock(t, p)
+			succeeds(t, l.Extend(bg))
+			succeeds(t, l.Unlock(bg))
+			succeeds(t, held.Err())
+			succeeds(t, held.Unlock(bg))
 
-				// 2. A majority has it: there is no quorum, the error names the reasons, and no request is repeated all
-				// the time.
-				begin(0)
-				if name == "NOPERM of info" { // checked every ten seconds, and with each connection
-					succeeds(t, mustLock(t, p).Unlock(bg))
-				} else {
-					_, err = p.TryLock(bg, "a")
-					require.ErrorIs(t, err, redlock.ErrNoQuorum)
-					why := scenario.NodeReasons(t, err)
-					for _, i := range append(minority, 0) {
-						if name == "READONLY" { // told by its INFO as well
-							require.Regexp(t, "READONLY|it is a slave, not a master|it takes no writes", why[r.Server(i).Addr()])
-							continue
-						}
-						require.Regexp(t, trouble.word, why[r.Server(i).Addr()])
-					}
-				}
-				quiet(t, p, all...)
-
-				// 3. The trouble is over.
-				end()
-				r.awaitSteady(p, all...)
+			// 2. A majority has it: there is no quorum, the error names the reasons, and no request is repeated all
+			// the time.
+			begin(0)
+			if name == "NOPERM of info" { // checked every ten seconds, and with each connection
 				succeeds(t, mustLock(t, p).Unlock(bg))
-			})
+			} else {
+				_, err = p.TryLock(bg, "a")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				why := scenario.NodeReasons(t, err)
+				for _, i := range append(minority, 0) {
+					if name == "READONLY" { // told by its INFO as well
+						require.Regexp(t, "READONLY|it is a slave, not a master|it takes no writes", why[r.Server(i).Addr()])
+						continue
+					}
+					require.Regexp(t, trouble.word, why[r.Server(i).Addr()])
+				}
+			}
+			quiet(t, p, all...)
+
+			// 3. The trouble is over.
+			end()
+			r.awaitSteady(p, all...)
+			succeeds(t, mustLock(t, p).Unlock(bg))
 		})
 	}
 }
@@ -195,8 +192,6 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 						}
 						inside.Add(-1)
 						done.Add(1)
-					}
-					if err == nil {
 						err = l.Unlock(bg)
 					}
 					if err != nil {
@@ -242,8 +237,7 @@ func TestServersWithTooManyClientsRefuseNewPoolsOnly(t *testing.T) {
 		}
 		late := r.pool(redlock.WithTTL(guard), redlock.WithRestartGuard(guard))
 		eventually(t, patience, "each says why", func() error {
-			_, err := late.TryLock(bg, "b")
-			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			requireNoQuorum(t, late, "b")
 			for _, i := range majority {
 				if down := late.Stats().Nodes[i].Down; !strings.Contains(down, full.word) {
 					return fmt.Errorf("%q", down)
@@ -263,13 +257,7 @@ func TestServersWithTooManyClientsRefuseNewPoolsOnly(t *testing.T) {
 
 func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
-		s := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithRDB(), slowLoad(t, r.Server(0))).Server(0)
-		pipe := s.Client().Pipeline()
-		for i := range 4000 { // for longer than quiet looks
-			pipe.Set(bg, fmt.Sprint("k", i), strings.Repeat("x", 200), 0)
-		}
-		_, err := pipe.Exec(bg)
-		require.NoError(t, err)
+		s := r.slowLoader(4000) // for longer than quiet looks
 		p := r.poolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithTTL(guard), redlock.WithRestartGuard(guard))
 		r.awaitSteady(p, all...)
 		require.NoError(t, s.Client().Save(bg).Err()) // with a marker that says steady
@@ -283,10 +271,7 @@ func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 			l, err := p.TryLock(bg, "a")
 			require.NoError(t, err, "the others decide")
 			succeeds(t, l.Unlock(bg))
-			if down := p.Stats().Nodes[4].Down; !strings.Contains(down, "LOADING") {
-				return fmt.Errorf("%q", down)
-			}
-			return nil
+			return contains(p.Stats().Nodes[4].Down, "LOADING")
 		})
 		quiet(t, p, 4)
 		<-restarted

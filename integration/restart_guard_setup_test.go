@@ -38,9 +38,7 @@ func (r *rig) guardedOf(urls []string, opts ...redlock.Option) *redlock.Pool {
 func (r *rig) unused() {
 	r.t.Helper()
 	eventually(r.t, patience, "the keyspace is cleared, though pools of the test may be at work", func() error {
-		for i := range r.Len() {
-			require.NoError(r.t, r.Server(i).Client().FlushAll(bg).Err())
-		}
+		r.do(r.t, all, "FLUSHALL")
 		return voters.Init(bg, r.Clients(), "lock:")
 	})
 }
@@ -60,9 +58,7 @@ func (r *rig) ready(n int, opts ...redlock.Option) []*redlock.Pool {
 }
 
 func allSteady(p *redlock.Pool) error {
-	if l, err := p.TryLock(bg, "warm"); err == nil { // a pool connects for its first acquire
-		_ = l.Unlock(bg)
-	}
+	_ = unlocked(p.TryLock(bg, "warm")) // a pool connects for its first acquire
 	for _, n := range p.Stats().Nodes {
 		if !n.Votes || !n.Connected {
 			return fmt.Errorf("%s: %s%s", n.Node, n.NoVote, n.Down)
@@ -91,12 +87,9 @@ func (r *rig) steady(i int) bool {
 // after that. In between it calls look.
 func (r *rig) forgets(i int, fault func(s *servers.Server), look func()) {
 	r.t.Helper()
-	run := r.runID(i)
 	began := time.Now()
 	fault(r.Server(i))
-	if now := r.runID(i); now != run {
-		run = now
-	}
+	run := r.runID(i)
 	r.heals(i, began, look)
 	require.Equal(r.t, run, r.runID(i))
 }
@@ -178,9 +171,6 @@ func refused(t *testing.T, p *redlock.Pool) error {
 func awaitGuard(t *testing.T, p *redlock.Pool, s *servers.Server) {
 	t.Helper()
 	eventually(t, patience, "the guard is its reason", func() error {
-		if why := scenario.NodeReasons(t, refused(t, p))[s.Addr()]; !strings.Contains(why, "no vote for ") {
-			return fmt.Errorf("it says %q", why)
-		}
-		return nil
+		return contains(scenario.NodeReasons(t, refused(t, p))[s.Addr()], "no vote for ")
 	})
 }

@@ -107,8 +107,7 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 		require.NoError(t, s.Client().Save(bg).Err())
 		snapshot := fields()
 		succeeds(t, old.Unlock(bg))
-		held, err := p.Lock(bg, "b")
-		require.NoError(t, err)
+		held := mustAcquire(t, p, "b")
 		var last uint64
 		for range 10 {
 			l := mustLock(t, p)
@@ -125,9 +124,7 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 
 		began := time.Now()
 		s.RestartKeeping()
-		if r.Provider() == servers.Processes { // a container may be away for longer than the TTL
-			assert.Equal(timing.Sensitive(t), old.Token(), s.Client().Get(bg, "lock:a").Val(), "it is back")
-		}
+		assert.Equal(timing.Sensitive(t), old.Token(), s.Client().Get(bg, "lock:a").Val(), "it is back")
 		require.NotEqual(t, high, snapshot)
 		next := mustLock(t, p)
 		require.Greater(t, next.Fence(), last, "four others know better")
@@ -155,8 +152,7 @@ func TestAFlushIsNotAFirstUse(t *testing.T) {
 			r.each(flushed, func(s *servers.Server) { require.NoError(t, s.Client().FlushAll(bg).Err()) })
 			require.ErrorContains(t, refused(t, ps[1]), "no vote for ")
 			require.Error(t, refused(t, r.guarded()), "a pool that has not been there before")
-			next, err := r.guarded().Lock(bg, "a")
-			require.NoError(t, err)
+			next := mustLock(t, r.guarded())
 			require.GreaterOrEqual(t, time.Since(began), guard, "%v", flushed)
 			require.False(t, l.Valid(), "%v", flushed)
 			succeeds(t, next.Unlock(bg))
@@ -197,9 +193,7 @@ func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
 		own := rigOn(t, servers.Start(t, 5, servers.WithProvider(r.Provider()), servers.WithAOF()))
 		p := own.ready(1)[0]
 		killed := []int{0, 1, 2, 3}
-		for _, i := range killed {
-			require.NoError(t, own.Server(i).Client().FlushAll(bg).Err())
-		}
+		own.do(killed, "FLUSHALL")
 		began := time.Now()
 		refused(t, p)
 		eventually(t, healing, "the first is about to be healed", func() error { return is(time.Since(began) >= guardOver) })
@@ -273,13 +267,7 @@ func TestAClearedKeyspaceWaitsForNothing(t *testing.T) {
 		errs := make(chan error)
 		for i := range 4 {
 			p := r.guarded()
-			go func() {
-				l, err := p.TryLock(bg, fmt.Sprint("first", i))
-				if err == nil {
-					err = l.Unlock(bg)
-				}
-				errs <- err
-			}()
+			go func() { errs <- unlocked(p.TryLock(bg, fmt.Sprint("first", i))) }()
 		}
 		h := r.holder(r.URLs(), guardTTL)
 		for range 4 {

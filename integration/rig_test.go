@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -144,6 +145,12 @@ func offContainers(t *testing.T, claim func(t *testing.T, r *rig)) {
 	})
 }
 
+// subtest runs a claim under a name. on is onEvery or one of its like.
+func subtest(t *testing.T, name string, on func(*testing.T, func(*testing.T, *rig)), claim func(*testing.T, *rig)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { on(t, claim) })
+}
+
 func newRig(t *testing.T, p servers.Provider) *rig {
 	keeper.TB = t
 	set := fleet[p]
@@ -161,9 +168,7 @@ func newRig(t *testing.T, p servers.Provider) *rig {
 // rigOn is like newRig, but on a test's own servers.
 func rigOn(t *testing.T, set *servers.Set) *rig {
 	r := &rig{Set: set, t: t}
-	for i := range r.Len() {
-		require.NoError(t, r.Server(i).Client().FlushAll(bg).Err())
-	}
+	r.do(t, all[:r.Len()], "FLUSHALL")
 	before := len(goroutines())
 	t.Cleanup(func() { r.finish(before) })
 	return r
@@ -242,7 +247,12 @@ func (r *rig) pool(opts ...redlock.Option) *redlock.Pool {
 // warmPool is like pool, with every node connected.
 func (r *rig) warmPool(opts ...redlock.Option) *redlock.Pool {
 	r.t.Helper()
-	p := r.pool(opts...)
+	return r.warmPoolOf(r.URLs(), opts...)
+}
+
+func (r *rig) warmPoolOf(urls []string, opts ...redlock.Option) *redlock.Pool {
+	r.t.Helper()
+	p := r.poolOf(urls, opts...)
 	warm(r.t, p)
 	return p
 }
@@ -356,8 +366,16 @@ func connect(p *redlock.Pool) error {
 	return nil
 }
 
+type proxySet []*redlocktest.Proxy
+
+func (ps proxySet) delay(d time.Duration) {
+	for _, p := range ps {
+		p.Delay(d)
+	}
+}
+
 // behindProxies puts a proxy in front of each server and returns them with their URLs.
-func (r *rig) behindProxies() ([]*redlocktest.Proxy, []string) {
+func (r *rig) behindProxies() (proxySet, []string) {
 	r.t.Helper()
 	var urls []string
 	first := len(r.proxies)
@@ -372,16 +390,11 @@ func (r *rig) behindProxies() ([]*redlocktest.Proxy, []string) {
 
 // each calls f for some of the servers, all at once.
 func (r *rig) each(indices []int, f func(s *servers.Server)) {
-	done := make(chan struct{})
+	var wg sync.WaitGroup
 	for _, i := range indices {
-		go func() {
-			defer func() { done <- struct{}{} }()
-			f(r.Server(i))
-		}()
+		wg.Go(func() { f(r.Server(i)) })
 	}
-	for range indices {
-		<-done
-	}
+	wg.Wait()
 }
 
 func (r *rig) freeze(indices ...int) { r.each(indices, (*servers.Server).Freeze) }
@@ -393,10 +406,16 @@ var (
 	minority = []int{3, 4}
 )
 
-func (r *rig) del(key string, indices ...int) {
+// do requires that a command succeeds on some servers. t may be a subtest of the rig's test.
+func (r *rig) do(t *testing.T, indices []int, command ...any) {
+	t.Helper()
 	for _, i := range indices {
-		require.NoError(r.t, r.Server(i).Client().Del(bg, key).Err())
+		require.NoError(t, r.Server(i).Client().Do(bg, command...).Err())
 	}
+}
+
+func (r *rig) del(key string, indices ...int) {
+	r.do(r.t, indices, "DEL", key)
 }
 
 // owners returns how many servers have the token in the key.

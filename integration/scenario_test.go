@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 )
@@ -21,7 +22,7 @@ func (s realServers) Delete(key string, servers ...int)             { s.del(key,
 func (s realServers) Within(d time.Duration, what string, f func()) { within(s.t, d, what, f) }
 
 func (s realServers) HungPool() *redlock.Pool {
-	p := s.poolOn(s.goRedisDefaults())
+	p := s.poolOn(s.clients(func(int) redis.Options { return redis.Options{} })) // go-redis's defaults: no ctx deadline ends a read
 	warm(s.t, p)
 	s.freeze(majority...)
 	return p

@@ -108,44 +108,42 @@ const calm = 1500 * time.Millisecond
 // Without a guard only the replies to requests tell. TestServerErrorsDoNoMoreWithAGuard has one.
 func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 	for name, trouble := range troubles {
-		t.Run(name, func(t *testing.T) {
-			onReal(t, func(t *testing.T, r *rig) {
-				if name == "NOREPLICAS" {
-					r.Server(0).NeedsMinReplicas(t)
-				}
-				p := r.warmPool(redlock.WithRestartGuard(0))
+		subtest(t, name, onReal, func(t *testing.T, r *rig) {
+			if name == "NOREPLICAS" {
+				r.Server(0).NeedsMinReplicas(t)
+			}
+			p := r.warmPool(redlock.WithRestartGuard(0))
 
-				// 1. A minority has the trouble: locks work as before.
-				for _, i := range minority {
-					trouble.begin(r, r.Server(i))
-					defer trouble.end(r, r.Server(i))
-				}
-				l := mustLock(t, p)
-				succeeds(t, l.Extend(bg))
-				succeeds(t, l.Unlock(bg))
+			// 1. A minority has the trouble: locks work as before.
+			for _, i := range minority {
+				trouble.begin(r, r.Server(i))
+				defer trouble.end(r, r.Server(i))
+			}
+			l := mustLock(t, p)
+			succeeds(t, l.Extend(bg))
+			succeeds(t, l.Unlock(bg))
 
-				// A release makes room: an acquire that leaves in the same call may be granted by a full server.
-				eventually(t, slack, "the releases have left", func() error {
-					return is(!slices.ContainsFunc(p.Stats().Nodes, func(n redlock.NodeStats) bool { return n.Queued > 0 }))
-				})
-
-				// 2. A majority has it: there is no quorum, and the error names the reasons. No request is repeated all
-				// the time.
-				trouble.begin(r, r.Server(0))
-				defer trouble.end(r, r.Server(0))
-				_, err := p.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrNoQuorum)
-				require.NotErrorIs(t, err, redlock.ErrHeld)
-				why := scenario.NodeReasons(t, err)
-				for _, i := range append(minority, 0) {
-					require.Regexp(t, trouble.word, why[r.Server(i).Addr()])
-				}
-				before := p.Stats().Nodes[0]
-				<-time.After(calm)
-				after := p.Stats().Nodes[0]
-				require.LessOrEqual(t, after.Pipelines-before.Pipelines, uint64(calm/(100*time.Millisecond)), "undo and probes only")
-				require.LessOrEqual(t, after.Reconnects-before.Reconnects, uint64(calm/nodeTimeout))
+			// A release makes room: an acquire that leaves in the same call may be granted by a full server.
+			eventually(t, slack, "the releases have left", func() error {
+				return is(!slices.ContainsFunc(p.Stats().Nodes, func(n redlock.NodeStats) bool { return n.Queued > 0 }))
 			})
+
+			// 2. A majority has it: there is no quorum, and the error names the reasons. No request is repeated all
+			// the time.
+			trouble.begin(r, r.Server(0))
+			defer trouble.end(r, r.Server(0))
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			require.NotErrorIs(t, err, redlock.ErrHeld)
+			why := scenario.NodeReasons(t, err)
+			for _, i := range append(minority, 0) {
+				require.Regexp(t, trouble.word, why[r.Server(i).Addr()])
+			}
+			before := p.Stats().Nodes[0]
+			<-time.After(calm)
+			after := p.Stats().Nodes[0]
+			require.LessOrEqual(t, after.Pipelines-before.Pipelines, uint64(calm/(100*time.Millisecond)), "undo and probes only")
+			require.LessOrEqual(t, after.Reconnects-before.Reconnects, uint64(calm/nodeTimeout))
 		})
 	}
 }
@@ -189,20 +187,11 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 // Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
-		own := servers.Start(t, 1, servers.WithProvider(r.Provider()), servers.WithRDB(), slowLoad(t, r.Server(0)))
-		s := own.Server(0)
-		pipe := s.Client().Pipeline()
-		for i := range 1000 {
-			pipe.Set(bg, fmt.Sprint("k", i), strings.Repeat("x", 200), 0)
-		}
-		_, err := pipe.Exec(bg)
-		require.NoError(t, err)
+		s := r.slowLoader(1000)
 		require.NoError(t, s.Client().Save(bg).Err())
 
-		p := r.poolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithRestartGuard(0))
-		warm(t, p)
-		alone := r.poolOf([]string{s.URL()}, redlock.WithRestartGuard(0))
-		warm(t, alone)
+		p := r.warmPoolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithRestartGuard(0))
+		alone := r.warmPoolOf([]string{s.URL()}, redlock.WithRestartGuard(0))
 		restarted := make(chan struct{})
 		go func() { // returns when all is loaded
 			defer close(restarted)
@@ -211,10 +200,7 @@ func TestALoadingServerSaysSo(t *testing.T) {
 		defer func() { <-restarted }()
 		eventually(t, patience, "the reason is LOADING", func() error {
 			_, err := alone.TryLock(bg, "a")
-			if err == nil || !strings.Contains(err.Error(), "LOADING") {
-				return fmt.Errorf("it is %v", err)
-			}
-			return nil
+			return contains(fmt.Sprint(err), "LOADING")
 		})
 		l := mustLock(t, p)
 		succeeds(t, l.Unlock(bg))
@@ -239,11 +225,6 @@ func TestAClusterNodeSaysSo(t *testing.T) {
 func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		p := r.warmPool()
-		foreign := func(indices ...int) {
-			for _, i := range indices {
-				require.NoError(t, r.Server(i).Client().HSet(bg, "lock:a", "field", "value").Err())
-			}
-		}
 		untouched := func(indices ...int) {
 			for _, i := range indices {
 				c := r.Server(i).Client()
@@ -251,14 +232,14 @@ func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 				require.Equal(t, time.Duration(-1), c.PTTL(bg, "lock:a").Val())
 			}
 		}
-		foreign(minority...)
+		r.do(t, minority, "HSET", "lock:a", "field", "value")
 		l := mustLock(t, p)
 		succeeds(t, l.Extend(bg))
 		succeeds(t, l.Unlock(bg))
 		untouched(minority...)
 
 		r.del("lock:a", minority...)
-		foreign(majority...)
+		r.do(t, majority, "HSET", "lock:a", "field", "value")
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		for _, i := range majority {
@@ -273,21 +254,16 @@ func TestForeignDataUnderOurKeyStaysUntouched(t *testing.T) {
 func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 	onEvery(t, func(t *testing.T, r *rig) {
 		p := r.warmPool(redlock.WithTTL(time.Second))
-		flush := func() {
-			for _, i := range all {
-				require.NoError(t, r.Server(i).Client().ScriptFlush(bg).Err())
-			}
-		}
-		flush()
+		r.do(t, all, "SCRIPT", "FLUSH")
 		l, err := p.TryLock(bg, "a")
 		succeeds(t, err)
 		r.owned(l, 5, nodeTimeout+slack)
-		flush()
+		r.do(t, all, "SCRIPT", "FLUSH")
 		renewals(t, p, 1)
-		flush()
+		r.do(t, all, "SCRIPT", "FLUSH")
 		succeeds(t, l.Extend(bg))
 		assert.Equal(timing.Sensitive(t), 2, l.Margin())
-		flush()
+		r.do(t, all, "SCRIPT", "FLUSH")
 		succeeds(t, l.Unlock(bg))
 		eventually(t, nodeTimeout+slack, "released", func() error { return none(r.keys()) })
 		require.Zero(t, p.Stats().RenewalsFailed)
@@ -297,13 +273,10 @@ func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 func TestKilledConnectionsRefuseNobody(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
 		p := r.warmPool(redlock.WithTTL(2 * time.Second))
-		held, err := p.Lock(bg, "held")
-		require.NoError(t, err)
+		held := mustAcquire(t, p, "held")
 		for range 50 {
 			r.each(all, func(s *servers.Server) { s.Client().Do(bg, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes") })
-			l, err := p.TryLock(bg, "a")
-			succeeds(t, err)
-			succeeds(t, l.Unlock(bg))
+			succeeds(t, unlocked(p.TryLock(bg, "a")))
 		}
 		succeeds(t, held.Extend(bg))
 		succeeds(t, held.Unlock(bg))

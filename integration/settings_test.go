@@ -155,9 +155,7 @@ func TestAUserWhoMayNotCallInfoIsToldWhatToGrant(t *testing.T) {
 		l := mustLock(t, r.poolOf(urls, redlock.WithRestartGuard(0)), redlock.WithTTL(guardTTL))
 		require.NoError(t, l.Unlock(bg), "without a guard it may")
 
-		for i := range r.Len() {
-			require.NoError(t, r.Server(i).Client().Do(bg, "acl", "setuser", "locker", "+info").Err())
-		}
+		r.do(t, all, "acl", "setuser", "locker", "+info")
 		eventually(t, healing+time.Second, "granted, it has its votes", func() error { return allSteady(p) })
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/timing"
@@ -29,32 +28,30 @@ func TestAHungNodeCostsNothing(t *testing.T) {
 		},
 	}
 	for how, urls := range hang {
-		t.Run(how, func(t *testing.T) {
-			onEvery(t, func(t *testing.T, r *rig) {
-				long := []redlock.Option{redlock.WithTTL(time.Hour), redlock.WithRestartGuard(time.Hour)}
-				warm(t, r.pool(long...)) // only the first pool of a keyspace waits for every node
-				p := r.poolOf(urls(r), long...)
-				var longest time.Duration
-				timed := func(f func() error) {
-					start := time.Now()
-					require.NoError(t, f())
-					longest = max(longest, time.Since(start))
-				}
-				for range 30 {
-					var l *redlock.Lock
-					timed(func() (err error) { l, err = p.Lock(bg, "a"); return err })
-					timed(func() error { return l.Extend(bg) })
-					timed(func() error { return l.Unlock(bg) })
-				}
-				t.Log("longest call:", longest)
-				assert.Less(timing.Sensitive(t), longest, nodeTimeout/2, "nobody waits for the hung node")
+		subtest(t, how, onEvery, func(t *testing.T, r *rig) {
+			long := []redlock.Option{redlock.WithTTL(time.Hour), redlock.WithRestartGuard(time.Hour)}
+			warm(t, r.pool(long...)) // only the first pool of a keyspace waits for every node
+			p := r.poolOf(urls(r), long...)
+			var longest time.Duration
+			timed := func(f func() error) {
+				start := time.Now()
+				require.NoError(t, f())
+				longest = max(longest, time.Since(start))
+			}
+			for range 30 {
+				var l *redlock.Lock
+				timed(func() (err error) { l, err = p.Lock(bg, "a"); return err })
+				timed(func() error { return l.Extend(bg) })
+				timed(func() error { return l.Unlock(bg) })
+			}
+			t.Log("longest call:", longest)
+			assert.Less(timing.Sensitive(t), longest, nodeTimeout/2, "nobody waits for the hung node")
 
-				eventually(t, nodeTimeout+slack, "the node is out", func() error { return is(p.Stats().Nodes[0].Down != "") })
-				n := p.Stats().Nodes[0]
-				require.Contains(t, n.Down, "still connecting")
-				require.Zero(t, n.Queued)
-				require.LessOrEqual(t, n.Pipelines, uint64(3), "nothing piles up behind it")
-			})
+			eventually(t, nodeTimeout+slack, "the node is out", func() error { return is(p.Stats().Nodes[0].Down != "") })
+			n := p.Stats().Nodes[0]
+			require.Contains(t, n.Down, "still connecting")
+			require.Zero(t, n.Queued)
+			require.LessOrEqual(t, n.Pipelines, uint64(3), "nothing piles up behind it")
 		})
 	}
 }
@@ -62,9 +59,7 @@ func TestAHungNodeCostsNothing(t *testing.T) {
 func TestNodes160MillisecondsAwayWorkByDefault(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		for _, p := range proxies {
-			p.Delay(160 * time.Millisecond) // there and back
-		}
+		proxies.delay(160 * time.Millisecond) // there and back
 		p := r.poolOf(urls)
 		l, err := p.TryLock(bg, "a")
 		succeeds(t, err)
@@ -76,17 +71,6 @@ func TestNodes160MillisecondsAwayWorkByDefault(t *testing.T) {
 	})
 }
 
-// goRedisDefaults returns clients with go-redis's defaults: no ctx deadline ends a read.
-func (r *rig) goRedisDefaults() []*redis.Client {
-	var clients []*redis.Client
-	for i := range r.Len() {
-		c := redis.NewClient(&redis.Options{Addr: r.Server(i).Addr()})
-		r.last(func() { _ = c.Close() })
-		clients = append(clients, c)
-	}
-	return clients
-}
-
 func TestAHungMajorityEndsWithTheCtx(t *testing.T) { runScenario(t, scenario.HungMajority) }
 
 func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
@@ -96,8 +80,7 @@ func TestACancelledAcquireIsBackAtOnceAndUndone(t *testing.T) {
 func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 1.5 x
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls, redlock.WithNodeTimeout(time.Second))
-		warm(t, p)
+		p := r.warmPoolOf(urls, redlock.WithNodeTimeout(time.Second))
 		healthy, calm := load(t, p, 200)
 		proxies[0].Delay(200 * time.Millisecond)
 		proxies[1].Delay(2 * time.Second)
@@ -126,11 +109,7 @@ func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, gorout
 			defer tick.Stop()
 			for ; time.Now().Before(end); <-tick.C {
 				start := time.Now()
-				l, err := p.Lock(bg, fmt.Sprint("r", i))
-				if err == nil {
-					err = l.Unlock(bg)
-				}
-				if err != nil {
+				if err := unlocked(p.Lock(bg, fmt.Sprint("r", i))); err != nil {
 					ifSlow(t, err).Error(err)
 					return
 				}
@@ -176,8 +155,7 @@ func TestAMajorityFrozenDuringAcquireLeavesNothing(t *testing.T) {
 		thawAt := time.Now().Add(ttl * 3 / 2)
 		for time.Now().Before(thawAt) {
 			within(t, nodeTimeout+50*time.Millisecond, "TryLock", func() {
-				_, err := p.TryLock(bg, "a")
-				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				requireNoQuorum(t, p, "a")
 			})
 		}
 		stop()

@@ -19,10 +19,7 @@ import (
 func TestEverythingWorksOverTLS(t *testing.T) {
 	for name, demand := range map[string]string{"the server's certificate": "no", "and the client's": "yes"} {
 		t.Run(name, func(t *testing.T) {
-			onReal(t, func(t *testing.T, r *rig) {
-				if r.Provider() != servers.Processes {
-					t.Skip("needs servers that read the test's files")
-				}
+			onProcesses(t, func(t *testing.T, r *rig) { // they can read the test's files
 				authority := newAuthority(t)
 				dir := t.TempDir()
 				authority.issue(t, dir)

@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,8 +20,7 @@ import (
 func TestALostReplyCountsAsOurs(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls)
-		warm(t, p)
+		p := r.warmPoolOf(urls)
 		for _, proxy := range proxies {
 			proxy.DropReplies(1)
 		}
@@ -42,8 +39,7 @@ func TestALostReplyCountsAsOurs(t *testing.T) {
 func TestARequestThatLandsLateIsUndone(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls)
-		warm(t, p)
+		p := r.warmPoolOf(urls)
 		for _, i := range majority {
 			proxies[i].Freeze()
 		}
@@ -62,30 +58,20 @@ func TestARequestThatLandsLateIsUndone(t *testing.T) {
 }
 
 // sets counts the SET commands that a server has executed, in scripts too.
-func (r *rig) sets(i int) int { return r.calls(i, "set") }
-
-// calls counts the executions of a command.
-func (r *rig) calls(i int, command string) int {
-	info := r.Server(i).Client().Info(bg, "commandstats").Val()
-	_, rest, found := strings.Cut(info, "cmdstat_"+command+":calls=")
-	if !found {
-		return 0
-	}
-	number, _, _ := strings.Cut(rest, ",")
-	n, _ := strconv.Atoi(number)
+func (r *rig) sets(i int) (n int) {
+	stats := infoField(r.Server(i).Client().Info(bg, "commandstats").Val(), "cmdstat_set")
+	_, _ = fmt.Sscanf(stats, "calls=%d", &n) // there is no such line before the first call
 	return n
 }
 
 func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls)
-		warm(t, p)
+		p := r.warmPoolOf(urls)
 		for _, proxy := range proxies {
 			proxy.Freeze()
 		}
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		requireNoQuorum(t, p, "a")
 		require.Error(t, p.Close(), "nobody is left to undo anything")
 
 		// The last second is the one in which the node timeout ends, plus one.
@@ -112,8 +98,7 @@ func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
 func TestALoserLeavesNothingOnASlowThirdNode(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls[:3])
-		warm(t, p)
+		p := r.warmPoolOf(urls[:3])
 		for i := range 2 {
 			require.NoError(t, r.Server(i).Client().Set(bg, "lock:a", "another's", 0).Err())
 		}
@@ -157,21 +142,18 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 			func(r *rig) { r.each(all, (*servers.Server).Reconnect) },
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			onEvery(t, func(t *testing.T, r *rig) {
-				if name == "disconnected" && !r.Server(0).CanDisconnect() {
-					t.Skip("needs servers with a network of their own")
-				}
-				urls := r.URLs()
-				if name == "refused" {
-					_, urls = r.behindProxies()
-				}
-				p := r.poolOf(urls)
-				warm(t, p)
-				scenario.UnlockDuringOutage(t, realServers{r}, p, func() { unreachable.begin(r) }, func() {
-					unreachable.end(r)
-					r.gone()
-				})
+		subtest(t, name, onEvery, func(t *testing.T, r *rig) {
+			if name == "disconnected" && !r.Server(0).CanDisconnect() {
+				t.Skip("needs servers with a network of their own")
+			}
+			urls := r.URLs()
+			if name == "refused" {
+				_, urls = r.behindProxies()
+			}
+			p := r.warmPoolOf(urls)
+			scenario.UnlockDuringOutage(t, realServers{r}, p, func() { unreachable.begin(r) }, func() {
+				unreachable.end(r)
+				r.gone()
 			})
 		})
 	}
@@ -180,8 +162,7 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 func TestALostReplyToTheReleaseIsAskedAgain(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		proxies, urls := r.behindProxies()
-		p := r.poolOf(urls)
-		warm(t, p)
+		p := r.warmPoolOf(urls)
 		l := mustLock(t, p)
 		r.owned(l, 5, nodeTimeout)
 		for _, proxy := range proxies {
@@ -266,9 +247,7 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const ttl = 2 * time.Second
 		tapes, urls := r.behindTapes()
-		p, rival := r.poolOf(urls, redlock.WithTTL(ttl)), r.pool(redlock.WithTTL(ttl))
-		warm(t, p)
-		warm(t, rival)
+		p, rival := r.warmPoolOf(urls, redlock.WithTTL(ttl)), r.warmPool(redlock.WithTTL(ttl))
 		// replay sends again what was sent for a token, or only what may create a key, and returns the replies.
 		replay := func(token string, creating bool) (replies []any) {
 			for i, tape := range tapes {
@@ -293,8 +272,7 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 		require.NoError(t, l.Unlock(bg))
 
 		// 2. They are repeated while another client holds the lock: its keys stay.
-		other, err := rival.Lock(bg, "a")
-		require.NoError(t, err)
+		other := mustLock(t, rival)
 		r.owned(other, 5, nodeTimeout)
 		replay(l.Token(), false)
 		require.Equal(t, 5, r.owners("lock:a", other.Token()))
@@ -322,9 +300,7 @@ func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 			require.Equal(t, int64(-1), reply)
 		}
 		require.Empty(t, r.keys())
-		again, err := rival.TryLock(bg, "a")
-		require.NoError(t, err)
-		require.NoError(t, again.Unlock(bg))
+		require.NoError(t, unlocked(rival.TryLock(bg, "a")))
 	})
 }
 
@@ -335,8 +311,7 @@ func TestUnlockDuringCloseLeavesNothing(t *testing.T) {
 			p := r.pool()
 			var locks []*redlock.Lock
 			for i := range 50 {
-				l, err := p.Lock(bg, fmt.Sprint("r", i))
-				require.NoError(t, err)
+				l := mustAcquire(t, p, fmt.Sprint("r", i))
 				locks = append(locks, l)
 			}
 			var unlocking sync.WaitGroup

@@ -30,26 +30,20 @@ const queue = "lock:redlock:queue:lock:a"
 
 // await is a Lock call that waits.
 type await struct {
-	t    *testing.T
-	got  chan *redlock.Lock
-	at   time.Time // when Lock returned; read it after got
-	stop context.CancelFunc
+	t   *testing.T
+	got chan *redlock.Lock
+	at  time.Time // when Lock returned; read it after got
 }
 
 // awaits makes a pool wait for "a". The call ends with the test.
 func awaits(t *testing.T, p *redlock.Pool, opts ...redlock.LockOption) *await {
 	t.Helper()
-	return awaitsFor(t, p, "a", opts...)
-}
-
-func awaitsFor(t *testing.T, p *redlock.Pool, resource string, opts ...redlock.LockOption) *await {
-	t.Helper()
 	before := p.Stats().Waiting
 	ctx, cancel := context.WithCancel(bg)
 	t.Cleanup(cancel)
-	w := &await{t: t, got: make(chan *redlock.Lock, 1), stop: cancel}
+	w := &await{t: t, got: make(chan *redlock.Lock, 1)}
 	go func() {
-		l, err := p.Lock(ctx, resource, opts...)
+		l, err := p.Lock(ctx, "a", opts...)
 		w.at = time.Now()
 		if err != nil && ctx.Err() == nil {
 			ifSlow(t, err).Error(err)
@@ -136,9 +130,7 @@ func (r *rig) cuts(tapes []*tape) map[string]func() {
 	}}
 	if r.Provider() != servers.Embedded {
 		ways["by the server"] = func() {
-			for i := range r.Len() {
-				require.NoError(r.t, r.Server(i).Client().Do(bg, "CLIENT", "KILL", "TYPE", "pubsub").Err())
-			}
+			r.do(r.t, all, "CLIENT", "KILL", "TYPE", "pubsub")
 		}
 	}
 	return ways
@@ -147,9 +139,7 @@ func (r *rig) cuts(tapes []*tape) map[string]func() {
 func TestWaitingOutlivesACutSubscription(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		tapes, urls := r.behindTapes()
-		p, other := r.pool(), r.poolOf(urls)
-		warm(t, p)
-		warm(t, other)
+		p, other := r.warmPool(), r.warmPoolOf(urls)
 		for how, cut := range r.cuts(tapes) {
 			// 1. The subscription is restored, and messages about later releases arrive.
 			l := mustLock(t, p)
@@ -173,9 +163,7 @@ func TestWaitingOutlivesACutSubscription(t *testing.T) {
 func TestWaitingNoticesAReleaseBeforeItCouldHear(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		tapes, urls := r.behindTapes()
-		p, other := r.pool(), r.poolOf(urls)
-		warm(t, p)
-		warm(t, other)
+		p, other := r.warmPool(), r.warmPoolOf(urls)
 		l := mustLock(t, p)
 		for _, tp := range tapes {
 			tp.shutOff()
@@ -195,9 +183,7 @@ func TestWaitingNoticesAReleaseBeforeItCouldHear(t *testing.T) {
 func TestWaitingLosesAPollToLostMessages(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		tapes, urls := r.behindTapes()
-		p, other := r.pool(), r.poolOf(urls)
-		warm(t, p)
-		warm(t, other)
+		p, other := r.warmPool(), r.warmPoolOf(urls)
 		for _, tp := range tapes {
 			tp.mute(true)
 		}
@@ -253,9 +239,7 @@ func (r *rig) queued(n int64) {
 func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const ttl = 30 * time.Second
-		p, next := r.pool(redlock.WithTTL(ttl)), r.pool(redlock.WithTTL(ttl))
-		warm(t, p)
-		warm(t, next)
+		p, next := r.warmPool(redlock.WithTTL(ttl)), r.warmPool(redlock.WithTTL(ttl))
 		for i, gone := range []struct {
 			how   string
 			end   func(h *process)
@@ -289,16 +273,12 @@ func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
 			servers.Differs(t, "users have no rights for channels")
 		}
 		urls := r.leastUser(leastCommands)
-		for i := range r.Len() {
-			require.NoError(t, r.Server(i).Client().Do(bg, "ACL", "SETUSER", "redlock", "resetchannels").Err())
-		}
+		r.do(t, all, "ACL", "SETUSER", "redlock", "resetchannels")
 		events := &scenario.Recorder{}
 		ofNodes := func() []redlock.Event { // there may be one about two pools in a process, too
 			return slices.DeleteFunc(events.Of("warning"), func(e redlock.Event) bool { return e.Node == "" })
 		}
-		p, other := r.poolOf(urls), r.poolOf(urls, redlock.WithObserver(events.Observer()))
-		warm(t, p)
-		warm(t, other)
+		p, other := r.warmPoolOf(urls), r.warmPoolOf(urls, redlock.WithObserver(events.Observer()))
 		const pause = 100 * time.Millisecond
 		for _, opts := range [][]redlock.LockOption{{}, {redlock.WithFair()}} {
 			for range 3 {
@@ -332,27 +312,20 @@ func TestWaitingTakesOneConnectionToEachServer(t *testing.T) {
 			return nil
 		}
 		patient := redlock.WithNodeTimeout(5 * time.Second) // on a busy machine
-		p, other := r.pool(patient), r.pool(patient)
-		warm(t, p)
-		warm(t, other)
+		p, other := r.warmPool(patient), r.warmPool(patient)
 		const resources, n = 100, 10_000
 		var locks []*redlock.Lock
 		for i := range resources {
-			l, err := p.Lock(bg, fmt.Sprint("r", i))
-			require.NoError(t, err)
+			l := mustAcquire(t, p, fmt.Sprint("r", i))
 			locks = append(locks, l)
-			_, err = other.TryLock(bg, l.Resources()[0])
+			_, err := other.TryLock(bg, l.Resources()[0])
 			require.ErrorIs(t, err, redlock.ErrHeld)
 		}
 		require.NoError(t, listening(0), "nobody waits")
 		var waiters sync.WaitGroup
 		for i := range n {
 			waiters.Go(func() {
-				l, err := other.Lock(bg, fmt.Sprint("r", i%resources))
-				if err == nil {
-					err = l.Unlock(bg)
-				}
-				if err != nil {
+				if err := unlocked(other.Lock(bg, fmt.Sprint("r", i%resources))); err != nil {
 					ifSlow(t, err).Error(err)
 				}
 			})

@@ -64,14 +64,19 @@ func ledger(t *testing.T) fenced.Accounts {
 	return fenced.Accounts{DB: db}
 }
 
+func mustClaim(t *testing.T, s store, fence uint64) int64 {
+	t.Helper()
+	value, err := s.claim(fence)
+	require.NoError(t, err)
+	return value
+}
+
 const small, large = uint64(1_700_000_000_000_000), uint64(9e15)
 
 func TestEqualAndHigherFencesMayWrite(t *testing.T) {
 	stores(t, func(t *testing.T, s store) {
 		for i, fence := range []uint64{1, 1, 9, 10, small, small, small + 1, large - 1, large, large} {
-			before, err := s.claim(fence)
-			require.NoError(t, err)
-			require.Equal(t, int64(i), before)
+			require.Equal(t, int64(i), mustClaim(t, s, fence))
 			require.NoError(t, s.write(fence, int64(i+1)))
 		}
 	})
@@ -80,17 +85,14 @@ func TestEqualAndHigherFencesMayWrite(t *testing.T) {
 func TestLowerFencesAreRefusedAndChangeNothing(t *testing.T) {
 	stores(t, func(t *testing.T, s store) {
 		for i, fence := range []uint64{10, small, large} {
-			_, err := s.claim(fence)
-			require.NoError(t, err)
+			mustClaim(t, s, fence)
 			require.NoError(t, s.write(fence, int64(i)))
 			for _, old := range []uint64{1, 9, fence - 1} {
 				_, err := s.claim(old)
 				require.ErrorIs(t, err, fenced.ErrStale)
 				require.ErrorIs(t, s.write(old, 666), fenced.ErrStale)
 			}
-			now, err := s.claim(fence)
-			require.NoError(t, err)
-			require.Equal(t, int64(i), now)
+			require.Equal(t, int64(i), mustClaim(t, s, fence))
 		}
 	})
 }
@@ -98,16 +100,12 @@ func TestLowerFencesAreRefusedAndChangeNothing(t *testing.T) {
 // This is the gap that the claim closes: the new owner has read, but not written yet.
 func TestAnOldOwnerIsRefusedAsSoonAsTheNewOneHasClaimed(t *testing.T) {
 	stores(t, func(t *testing.T, s store) {
-		_, err := s.claim(small)
-		require.NoError(t, err)
+		mustClaim(t, s, small)
 		require.NoError(t, s.write(small, 100))
-		read, err := s.claim(small + 1)
-		require.NoError(t, err)
+		read := mustClaim(t, s, small+1)
 		require.ErrorIs(t, s.write(small, 50), fenced.ErrStale)
 		require.NoError(t, s.write(small+1, read+1))
-		now, err := s.claim(small + 1)
-		require.NoError(t, err)
-		require.Equal(t, int64(101), now)
+		require.Equal(t, int64(101), mustClaim(t, s, small+1))
 	})
 }
 
@@ -126,9 +124,7 @@ func TestNumbersThatAreNoFencesAreRefused(t *testing.T) {
 func TestAWriteWithoutAClaimWritesNothing(t *testing.T) {
 	stores(t, func(t *testing.T, s store) {
 		require.Error(t, s.write(small, 1))
-		before, err := s.claim(1)
-		require.NoError(t, err)
-		require.Zero(t, before)
+		require.Zero(t, mustClaim(t, s, 1))
 	})
 }
 
@@ -160,9 +156,7 @@ func TestNoWriteIsLostBehindAClaim(t *testing.T) {
 			})
 		}
 		owners.Wait()
-		now, err := s.claim(fence)
-		require.NoError(t, err)
-		require.Equal(t, int64(100), now)
+		require.Equal(t, int64(100), mustClaim(t, s, fence))
 	})
 }
 

@@ -30,6 +30,17 @@ type sleeper struct {
 	alive bool
 }
 
+func startSleeper(t *testing.T) *sleeper {
+	s := &sleeper{}
+	require.NoError(t, s.Start())
+	t.Cleanup(func() {
+		if s.alive {
+			_ = s.Kill()
+		}
+	})
+	return s
+}
+
 func (s *sleeper) Start() error {
 	s.cmd = exec.Command("sleep", "600")
 	s.alive = true
@@ -68,14 +79,7 @@ func realWorld(t *testing.T, p servers.Provider) World {
 			links = append(links, Link{servers.Proxy(t, s.Addr())})
 		}
 		w.Links = append(w.Links, links)
-		s := &sleeper{}
-		require.NoError(t, s.Start())
-		t.Cleanup(func() {
-			if s.alive {
-				_ = s.Kill()
-			}
-		})
-		w.Clients = append(w.Clients, s)
+		w.Clients = append(w.Clients, startSleeper(t))
 	}
 	return w
 }
@@ -254,9 +258,7 @@ func TestWhatIsForgottenIsGone(t *testing.T) {
 }
 
 func TestProcessesAreFrozenStarvedAndReplaced(t *testing.T) {
-	s := &sleeper{}
-	require.NoError(t, s.Start())
-	defer func() { _ = s.Kill() }()
+	s := startSleeper(t)
 	w := World{Keeps: make([]Keeps, 5), Clients: []Client{s}}
 	for _, c := range []struct {
 		name string
@@ -296,9 +298,7 @@ func TestAFaultThatCannotBeDoneIsTakenBackAndReportedAsThat(t *testing.T) {
 }
 
 func TestWhatDoesNotFitAnyMoreIsReported(t *testing.T) {
-	s := &sleeper{}
-	require.NoError(t, s.Start())
-	defer func() { _ = s.Kill() }()
+	s := startSleeper(t)
 	var left []int
 	w := World{Keeps: make([]Keeps, 5), Clients: []Client{slowly{s}}}
 	err := New(w, func(s Step, what Phase, _ error) {
@@ -316,9 +316,7 @@ func TestWhatDoesNotFitAnyMoreIsReported(t *testing.T) {
 
 // A step may take longer than planned. Steps that the promise does not allow beside it then wait.
 func TestWhatTakesLongerThanPlannedIsWaitedFor(t *testing.T) {
-	slow := &sleeper{}
-	require.NoError(t, slow.Start())
-	defer func() { _ = slow.Kill() }()
+	slow := startSleeper(t)
 	w := World{Keeps: make([]Keeps, 5), Clients: []Client{slowly{slow}}}
 	var mu sync.Mutex
 	var seen []string

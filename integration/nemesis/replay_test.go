@@ -38,15 +38,14 @@ func TestRequestsComeTwice(t *testing.T) {
 	add := redis.NewScript(`return redis.call('INCRBY', KEYS[1], ARGV[1])`)
 	require.NoError(t, add.Load(bg, server).Err())
 	sent, repeated := 0, int64(0)
-	var running sync.WaitGroup
 	done := make(chan struct{})
-	running.Go(func() {
+	go func() {
 		defer close(done)
 		require.NoError(t, New(w, func(s Step, _ Phase, err error) {
 			require.NoError(t, err)
 			repeated = s.Repeated
 		}).Run(bg, now(Step{Kind: "replay", Nodes: []int{0}})))
-	})
+	}()
 	for over := false; !over; {
 		require.NoError(t, add.EvalSha(bg, server, []string{"a \"key\"\n\x00"}, 1).Err())
 		sent++
@@ -56,7 +55,6 @@ func TestRequestsComeTwice(t *testing.T) {
 		case <-time.After(time.Millisecond):
 		}
 	}
-	running.Wait()
 	n, err := server.Get(bg, "a \"key\"\n\x00").Int()
 	require.NoError(t, err)
 	require.Greater(t, n, sent+10)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,13 +24,7 @@ func fault(text, client, node string, from, to time.Duration) []redlocktest.Reco
 
 func TestALossNeedsACauseThatIsEnough(t *testing.T) {
 	const recovery = 3500 * time.Millisecond // the guard, plus the time to notice that it is over
-	join := func(all ...[]redlocktest.Record) (records []redlocktest.Record) {
-		for _, some := range all {
-			records = append(records, some...)
-		}
-		return records
-	}
-	const quarter = 375 * time.Millisecond // of the TTL
+	const quarter = 375 * time.Millisecond   // of the TTL
 	stillAt := func(at, d time.Duration) []redlocktest.Record {
 		return []redlocktest.Record{{Kind: redlocktest.Frozen, Client: "c0", Began: at, At: at + d}}
 	}
@@ -39,14 +34,14 @@ func TestALossNeedsACauseThatIsEnough(t *testing.T) {
 		enough bool
 	}{
 		"nothing":     {nil, false},
-		"two nodes":   {join(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s)), false},
-		"three nodes": {join(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), true},
+		"two nodes":   {slices.Concat(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s)), false},
+		"three nodes": {slices.Concat(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), true},
 		"three nodes, one of them for somebody else": {
-			join(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c1", "n2", 98*s, 99*s)), false},
+			slices.Concat(fault("freeze", "", "n0", 98*s, 99*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c1", "n2", 98*s, 99*s)), false},
 		"three nodes, one after the other": {
-			join(fault("freeze", "", "n0", 94*s, 94*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), false},
+			slices.Concat(fault("freeze", "", "n0", 94*s, 94*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), false},
 		"three nodes, one of which has not recovered": {
-			join(fault("freeze", "", "n0", 94*s, 95*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), true},
+			slices.Concat(fault("freeze", "", "n0", 94*s, 95*s), fault("kill", "", "n1", 98*s, 99*s), fault("cut", "c0", "n2", 98*s, 99*s)), true},
 		"three nodes, long ago":               {fault3("freeze", 80*s, 81*s), false},
 		"three nodes, recovered just before":  {fault3("freeze", 90*s, 100*s-recovery-1400*time.Millisecond), true},
 		"what costs no vote, on three nodes":  {fault3("script-flush", 98*s, 99*s), false},
@@ -58,9 +53,9 @@ func TestALossNeedsACauseThatIsEnough(t *testing.T) {
 		"its timers were a little late":       {[]redlocktest.Record{{Kind: redlocktest.Delayed, Client: "c0", Began: 98 * s, At: 99 * s, Late: quarter - 1}}, false},
 		"it stood still for a moment":         {still(quarter - 1), false},
 		"it stood still for a quarter":        {still(quarter), true},
-		"it stood still in pieces":            {join(still(quarter/2), stillAt(99*s+500*time.Millisecond, quarter/2-1)), false},
-		"it stood still in enough pieces":     {join(still(quarter/2), stillAt(99*s+500*time.Millisecond, quarter/2), stillAt(99*s+800*time.Millisecond, 1)), true},
-		"one stall that both saw":             {join(still(quarter/2), still(quarter/2), fault("freeze-client", "c0", "", 99*s, 99*s+quarter/2)), false},
+		"it stood still in pieces":            {slices.Concat(still(quarter/2), stillAt(99*s+500*time.Millisecond, quarter/2-1)), false},
+		"it stood still in enough pieces":     {slices.Concat(still(quarter/2), stillAt(99*s+500*time.Millisecond, quarter/2), stillAt(99*s+800*time.Millisecond, 1)), true},
+		"one stall that both saw":             {slices.Concat(still(quarter/2), still(quarter/2), fault("freeze-client", "c0", "", 99*s, 99*s+quarter/2)), false},
 		"a fault that was not healed":         {fault3("freeze", 90*s, 1000*s)[:3], true},
 		"the process was frozen too long ago": {fault("freeze-client", "c0", "", 90*s, 98*s), false},
 	} {
