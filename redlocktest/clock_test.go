@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"errors"
 	"strconv"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ func TestKeysExpireByTheRealClock(t *testing.T) {
 	for name, set := range map[string]func(c *redis.Client) error{
 		"SET PX": func(c *redis.Client) error { return c.Set(ctx, "k", "v", ttl).Err() },
 		"PEXPIRE": func(c *redis.Client) error {
-			return firstError(c.Set(ctx, "k", "v", 0).Err(), c.PExpire(ctx, "k", ttl).Err())
+			return errors.Join(c.Set(ctx, "k", "v", 0).Err(), c.PExpire(ctx, "k", ttl).Err())
 		},
 		"SET PXAT": func(c *redis.Client) error {
 			at := strconv.FormatInt(time.Now().Add(ttl+time.Millisecond).UnixMilli(), 10)
@@ -46,15 +47,6 @@ func TestKeysExpireByTheRealClock(t *testing.T) {
 			}
 		})
 	}
-}
-
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func TestExpiryIsSeenPastTheFaults(t *testing.T) {

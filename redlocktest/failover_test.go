@@ -92,8 +92,7 @@ func TestInfoShowsAPromotion(t *testing.T) {
 func TestADemotedMasterRefusesWritesAndHasTheNewData(t *testing.T) {
 	ctx := testContext(t)
 	n := Start(t, 1).Node(0)
-	early := dial(t, n.Addr())
-	early.ping()
+	early := connected(t, n.Addr())
 	old, err := n.Failover(nil)
 	require.NoError(t, err)
 	early.send("SET lost v")
@@ -147,8 +146,7 @@ func TestAnOldMasterCanDie(t *testing.T) {
 		"a restart":        func(*OldMaster) error { return n.Restart() },
 	}
 	for name, end := range end {
-		c := dial(t, n.Addr())
-		c.ping()
+		c := connected(t, n.Addr())
 		old, err := n.Failover(nil)
 		require.NoError(t, err)
 		c.ping()
@@ -179,8 +177,7 @@ func TestAStoppedNodeFailsOverToWhatItsReplicaHad(t *testing.T) {
 
 func TestAFrozenMasterWakesUpAfterItsFailover(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	early := dial(t, n.Addr())
-	early.ping()
+	early := connected(t, n.Addr())
 	n.Freeze()
 	early.send("SET k v")
 	_, err := n.Failover(nil)

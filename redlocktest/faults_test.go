@@ -79,9 +79,7 @@ func TestJitterKeepsTheOrderOfAConnection(t *testing.T) {
 
 func TestABlackHoleForRequestsLetsRepliesThrough(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	idle.ping()
-	used.ping()
+	idle, used := connected(t, n.Addr()), connected(t, n.Addr())
 	n.Delay(time.Hour)
 	seen := n.Requests("PING")
 	used.send("PING")
@@ -99,9 +97,7 @@ func TestABlackHoleForRequestsLetsRepliesThrough(t *testing.T) {
 
 func TestABlackHoleForRepliesExecutesAndIsSilent(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	idle.ping()
-	used.ping()
+	idle, used := connected(t, n.Addr()), connected(t, n.Addr())
 	n.BlackHoleReplies(true)
 	used.send("SET a 1")
 	require.NoError(t, n.WaitRequests(testContext(t), "SET", 1))
@@ -137,8 +133,7 @@ func TestAReplayedRequestIsExecutedTwiceAndAnsweredOnce(t *testing.T) {
 
 func TestAHalfOpenConnectionStaysOpenAndSilent(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	old := dial(t, n.Addr())
-	old.ping()
+	old := connected(t, n.Addr())
 	n.Delay(time.Hour)
 	old.send("SET a 1")
 	require.NoError(t, n.WaitRequests(testContext(t), "SET", 1))
@@ -161,8 +156,7 @@ func TestAHalfOpenConnectionStaysOpenAndSilent(t *testing.T) {
 
 func TestRequestsThatWaitInAHalfOpenConnectionAreNotExecuted(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	c := dial(t, n.Addr())
-	c.ping()
+	c := connected(t, n.Addr())
 	n.Freeze()
 	c.send("SET a 1")
 	eventually(t, func() bool { return n.Pending() > 0 }, "it waits")
@@ -204,8 +198,7 @@ func TestBytesTrickle(t *testing.T) {
 
 func TestNewConnectionsAreRefusedAndOldOnesGoOn(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	old := dial(t, n.Addr())
-	old.ping()
+	old := connected(t, n.Addr())
 	require.NoError(t, n.RefuseNew(true))
 	_, err := net.Dial("tcp", n.Addr())
 	require.True(t, errors.Is(err, syscall.ECONNREFUSED), "got %v", err)

@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +12,7 @@ import (
 
 func TestAFrozenNodeAcceptsAndDoesNotAnswer(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	old := dial(t, n.Addr())
-	old.ping()
+	old := connected(t, n.Addr())
 	n.Freeze()
 	fresh := dial(t, n.Addr())
 	fresh.send("SET a 1")
@@ -69,13 +69,7 @@ func TestNothingIsExecutedOnceFreezeHasReturned(t *testing.T) {
 			}
 		}
 	}()
-	go func() { // reads the replies, so that the client is not cut
-		for {
-			if _, err := c.r.ReadByte(); err != nil {
-				return
-			}
-		}
-	}()
+	go func() { _, _ = io.Copy(io.Discard, c.r) }() // reads the replies, so that the client is not cut
 	require.NoError(t, n.WaitRequests(testContext(t), "INCR", 100))
 	for range 20 {
 		n.Freeze()
@@ -94,18 +88,13 @@ func TestAFrozenNodeBuffersALimitedAmount(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	n.Freeze()
 	c := dial(t, n.Addr())
-	full := make(chan struct{})
-	go func() { // ends when nothing more fits, or with the connection
-		defer close(full)
-		block := make([]byte, 1<<20)
-		for range 64 {
-			_ = c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-			if _, err := c.Write(block); err != nil {
-				return
-			}
+	block := make([]byte, 1<<20)
+	for range 64 { // until nothing more fits
+		_ = c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+		if _, err := c.Write(block); err != nil {
+			break
 		}
-	}()
-	<-full
+	}
 	require.LessOrEqual(t, n.Pending(), requestLimit+readSize)
 	require.GreaterOrEqual(t, n.Pending(), requestLimit/2)
 	n.Stop()

@@ -58,6 +58,14 @@ func dial(t testing.TB, addr string) *wire {
 	return newWire(t, conn)
 }
 
+// connected is like dial, and checks that the server answers.
+func connected(t testing.TB, addr string) *wire {
+	t.Helper()
+	w := dial(t, addr)
+	w.ping()
+	return w
+}
+
 func newWire(t testing.TB, conn net.Conn) *wire {
 	return &wire{Conn: conn, t: t, r: bufio.NewReader(conn)}
 }

@@ -12,8 +12,7 @@ import (
 
 func TestDelayIsLatencyAndKeepsOrder(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	c := dial(t, n.Addr())
-	c.ping()
+	c := connected(t, n.Addr())
 	const delay = 50 * time.Millisecond
 	n.Delay(delay)
 	start := time.Now()
@@ -45,8 +44,7 @@ func TestEndingTheDelayFreesRepliesOnTheirWay(t *testing.T) {
 
 func TestCutBreaksConnectionsAndAllowsNewOnes(t *testing.T) {
 	n := Start(t, 1).Node(0)
-	c := dial(t, n.Addr())
-	c.ping()
+	c := connected(t, n.Addr())
 	n.Cut()
 	c.requireCut()
 	fresh := dial(t, n.Addr())
@@ -56,9 +54,7 @@ func TestCutBreaksConnectionsAndAllowsNewOnes(t *testing.T) {
 func TestABlackHoleExecutesNothingEver(t *testing.T) {
 	ctx := testContext(t)
 	n := Start(t, 1).Node(0)
-	idle, used := dial(t, n.Addr()), dial(t, n.Addr())
-	idle.ping()
-	used.ping()
+	idle, used := connected(t, n.Addr()), connected(t, n.Addr())
 	n.BlackHole(true)
 	fresh := dial(t, n.Addr())
 	fresh.send("SET a 1")

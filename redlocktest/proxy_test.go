@@ -77,8 +77,7 @@ func TestTheProxyDelaysHolesAndCuts(t *testing.T) {
 	p.BlackHole(false)
 	c.requireCut()
 	require.Empty(t, n.Keys())
-	c = dial(t, p.Addr())
-	c.ping()
+	c = connected(t, p.Addr())
 	p.Cut()
 	c.requireCut()
 }
@@ -95,8 +94,7 @@ func TestTheProxyRefuses(t *testing.T) {
 
 func TestADeadTargetBreaksTheConnection(t *testing.T) {
 	p, n := startProxy(t)
-	used := dial(t, p.Addr())
-	used.ping()
+	used := connected(t, p.Addr())
 	n.Stop()
 	used.requireCut()
 	fresh := dial(t, p.Addr())

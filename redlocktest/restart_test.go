@@ -13,8 +13,7 @@ import (
 func TestAStoppedNodeRefusesAndForgets(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	n.Set("k", "v", 0)
-	c := dial(t, n.Addr())
-	c.ping()
+	c := connected(t, n.Addr())
 	n.Stop()
 	c.requireCut()
 	_, err := net.Dial("tcp", n.Addr())

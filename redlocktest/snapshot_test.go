@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,17 +64,12 @@ func TestARestartWithDataLosesNothingThatWasAnswered(t *testing.T) {
 	ctx := testContext(t)
 	n := Start(t, 1).Node(0)
 	var answered sync.Map
-	over := make(chan struct{})
+	var over atomic.Bool
 	var writers sync.WaitGroup
 	for w := range 8 {
 		c := bare(t, n.Addr())
 		writers.Go(func() {
-			for i := 0; ; i++ {
-				select {
-				case <-over:
-					return
-				default:
-				}
+			for i := 0; !over.Load(); i++ {
 				key := itoa(w) + "/" + itoa(i%50) // only a few keys, because each makes the node slower
 				if value, err := c.Incr(ctx, key).Result(); err == nil {
 					answered.Store(key, value)
@@ -88,7 +84,7 @@ func TestARestartWithDataLosesNothingThatWasAnswered(t *testing.T) {
 			break
 		}
 	}
-	close(over)
+	over.Store(true)
 	writers.Wait()
 	require.NoError(t, err)
 	for key, value := range answered.Range {
