@@ -193,7 +193,7 @@ func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
 		own := rigOn(t, servers.Start(t, 5, servers.WithProvider(r.Provider()), servers.WithAOF()))
 		p := own.ready(1)[0]
 		killed := []int{0, 1, 2, 3}
-		own.do(killed, "FLUSHALL")
+		own.do(t, killed, "FLUSHALL")
 		began := time.Now()
 		refused(t, p)
 		eventually(t, healing, "the first is about to be healed", func() error { return is(time.Since(began) >= guardOver) })
