@@ -47,7 +47,7 @@ func TestANodeThatMayHaveForgottenLocksDoesNotVoteAtOnce(t *testing.T) {
 		"failover":   func(n *Node) error { _, err := n.Failover(nil); return err },
 		"flush":      func(n *Node) error { n.FlushAll(); return nil },
 		"FLUSHALL":   func(n *Node) error { return n.Client().FlushAll(ctx).Err() },
-		"DEL marker": func(n *Node) error { return n.Client().Del(ctx, "lock:"+markerKey).Err() },
+		"DEL marker": func(n *Node) error { return n.Client().Del(ctx, "lock:redlock:node").Err() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := Start(t, 1).Node(0)
