@@ -113,7 +113,7 @@ func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
 	mark := protocol.Mark{Key: v.vs.Keys.State(), From: v.found, To: to, Counters: counters}
 	cmds := mark.Commands()
-	if !c.Exchange(load) || !c.Exchange(cmds...) {
+	if !c.Exchange(append([]redis.Cmder{load}, cmds...)...) { // together, or a SCRIPT FLUSH could come between
 		return
 	}
 	now, replaced, err := mark.Result(cmds)
