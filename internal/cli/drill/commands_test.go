@@ -32,7 +32,7 @@ type team struct {
 
 const teamPassword = "hun%ter2"
 
-// newTeam starts the servers. They need a password, and forget everything when they are stopped.
+// newTeam starts the servers. They need a password, grant only the manual's ACL permissions, and forget everything when they are stopped.
 func newTeam(t *testing.T) *team {
 	t.Helper()
 	needsQuiet(t)
@@ -43,13 +43,17 @@ func newTeam(t *testing.T) *team {
 		t.Skip(err)
 	}
 	g := &team{t: t, dir: t.TempDir(), ports: freePorts(t, 5)}
+	_, rule, found := strings.Cut(clitest.ReadFile(t, "../../../docs/operations.md"), "\nuser redlock reset on >PASSWORD ")
+	require.True(t, found)
+	rule, _, _ = strings.Cut(rule, "\n")
+	acl := clitest.TempFile(t, "user default reset on >"+teamPassword+" "+rule)
 	script := `#!/bin/sh
 set -e
 dir=` + g.dir + `/$2
 case $1 in
 start)
 	mkdir -p "$dir"
-	redis-server --port "$2" --bind 127.0.0.1 --requirepass '` + teamPassword + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
+	redis-server --port "$2" --bind 127.0.0.1 --aclfile '` + acl + `' --save '' --dir "$dir" --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log"
 	for i in $(seq 500); do [ -s "$dir/pid" ] && exit 0; sleep 0.02; done; exit 1 ;;
 stop)
 	echo "$2" >>` + g.dir + `/done
@@ -112,7 +116,7 @@ func (g *team) argsThen(then string, more ...string) []string {
 func (g *team) answer() (up int) {
 	for _, port := range g.ports {
 		c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + port, Password: teamPassword, DialerRetries: 1, MaxRetries: -1})
-		if c.Ping(g.t.Context()).Err() == nil {
+		if c.Time(g.t.Context()).Err() == nil {
 			up++
 		}
 		_ = c.Close()
@@ -260,4 +264,18 @@ func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
 	r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "1s", "--nodes", ns.URLs()[0], "--failover", "0", "--failover-cmd", "true", "--cmd-timeout", "300ms"})
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), "node 1 ("+ns.Node(0).Addr()+") has no other master")
+}
+
+func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {
+	t.Parallel()
+	nodes, err := openUserNodes(cli.NodeList{URLs: redlocktest.Start(t, 1).URLs()}, nodeCommands{}, false)
+	require.NoError(t, err)
+	defer nodes.Close()
+	require.NoError(t, nodes.Clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
+	require.NoError(t, nodes.Clients[0].Set(t.Context(), "permanent", "token", 0).Err())
+	for key, want := range map[string]bool{"expiring": true, "permanent": true, "released": false} {
+		has, err := nodes.hasKey(t.Context(), 0, key)
+		require.NoError(t, err)
+		require.Equal(t, want, has, key)
+	}
 }

@@ -2,7 +2,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -98,12 +97,11 @@ func (o *userNodes) deleteKeys(ctx context.Context, i int, keys ...string) error
 	return o.Clients[i].Del(ctx, keys...).Err()
 }
 
+// hasKey uses PTTL, because the library's ACL rule grants neither GET nor EXISTS.
 func (o *userNodes) hasKey(ctx context.Context, i int, key string) (bool, error) {
-	err := o.Clients[i].Get(ctx, key).Err()
-	if errors.Is(err, redis.Nil) {
-		return false, nil
-	}
-	return err == nil, err
+	const missing = -2
+	left, err := o.Clients[i].PTTL(ctx, key).Result()
+	return err == nil && left != missing, err
 }
 
 func (o *userNodes) stepClock(int, time.Duration) {}
