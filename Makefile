@@ -21,8 +21,10 @@ test-all: test test-servers test-recipes ## the quick round, then the tests in r
 # With thousands of callers or locks a test takes ten seconds here. make test has these, and so does make test-race LARGE=
 LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment
 
+# To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
 test-race:
-	go test -vet=off -race -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
+	go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' \
+		-cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
 
 test-virtual:
 	$(MAKE) model STATES=300000
