@@ -12,7 +12,7 @@ import (
 
 const checkout = "../.."
 
-var all = slices.Concat(libraryMutants, scriptMutants, commandMutants)
+var all = slices.Concat(libraryMutants, scriptMutants, simulatorMutants, commandMutants)
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
 
