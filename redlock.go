@@ -46,9 +46,9 @@ type Pool struct {
 	ended  chan struct{} // closed when Close is done
 }
 
-// New makes a pool from clients that the caller still owns. Any client that works for you works here. The pool makes its own connections,
-// in the same way as the client: with its dialer, TLS, credentials and DialTimeout. Locks do not use the client's hooks, limiter and
-// retries. New sends nothing: if something is wrong with a node, each acquire returns an error that names it.
+// New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
+// dialer, TLS, credentials and DialTimeout. Locks do not use the client's hooks, limiter and retries, and StreamingCredentialsProvider is
+// not supported. New sends nothing: if something is wrong with a node, each acquire returns an error that names it.
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The effects of the servers' settings: these benchmarks give the figures of docs/operations.md.
+// The effects of the servers' settings: these benchmarks give the figures of docs/performance.md.
 
 var stateKey = protocol.Keyspace("lock:").State()
 

@@ -66,7 +66,7 @@ func wipes(kind string) string {
 }
 
 // wipeWindow returns how long wipes count together: if all servers are wiped within this time, they may look as if they
-// had never been used. It is the ten seconds of docs/safety.md, but at least a guard, plus the time that a command may
+// had never been used. It is ten seconds, but at least a guard, plus the time that a command may
 // take.
 func (p *promise) wipeWindow() time.Duration { return max(10*time.Second, p.recovery) + commandTimeout }
 
