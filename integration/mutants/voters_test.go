@@ -26,7 +26,7 @@ var voterMutants = []mutant{
 		check{locktest, "TestPromotedReplicasThatDoNotKnowALockGiveItToNobody/3", "a promoted replica votes after"}},
 	{"run_id alone taken for the run",
 		one(serving, "NewRun(process, promoted)", "NewRun(process, noPromotion)"),
-		check{locktest, "TestAMasterThatIsPromotedAgainIsANewRun/its clients are cut off, as a Sentinel does", "ErrorIs(t, err, ErrNoQuorum)"}},
+		check{locktest, "TestAMasterThatIsPromotedAgainIsANewRun/its clients are cut off, as a Sentinel does", "requireNoQuorum(t, rival"}},
 	{"new connection asks for the vote of the run before",
 		one(voter, "first step\n	v.chooseMarker()\n", "first step\n"),
 		check{locktest, "TestAnAcquireResentToARestartedServerGetsNoVote", "ErrorIs(t, err, ErrNoQuorum)"}},
