@@ -41,7 +41,7 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 }
 
-// candidates returns the mutants that can run here. -short leaves out those of the command.
+// candidates returns the mutants that can run here. -short leaves out those of the simulator and the command.
 func candidates() []mutant {
 	if testing.Short() || runtime.GOOS != "linux" {
 		return slices.Concat(libraryMutants, scriptMutants)

@@ -35,6 +35,7 @@ func TestTheDeprecatedCallbacksFollowANodesVote(t *testing.T) {
 			}
 			return all
 		}
+		//lint:ignore SA1019 deprecated names must keep working
 		p := testPool(t, ps, WithRestartGuard(guard), WithObserver(Observer{VoteLost: note, NodeUnsteady: note, NodeSteady: note}))
 		l := mustLock(t, p)
 		time.Sleep(defaultTTL)
