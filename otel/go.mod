@@ -6,7 +6,7 @@ go 1.26.0
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0-20261225034835-dfe0e1ca7e2d
+	github.com/redlock/redlock v0.0.0-20261225064215-da81412532c5
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
