@@ -8,7 +8,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
 
 test: ## the quick round, two or three minutes: needs only Go, and no quiet machine
-	go test -short ./...
+	go test -short -p 4 ./...
 	cd otel && go test ./...
 	cd integration && go test ./sim ./runner ./mutants
 
@@ -18,8 +18,9 @@ test-all: test test-servers test-recipes ## the quick round, then the tests in r
 # On more than one core the race detector of Go 1.26 crashes now and then in tests with virtual time: goroutines
 # that receive from timers at the same instant share one of its contexts.
 # test-servers has the command and redlocktest. The models and the report start no goroutines.
-# With thousands of callers or locks a test takes ten seconds here. make test has these, and so does make test-race LARGE=
+# With thousands of callers, locks or cases a test takes ten seconds here. make test has these, and so does make test-race LARGE=
 LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment
+LARGE := $(LARGE)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew
 
 # To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
 test-race:
@@ -54,7 +55,7 @@ lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module; cross-
 	@for m in $(MODULES); do echo "lint $$m"; \
 		(cd $$m && go vet ./... && go run $(STATICCHECK) ./... && go mod tidy -diff) || exit 1; done
 	@for target in darwin/arm64 windows/amd64; do for m in . otel; do echo "build $$m for $$target"; \
-		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build ./...) || exit 1; done; done
+		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l -dwarf=false' ./...) || exit 1; done; done
 
 STATES := 3000000
 
