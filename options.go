@@ -139,7 +139,7 @@ func WithMinHold(d time.Duration) LockOption {
 
 // WithRetry limits the random pauses after which a waiting Lock asks the nodes again. It pauses only if too few nodes answer, or too few
 // can send it a message when it is its turn. Each pause is drawn from 0 to a limit that doubles from min to max. Default 20 ms and 1 s. min
-// must be positive, and max at least min.
+// must be positive, and max at least min. A pause of more than a second ends early when a quorum answers again.
 func WithRetry(min, max time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if min <= 0 || max < min || max > longest {

@@ -152,7 +152,7 @@ func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {
 // Poll asks a node how long the keys will last.
 func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration)) bool {
 	n := q.nodes[i]
-	if !n.IsUp() {
+	if !n.IsUp() || !q.voters.Votes(i) {
 		return false
 	}
 	r := &pollRequest{Request: node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}

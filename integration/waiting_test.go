@@ -22,7 +22,7 @@ const (
 	promptly = 200 * time.Millisecond // far less than a poll, far more than a message takes
 )
 
-// never is a WithRetry that never polls: only messages wake the call.
+// never is a WithRetry whose pauses never run out: only messages and the pool's poll wake the call.
 var never = redlock.WithRetry(365*24*time.Hour, 365*24*time.Hour)
 
 // queue is the key of the queue for "a".

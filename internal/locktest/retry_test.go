@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -75,5 +76,46 @@ func TestEachAttemptHasANewToken(t *testing.T) {
 			require.Greater(t, len(tokens), 1)
 			require.Len(t, slices.Compact(slices.Sorted(slices.Values(tokens))), len(tokens), "a token was reused")
 		})
+	})
+}
+
+func TestALongPauseEndsWithTheOutage(t *testing.T) {
+	type outage struct{ begin, end func(Peers) }
+	inBubbles(t, map[string]outage{
+		"a majority is frozen": {func(ps Peers) { ps[:3].freeze() }, func(ps Peers) { ps[:3].thaw() }},
+		"a majority is down":   {func(ps Peers) { ps[:3].refuse(); ps[:3].cut() }, Peers.accept},
+		"a split vote while a node is down": {
+			func(ps Peers) { ps[:1].refuse(); ps[:1].cut(); ps[1:3].setFor("lock:a", "another's", time.Hour) },
+			func(ps Peers) { ps.del("lock:a") },
+		},
+	}, func(t *testing.T, _ string, o outage) {
+		ps := NewPeers(t, 5)
+		p := warmPool(t, ps)
+		o.begin(ps)
+		const lasts = 5 * time.Second
+		time.AfterFunc(lasts, func() { o.end(ps) })
+		require.NoError(t, unlocked(p.Lock(timeout(t, lasts+2*lasts), "a", never)))
+	})
+}
+
+func TestALongPauseEndsWhenTheNodesVoteAgain(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		const guard = 20 * time.Second
+		p := warmPool(t, ps, WithTTL(guard), WithRestartGuard(guard), WithFailover(0))
+		ps.flush()
+		require.NoError(t, unlocked(p.Lock(timeout(t, guard+2*onePoll), "a", never)))
+	})
+}
+
+// A full server answers polls, but grants nothing.
+func TestALongPauseStillBacksOffFromNodesThatRefuse(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		events := &scenario.Recorder{}
+		p := warmPool(t, ps, WithObserver(events.Observer()))
+		ps.fail("acquire", "OOM command not allowed when used memory > 'maxmemory'.")
+		_, err := p.Lock(timeout(t, 2*time.Minute), "a", never)
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.NotEmpty(t, events.Of("denied"))
+		require.Less(t, len(events.Of("denied")), 12)
 	})
 }

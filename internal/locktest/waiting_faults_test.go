@@ -208,16 +208,15 @@ func TestCallsThatTimeOutInTheirOrderAskNothing(t *testing.T) {
 func TestThePauseOfACallIsNotThatOfTheNext(t *testing.T) {
 	onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
-		ps[:3].refuse()
-		ctx := timeout(t, 8*time.Second)
+		ps.fail("acquire", "OOM command not allowed") // for so long that no poll ends the pause soon
+		ctx := timeout(t, 50*time.Second)
 		ended := make(chan error)
 		go func() { _, err := p.Lock(ctx, "a", never); ended <- err }()
 		time.Sleep(time.Second)
 		next := make(chan time.Time)
 		go func() { lockAndUnlock(t, p, "a"); next <- time.Now() }()
-		time.Sleep(time.Second)
-		ps[:3].accept()
 		require.ErrorIs(t, <-ended, ErrNoQuorum)
+		ps.fail("acquire", "")
 		gone := time.Now()
 		require.Less(t, (<-next).Sub(gone), onePoll+10*time.Millisecond)
 	})

@@ -33,6 +33,7 @@ type line struct {
 	offers []int         // nodes that have offered the key since the last round began
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
 	rest   time.Duration // no round begins before this time
+	recall time.Duration // a poll may end a long rest so long after the last round; doubles each time, until a round has a quorum of answers
 	due    time.Duration // a round begins at this time, even without offers
 	asked  time.Duration // when the last round began
 	timer  *time.Timer   // for rest and due
@@ -134,7 +135,7 @@ func (c *Call) Won(lock any) {
 	if l.locks++; l.locks == 1 {
 		l.since = ls.Clock.Mono()
 	}
-	l.busy, l.last, l.await = !l.reads, lock, patience
+	l.busy, l.last, l.await, l.recall = !l.reads, lock, patience, 0
 	ls.remove(c)
 	if !l.reads {
 		return

@@ -178,9 +178,22 @@ func (in *inspection) answered(left []time.Duration) {
 	now := ls.Clock.Mono()
 	for i, l := range in.lines {
 		in.left[i] = max(in.left[i], left[i])
-		if free := in.left[i]; in.open == 0 && free < pollEvery && l.asked < in.begun { // a line that has asked since knows more
+		if in.open != 0 || l.asked >= in.begun { // a line that has asked since knows more
+			continue
+		}
+		l.endLongPause(ls, now)
+		if free := in.left[i]; free < pollEvery {
 			l.due = min(l.due, now+free+rand.N(endJitter))
 			l.next(ls)
 		}
+	}
+}
+
+// endLongPause has a line ask that pauses for lack of a quorum, now that K nodes have answered a poll. It asks even if the key is held, for
+// it has left the queues. Nodes may answer polls and still refuse acquires, as full ones do, so this backs off, too. ls.mu must be held.
+func (l *line) endLongPause(ls *Lines, now time.Duration) {
+	if l.rest > now+pollEvery && now-l.asked >= l.recall {
+		l.rest, l.due, l.recall = 0, now+rand.N(endJitter), max(pollEvery, 2*l.recall)
+		l.next(ls)
 	}
 }

@@ -11,6 +11,7 @@
 //   - A node offers a key only to a process that is subscribed, and skips the others.
 //   - A process that does not want an offer passes it on.
 //   - If a message is lost or the holder dies, the poll finds within about a second that the keys are gone (poll.go).
+//   - A call that pauses for lack of a quorum asks again when the poll finds one.
 //   - Nodes may forget their queues. So the first call of a line asks again after a minute, which puts it back into them.
 package waiting
 
@@ -32,8 +33,8 @@ type Nodes interface {
 	Micros(at time.Duration) uint64
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us.
 	PassOn(node int, keys []string, next protocol.Action)
-	// Poll asks a node how long the keys will last. It returns false if the node is not connected. Otherwise it calls answered once if an
-	// answer comes.
+	// Poll asks a node how long the keys will last. It returns false if the node is not connected or has no vote. Otherwise it calls
+	// answered once if an answer comes.
 	Poll(node int, keys []string, answered func(left []time.Duration)) bool
 	// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection
 	// breaks or ctx ends.

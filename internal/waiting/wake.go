@@ -79,6 +79,9 @@ func (c *Call) Refused(r Refusal) {
 	defer ls.mu.Unlock()
 	now := ls.Clock.Mono()
 	c.asking, c.open, l.last, l.denied = false, false, r.Why, r.Key
+	if r.Held {
+		l.recall = 0
+	}
 	switch {
 	case !r.Held:
 		l.rest, l.due = now+r.Pause, now+r.Pause // not sooner, though nodes offer us the keys that we have just given back
