@@ -36,11 +36,12 @@ func (x *nemesis) restart(k keeps) bool {
 	return true
 }
 
-// bare returns whether a lock is on no more nodes than it needs. Then it is lost with the next node that forgets it.
+// bare returns whether a lock is on no more nodes than it needs. Then it is lost with the next node that forgets it. A node that got the
+// lock by a refill counts only once the round of that refill is over: in that round it is a vote against the lock.
 func (x *nemesis) bare(token string) bool {
 	holding := 0
 	for _, n := range x.w.nodes {
-		if n.votes.said(token).until > x.w.now() {
+		if v := n.votes.said(token); v.until > x.w.now() && (v.answer > 0 || x.w.now()-v.first > 2*x.w.plan.NodeTimeout) {
 			holding++
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type record struct {
 // votes are one node's answers for a token.
 type votes struct {
 	until   time.Duration // when the last vote that counts runs out
+	first   time.Duration // when it first voted
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
 	back    bool          // a failover has undone its release
@@ -64,6 +66,7 @@ func (n *node) listen(process *process) {
 				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
 					v.until = max(v.until, now+ttl)
 				}
+				v.first = cmp.Or(v.first, n.w.now())
 				if fence > 0 && (v.answer == 0 || fence < v.answer) {
 					v.answer = fence
 				}
