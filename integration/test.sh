@@ -34,17 +34,17 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 		"$bin/integration.test" -test.list ^Test | grep -vE "$elsewhere" | xargs -n 10 | sed -E "s/ /|/g; s/.*/$provider . ^(&)\$/"
 	done
 
-	# 2. Drills, failovers and tests of clocks need a machine that is less busy.
+	# 2. Drills and tests of clocks need a machine that is less busy.
 	echo "stage 2"
 	for package in cli/drill cli/run cli/admin cli; do echo "any ../internal/$package ."; done
 	for provider; do echo "$provider . Clock"; done
 	# The checks of random histories only compute: make test runs them, without the race detector.
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
-	for provider; do echo "$provider ./failover ."; done
 	echo "$1 ./acceptance ."
 
-	# 3. Beside earlier releases, which these tests compile.
+	# 3. One at a time: failovers run dozens of servers, and the tests beside earlier releases compile these.
 	echo "stage 1"
+	for provider; do echo "$provider ./failover ."; done
 	echo "$1 ./releases ."
 } >"$bin/plan"
 "$bin/runner" -bin "$bin" <"$bin/plan"

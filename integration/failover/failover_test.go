@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
@@ -14,9 +15,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Runs wait most of the time, so all run in parallel, however few processors there are.
+	// Runs wait most of the time, but each takes a tenth of a processor while its master is away. They are timed, so half stays idle.
 	flag.Parse()
-	_ = flag.Set("test.parallel", "32")
+	_ = flag.Set("test.parallel", strconv.Itoa(5*runtime.NumCPU()))
 	logging.Disable() // unreachable servers are expected here
 	os.Exit(m.Run())
 }
