@@ -62,7 +62,7 @@ func TestAReadLockIsKeptAndReleasedByServersOutOfMemory(t *testing.T) {
 		}
 		renewals(t, a, 4)
 		require.True(t, short.Valid())
-		_, err = a.TryRLock(bg, "b")
+		_, err = b.TryRLock(bg, "b") // not a, which renews often: see awaitReleases
 		require.ErrorContains(t, err, "OOM")
 		require.NoError(t, short.Unlock(bg))
 		require.NoError(t, long.Unlock(bg))

@@ -100,6 +100,7 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 			succeeds(t, l.Unlock(bg))
 			succeeds(t, held.Err())
 			succeeds(t, held.Unlock(bg))
+			awaitReleases(t, p)
 
 			// 2. A majority has it: there is no quorum, the error names the reasons, and no request is repeated all
 			// the time.

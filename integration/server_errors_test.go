@@ -122,11 +122,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 			l := mustLock(t, p)
 			succeeds(t, l.Extend(bg))
 			succeeds(t, l.Unlock(bg))
-
-			// A release makes room: an acquire that leaves in the same call may be granted by a full server.
-			eventually(t, slack, "the releases have left", func() error {
-				return is(!slices.ContainsFunc(p.Stats().Nodes, func(n redlock.NodeStats) bool { return n.Queued > 0 }))
-			})
+			awaitReleases(t, p)
 
 			// 2. A majority has it: there is no quorum, and the error names the reasons. No request is repeated all
 			// the time.
@@ -148,9 +144,18 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 	}
 }
 
+// awaitReleases waits until the pool has sent all that it has queued. A script that has written once may write more on a full server, so that
+// may grant an acquire that leaves in the same call as a release or a renewal.
+func awaitReleases(t *testing.T, p *redlock.Pool) {
+	t.Helper()
+	eventually(t, patience, "the releases have left", func() error {
+		return is(!slices.ContainsFunc(p.Stats().Nodes, func(n redlock.NodeStats) bool { return n.Queued > 0 }))
+	})
+}
+
 func TestALockIsKeptAndReleasedByServersOutOfMemory(t *testing.T) {
 	onReal(t, func(t *testing.T, r *rig) {
-		p := r.pool(redlock.WithTTL(time.Second))
+		p, other := r.warmPool(redlock.WithTTL(time.Second)), r.warmPool(redlock.WithTTL(time.Second))
 		l := mustLock(t, p)
 		r.owned(l, 5, nodeTimeout)
 		for _, i := range all {
@@ -159,7 +164,7 @@ func TestALockIsKeptAndReleasedByServersOutOfMemory(t *testing.T) {
 		}
 		renewals(t, p, 4)
 		require.True(t, l.Valid())
-		_, err := p.TryLock(bg, "b")
+		_, err := other.TryLock(bg, "b") // not p, see awaitReleases
 		require.ErrorContains(t, err, "OOM")
 		succeeds(t, l.Unlock(bg))
 		eventually(t, slack, "released", func() error { return none(r.keys()) })
