@@ -219,6 +219,10 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 					w := awaits(t, waiting, opts...)
 					if right != "+subscribe" && right != leastChannels {
 						r.eachHears(1)
+					} else { // a call that finds the lock free does not subscribe
+						for i := range r.Len() {
+							eventually(t, patience, "it has tried to subscribe", func() error { return is(len(denied(i)) > 0) })
+						}
 					}
 					bound := onePoll
 					if right == "" {

@@ -20,6 +20,7 @@ func TestAnOperatorSeesWhoHoldsWhatAndWhoWaits(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		a, b := r.pool(redlock.WithLabel("host-a 1/2")), r.pool(redlock.WithLabel("host-b"))
 		l := mustLock(t, a)
+		r.owned(l, 5, patience)
 		read, err := a.RLock(bg, "prices")
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(bg)
@@ -68,6 +69,7 @@ func TestARevokedLockIsLostAtItsNextRenewalAndNobodyHasItBefore(t *testing.T) {
 			}
 			l, err := lock(bg, "a")
 			require.NoError(t, err)
+			eventually(t, patience, "the lock is on all", func() error { return is(l.Margin() == 2) })
 			h, err := b.Inspect(bg, "a")
 			require.NoError(t, err)
 			require.Len(t, h.Holders, 1)

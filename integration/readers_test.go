@@ -42,6 +42,7 @@ func TestReadersOfSeveralProcessesKeepAWriterOut(t *testing.T) {
 		w := awaits(t, c)
 		r.eachHears(1)
 		assert.Less(timing.Sensitive(t), w.takes(first), promptly)
+		_ = a.Close() // waits for the releases beyond the quorum
 		for _, i := range all {
 			require.Empty(t, r.readers(i))
 		}

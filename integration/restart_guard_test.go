@@ -80,6 +80,7 @@ func TestTheFirstBatchAfterARestartFromAnAOFHasNoVote(t *testing.T) {
 		own.votesWithout(p)
 		own.freeze(minority...)
 		own.votesWithout(p, minority...)
+		eventually(t, patience, "the last release is in the AOF", func() error { return none(own.keysOn(0)) })
 
 		began := time.Now()
 		own.Server(0).RestartKeeping()

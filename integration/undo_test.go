@@ -224,6 +224,7 @@ func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend and Unlock after th
 	onEvery(t, func(t *testing.T, r *rig) {
 		p := r.pool()
 		l := mustLock(t, p)
+		r.owned(l, 5, patience) // or a late acquire may set a key after all looked free
 		require.NoError(t, l.Unlock(bg))
 		require.NoError(t, l.Unlock(bg))
 		eventually(t, slack, "no key", func() error { return none(r.keys()) })

@@ -190,7 +190,9 @@ func TestWaitingLosesAPollToLostMessages(t *testing.T) {
 		var all []*taped
 		for _, opts := range [][]redlock.LockOption{{never}, {never, redlock.WithFair()}} {
 			l := mustLock(t, p)
+			r.owned(l, 5, patience)
 			w := awaits(t, other, opts...)
+			r.queuedOn(r.Len(), 1) // a server sends a message only to those in its queue
 			heard(t, tapes)
 			if all == nil {
 				all = subscriptions(tapes)
@@ -225,14 +227,20 @@ func (r *rig) eachHears(n int) {
 // not have it in its queue.
 func (r *rig) queued(n int64) {
 	r.t.Helper()
-	eventually(r.t, patience, fmt.Sprint(n, " in most queues"), func() error {
+	r.queuedOn(len(majority), n)
+}
+
+// queuedOn waits until n processes are in the queues of at least so many servers.
+func (r *rig) queuedOn(least int, n int64) {
+	r.t.Helper()
+	eventually(r.t, patience, fmt.Sprint(n, " in ", least, " queues"), func() error {
 		servers := 0
 		for i := range r.Len() {
 			if r.Server(i).Client().ZCard(bg, queue).Val() == n {
 				servers++
 			}
 		}
-		return is(servers >= len(majority))
+		return is(servers >= least)
 	})
 }
 

@@ -39,6 +39,7 @@ func TestAStuckLockIsFoundAndTakenAway(t *testing.T) {
 	defer pool.Close()
 	l, err := pool.Lock(context.Background(), "account:42")
 	require.NoError(t, err)
+	require.Eventually(t, func() bool { return l.Margin() == 2 }, clitest.Patience, time.Millisecond)
 
 	// 1. Who has it?
 	out, _ := look(t, ns, l, cli.ExitOK, "list", "acc*", "-o", "json")

@@ -95,6 +95,7 @@ func TestAShortOutageEndsNothing(t *testing.T) {
 func TestAnEarlierLossKillsAtOnce(t *testing.T) {
 	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 4s --grace 200ms", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
+	awaitKey(t, ns.Node(4), "lock:k")
 	for i := range 3 {
 		ns.Node(i).Set("lock:k", "another", 0)
 	}
@@ -124,6 +125,7 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
 	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 5s --grace 500ms", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
+	awaitKey(t, ns.Node(0), "lock:k")
 	leader.exit(4)
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", member.said))
 	held, _ := ns.Node(0).Get("lock:k")

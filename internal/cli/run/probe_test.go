@@ -177,6 +177,12 @@ func underLock(flags string, child ...string) []string {
 	return append(append(args, "--", os.Args[0], asChild), child...)
 }
 
+// awaitKey waits until a node has the key. A command starts as soon as a majority has it.
+func awaitKey(t *testing.T, n *redlocktest.Node, key string) {
+	t.Helper()
+	require.Eventually(t, func() bool { _, has := n.Get(key); return has }, clitest.Patience, time.Millisecond, "the node never got the key")
+}
+
 // requireFree waits until no node has these keys. Unlock returns after a majority has released them.
 func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
