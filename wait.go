@@ -149,10 +149,13 @@ func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {
 	n.Wake()
 }
 
+// EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
+func (q *quorum) EnoughVote() bool { return q.voters.MaySuffice() }
+
 // Poll asks a node how long the keys will last.
 func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration)) bool {
 	n := q.nodes[i]
-	if !n.IsUp() || !q.voters.Votes(i) {
+	if !n.IsUp() {
 		return false
 	}
 	r := &pollRequest{Request: node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}

@@ -101,7 +101,7 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
-	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a step expired a key of a lock that had no node to spare
+	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
 	case lost.Reason != redlock.LossTaken && rivals: // nodes were taken away, and rivals occupied the spare ones
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)

@@ -119,3 +119,16 @@ func TestALongPauseStillBacksOffFromNodesThatRefuse(t *testing.T) {
 		require.Less(t, len(events.Of("denied")), 12)
 	})
 }
+
+func TestAWaiterLearnsThatTheNodesHaveLostTheirVotes(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.setFor("lock:a", "another's", time.Hour)
+		time.AfterFunc(2*time.Second, func() { // a failed call shows the pool the data loss before its next poll
+			ps.flush()
+			requireNoQuorum(t, p, "b")
+		})
+		_, err := p.Lock(timeout(t, 5*time.Second), "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+	})
+}

@@ -155,12 +155,13 @@ type inspection struct {
 	ls    *Lines
 	lines []*line
 	begun time.Duration
+	votes bool            // K nodes had their vote then
 	open  int             // answers still to come; guarded by ls.mu, as is left
 	left  []time.Duration // how long each key lasts on the node that keeps it longest, of those that have answered
 }
 
 func (ls *Lines) inspect(lines []*line, keys []string) {
-	in := &inspection{ls: ls, lines: lines, begun: ls.Clock.Mono(), open: ls.K, left: make([]time.Duration, len(lines))}
+	in := &inspection{ls: ls, lines: lines, begun: ls.Clock.Mono(), votes: ls.Nodes.EnoughVote(), open: ls.K, left: make([]time.Duration, len(lines))}
 	asked := 0
 	for _, node := range rand.Perm(ls.N) {
 		if asked < ls.K && ls.Nodes.Poll(node, keys, in.answered) {
@@ -181,7 +182,9 @@ func (in *inspection) answered(left []time.Duration) {
 		if in.open != 0 || l.asked >= in.begun { // a line that has asked since knows more
 			continue
 		}
-		l.endLongPause(ls, now)
+		if in.votes {
+			l.endLongPause(ls, now)
+		}
 		if free := in.left[i]; free < pollEvery {
 			l.due = min(l.due, now+free+rand.N(endJitter))
 			l.next(ls)
@@ -193,7 +196,7 @@ func (in *inspection) answered(left []time.Duration) {
 // it has left the queues. Nodes may answer polls and still refuse acquires, as full ones do, so this backs off, too. ls.mu must be held.
 func (l *line) endLongPause(ls *Lines, now time.Duration) {
 	if l.rest > now+pollEvery && now-l.asked >= l.recall {
-		l.rest, l.due, l.recall = 0, now+rand.N(endJitter), max(pollEvery, 2*l.recall)
+		l.rest, l.due, l.recall = 0, now+rand.N(endJitter), min(max(pollEvery, 2*l.recall), askAgain)
 		l.next(ls)
 	}
 }

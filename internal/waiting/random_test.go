@@ -153,6 +153,8 @@ func (p *process) PassOn(node int, _ []string, next protocol.Action) {
 	p.send(node, func(s *server) { p.w.release(s, "nobody's", next.String()) })
 }
 
+func (*process) EnoughVote() bool { return true }
+
 func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) bool {
 	p.send(node, func(s *server) {
 		left := time.Duration(0)

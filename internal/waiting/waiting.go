@@ -33,8 +33,10 @@ type Nodes interface {
 	Micros(at time.Duration) uint64
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us.
 	PassOn(node int, keys []string, next protocol.Action)
-	// Poll asks a node how long the keys will last. It returns false if the node is not connected or has no vote. Otherwise it calls
-	// answered once if an answer comes.
+	// EnoughVote returns whether K nodes vote, or may in a moment.
+	EnoughVote() bool
+	// Poll asks a node how long the keys will last. It returns false if the node is not connected. Otherwise it calls answered once if an
+	// answer comes.
 	Poll(node int, keys []string, answered func(left []time.Duration)) bool
 	// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection
 	// breaks or ctx ends.

@@ -106,6 +106,8 @@ func (p *pool) PassOn(node int, keys []string, next protocol.Action) {
 	p.events <- fmt.Sprintf("node %d: pass on %s %s", node, strings.Join(keys, "+"), p.plain(next))
 }
 
+func (*pool) EnoughVote() bool { return true }
+
 func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
