@@ -23,9 +23,13 @@ func TestALossIsRecordedAlsoIfUnlockFollowsAtOnce(t *testing.T) {
 			lock, err := r.Lock(ctx, pool, "x")
 			require.NoError(t, err)
 			for _, n := range nodes.All() {
-				n.Del("lock:x")
+				n.Set("lock:x", "another's", time.Minute) // a deleted key could be refilled by a renewal whose reply times out
 			}
-			<-lock.Context().Done()
+			select {
+			case <-lock.Context().Done():
+			case <-time.After(patience):
+				t.Fatal("the loss is not reported")
+			}
 			_ = lock.Unlock(ctx)
 			_ = r.Close(pool)
 			require.Equal(t, 1, h.Summary().Lost)
