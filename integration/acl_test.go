@@ -230,6 +230,9 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 					}
 					assert.LessOrEqual(timing.Sensitive(t), w.takes(l), bound+slack)
 				}
+				for _, pool := range []*redlock.Pool{p, waiting} {
+					require.NoError(t, pool.Close()) // waits for the last releases and events
+				}
 				for i := range r.Len() {
 					for _, what := range denied(i) {
 						if right == leastChannels {
@@ -256,9 +259,6 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				}
 				for node, n := range told {
 					require.LessOrEqual(t, n, 2, "%s: once by each pool", node)
-				}
-				for _, pool := range []*redlock.Pool{p, waiting} {
-					require.NoError(t, pool.Close())
 				}
 				r.do(t, all, "FLUSHALL") // a call that may not leave a queue stays there for a while
 				r.startOver()
