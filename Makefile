@@ -23,9 +23,10 @@ LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDo
 LARGE := $(LARGE)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew
 
 # To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
+RACE := -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false'
+
 test-race:
-	go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' \
-		-cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
+	go test $(RACE) -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
 
 test-virtual:
 	$(MAKE) model STATES=300000
@@ -34,8 +35,8 @@ test-virtual:
 # The recipes run without the race detector: it finds a race within golang-migrate's graceful stop.
 test-recipes:
 	cd integration/recipes && go test -parallel 8 ./...
-	cd otel && go test -vet=off -race ./...
-	cd integration && go test -vet=off -race ./telemetry
+	cd otel && go test $(RACE) ./...
+	cd integration && go test $(RACE) ./telemetry
 
 test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both)
 	integration/test.sh

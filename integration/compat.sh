@@ -13,7 +13,7 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
 go build -o "$bin/" ./runner
-go test -vet=off -race -c -o "$bin/" .
+go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" .
 go test -vet=off -c -o "$bin/" ./failover # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 wait

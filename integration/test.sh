@@ -12,10 +12,12 @@ if [ $# -eq 0 ]; then set -- "${REDLOCK_TEST_PROVIDER:-any}"; fi
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 go build -o "$bin/" ./runner
-go test -vet=off -race -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
-(cd .. && go test -vet=off -race -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance                # failovers are timed
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                    # or each process takes a second to exit
+# With an instrumented Lua interpreter, embedded nodes on a busy machine miss the node timeout.
+race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
+go test -vet=off "${race[@]}" -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
+(cd .. && go test -vet=off "${race[@]}" -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance                       # failovers are timed
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                           # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
 at_once=3
