@@ -404,27 +404,22 @@ func TestARefusalToManyRequestsAtOnceShowsThatTheMasterIsNone(t *testing.T) {
 
 // Go tells a reader that comes after its deadline of nothing but that, whatever has arrived.
 func TestAnAnswerThatCameInTimeIsReadByAProcessThatComesLate(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	require.NoError(t, err)
-	defer near.Close()
-	far, err := l.Accept()
-	require.NoError(t, err)
-	defer far.Close()
-	_, err = far.Write([]byte("+OK\r\n+OK\r\n"))
-	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		go func() { _, _ = far.Write([]byte("+OK\r\n")) }()
+		synctest.Wait()
 
-	w, reply := &wire{Conn: near}, make([]byte, 5)
-	_, err = io.ReadFull(w, reply) // the second has come with it
-	require.NoError(t, err)
-	require.NoError(t, w.SetReadDeadline(time.Now().Add(-maxBehind/2)))
-	_, err = io.ReadFull(w, reply)
-	require.NoError(t, err)
-	require.Equal(t, "+OK\r\n", string(reply))
-	_, err = w.Read(reply)
-	require.True(t, isTimeout(err), "%v", err)
+		w, reply := &wire{Conn: near}, make([]byte, 5)
+		require.NoError(t, w.SetReadDeadline(time.Now().Add(-maxBehind/2)))
+		_, err := near.Read(reply)
+		require.True(t, isTimeout(err), "a pipe does that as a socket does: %v", err)
+		_, err = io.ReadFull(w, reply)
+		require.NoError(t, err)
+		require.Equal(t, "+OK\r\n", string(reply))
+		_, err = w.Read(reply)
+		require.True(t, isTimeout(err), "%v", err)
+	})
 }
 
 func TestAServerThatRefusesReleasesIsNotFloodedWithThem(t *testing.T) {

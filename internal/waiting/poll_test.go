@@ -122,7 +122,7 @@ func TestACallAsksWhenThePollFindsItsKeyGoneOrAboutToGo(t *testing.T) {
 		p.lasts(0, 0, 1)
 		p.quiet(20 * pollEvery) // K nodes are not free
 		p.lasts(0, 2, 3, 4)
-		require.LessOrEqual(t, p.next("a asks"), pollEvery)
+		require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
 		p.lasts(clock.Forever, 0, 1, 2, 3, 4)
 		a.held()
 		p.quiet(10 * pollEvery)
@@ -142,7 +142,7 @@ func TestThePollFindsEachOfManyKeys(t *testing.T) {
 			c.held()
 		}
 		p.lasts(0, 0, 1, 2, 3, 4)
-		time.Sleep(pollEvery)
+		time.Sleep(pollEvery + endJitter)
 		synctest.Wait()
 		require.Len(t, p.events, 1+2*pollKeys)
 	})
