@@ -63,6 +63,7 @@ func TestAnswersThatDifferAreRaisedToTheHighestCounted(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		lockAndUnlock(t, p, "r")
+		synctest.Wait()
 		ps[3:].refuse()
 		ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
 		setCounter(ps[0], "r", ahead)
@@ -248,6 +249,7 @@ func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 			synctest.Wait()
 			stripe := fence.StripesOf([]string{"a"})[0]
 			ps[0].Do(func() { ps[0].Fields[stripe] = damage })
+			ps[1:].delay(time.Millisecond) // so the damaged node is in the majority whose counters are read
 			highest := uint64(0)
 			for i := range 5 {
 				if i == 2 {

@@ -91,6 +91,10 @@ func requireCheckAgrees(t *testing.T, ps []*peer.Faulty, opts ...Option) (grante
 		x.Do(func() { x.Voted = func(string, []string, time.Duration, uint64) { granted[i] = true } })
 	}
 	_, lockErr := p.TryLock(bg, "a")
+	if lockErr != nil { // it may have failed before a node was asked that was busy with an inspection
+		time.Sleep(10 * time.Millisecond)
+		warmOthers(t, p)
+	}
 	after, err := p.Check(bg)
 	require.NoError(t, err)
 	for when, h := range map[string]*Health{"before": before, "after": after} {

@@ -192,6 +192,7 @@ func TestAWriterWhoseSubscriptionBreaksIsQueuedAgain(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		reader, writer, third := testPool(t, ps), testPool(t, ps), testPool(t, ps)
 		mustRLock(t, reader, "r")
+		synctest.Wait()
 		go func() { _, _ = writer.Lock(bg, "r") }()
 		time.Sleep(3 * time.Second)
 		for _, x := range ps {

@@ -3,6 +3,7 @@ package locktest
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
@@ -40,6 +41,7 @@ func TestASuspendedMachineLosesItsLocksWithinATick(t *testing.T) {
 
 		l = mustLock(t, p)
 		time.Sleep(time.Second)
+		synctest.Wait() // for the watchdog's tick, which would renew at once
 		ctx := l.Context()
 		c.Jump(20 * time.Second)
 		require.True(t, l.Valid())
