@@ -201,10 +201,12 @@ func TestADemotedMasterIsDialledAgain(t *testing.T) {
 		runInBubble(t, name, func(t *testing.T) {
 			gs := newGroups(t, 3)
 			p := groupPool(t, gs)
-			lockAndUnlock(t, p, "a")
+			warm(t, p)
 			demote(gs[0].promote(func(*peer.Faulty) {}))
 			if within == time.Second {
-				lockAndUnlock(t, p, "a")
+				l := mustLock(t, p)
+				time.Sleep(time.Millisecond) // Unlock withdraws a request that has not left yet
+				require.NoError(t, l.Unlock(bg))
 			}
 			time.Sleep(wait + within)
 			require.True(t, p.Stats().Nodes[0].Votes, "%+v", p.Stats().Nodes[0])
