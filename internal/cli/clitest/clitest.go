@@ -99,6 +99,9 @@ func Launch(t *testing.T, ns *redlocktest.Nodes, args []string, with ...Setup) *
 	t.Cleanup(func() {
 		_ = r.Cmd.Process.Kill()
 		<-done
+		if t.Failed() {
+			t.Logf("%q: %v; stderr:\n%s", args, r.Cmd.ProcessState, &r.Stderr)
+		}
 	})
 	return r
 }

@@ -114,9 +114,10 @@ func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
 	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	began := time.Now()
 	r := clitest.Launch(t, ns, underLock("k --ttl 20s --max-hold 3s --grace 1500ms", "probe", "w"), withProbes(ws))
-	w := ws.next()
-	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
 	r.RequireExit(cli.ExitLost)
+	require.Eventually(timing.Sensitive(t), func() bool { return len(ws.new) > 0 }, time.Second, time.Millisecond,
+		"the hold was over before the command had started: %s", &r.Stderr)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", ws.next().said))
 	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
 	require.Contains(t, r.Stderr.String(), "--max-hold 3s is over")
 	requireFree(t, ns, "lock:k")
