@@ -47,19 +47,38 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 		code = fmt.Sprintf(loader, locals, strings.Repeat("nil,", len(lazy)), search(lazy, 1)) + code
 	}
 	var script strings.Builder
-	for line := range strings.Lines(code) { // faster than all at once, and every program pays for this at its start
-		script.WriteString(luaWord.ReplaceAllStringFunc(strings.TrimLeft(line, " "), func(word string) string {
-			word = cmp.Or(names[word], strings.TrimSpace(word))
+	for line := range strings.Lines(code) {
+		for rest := strings.TrimLeft(line, " "); rest != ""; {
+			var word string
+			word, rest = cutWord(rest)
+			word = cmp.Or(names[word], word)
 			must(!functions[strings.TrimSuffix(word, "(")], "a function's name is only for calls, and for one if it is inlined", line)
-			return word
-		}))
+			script.WriteString(word)
+		}
 	}
 	return script.String()
 }
 
+// cutWord cuts off a string, a field, a name (with the parenthesis if it is called), an operator (without its spaces), or else one byte.
+// Every program runs this at its start, where a regular expression would allocate 40 MB under the race detector.
+func cutWord(code string) (word, rest string) {
+	const inNames, inOperators = "_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz", ",=~<>+"
+	name, operator := strings.TrimPrefix(code, "."), strings.TrimPrefix(code, " ")
+	afterName, afterOperator := strings.TrimLeft(name, inNames), strings.TrimLeft(operator, inOperators)
+	switch {
+	case code[0] == '\'':
+		_, rest, _ = strings.Cut(code[1:], "'")
+	case afterName != name:
+		rest = strings.TrimPrefix(afterName, "(")
+	case afterOperator != operator && strings.HasPrefix(afterOperator, " "):
+		return strings.TrimSuffix(operator, afterOperator), afterOperator[1:]
+	default:
+		rest = code[1:]
+	}
+	return strings.TrimSuffix(code, rest), rest
+}
+
 var (
-	// luaWord matches a string, a field, a name (with the parenthesis if it is called), or an operator with its spaces.
-	luaWord     = regexp.MustCompile(`'[^']*'|\.?\w+\(?| ?[,=~<>+]+ `)
 	inlinedCall = regexp.MustCompile(`^\w+(, \w+)* = [^()\n]+$`) // the targets and the arguments
 	longBracket = regexp.MustCompile(`\[=*\[`)
 	ownName     = regexp.MustCompile(`\b_\w`)
