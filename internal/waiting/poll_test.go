@@ -170,3 +170,23 @@ func TestCallsAskAgainAfterAMinuteAndNotAllAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestThePollEndsLongPausesWithABoundedBackoffThatStartsOver(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		a := p.enter("a", false, "a")
+		p.next("a asks")
+		var took time.Duration
+		for range 10 {
+			a.refused(Refusal{Pause: time.Hour})
+			took = p.next("a asks")
+		}
+		require.GreaterOrEqual(t, took, askAgain)
+		require.LessOrEqual(t, took, askAgain+pollEvery+endJitter)
+
+		a.held()
+		p.offer("@them", 0, 1, 2)
+		p.next("a asks")
+		a.refused(Refusal{Pause: time.Hour})
+		require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
+	})
+}
