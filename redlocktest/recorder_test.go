@@ -296,7 +296,9 @@ func pipeNode(t *testing.T, name string) (*Node, *redis.Client) {
 	client := redis.NewClient(&redis.Options{Addr: name, Dialer: func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		l := newLink(n.proxy, far)
+		n.proxy.mu.Lock()
 		n.proxy.links[l] = struct{}{}
+		n.proxy.mu.Unlock()
 		n.proxy.running.Go(l.receive)
 		n.proxy.running.Go(l.deliver)
 		e.serve(l)
