@@ -55,7 +55,7 @@ func ClientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 // defaultDialTimeout is that of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// bufferSize is for each direction of a connection: what a hundred requests take, and our script.
+// bufferSize is for each direction of a connection: what a hundred requests take.
 const bufferSize = 16 << 10
 
 // newConn speaks to the server behind nc for the first time: it authenticates, loads the script, reads the server's clock
@@ -69,10 +69,20 @@ func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, now func() c
 	found, err := c.check(ctx, now, inspection)
 	if err != nil {
 		c.close()
-		return nil, checked{}, cmp.Or(w.rejection(), err)
+		return nil, checked{}, cmp.Or(w.rejection(), missingPassword(w.first, opts, err), err)
 	}
 	w.connecting = false
 	return c, found, nil
+}
+
+// missingPassword returns NOAUTH if that is why a first exchange ended with err. Before a login, a server hangs up on an argument above
+// 16 KiB, such as our script, and its last replies may be lost. But it has already said NOAUTH to HELLO, which go-redis ignores.
+func missingPassword(helloReply string, opts *redis.Options, err error) error {
+	hungUp := !isServerError(err) || strings.HasPrefix(err.Error(), "ERR Protocol error")
+	if hungUp && opts.Password == "" && strings.HasPrefix(helloReply, "-NOAUTH") {
+		return reason.Text("NOAUTH Authentication required.")
+	}
+	return nil
 }
 
 // handOver are options whose only connection is the given one.

@@ -10,11 +10,6 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// Such a server closes a connection without one that sends it more than 16 KiB at once. We would never learn that it wants a password.
-func TestAServerThatWantsAPasswordReadsTheScriptToItsEnd(t *testing.T) {
-	require.Less(t, len(LockScript.Source), 16<<10)
-}
-
 // To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
 func TestScriptsHaveNoUnknownNames(t *testing.T) {
 	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs")
