@@ -28,6 +28,7 @@ type lease struct {
 	confirmedAt clock.Instant // the deadline is validity later
 	refilledAt  time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
 	grants      []grant       // by node
+	hold        holdState
 }
 
 // holding counts the voting nodes that hold our keys at now.

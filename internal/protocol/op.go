@@ -13,8 +13,10 @@ const (
 	Adopt             // takes keys from another token, and may give them back
 	Handoff           // takes keys from another token for good; their expiry may get shorter
 
-	Renew   // extends keys, and sets missing ones again
-	Prolong // extends keys, but never sets a missing one
+	Renew    // extends keys, and sets missing ones again
+	Prolong  // extends keys, but never sets a missing one
+	Lengthen // a Renew that never shortens an expiry
+	Hold     // the Renew of a lock whose work is over: it may shorten the key of readers, too
 
 	Release // frees the keys that hold the token, and offers them to the next waiter
 	Unlock  // a Release that also reports whether the keys held the token
@@ -25,7 +27,7 @@ const (
 
 var opNames = [...]string{
 	Acquire: "acquire", Adopt: "adopt", Handoff: "handoff",
-	Renew: "renew", Prolong: "prolong",
+	Renew: "renew", Prolong: "prolong", Lengthen: "lengthen", Hold: "hold",
 	Release: "release", Unlock: "unlock",
 	Pass: "release", Peek: "peek",
 }
@@ -38,7 +40,7 @@ func (o Op) Family() Op {
 	switch o {
 	case Adopt, Handoff:
 		return Acquire
-	case Prolong:
+	case Prolong, Lengthen, Hold:
 		return Renew
 	case Unlock:
 		return Release

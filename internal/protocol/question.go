@@ -74,7 +74,7 @@ func (q *Question) appendArgs(args []any) []any {
 		args = append(args, &q.Token, &q.Millis, &q.Fence, (*string)(&q.Place))
 	case Adopt, Handoff:
 		args = append(args, &q.Token, &q.Millis, &q.Fence, &q.From)
-	case Renew, Prolong:
+	case Renew, Prolong, Lengthen, Hold:
 		args = append(args, &q.Token, &q.Millis, &q.Fence)
 	case Release, Unlock, Pass:
 		args = append(args, &q.Token, &q.Next.text)
