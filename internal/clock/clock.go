@@ -29,6 +29,7 @@ type Clock struct {
 	epoch  time.Time
 	boot   func() time.Duration // the clock that counts suspension, since the epoch
 	missed *atomic.Int64        // what both clocks have missed, by most of the nodes' clocks
+	wall   func() time.Time
 
 	corrections *corrections
 }
@@ -47,6 +48,8 @@ type Source struct {
 	// Missed is added to both clocks; the pool adds to it what it learns that they have missed. A machine that is paused
 	// for d, so that all of its clocks stand still, subtracts d.
 	Missed *atomic.Int64
+	// Wall is the machine's time of day; nil: time.Now.
+	Wall func() time.Time
 }
 
 // Simulate, where it is not nil, gives the next Clock its source; set it right before, in one goroutine. Nil outside of
@@ -63,7 +66,10 @@ func New() Clock {
 
 // From makes a clock whose epoch is now, of a source.
 func From(s Source) Clock {
-	return Clock{epoch: time.Now(), boot: s.Boot, missed: s.Missed, corrections: new(corrections)}
+	if s.Wall == nil {
+		s.Wall = time.Now
+	}
+	return Clock{epoch: time.Now(), boot: s.Boot, missed: s.Missed, wall: s.Wall, corrections: new(corrections)}
 }
 
 // Now reads both clocks. What decides over ownership asks it.
@@ -73,6 +79,9 @@ func (c Clock) Now() Instant {
 
 // Mono is the cheap half of Now, for what only paces us: timeouts, pauses, probes.
 func (c Clock) Mono() time.Duration { return time.Since(c.epoch) + c.Missed() }
+
+// Wall is the machine's time of day. It may be wrong by any amount, so safety never rests on it alone.
+func (c Clock) Wall() time.Time { return c.wall() }
 
 // Pace is now on clocks that nobody sets: servers' clocks are compared with it.
 func (c Clock) Pace() Instant {

@@ -83,6 +83,7 @@ func newClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 // Clock is a pool's boot clock, which counts suspension. It follows virtual time, and a test can move it on its own.
 type Clock struct {
 	Hook  func() time.Duration // if set, its result is added to every reading
+	Wall  time.Duration        // how far the machine's time of day is ahead
 	ahead atomic.Int64
 }
 
@@ -100,7 +101,8 @@ func (c *Clock) Suspend(d time.Duration, ps Peers) {
 
 func (c *Clock) source() clock.Source {
 	epoch := time.Now()
-	return clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration {
+	wall := func() time.Time { return time.Now().Add(c.Wall) }
+	return clock.Source{Missed: new(atomic.Int64), Wall: wall, Boot: func() time.Duration {
 		d := time.Since(epoch) + time.Duration(c.ahead.Load())
 		if c.Hook != nil {
 			d += c.Hook()
