@@ -69,9 +69,7 @@ func (q *quorum) newRound(kind roundKind, a *acquisition, ttl time.Duration) *ro
 	if roundKinds[kind].needs == byMajority {
 		r.tally.need = q.majority
 	}
-	if kind == handingOff || kind == prolonging {
-		r.limitExpiry()
-	}
+	r.adaptExpiry()
 	return r
 }
 
@@ -108,7 +106,7 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	a := r.acq
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r.Op.MayCreate() && (a.phase > held || r.begun && a.phase == asking && a.remaining(now) <= 0) {
+	if r.Op.MayCreate() && (a.phase > held || r.begun && a.phase == asking && a.remaining(now) <= 0 || r.isSuperseded()) {
 		return false
 	}
 	if !r.begun {
@@ -139,6 +137,9 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
+	if v.Kind == protocol.NoVoteOurs && r.Op == protocol.Hold { // no work relies on a minimum hold: it only has to be stored
+		v.Kind = protocol.Granted
+	}
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.q.voters.RenewalCounts(req.node, a.remaining(r.q.clock.Now())) {
 		v.Kind = protocol.Granted
 	}
