@@ -55,6 +55,7 @@ type nobody struct{}
 
 func (nobody) Wake()                          {}
 func (nobody) ClockMissed(time.Duration)      {}
+func (nobody) BeganToWait(int)                {}
 func (nobody) IsIdle() bool                   { return false }
 func (nobody) Report(voters.Event)            {}
 func (nobody) NodeLost(string, error)         {}
