@@ -12,7 +12,7 @@ func (c *client) rush() {
 	var holding sync.WaitGroup
 	defer holding.Wait()
 	for i := range 10 {
-		if !c.keep(&holding, fmt.Sprintf("held%d.%d", c.index, i)) {
+		if !c.keep(&holding, call{method: byLock, names: []string{fmt.Sprintf("held%d.%d", c.index, i)}}) {
 			return
 		}
 	}
@@ -29,17 +29,17 @@ func (c *client) rush() {
 }
 
 // keep holds a lock until the schedule ends. It returns false if the client could not get the lock.
-func (c *client) keep(holding *sync.WaitGroup, resource string) bool {
+func (c *client) keep(holding *sync.WaitGroup, k call) bool {
 	ctx, cancel := context.WithTimeout(c.w.ctx, 4*c.w.plan.TTL) // a first use takes its time
 	defer cancel()
 	got, began := make(chan bool), c.w.now()
 	holding.Go(func() {
-		err := c.with(ctx, call{method: byLock, names: []string{resource}}, func(h *hold) {
+		err := c.with(ctx, k, func(h *hold) {
 			got <- true
 			c.stay(h, c.w.plan.Time)
 		})
 		if err != nil {
-			c.refused(resource, began, err)
+			c.refused(k.names[0], began, err)
 			got <- false
 		}
 	})

@@ -55,16 +55,17 @@ func (p plan) drawCall(r *rand.Rand, names []string) call {
 
 // drawTerms returns any combination of options that the library accepts.
 func (p plan) drawTerms(r *rand.Rand) terms {
-	t := terms{fair: r.IntN(4) == 0, nested: r.IntN(8) == 0}
+	t := terms{fair: r.IntN(4) == 0 || p.Fair, nested: r.IntN(8) == 0}
 	life := p.TTL
-	if r.IntN(8) == 0 && p.Class != alone { // there it must outlast a failover
+	if r.IntN(8) == 0 && p.Class != alone && p.Class != rollout && p.Class != paced { // there it must outlast F and a downtime
 		life = p.TTL / 2
 		t.ttl = life
 	}
 	longest := 2 * p.TTL
 	switch r.IntN(8) {
 	case 0:
-		t.lease, longest = life, life*9/10
+		t.lease = pick(r, []time.Duration{life, life, between(r, p.TTL, 3*p.TTL)})
+		longest = t.lease * 9 / 10
 	case 1:
 		t.maxHold = between(r, p.TTL/2, 2*p.TTL)
 		longest = t.maxHold
@@ -108,7 +109,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	if k.outer != nil {
 		pool, outerLost = k.outer.pool, k.outer.isLost()
 	}
-	answered := check.asks(c, k)
+	answered := check.asks(ctx, c, k)
 
 	// 1. What happens under the lock. Lead may do it several times.
 	var h *hold

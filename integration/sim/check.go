@@ -47,6 +47,10 @@ const (
 	ruleLimit    = "a handoff outlives its limit"
 	ruleStranger = "other settings are not refused"
 	ruleClock    = "wrong clock not noticed"
+	ruleEarly    = "a vote before the wait is over"
+	ruleHeals    = "a node does not get its vote back"
+	ruleWinner   = "simultaneous calls have no winner"
+	ruleLease    = "a lease does not end on time"
 )
 
 // checker checks the promises. Unlike a client it sees all handles at one moment.
@@ -203,6 +207,7 @@ func (k *checker) look() {
 		k.covered(h)
 		k.told(h, now)
 		k.back(h, now)
+		k.leased(h, now)
 		k.vouched(h, now)
 	}
 	k.kept()

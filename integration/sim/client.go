@@ -37,6 +37,17 @@ func newClient(w *world, i int, cfg config) *client {
 	return c
 }
 
+// guest starts one more process. The nemesis leaves it alone.
+func (w *world) guest() *client {
+	return newClient(w, len(w.clients)+int(w.guests.Add(1)), w.plan.config())
+}
+
+// job makes one call, and ends the process.
+func (c *client) job(k call) error {
+	defer c.pool.Load().end(0)
+	return c.with(c.w.ctx, k, func(*hold) {})
+}
+
 // isStranger returns whether the client disagrees with those who use the keyspace.
 func (c *client) isStranger() bool { return c.config != c.w.plan.config() }
 

@@ -21,6 +21,7 @@ func (k *checker) gave(h *hold) {
 	}
 	k.covered(h)
 	if h.works && h.pool.isClosed() { // Close leaves the keys of running work to expire
+		h.root.abandoned = true
 		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+k.w.plan.TTL)
 	}
 	h.owesLoss, h.ended = k.evidentLoss(h), true
@@ -99,6 +100,8 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	rivals := strings.Contains(lost.Error(), "is not ours there any more") || strings.Contains(lost.Error(), "did not hold the key")
 	switch {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
+	case lost.Reason == redlock.LossLease && k.w.now()-h.began < h.root.lease*98/100-2*time.Millisecond:
+		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
 	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
@@ -123,6 +126,13 @@ func (k *checker) told(h *hold, now time.Time) {
 	if over > k.tick() {
 		h.late = true
 		k.violate(ruleTold, "%v, over for %v", h, over)
+	}
+}
+
+// leased checks that a lease lasts no longer than it should. k.mu must be held.
+func (k *checker) leased(h *hold, now time.Time) {
+	if h.root.lease > 0 && k.w.plan.steady() && h.valid(now) && h.ValidUntil().Sub(now) > h.leaseLeft()+k.w.plan.NodeTimeout {
+		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
 	}
 }
 

@@ -3,7 +3,7 @@ package sim
 import "slices"
 
 // nodeFaults happen to servers and to the network right before them.
-var nodeFaults = slices.Concat(otherFaults, forgetFaults, linkFaults)
+var nodeFaults = slices.Concat(otherFaults, forgetFaults, linkFaults, guardFaults, []fault{misnaming})
 
 // forgetFaults make a node forget in a way that its clients can see.
 var forgetFaults = []fault{

@@ -45,7 +45,7 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 	life := clock.Forever
 	switch {
 	case h.lease > 0:
-		life = max(time.Until(h.ValidUntil()), h.lease-h.extended.ago().Abs()) // an Extend may be under way
+		life = max(time.Until(h.ValidUntil()), h.leaseLeft()) // an Extend may be under way
 	case h.maxHold > 0:
 		life = h.got + h.maxHold - c.w.now()
 	}

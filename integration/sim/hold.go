@@ -30,6 +30,7 @@ type hold struct {
 	deadline  time.Duration // the latest that the handle has shown, by its machine's clock
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	ended     bool          // its caller is done with it, or its process is gone
+	abandoned bool          // its pool was closed under its work
 	late      bool          // its lateness was reported
 	over      bool          // a check has found that its time was up
 	owesLoss  string        // why the call that ends it must return ErrLost; empty if it need not
@@ -49,6 +50,12 @@ func (h *hold) corrected() bool { return h.c.machine.missed.Load() > h.missed }
 // valid returns whether the holder has a right to believe in its lock. The question has no effect on the lock.
 func (h *hold) valid(now time.Time) bool {
 	return !h.ended && !h.clouded() && h.ValidUntil().After(now)
+}
+
+// leaseLeft returns how much of a lease may be left, at most. Extend begins it anew.
+func (h *hold) leaseLeft() time.Duration {
+	root := h.root
+	return root.lease - min(h.c.w.now()-root.got, root.extended.ago().Abs())
 }
 
 // isOpen returns whether the handle still has a part in its lock. It may after its caller is done, while Handoff is under way.

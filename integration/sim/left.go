@@ -52,7 +52,6 @@ func (k *checker) suspects() {
 func (k *checker) excused(n *node, token string) bool {
 	p := k.poolOf(token)
 	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
-		k.kepts[token] > 0 && p.isClosed() || // Close lets such a key last for one more TTL at most
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
 		k.copies[token] || n.votes.said(token).back || // a replay or a failover has undone its release
 		n.wasSetBack() // the server accepts late requests

@@ -3,6 +3,7 @@ package sim
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -22,13 +22,15 @@ type link struct {
 	c *client
 	n *node
 
-	there gate                    // nothing gets through to the node
-	back  gate                    // ... to the client
-	slow  atomic.Int64            // an extra delay
-	lag   atomic.Int64            // an exact extra delay of replies
-	worse atomic.Int64            // how many of 10 000 packets have an accident
-	asked atomic.Int64            // packets under way whose reply has not come back
-	old   atomic.Pointer[process] // new connections lead to this old master, while it goes on
+	there  gate                    // nothing gets through to the node
+	back   gate                    // ... to the client
+	slow   atomic.Int64            // an extra delay
+	lag    atomic.Int64            // an exact extra delay of replies
+	far    atomic.Int64            // an exact extra delay, each way
+	worse  atomic.Int64            // how many of 10 000 packets have an accident
+	asked  atomic.Int64            // packets under way whose reply has not come back
+	old    atomic.Pointer[process] // new connections lead to this old master, while it goes on
+	astray atomic.Pointer[link]    // new connections take this link instead: the name leads to the wrong server
 
 	mu  sync.Mutex // guards rng
 	rng *rand.Rand
@@ -67,8 +69,8 @@ func (l *link) fate() (f fate) {
 	if most := 2 * p.farthest(); slow == 0 {
 		f.there, f.back = min(f.there, most), min(f.back, most)
 	}
-	f.there += time.Duration(r.Int64N(int64(slow) + 1))
-	f.back += time.Duration(r.Int64N(int64(slow)+1) + l.lag.Load())
+	f.there += time.Duration(r.Int64N(int64(slow)+1) + l.far.Load())
+	f.back += time.Duration(r.Int64N(int64(slow)+1) + l.far.Load() + l.lag.Load())
 	if l.c.w.quiet.Load() || r.Int64N(10_000) >= l.worse.Load() {
 		return f
 	}
@@ -109,6 +111,7 @@ func (l *link) close(way *gate, d time.Duration) {
 // dial is the client's dialer for this node.
 func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	l.c.machine.thaw()
+	l = cmp.Or(l.astray.Load(), l)
 	f := l.fate()
 	if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
 		return nil, ctx.Err()
@@ -163,6 +166,9 @@ func (l *link) serve(far *farEnd, p *process) {
 	for {
 		packet, err := readPacket(r, far)
 		if err != nil {
+			if !l.c.gone() { // the server does not learn of the end through a partition
+				l.there.pass(always)
+			}
 			return
 		}
 		if reply, err = l.carry(p, &session, packet, reply[:0]); err != nil {
@@ -236,17 +242,14 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, reply []b
 		defer l.c.w.check.unchanged(l, p.server())()
 	}
 	for _, args := range packet {
-		c, before := false, len(reply)
+		c, before, marker := false, len(reply), markerOf(p.server())
 		reply, c = p.server().Execute(s, args, reply)
 		cut = cut || c
 		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
 			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
 		}
-		if len(args) > 5 && args[1] == protocol.MarkScript.Digest && protocol.Marker(args[5]).IsVote() { // the new marker: the node gets its vote
-			if p.replaced.ago() >= 0 && hasVote(p.server()) {
-				l.n.restored.Store(p)
-			}
-			l.c.w.check.look()
+		if markerOf(p.server()) != marker {
+			l.c.w.check.remarked(l, p, marker)
 		}
 	}
 	return reply, cut

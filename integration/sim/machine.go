@@ -15,6 +15,7 @@ type machine struct {
 	w      *world
 	ahead  atomic.Int64 // how far its clocks ran on while it was suspended
 	missed atomic.Int64 // minus the time that its clocks missed in pauses, plus the part of it that the pool has noticed
+	wall   atomic.Int64 // how far its wall clock is ahead
 	frozen gate         // the process stands still
 
 	mu        sync.Mutex    // guards the fields below
@@ -27,7 +28,8 @@ func newMachine(w *world) *machine { return &machine{w: w, disturbed: -time.Hour
 // clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an earlier pool has missed.
 func (m *machine) clocks() clock.Source {
 	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(0))))
-	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: &m.missed}
+	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: &m.missed,
+		Wall: func() time.Time { return time.Now().Add(time.Duration(m.wall.Load())) }}
 }
 
 // now reads the clock by which the machine's locks end.

@@ -28,9 +28,15 @@ type fault struct {
 func newNemesis(w *world) *nemesis {
 	x := &nemesis{w: w, rng: w.rng(actorNemesis, 0), victims: w.nodes}
 	switch w.plan.Class {
+	case calm:
+		x.kinds = []fault{simultaneousTries, deadHolder}
+	case rollout:
+		x.kinds = slices.Concat([]fault{unpacedRollout, suddenRollout}, guardFaults[:2], operatorFaults[:2])
+	case paced:
+		x.kinds = []fault{pacedRollout}
 	case minority:
 		x.victims = x.some()
-		x.kinds = slices.Concat(nodeFaults, []fault{stranger})
+		x.kinds = slices.Concat(nodeFaults, []fault{stranger, simultaneousTries})
 	case storm:
 		x.kinds = slices.Concat(nodeFaults, machineFaults, clockFaults[:2], operatorFaults)
 	case isolation:
@@ -38,7 +44,7 @@ func newNemesis(w *world) *nemesis {
 	case operator:
 		x.kinds = slices.Concat(operatorFaults, []fault{deletion, stranger})
 	case amnesia:
-		x.kinds = slices.Concat(crowdFaults, forgetFaults, linkFaults, operatorFaults)
+		x.kinds = slices.Concat(crowdFaults, forgetFaults, linkFaults, guardFaults, operatorFaults)
 	case clocks:
 		x.victims = x.some()
 		x.kinds = append(x.kinds, clockFaults...)

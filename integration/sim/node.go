@@ -46,6 +46,7 @@ type node struct {
 type process struct {
 	lapsed   atomic.Int64                // when it began, or was flushed: it may have forgotten what was there before
 	at       atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
+	marked   moment                      // it has last got a nonce
 	replaced moment                      // a replica was promoted in its place
 	frozen   gate                        // it alone stands still
 	over     atomic.Bool

@@ -23,7 +23,7 @@ func (k *checker) owns(h *hold) time.Duration {
 		return h.deadline - now
 	case !k.w.plan.durable() || k.tampered[h.Token()] != untouched: // a minimum hold ends with a loss, which no handle shows
 		return 0
-	case k.w.plan.Class == calm && !h.limited(): // every renewal succeeds, so it is an owner at this moment
+	case k.w.plan.steady() && !h.limited() && !h.abandoned: // every request succeeds, so it is an owner at this moment, also after Close
 		return min(time.Nanosecond, h.keepUntil-now)
 	}
 	return min(h.deadline, h.keepUntil) - now

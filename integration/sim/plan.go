@@ -23,10 +23,12 @@ type plan struct {
 	Failover    time.Duration // for how long an old master may go on; 0: the nodes have no replicas
 	Bounded     bool          // the masters have min-replicas-to-write, so clients can tell an old one, however long it goes on
 	Clocks      time.Duration // by how much the nodes' clocks are wrong, at most
+	Wall        time.Duration // by how much the first client's wall clock is wrong
 	Ahead       bool          // the counters are ahead of the nodes' clocks, which were wrong once
 	Callers     int           // of each client, beside the workers: they come all at once
 	Work        time.Duration // how long a node works on each request
 	Reads       bool          // some calls only read
+	Fair        bool          // all calls are fair
 	HandsOver   bool          // some locks are handed over to other clients
 	Rate        float64       // how much faster the nodes' clocks run than the clients' clocks: less than the drift factor
 }
@@ -43,6 +45,8 @@ const (
 	amnesia   class = "amnesia"   // many nodes forget, at once or one after the other
 	alone     class = "alone"     // the only node fails over, again and again: no lock is lost
 	operator  class = "operator"  // locks are revoked and deleted, pools end, clients have other settings; nodes and machines are well
+	rollout   class = "rollout"   // all nodes restart, one by one or at once, without waiting for votes: no lock is lost
+	paced     class = "paced"     // each node restarts when the previous one votes: no lock is lost, no call fails
 	busy      class = "busy"      // nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails
 )
 
@@ -82,6 +86,11 @@ func newPlan(seed uint64) plan {
 	switch seed % 17 {
 	case 9:
 		p.burden(r)
+	case 4:
+		p.deploy(r)
+	case 13:
+		p.Class, p.Fair, p.Reads, p.Time = calm, true, true, p.Time/2
+		p.Delay = pick(r, []time.Duration{p.Delay, between(r, p.Delay, p.farthest())})
 	case 3, 8:
 		return scenarios[(seed/17*2+seed%17/8)%uint64(len(scenarios))].plan(seed, r)
 	default:
@@ -91,8 +100,28 @@ func newPlan(seed uint64) plan {
 			p.Delay = between(r, p.Delay, p.farthest())
 		}
 	}
+	if p.Class != storm && p.Class != clocks { // only one clock may go wrong during a wait
+		p.Wall = pick(r, []time.Duration{0, 0, -8 * time.Hour, 8 * time.Hour})
+	}
 	return p
 }
+
+// deploy turns p into a plan of rollouts, with the library's default settings.
+func (p *plan) deploy(r *rand.Rand) {
+	p.Class, p.Clients, p.Reads, p.HandsOver = rollout, 2, true, r.IntN(3) == 0
+	if p.spare() > 0 && r.IntN(2) == 0 {
+		p.Class = paced
+	}
+	p.TTL, p.Failover, p.NodeTimeout, p.Retry = 30*time.Second, 15*time.Second, 250*time.Millisecond, 150*time.Millisecond
+	p.Time, p.Calm, p.Clocks, p.Ahead = 5*time.Minute, p.TTL, time.Second, false
+	p.Delay = pick(r, []time.Duration{p.Delay, between(r, p.Delay, p.farthest())})
+}
+
+// warmUp returns how long the first use of a keyspace may take.
+func (p plan) warmUp() time.Duration { return 16 * p.NodeTimeout }
+
+// wait returns for how long a node that forgot its locks has no vote, generously.
+func (p plan) wait() time.Duration { return (p.TTL + p.Failover) * 5 / 4 }
 
 // farthest returns the longest delay at which the nodes answer in time, also for a lock with half the TTL.
 func (p plan) farthest() time.Duration { return min(p.NodeTimeout, p.TTL/8) / 6 }
@@ -113,7 +142,12 @@ func (p *plan) burden(r *rand.Rand) {
 
 // gentle returns whether no holder of a lock may notice any of the faults.
 func (p plan) gentle() bool {
-	return p.steady() || p.Class == minority || p.Class == clocks || p.Class == alone || p.Class == busy
+	return p.steady() || p.available() || p.Class == clocks || p.Class == alone || p.Class == rollout
+}
+
+// available returns whether every call without a rival must succeed.
+func (p plan) available() bool {
+	return p.Class == calm || p.Class == minority || p.Class == busy || p.Class == paced
 }
 
 // steady returns whether every request is answered in time.

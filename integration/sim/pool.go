@@ -17,6 +17,7 @@ type pool struct {
 	*redlock.Pool
 	c *client
 
+	answered    moment      // a call has last got its answer
 	refuses     moment      // Close or Shutdown is called
 	closes      moment      // from then on it may end its locks
 	closed      moment      // that call has returned

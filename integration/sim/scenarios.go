@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -11,7 +12,9 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-var scenarios = []*scenario{
+var scenarios = slices.Concat(ownerScenarios, restartScenarios, holdScenarios, turnScenarios)
+
+var ownerScenarios = []*scenario{
 	{"longer-list", calm, func(p *plan, r *rand.Rand) { p.Nodes, p.Unused = pick(r, []int{1, 1, 3}), pick(r, []int{2, 4}) }, longerList},
 	{"shorter-list", calm, threeOrFive, shorterList},
 	{"wrong-founder", amnesia, threeOrFive, wrongFounder},
@@ -28,6 +31,8 @@ var scenarios = []*scenario{
 
 func threeOrFive(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{3, 5}) }
 
+func anySize(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{1, 3, 3, 5}) }
+
 func replicated(p *plan, _ *rand.Rand) { p.Nodes, p.Bounded = 1, true }
 
 // longerList is a deploy that adds empty servers to the list while a lock is held.
@@ -35,7 +40,7 @@ func longerList(s *stage) {
 	cfg := s.plan.config()
 	cfg.nodes = len(s.nodes)
 	cfg.need = cfg.majority()
-	s.hold(s.holder, s.anyKind(), func(*hold) { s.intrude(cfg, exclusive(), 2*s.wait()) })
+	s.hold(s.holder, s.anyKind(), func(*hold) { s.intrude(cfg, exclusive(), 2*s.plan.wait()) })
 }
 
 // shorterList lets the first client after "redlock init" name only some of the nodes.
@@ -53,7 +58,7 @@ func shorterList(s *stage) {
 	cfg := s.plan.config()
 	cfg.nodes = 1 + s.r.IntN(cfg.nodes-1)
 	cfg.need = cfg.majority()
-	s.intrude(cfg, s.anyKind(), s.wait())
+	s.intrude(cfg, s.anyKind(), s.plan.wait())
 	s.visit(s.holder)
 }
 
@@ -66,7 +71,7 @@ func wrongFounder(s *stage) {
 		n.crash()
 		n.start(nothing)
 	}
-	s.intrude(s.plan.otherConfig(s.r), s.anyKind(), between(s.r, time.Second, s.wait()))
+	s.intrude(s.plan.otherConfig(s.r), s.anyKind(), between(s.r, time.Second, s.plan.wait()))
 	s.visit(s.rival)
 }
 

@@ -28,7 +28,7 @@ func TestKeptSeedsBreakNoPromise(t *testing.T) {
 }
 
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
-	stats, found := playAll(t, settings{first: 1, count: 34 * uint64(len(scenarios)), class: directed}, func(*Stats, []Violation) {})
+	stats, found := playAll(t, settings{first: 1, count: 17 * uint64(len(scenarios)), class: directed}, func(*Stats, []Violation) {})
 	require.Empty(t, found)
 	for _, s := range scenarios {
 		require.Positive(t, stats.Classes[s.name], "%v was not played", s)

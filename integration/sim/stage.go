@@ -32,16 +32,21 @@ func (s *scenario) plan(seed uint64, r *rand.Rand) plan {
 // stage is what a scenario plays with. All its calls are for one resource.
 type stage struct {
 	*world
+	nemesis              *nemesis // it does only what it is told
 	r                    *rand.Rand
 	holder, rival, third *client // a pool connects with its first call
 }
 
 func newStage(w *world) *stage {
-	return &stage{w, w.rng(actorNemesis, 0), w.clients[0], w.clients[1], w.clients[2]}
+	return &stage{w, newNemesis(w), w.rng(actorNemesis, 1), w.clients[0], w.clients[1], w.clients[2]}
 }
 
 // exclusive returns the plainest call.
 func exclusive() call { return call{method: byLock, names: shared[:1]} }
+
+func try() call { return call{method: byTry, names: shared[:1]} }
+
+func fair(names ...string) call { return call{method: byLock, names: names, terms: terms{fair: true}} }
 
 // anyKind returns a call of any kind, whose lock lasts until it is unlocked.
 func (s *stage) anyKind() call {
@@ -53,15 +58,16 @@ func (s *stage) anyKind() call {
 	return k
 }
 
-// wait returns for how long a node that forgot its locks has no vote, generously.
-func (s *stage) wait() time.Duration { return (s.plan.TTL + s.plan.Failover) * 5 / 4 }
-
 // hold runs body under a lock that the client must get. So no scenario passes because nothing happened.
-func (s *stage) hold(c *client, k call, body func(*hold)) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.wait())
+func (s *stage) hold(c *client, k call, body func(*hold)) { s.holdWithin(s.plan.wait(), c, k, body) }
+
+// holdWithin is hold with a limit for the wait.
+func (s *stage) holdWithin(limit time.Duration, c *client, k call, body func(*hold)) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	timer := time.AfterFunc(limit, cancel)
 	defer cancel()
 	began := s.now()
-	if err := c.with(ctx, k, body); err != nil {
+	if err := c.with(ctx, k, func(h *hold) { timer.Stop(); body(h) }); err != nil {
 		c.refused(k.names[0], began, err)
 	}
 }

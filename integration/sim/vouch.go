@@ -52,7 +52,7 @@ func (r *record) said(token string) votes {
 }
 
 // listen records the answers of a process. A vote vouches for nothing if the process may have forgotten keys less than a guard and F
-// earlier, whatever the node's marker said, or if it was replaced more than F earlier.
+// earlier, whatever the node's marker said, or if it was replaced more than F earlier. It lasts for a guard at most, however long the key does.
 func (n *node) listen(process *process) {
 	p, s := n.w.plan, process.server()
 	isOld := s != n.Server
@@ -64,7 +64,7 @@ func (n *node) listen(process *process) {
 			}
 			n.votes.change(token, func(v *votes) {
 				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
-					v.until = max(v.until, now+ttl)
+					v.until = max(v.until, now+min(ttl, p.TTL))
 				}
 				v.first = cmp.Or(v.first, n.w.now())
 				if fence > 0 && (v.answer == 0 || fence < v.answer) {
@@ -77,10 +77,10 @@ func (n *node) listen(process *process) {
 		s.Released = func(token string) {
 			n.votes.change(token, func(v *votes) { v.until, v.back = 0, v.back || isOld })
 		}
-		s.Renewed = func(token string, ttl time.Duration) { // with a single node, a holder keeps a lock that outlives the old master
+		s.Renewed = func(token string, ttl time.Duration) { // a waiting node prolongs its own vote, if that outlives an old master
 			n.votes.change(token, func(v *votes) {
-				if now := n.w.now(); p.Nodes == 1 && v.until-now > p.Failover {
-					v.until = max(v.until, now+ttl)
+				if now := n.w.now(); v.until-now > p.Failover {
+					v.until = max(v.until, now+min(ttl, p.TTL))
 				}
 			})
 		}
@@ -151,7 +151,7 @@ func (k *checker) kept() {
 	for r, nodes := range lower {
 		switch {
 		case nodes < k.w.plan.Nodes/2+1:
-		case k.w.plan.Class == alone: // the node's clock, or a leap of an hour, makes the next fence higher
+		case k.w.plan.Class == alone, k.w.plan.Class == rollout: // the node's clock, or a leap of an hour, makes the next fence higher
 		case k.w.plan.gentle():
 			k.violate(ruleKept, "%q: %d nodes have lower counters than %v", r, nodes, k.last[r])
 		case !k.w.clocksAgree():

@@ -1,17 +1,19 @@
 package sim
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
 // waiting is a call that waits.
 type waiting struct {
+	ctx       context.Context
 	c         *client
 	resources []string
 	fair      bool
@@ -23,12 +25,16 @@ type waiting struct {
 	backoff   time.Duration // how much later than usual it may ask, see longest
 }
 
+func (w *waiting) String() string {
+	return fmt.Sprintf("%s for %v (asked %v, reads %v, fair %v)", w.c.name, w.resources, w.began, w.reads, w.fair)
+}
+
 // asks notes that a call begins. Call answered when it has its lock or has given up; only the first time counts.
-func (k *checker) asks(c *client, what call) (answered func(got bool)) {
+func (k *checker) asks(ctx context.Context, c *client, what call) (answered func(got bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.calls.Add(1)
-	w := &waiting{c: c, resources: what.names, fair: what.fair, reads: what.reads, began: k.w.now()}
+	w := &waiting{ctx: ctx, c: c, resources: what.names, fair: what.fair, reads: what.reads, began: k.w.now()}
 	if w.fair && k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
@@ -38,7 +44,7 @@ func (k *checker) asks(c *client, what call) (answered func(got bool)) {
 	}
 	var once sync.Once
 	return func(got bool) {
-		once.Do(func() { c.calls.Add(-1) })
+		once.Do(func() { c.calls.Add(-1); c.pool.Load().answered.in(0) })
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		waited := k.calls[w]
@@ -61,39 +67,6 @@ func (k *checker) campaigns(resource string) (returned func()) {
 	}
 }
 
-// blur returns how exact the place of a fair call is that begins now. Nodes skip a process that is not subscribed, and it takes a new pool a
-// dozen round trips to connect, be denied and subscribe.
-func (c *client) blur() time.Duration {
-	trips := time.Duration(2)
-	if slices.ContainsFunc(c.pool.Load().Stats().Nodes, func(n redlock.NodeStats) bool { return !n.Subscribed }) {
-		trips = 12
-	}
-	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
-}
-
-// inOrder checks that a fair call did not get its lock before another fair call that came earlier. The clocks and the way to the nodes
-// may hide a small difference. Of each process only the first call counts, because the others have no place in the nodes' queues. k.mu
-// must be held.
-func (k *checker) inOrder(w *waiting) {
-	if k.w.plan.Class != calm || !w.fair || w.reads || len(w.resources) > 1 {
-		return
-	}
-	first := map[*client]*waiting{}
-	for other := range k.calls {
-		if len(other.resources) > 1 && slices.Contains(other.resources, w.resources[0]) {
-			return // it passes on a resource that it cannot use yet, and any call that asks at that moment may get it
-		}
-		if slices.Equal(other.resources, w.resources) && (first[other.c] == nil || other.began < first[other.c].began) {
-			first[other.c] = other
-		}
-	}
-	for _, other := range first {
-		if other.fair && !other.reads && w.began-other.began > other.blur {
-			k.violate(ruleOrder, "%s got %v, asked for at %v; %s waits for it since %v", w.c.name, w.resources, w.began, other.c.name, other.began)
-		}
-	}
-}
-
 // taken notes that somebody has a lock, even if only for a moment between two looks. k.mu must be held.
 func (k *checker) taken(resources []string) {
 	for w := range k.calls {
@@ -106,7 +79,7 @@ func (k *checker) taken(resources []string) {
 // patient checks that no call waits for a free resource. k.mu must be held.
 func (k *checker) patient() {
 	now, limit := k.w.now(), k.longest()
-	if limit == 0 || now < 4*k.w.plan.TTL { // a first use takes its time
+	if limit == 0 || now < k.w.plan.warmUp() {
 		return
 	}
 	blocked := k.blocked()
@@ -118,7 +91,7 @@ func (k *checker) patient() {
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)
 		case now-w.free > limit+w.backoff+time.Duration(w.detours)*8*k.w.plan.Delay:
-			k.violate(ruleWaits, "%s for %v (fair: %v), free since %v", w.c.name, w.resources, w.fair, w.free)
+			k.violate(ruleWaits, "%v, free since %v", w, w.free)
 		}
 	}
 }

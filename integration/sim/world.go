@@ -24,6 +24,7 @@ type world struct {
 	stop    context.CancelFunc
 	quiet   atomic.Bool    // the network does no harm any more
 	wrong   atomic.Bool    // a node's clock was set, or ran at a wrong rate
+	guests  atomic.Int64   // processes that were started beside the clients
 	callers sync.WaitGroup // whoever uses a pool
 	behind  sync.WaitGroup // what happens later: ends of faults, replays
 	wires   sync.WaitGroup // connections
@@ -86,8 +87,8 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	for _, n := range w.nodes {
 		n.crash()
 	}
-	for _, c := range w.clients {
-		c.bury()
+	for _, p := range w.pools {
+		p.c.bury()
 	}
 	w.wires.Wait()
 	w.behind.Wait()
@@ -98,12 +99,16 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 
 // improvise starts random callers, and lets the nemesis draw faults until the time is up.
 func (w *world) improvise() {
+	w.clients[0].machine.wall.Store(int64(w.plan.Wall))
 	for _, c := range w.clients {
 		for i := range w.plan.Workers {
 			w.callers.Go(func() { c.work(c.index*w.plan.Workers + i) })
 		}
-		if w.plan.Class == busy {
+		switch w.plan.Class {
+		case busy:
 			w.callers.Go(c.rush)
+		case rollout, paced:
+			c.settle()
 		}
 	}
 	newNemesis(w).run()

@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// deadHolder leaves a lock to expire, so no release tells the waiters whose turn it is.
+var deadHolder = fault{"holder died", 1, func(x *nemesis) bool {
+	if x.rng.IntN(16) > 0 {
+		return false
+	}
+	c, k := x.w.guest(), call{method: byLock, names: []string{pick(x.rng, shared)}, reads: x.rng.IntN(3) == 0, terms: terms{fair: true}}
+	ctx, cancel := context.WithTimeout(x.w.ctx, x.w.plan.TTL)
+	defer cancel()
+	defer c.pool.Load().Close()
+	return c.with(ctx, k, func(*hold) {
+		time.Sleep(x.w.plan.NodeTimeout)
+		x.logf("%s killed", c.name)
+		c.kill()
+	}) == nil
+}}
+
+// blur returns how exact the place of a fair call is that begins now: two round trips, and those that a new pool takes to connect.
+func (c *client) blur() time.Duration {
+	trips := time.Duration(2)
+	if c.pool.Load().answered.ago().Abs() > time.Minute { // an idle pool closes its connections
+		trips += 6
+	}
+	return max(20*time.Millisecond, trips*2*c.w.plan.Delay)
+}
+
+// inOrder checks that a fair call did not get its lock before a fair rival that came earlier. k.mu must be held.
+func (k *checker) inOrder(w *waiting) {
+	if k.w.plan.Class != calm || !w.fair {
+		return
+	}
+	for other := range k.calls {
+		if other.fair && other.excludes(w) && w.began-other.began > other.blur && !other.leaves() && k.hasPlace(other) {
+			k.violate(ruleOrder, "%v before %v", w, other)
+			return
+		}
+	}
+}
+
+// hasPlace returns whether the nodes know when a fair call came. Behind an unfair call of its process, it has to wait for that one's turn.
+// k.mu must be held.
+func (k *checker) hasPlace(w *waiting) bool {
+	for other := range k.calls {
+		if other.c == w.c && !other.fair && other.began <= w.began && other.meets(w) {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *waiting) meets(other *waiting) bool {
+	return slices.ContainsFunc(w.resources, func(r string) bool { return slices.Contains(other.resources, r) })
+}
+
+func (w *waiting) excludes(other *waiting) bool { return w.meets(other) && (!w.reads || !other.reads) }
+
+// leaves returns whether the call has been told to give up.
+func (w *waiting) leaves() bool { return w.ctx.Err() != nil || w.c.gone() }

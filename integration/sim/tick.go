@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redlock/redlock"
+)
+
+var simultaneousTries = fault{"simultaneous TryLock", 1, func(x *nemesis) bool {
+	if x.w.now() < x.w.plan.warmUp() {
+		return false
+	}
+	x.w.tick(x.rng)
+	return true
+}}
+
+// tick has all clients try the same free resources at one instant, as the hosts of a scheduled job do. One must win, within a few node
+// timeouts. It keeps the lock until all have their answer, so a second winner is a second owner.
+func (w *world) tick(r *rand.Rand) {
+	began := w.now()
+	names := []string{fmt.Sprint("tick", began), fmt.Sprint("tock", began)}[:pick(r, []int{1, 1, 1, 2})]
+	errs := make([]error, len(w.clients))
+	var won atomic.Bool
+	var asking, calls sync.WaitGroup
+	asking.Add(len(w.clients))
+	for i, c := range w.clients {
+		k := call{method: byTry, names: names, reads: len(names) == 1 && r.IntN(8) == 0}
+		calls.Go(func() {
+			errs[i] = c.with(always, k, func(*hold) {
+				won.Store(true)
+				asking.Done()
+				asking.Wait()
+			})
+			if errs[i] != nil {
+				asking.Done()
+			}
+		})
+	}
+	asking.Wait()
+	took := w.now() - began
+	calls.Wait()
+	switch err := errors.Join(errs...); {
+	case !won.Load():
+		w.check.report(ruleWinner, "%v: %v", names, err)
+	case took > 6*w.plan.NodeTimeout:
+		w.check.report(ruleWinner, "%v took %v", names, took)
+	case w.plan.steady() && errors.Is(err, redlock.ErrNoQuorum):
+		w.check.report(ruleRefused, "%v: %v", names, err)
+	}
+}
