@@ -17,8 +17,8 @@ function claimShared(at, token, ttl, place, micros)
   return claim(at, at, SHARED, lasts, place) or addReader(micros, key, joins, lasts, token, ttl, place)
 end
 
--- extendShared is extend for a reader.
-function extendShared(at, token, ttl, votes, micros)
+-- extendShared is extend for a reader. With onlyLater, its end never becomes earlier.
+function extendShared(at, token, ttl, votes, micros, onlyLater)
   local key, lasts = KEYS[at], ttl
   local joins = redis.pcall('GETRANGE', key, '0', VALUE_END) == SHARED
   if joins then
@@ -29,7 +29,7 @@ function extendShared(at, token, ttl, votes, micros)
   if refusal then
     return refusal
   end
-  return addReader(micros, key, joins, lasts, token, ttl)
+  return addReader(micros, key, joins, lasts, token, ttl, onlyLater and NO_PLACE)
 end
 
 -- addReader lists a token as a reader of a key that now holds SHARED, and lasts so long. A renewal gives no place. It returns an error; or

@@ -13,7 +13,7 @@ import (
 var luaConstants = map[string]any{
 	// Requests.
 	"ACQUIRE": Acquire.String(), "ADOPT": Adopt.String(), "HANDOFF": Handoff.String(),
-	"RENEW": Renew.String(), "PROLONG": Prolong.String(),
+	"RENEW": Renew.String(), "PROLONG": Prolong.String(), "LENGTHEN": Lengthen.String(), "HOLD": Hold.String(),
 	"RELEASE": Release.String(), "UNLOCK": Unlock.String(),
 	"PEEK": Peek.String(), "SEVERAL_KEYS": KeysWord,
 	"STAY": StayMark, "LEAVE": LeaveMark, "JOIN": JoinMark, "RETAKE": RetakeMark, "GIVE_BACK": GiveBackMark,
