@@ -344,6 +344,7 @@ func (w *watchdog) renew(a *acquisition, late time.Duration) {
 	}
 	w.mu.Lock()
 	a.watch.round, a.watch.onlyTopUp, a.watch.answersDue = r, false, w.q.clock.Mono()+r.Timeout
+	a.watch.renewAt = clock.Forever // until renewalDone, or renewBy
 	w.mu.Unlock()
 	r.enqueue(nil)
 }
@@ -359,7 +360,7 @@ func (w *watchdog) renewalDone(r *round) {
 		next = w.q.clock.Mono() + soon/2 + rand.N(soon/2+1)
 	}
 	w.mu.Lock()
-	r.acq.watch.round, r.acq.watch.renewAt = nil, next
+	r.acq.watch.round, r.acq.watch.renewAt = nil, min(r.acq.watch.renewAt, next)
 	w.mu.Unlock()
 	if alive {
 		w.schedule(r.acq)
