@@ -49,8 +49,8 @@ type NodeHealth struct {
 const maxClockOffset = 2 * time.Second
 
 // Check returns for each node whether it votes, and if not, why and what to do. It waits for nodes that cannot be reached as long as their
-// clients' DialTimeout (5 s by default), or until ctx ends. It asks on connections of its own, and starts nothing: new nodes begin to count the
-// time until their first vote when a lock is asked for. So if your service gets no work before Check is content, call TryLock once at its start.
+// clients' DialTimeout (5 s by default), or until ctx ends. It asks on connections of its own, and starts nothing: the restart guard of a new
+// node begins with the first call of Ready or for a lock. So use Check for diagnosis, and Ready for a readiness probe.
 func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	q := p.quorum
 	s, err := p.openSurvey(ctx, q.connectTimeout)

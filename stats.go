@@ -60,6 +60,7 @@ type NodeStats struct {
 	RoundTrip   time.Duration // of the last pipeline
 	Votes       bool          // it has a vote; always true while it is up where WithRestartGuard is 0
 	NoVote      string        // why it has none; empty while it has
+	VotesIn     time.Duration // what is left of its restart guard; 0 unless it waits for its vote
 	Clock       ClockStats    // its clock, by the readings of the last seconds; zero where WithRestartGuard is 0
 	Subscribed  bool          // it tells us when it is the turn of one of our calls; false while none waits
 	UndoPending int           // tokens that it may hold although nobody wants them
@@ -99,7 +100,7 @@ func (q *quorum) nodeStats(i int) NodeStats {
 	s := NodeStats{
 		Node: q.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
 		Timeouts: n.Timeouts, RoundTrip: n.RoundTrip, UndoPending: n.UndoPending, Undone: n.Undone, UndoDropped: n.UndoDropped,
-		Clock: ClockStats(q.voters.Voter(i).ClockStats()), Votes: q.voters.Votes(i), Subscribed: q.lines.Subscribed(i),
+		Clock: ClockStats(q.voters.Voter(i).ClockStats()), Votes: q.voters.Votes(i), VotesIn: q.voters.VotesIn(i), Subscribed: q.lines.Subscribed(i),
 	}
 	if n.Down != nil {
 		s.Down = n.Down.Error()
