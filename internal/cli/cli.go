@@ -35,6 +35,9 @@ type Group func(Streams) []*cobra.Command
 func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	log := newLogger(stderr)
 	defer log.Flush(flushTimeout)
+	if log.OnTerminal() {
+		stdout = sharedOutput{stdout, log}
+	}
 	root := newRoot()
 	for _, commands := range groups {
 		root.AddCommand(commands(Streams{os.Stdin, stdout, log})...)
@@ -43,6 +46,7 @@ func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.Execute()
+	log.EndWait()
 	if err == nil {
 		return ExitOK
 	}
@@ -66,6 +70,7 @@ of the nodes grants it.
   redlock run KEY -- COMMAND ...    run a command under a lock
   redlock lead NAME -- COMMAND ...  run a command on one host of several at a time
   redlock init --nodes ...          let new nodes grant locks at once
+  redlock ready --wait 2m           wait until all nodes vote, as after a restart
   redlock doctor                    check whether each node votes
   redlock list                      show who holds which locks
   redlock release KEY --id ID       take a lock away from a holder that does not give it back`,

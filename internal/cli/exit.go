@@ -13,7 +13,7 @@ import (
 // nohup and timeout.
 const (
 	ExitOK         = 0
-	ExitFailed     = 1   // drill: a promise was broken
+	ExitFailed     = 1   // drill: a promise was broken; ready: not ready
 	ExitIncomplete = 2   // drill, init: not finished
 	ExitHeld       = 117 // not acquired: another client holds it
 	ExitNoQuorum   = 118 // not acquired: too few nodes answered to know
@@ -48,6 +48,18 @@ func ExitWith(code int, err error) error { return &ExitError{code, Reason(err)} 
 // Reason returns an error's text without "redlock: ", to be part of a sentence.
 func Reason(err error) string {
 	return strings.TrimPrefix(err.Error(), "redlock: ")
+}
+
+// Explain returns why the nodes did not grant the lock, and what to do if it is about certificates.
+func Explain(err error) string {
+	text := strings.Replace(Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
+	switch {
+	case strings.Contains(text, "unknown authority"):
+		text += ": give --cacert the PEM file of the nodes' authority"
+	case strings.Contains(text, "certificate required"):
+		text += ": the nodes want your certificate, so give --cert and --key"
+	}
+	return text
 }
 
 // Interruptible returns a context that INT, TERM or HUP ends.

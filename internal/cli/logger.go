@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -15,25 +16,39 @@ const (
 
 // Logger writes messages to stderr, one line each.
 type Logger struct {
-	w io.Writer
+	w        io.Writer
+	terminal *os.File // the same, if it is one
 
-	mu       sync.Mutex // guards the fields below; held while a line is written, unless detached
+	mu       sync.Mutex // guards the fields below
 	detached bool
 	queue    []string
 	drained  chan struct{} // closed when the goroutine that writes the queue ends; nil while there is none
+	progress progress
 }
 
-func newLogger(w io.Writer) *Logger { return &Logger{w: w} }
+func newLogger(w io.Writer) *Logger {
+	l := &Logger{w: w}
+	if f, ok := w.(*os.File); ok && hasScreen(f) {
+		l.terminal = f
+	}
+	return l
+}
 
 // Printf writes one line. It begins with "redlock: " once, although the library's errors begin with it, too.
 func (l *Logger) Printf(format string, args ...any) {
 	line := "redlock: " + strings.TrimPrefix(fmt.Sprintf(format, args...), "redlock: ") + "\n"
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.detached {
-		_, _ = io.WriteString(l.w, line)
-		return
+	l.showLocked("")
+	l.enqueueLocked(line)
+	detached, drained := l.detached, l.drained
+	l.mu.Unlock()
+	if !detached {
+		<-drained
 	}
+}
+
+// enqueueLocked has a line written in the background. l.mu must be held.
+func (l *Logger) enqueueLocked(line string) {
 	if l.queue = append(l.queue, line); len(l.queue) > maxQueuedLines {
 		l.queue = l.queue[1:]
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock"
 )
 
@@ -51,6 +52,7 @@ func (l NodeList) Settings() ([]*redis.Options, error) {
 		if err != nil {
 			panic("go-redis refuses a URL that the library accepts") // both read it with the same function
 		}
+		s.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
 		switch {
 		case l.TLS == TLSFiles{}:
 		case s.TLSConfig == nil: // never send a password in clear text because of one letter

@@ -22,3 +22,15 @@ func terminalWidth(f *os.File) int {
 	}
 	return int(size.Col)
 }
+
+// hasScreen returns whether f is any terminal.
+func hasScreen(f *os.File) bool {
+	_, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	return err == nil
+}
+
+// inBackground returns whether f is the controlling terminal, and another process group has it.
+func inBackground(f *os.File) bool {
+	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && group != unix.Getpgrp()
+}

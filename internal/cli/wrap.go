@@ -2,14 +2,13 @@ package cli
 
 import (
 	"io"
-	"os"
 	"strings"
 )
 
 // Width returns how many columns a line may have; 0: any number.
 func Width(w io.Writer) int {
-	f, ok := w.(*os.File)
-	if !ok || !IsTerminal(f) {
+	f := TerminalOf(w)
+	if f == nil {
 		return 0
 	}
 	return terminalWidth(f)

@@ -26,9 +26,9 @@ func newInit(s cli.Streams) *cobra.Command {
 		Short: "Let new nodes grant locks at once",
 		Long: `Init lets new nodes grant locks at once. Without it, the first lock takes 45 s (the restart
 guard and the failover time together), because nobody can tell a new node from one that has
-lost its data.
+lost its data. redlock ready --wait 1m sits that time out, and is always safe.
 
-Use it only if nobody can hold a lock there: the nodes are new, or all services that use them
+Use init only if nobody can hold a lock there: the nodes are new, or all services that use them
 are stopped. It refuses if a node has the key of a lock.
 
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
@@ -57,6 +57,7 @@ func (r *initRun) run(ctx context.Context) error {
 	// 2. Mark all nodes, or none if one of them refuses.
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
+	r.Log.BeginWait(cli.Wait{For: "the nodes to be searched for locks", Limit: initTimeout})
 	if err := voters.Init(ctx, r.nodes.Clients, r.prefix); err != nil {
 		return cli.Exitf(cli.ExitIncomplete, "%s", r.nodes.Redact(cli.Reason(err)))
 	}

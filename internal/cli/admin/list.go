@@ -109,9 +109,11 @@ func (r *listRun) keepLooking(ctx context.Context, look func() error) {
 		if cli.Width(r.Out) > 0 {
 			fmt.Fprint(r.Out, "\x1b[H\x1b[J") // clear the screen
 		}
+		r.awaitNodes()
 		if err := look(); err != nil && ctx.Err() == nil {
 			r.Log.Printf("%v", err)
 		}
+		r.Log.EndWait()
 		select {
 		case <-time.After(watchInterval):
 		case <-ctx.Done():

@@ -1,4 +1,4 @@
-// Package admin has the commands for operators: init, doctor, list, inspect and release. None of them takes a lock.
+// Package admin has the commands for operators: init, ready, doctor, list, inspect and release. None of them takes a lock.
 package admin
 
 import (
@@ -18,7 +18,7 @@ import (
 
 // Commands makes the commands of this package.
 func Commands(s cli.Streams) []*cobra.Command {
-	return []*cobra.Command{newInit(s), newList(s), newInspect(s), newRelease(s), newDoctor(s)}
+	return []*cobra.Command{newInit(s), newReady(s), newList(s), newInspect(s), newRelease(s), newDoctor(s)}
 }
 
 // operator is what the commands share: their flags for the nodes, and the way to these nodes.
@@ -62,8 +62,12 @@ func (o *operator) withNodes(run func(context.Context) error) error {
 	logging.Disable() // the returned errors have the reason
 	ctx, stop := cli.Interruptible()
 	defer stop()
+	o.awaitNodes()
 	return run(ctx)
 }
+
+// awaitNodes shows on a terminal that the command waits for the nodes. It does so all the time, unless it waits for the user.
+func (o *operator) awaitNodes() { o.Log.BeginWait(cli.Wait{For: "the nodes to answer"}) }
 
 // withPool is withNodes with a pool. It refuses a part of a group.
 func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) error {
@@ -130,6 +134,8 @@ func (o *operator) confirm(ctx context.Context, question, noTerminal string) err
 	if !cli.IsTerminal(o.In) {
 		return cli.Usagef("there is no terminal to ask: %s", noTerminal)
 	}
+	o.Log.EndWait()
+	defer o.awaitNodes()
 	fmt.Fprintf(o.Out, "%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() { // ends after one line, or with the process

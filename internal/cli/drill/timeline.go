@@ -30,8 +30,7 @@ func newTimeline(w io.Writer) *timeline {
 
 // wantsColour returns whether w is a terminal that shows colours.
 func wantsColour(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && cli.IsTerminal(f) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+	return cli.TerminalOf(w) != nil && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
 // The styles of a terminal.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
@@ -39,27 +38,15 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, redlock.ErrSettings):
-		return cli.Usagef("not acquired: %s", explain(err))
+		return cli.Usagef("not acquired: %s", cli.Explain(err))
 	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
 		return &cli.ExitError{} // no message, or cron would send a mail
 	case errors.Is(err, redlock.ErrHeld):
-		return cli.Exitf(r.heldExit, "not acquired: %s", explain(err))
+		return cli.Exitf(r.heldExit, "not acquired: %s", cli.Explain(err))
 	case errors.Is(err, redlock.ErrNoQuorum):
-		return cli.Exitf(cli.ExitNoQuorum, "not acquired: %s", explain(err))
+		return cli.Exitf(cli.ExitNoQuorum, "not acquired: %s", cli.Explain(err))
 	}
 	return cli.ExitWith(cli.ExitUsage, err)
-}
-
-// explain returns why the nodes did not grant the lock, and what to do if it is about certificates.
-func explain(err error) string {
-	text := strings.Replace(cli.Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
-	switch {
-	case strings.Contains(text, "unknown authority"):
-		text += ": give --cacert the PEM file of the nodes' authority"
-	case strings.Contains(text, "certificate required"):
-		text += ": the nodes want your certificate, so give --cert and --key"
-	}
-	return text
 }
 
 // lockKeys calls the pool as --shared, --wait and --min-hold say.

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -129,19 +128,4 @@ func (f *flags) options(observer redlock.Observer) []redlock.Option {
 		opts = append(opts, redlock.WithMinHold(f.minHold))
 	}
 	return opts
-}
-
-// seconds is a duration that may also be a number of seconds, as in flock -w 5.
-type seconds time.Duration
-
-func (s *seconds) String() string { return "" } // of the default
-func (s *seconds) Type() string   { return "duration" }
-
-func (s *seconds) Set(text string) error {
-	if _, err := strconv.ParseFloat(text, 64); err == nil {
-		text += "s"
-	}
-	d, err := time.ParseDuration(text)
-	*s = seconds(d)
-	return err
 }

@@ -49,7 +49,7 @@ func (o *observer) denied(ev redlock.Event) {
 	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
-		o.log.Printf("waiting: %s", explain(ev.Err))
+		o.log.Printf("waiting: %s", cli.Explain(ev.Err))
 	}
 }
 

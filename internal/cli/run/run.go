@@ -26,12 +26,12 @@ func newRun(log *cli.Logger) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.VarP((*seconds)(&r.wait), "wait", "w", "how long to wait for the lock, as 5 or 5s; 0 tries once (default: for ever)")
+	f.VarP((*cli.Seconds)(&r.wait), "wait", "w", "how long to wait for the lock, as 5 or 5s; 0 tries once (default: for ever)")
 	f.BoolVarP(&r.nonblock, "nonblock", "n", false, "try once, as --wait 0")
 	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "the exit code if another client holds the lock; 0 makes that a success")
 	f.BoolVarP(&r.shared, "shared", "s", false, "the command only reads: others with -s may run at the same time, but nobody without it; for one KEY")
 	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command after this time at most (default: no limit)")
-	f.Var((*seconds)(&r.minHold), "min-hold", "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); without --wait, run then does not wait for the lock")
+	f.Var((*cli.Seconds)(&r.minHold), "min-hold", "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); without --wait, run then does not wait for the lock")
 	r.register(cmd)
 	return cmd
 }

@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/readiness"
+	"github.com/spf13/cobra"
+)
+
+// readyDialTimeout applies unless a URL has a dial_timeout. On new servers no wait begins before every node has answered or timed out,
+// and that has to fit into one probe.
+const readyDialTimeout = 2 * time.Second
+
+const readyHelp = `Ready checks that all nodes vote, or the one that --node names. Use it to pace a rolling restart,
+and as a readiness probe. Never use it as a liveness probe: each restart begins the wait anew.
+
+Unlike doctor, it acts as a client: it begins the restart guard of a new or restarted node, and
+gives the node its vote when that is over. So give it the nodes and settings of your services.
+The wait is stored on the nodes, and repeated short runs count it together. With a single node it
+is not: give a --wait above --guard and --failover together, such as 1m.
+
+The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
+redlock run. List all of them, also with --node.
+
+Exit codes: 0 if ready, 1 if not, 125 for wrong arguments, 130 if it was interrupted.`
+
+// readyRun is one run of redlock ready.
+type readyRun struct {
+	operator
+	node                 string
+	wait                 time.Duration
+	ttl, guard, failover time.Duration
+	quorum               int
+	evictionAllowed      bool
+	given                func(flag string) bool
+}
+
+func newReady(s cli.Streams) *cobra.Command {
+	r := &readyRun{operator: operator{Streams: s}}
+	cmd := &cobra.Command{
+		Use:        "ready [--node ADDR] [--wait DURATION]",
+		SuggestFor: []string{"wait", "probe"},
+		Short:      "Check or wait until a node votes, or all of them",
+		Long:       readyHelp,
+		Example: `  redlock ready --wait 2m              # before and after each restart
+  redlock ready --node 10.0.0.1:6379   # a readiness probe`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return cli.Usagef("ready takes no arguments: name one node with --node, and write --nodes without blanks")
+			}
+			return nil
+		},
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE:              func(*cobra.Command, []string) error { return r.withNodes(r.run) },
+	}
+	f := cmd.Flags()
+	r.given = f.Changed
+	f.StringVar(&r.node, "node", "", "`ADDR` of the one node that must vote: host:port, a URL, or an unambiguous host (default: all nodes)")
+	f.VarP((*cli.Seconds)(&r.wait), "wait", "w", "how long to wait, as 60 or 1m (default: check once)")
+	r.register(cmd)
+	f.DurationVar(&r.guard, "guard", cli.DefaultGuard, "your services' WithRestartGuard")
+	f.DurationVar(&r.failover, "failover", cli.DefaultFailover, "your services' WithFailover")
+	f.DurationVar(&r.ttl, "ttl", 0, "your services' WithTTL; a node has a quarter of it to answer, and at most 250ms (default: as --guard)")
+	f.IntVar(&r.quorum, "quorum", 0, "your services' WithQuorum, as a number of nodes (default: a majority)")
+	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed, so servers that may evict locks vote")
+	_ = cmd.RegisterFlagCompletionFunc("node", r.completeNode) // the flag exists
+	return cmd
+}
+
+func (r *readyRun) run(ctx context.Context) error {
+	// 1. Check the arguments.
+	if err := r.check(); err != nil {
+		return err
+	}
+	var settings []*redis.Options
+	var wanted []int
+	var patience time.Duration // for one check: to connect, and as long again for the nodes that did
+	for i := range r.nodes.Len() {
+		s := r.nodes.Options(i)
+		s.DialTimeout = cmp.Or(max(0, s.DialTimeout), readyDialTimeout)
+		settings, wanted, patience = append(settings, s), append(wanted, i), max(patience, 2*s.DialTimeout)
+	}
+	if r.given("node") {
+		i, err := cli.FindNode(settings, r.node)
+		if err != nil {
+			return err
+		}
+		wanted = []int{i}
+	}
+	pool, err := cli.NewPool(settings, r.options()...)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+
+	// 2. Ask.
+	r.Log.Detach()
+	switch err := r.await(ctx, pool, wanted, patience); {
+	case ctx.Err() != nil:
+		return errInterrupted
+	case err != nil:
+		return cli.Exitf(cli.ExitFailed, "%s%s", cli.Explain(err), singleNodeAdvice(pool.Stats().Nodes, r.guard+r.failover))
+	case len(wanted) == 1:
+		fmt.Fprintf(r.Out, "node %s votes\n", r.nodes.Addr(wanted[0]))
+	default:
+		fmt.Fprintf(r.Out, "all %d nodes vote\n", len(wanted))
+	}
+	return nil
+}
+
+func (r *readyRun) check() error {
+	switch n := r.nodes.Len(); {
+	case r.wait < 0:
+		return cli.Usagef("--wait %v is negative: leave it out to check once", r.wait)
+	case r.guard < 0 || r.failover < 0 || r.ttl < 0:
+		return cli.Usagef("--guard, --failover and --ttl must not be negative")
+	case r.given("quorum") && (r.quorum <= n/2 || r.quorum > n):
+		return cli.Usagef("--quorum %d: for %d nodes give %d to %d", r.quorum, n, n/2+1, n)
+	}
+	return nil
+}
+
+func (r *readyRun) options() []redlock.Option {
+	opts := []redlock.Option{redlock.WithKeyPrefix(r.prefix), redlock.WithLogger(nil), redlock.WithRestartGuard(r.guard),
+		redlock.WithFailover(r.failover), redlock.WithTTL(cmp.Or(r.ttl, r.guard, cli.DefaultTTL))}
+	if r.given("quorum") {
+		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(r.quorum)))
+	}
+	if r.evictionAllowed {
+		opts = append(opts, redlock.WithEvictionAllowed())
+	}
+	return opts
+}
+
+// await returns nil once the wanted nodes vote. However short --wait is, the pool has patience to do its part for them: otherwise
+// repeated probes would never get further.
+func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, patience time.Duration) error {
+	r.Log.BeginWait(cli.Wait{For: "votes", Limit: r.wait, Detail: func() string {
+		nodes := pool.Stats().Nodes[wanted[0]:][:len(wanted)]
+		return cmp.Or(cli.DescribeVotes(nodes), "no lock is granted yet")
+	}})
+	defer r.Log.EndWait()
+	ctx, cancel := context.WithTimeout(ctx, max(r.wait, patience))
+	defer cancel()
+	began, explained := time.Now(), false
+	return pool.Ready(readiness.With(ctx, &readiness.Probe{Nodes: wanted, Retry: func(why error, settled bool) bool {
+		if settled && time.Since(began) >= r.wait {
+			return false
+		}
+		if !explained && r.Log.OnTerminal() && (settled || time.Since(began) > patience) {
+			explained = true
+			r.Log.Printf("%s", cli.Explain(why))
+		}
+		return true
+	}}))
+}
+
+// singleNodeAdvice says what to do if the only node waits, because the next probe will count from the start.
+func singleNodeAdvice(nodes []redlock.NodeStats, wait time.Duration) string {
+	if len(nodes) > 1 || nodes[0].VotesIn == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; with a single node, one run has to see the whole wait: give --wait %v", cli.WholeSeconds(wait+wait/3))
+}
+
+// completeNode offers the listed addresses to the shell.
+func (r *readyRun) completeNode(*cobra.Command, []string, string) (addrs []string, _ cobra.ShellCompDirective) {
+	_ = r.withNodes(func(context.Context) error { // without a list there is nothing to offer
+		for i := range r.nodes.Len() {
+			addrs = append(addrs, r.nodes.Addr(i))
+		}
+		return nil
+	})
+	return addrs, cobra.ShellCompDirectiveNoFileComp
+}

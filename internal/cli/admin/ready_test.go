@@ -1,0 +1,65 @@
+//go:build linux || darwin
+
+package admin
+
+import (
+	"testing"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReadyAsksOneNodeOrAll(t *testing.T) {
+	t.Parallel()
+	ns := redlocktest.Start(t, 3)
+	out, errs := look(t, ns, nil, cli.ExitOK, "ready", "--wait", "30")
+	require.Equal(t, "all 3 nodes vote\n", out+errs)
+
+	_, errs = look(t, ns, nil, cli.ExitFailed, "ready", "--wait", "1h", "--guard", "1m")
+	require.Contains(t, errs, "its clients have agreed on")
+
+	ns.Node(0).FlushAll()
+	look(t, ns, nil, cli.ExitFailed, "ready")
+	look(t, ns, nil, cli.ExitFailed, "ready", "--node", ns.URLs()[0])
+
+	ns.Node(1).Fail(redlocktest.OOM, "evalsha")
+	look(t, ns, nil, cli.ExitFailed, "ready", "--node", ns.URLs()[1])
+
+	ns.Node(1).Stop()
+	look(t, ns, nil, cli.ExitOK, "ready", "--node", ns.URLs()[2], "--wait", "30")
+}
+
+func TestReadyFoundsAKeyspaceWithTheSettingsOfItsFlags(t *testing.T) {
+	t.Parallel()
+	ns := clitest.EmptyNodes(t, 3)
+	out, errs := look(t, ns, nil, cli.ExitOK, "ready", "--wait", "30s", "--guard", "1s", "--failover", "0", "--quorum", "3")
+	require.Equal(t, "all 3 nodes vote\n", out+errs, "off a terminal, a wait shows nothing")
+	require.Contains(t, markerOf(t, ns.Node(0)), "n=3 k=3 guard=1000 failover=0")
+}
+
+func TestReadyRefusesBadArgumentsBeforeItChangesANode(t *testing.T) {
+	t.Parallel()
+	ns := clitest.EmptyNodes(t, 3)
+	for arg, says := range map[string]string{
+		"--node=127.0.0.1:1":                 "not in the list",
+		"--node=":                            "not in the list", // an unset variable
+		"--node=secret@127.0.0.1:1":          "not in the list",
+		"--node=redis://:secret@127.0.0.1:1": "has a password",
+		"redis://:secret@127.0.0.1:1":        "takes no arguments",
+		"--wait=-1":                          "negative",
+		"--guard=-1s":                        "negative",
+		"--quorum=1":                         "give 2 to 3",
+	} {
+		_, errs := look(t, ns, nil, cli.ExitUsage, "ready", arg)
+		require.Contains(t, errs, says)
+		require.NotContains(t, errs, "secret")
+	}
+	require.Zero(t, ns.Node(0).Client().Exists(t.Context(), stateKey).Val())
+}
+
+func TestTheShellCompletesANode(t *testing.T) {
+	out, _ := clitest.Execute(t, cli.ExitOK, "__complete", "ready", "--nodes", "127.0.0.1:1", "--node", "")
+	require.Contains(t, out, "127.0.0.1:1\n")
+}
