@@ -47,7 +47,7 @@ func TestOtherSettingsAreRefusedAndBothNamed(t *testing.T) {
 }
 
 // One server has three names here. With two other servers it would look like five nodes, and be a majority by itself.
-func TestOneServerByThreeNamesHasNoVote(t *testing.T) {
+func TestOneServerByThreeNamesHasOneVote(t *testing.T) {
 	onProcesses(t, func(t *testing.T, r *rig) {
 		own := rigOn(t, servers.Start(t, 3, servers.WithProvider(servers.Processes), servers.WithUnixSocket()))
 		at, err := url.Parse(own.Server(0).URL())
@@ -58,22 +58,25 @@ func TestOneServerByThreeNamesHasNoVote(t *testing.T) {
 		p := own.guardedOf([]string{"redis://" + names[0], "redis://" + names[1], "unix://" + socket.Path,
 			own.Server(1).URL(), own.Server(2).URL()})
 
-		// One of them has no twin until the others are connected, and each is looked at once its guard is over.
-		throughout(t, guardOver, func() error {
-			refused(t, p)
-			return none(own.keys())
-		})
-		eventually(t, patience, "each is refused, and names another", func() error {
-			why := scenario.NodeReasons(t, refused(t, p))
-			for i, name := range names {
-				if got := why[name]; !strings.Contains(got, "one server must not vote twice") ||
-					!strings.Contains(got, names[(i+1)%3]) && !strings.Contains(got, names[(i+2)%3]) {
-					return fmt.Errorf("%s: %q", name, got)
+		eventually(t, guardOver+patience, "two names are refused, and three servers vote", func() error {
+			if l, err := p.TryLock(t.Context(), "twins"); err != nil {
+				return err
+			} else if err := l.Unlock(t.Context()); err != nil {
+				return err
+			}
+			twins := 0
+			for _, n := range p.Stats().Nodes[:len(names)] {
+				if strings.Contains(n.Down, "one server must not vote twice") {
+					twins++
 				}
+			}
+			if twins != 2 {
+				return fmt.Errorf("%d names are refused", twins)
 			}
 			return nil
 		})
-		eventually(t, nodeTimeout+slack, "what the two others granted is undone", func() error { return none(own.keys()) })
+		own.Server(2).Kill()
+		refused(t, p)
 	})
 }
 

@@ -51,7 +51,7 @@ func TestCheckAgreesWithAPool(t *testing.T) {
 		"no INFO":  func(x, _ *peer.Faulty) { x.Errs["info"] = "NOPERM info" },
 		"no HGET":  func(x, _ *peer.Faulty) { x.Errs["hget"] = "NOPERM hget" },
 		"evicting": func(x, _ *peer.Faulty) { x.Info["maxmemory"], x.Info["maxmemory_policy"] = "1", "allkeys-lru" },
-		"twin":     func(x, other *peer.Faulty) { x.Run = other.Run },
+		"twin":     func(x, other *peer.Faulty) { x.Run, other.Lag = other.Run, time.Microsecond }, // the first to connect keeps the server
 		"replica":  func(x, other *peer.Faulty) { x.Demote(other.Server); x.Errs["hset"] = "READONLY replica" },
 		"no hash":  func(x, _ *peer.Faulty) { x.Errs["hget"], x.Errs["hmget"] = "WRONGTYPE", "WRONGTYPE" },
 		"old master": func(x, _ *peer.Faulty) {
@@ -137,14 +137,16 @@ func TestCheckKnowsOfAQuarantineWhoseNodeIsDown(t *testing.T) {
 	})
 }
 
-// Two databases of one server, which has forgotten the promotion that one of the markers names.
+// Two databases of one server, which has forgotten the promotion that one of the markers names. A proxy has switched to it within a connection.
 func TestTwinsWithMarkersOfDifferentRunsHaveNoVote(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		ps[0].Run = ps[1].Run
-		ps[0].Fields["marker"] = defaultSettings + " run=" + ps[0].Run + "-forgotten votes"
-		storeState(ps[1], "vote")
-		storeState(ps[2], "vote")
-		require.Equal(t, []bool{false, false, true}, requireCheckAgrees(t, ps), "one server votes twice")
+		p := warmPool(t, ps)
+		ps[0].Do(func() {
+			ps[0].Run = ps[1].Run
+			ps[0].Fields["marker"] = defaultSettings + " run=" + ps[0].Run + "-forgotten votes"
+		})
+		time.Sleep(10*time.Second + 100*time.Millisecond) // one inspection
+		require.False(t, p.Stats().Nodes[0].Votes, "one server votes twice")
 	})
 }
 

@@ -111,7 +111,7 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 	})
 }
 
-func TestOneServerGivenTwiceHasNoVote(t *testing.T) {
+func TestOneServerGivenTwiceHasOneVote(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		ps[1].Run, ps[2].Run = ps[0].Run, ps[0].Run
 		p := guarded(t, ps)
@@ -122,14 +122,13 @@ func TestOneServerGivenTwiceHasNoVote(t *testing.T) {
 	})
 	onPeers(t, 5, func(t *testing.T, ps Peers) { // found only later: a name that was moved
 		p := guarded(t, ps)
-		lockAndUnlock(t, p, "a")
+		warm(t, p)
 		ps[1].Do(func() { ps[1].Run = ps[0].Run })
 		ps[1].Cut()
 		require.NotEqual(t, []bool{true, true}, grants(t, p, ps, "a")[:2], "never two votes, not even the first time")
 		time.Sleep(time.Second)
-		require.Equal(t, []bool{false, false, true, true, true}, grants(t, p, ps, "a"))
-		require.Contains(t, p.Stats().Nodes[0].NoVote, ps[1].Name)
-		require.Contains(t, p.Stats().Nodes[1].NoVote, ps[0].Name)
+		require.Equal(t, []bool{true, false, true, true, true}, grants(t, p, ps, "a"))
+		require.Contains(t, p.Stats().Nodes[1].Down, ps[0].Name)
 	})
 }
 

@@ -60,8 +60,7 @@ func (n *Node) awaitConn() error {
 		n.dialing = nil
 		switch {
 		case d.err == nil:
-			n.useConn(d)
-			return nil
+			return n.useConn(d)
 		case isTimeout(d.err):
 			return reasonNoConnection(n.opts.DialTimeout)
 		}
@@ -107,7 +106,11 @@ func (n *Node) dialInBackground() *dialing {
 			})
 		})
 		defer again.Stop()
-		d.deliver(n.dialAndCheck(ctx, opts, opts.DialTimeout))
+		r := n.dialAndCheck(ctx, opts, opts.DialTimeout)
+		if r.err == nil {
+			again.Stop() // a lookup takes its result only later
+		}
+		d.deliver(r)
 	})
 	return d
 }
@@ -198,8 +201,15 @@ func (n *Node) reach(ctx context.Context) (net.Conn, error) {
 	return nc, err
 }
 
-func (n *Node) useConn(d dialed) {
-	n.conn = d.conn
+// useConn makes d the node's connection, or closes it if another node has that server.
+func (n *Node) useConn(d dialed) error {
+	runID, _ := n.voters.Identify(d.found.inspection)
+	if err := n.takeSeat(serverID(runID)); err != nil {
+		d.conn.close()
+		return err
+	}
+	n.voters.Assign(n.index, runID)
+	n.conn, n.lookup.last = d.conn, n.clock.Mono()
 	n.live.Store(d.conn)
 	n.noteClock(d.found.clock.Micros, d.found.clock.Asked.Mono)
 	n.mu.Lock()
@@ -210,6 +220,7 @@ func (n *Node) useConn(d dialed) {
 		n.reportedLost = false
 		n.events.NodeBack(n.name)
 	}
+	return nil
 }
 
 // Exchange sends the voter's commands.
@@ -249,6 +260,7 @@ func (n *Node) replaceConn() {
 }
 
 func (n *Node) disconnect() {
+	n.lookup.stop()
 	if n.conn != nil {
 		n.live.Store(nil)
 		n.conn.close()

@@ -49,6 +49,7 @@ func (n *Node) disconnectIdle() {
 		return
 	}
 	n.disconnect()
+	n.leaveSeat()
 	n.mu.Lock()
 	n.down = nil
 	if n.urgent.len()+n.acquires.len() == 0 {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -36,8 +37,9 @@ type Node struct {
 	maxClockAge time.Duration // how old a reading of the clock may grow
 	events      Events
 	voters      *voters.Voters
-	state       string  // key of the hash with the node's marker and fence counters
-	abreast     []*Node // all nodes of the pool; set by KeepAbreast
+	state       string      // key of the hash with the node's marker and fence counters
+	abreast     []*Node     // all nodes of the pool; set by KeepAbreast
+	seating     *sync.Mutex // shared by them: held to take a seat, and guards reached
 	wake        chan struct{}
 	ended       chan struct{} // closed when Run has ended
 	dialers     chan struct{} // holds one for each that runs
@@ -51,6 +53,8 @@ type Node struct {
 	closeBy  time.Duration
 	undos    undoList
 
+	reached protocol.ServerID // where its name has last led; guarded by seating
+
 	// Only for the goroutine of Run.
 	voter           *voters.Voter
 	conn            *conn
@@ -61,8 +65,9 @@ type Node struct {
 	undoPausedUntil time.Duration // no undo before this instant: the server refused one; 0 if it did not. Monotonic since the epoch
 	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
 	dialing         *dialing      // nil while no connection is being made
-	reportedLost    bool          // the operator knows that it is out of reach
-	calls           []scriptCall  // of the pipeline; those beyond its length are kept for their memory
+	lookup          lookup
+	reportedLost    bool         // the operator knows that it is out of reach
+	calls           []scriptCall // of the pipeline; those beyond its length are kept for their memory
 	cmds            []redis.Cmder
 	batch           []*Request
 	batchLimit      int           // requests that the next pipeline may take
@@ -73,6 +78,7 @@ type Node struct {
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
 	lastUse      atomic.Int64         // when conn was last used, on the clock that counts suspension, since the epoch
 	live         atomic.Pointer[conn] // the same as conn, for those who may only close it
+	seat         atomic.Uint64        // see Server
 	backlog      atomic.Int64         // acquires beyond the lead; written under mu
 	served       atomic.Uint64
 	pipelines    atomic.Uint64
@@ -88,7 +94,8 @@ type Node struct {
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), batchLimit: firstBatch}
+		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), batchLimit: firstBatch, seating: new(sync.Mutex),
+		lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 
 // Wake wakes the node's goroutine, if there is something to send.
@@ -155,6 +162,9 @@ func (n *Node) Run() {
 		}
 		if n.conn != nil && n.maintenanceDue() {
 			n.maintain()
+		}
+		if n.conn != nil {
+			n.followName()
 		}
 	}
 }

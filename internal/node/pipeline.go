@@ -85,6 +85,7 @@ func (n *Node) deliver(answers []answer, e evidence, asked time.Duration) {
 		if a.to.Op.Releases() {
 			n.settleRelease(a.to, a.Answer)
 		}
+		a.Server = n.Server()
 		a.to.Handler.Answered(n.proven(a, e))
 	}
 	if e.micros > 0 { // only now: this reading must not vouch for releases that ran before it
@@ -117,6 +118,7 @@ func (n *Node) fail(rs []*Request, wrote bool, why error) {
 // markDown takes the node out of every round until it can be reached again. It answers what is queued: those requests were never sent.
 // Releases go to the undo list.
 func (n *Node) markDown(why error, probeIn time.Duration) {
+	n.leaveSeat()
 	n.probeAt = n.clock.Mono() + probeIn
 	n.mu.Lock()
 	wasUp, closing, connecting := n.down == nil, n.closing, n.isConnecting()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -14,6 +15,7 @@ import (
 type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
 	Clock      voters.Sample
+	Server     protocol.ServerID
 
 	conn   *conn
 	node   *Node
@@ -34,7 +36,8 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		case made.err != nil:
 			return nil, reason.Of(made.err)
 		}
-		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, conn: made.conn, node: n}, nil
+		runID, _ := n.voters.Identify(made.found.inspection)
+		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID), conn: made.conn, node: n}, nil
 	case <-timer.C:
 		return nil, reasonNoConnection(n.opts.DialTimeout)
 	case <-ctx.Done():

@@ -16,7 +16,14 @@ type Answer struct {
 	Micros   int64           // Granted, of an acquire: the server's time, in microseconds since 1970
 	Fence    uint64          // Granted, of an acquire: the node's fence
 	TTLs     []time.Duration // Granted, of Peek: how long each key will last
+	Server   ServerID        // who has answered
 }
+
+// ServerID tells server processes apart, whatever their names. It has no meaning outside this process.
+type ServerID uint64
+
+// UnknownServer stands for no server, and for one that shows no run_id.
+const UnknownServer ServerID = 0
 
 // Failed is the Answer of a node that did not give one.
 func Failed(why error) Answer { return Answer{Kind: NoAnswer, Why: why} }

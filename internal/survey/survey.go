@@ -4,6 +4,7 @@ package survey
 import (
 	"context"
 	"iter"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -53,13 +54,44 @@ func Open(ctx context.Context, nodes []*node.Node, keys protocol.Keyspace, c clo
 		context.AfterFunc(s.ctx, c.Abort)
 		mu.Lock()
 		defer mu.Unlock()
-		s.Nodes[i] = c
+		twin := s.firstOf(c.Server) >= 0
+		if s.Nodes[i] = c; twin {
+			return nil
+		}
 		if s.clocks.Clocks = append(s.clocks.Clocks, c); len(s.clocks.Clocks) == len(nodes)/2+1 {
 			time.AfterFunc(patience, stop)
 		}
 		return nil
 	})
+	s.silenceTwins(nodes)
 	return s
+}
+
+// silenceTwins leaves each server one name: the one under which the pool uses it, or else the first.
+func (s *Survey) silenceTwins(nodes []*node.Node) {
+	used := make([]protocol.ServerID, len(nodes))
+	for i, n := range nodes {
+		used[i] = n.Server()
+	}
+	for i, c := range s.Nodes {
+		if c == nil || c.Server == protocol.UnknownServer {
+			continue
+		}
+		kept := s.firstOf(c.Server)
+		for j, other := range s.Nodes {
+			if other != nil && other.Server == c.Server && used[j] == c.Server {
+				kept = j
+			}
+		}
+		if kept != i {
+			s.Silent[i] = nodes[kept].TwinError()
+		}
+	}
+}
+
+// firstOf returns the first node that is connected to a server; -1 if there is none.
+func (s *Survey) firstOf(id protocol.ServerID) int {
+	return slices.IndexFunc(s.Nodes, func(c *node.Session) bool { return c != nil && c.Server == id && id != protocol.UnknownServer })
 }
 
 // Close ends all connections.

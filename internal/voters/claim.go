@@ -3,6 +3,7 @@ package voters
 import (
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -90,6 +91,30 @@ func (r *rules) objection(c claim) error {
 	}
 	return reason.Format("%s: use the same nodes, WithQuorum, WithRestartGuard and WithFailover for all clients, or another key prefix; "+
 		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, r.Keys.State(), protocol.MarkerField)
+}
+
+// Identify returns the run_id in the replies to Inspection, "" if there is none, and whether that kind of server may vote.
+func (r *rules) Identify(inspection []redis.Cmder) (runID string, fit bool) {
+	got := r.read(inspection)
+	return got.server.process, got.fault == nil && !got.server.moved
+}
+
+// Assign says that a server is node i's from now on. What it has shown under another node's name must not count a second time.
+func (vs *Voters) Assign(i int, runID string) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if vs.nodes[i].process == runID {
+		return
+	}
+	for j := range vs.nodes {
+		n := &vs.nodes[j]
+		n.wanted = nil // counters are collected by node, so that begins anew
+		if runID != "" && n.process == runID {
+			if n.process = ""; !vs.claims[j].isForeign() {
+				vs.claims[j] = claim{}
+			}
+		}
+	}
 }
 
 // claims are those of all nodes, in the pool's order.

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"net"
+	"net/netip"
+	"time"
+)
+
+// A connection outlives the DNS record by which it was made. So a node with a host name dials again now and then, beside the connection
+// that works, and moves if the name leads to another server. It asks no resolver: only the user's dialer knows what a name means.
+
+const (
+	lookUpVoting  = 30 * time.Second // between lookups of a node that votes
+	lookUpInDoubt = 5 * time.Second  // of one that does not, or that may have another node's server
+)
+
+// lookup is the state of those dials.
+type lookup struct {
+	enabled bool          // the node's address has a host name
+	last    time.Duration // when the name was last used; monotonic
+	dialing *dialing      // nil: none is under way
+}
+
+func hasHostName(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	_, notAnIP := netip.ParseAddr(host)
+	return err == nil && notAnIP != nil && host != "" && host != "localhost"
+}
+
+// followName starts a lookup if one is due, or acts on its result. It never waits, and needs no timer: a connected node reads its
+// server's clock every second.
+func (n *Node) followName() {
+	l := &n.lookup
+	if !l.enabled {
+		return
+	}
+	if l.dialing == nil {
+		if n.lookupDue() {
+			l.last, l.dialing = n.clock.Mono(), n.dialInBackground()
+		}
+		return
+	}
+	select {
+	case d := <-l.dialing.done:
+		if l.stop(); d.err == nil {
+			n.moveTo(d)
+		}
+	default:
+	}
+}
+
+func (n *Node) lookupDue() bool {
+	age := n.clock.Mono() - n.lookup.last
+	return age >= lookUpVoting || age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
+}
+
+// moveTo replaces the connection by d, if that leads to a server which may vote and for which no node speaks.
+func (n *Node) moveTo(d dialed) {
+	runID, fit := n.voters.Identify(d.found.inspection)
+	if !fit || runID == "" || n.speakerFor(serverID(runID)) != nil {
+		d.conn.close()
+		return
+	}
+	n.disconnect()
+	n.reconnects.Add(1)
+	if err := n.useConn(d); err != nil {
+		n.markDown(err, n.timeout)
+	}
+}
+
+func (l *lookup) stop() {
+	if l.dialing != nil {
+		l.dialing.cancel()
+		l.dialing = nil
+	}
+}
