@@ -44,6 +44,7 @@ type round struct {
 type ballot struct {
 	protocol.Answer
 	cast bool
+	late bool // not cast: it came after an acquire had failed, and tells whether the vote was split
 }
 
 // nodeRequest is what a round asks of one node. It implements handler.
@@ -198,6 +199,9 @@ func (r *round) record(req *nodeRequest, v protocol.Answer) {
 // count casts node i's vote, unless it comes too late for that. It returns whether that decided the round. a.mu must be held.
 func (r *round) count(i int, v protocol.Answer) bool {
 	if r.verdict != undecided || r.votes[i].cast {
+		if r.kind == acquiring && r.verdict != won && !r.votes[i].cast {
+			r.votes[i] = ballot{Answer: v, late: true}
+		}
 		return false
 	}
 	if v.Kind == protocol.Granted && r.kind.raisesFence() && !r.acq.mayCarry(i) {
@@ -208,7 +212,7 @@ func (r *round) count(i int, v protocol.Answer) bool {
 }
 
 func (r *round) cast(i int, v protocol.Answer) {
-	r.votes[i] = ballot{v, true}
+	r.votes[i] = ballot{Answer: v, cast: true}
 	r.tally.add(v.Kind)
 }
 
