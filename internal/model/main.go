@@ -29,7 +29,8 @@ type run struct {
 
 // runs returns all runs, in the order in which they are printed.
 func runs() []run {
-	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), sharedRuns(), queueRuns(), handoverRuns(), revokeRuns())
+	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(),
+		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns())
 }
 
 func main() {
