@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -45,13 +44,19 @@ func (q *quorum) isReady() bool {
 }
 
 // connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout
-// of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum.
+// of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum, and none is
+// being healed.
 func (q *quorum) connect(ctx context.Context) {
 	q.voters.Start()
 	q.wakeNodes()
 	known := q.voters.Known()
-	for _, patience := range [...]time.Duration{q.timeout, q.connectTimeout, 0} {
-		timer := time.NewTimer(cmp.Or(patience, q.voters.ReplicaWait())) // last: replicas do not hurry for a short dial timeout
+	for _, patience := range [...]func() time.Duration{
+		func() time.Duration { return q.timeout },
+		func() time.Duration { return q.connectTimeout },
+		q.voters.HealingWait, // neither healing nor replicas hurry for a short dial timeout
+		q.voters.ReplicaWait,
+	} {
+		timer := time.NewTimer(patience())
 		defer timer.Stop()
 		select {
 		case <-known:

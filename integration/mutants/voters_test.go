@@ -12,11 +12,6 @@ const (
 
 // voterMutants edit the rules for who may vote.
 var voterMutants = []mutant{
-	// Renewals.
-	{"renewals count on nodes without a vote",
-		one(voters, "len(vs.nodes) > 1 || left <= vs.Drift", "left <= vs.Drift"),
-		check{locktest, "TestARenewalNeedsAMajorityOfVotingNodes", "ErrNotExtended"}},
-
 	// Who may vote.
 	{"no guard",
 		one(restore, "	case now < over:\n", "	case now < over && false:\n"),
@@ -39,12 +34,6 @@ var voterMutants = []mutant{
 	{"counters that nobody can tell do not leap",
 		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()/2) {", "	if highest <= fence.Max+micros {"),
 		check{locktest, "TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway", "last.Fence()"}},
-	{"the only node's renewals count to the end",
-		one(voters, "left <= vs.Drift.Stretch(vs.Failover)", "left <= 0"),
-		check{locktest, "TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster/found out late", "row.kept, l.Valid()"}},
-	{"the only node's renewals do not count while it waits",
-		one(voters, "len(vs.nodes) > 1 || left <=", "len(vs.nodes) > 0 || left <="),
-		check{locktest, "TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster/found out soon", "row.kept, l.Valid()"}},
 
 	// Clients that disagree.
 	{"a pool founds beside a dissenting node",
@@ -63,7 +52,7 @@ var voterMutants = []mutant{
 		one(founding, "c.since+vs.longerWait(c)+grace", "c.since+vs.watch+grace"),
 		check{locktest, "TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait", "replaced before the longer wait"}},
 	{"another process's quarantine is ignored",
-		one(founding, "case c.kind == ownNonce && c.note.Quarantine > 0:\n\t\tvs.quarantined", "case false:\n\t\tvs.quarantined"),
+		one(founding, "c.kind != ownNonce || c.note.Quarantine == 0", "true"),
 		check{locktest, "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
 	{"fewer nodes than init had are accepted",
 		one("internal/voters/claim.go", "c.note.Nodes > len(r.Nodes)", "false"),

@@ -16,7 +16,7 @@ import (
 //	redlock/2 cleared run=<run>
 //
 // Requests carry the first, and a server compares it as a whole. The second and the third are watched; the third is where there was no
-// marker before. The last is written by redlock init. A marker holds no time: a clock that was set would end the guard.
+// marker before. The last is written by redlock init. A marker holds no time; see Stamp.
 //
 // A marker of the earlier format is read, but never written:
 //

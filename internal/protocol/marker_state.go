@@ -17,6 +17,9 @@ const (
 	MarkerField = "marker"
 	NoteField   = "note"
 	ProbeField  = "probe" // always empty: writing it advances the replication offset
+
+	SinceField     = "since"     // the Stamp of a nonce
+	ContestedField = "contested" // the same, by clients with other settings
 )
 
 // State is what the hash says about a node's vote.

@@ -22,8 +22,9 @@ type collection struct {
 
 // collected returns the lowest counters with which node i may vote: the highest of a majority of voting nodes. ok is false while they are
 // not known. If no majority votes, those nodes that do are enough, once a majority can be reached: we could be the ones who are cut off.
+// All must have answered or timed out, for a new process may find a wait over before it has heard the nodes that vote.
 // byClock says so. From then on the servers' clocks keep fences rising, because the first new lock comes a guard after the last old one.
-// since is when the node's wait began.
+// since is when we first saw the node's nonce.
 func (vs *Voters) collected(i int, since time.Duration) (top map[string]string, byClock, ok bool) {
 	vs.mu.Lock()
 	c := vs.nodes[i].wanted
@@ -45,7 +46,7 @@ func (vs *Voters) collected(i int, since time.Duration) (top map[string]string, 
 			reached++
 		}
 	}
-	ok = known >= vs.majority || vote < vs.majority && known == vote && reached >= vs.majority
+	ok = known >= vs.majority || vote < vs.majority && known == vote && reached >= vs.majority && vs.allHeardLocked(i)
 	if ok {
 		vs.nodes[i].wanted = nil
 	}

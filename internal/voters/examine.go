@@ -25,6 +25,9 @@ type Finding struct {
 	Uptime    time.Duration
 
 	view
+	micros  int64  // its time; 0 if it is not read
+	stamp   string // of its nonce
+	stamped bool   // that stamp counts. Set by Judge
 }
 
 // Examine looks at one server, given its replies to Inspection. It changes no marker. It takes up to a few seconds, or until c breaks.
@@ -35,6 +38,10 @@ func (vs *Voters) Examine(c Exchanger, inspection []redis.Cmder) *Finding {
 	f := &Finding{view: vs.read(inspection)}
 	if vs.needsMandate(f.server) {
 		vs.examineReplicas(c, f)
+	}
+	now, stamp := vs.timeAndStamp(vs.watchOf(f.stored.Marker, f.server))
+	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamp) && now.Err() == nil {
+		f.micros, f.stamp = now.Val().UnixMicro(), stamp.Val()
 	}
 	f.describe(inspection[0].(*redis.StringCmd).Val())
 	f.Advice = append(f.Advice, vs.adviceFor(f.server)...)
@@ -90,18 +97,19 @@ func (vs *Voters) Judge(findings []*Finding) {
 		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
 			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
 		}
-		f.Why = cmp.Or(f.Why, fresh.explain(i, f.view), fresh.explainQuarantine())
+		f.Why = cmp.Or(f.Why, fresh.explain(i, f), fresh.explainQuarantine())
 	}
 }
 
 // newcomer returns the voters of a pool with our settings that has just heard all nodes. Nobody else has them, so they need no lock.
 func (vs *Voters) newcomer(findings []*Finding) *Voters {
 	fresh := New(vs.Options)
-	fresh.quarantined.Store(vs.quarantined.Load()) // the node that caused it may no longer show it
+	fresh.foreignUntil = time.Duration(vs.quarantined.Load()) // the node that caused it may no longer show it
+	ages := vs.ages(findings)
 	for i, f := range findings {
 		if fresh.nodes[i].state = away; f != nil {
 			fresh.nodes[i] = status{state: waiting, process: f.server.process}
-			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono())
+			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono()-ages[i])
 		}
 	}
 	for i, f := range findings {
@@ -121,24 +129,48 @@ func (vs *Voters) newcomer(findings []*Finding) *Voters {
 	return fresh
 }
 
+// ages returns for how long each node has had its nonce at least, by the stamps.
+func (vs *Voters) ages(findings []*Finding) []time.Duration {
+	read, ages := make([]int64, len(findings)), make([]time.Duration, len(findings))
+	for i, f := range findings {
+		if f != nil {
+			read[i] = f.micros
+		}
+	}
+	now, ok := timeBy(read, vs.Clock.Wall())
+	for i, f := range findings {
+		if ok && f != nil && !vs.stampless.Load() {
+			ages[i], f.stamped = now.age(vs.watchOf(f.stored.Marker, f.server), f.stamp)
+		}
+	}
+	return ages
+}
+
 // explain returns why node i has no vote by the markers; nil if it has one, or gets one without a wait.
-func (vs *Voters) explain(i int, got view) error {
+func (vs *Voters) explain(i int, got *Finding) error {
 	s := vs.standingOf(got.stored.Marker, got.server.run)
 	if s == hasVote {
 		return nil
 	}
 	wait := vs.watch.Truncate(time.Second) + time.Second
-	switch r := vs.rule(i); {
+	r, c := vs.rule(i), vs.claims[i]
+	left := max(r.until, c.since+max(vs.watch, c.note.Quarantine)) - vs.Clock.Mono()
+	switch {
 	case r.action == keepOut, r.action == takeOver, s == cleared:
-		return cmp.Or(vs.objection(vs.claims[i]), r.why) // the ruling would speak of a takeover, which Check does not begin
+		return cmp.Or(vs.objection(c), r.why) // the ruling would speak of a takeover, which Check does not begin
 	case s == legacy:
 		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
 	case s == unmarked:
-		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock. Run redlock init only if it never had a lock", wait)
+		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock, or redlock ready runs. "+
+			"Run redlock init only if it never had a lock", wait)
 	case s == otherRun:
-		return reason.Format("it restarted or failed over: no vote until %v after a service asks for a lock", wait)
+		return reason.Format("it restarted or failed over: no vote until %v after a service asks for a lock, or redlock ready runs", wait)
+	case !got.stamped:
+		return reason.Format("it is new, restarted, failed over or lost its data: no vote for at most another %v, once a client has connected", wait)
+	case left > 0:
+		return reason.Format("it is new, restarted, failed over or lost its data: no vote for another %v", Readable(left))
 	}
-	return reason.Format("it is new, restarted, failed over or lost its data: no vote for at most another %v, counted by clients that are connected", wait)
+	return nil
 }
 
 // explainQuarantine returns why no node's vote gives a new lock; nil if there is no quarantine.

@@ -75,8 +75,7 @@ func (vs *Voters) Conflict() *Conflict {
 }
 
 func quarantineError(left time.Duration) error {
-	return reason.Format("clients with other settings may hold locks on these nodes: no new lock for another %v; stop those clients, and keep "+
-		"one of ours connected for that long (redlock run --wait)", Readable(left))
+	return reason.Format("clients with other settings may hold locks on these nodes: no new lock for another %v; stop those clients", Readable(left))
 }
 
 // disagrees returns the reason of a node that has no vote because of node i.
@@ -89,6 +88,9 @@ func (vs *Voters) setClaim(i int, c claim) {
 	vs.mu.Lock()
 	changed := vs.claims[i] != c
 	vs.allowForLocked(i) // the last claim may have been good until this moment
+	if changed {
+		vs.foreignUntil = max(vs.foreignUntil, vs.claims[i].quarantineEnd())
+	}
 	vs.claims[i] = c
 	vs.allowForLocked(i)
 	vs.mu.Unlock()
@@ -97,18 +99,36 @@ func (vs *Voters) setClaim(i int, c claim) {
 	}
 }
 
+// backdate stores that node i had its nonce before this pool saw it.
+func (vs *Voters) backdate(i int, since time.Duration) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	vs.claims[i].since = since
+	vs.allowForLocked(i)
+}
+
 // allowForLocked makes the pool wait for the foreign locks that may be held under node i's claim. vs.mu must be held.
 func (vs *Voters) allowForLocked(i int) {
 	c := vs.claims[i]
 	if c.kind == foreignVote || c.kind == foreignNonce && vs.Clock.Mono() < vs.abandonedAtLocked() {
 		vs.disputed = max(vs.disputed, vs.Clock.Mono()+max(vs.watch, vs.foreignLocksLocked(i)))
 	}
-	switch {
-	case vs.claims.isRivalQuorum(i):
-		vs.quarantined.Store(max(vs.quarantined.Load(), int64(vs.Clock.Mono()+vs.longerWait(c))))
-	case c.kind == ownNonce && c.note.Quarantine > 0:
-		vs.quarantined.Store(max(vs.quarantined.Load(), int64(c.since+c.note.Quarantine)))
+	if vs.claims.isRivalQuorum(i) {
+		vs.foreignUntil = max(vs.foreignUntil, vs.Clock.Mono()+vs.longerWait(c))
 	}
+	until := vs.foreignUntil
+	for _, each := range vs.claims {
+		until = max(until, each.quarantineEnd())
+	}
+	vs.quarantined.Store(int64(until))
+}
+
+// quarantineEnd returns until when the note of our nonce forbids new locks; monotonic. It is 0 if there is no such note.
+func (c claim) quarantineEnd() time.Duration {
+	if c.kind != ownNonce || c.note.Quarantine == 0 {
+		return 0
+	}
+	return c.since + c.note.Quarantine
 }
 
 // foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool of one node renews its locks under its nonce, too,

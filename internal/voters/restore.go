@@ -31,7 +31,7 @@ func (v *Voter) restore(c Conn, s standing) {
 	// 2. Say until when it waits.
 	forgot := s.needsNonce() || s == hasVote // the second: it was revoked
 	quarantine := v.found.Note().Quarantine
-	over := v.since + max(vs.watch, quarantine)
+	over := v.waitBegan() + max(vs.watch, quarantine)
 	switch {
 	case r.action == listen && now < v.since+vs.Timeout: // acquires wait that long for the answers, too
 		over = now
@@ -90,7 +90,7 @@ func (v *Voter) migrate(c Conn) {
 	}
 }
 
-// writeNonce makes every client wait for guard + F from when it first sees the nonce.
+// writeNonce makes every client wait for guard + F from when the nonce is first seen.
 func (v *Voter) writeNonce(c Conn, n protocol.Note) {
 	vs := v.vs
 	var counters map[string]string

@@ -86,8 +86,13 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	}
 }
 
+type brokenConn struct{}
+
+func (brokenConn) ExchangeBlocking(time.Duration, ...redis.Cmder) bool { return false }
+
 type noPool struct{}
 
+func (noPool) BeganToWait(int)           {}
 func (noPool) Wake()                     {}
 func (noPool) ClockMissed(time.Duration) {}
 func (noPool) IsIdle() bool              { return true }
@@ -97,7 +102,7 @@ func (noPool) Report(Event)              {}
 func TestANodeThatWasRepairedWhileThePoolWasIdleVotes(t *testing.T) {
 	vs := New(Options{Nodes: []string{"n"}, Need: 1, Guard: time.Minute, Clock: clock.New(), Pool: noPool{}})
 	vs.update(0, func(n *status) { n.state, n.why = unfit, reason.Text("it would evict locks") })
-	f := vs.Examine(nil, replies("", vs.terms.Vote(thisRun), nil, nil))
+	f := vs.Examine(brokenConn{}, replies("", vs.terms.Vote(thisRun), nil, nil))
 	vs.Judge([]*Finding{f})
 	require.NoError(t, f.Why)
 }

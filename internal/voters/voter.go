@@ -29,6 +29,7 @@ type Voter struct {
 	server    server
 	found     protocol.State
 	since     time.Duration // when its marker was first seen; monotonic
+	dating    dating        // of that marker
 	fault     error         // why the server must not vote; nil if it may
 	redial    bool          // the node's name may lead to another server by now
 	undecided bool          // decide has not run since
@@ -41,6 +42,7 @@ type Voter struct {
 	writeAt      time.Duration   // until then no marker is written; monotonic
 	fails        int             // writes in a row that came after another client's
 	reportedLost bool            // the operator knows that it has no vote
+	waits        bool            // this connection has shown that the node waits for its vote
 	advised      map[string]bool
 	mandate      mandate // of this run
 
@@ -75,7 +77,7 @@ func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
 func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
 	v.inspectedAt = v.vs.Clock.Mono()
-	v.provenAt = s.Asked.Mono
+	v.provenAt, v.waits = s.Asked.Mono, false
 	v.readInspection(inspection)
 	v.fault = cmp.Or(v.fault, v.vs.twins(v.index)) // a request that is sent again leaves before the first step
 	v.chooseMarker()
@@ -163,6 +165,8 @@ func (v *Voter) nextInspection() time.Duration {
 func (v *Voter) Step(c Conn) {
 	now := v.vs.Clock.Mono()
 	v.generation = v.vs.generation.Load()
+	v.vs.update(v.index, func(n *status) { n.stepping = true })
+	defer v.vs.update(v.index, func(n *status) { n.stepping, n.handled = false, v.generation })
 
 	// 1. Inspect the server if it is time. If the node's name may lead to another server by now, connect again.
 	if now >= v.nextInspection() {
@@ -191,7 +195,12 @@ func (v *Voter) Step(c Conn) {
 	}
 	v.decide(c)
 
-	// 4. Give our counters to a node that lost its own.
+	// 4. Find out how old its nonce is, and those of the others.
+	if v.fault == nil && !v.date(c) {
+		return
+	}
+
+	// 5. Give our counters to a node that lost its own.
 	if v.vs.wantsCounters(v.index) && v.NoMandate() == nil {
 		v.sendCounters(c)
 	}
@@ -234,8 +243,12 @@ func (v *Voter) setMarker(s protocol.State) {
 		v.since = v.vs.Clock.Mono()
 		v.vs.update(v.index, func(n *status) { n.revoked = false })
 	}
+	if w := v.vs.watchOf(s.Marker, v.server); w != v.dating.watch {
+		v.dating = dating{watch: w}
+		v.vs.update(v.index, func(n *status) { n.readings = nil })
+	}
 	v.found = s
-	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.since))
+	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.waitBegan()))
 }
 
 // decide decides from the last inspection whether the node votes.
@@ -285,12 +298,16 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
 	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout
 	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, awaited, why, until })
+	began := s == waiting && !v.waits
+	if v.waits = s == waiting; began {
+		vs.Pool.BeganToWait(v.index)
+	}
 	if awaited {
 		vs.update(v.index, func(n *status) { n.acksDue = v.mandate.acksDue(vs) })
 		vs.reopen()
 		return
 	}
-	soon := s == waiting && until <= vs.Clock.Mono()
+	soon := s == waiting && (until <= vs.Clock.Mono() || v.awaitsAge())
 	switch {
 	case s == voting && v.reportedLost:
 		v.reportedLost = false

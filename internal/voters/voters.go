@@ -9,15 +9,17 @@
 // A restarted node loses its vote when it is connected again. Voter.Connected sees the new run, requests name the marker of that run, and the
 // node's script (state.lua) does not find it.
 //
-// Every arrow is a compare-and-set. Each client watches the nonce by its own clock, from when it first saw it. The first client whose time is
-// over gives the node its vote. A run is a server's process since its last promotion. F is how long an old master may go on granting locks
-// after its replica was promoted: the new master does not know these.
+// Every arrow is a compare-and-set. Each client watches the nonce by its own clock, from when it first saw it or an earlier client stamped it
+// (stamp.go). The first client whose time is over gives the node its vote. A run is a server's process since its last promotion. F is how long
+// an old master may go on granting locks after its replica was promoted: the new master does not know these.
 //
 // rules.go says what a node's replies mean. A pool acts on that in voter.go and restore.go; examine.go only explains it, for Check. A marker
 // also has the settings of its clients. founding.go has the rules for markers of clients with other settings.
 package voters
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,6 +51,8 @@ type Pool interface {
 	ClockMissed(missed time.Duration)
 	// IsIdle returns whether nobody has used the pool for a while.
 	IsIdle() bool
+	// BeganToWait says that node i was found waiting for its vote: for the first time, or on a new connection.
+	BeganToWait(i int)
 	// Report tells the operator.
 	Report(Event)
 }
@@ -72,10 +76,13 @@ const (
 
 // Voters decides which nodes of a pool vote.
 type Voters struct {
-	rules  // set by New, then read-only, like the next one
-	voters []*Voter
+	rules   // set by New, then read-only, like the next two
+	voters  []*Voter
+	updated chan struct{} // gets a signal after each update
 
 	started    atomic.Bool   // an acquire waits for the nodes
+	startedAt  atomic.Int64  // since when; monotonic
+	stampless  atomic.Bool   // see IgnoreStamps
 	decided    atomic.Bool   // known is closed
 	generation atomic.Uint64 // rises with every change that each node has to check
 
@@ -87,11 +94,12 @@ type Voters struct {
 
 	deciding sync.Mutex // held by Decide, before mu
 
-	mu       sync.Mutex // guards the fields below
-	nodes    []status
-	claims   claims        // the last that each node showed, also if it is away by now
-	disputed time.Duration // until then a founder gives no vote; monotonic
-	known    chan struct{} // closed while acquires need not wait for the nodes
+	mu           sync.Mutex // guards the fields below
+	nodes        []status
+	claims       claims        // the last that each node showed, also if it is away by now
+	disputed     time.Duration // until then a founder gives no vote; monotonic
+	foreignUntil time.Duration // the part of quarantined that no stamp can shorten; monotonic
+	known        chan struct{} // closed while acquires need not wait for the nodes
 }
 
 // status is what the other nodes' voters know about a node.
@@ -105,6 +113,10 @@ type status struct {
 	isNew        bool          // waiting: it had no marker
 	acksDue      time.Duration // until then acquires may wait for its replicas; monotonic
 
+	stepping bool   // its voter is in Step
+	handled  uint64 // the generation of its last Step
+
+	readings   *readings     // the times that its nonce needs
 	wanted     *collection   // waiting: the counters that it needs
 	excluded   time.Duration // until then this pool does not count its vote, whatever its marker says; monotonic
 	clockFault error         // why: how its clock went wrong
@@ -126,6 +138,7 @@ const (
 // New makes the voters of a pool.
 func New(o Options) *Voters {
 	vs := &Voters{rules: newRules(o), known: make(chan struct{}), nodes: make([]status, len(o.Nodes)), claims: make(claims, len(o.Nodes))}
+	vs.updated = make(chan struct{}, 1)
 	for i := range o.Nodes {
 		vs.voters = append(vs.voters, newVoter(vs, i))
 	}
@@ -136,7 +149,11 @@ func New(o Options) *Voters {
 func (vs *Voters) Voter(i int) *Voter { return vs.voters[i] }
 
 // Start says that an acquire waits for the nodes.
-func (vs *Voters) Start() { vs.started.Store(true) }
+func (vs *Voters) Start() {
+	if !vs.started.Swap(true) {
+		vs.startedAt.Store(int64(vs.Clock.Mono()))
+	}
+}
 
 // Started returns whether an acquire has ever waited for the nodes. From then on they connect by themselves.
 func (vs *Voters) Started() bool { return vs.started.Load() }
@@ -255,31 +272,36 @@ func (vs *Voters) Doubt() error {
 	return reason.Format("it restarted, failed over or lost its data: no vote for at most another %v", Readable(vs.watch))
 }
 
-// NotYet returns when the first lock can be taken, if no node votes yet and enough of them will; otherwise "".
+// NotYet returns when the next lock can be taken, if too few nodes vote and enough of them will; otherwise "".
 func (vs *Voters) NotYet() string {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	wait, fresh, last := 0, 0, time.Duration(0)
+	var ends []time.Duration
+	lacking, fresh := vs.Need, 0
 	for i := range vs.nodes {
 		switch n := &vs.nodes[i]; n.state {
 		case voting:
-			return ""
+			lacking--
 		case waiting:
-			wait++
-			if n.isNew {
+			if ends = append(ends, n.until); n.isNew {
 				fresh++
 			}
-			last = max(last, n.until)
 		}
 	}
-	left := last - vs.Clock.Mono()
-	if wait < vs.Need || left <= 0 {
+	if lacking <= 0 || len(ends) < lacking {
 		return ""
 	}
-	if fresh < wait {
+	slices.Sort(ends)
+	switch left := ends[lacking-1] - vs.Clock.Mono(); {
+	case left <= 0:
+		return ""
+	case fresh == len(ends) && lacking == vs.Need:
+		return "new keyspace: first lock in " + Readable(left).String() + "; redlock init ends the wait, but only for servers that never had a lock"
+	case len(ends) == len(vs.nodes):
 		return "all nodes restarted or failed over: first lock in " + Readable(left).String()
+	default:
+		return fmt.Sprintf("%d of %d nodes restarted, failed over or lost their data: next lock in %v", len(ends), len(vs.nodes), Readable(left))
 	}
-	return "new keyspace: first lock in " + Readable(left).String() + "; redlock init ends the wait, but only for servers that never had a lock"
 }
 
 // RenewalCounts returns whether a renewal counts on node i although that has no vote. It does only if the pool has no other node, if this
@@ -309,13 +331,21 @@ func (vs *Voters) update(i int, change func(*status)) {
 	before := vs.nodes[i]
 	change(&vs.nodes[i])
 	after := vs.nodes[i]
+	concernsOthers := before.state != after.state || before.run != after.run || before.reconnecting && !after.reconnecting
+	if concernsOthers {
+		vs.generation.Add(1)
+	}
 	decided := vs.knownLocked()
 	vs.mu.Unlock()
 	if decided {
 		vs.Decide()
 	}
-	if before.state != after.state || before.run != after.run || before.reconnecting && !after.reconnecting {
-		vs.wake()
+	if concernsOthers {
+		vs.Pool.Wake()
+	}
+	select {
+	case vs.updated <- struct{}{}:
+	default:
 	}
 }
 
@@ -326,7 +356,7 @@ func (vs *Voters) wake() {
 }
 
 // knownLocked returns whether an acquire need not wait: enough nodes vote, or enough have to wait for their vote, or every node is decided.
-// vs.mu must be held.
+// One that would fail waits while nodes are Healing. vs.mu must be held.
 func (vs *Voters) knownLocked() bool {
 	for i, c := range vs.claims {
 		if n := &vs.nodes[i]; c.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.until <= vs.Clock.Mono() {
@@ -334,15 +364,18 @@ func (vs *Voters) knownLocked() bool {
 		}
 	}
 	vote, wait, open := vs.countLocked()
+	if (vote < vs.Need || vs.Quarantine() > 0) && vs.healingLocked() {
+		return false
+	}
 	return vote >= vs.Need || wait >= vs.Need || open == 0
 }
 
-// MaySuffice returns whether enough nodes vote, or would if those that are being connected did.
+// MaySuffice returns whether enough nodes vote, or would if those that are being connected did, or are Healing.
 func (vs *Voters) MaySuffice() bool {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	vote, _, open := vs.countLocked()
-	return vote+open >= vs.Need
+	return vote+open >= vs.Need || vs.healingLocked()
 }
 
 // countLocked counts the nodes that vote, those that wait for their vote, and those that will be known in a moment. vs.mu must be held.
