@@ -31,8 +31,8 @@ type request struct {
 	settings
 	resources, keys []string
 	ticket          ticket
-	predecessor     string        // Handoff, Adopt: the token that the keys must hold; empty: they must be free
-	keepUntil       time.Duration // Handoff: its limit; monotonic since the epoch
+	predecessor     string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
+	keep            span   // Handoff: its limit
 
 	// For events and errors.
 	since   time.Duration // when the call began
@@ -59,11 +59,11 @@ type acquisition struct {
 
 	mu          sync.Mutex // guards the fields below, and the lease
 	phase       phase
-	err         error         // why it is not held
-	seenLoss    *LostError    // what answers have shown, even if nobody waited for them
-	users       *user         // its handles: more than one if calls are nested
-	keepUntil   time.Duration // it is held until then, even without users; monotonic since the epoch
-	predecessor string        // the token from which it takes the keys; empty once it is held
+	err         error      // why it is not held
+	seenLoss    *LostError // what answers have shown, even if nobody waited for them
+	users       *user      // its handles: more than one if calls are nested
+	keep        span       // it is held for so long, even without users
+	predecessor string     // the token from which it takes the keys; empty once it is held
 	ticket      ticket
 	release     releaseState
 	coverage    coverage
@@ -84,7 +84,7 @@ func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
 		lease:  lease{terms: r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
 		policy: r.policy, resources: r.resources, keys: r.keys, stripes: fence.StripesOf(r.resources),
-		ticket: r.ticket, predecessor: r.predecessor, keepUntil: r.keepUntil,
+		ticket: r.ticket, predecessor: r.predecessor, keep: r.keep,
 	}
 }
 
@@ -115,5 +115,5 @@ func (a *acquisition) end(err error) bool {
 // lostError returns the error of a loss. a.mu must be held.
 func (a *acquisition) lostError(why LossReason, nodes []*NodeError, c clock.Clock) *LostError {
 	at := time.Now() // first: a pause between the two readings must not make the deadline later
-	return &LostError{Reason: why, Deadline: at.Add(a.remaining(c.Now())), resources: a.resources, nodes: nodes}
+	return &LostError{Reason: why, Deadline: at.Add(a.proven(c.Now())), resources: a.resources, nodes: nodes}
 }

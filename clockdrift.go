@@ -54,9 +54,36 @@ func wholeMillis(d time.Duration) time.Duration {
 	return time.Duration(millis(d)) * time.Millisecond
 }
 
-// remaining returns for how long the lease still proves ownership. Zero or less means that it does not.
+// span is a length of time from an instant. Like a key's expiry, it runs on while this machine is suspended.
+type span struct {
+	from   clock.Instant
+	length time.Duration
+}
+
+func (s span) isSet() bool { return s.length > 0 }
+
+// left returns zero or less if the span is over, or not set.
+func (s span) left(now clock.Instant) time.Duration {
+	if !s.isSet() {
+		return 0
+	}
+	return remaining(s.length, s.from, now)
+}
+
+// remaining returns for how long the lease lasts without another renewal. Zero or less means that it is over.
 func (l *lease) remaining(now clock.Instant) time.Duration {
+	if l.hold != holdNotBegun {
+		return l.term.left(now)
+	}
+	return l.proven(now)
+}
+
+// proven returns for how long the lease still proves ownership.
+func (l *lease) proven(now clock.Instant) time.Duration {
 	left := remaining(l.validity, l.confirmedAt, now)
+	if l.term.isSet() {
+		left = min(left, l.term.left(now))
+	}
 	if l.maxHold > 0 {
 		left = min(left, remaining(l.maxHold, l.began, now))
 	}
@@ -88,7 +115,7 @@ func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	switch {
 	case byMaxHold:
 		return a.lostError(LossMaxHold, nil, c)
-	case a.fixed:
+	case a.fixed, a.term.isSet() && a.term.left(now) <= 0:
 		return a.lostError(LossLease, nil, c)
 	}
 	return a.lostError(LossSilence, a.coverage.notRenewedBy, c)

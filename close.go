@@ -1,12 +1,14 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -36,11 +38,11 @@ func (p *Pool) Shutdown(ctx context.Context) error {
 // It takes at most two node timeouts. To let work finish first, use Shutdown.
 //
 // Close releases no lock under a running function of Do, Lead or Lock.Do. If that does not return within a node timeout, a warning is
-// logged and its keys are left to expire. Close cannot see other work, so it releases all other locks at once, except that those that were
-// handed over, or whose WithMinHold is not over, last for one more TTL at most.
+// logged and its keys are left to expire. Close cannot see other work, so it releases all other locks at once, with two exceptions: a
+// minimum hold stays on the nodes until it is over, and a lock that was handed over lasts for one more TTL at most.
 //
-// Releases that no node has confirmed are logged and returned as an error; those keys expire with their TTL. A second Close waits for the
-// first and returns nil.
+// Releases that a node has not confirmed are logged and returned as an error; those keys expire with their TTL or lease. A minimum hold
+// that no majority has stored is an error that matches ErrNotReleased. A second Close waits for the first and returns nil.
 func (p *Pool) Close() error {
 	if p.closed.Swap(true) {
 		<-p.ended
@@ -58,14 +60,14 @@ func (p *Pool) Close() error {
 	// 1. Calls under way end at once; then give back what no work needs.
 	close(q.closing)
 	p.stopCalls()
-	q.endLocks(firstHalf.Done())
+	staying := q.endLocks(firstHalf.Done())
 
 	// 2. Work that returns in time unlocks as always. It may leave a minimum hold or a handoff behind.
 	select {
 	case <-q.inUse.idle:
 	case <-firstHalf.Done():
 	}
-	q.endLocks(whole.Done())
+	staying = append(staying, q.endLocks(whole.Done())...)
 	if busy := q.watchdog.all(); len(busy) > 0 {
 		q.events.emit(evWarning, Event{Resources: busy[0].resources, Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
 			"their keys are left to expire. Use Shutdown to let work finish", len(busy), reason.Names(busy[0].resources))})
@@ -74,8 +76,12 @@ func (p *Pool) Close() error {
 	// 3. Let the nodes finish their queues and undo lists, and end them.
 	var err error
 	if left := p.endNodes(giveUp); left > 0 {
-		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL", left)
+		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
 		q.events.emit(evUndoPending, Event{Pending: left, Err: err})
+	}
+	if unstored := q.leaveBehind(staying); unstored != nil {
+		q.events.emit(evWarning, Event{Err: unstored})
+		err = errors.Join(err, unstored)
 	}
 
 	// 4. End the other goroutines.
@@ -109,17 +115,21 @@ func (p *Pool) stopCalls() {
 	p.calls.Wait()
 }
 
-// endLocks ends all handles, and all locks under which no work runs. It waits for the nodes until enough is closed.
-func (q *quorum) endLocks(enough <-chan struct{}) {
-	type lastRound struct {
-		r  *round
-		ev Event
-	}
+// lastRound is the round with which Close ends a lock.
+type lastRound struct {
+	r        *round
+	ev       Event // that tells of the release
+	unstored error // why its minimum hold is not stored
+}
+
+// endLocks ends all handles, and all locks under which no work runs. It waits for the nodes until enough is closed. It returns the
+// locks whose keys stay, for leaveBehind.
+func (q *quorum) endLocks(enough <-chan struct{}) (staying []lastRound) {
 	var all []lastRound
 	q.unlocking.Lock()
 	for _, a := range q.watchdog.all() {
 		if r, ev := q.startEnding(a); r != nil {
-			all = append(all, lastRound{r, ev})
+			all = append(all, lastRound{r: r, ev: ev})
 		}
 	}
 	q.unlocking.Unlock()
@@ -129,9 +139,23 @@ func (q *quorum) endLocks(enough <-chan struct{}) {
 			_ = q.finishRelease(e.r, e.ev, enough)
 			continue
 		}
+		if e.r.Op == protocol.Hold {
+			e.unstored = q.awaitHold(e.r, enough)
+		} else {
+			_ = e.r.await(context.Background(), enough)
+		}
+		q.watchdog.remove(e.r.acq)
+		staying = append(staying, e)
+	}
+	return staying
+}
+
+// leaveBehind ends locks without releasing them. Call it when the nodes have ended: slower ones would drop the last round of a dead lock.
+// It returns the error of the first minimum hold that is not stored.
+func (q *quorum) leaveBehind(staying []lastRound) (unstored error) {
+	for _, e := range staying {
+		unstored = cmp.Or(unstored, e.unstored)
 		a := e.r.acq
-		_ = e.r.await(context.Background(), enough)
-		q.watchdog.remove(a)
 		a.mu.Lock()
 		ended := a.end(ErrUnlocked)
 		a.mu.Unlock()
@@ -139,17 +163,19 @@ func (q *quorum) endLocks(enough <-chan struct{}) {
 			q.reportReleased(e.ev)
 		}
 	}
+	return unstored
 }
 
 // startEnding ends the handles of a lock, and returns its last round; nil if there is none to wait for. That is a release, or a renewal if
-// its minimum hold is not over: then its keys run out when that is over, or after a TTL.
+// its minimum hold or its handoff is not over.
 func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 	q.checkDeadline(a)
 	a.mu.Lock()
 	a.closeHandles()
 	now := q.clock.Now()
 	released = q.newEvent(evReleased, a)
-	wasHeld, works, holdLeft, valid := a.phase == held, a.users != nil, a.keepUntil-now.Mono, a.remaining(now)
+	wasHeld, works, holdLeft, valid := a.phase == held, a.users != nil, a.keep.left(now), a.remaining(now)
+	a.beginHold(now)
 	ended := !a.isKept(now) && a.end(ErrUnlocked)
 	a.mu.Unlock()
 	switch {
@@ -158,11 +184,11 @@ func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 	case ended:
 		q.startRelease(a, nil)
 	case wasHeld && !works:
-		r = q.newRenewal(a, min(holdLeft, a.ttl))
+		r = q.newRenewal(a, a.ttl)
 		r.done = make(chan struct{})
 		r.enqueue(nil)
 	case wasHeld && holdLeft > valid && !a.fixed:
-		q.newRenewal(a, a.ttl).enqueue(nil) // never less than a TTL under running work
+		q.newRenewal(a, max(a.ttl, holdLeft)).enqueue(nil) // never less than a TTL under running work
 	}
 	return r, released
 }

@@ -3,7 +3,6 @@ package redlock
 import (
 	"context"
 	"errors"
-	"time"
 	"weak"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -68,14 +67,14 @@ func (a *acquisition) leave(u *user, err error) bool {
 }
 
 // isWanted returns whether the lock has a handle, or its minimum hold is not over. a.mu must be held.
-func (a *acquisition) isWanted(now time.Duration) bool { return a.users != nil || now < a.keepUntil }
+func (a *acquisition) isWanted(now clock.Instant) bool { return a.users != nil || a.keep.left(now) > 0 }
 
 // isKept returns whether the keys must not be released yet. a.mu must be held.
 func (a *acquisition) isKept(now clock.Instant) bool {
 	if a.phase == draining {
-		return a.users != nil && a.remaining(now) > 0
+		return a.users != nil && a.keptFor(now) > 0
 	}
-	return a.phase == held && a.isWanted(now.Mono)
+	return a.phase == held && a.isWanted(now)
 }
 
 // releaseUnkept releases a lock in the background once nothing keeps it. It returns false if something does.
@@ -102,6 +101,9 @@ func (q *quorum) releaseUnkept(a *acquisition) bool {
 // warnIfDropped warns of a lock that is held although its handle is gone: once, and from then on once for each line of code that takes such
 // locks. The lock is still renewed, because the work that it protects may go on without the handle.
 func (q *quorum) warnIfDropped(a *acquisition) {
+	if a.isLease() { // it ends by itself
+		return
+	}
 	a.mu.Lock()
 	var dropped *user
 	for u := a.users; u != nil; u = u.next {

@@ -61,6 +61,9 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	if a.fixed {
 		limit = min(limit, a.remaining(now))
 	}
+	if a.longLease > 0 {
+		limit = min(limit, a.term.left(now))
+	}
 	if a.maxHold > 0 {
 		limit = min(limit, a.maxHold-clock.Elapsed(a.began, now))
 	}
@@ -68,10 +71,11 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	a.end(ErrHandedOver)
 	a.mu.Unlock()
 
-	// 3. Give the keys a new token: requests that are still under way, with the old one, can do nothing to it.
+	// 3. Give the keys a new token: requests that are still under way, with the old one, can do nothing to it. It lasts for a TTL,
+	// also after a long lease: a key that old data brings back must expire before its node votes, or the string would work twice.
 	t := a.settings()
-	t.kind, t.fixed, t.maxHold, t.minHold = inTransit, false, 0, 0
-	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, predecessor: a.token, keepUntil: now.Mono + limit})
+	t.kind, t.fixed, t.longLease, t.maxHold, t.minHold = inTransit, false, 0, 0, 0
+	kept, err := q.acquire(ctx, &request{settings: t, resources: a.resources, keys: a.keys, predecessor: a.token, keep: span{now, limit}})
 	q.startRelease(a, nil)
 	if failed, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
 		return "", l.lostInHandoff(failed)
@@ -113,7 +117,7 @@ func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
 
 // limitExpiry lets the keys of a handoff expire at its limit, so that the limit holds without us.
 func (r *round) limitExpiry() {
-	r.Millis = max(1, min(r.Millis, millis(r.acq.keepUntil-r.q.clock.Mono())))
+	r.Millis = max(1, min(r.Millis, millis(r.acq.keep.left(r.q.clock.Now()))))
 }
 
 // lostInHandoff reports that too many nodes no longer had the token that Handoff wanted to replace.

@@ -1,18 +1,133 @@
 package redlock
 
-import "github.com/redlock/redlock/internal/protocol"
+import (
+	"context"
+	"errors"
+	"time"
 
-// adaptExpiry fits a new round to a lock whose keys do not simply last for a TTL.
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// A key may outlive what its holder believes. The restart guard bounds how long a lock is trusted without a confirmation, not how long its
+// keys stay. Two features rest on that, and internal/model/outlive.go checks both:
+//
+//	                        expiry of the keys             deadline
+//	any acquire             TTL                            by the TTL
+//	lease above the guard   max(TTL, rest of the lease)    by the TTL, and the end of the lease at the latest
+//	hold after Unlock       rest of the hold               none: no work relies on it, so silent nodes do not end it
+
+// holdState is how far the part of a minimum hold has got that follows the last Unlock.
+type holdState uint8
+
+const (
+	holdNotBegun holdState = iota
+	holdUnconfirmed
+	holdStored // a majority has its expiry, so it outlives this process
+)
+
+// adaptExpiry fits a new round to a lock whose keys do not simply last for a TTL. A renewal may be applied after a later request, so it
+// must not shorten an expiry that may be long.
 func (r *round) adaptExpiry() {
-	if r.acq.kind == inTransit && r.Op.MayCreate() {
+	switch a := r.acq; {
+	case a.kind == inTransit && r.Op.MayCreate():
 		r.limitExpiry()
+	case r.Op == protocol.Renew && (a.minHold > 0 || a.longLease > 0):
+		r.Op = protocol.Lengthen
 	}
 }
 
 // isSuperseded returns whether a round is from before the last Unlock, and would undo the expiry of the minimum hold. a.mu must be held.
 func (r *round) isSuperseded() bool { return r.acq.hold != holdNotBegun && r.Op != protocol.Hold }
 
-// holdState is how far the part of a minimum hold has got that follows the last Unlock.
-type holdState uint8
+// longestExpiry returns for how long a node may keep the keys if it misses their release. a.mu must be held.
+func (a *acquisition) longestExpiry(d clock.Drift) time.Duration {
+	if !a.term.isSet() {
+		return a.ttl
+	}
+	most := max(a.ttl, a.longLease, a.term.length)
+	return most + d.Allowance(most)
+}
 
-const holdNotBegun holdState = iota
+// beginHold begins the rest of the minimum hold once the last handle has left. It returns whether that has yet to be stored. a.mu must be
+// held.
+func (a *acquisition) beginHold(now clock.Instant) bool {
+	if a.phase != held || a.users != nil || a.minHold == 0 || a.keep.left(now) <= 0 {
+		return false
+	}
+	if a.hold == holdNotBegun {
+		a.hold, a.term = holdUnconfirmed, a.keep
+	}
+	return a.hold == holdUnconfirmed
+}
+
+// storeHold is Unlock within the minimum hold. Only the call that ended the work reports a loss: a later one says nothing about the work.
+func (l *Lock) storeHold(endedWork bool) error {
+	q, a := l.q, l.acq
+	q.watchdog.schedule(a)
+	err := q.awaitHold(q.startRenewal(a, a.ttl), nil)
+	if err != nil {
+		q.watchdog.retry(a)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if endedWork && a.seenLoss != nil {
+		l.loss = a.seenLoss
+	}
+	if l.loss != nil {
+		return l.loss
+	}
+	return err
+}
+
+// awaitHold waits for a round of a minimum hold, until enough is closed. It returns nil if the hold is stored, or over.
+func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
+	a := r.acq
+	_, _ = q.awaitRenewal(context.Background(), r, enough)
+	if r.verdict == unknown && r.tally.denied > 0 && r.gaveUp == nil { // a node that was refilled counts from the next round
+		r = q.startRenewal(a, a.ttl)
+		_, _ = q.awaitRenewal(context.Background(), r, enough)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.hold == holdStored || a.term.left(q.clock.Now()) <= 0 {
+		return nil
+	}
+	failure := r.failure()
+	failure.Op, failure.verdict = protocol.Hold.String(), holdNotStoredError{}
+	return (*unconfirmed)(failure)
+}
+
+// holdNotStoredError is ErrNotReleased for an Unlock within the minimum hold.
+type holdNotStoredError struct{}
+
+func (holdNotStoredError) Error() string {
+	return "redlock: the minimum hold is not stored on enough nodes, and may end early"
+}
+func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
+
+// extendTerm begins a long lease anew with a renewal that a majority has confirmed. It returns false if the lock has ended meanwhile.
+func (q *quorum) extendTerm(r *round) bool {
+	a := r.acq
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.hold != holdNotBegun || a.remaining(q.clock.Now()) <= 0 {
+		return false
+	}
+	if a.longLease > 0 && r.start.Mono > a.term.from.Mono {
+		a.term.from = r.start
+	}
+	return true
+}
+
+// keptFor returns for how long handles keep the keys at most, unless they are renewed. A long lease that silent nodes have ended keeps
+// them for its whole term: its work may count on that, and they most likely still keep others out. a.mu must be held.
+func (a *acquisition) keptFor(now clock.Instant) time.Duration {
+	if a.longLease > 0 {
+		var lost *LostError
+		if errors.As(a.err, &lost) && lost.Reason == LossSilence {
+			return a.term.left(now)
+		}
+	}
+	return a.remaining(now)
+}

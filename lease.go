@@ -8,11 +8,15 @@ import (
 
 // terms say for how long a lease lasts.
 type terms struct {
-	ttl      time.Duration
-	validity time.Duration // ttl less the drift allowance
-	maxHold  time.Duration // 0: no limit
-	fixed    bool          // the watchdog does not renew it, see WithLease
+	ttl       time.Duration
+	validity  time.Duration // ttl less the drift allowance
+	maxHold   time.Duration // 0: no limit
+	fixed     bool          // the watchdog does not renew it, see WithLease
+	longLease time.Duration // a lease above the restart guard, which the watchdog confirms; 0: none
 }
+
+// isLease returns whether the lock was taken with WithLease.
+func (t terms) isLease() bool { return t.fixed || t.longLease > 0 }
 
 // lease is one token, what each node said about it, and until when that proves ownership. It is the same for every kind of lock, and
 // knows nothing of handles, queues and handoffs. clockdrift.go computes its deadline, and fence.go its fence.
@@ -28,6 +32,7 @@ type lease struct {
 	confirmedAt clock.Instant // the deadline is validity later
 	refilledAt  time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
 	grants      []grant       // by node
+	term        span          // of a long lease that is held, or of a minimum hold that has begun; see hold.go
 	hold        holdState
 }
 

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -27,12 +28,21 @@ func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Loc
 	a.mu.Lock()
 	l := newLock(ctx, q, a, req.at)
 	if req.minHold > 0 {
-		a.keepUntil = q.clock.Mono() + req.minHold
+		a.keep = span{q.clock.Now(), req.minHold}
+		if a.maxHold > 0 {
+			a.keep.length = min(a.keep.length, remaining(a.maxHold, a.began, a.keep.from))
+		}
 	}
+	a.term = span{a.began, a.longLease}
 	a.mu.Unlock()
 	q.reportAcquired(l, req) // before the watchdog can tell how the lock ended
 	q.watchdog.add(a)
-	q.reportMargin(a) // the votes may all have come before there was a lock to speak of
+	q.reportMargin(a)    // the votes may all have come before there was a lock to speak of
+	if a.longLease > 0 { // only now: an attempt that fails must leave no long keys, and give none back to a handoff
+		if _, err := q.awaitRenewal(ctx, q.startRenewal(a, a.ttl), q.stopping); err != nil {
+			q.watchdog.retry(a)
+		}
+	}
 	return l
 }
 
@@ -91,7 +101,7 @@ func (l *Lock) Err() error {
 func (l *Lock) Valid() bool { return l.Err() == nil }
 
 // ValidUntil returns when the lock ends if it is not renewed before. If the lock is lost or unlocked, that time has passed. It is computed
-// at each call, so a suspended machine does not make it later.
+// at each call, so a suspended machine does not make it later. It is at most a TTL away, also under a lease above the restart guard.
 func (l *Lock) ValidUntil() time.Time {
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
@@ -115,7 +125,7 @@ func (l *Lock) Margin() int {
 	return margin(l.acq.holding(q.clock.Now(), q.voters.Votes), q.need, len(q.nodes))
 }
 
-// Extend moves the deadline to a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if
+// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if
 // nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than before. It returns ErrNotExtended while the lock is
 // still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or ErrUnlocked.
 func (l *Lock) Extend(ctx context.Context) error {
@@ -125,12 +135,10 @@ func (l *Lock) Extend(ctx context.Context) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	r := l.q.newRenewal(l.acq, l.acq.ttl)
-	r.done = make(chan struct{})
-	r.ask(nil)
-	r.gaveUp = r.await(ctx, l.q.closing)
-	if alive, err := l.q.finishRenewal(r); alive {
-		return err
+	r := l.q.startRenewal(l.acq, max(l.acq.ttl, l.acq.longLease))
+	_, err := l.q.awaitRenewal(ctx, r, l.q.closing)
+	if err == nil && l.q.extendTerm(r) {
+		return nil
 	}
-	return l.Err()
+	return cmp.Or(l.Err(), err)
 }

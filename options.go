@@ -100,8 +100,16 @@ func WithTTL(d time.Duration) LockOption {
 	})
 }
 
-// WithLease gives the lock a fixed life of d. It is not renewed, and then it is lost, with LossLease as the reason. Extend prolongs it by
-// d. Default off. The limits are those of WithTTL. It cannot be combined with WithMaxHold.
+// WithLease gives the lock a fixed life of d, at most a year. Then it is lost, with LossLease as the reason. Extend gives it d anew. If its
+// holder crashes, others wait for the rest of d. Default off. It cannot be combined with WithMaxHold.
+//
+// A lease up to the restart guard is a TTL that is not renewed. A longer one could outlast a node's memory of it, so the pool has the nodes
+// confirm it every third of a TTL (see WithTTL), and trusts it for a TTL each time:
+//
+//   - Lock takes a second round trip to give the keys their expiry. If that fails, it returns the lock, and the pool tries again.
+//   - Context lasts for d while a majority answers. ValidUntil is at most a TTL away.
+//   - After a TTL without a majority the lock is lost, with LossSilence. Its keys stay until Unlock, or the end of d.
+//   - A crash within the last TTL of d leaves the keys for up to a TTL.
 func WithLease(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -122,12 +130,14 @@ func WithMaxHold(d time.Duration) LockOption {
 }
 
 // WithMinHold keeps the lock until d after it was acquired, however early Unlock comes. So a short job that several hosts start at about the
-// same time runs once. Let Lock wait for a second, and choose d longer than this second plus the difference between the hosts' clocks. Unlock
-// returns at once, and the pool releases the lock when d is over. So keep the process running until then: if it ends or closes the pool
-// earlier, the lock lasts for one more TTL at most.
+// same time runs once. Choose d longer than the time that a call waits plus the difference between the hosts' clocks. Default off. d is at
+// most a year, and cannot be longer than WithLease or WithMaxHold.
 //
-// If the job fails, no other host runs it within d. If the lock is lost, another host may run it. Default off. d cannot be longer than WithLease
-// or WithMaxHold.
+// The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it gives
+// them back to nodes that lose them. After that, the hold ends early if a quorum of servers loses them, as in restarts without persistence.
+//
+// If the job fails, no other host runs it within d. If the lock is lost, or the process crashes before Unlock, there is no hold, and another
+// host may run the job. "redlock release" ends a hold.
 func WithMinHold(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -199,7 +209,7 @@ func WithDrift(factor float64, floor time.Duration) Option {
 }
 
 // WithRestartGuard sets for how long a node has no vote after it restarted, failed over, lost its data or had its clock set. In that time
-// every lock that it may have forgotten expires. WithFailover is added to it. Default 30 s. No TTL or lease may be longer, so you can
+// every lock that it may have forgotten expires. WithFailover is added to it. Default 30 s. No TTL may be longer, so you can
 // change TTLs freely up to the guard. You seldom need a longer guard, because the watchdog renews a lock for as long as it is held.
 //
 // All clients of a keyspace must have the same guard, WithFailover, WithQuorum and number of nodes. A pool with other settings gets no
@@ -355,6 +365,9 @@ func (o *poolOptions) settings(opts []LockOption) (settings, retry, error) {
 		terms{ttl: wholeMillis(l.life()), fixed: l.lease > 0, maxHold: l.maxHold},
 		policy{kind: l.kind, minHold: l.minHold, fair: l.fair, nested: l.nested},
 	}
+	if o.guard > 0 && l.lease > o.guard {
+		t.terms = terms{ttl: min(wholeMillis(cmp.Or(l.ttl, defaultTTL)), o.guard), longLease: l.lease}
+	}
 	if o.guard > 0 && t.ttl > o.guard {
 		return settings{}, retry{}, usageError("a TTL of %v is more than the restart guard of %v: a node that forgot such a lock would vote again "+
 			"while it is held. A shorter TTL does, for a lock is renewed while it is held; or set WithRestartGuard(%v), which all clients of the "+
@@ -364,7 +377,7 @@ func (o *poolOptions) settings(opts []LockOption) (settings, retry, error) {
 		return settings{}, retry{}, usageError("a TTL of %v leaves nothing after the drift allowance of %v; the smallest that works is %v",
 			t.ttl, o.drift.Allowance(t.ttl), smallestTTL(o.drift))
 	}
-	limit := t.maxHold
+	limit := cmp.Or(t.maxHold, t.longLease)
 	if t.fixed {
 		limit = t.validity
 	}

@@ -173,9 +173,32 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	return nil, err
 }
 
-// newRenewal makes a renewal round for all nodes.
+// newRenewal makes a renewal round for all nodes. The keys get ttl, or the rest of a long lease if that is more. Once a minimum hold has
+// begun, they get its rest.
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
-	return q.newRound(lockKinds[a.kind].renew, a, ttl)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	rest := a.term.left(q.clock.Now())
+	if a.hold == holdNotBegun {
+		return q.newRound(lockKinds[a.kind].renew, a, max(ttl, rest))
+	}
+	r := q.newRound(renewing, a, max(time.Millisecond, rest))
+	r.Op = protocol.Hold
+	return r
+}
+
+// startRenewal sends a renewal that the caller waits for.
+func (q *quorum) startRenewal(a *acquisition, ttl time.Duration) *round {
+	r := q.newRenewal(a, ttl)
+	r.done = make(chan struct{})
+	r.ask(nil)
+	return r
+}
+
+// awaitRenewal waits for the verdict, until ctx ends or enough is closed. It returns what finishRenewal does.
+func (q *quorum) awaitRenewal(ctx context.Context, r *round, enough <-chan struct{}) (alive bool, err error) {
+	r.gaveUp = r.await(ctx, enough)
+	return q.finishRenewal(r)
 }
 
 // topUp gives a lock with a fixed lease, for the rest of that lease, to nodes that do not hold it.
@@ -213,7 +236,13 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 			err = ErrHandedOver // ask again soon
 		}
 		return true, err
+	case r.isSuperseded() && r.verdict != refused: // no alarm: its requests may have been dropped
+		a.mu.Unlock()
+		return true, ErrUnlocked
 	case r.verdict == won:
+		if r.Op == protocol.Hold {
+			a.hold = holdStored
+		}
 		a.coverage.notRenewedBy = nil
 		ev := q.newEvent(evRenewed, a)
 		a.mu.Unlock()

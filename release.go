@@ -9,7 +9,8 @@ import (
 
 // Unlock releases the lock. It returns nil once a quorum of nodes is free of it. If nodes are silent, it waits for a few node timeouts, and
 // for longer only after thousands of other calls of this process. It works even if ctx has ended. If the lock has other handles (see
-// WithNested and RLock), or its WithMinHold is not over, Unlock ends only this handle and returns nil at once.
+// WithNested and RLock), Unlock ends only this handle and returns nil at once. If its WithMinHold is not over, Unlock stores the rest of
+// the hold on the nodes in place of the release, with the same results.
 //
 // Unlock says that the work is over, also if a function of Do still runs. Call it after a loss, too: a lost lock keeps the keys that it
 // still has until Unlock or its deadline, so that the work can stop before others begin.
@@ -24,7 +25,13 @@ func (l *Lock) Unlock(context.Context) error {
 	q.checkDeadline(a)
 	q.unlocking.RLock()
 	a.mu.Lock()
-	if a.leave(l.user, ErrUnlocked) && a.phase == held && !a.isWanted(q.clock.Mono()) {
+	left := a.leave(l.user, ErrUnlocked)
+	if a.minHold > 0 && a.beginHold(q.clock.Now()) {
+		a.mu.Unlock()
+		q.unlocking.RUnlock()
+		return l.storeHold(left)
+	}
+	if left && a.phase == held && a.users == nil {
 		a.end(ErrUnlocked)
 		a.release.by, a.release.decided = l.user, make(chan struct{})
 		ev := q.newEvent(evReleased, a)
@@ -79,7 +86,7 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	if end.served && a.release.by != nil {
 		kind = unlocking
 	}
-	r := q.newRound(kind, a, a.ttl)
+	r := q.newRound(kind, a, a.longestExpiry(q.voters.Drift))
 	r.done = done
 	q.lastUse.Store(int64(q.clock.Mono()))
 

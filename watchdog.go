@@ -116,9 +116,9 @@ func (w *watchdog) remove(a *acquisition) {
 func (w *watchdog) schedule(a *acquisition) {
 	a.mu.Lock()
 	now := w.q.clock.Now()
-	end := now.Mono + min(a.remaining(now), clock.Forever)
+	end := now.Mono + min(a.keptFor(now), clock.Forever)
 	if a.users == nil {
-		end = min(end, a.keepUntil)
+		end = min(end, now.Mono+a.keep.left(now))
 	}
 	renews := a.phase == held
 	a.mu.Unlock()
@@ -325,6 +325,18 @@ func (w *watchdog) nextRenewal(a *acquisition, confirmed time.Duration) time.Dur
 	return confirmed + third - rand.N(third/8+1)
 }
 
+// nextTry returns when to repeat a renewal that has just failed.
+func (w *watchdog) nextTry(a *acquisition) time.Duration {
+	soon := min(time.Second, a.ttl/10)
+	return w.q.clock.Mono() + soon/2 + rand.N(soon/2+1)
+}
+
+// retry takes over a renewal that has failed in the caller's goroutine.
+func (w *watchdog) retry(a *acquisition) {
+	w.plan(a, w.nextTry(a))
+	w.schedule(a)
+}
+
 func (w *watchdog) plan(a *acquisition, at time.Duration) {
 	w.mu.Lock()
 	a.watch.renewAt, a.watch.onlyTopUp = at, false
@@ -356,8 +368,7 @@ func (w *watchdog) renewalDone(r *round) {
 	if err == nil {
 		next = w.nextRenewal(r.acq, r.start.Mono)
 	} else {
-		soon := min(time.Second, r.acq.ttl/10)
-		next = w.q.clock.Mono() + soon/2 + rand.N(soon/2+1)
+		next = w.nextTry(r.acq)
 	}
 	w.mu.Lock()
 	r.acq.watch.round, r.acq.watch.renewAt = nil, min(r.acq.watch.renewAt, next)

@@ -1,6 +1,8 @@
 package locktest
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -9,6 +11,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -85,27 +88,200 @@ func TestALockThatIsHeldForLongerThanItsMinimumIsReleasedAtOnce(t *testing.T) {
 	})
 }
 
-func TestAClosedPoolKeepsAMinimumForATTLAtMost(t *testing.T) {
-	for atLeast, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Minute: 4 * time.Second} {
-		for _, unlocked := range []bool{true, false} {
-			onPeers(t, 5, func(t *testing.T, ps Peers) {
-				p := testPool(t, ps, WithTTL(4*time.Second))
-				l := mustLock(t, p, WithMinHold(atLeast))
-				began := time.Now()
-				synctest.Wait() // all nodes have it
-				if unlocked {
-					require.NoError(t, l.Unlock(bg))
-				}
-				require.NoError(t, p.Close())
-				require.ErrorIs(t, l.Err(), ErrUnlocked)
-				require.Less(t, time.Since(began), time.Second)
-				mustLock(t, testPool(t, ps))
-				took := time.Since(began)
-				require.GreaterOrEqual(t, took, want-10*time.Millisecond)
-				require.Less(t, took, 4050*time.Millisecond, "a TTL: a node may not have heard of the last renewal")
+const dailyHold = 23 * time.Hour
+
+// takers lock "a" in each way.
+var takers = map[string]func(*Pool, ...LockOption) (*Lock, error){
+	"writer":   func(p *Pool, opts ...LockOption) (*Lock, error) { return p.Lock(bg, "a", opts...) },
+	"reader":   func(p *Pool, opts ...LockOption) (*Lock, error) { return p.RLock(bg, "a", opts...) },
+	"two keys": func(p *Pool, opts ...LockOption) (*Lock, error) { return p.MultiLock(bg, []string{"0", "a"}, opts...) },
+}
+
+// forEachTaker runs a test on three peers for each of the takers.
+func forEachTaker(t *testing.T, f func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock)) {
+	for name, take := range takers {
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			f(t, ps, func(p *Pool, opts ...LockOption) *Lock {
+				l, err := take(p, opts...)
+				require.NoError(t, err)
+				return l
+			})
+		})
+	}
+}
+
+// requireExpiry checks when "a" expires on each of the peers.
+func requireExpiry(t *testing.T, ps Peers, want time.Time) {
+	t.Helper()
+	synctest.Wait()
+	for _, x := range ps {
+		keys, _ := x.Snapshot()
+		require.WithinDuration(t, want, keys["lock:a"].Expires, 100*time.Millisecond, "the expiry on %s", x.Name)
+	}
+}
+
+func TestAMinimumHoldOutlivesItsPool(t *testing.T) {
+	for name, end := range map[string]func(Peers, *Pool, *Lock) error{
+		"Unlock and a crash": func(ps Peers, p *Pool, l *Lock) error { defer crashPool(ps, p); return l.Unlock(bg) },
+		"Close":              func(_ Peers, p *Pool, _ *Lock) error { return p.Close() },
+		"Shutdown":           func(_ Peers, p *Pool, l *Lock) error { return errors.Join(l.Unlock(bg), p.Shutdown(bg)) },
+	} {
+		for _, hold := range []time.Duration{500 * time.Millisecond, dailyHold} {
+			t.Run(name+" "+hold.String(), func(t *testing.T) {
+				forEachTaker(t, func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock) {
+					p := warmPool(t, ps)
+					ps[2:].delay(20 * time.Millisecond)
+					l := take(p, WithMinHold(hold))
+					over := time.Now().Add(hold)
+					require.NoError(t, end(ps, p, l))
+					require.ErrorIs(t, l.Err(), ErrUnlocked)
+					requireExpiry(t, ps, over)
+					time.Sleep(time.Until(over) - 5*time.Second)
+					mustLock(t, testPool(t, ps))
+					require.WithinRange(t, time.Now(), over, over.Add(time.Second))
+				})
 			})
 		}
 	}
+}
+
+// crashPool ends a pool without a word to the peers, after what is under way has arrived.
+func crashPool(ps Peers, p *Pool) {
+	time.Sleep(100 * time.Millisecond)
+	ps.refuse()
+	_ = p.Close()
+	ps.accept()
+}
+
+func TestAMinimumHoldIsStoredOnlyWhenAllWorkIsOver(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		require.NoError(t, p.Do(bg, "a", func(ctx context.Context) error {
+			require.NoError(t, unlocked(p.Lock(ctx, "a", WithNested())))
+			require.NoError(t, FromContext(ctx).Extend(ctx))
+			requireExpiry(t, ps, time.Now().Add(defaultTTL))
+			return nil
+		}, WithMinHold(dailyHold)))
+		requireExpiry(t, ps, time.Now().Add(dailyHold))
+	})
+}
+
+func TestCloseUnderRunningWorkLeavesTheLongerOfHoldAndTTL(t *testing.T) {
+	for _, hold := range []time.Duration{time.Second, dailyHold} {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			over := time.Now().Add(max(hold, defaultTTL))
+			require.NoError(t, p.Do(bg, "a", func(context.Context) error { synctest.Wait(); return p.Close() }, WithMinHold(hold)))
+			requireExpiry(t, ps, over)
+		})
+	}
+}
+
+func TestAStoredHoldSurvivesSilenceAndRestarts(t *testing.T) {
+	forEachTaker(t, func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock) {
+		p := warmPool(t, ps, WithLogger(nil), WithTTL(3*time.Second))
+		require.NoError(t, take(p, WithMinHold(dailyHold)).Unlock(bg))
+		over := time.Now().Add(dailyHold)
+		ps.refuse()
+		time.Sleep(5 * time.Second)
+		ps.accept()
+		time.Sleep(5 * time.Second)
+		requireExpiry(t, ps, over)
+		ps.each(func(x *peer.Faulty) { x.Reboot(false) })
+		time.Sleep(5 * time.Second)
+		requireExpiry(t, ps, over)
+		require.NoError(t, p.Close())
+	})
+}
+
+func TestAHoldThatIsNotStoredIsAnErrorAndIsRetried(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		l := mustLock(t, p, WithMinHold(dailyHold))
+		mustAcquire(t, p, "b", WithMinHold(dailyHold))
+		over := time.Now().Add(dailyHold)
+		time.Sleep(time.Second)
+		ps[1:].refuse()
+		for range 2 {
+			err := l.Unlock(bg)
+			require.ErrorIs(t, err, ErrNotReleased)
+			scenario.RequireBegun(t, err)
+		}
+		ps.accept()
+		time.Sleep(3 * time.Second)
+		requireExpiry(t, ps, over)
+		ps[1:].refuse()
+		require.NoError(t, l.Unlock(bg))
+		err := p.Close()
+		require.ErrorIs(t, err, ErrNotReleased)
+		require.ErrorContains(t, err, `hold "b": the minimum hold is not stored`)
+	})
+}
+
+func TestAHoldIsStoredWithOneNodeDownAndOneRefilled(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(dailyHold))
+		synctest.Wait()
+		ps[:1].del("lock:a")
+		ps[2:].refuse()
+		require.NoError(t, l.Unlock(bg))
+		requireExpiry(t, ps[:2], time.Now().Add(dailyHold))
+	})
+}
+
+func TestALockThatWasLostDuringTheWorkLeavesNoHold(t *testing.T) {
+	for _, closing := range []bool{false, true} {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithLogger(nil))
+			l := mustLock(t, p, WithMinHold(dailyHold))
+			synctest.Wait()
+			ps[:2].del("lock:a")
+			if closing {
+				require.ErrorIs(t, p.Close(), ErrNotReleased)
+			} else {
+				scenario.RequireLost(t, l.Unlock(bg), LossTaken)
+			}
+			synctest.Wait()
+			require.Zero(t, leftovers(ps))
+		})
+	}
+}
+
+// Renewals overtake acquires in a node's queue.
+func TestAQueuedAcquireDoesNotProlongAShortHold(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[2].Freeze()
+		mustAcquire(t, p, "in flight")
+		synctest.Wait()
+		require.NoError(t, mustLock(t, p, WithMinHold(time.Second)).Unlock(bg))
+		ps[2].Thaw()
+		requireExpiry(t, ps, time.Now().Add(time.Second))
+	})
+}
+
+// The nodes see the hold first, and then a renewal from the time of the work.
+func TestALateRenewalDoesNotShortenAHold(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps), WithMinHold(dailyHold))
+		synctest.Wait()
+		ps.setFor("lock:a", l.Token(), dailyHold)
+		require.NoError(t, l.Extend(bg))
+		requireExpiry(t, ps, time.Now().Add(dailyHold))
+	})
+}
+
+func TestAHoldRunsOnWhileItsMachineIsSuspended(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		c := new(Clock)
+		p := newPoolAt(t, ps, c)
+		require.NoError(t, mustLock(t, p, WithMinHold(dailyHold)).Unlock(bg))
+		over := time.Now().Add(dailyHold)
+		synctest.Wait()
+		c.Suspend(8*time.Hour, ps)
+		time.Sleep(defaultTTL)
+		requireExpiry(t, ps, over)
+	})
 }
 
 func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
@@ -114,7 +290,8 @@ func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
 		p := testPool(t, ps, WithTTL(time.Second), WithObserver(events.Observer()))
 		l := mustLock(t, p, WithMinHold(time.Minute))
 		require.NoError(t, l.Unlock(bg))
-		ps.flush()
+		synctest.Wait()
+		ps.del("lock:a")
 		time.Sleep(time.Second)
 		lockAndUnlock(t, testPool(t, ps), "a")
 		require.Len(t, events.Of("lost"), 1)
@@ -125,7 +302,7 @@ func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
 func TestAMinimumBeyondTheEndIsRefused(t *testing.T) {
 	p := testPool(t, NewPeers(t, 5))
 	for _, opts := range [][]LockOption{{WithMinHold(0)}, {WithMinHold(-1)}, {WithMinHold(time.Minute), WithMaxHold(time.Second)},
-		{WithMinHold(time.Minute), WithLease(time.Second)}} {
+		{WithMinHold(time.Minute), WithLease(time.Second)}, {WithMinHold(dailyHold), WithLease(time.Hour)}, {WithMinHold(longest + 1)}} {
 		_, err := p.TryLock(bg, "a", opts...)
 		require.ErrorContains(t, err, "WithMinHold")
 	}

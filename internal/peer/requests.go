@@ -21,14 +21,16 @@ func Requests(args []string) int {
 
 // operations has, for each word of the script, its number of arguments and the name under which it is counted and fails.
 var operations = map[string]operation{
-	protocol.Acquire.String(): {protocol.Acquire, 4, "acquire"},
-	protocol.Adopt.String():   {protocol.Adopt, 4, "adopt"},
-	protocol.Handoff.String(): {protocol.Handoff, 4, "adopt"},
-	protocol.Renew.String():   {protocol.Renew, 3, "renew"},
-	protocol.Prolong.String(): {protocol.Prolong, 3, "prolong"},
-	protocol.Release.String(): {protocol.Release, 2, "release"},
-	protocol.Unlock.String():  {protocol.Unlock, 2, "release"},
-	protocol.Peek.String():    {protocol.Peek, 0, "peek"},
+	protocol.Acquire.String():  {protocol.Acquire, 4, "acquire"},
+	protocol.Adopt.String():    {protocol.Adopt, 4, "adopt"},
+	protocol.Handoff.String():  {protocol.Handoff, 4, "adopt"},
+	protocol.Renew.String():    {protocol.Renew, 3, "renew"},
+	protocol.Lengthen.String(): {protocol.Lengthen, 3, "renew"},
+	protocol.Hold.String():     {protocol.Hold, 3, "renew"},
+	protocol.Prolong.String():  {protocol.Prolong, 3, "prolong"},
+	protocol.Release.String():  {protocol.Release, 2, "release"},
+	protocol.Unlock.String():   {protocol.Unlock, 2, "release"},
+	protocol.Peek.String():     {protocol.Peek, 0, "peek"},
 }
 
 type operation struct {

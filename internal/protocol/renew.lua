@@ -1,4 +1,6 @@
--- RENEW token ttl fence: give all keys the TTL anew, or none, and raise their counters to the fence.
+-- RENEW    token ttl fence: give all keys the TTL anew, or none, and raise their counters to the fence.
+-- LENGTHEN token ttl fence: the same, but keys that have more keep it: applied late, it must not cut a long lease or a minimum hold short.
+-- HOLD     token ttl fence: the same as RENEW, but the key of readers may get shorter, too.
 --
 -- Replies, besides the refusals of state.lua
 --   GRANTED       still ours: every key held the token
@@ -18,8 +20,14 @@ function renew(op, at, first, last, micros, votes, refusal)
     if op == PROLONG then
       refusal = prolong(first, last, token, ttl, votes)
     elseif string.byte(token) == READER_BYTE then
-      refusal, refilled = extendShared(first, token, ttl, votes, micros)
+      refusal, refilled = extendShared(first, token, ttl, votes, micros, op == LENGTHEN)
+      if op == HOLD and not refusal then
+        endWithLastReader(KEYS[first], micros)
+      end
     else
+      if op == LENGTHEN then -- the keys of a token expire together
+        ttl = longer(ttl, redis.call('PTTL', KEYS[first]))
+      end
       refusal, refilled = extend(first, last, token, ttl, votes)
     end
   end
@@ -51,6 +59,15 @@ function extend(first, last, token, ttl, votes)
     end
   end
   return nil, true
+end
+
+-- endWithLastReader cuts the key of readers to the latest of their ends. Those are rounded down, hence the millisecond.
+function endWithLastReader(key, micros)
+  local ends = redis.pcall('ZRANGE', own .. READERS .. key, '-1', '-1', 'WITHSCORES')[2]
+  local left = ends and ends - math.floor(micros / 1000) + 1
+  if left and left < redis.call('PTTL', key) then
+    redis.pcall('PEXPIRE', key, decimal(left))
+  end
 end
 
 -- refuseRenewal returns the reply for a key that holds a value instead of the token.

@@ -99,7 +99,8 @@ type request struct {
 
 var arguments = map[string]string{
 	"acquire": "token ttl fence place", "adopt": "token ttl fence from", "handoff": "token ttl fence from",
-	"renew": "token ttl fence", "prolong": "token ttl fence", "release": "token action", "unlock": "token action", "peek": "",
+	"renew": "token ttl fence", "prolong": "token ttl fence", "lengthen": "token ttl fence", "hold": "token ttl fence",
+	"release": "token action", "unlock": "token action", "peek": "",
 }
 
 func (s *Session) parse(line string) request {
@@ -107,7 +108,7 @@ func (s *Session) parse(line string) request {
 	require.Contains(s.t, arguments, w[0])
 	r := request{op: w[0], keys: strings.Split(w[1], ","), args: []string{w[0]}}
 	r.options = map[string]string{"ttl": "10000", "fence": "0000000000000700", "stripes": strings.Repeat(",7", len(r.keys))[1:], "last": "60"}
-	if r.op == "renew" || r.op == "prolong" {
+	if slices.Contains([]string{"renew", "prolong", "lengthen", "hold"}, r.op) {
 		r.options["ttl"] = "20000"
 	}
 	for i, option := range w[2:] {
