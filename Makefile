@@ -2,7 +2,7 @@
 MODULES := . otel integration integration/recipes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance failover soak soak-calm sim mutants
+.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover soak soak-calm sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -12,7 +12,7 @@ test: ## the quick round, two or three minutes: needs only Go, and no quiet mach
 	cd otel && go test ./...
 	cd integration && go test ./sim ./runner ./mutants
 
-test-all: test test-servers test-recipes ## the quick round, then the tests in real time, with the race detector, of the models and the simulator
+test-all: test test-servers test-recipes test-manifest ## the quick round, then the tests in real time, with the race detector, of the models and the simulator
 	$(MAKE) -j2 --output-sync=target test-race test-virtual
 
 # On more than one core the race detector of Go 1.26 crashes now and then in tests with virtual time: goroutines
@@ -37,6 +37,10 @@ test-recipes:
 	cd integration/recipes && go test -parallel 8 ./...
 	cd otel && go test $(RACE) ./...
 	cd integration && go test $(RACE) ./telemetry
+
+# Kubernetes' types take long to compile. So they are not optimised, and their module is not among MODULES.
+test-manifest:
+	cd integration/kubernetes && go mod tidy -diff && go test -count=1 -vet=off -gcflags='k8s.io/...=-N -l -dwarf=false' .
 
 test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both)
 	integration/test.sh
@@ -84,8 +88,11 @@ image: ## build the container image for tests from this machine's redis-server; 
 drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
 
-acceptance: ## Do and redlock run hold locks through faults on five real nodes, with default settings; four minutes
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -v ./acceptance
+acceptance: rolling ## faults, restarts and schedules on five real nodes, with default settings; a quarter of an hour
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./acceptance
+
+rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -parallel 4 -timeout 20m -v ./deploy
 
 FAILOVERS := 20
 

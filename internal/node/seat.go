@@ -10,7 +10,7 @@ import (
 // While servers move, two names may lead to one of them. The node that connects first keeps it. The other one is down, as if its
 // connection had been refused: so the server's vote, clock and counters count once, and the wrong name costs one vote.
 //
-// Over time a server may still answer for several nodes. Its answers therefore carry its identity, see identity.go in the root package.
+// Over time a server may still answer for several nodes. Its answers therefore carry its identity, see attribution.go in the root package.
 
 var serverSeed = maphash.MakeSeed()
 

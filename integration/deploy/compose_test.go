@@ -1,0 +1,82 @@
+//go:build linux
+
+package deploy
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/require"
+)
+
+func TestComposeStartsFiveHealthyServers(t *testing.T) {
+	env := []string{"REDIS_IMAGE=" + localImage(t), "COMPOSE_FILE=" + files + "compose.yaml", "COMPOSE_PROJECT_NAME=" + uniqueName(), "REDIS_PASSWORD="}
+	compose := findCompose(t)
+	out, err := run(time.Minute, env, append(compose, "config")...)
+	require.Error(t, err, "servers without a password")
+	require.Contains(t, out, "openssl rand")
+
+	env = append(env, "REDIS_PASSWORD="+password)
+	for i := range 5 {
+		env = append(env, fmt.Sprintf("REDIS_PORT_%d=", i+1)) // any that is free
+	}
+	t.Cleanup(func() { mustRun(t, env, append(compose, "down", "--volumes")...) })
+	mustRun(t, env, append(compose, "up", "-d")...)
+	var urls []string
+	for id := range strings.FieldsSeq(mustRun(t, env, append(compose, "ps", "-q")...)) {
+		addr := strings.TrimSpace(mustRun(t, nil, "docker", "port", id, "6379"))
+		require.Regexp(t, `^127\.0\.0\.1:\d+$`, addr)
+		c := redis.NewClient(&redis.Options{Addr: addr, Password: password})
+		defer c.Close()
+		poll(t, 30*time.Second, time.Second/10, func() error { return c.Ping(t.Context()).Err() })
+		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": password, "appendonly": "yes", "save": "", "dir": "/data"})
+		urls = append(urls, urlOf(addr))
+	}
+	mustRun(t, nodesEnv(urls), binary, "init", "--yes")
+	require.Contains(t, mustRun(t, nodesEnv(urls), binary, "run", "--wait=30s", "job", "--", "echo", "it ran"), "it ran")
+	requireHealthy(t, urls)
+}
+
+func TestTheDockerfileAddsTheCommand(t *testing.T) {
+	base, image := localImage(t), uniqueName()
+	mustRun(t, nil, "docker", "build", "--build-arg", "REDIS_IMAGE="+base, "-t", image, "-f", files+"Dockerfile", filepath.Dir(binary))
+	t.Cleanup(func() { mustRun(t, nil, "docker", "rmi", image) })
+	help := mustRun(t, nil, "docker", "run", "--rm", "--network=none", "--user=999:999", "--read-only", "--cap-drop=ALL", image, "redlock", "ready", "--help")
+	require.Contains(t, help, "--node ADDR")
+}
+
+// requireHealthy checks that doctor finds five voting nodes, and has no advice.
+func requireHealthy(t *testing.T, urls []string) {
+	t.Helper()
+	out, err := run(time.Minute, nodesEnv(urls), binary, "doctor")
+	require.NoError(timing.Sensitive(t), err, out)
+	require.Regexp(t, `^(node \d \S+: votes \|.*\n){5}all 5 nodes vote\n$`, out)
+}
+
+func localImage(t *testing.T) string {
+	image := os.Getenv("REDLOCK_TEST_IMAGE")
+	if _, err := run(time.Minute, nil, "docker", "image", "inspect", image); err != nil {
+		skipWithout(t, "Docker, and a local image in REDLOCK_TEST_IMAGE: see integration/image.sh")
+	}
+	return image
+}
+
+func findCompose(t *testing.T) []string {
+	for _, compose := range [][]string{{"docker", "compose"}, {"docker-compose"}} {
+		if _, err := run(time.Minute, nil, append(compose, "version")...); err == nil {
+			return slices.Clip(compose)
+		}
+	}
+	skipWithout(t, "Docker Compose")
+	return nil
+}
+
+func uniqueName() string { return "redlock-test-" + strings.ToLower(rand.Text()) }
