@@ -17,9 +17,9 @@ import (
 //
 // Not begun: calls that acquire return these. The call has done nothing. After ErrHeld and ErrNoQuorum you can make it again.
 var (
-	// ErrHeld says that somebody else holds the resource. The error is a *QuorumError that names the holder.
+	// ErrHeld says that somebody else holds the resource, or is due to get it. The error is a *QuorumError that names the holder.
 	ErrHeld = errors.New("redlock: held by another")
-	// ErrNoQuorum says that too few nodes answered, so nobody can know who holds the resource. The error is a *QuorumError.
+	// ErrNoQuorum says that too few nodes answered or agreed, so nobody can know who holds the resource. The error is a *QuorumError.
 	ErrNoQuorum = errors.New("redlock: no quorum")
 	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum, WithRestartGuard or WithFailover. The pool gets no
 	// lock until an operator acts. The error is a *QuorumError that names both settings, and also matches ErrNoQuorum.

@@ -140,9 +140,12 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 	return p.acquire(ctx, []string{resource}, true, opts)
 }
 
-// TryLock asks the nodes once. It waits until the calls of this process that came before it have been sent, and then for about a node
-// timeout. The first call also waits until enough nodes are connected. If they do not answer, that takes as long as the clients'
+// TryLock does not wait for a holder. It waits until the calls of this process that came before it have been sent, and then for about a
+// node timeout. The first call also waits until enough nodes are connected. If they do not answer, that takes as long as the clients'
 // DialTimeout (5 s by default). ctx ends all of that. TryLock returns the same errors as Lock.
+//
+// If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for a few node timeouts.
+// A call that ends before that returns ErrNoQuorum. To keep later calls out after a short job, use WithMinHold.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, opts)
 }
@@ -161,7 +164,7 @@ func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (
 	return p.acquire(ctx, []string{resource}, true, append(slices.Clip(opts), forReading))
 }
 
-// TryRLock tries once to get a read lock. It returns ErrHeld also if a writer waits. Its other errors are those of TryLock.
+// TryRLock is TryLock for a read lock. It returns ErrHeld also if a writer waits. Its other errors are those of TryLock.
 func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, append(slices.Clip(opts), forReading))
 }
@@ -174,7 +177,7 @@ func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOp
 	return p.acquire(ctx, resources, true, opts)
 }
 
-// TryMultiLock asks the nodes once for all of the resources. Its error names one that was held.
+// TryMultiLock is TryLock for all of the resources. Its error names one that was held.
 func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, resources, false, opts)
 }
@@ -198,7 +201,7 @@ func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Cont
 	return l.run(ctx, fn)
 }
 
-// acquire checks the arguments. Then it runs one round, or rounds until it has the lock.
+// acquire checks the arguments. Then it tries to get the lock, or waits for it.
 func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts []LockOption) (_ *Lock, err error) {
 	if ctx == nil {
 		return nil, errNilContext
@@ -229,7 +232,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	}
 	req.keys = p.keysOf(resources)
 	if !wait {
-		a, err := q.acquire(ctx, &req)
+		a, err := q.try(ctx, &req)
 		if err != nil {
 			q.reportDenied(err, &req)
 			return nil, err
