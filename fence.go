@@ -17,6 +17,9 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 		return nil
 	}
 	a.setFence(a.lowestFence(acquire.tally.need))
+	if acquire.Proposed == 0 { // the nodes' clocks were not known yet, and their counters may be far behind them
+		a.setFence(max(a.fence, acquire.grantTime()))
+	}
 	if a.carriers() >= acquire.tally.need || a.kind == inTransit { // nobody writes with the fence of a lock that has no handle
 		a.mu.Unlock()
 		return nil
@@ -49,6 +52,21 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 		r.abandon() // nobody can be raised
 	}
 	return r
+}
+
+// grantTime returns the median time of the grants of an acquire that was won, in microseconds since 1970; 0 if that cannot be a fence.
+func (r *round) grantTime() uint64 {
+	var times []uint64
+	for _, b := range r.votes {
+		if b.cast && b.Kind == protocol.Granted {
+			times = append(times, uint64(b.Micros))
+		}
+	}
+	slices.Sort(times)
+	if median := times[(len(times)-1)/2]; median <= fence.Max {
+		return median
+	}
+	return 0
 }
 
 // setFence sets the proposal, and later the fence.
