@@ -28,7 +28,18 @@ const (
 
 // readings gathers the nodes' times for one nonce. It is made after that was seen. Voters.mu guards it.
 type readings struct {
-	micros []int64 // by node; 0: not read yet
+	micros  []int64  // by node; 0: not read yet
+	process []string // the run_id of the server that was read
+}
+
+func newReadings(nodes int) *readings { return &readings{make([]int64, nodes), make([]string, nodes)} }
+
+// add stores node i's time. A server that has passed from one node's name to another's counts once.
+func (r *readings) add(i int, process string, micros int64) {
+	if j := slices.Index(r.process, process); j >= 0 {
+		r.micros[j], r.process[j] = 0, ""
+	}
+	r.micros[i], r.process[i] = micros, process
 }
 
 // stampUse is what a pool does with the stamp of a node.
@@ -68,7 +79,7 @@ func (v *Voter) date(c Conn) bool {
 		return v.writeStamp(c, "", erased)
 	case use == useStamp && (d.phase == undated || d.phase == erased):
 		d.phase = readingClocks
-		vs.update(v.index, func(n *status) { n.readings = &readings{make([]int64, len(vs.nodes))} })
+		vs.update(v.index, func(n *status) { n.readings = newReadings(len(vs.nodes)) })
 		vs.wake()
 	}
 	if !v.sendTime(c) {
@@ -118,7 +129,7 @@ func (v *Voter) sendTime(c Conn) bool {
 	v.dating.stored = stamp.Val()
 	vs.mu.Lock()
 	for _, r := range lacking {
-		r.micros[v.index] = now.Val().UnixMicro()
+		r.add(v.index, v.server.process, now.Val().UnixMicro())
 	}
 	vs.mu.Unlock()
 	vs.wake()

@@ -21,8 +21,8 @@ func (vs *Voters) Healing() bool {
 func (vs *Voters) healingLocked() bool {
 	needed, busy, connecting, inReach := false, false, false, len(vs.nodes)
 	for i := range vs.nodes {
-		n := &vs.nodes[i]
-		needed = needed || n.state == waiting || n.state == unfit && vs.claims[i].isForeign()
+		n, c := &vs.nodes[i], vs.claims[i]
+		needed = needed || n.state == waiting || n.state != away && (c.kind == ownNonce || c.isForeign())
 		switch {
 		case n.state == unseen, n.reconnecting:
 			connecting = true
