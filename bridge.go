@@ -4,7 +4,31 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/voters"
 )
+
+// A node that waits for its vote grants no lock, but it can bridge one that it had confirmed:
+//
+//	confirmed        restart or failover        renewed                  confirmed + validity
+//	    |--- has our key ---|--- grants nothing ---|--- has our key again ---|--->
+//	                                               |<---- more than F ------>|
+//
+// At no time could it grant the lock to another client, and a replaced master stops before its copy of the key expires. So the renewal
+// counts, and is the confirmation for the next one. The lock's own deadline proves none of this: it may rest on other nodes, while a rival
+// still counts a grant that this one has forgotten. internal/model/bridge.go checks the rule.
+
+// bridge returns whether node i's renewal counts although it has no vote. The node's goroutine calls it, with a.mu held.
+func (r *round) bridge(i int) bool {
+	switch lapse := r.q.voters.Voter(i).Lapse(); {
+	case lapse == voters.Unexplained: // its confirmation stands, as if it had not answered
+	case lapse == voters.Waiting && r.q.mayBridge(r.acq, i, r.q.clock.Now()):
+		r.bridged++
+		return true
+	default:
+		r.acq.grants[i].keys = keysUnproven
+	}
+	return false
+}
 
 // BeganToWait renews the locks that node i can still bridge. It may have missed a renewal, and the next regular one would come too late.
 func (h poolHost) BeganToWait(i int) {

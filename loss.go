@@ -4,11 +4,22 @@ import "github.com/redlock/redlock/internal/protocol"
 
 // lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
 func (r *round) lossReason() LossReason {
-	holding := r.tally.granted
+	holding := max(0, r.tally.granted-r.bridged) // evidence has counted these
 	if r.kind == unlocking { // it is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
-	return r.tally.lossReason(holding)
+	return r.evidence().lossReason(holding)
+}
+
+// evidence returns what the round has found against the lock. Once a node shows a revocation, those that bridge the lock are taken to have
+// forgotten theirs.
+func (r *round) evidence() tally {
+	t := r.tally
+	if t.revoked > 0 {
+		t.lacking += r.bridged
+		t.revoked += r.bridged
+	}
+	return t
 }
 
 // weigh adds node i's answer to the tally, also after the verdict: a renewal sets missing keys again, so no later round would see what it saw.
@@ -21,12 +32,11 @@ func (r *round) weigh(i int, v protocol.Answer) {
 		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
 	}
 	lacks := v.Absent || r.kind == renewing && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
-	if !lacks || a.remaining(r.q.clock.Now()) <= 0 {
-		return
-	}
-	r.tally.lacking++
-	if v.Revoked {
-		r.tally.revoked++
+	if lacks && a.remaining(r.q.clock.Now()) > 0 {
+		r.tally.lacking++
+		if v.Revoked {
+			r.tally.revoked++
+		}
 	}
 	if r.kind == renewing {
 		r.noteLoss()
@@ -35,7 +45,7 @@ func (r *round) weigh(i int, v protocol.Answer) {
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.
 func (r *round) noteLoss() {
-	if a := r.acq; a.seenLoss == nil && r.tally.isLost() {
+	if a := r.acq; a.seenLoss == nil && r.evidence().isLost() {
 		a.seenLoss = a.lostError(r.lossReason(), nil, r.q.clock)
 		for u := a.users; u != nil; u = u.next {
 			u.loss = a.seenLoss
@@ -45,7 +55,7 @@ func (r *round) noteLoss() {
 
 // unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that finishRenewal will not end the lock.
 func (r *round) unclaimedLoss() *LostError {
-	if r.kind != renewing || !r.tally.isLost() || r.verdict == undecided || r.verdict == refused && r.tally.need == r.q.majority {
+	if r.kind != renewing || !r.evidence().isLost() || r.verdict == undecided || r.verdict == refused && r.tally.need == r.q.majority {
 		return nil
 	}
 	return r.acq.seenLoss

@@ -52,8 +52,7 @@ func (g *grant) note(answer protocol.Kind, start clock.Instant, keys int) {
 	case protocol.Refilled:
 		g.keys, g.confirmedAt = keysRefilled, start
 		g.mayHold, g.everHeld = true, true
-	case protocol.NoVoteOurs: // it may have forgotten another client's lock, so this counts for nothing
-		g.keys = keysUnproven
+	case protocol.NoVoteOurs: // it may have forgotten another client's lock, so this confirms nothing; but see round.bridge
 		g.mayHold, g.everHeld = true, true
 	case protocol.Denied: // one key is another's; others that it took before may still be ours
 		g.keys, g.mayHold = keysUnproven, mayBeWritten || g.everHeld && keys > 1

@@ -37,6 +37,7 @@ type round struct {
 	start       clock.Instant // read before the first request left
 	votes       []ballot
 	tally       tally
+	bridged     int // grants of waiting nodes, also after the verdict
 	outstanding int // requests without an answer
 }
 
@@ -141,7 +142,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	if v.Kind == protocol.NoVoteOurs && r.Op == protocol.Hold { // no work relies on a minimum hold: it only has to be stored
 		v.Kind = protocol.Granted
 	}
-	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.q.voters.RenewalCounts(req.node, a.remaining(r.q.clock.Now())) {
+	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted
 	}
 	if r.Op.MayCreate() {

@@ -168,6 +168,8 @@ func TestARefilledServerKeepsNoLockAlive(t *testing.T) {
 		ps := r.ready(2)
 		l := mustLock(t, ps[0])
 		r.owned(l, 5, slack)
+		r.Server(2).Kill()
+		time.Sleep(guardTTL) // past its last confirmation
 		r.freeze(minority...)
 		began := time.Now()
 		r.Server(2).Restart()

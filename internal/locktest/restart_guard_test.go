@@ -159,8 +159,11 @@ func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 		p := guarded(t, ps, WithTTL(9*time.Second))
 		l := mustLock(t, p)
 		time.Sleep(time.Second)
+		ps[2].Refuse()
+		time.Sleep(9 * time.Second) // past its last confirmation
 		ps[3:].refuse()
 		ps[2].Reboot(false)
+		ps[2].Accept()
 		time.Sleep(5 * time.Second)
 		require.Equal(t, l.Token(), ps[2].Owner("lock:a"), "it is refilled")
 		<-l.Lost()
