@@ -14,6 +14,8 @@ type grant struct {
 	unanswered  int           // such requests that are under way
 	confirmedAt clock.Instant // read before the request left that confirmed the keys, or set them again; zero: none did
 	fence       uint64        // its answer to the acquire; 0 before
+
+	server protocol.ServerID // who has answered last
 }
 
 // keyState is whether a node holds our keys for a TTL from confirmedAt.

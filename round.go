@@ -139,6 +139,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
+	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && r.Op == protocol.Hold { // no work relies on a minimum hold: it only has to be stored
 		v.Kind = protocol.Granted
 	}

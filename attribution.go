@@ -1,0 +1,55 @@
+package redlock
+
+import (
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Votes and grants are kept by node, but a quorum needs different servers. While names move, one server may answer for one node and later
+// for another. internal/model/names.go finds two owners if both answers count.
+
+const reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
+
+// attribute returns node i's answer, or a failure if its server has voted in this round already. What that server has confirmed under
+// another name stops counting. a.mu must be held.
+func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
+	a := r.acq
+	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
+		return v
+	}
+	for j := range r.votes {
+		if j != i && r.votes[j].Server == v.Server {
+			return protocol.Failed(reasonNameMoved)
+		}
+	}
+	for j := range a.grants {
+		g := &a.grants[j]
+		renamed := j != i && g.server == v.Server
+		replaced := j == i && g.server != v.Server && g.server != protocol.UnknownServer
+		switch {
+		case a.phase == asking && (renamed || replaced): // both halves of an acquire are one vote
+			return protocol.Failed(reasonNameMoved)
+		case renamed:
+			g.server, g.keys = protocol.UnknownServer, keysUnproven
+		case replaced && r.q.voters.Guard > 0 && !v.Revoked: // it votes, so this is no restart: the keys may be on the other server
+			v.Absent = false
+		}
+	}
+	a.grants[i].server = v.Server
+	return v
+}
+
+// followServers makes a release reach the servers that got the keys under another name. a.mu must be held.
+func (q *quorum) followServers(a *acquisition) {
+	for i, n := range q.nodes {
+		server := n.Server()
+		if a.grants[i].mayHold || server == protocol.UnknownServer {
+			continue
+		}
+		for j := range a.grants {
+			if g := &a.grants[j]; g.server == server && g.mayHold {
+				a.grants[i].mayHold = true
+			}
+		}
+	}
+}
