@@ -146,7 +146,7 @@ func promotedAgain(t *testing.T, cut bool) {
 		requireNoQuorum(t, rival, "a")
 		require.True(t, l.Valid())
 		time.Sleep(time.Second)
-		require.Empty(t, gs[0].now().Owner("lock:a"))
+		require.Contains(t, []string{"", l.Token()}, gs[0].now().Owner("lock:a"), "the rival has left a key")
 	})
 }
 

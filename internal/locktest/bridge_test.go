@@ -1,0 +1,216 @@
+package locktest
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// bridgedWait is longer than any wait for a vote with the default settings.
+const bridgedWait = 50 * time.Second
+
+// bounce restarts the peers empty, each so long after the one before, and returns when all are up.
+func (ps Peers) bounce(downtime, apart time.Duration) {
+	var wg sync.WaitGroup
+	for i, x := range ps {
+		wg.Go(func() {
+			time.Sleep(time.Duration(i) * apart)
+			x.Refuse()
+			time.Sleep(downtime)
+			x.Reboot(false)
+			x.Accept()
+		})
+	}
+	wg.Wait()
+}
+
+// startWaiting restarts the peers empty, and gives pools the time to notice.
+func (ps Peers) startWaiting() {
+	synctest.Wait()
+	ps.bounce(0, 0)
+	time.Sleep(3 * time.Second)
+}
+
+func TestUnpacedRestartsLoseNoLock(t *testing.T) {
+	plans := map[string]time.Duration{"all at once": 0, "overlapping": time.Second, "back to back": 3 * time.Second, "15 s apart": 15 * time.Second}
+	inBubbles(t, plans, func(t *testing.T, _ string, apart time.Duration) {
+		ps := NewPeers(t, 5)
+		p := warmPool(t, ps)
+		ps.stagger(time.Millisecond, 10*time.Millisecond)
+		var locks []*Lock
+		for i := range 100 { // one in each phase of the renewal cycle
+			locks = append(locks, mustAcquire(t, p, fmt.Sprint(i)))
+			time.Sleep(defaultTTL / 3 / 100)
+		}
+		ps.bounce(3*time.Second, apart)
+		time.Sleep(bridgedWait)
+		require.Zero(t, p.Stats().Lost)
+		for _, l := range locks {
+			require.Equal(t, 2, l.Margin())
+			require.NoError(t, l.Unlock(bg))
+		}
+	})
+}
+
+func TestEveryKindOfLockOutlastsTheWaitOfAllNodes(t *testing.T) {
+	faults := map[string]func(*peer.Faulty){
+		"empty":     func(x *peer.Faulty) { x.Reboot(false) },
+		"with data": func(x *peer.Faulty) { x.Reboot(true) },
+		"flushed":   (*peer.Faulty).Flush,
+		"failover": func(x *peer.Faulty) {
+			_, fields := x.Snapshot()
+			x.FailOver("", map[string]peer.Value{}, fields)
+			x.Cut()
+		},
+	}
+	for name, quorum := range map[string]Quorum{"majority": Majority, "all": All} {
+		t.Run(name, func(t *testing.T) {
+			inBubbles(t, faults, func(t *testing.T, _ string, fault func(*peer.Faulty)) {
+				ps := NewPeers(t, 3)
+				p, other := warmPool(t, ps, WithQuorum(quorum)), warmPool(t, ps, WithQuorum(quorum))
+				multi, err := p.MultiLock(bg, []string{"m", "n"})
+				require.NoError(t, err)
+				locks := []*Lock{mustLock(t, p), multi, mustRLock(t, p, "r"), mustRLock(t, other, "r")}
+				resources := []string{"a", "m", "n", "r"}
+				for range 2 { // the second time, they are waiting already
+					synctest.Wait()
+					ps.each(fault)
+					time.Sleep(defaultTTL)
+					requireNoQuorum(t, other, "free")
+					require.Zero(t, multi.Margin(), "only voting nodes count for the margin")
+				}
+				time.Sleep(defaultTTL)
+				for _, resource := range resources {
+					requireHeld(t, other, resource)
+				}
+				var fence uint64
+				for _, l := range locks {
+					require.NoError(t, l.Unlock(bg))
+					fence = max(fence, l.Fence())
+				}
+				for _, resource := range resources {
+					require.Greater(t, mustAcquire(t, other, resource).Fence(), fence)
+				}
+			})
+		})
+	}
+}
+
+// Node 0 keeps the lock fresh until nodes 1 and 2 are needed.
+func TestAWaitingNodeCountsOnlyByItsOwnConfirmation(t *testing.T) {
+	renewed := func(l *Lock) { _ = l.Extend(bg); synctest.Wait() }
+	type row struct {
+		before func(x Peers, l *Lock) // the restart of node 1
+		want   error
+	}
+	inBubbles(t, map[string]row{
+		"more than F left": {func(x Peers, _ *Lock) { x.refuse(); time.Sleep(14 * time.Second) }, nil},
+		"less than F left": {func(x Peers, _ *Lock) { x.refuse(); time.Sleep(15 * time.Second) }, ErrNotExtended},
+		"denied":           {func(x Peers, l *Lock) { x.setFor("lock:a", "another", time.Minute); renewed(l) }, ErrNotExtended},
+		"refilled":         {func(x Peers, l *Lock) { x.del("lock:a"); renewed(l) }, ErrNotExtended},
+		"refused while waiting": {func(x Peers, l *Lock) {
+			x.startWaiting()
+			x.setFor("lock:a", "another", time.Minute)
+			renewed(l)
+		}, ErrNotExtended},
+		"out for its clock": {func(x Peers, l *Lock) { x.step(5 * time.Second); time.Sleep(3 * time.Second); renewed(l) }, ErrNotExtended},
+	}, func(t *testing.T, _ string, row row) {
+		ps := NewPeers(t, 3)
+		l := mustLock(t, warmPool(t, ps))
+		synctest.Wait()
+		row.before(ps[1:2], l)
+		ps[1:2].startWaiting()
+		renewed(l)
+		require.Equal(t, l.Token(), ps[1].Owner("lock:a"))
+		ps[0].Refuse()
+		require.ErrorIs(t, l.Extend(bg), row.want)
+	})
+}
+
+func TestANodeThatReturnsDuringARenewalGetsAnotherOne(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps, WithNodeTimeout(time.Second)))
+		synctest.Wait()
+		ps[:2].refuse()
+		ps[2:].delay(400 * time.Millisecond)
+		time.Sleep(2 * time.Second)
+		ps[:2].each(func(x *peer.Faulty) { x.Reboot(false) })
+		ps[1:2].delay(20 * time.Millisecond) // so node 0 begins a renewal, which node 1 misses
+		ps[:2].accept()
+		time.Sleep(4 * time.Second)
+		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))
+	})
+}
+
+func TestOneMarkThatSurvivesARestartRevokesTheLock(t *testing.T) {
+	takes := map[string]func(*testing.T, *Pool, string, ...LockOption) *Lock{"writer": mustAcquire, "reader": mustRLock}
+	for name, take := range takes {
+		for survivor := range 3 { // it answers first, second or after the verdict
+			runOnPeers(t, fmt.Sprint(name, survivor), 3, func(t *testing.T, ps Peers) {
+				l := take(t, warmPool(t, ps), "a")
+				synctest.Wait()
+				ps.stagger(0, time.Millisecond)
+				revokeOn(ps, l, "a")
+				Peers{ps[(survivor+1)%3], ps[(survivor+2)%3]}.startWaiting()
+				require.False(t, l.Valid())
+				scenario.RequireLost(t, l.Unlock(bg), LossRevoked)
+			})
+		}
+	}
+}
+
+func TestALockRevokedOnWaitingNodesEndsByItsDeadline(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps))
+		ps.startWaiting()
+		revokeOn(ps[:2], l, "a")
+		time.Sleep(time.Until(l.ValidUntil()))
+		require.ErrorIs(t, l.Err(), ErrLost)
+	})
+}
+
+func TestWaitingNodesProlongALeaseOnlyByExtend(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps), WithLease(defaultTTL))
+		until := l.ValidUntil()
+		ps.startWaiting()
+		require.Equal(t, until, l.ValidUntil())
+		require.NoError(t, l.Extend(bg))
+		require.True(t, l.ValidUntil().After(until))
+	})
+}
+
+func TestUnlockOnWaitingNodesReportsNoLossAndLeavesNoKey(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps))
+		ps.startWaiting()
+		time.Sleep(defaultTTL)
+		require.NoError(t, l.Unlock(bg))
+		synctest.Wait()
+		require.Zero(t, leftovers(ps))
+	})
+}
+
+// A handoff makes a new token, which only voting nodes grant.
+func TestABridgedLockIsHandedOffOnlyAfterTheWait(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		early, late := mustAcquire(t, p, "early"), mustAcquire(t, p, "late")
+		ps.startWaiting()
+		_, err := early.Handoff(bg, time.Minute)
+		require.ErrorContains(t, err, "no vote")
+		time.Sleep(bridgedWait)
+		handoff, err := late.Handoff(bg, time.Minute)
+		require.NoError(t, err)
+		next, err := testPool(t, ps).Adopt(bg, handoff)
+		require.NoError(t, err)
+		require.Greater(t, next.Fence(), late.Fence())
+	})
+}
