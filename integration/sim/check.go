@@ -49,6 +49,7 @@ const (
 	ruleClock    = "wrong clock not noticed"
 	ruleEarly    = "a vote before the wait is over"
 	ruleHeals    = "a node does not get its vote back"
+	ruleReady    = "ready without a vote"
 	ruleWinner   = "simultaneous calls have no winner"
 	ruleLease    = "a lease does not end on time"
 )

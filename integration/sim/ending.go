@@ -22,7 +22,7 @@ func (k *checker) gave(h *hold) {
 	k.covered(h)
 	if h.works && h.pool.isClosed() { // Close leaves the keys of running work to expire
 		h.root.abandoned = true
-		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+k.w.plan.TTL)
+		k.kepts[h.Token()] = max(k.kepts[h.Token()], k.w.now()+max(k.w.plan.TTL, h.leaseLeft()))
 	}
 	h.owesLoss, h.ended = k.evidentLoss(h), true
 	k.w.logf("%s gives back %v fence %d", h.c.name, h.resources, h.fence)
@@ -39,7 +39,7 @@ func (k *checker) evidentLoss(h *hold) string {
 		if h.works && !h.clouded() && h.pool.closed.ago() > p.TTL {
 			return "its work outlasted the pool by more than a TTL"
 		}
-	case !p.steady() || isShared || h.root.minHold > 0: // no release is sent, or its answers may be lost
+	case !p.steady() || isShared: // no release is sent, or its answers may be lost
 	case time.Until(h.ValidUntil()) < p.NodeTimeout: // they may come after the deadline, when a missing key proves nothing
 	case how == revoked:
 		return "it was revoked"

@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // troubled notes for how long from now on a fault is felt.
@@ -87,6 +89,9 @@ type entry struct{ key, token string }
 func (n *node) tokens() (all []entry) {
 	n.Do(func() {
 		for key := range n.Keys {
+			if strings.HasPrefix(key, prefix+protocol.Reserved) {
+				continue
+			}
 			for _, token := range n.TokensIn(n.Keys, key, n.Now()) {
 				all = append(all, entry{key, token})
 			}

@@ -63,7 +63,7 @@ func newProcess(s *peer.Server, lapsed time.Duration) *process {
 func (p *process) server() *peer.Server { return p.at.Load() }
 
 func newNode(w *world, i int) *node {
-	n := &node{Server: peer.NewServer(), w: w, index: i, name: fmt.Sprintf("10.0.0.%d:6379", i+1), votes: newRecord()}
+	n := &node{Server: peer.NewServer(), w: w, index: i, name: fmt.Sprintf("n%d:6379", i+1), votes: newRecord()}
 	n.present = newProcess(n.Server, -time.Hour)
 	n.listen(n.present)
 	r := w.rng(actorNode, i)

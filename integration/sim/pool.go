@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/clock"
@@ -44,7 +45,7 @@ func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
 func (c *client) begin() {
 	var clients []*redis.Client
 	for _, l := range c.links[:c.nodes] {
-		r := redis.NewClient(&redis.Options{Addr: l.n.name, Dialer: l.dial})
+		r := l.redis()
 		defer r.Close() // the pool makes its own connections
 		clients = append(clients, r)
 	}
@@ -66,6 +67,12 @@ func (c *client) begin() {
 	}
 	w.pools = append(w.pools, p)
 	c.pool.Store(p)
+}
+
+// redis returns a client that uses this link. With maintenance notifications it would look the node's name up in the real DNS.
+func (l *link) redis() *redis.Client {
+	return redis.NewClient(&redis.Options{Addr: l.n.name, Dialer: l.dial, Protocol: 2,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}})
 }
 
 // redeploy ends the client's pool in the background, and then makes a new one. It returns false if that is not possible now.

@@ -3,11 +3,13 @@ package sim
 import (
 	"fmt"
 	"time"
+
+	"github.com/redlock/redlock/internal/readiness"
 )
 
 // Rollouts restart every node, with a downtime that held locks must survive.
 var (
-	pacedRollout   = fault{"paced rollout", 1, func(x *nemesis) bool { x.roll(x.w.awaitVote); return true }}
+	pacedRollout   = fault{"paced rollout", 1, func(x *nemesis) bool { x.roll(x.awaitVote); return true }}
 	unpacedRollout = fault{"unpaced rollout", 4, func(x *nemesis) bool { x.rollUnpaced(); return true }}
 	suddenRollout  = fault{"all nodes restarted at once", 2, func(x *nemesis) bool { x.bounce(x.w.nodes...); return true }}
 )
@@ -52,21 +54,25 @@ func (x *nemesis) bounce(nodes ...*node) {
 	}
 }
 
-// awaitVote returns as soon as Check says that a node votes. It takes a look of its own first, to save the calls that would say no.
-func (w *world) awaitVote(n *node) {
-	for began := w.now(); !n.mayVote() && w.now()-began < w.plan.wait(); {
-		if !sleep(w.ctx, 50*time.Millisecond) {
-			return
+// awaitVote paces a rollout as Kubernetes does: it starts a probe every few seconds, until one says that the node votes.
+func (x *nemesis) awaitVote(n *node) {
+	w, period := x.w, between(x.rng, 2*time.Second, 5*time.Second)
+	for began := w.now(); !w.probe(n) && sleep(w.ctx, period); {
+		if w.now()-began > w.plan.wait() {
+			w.check.report(ruleHeals, "%s, with a probe every %v", n.name, period)
 		}
 	}
-	probe := w.guest().pool.Load()
-	defer probe.end(0)
-	switch health, err := probe.Check(always); {
-	case err != nil:
-		w.check.report(ruleHeals, "Check: %v", err)
-	case health.Nodes[n.index].Problem != "":
-		w.check.report(ruleHeals, "%s: %s", n.name, health.Nodes[n.index].Problem)
+}
+
+// probe does what "redlock ready --node" does, in a process of its own.
+func (w *world) probe(n *node) (ready bool) {
+	p := w.guest().pool.Load()
+	defer p.end(0)
+	once := &readiness.Probe{Nodes: []int{n.index}, Retry: func(_ error, settled bool) bool { return !settled }}
+	if ready = p.Ready(readiness.With(w.ctx, once)) == nil; ready && !n.mayVote() {
+		w.check.report(ruleReady, "%s has the marker %q", n.name, markerOf(n.Server))
 	}
+	return ready
 }
 
 // settle takes a lock of each kind, and holds them until the schedule ends.

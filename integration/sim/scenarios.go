@@ -47,7 +47,7 @@ func longerList(s *stage) {
 func shorterList(s *stage) {
 	var clients []*redis.Client
 	for _, l := range s.third.links {
-		c := redis.NewClient(&redis.Options{Addr: l.n.name, Dialer: l.dial, Protocol: 2})
+		c := l.redis()
 		defer c.Close()
 		clients = append(clients, c)
 		l.n.Do(func() { l.n.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet

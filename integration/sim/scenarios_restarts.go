@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 var restartScenarios = []*scenario{
 	{"cron", amnesia, anySize, cron},
+	{"readiness", amnesia, anySize, becomeReady},
 	{"wrong-wall-clock", amnesia, threeOrFive, wrongWallClock},
 	{"bad-stamp", amnesia, anySize, badStamp},
 	{"stale-confirmation", amnesia, nil, staleConfirmation},
@@ -17,10 +19,10 @@ var restartScenarios = []*scenario{
 	{"wrong-name", minority, func(p *plan, _ *rand.Rand) { p.Unused = 1 }, wrongName},
 }
 
-// restartMajority restarts the first nodes while no client runs, and returns them.
-func (s *stage) restartMajority() []*node {
+// restartAtLeast restarts so many nodes or more while no client runs, and returns them.
+func (s *stage) restartAtLeast(least int) []*node {
 	s.mustRun()
-	nodes := s.nodes[:s.plan.Need+s.r.IntN(s.plan.spare()+1)]
+	nodes := s.nodes[:least+s.r.IntN(s.plan.Nodes-least+1)]
 	for _, n := range nodes {
 		n.crash()
 		n.start(pick(s.r, []keeps{nothing, everything}))
@@ -38,7 +40,7 @@ func (s *stage) mustRun() {
 
 // cron has only a job that starts once a minute. A restart may cost it one run.
 func cron(s *stage) {
-	s.restartMajority()
+	s.restartAtLeast(1)
 	_ = s.guest().job(try())
 	for range 2 {
 		sleep(s.ctx, time.Minute)
@@ -51,9 +53,24 @@ func cron(s *stage) {
 	}
 }
 
+// becomeReady has only probes, or only a call of Ready, heal the nodes. Once they are content, locks must work.
+func becomeReady(s *stage) {
+	nodes := s.restartAtLeast(1)
+	ctx, cancel := context.WithTimeout(s.ctx, s.plan.wait())
+	defer cancel()
+	if s.plan.Nodes > 1 && s.r.IntN(2) == 0 {
+		for _, n := range nodes {
+			s.nemesis.awaitVote(n)
+		}
+	} else if err := s.holder.pool.Load().Ready(ctx); err != nil {
+		s.check.report(ruleHeals, "%v", err)
+	}
+	s.hold(s.holder, try(), func(*hold) {})
+}
+
 // wrongWallClock sets one machine's clock while nodes wait, unseen by any process. The machine runs a node, the jobs, or both.
 func wrongWallClock(s *stage) {
-	s.restartMajority()
+	s.restartAtLeast(s.plan.Need)
 	n, hosts := pick(s.r, s.nodes), pick(s.r, []struct{ node, jobs bool }{{true, false}, {false, true}, {true, true}})
 	size := pick(s.r, []time.Duration{20 * time.Second, 8 * time.Hour})
 	s.wrong.Store(true)
@@ -76,7 +93,7 @@ func wrongWallClock(s *stage) {
 
 // badStamp damages the stamps of waiting nodes, or lets an older client begin their wait anew. That may cost one more wait.
 func badStamp(s *stage) {
-	nodes := s.restartMajority()
+	nodes := s.restartAtLeast(s.plan.Need)
 	_ = s.guest().job(try())
 	s.pass(s.plan.TTL/2, s.plan.TTL)
 	for _, n := range nodes {
