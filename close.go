@@ -74,6 +74,7 @@ func (p *Pool) Close() error {
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.
+	q.voters.FinishHealing(firstHalf.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
 	if left := p.endNodes(giveUp); left > 0 {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
