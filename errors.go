@@ -66,8 +66,8 @@ func (handedOverError) Is(target error) bool { return target == ErrUnlocked }
 // errNotHandedOver is the verdict of a Handoff that failed.
 var errNotHandedOver = errors.New("redlock: not handed over, and released")
 
-// ErrNotReleased is returned only by Unlock. The work was done under the lock, but too few nodes have confirmed the release. It goes on in
-// the background. At worst the lock expires after its TTL.
+// ErrNotReleased is returned by Unlock. The work was done under the lock, but too few nodes have confirmed the release. It goes on in the
+// background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return it if a minimum hold is not stored.
 var ErrNotReleased = errors.New("redlock: not released on enough nodes yet")
 
 // errQueued is the verdict of a call that gave up before any node was asked: nothing is known about the resource or the nodes.
@@ -91,6 +91,8 @@ type QuorumError struct {
 	at      time.Time     // when the nodes had answered
 	expiry  time.Duration // held: when enough keys in the way will have run out; 0 if unknown
 	key     int           // held: one of those in the way
+
+	outvoted bool // some nodes denied the acquire, and enough answer for a quorum
 
 	spent, contested bool // of Adopt, see judgeAdoption
 }

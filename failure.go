@@ -51,6 +51,7 @@ func (r *round) failure() *QuorumError {
 	if r.Op.NeedsKey() {
 		e.judgeAdoption(r)
 	}
+	e.outvoted = r.tally.denied > 0 && r.tally.nodes-r.tally.silent >= r.tally.need
 	e.Holder, e.at = mostNamed(e.Nodes), time.Now()
 	switch {
 	case o != protocol.Acquire:

@@ -191,8 +191,8 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 // own error matches one of those above, because fn wanted another lock, Do keeps its text and all its other matches, but not these. A
 // release that too few nodes have confirmed is no error: it goes on in the background, and the event "released" tells of it.
 //
-// A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. Within WithMinHold, or while the lock has
-// other handles, Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
+// A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
+// Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	l, err := p.Lock(ctx, resource, opts...)
 	if err != nil {
