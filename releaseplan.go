@@ -66,11 +66,12 @@ func (e ending) plan() releasePlan {
 	}
 	denial, _ := e.cause.(*QuorumError)
 	switch {
-	case denial == nil || denial.verdict != ErrHeld: // Too few nodes answer. At the head of a queue, this call would only delay others.
+	case denial == nil || denial.verdict != ErrHeld && (!e.fair || !denial.contested):
+		// Too few nodes answer. At the head of a queue, this call would only delay others. A split vote costs no fair call its place.
 		return e.leave()
 	case e.keys == 1: // it still waits
 		return releasePlan{next: protocol.Join(e.place)}
-	case e.fair: // it keeps its offers for a while
+	case e.fair: // it keeps its offers
 		return releasePlan{next: protocol.Stay(e.place), sequel: awaitBlockingKey, blocking: denial.key}
 	}
 	return releasePlan{next: protocol.Stay(e.place), reach: allNodes, sequel: awaitBlockingKey, blocking: denial.key}
