@@ -12,7 +12,8 @@ import (
 
 // Revoke takes a lock away from its holder, without giving it to anybody else: the holder learns it at its next renewal, and the keys expire
 // when they would have expired without renewals. id is the token's ID, and left is how long the lock was seen to last. No mark lasts longer than
-// most: a node whose clock was set back would name hours. If Revoke was interrupted, call it again.
+// most, the longest that a holder trusts a key: a minimum hold, a long lease or a clock that was set back would name hours.
+// If Revoke was interrupted, call it again.
 //
 // It asks each node twice. First it puts a mark in the token's place. Then it makes all marks last as long as the longest: otherwise the holder
 // could get the lock back where its mark ends first, and go on. internal/model/revoke.go has the proof.
@@ -22,7 +23,7 @@ import (
 func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
 	errs = make([]error, len(clients))
 	marks := make([]time.Duration, len(clients)) // how long each one lasts; 0: there is none
-	call := protocol.Revocation{Key: key, Readers: readers, ID: id, Least: left.Truncate(time.Millisecond), Most: most}
+	call := protocol.Revocation{Key: key, Readers: readers, ID: id, Least: min(left, most).Truncate(time.Millisecond), Most: most}
 	ask := func(i int) {
 		cmd := call.Command()
 		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript.Source).Err(); errs[i] == nil {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,8 +30,11 @@ func newRelease(s cli.Streams) *cobra.Command {
 		Long: `Release revokes the lock of KEY. "redlock list" shows its ID.
 
 The holder cannot renew the lock any more. It learns that at its next renewal, and stops its work.
-Nobody else gets the lock before it would have expired by itself: after one TTL at most. So two
+Nobody else gets the lock before its holder's deadline: it is free after one TTL at most. So two
 processes do not work at once, unless the holder is frozen or ignores the loss.
+
+A minimum hold or a long lease is free within the restart guard (30 s by default), and so is what
+it has left on a minority of the nodes. If its process has ended, release each of its keys.
 
 Never delete lock:* keys in Redis instead: two processes would work at once, or all locks would
 stop for 45 s.
@@ -72,7 +76,11 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	for _, line := range describe(h, count) {
 		r.wrapped(line)
 	}
-	i := slices.IndexFunc(h.Holders, func(who *redlock.Holder) bool { return who.ID == r.id })
+	named := func(who *redlock.Holder) bool { return who.ID == r.id }
+	if i := slices.IndexFunc(h.Stragglers, named); i >= 0 && h.Stragglers[i].Left > r.longestTrust() {
+		return r.clearLeftover(ctx, h, h.Stragglers[i])
+	}
+	i := slices.IndexFunc(h.Holders, named)
 	switch {
 	case len(h.Holders) == 0: // that is said above
 		r.hint(key)
@@ -98,20 +106,42 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	for _, holder := range h.Holders {
 		left = max(left, holder.Left)
 	}
-	most := r.group.Guard // no lock lasts longer without a renewal
-	if most == 0 {
-		most = 365 * 24 * time.Hour
-	}
-	keys := protocol.Keyspace(r.prefix)
-	done, left, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(key), keys.Readers(key), r.id, left, most)
-	for i, err := range errs {
-		if err != nil {
-			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
-		}
-	}
+	done, left := r.revoke(ctx, h, left)
 	if done <= count/2 {
 		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is no majority: its holder may keep it, so look again", done, count)
 	}
 	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: %s is free in at most %s", done, count, printable(key), age(left)))
 	return nil
 }
+
+// clearLeftover revokes a long key on a minority, which has missed its release or got it back with old data. It costs those nodes' votes.
+func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who *redlock.Holder) error {
+	if !r.yes {
+		if err := r.confirm(ctx, fmt.Sprintf("Revoke what %s has left?", holderName(who)), "look at the holder above, and give --yes"); err != nil {
+			return err
+		}
+	}
+	done, left := r.revoke(ctx, h, who.Left)
+	if done < who.Nodes {
+		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of the %d nodes that had it: look again", done, who.Nodes)
+	}
+	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: what %s has left is gone in at most %s", done, r.nodes.Len(), holderName(who), age(left)))
+	return nil
+}
+
+// revoke returns on how many nodes at least the lock is revoked, and when they are free of it.
+func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, left time.Duration) (int, time.Duration) {
+	keys := protocol.Keyspace(r.prefix)
+	done, left, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(h.Resource), keys.Readers(h.Resource), r.id, left, r.longestTrust())
+	for i, err := range errs {
+		if err != nil {
+			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
+		} else if slices.ContainsFunc(h.Silent, func(n *redlock.NodeError) bool { return n.Node == r.nodes.Addr(i) }) {
+			done = max(0, done-1) // it may be a second name of a server that counts already
+		}
+	}
+	return done, left
+}
+
+// longestTrust returns for how long a holder may trust a key without a confirmation.
+func (r *releaseRun) longestTrust() time.Duration { return cmp.Or(r.group.Guard, 365*24*time.Hour) }

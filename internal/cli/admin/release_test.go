@@ -1,0 +1,44 @@
+//go:build linux || darwin
+
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReleaseFreesALongKeyWithinTheGuard(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	pool, err := redlock.Open(ns.URLs())
+	require.NoError(t, err)
+	defer pool.Close()
+	first, err := pool.Lock(t.Context(), "tells the nodes the guard")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return first.Margin() == 1 }, clitest.Patience, time.Millisecond)
+
+	for key, c := range map[string]struct {
+		nodes int
+		says  string
+	}{
+		"hold":     {3, "hold is free in at most 30s"},
+		"leftover": {1, "what host-7 has left is gone in at most 30s"},
+	} {
+		value := token.New(time.Now(), "host-7")
+		for _, n := range ns.All()[:c.nodes] {
+			n.Set("lock:"+key, value, 23*time.Hour)
+		}
+		look(t, ns, nil, cli.ExitUsage, "release", key, "--id", token.ID(value)) // it must ask
+		out, _ := look(t, ns, nil, cli.ExitOK, "release", key, "--id", token.ID(value), "--yes")
+		require.Contains(t, out, c.says)
+		left := ns.Node(0).Client().PTTL(t.Context(), "lock:"+key).Val()
+		require.Positive(t, left)
+		require.LessOrEqual(t, left, 30*time.Second)
+	}
+}
