@@ -40,7 +40,7 @@ func ExampleWithMinHold() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lock.Unlock(context.Background()) // returns at once; the pool keeps the lock for the minute
+	defer lock.Unlock(context.Background()) // the nodes keep the lock for the rest of the minute
 
 	fmt.Println("back up")
 	// Output: back up
