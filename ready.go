@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -43,30 +44,28 @@ func (p *Pool) Ready(ctx context.Context) error {
 		return ErrClosed
 	}
 	defer p.calls.Done()
-	q := p.quorum
-	if probe := readiness.From(ctx); probe != nil {
-		return q.awaitVotes(ctx, probe, len(probe.Nodes))
+	q, probe := p.quorum, readiness.From(ctx)
+	if probe != nil && len(q.nodes) == 1 {
+		q.voters.IgnoreStamps() // no second clock would show a step of the server's
 	}
-	all := &readiness.Probe{Retry: func(error, bool) bool { return true }}
-	for i := range q.nodes {
-		all.Nodes = append(all.Nodes, i)
-	}
-	return q.awaitVotes(ctx, all, q.need)
+	return q.awaitVotes(ctx, probe)
 }
 
-// awaitVotes asks until need of the probe's nodes vote in one attempt.
-func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe, need int) error {
+// awaitVotes asks until one attempt succeeds. probe may be nil.
+func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 	var last *QuorumError
 	for pause := firstReadyPause; ; pause = min(2*pause, lastReadyPause) {
-		q.ensureConnected(ctx)
+		connecting, cancel := context.WithTimeout(ctx, q.timeout) // a node that hangs must not hide what the others say
+		q.ensureConnected(connecting)
+		cancel()
 		settled := q.voters.Settled() // first, or the answers could miss a vote that is just being given
-		failed := q.canvass(ctx, probe.Nodes, need)
+		failed := q.canvass(ctx, probe)
 		switch {
 		case failed == nil:
 			return nil
 		case ctx.Err() != nil:
 			return notReadyError{cmp.Or(last, failed).withContext(ctx.Err())} // an attempt that was cut short knows less
-		case settled && failed.cause == ErrSettings, !probe.Retry(notReadyError{failed}, settled):
+		case settled && failed.cause == ErrSettings, probe != nil && !probe.Retry(notReadyError{failed}, settled):
 			return notReadyError{failed}
 		}
 		last = failed
@@ -80,20 +79,32 @@ func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe, need in
 	}
 }
 
-// canvass asks these nodes once. It returns nil if need of them vote, and the pool may take new locks.
-func (q *quorum) canvass(ctx context.Context, nodes []int, need int) *QuorumError {
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: []string{protocol.Reserved + readyName}, Need: need, verdict: ErrNoQuorum}
-	votes := q.collectVotes(ctx, nodes, need)
-	for _, i := range nodes {
-		if isVote(votes[i]) {
+// canvass asks all nodes once. It returns nil if a quorum votes, or else the probe's nodes, and the pool may take new locks.
+func (q *quorum) canvass(ctx context.Context, probe *readiness.Probe) *QuorumError {
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: []string{protocol.Reserved + readyName}, Need: q.need, verdict: ErrNoQuorum}
+	enough := q.need
+	if probe != nil { // only the other nodes can show that a stale name has led to one of their servers
+		e.Need, enough = len(probe.Nodes), len(q.nodes)
+	}
+	for i, answer := range q.collectVotes(ctx, enough) {
+		var why error
+		switch {
+		case probe != nil && !slices.Contains(probe.Nodes, i):
+			continue
+		case !isVote(answer):
+			why = cmp.Or[error](answer.Why, q.voters.Why(i), reasonUnanswered)
+		case probe != nil:
+			why = q.nodes[i].Namesake()
+		}
+		if why == nil {
 			e.Granted++
 		} else {
-			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: cmp.Or[error](votes[i].Why, q.voters.Why(i), reasonUnanswered)})
+			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})
 		}
 	}
 	bar := q.voters.Barred()
 	switch {
-	case e.Granted < need:
+	case e.Granted < e.Need:
 		e.note = q.voters.NotYet()
 	case bar <= 0 && q.voters.Quarantine() <= 0:
 		return nil
@@ -108,16 +119,16 @@ func (q *quorum) canvass(ctx context.Context, nodes []int, need int) *QuorumErro
 }
 
 // collectVotes returns the answers so far, by node, once need of them are votes, all have come, or the call ends.
-func (q *quorum) collectVotes(ctx context.Context, nodes []int, need int) []protocol.Answer {
+func (q *quorum) collectVotes(ctx context.Context, need int) []protocol.Answer {
 	question := &protocol.Question{Op: protocol.Acquire, Keys: []string{q.voters.Keys.Own(readyName)}, Stripes: []string{readyName},
 		Token: token.New(q.fences.Time(q.clock.Mono()), ""), Fence: fence.Text(0), TTL: time.Millisecond, Millis: 1, Timeout: q.timeout}
-	answered := make(chan *readyRequest, len(nodes))
-	for _, i := range nodes {
-		q.nodes[i].Submit(&node.Request{Question: question, Handler: &readyRequest{node: i, done: answered}})
+	answered := make(chan *readyRequest, len(q.nodes))
+	for i, n := range q.nodes {
+		n.Submit(&node.Request{Question: question, Handler: &readyRequest{node: i, done: answered}})
 	}
 	q.wakeNodes()
 	answers := make([]protocol.Answer, len(q.nodes))
-	for open := len(nodes); open > 0 && need > 0; open-- {
+	for open := len(q.nodes); open > 0 && need > 0; open-- {
 		select {
 		case r := <-answered:
 			if answers[r.node] = r.answer; isVote(r.answer) {

@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"context"
+	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/readiness"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -145,5 +147,65 @@ func TestConcurrentCallsOfReadyNeitherContendNorLeaveKeys(t *testing.T) {
 		time.Sleep(2 * time.Millisecond)
 		require.Zero(t, ps[0].Live())
 		require.EqualValues(t, 1, p.Stats().Acquired)
+	})
+}
+
+// probeOnce is a run of redlock ready --node without --wait.
+func probeOnce(t *testing.T, ps Peers, node int) error {
+	p := guarded(t, ps)
+	defer p.Close()
+	once := func(_ error, settled bool) bool { return !settled }
+	return p.Ready(readiness.With(timeout(t, 10*time.Second), &readiness.Probe{Nodes: []int{node}, Retry: once}))
+}
+
+func TestShortProbesAloneMakeNewNodesReady(t *testing.T) {
+	inBubbles(t, map[string]func(Peers){
+		"all answer":  func(Peers) {},
+		"one is down": func(ps Peers) { ps[2].Refuse() },
+		"one hangs":   func(ps Peers) { ps[2].SetBlackHole(true) },
+		"two are far": func(ps Peers) {
+			for _, x := range ps[1:] {
+				x.Do(func() { x.Delay = 150 * time.Millisecond })
+			}
+		},
+	}, func(t *testing.T, _ string, fault func(Peers)) {
+		ps := NewPeers(t, 3)
+		for _, x := range ps {
+			x.Flush()
+		}
+		fault(ps)
+		for range 2 {
+			err := probeOnce(t, ps, 0)
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.NotErrorIs(t, err, context.DeadlineExceeded)
+			time.Sleep(guard/2 + 2*time.Second)
+		}
+		require.NoError(t, probeOnce(t, ps, 0))
+	})
+}
+
+func TestAProbeOfASingleNodeTrustsNoStamp(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Flush()
+		service := guarded(t, ps)
+		requireNoQuorum(t, service, "a")
+		require.NoError(t, service.Close())
+		time.Sleep(2 * guard) // a step of their shared clock would look the same
+		require.ErrorIs(t, probeOnce(t, ps, 0), ErrNoQuorum, "ready too early")
+		requireReady(t, guarded(t, ps), time.Second)
+	})
+}
+
+func TestAProbeRefusesANameThatLeadsToAnotherNodesServer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		warm(t, guarded(t, ps))
+		nodes := ClientOptions(ps)
+		nodes[0].Dialer = ps[1].Dial
+		nodes[1].Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			time.Sleep(defaultNodeTimeout / 2) // the stale name gets the server's vote
+			return ps[1].Dial(ctx, network, addr)
+		}
+		probe := &readiness.Probe{Nodes: []int{0}, Retry: func(error, bool) bool { return false }}
+		require.ErrorContains(t, poolOf(t, nodes, WithFailover(0)).Ready(readiness.With(bg, probe)), "same server", "ready too early")
 	})
 }

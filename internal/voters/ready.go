@@ -16,11 +16,6 @@ func (vs *Voters) VotesIn(i int) time.Duration {
 func (vs *Voters) Settled() bool {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	for i := range vs.nodes {
-		if n := &vs.nodes[i]; n.state == waiting && n.why == reasonUnheard {
-			return false
-		}
-	}
-	_, _, open := vs.countLocked()
-	return open == 0
+	const exceptNone = -1
+	return vs.allHeardLocked(exceptNone) && !vs.healingLocked()
 }
