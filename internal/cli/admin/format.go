@@ -110,7 +110,13 @@ func (r *listRun) printJSON(row row) {
 // describe returns what there is to say about a resource.
 func describe(h *redlock.Holding, nodes int) (lines []string) {
 	answered := nodes - len(h.Silent)
-	if len(h.Holders) == 0 {
+	straggles := "on too few nodes to keep anybody out: "
+	switch {
+	case len(h.Holders) > 0:
+	case blockTogether(h.Stragglers, nodes):
+		straggles = "on a minority: "
+		lines = append(lines, printable(h.Resource)+" has no holder, but these entries together keep it locked: if they stay, use redlock release")
+	default:
 		lines = append(lines, printable(h.Resource)+" is free")
 	}
 	verb := "held"
@@ -121,7 +127,7 @@ func describe(h *redlock.Holding, nodes int) (lines []string) {
 		lines = append(lines, printable(h.Resource)+" is "+verb+" by "+sentence(holder, answered))
 	}
 	for _, holder := range h.Stragglers {
-		lines = append(lines, "on too few nodes to keep anybody out: "+sentence(holder, answered))
+		lines = append(lines, straggles+sentence(holder, answered))
 	}
 	for _, w := range h.Waiting {
 		what := "waits"
@@ -131,6 +137,17 @@ func describe(h *redlock.Holding, nodes int) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s %s, for %s", printable(w.Label), what, age(max(0, time.Since(w.Since)))))
 	}
 	return lines
+}
+
+// blockTogether returns whether entries leave no majority free. Readers do not count, as several may be on one node.
+func blockTogether(entries []*redlock.Holder, nodes int) bool {
+	free := nodes
+	for _, e := range entries {
+		if !e.Reads {
+			free -= e.Nodes
+		}
+	}
+	return free <= nodes/2
 }
 
 // sentence says who holds a lock, since when, and until when.

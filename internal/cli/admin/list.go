@@ -37,8 +37,8 @@ release. Never delete lock:* keys in Redis: two processes would work at once, or
 stop for 45 s.
 
 A lock is held if a majority of the nodes names the same holder: "5/5" says how many of the
-nodes that answered do. An entry on fewer nodes keeps nobody out. It is a call under way, or was
-left by a process that died, and it expires after LEFT.
+nodes that answered do. An entry on fewer nodes keeps nobody out by itself. It is a call under way,
+or was left by a process that died, and it expires after LEFT.
 
 Exit codes: 0, or 2 if too few nodes answered to know, 125 for wrong arguments, 130 if it was
 interrupted.`,
