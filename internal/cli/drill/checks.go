@@ -17,12 +17,12 @@ func (s *scenarioRun) keepsRenewing(c *client, lock interface{ Valid() bool }, n
 	renewed := func(ev redlock.Event) bool {
 		return ev.Name == "renewed" && ev.Granted <= n && ev.Time.Sub(began) > s.ttl
 	}
-	return s.waitFor(s.patience(), func() bool { return !lock.Valid() || c.hasEventSince(from, renewed) }) && lock.Valid()
+	return s.waitFor("a renewal", s.patience(), func() bool { return !lock.Valid() || c.hasEventSince(from, renewed) }) && lock.Valid()
 }
 
 // rejoins returns whether node i gets its vote back for both clients, and the lock.
 func (s *scenarioRun) rejoins(i int, a, b *client, lock *redlocktest.RecordedLock) bool {
-	return s.waitFor(s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() })
+	return s.waitFor("the node's restart guard", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() })
 }
 
 // checkFast takes and releases another lock some times, and checks that half of the rounds take less than limit.
@@ -38,7 +38,7 @@ func (s *scenarioRun) checkFast(c *client, limit time.Duration, why string) {
 		}
 		_ = lock.Unlock(s.ctx)
 		took = append(took, time.Since(began))
-		s.waitFor(0, func() bool { return false })
+		s.waitFor("pending events", 0, func() bool { return false })
 	}
 	slices.Sort(took)
 	ok := len(took) == rounds
@@ -71,7 +71,7 @@ func (s *scenarioRun) checkShutOut(r *contender, holder *client) {
 func (s *scenarioRun) checkLoss(lock *redlocktest.RecordedLock) {
 	s.step("wait", "for the deadline of client A's lock")
 	deadline := lock.ValidUntil()
-	lost := s.waitFor(s.patience(), func() bool {
+	lost := s.waitFor("the lock's deadline", s.patience(), func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
 		}
@@ -85,7 +85,7 @@ func (s *scenarioRun) checkLoss(lock *redlocktest.RecordedLock) {
 
 // lossOf waits for the record of the loss.
 func (s *scenarioRun) lossOf(token string) (loss redlocktest.Record, found bool) {
-	s.waitFor(time.Second, func() bool {
+	s.waitFor("the record of the loss", time.Second, func() bool {
 		for _, r := range s.history.Records() {
 			if r.Kind == redlocktest.Lost && r.Hold == token {
 				loss, found = r, true
@@ -132,7 +132,7 @@ func (s *scenarioRun) checkClean() {
 		}
 		return len(left) == 0
 	}
-	clean := s.waitFor(s.ttl+3*time.Second, look)
+	clean := s.waitFor("the keys to be deleted", s.ttl+3*time.Second, look)
 	if clean {
 		s.timeline.event(time.Now(), green, "clean", "no node has a key of the locks")
 	} else {

@@ -102,7 +102,7 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 		return err
 	}
 	var why string
-	ok := s.waitFor(s.patience()+5*time.Second, func() bool {
+	ok := s.waitFor("all nodes to vote", s.patience()+5*time.Second, func() bool {
 		for _, c := range clients {
 			if lock, err := c.pool.TryLock(s.ctx, s.resource+"-ready"); err == nil {
 				_ = lock.Unlock(s.ctx)
@@ -118,7 +118,7 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 		}
 		return true
 	})
-	s.waitFor(time.Second, func() bool { return len(s.events) == 0 })
+	s.waitFor("pending events", time.Second, func() bool { return len(s.events) == 0 })
 	s.connected = true
 	if !ok && s.ctx.Err() == nil {
 		return fmt.Errorf("the drill has not begun, because not all nodes answer and have a vote: %s", s.names.Replace(why))
@@ -132,6 +132,7 @@ func (s *scenarioRun) acquire(c *client) (*redlocktest.RecordedLock, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.patience())
 	defer cancel()
 	s.step(c.name+" locks", "%s", s.resource)
+	defer s.timeline.await("the lock", s.patience())()
 	lock, err := c.record.Lock(ctx, c.pool, s.resource)
 	if err != nil {
 		s.timeline.event(time.Now(), red, "not acquired", "%s", s.explain(err))
@@ -149,7 +150,7 @@ func (s *scenarioRun) acquireFully(c *client) (*redlocktest.RecordedLock, error)
 		s.promise("acquire", "a free lock is acquired", false)
 		return nil, err
 	}
-	full := s.waitFor(s.ttl, func() bool { return lock.Margin() == s.minority() })
+	full := s.waitFor("all nodes to hold the lock", s.ttl, func() bool { return lock.Margin() == s.minority() })
 	s.promise("acquire", "a free lock is acquired on all nodes", full)
 	if !full {
 		return nil, errEnded

@@ -48,17 +48,18 @@ type drillOptions struct {
 	json        string
 	history     string
 
+	log         *cli.Logger
 	settleGiven bool
 	opts        []redlock.Option // tests break the lock with these
 }
 
 // Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
 func Commands(s cli.Streams) []*cobra.Command {
-	return []*cobra.Command{newDrill(s.Out), newReport(), newHolder(s.In, s.Out)}
+	return []*cobra.Command{newDrill(s.Out, s.Log), newReport(), newHolder(s.In, s.Out)}
 }
 
-func newDrill(stdout io.Writer) *cobra.Command {
-	o := drillOptions{}
+func newDrill(stdout io.Writer, log *cli.Logger) *cobra.Command {
+	o := drillOptions{log: log}
 	cmd := &cobra.Command{
 		Use:   "drill [NAME...]",
 		Short: "Watch a lock while nodes go away and come back",

@@ -21,7 +21,7 @@ func (s *scenarioRun) stop(nodes ...int) error {
 		s.stopped[i] = true // even if the command fails, because it may have stopped the node
 		s.record(redlocktest.Fault, "stopped", i, nil)
 		began := time.Now()
-		err := s.showWhile(func() error { return s.nodes.stop(s.ctx, i) })
+		err := s.showWhile("the node to stop", func() error { return s.nodes.stop(s.ctx, i) })
 		if err != nil {
 			return err
 		}
@@ -45,6 +45,7 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 	if !real {
 		return nil
 	}
+	defer s.timeline.await("the nodes to answer", 0)()
 	for i := range o.Len() {
 		if s.stopped[i] {
 			continue
@@ -60,7 +61,7 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 func (s *scenarioRun) start(nodes ...int) error {
 	for _, i := range nodes {
 		began := time.Now()
-		if err := s.showWhile(func() error { return s.nodes.start(s.ctx, i) }); err != nil {
+		if err := s.showWhile("the node to start", func() error { return s.nodes.start(s.ctx, i) }); err != nil {
 			return err
 		}
 		delete(s.stopped, i)
@@ -73,6 +74,7 @@ func (s *scenarioRun) start(nodes ...int) error {
 // startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for each node that stays away.
 func (s *scenarioRun) startStopped() error {
 	ctx := context.WithoutCancel(s.ctx) // Ctrl-C must not leave nodes stopped
+	defer s.timeline.await("the stopped nodes to start", 0)()
 	var errs []error
 	for i := range s.nodes.Len() {
 		if !s.stopped[i] {

@@ -39,7 +39,7 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 
-	line, began := newTimeline(w), time.Now()
+	line, began := newTimeline(w, o.log), time.Now()
 	var outcomes []outcome
 	for i, sc := range chosen {
 		if ctx.Err() != nil {
@@ -125,7 +125,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	s.printIntro(sc)
 	if again && s.maxStopped > 0 && s.settle > 0 {
 		line.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that all nodes have their votes for other locks, too")
-		s.showFor(s.settle)
+		s.showFor("--settle to pass", s.settle)
 	}
 	err = s.run(sc)
 

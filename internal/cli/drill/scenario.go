@@ -59,7 +59,8 @@ func (s *scenarioRun) minority() int { return s.nodes.Len() - s.majority() }
 func (s *scenarioRun) patience() time.Duration { return s.ttl + s.keyspace.voteDelay() + 2*time.Second }
 
 // waitFor shows events until done returns true, or until the time is over. It returns whether done returned true.
-func (s *scenarioRun) waitFor(within time.Duration, done func() bool) bool {
+func (s *scenarioRun) waitFor(what string, within time.Duration, done func() bool) bool {
+	defer s.timeline.await(what, within)()
 	end := time.NewTimer(within)
 	defer end.Stop()
 	look := time.NewTicker(5 * time.Millisecond)
@@ -87,15 +88,18 @@ func (s *scenarioRun) promise(name, text string, kept bool) {
 
 // step prints what the scenario does next, after all events so far.
 func (s *scenarioRun) step(what, format string, args ...any) {
-	s.waitFor(0, func() bool { return len(s.events) == 0 })
+	s.waitFor("pending events", 0, func() bool { return len(s.events) == 0 })
 	s.timeline.step(what, format, args...)
 }
 
 // showFor shows events for a while.
-func (s *scenarioRun) showFor(d time.Duration) { s.waitFor(d, func() bool { return false }) }
+func (s *scenarioRun) showFor(what string, d time.Duration) {
+	s.waitFor(what, d, func() bool { return false })
+}
 
 // showWhile shows events while f runs. f must return soon after the drill's context ends.
-func (s *scenarioRun) showWhile(f func() error) error {
+func (s *scenarioRun) showWhile(what string, f func() error) error {
+	defer s.timeline.await(what, 0)()
 	done := make(chan error)
 	go func() { done <- f() }()
 	for {

@@ -51,7 +51,7 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	if err != nil {
 		return err
 	}
-	s.waitFor(s.patience(), func() bool {
+	s.waitFor("the new master's restart guard", s.patience(), func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
 		}
@@ -68,7 +68,7 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	case lock.Valid():
 		s.timeline.event(time.Now(), green, "client A", "still has its lock, now on the new master")
 		s.release(a, lock)
-		s.waitFor(s.patience(), func() bool { at, _ = r.firstSuccess(); return !at.IsZero() })
+		s.waitFor("client B to get the lock", s.patience(), func() bool { at, _ = r.firstSuccess(); return !at.IsZero() })
 	}
 	r.stop()
 
@@ -107,7 +107,7 @@ func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 	defer s.record(redlocktest.Healed, "failed over", i, nil)
 	began = time.Now()
 	var demote func() error
-	err = s.showWhile(func() (err error) { demote, err = s.nodes.failOver(s.ctx, i); return err })
+	err = s.showWhile("the node to fail over", func() (err error) { demote, err = s.nodes.failOver(s.ctx, i); return err })
 	if err != nil {
 		return began, err
 	}
@@ -117,7 +117,7 @@ func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 		return began, nil
 	}
 	s.timeline.row(time.Now(), bold, "two masters", "client B reaches the new one; client A is still connected to the old one")
-	s.showFor(s.keyspace.Failover * 4 / 5)
+	s.showFor("the old master's demotion", s.keyspace.Failover*4/5)
 	if err := demote(); err != nil {
 		return began, err
 	}

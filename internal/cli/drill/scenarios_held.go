@@ -24,7 +24,7 @@ func stopNodes(how func(int) int) contestedScenario {
 		if err := s.start(s.lastNodes(n)...); err != nil {
 			return err
 		}
-		back := s.waitFor(s.patience(), func() bool { return lock.Margin() == s.minority() })
+		back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return lock.Margin() == s.minority() })
 		s.promise("restored", "the nodes that come back get the lock, and it stays held", back && lock.Check())
 		s.checkShutOut(r, a)
 		s.handOver(a, b, lock)
@@ -42,7 +42,7 @@ func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *co
 			return err
 		}
 		missed := func(ev redlock.Event) bool { return ev.Name == "node_lost" && ev.Node == s.nodes.Addr(i) }
-		s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, missed) })
+		s.waitFor("client A to miss the node", s.patience(), func() bool { return a.hasEventSince(from, missed) })
 		if err := s.start(i); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func rolling(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *co
 		}
 		if i < n-1 && s.settle > 0 {
 			s.timeline.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that "+s.names.Replace(s.nodes.Addr(i))+" has its vote for other locks, too")
-			s.showFor(s.settle)
+			s.showFor("--settle to pass", s.settle)
 		}
 		if s.ctx.Err() != nil {
 			return s.ctx.Err()
@@ -79,7 +79,7 @@ func flush(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *cont
 		}
 		s.record(redlocktest.Healed, "flushed", i, nil)
 		missed := func(ev redlock.Event) bool { return ev.Name == "vote_lost" && ev.Node == s.nodes.Addr(i) }
-		ok := s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, missed) })
+		ok := s.waitFor("client A to notice the flush", s.patience(), func() bool { return a.hasEventSince(from, missed) })
 		if s.rejoins(i, a, b, lock) && ok {
 			steady++
 		}
@@ -111,7 +111,7 @@ func clocks(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *con
 		seen := func(ev redlock.Event) bool {
 			return ev.Name == "clock_stepped" && (ev.Node == s.nodes.Addr(i) || ev.Node == "")
 		}
-		noticed = s.waitFor(s.patience(), func() bool { return a.hasEventSince(from, seen) || b.hasEventSince(fromB, seen) }) && noticed // one of the clients notices it first
+		noticed = s.waitFor("a client to notice the clock", s.patience(), func() bool { return a.hasEventSince(from, seen) || b.hasEventSince(fromB, seen) }) && noticed // one of the clients notices it first
 		s.rejoins(i, a, b, lock)
 	}
 	s.promise("noticed", "each node whose clock jumped has no vote for a TTL", noticed)

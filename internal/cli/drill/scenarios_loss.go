@@ -19,7 +19,7 @@ func loseMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	since := time.Now()
 	s.checkLoss(lock)
 	s.step("wait", "another TTL: client B must not get the lock without a majority")
-	s.showFor(s.ttl)
+	s.showFor("a TTL to pass", s.ttl)
 	s.checkBlocked(r, since)
 	s.step("start", "the stopped nodes")
 	if err := s.start(s.lastNodes(s.majority())...); err != nil {
@@ -61,7 +61,7 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 		return fmt.Errorf("the lock expired before the nodes were started: give a longer --ttl than %v", s.ttl)
 	}
 	s.timeline.event(time.Now(), plain, "now", "%d of %d nodes are empty, and client A has its lock for another %s", len(back), n, ms(time.Until(deadline)))
-	s.waitFor(s.patience()+s.ttl, func() bool {
+	s.waitFor("the restart guard", s.patience()+s.ttl, func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
 		}
@@ -90,7 +90,7 @@ func frozenMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock
 	since := time.Now()
 	s.checkLoss(lock)
 	s.step("wait", "another TTL, while the majority hangs")
-	s.showFor(s.ttl)
+	s.showFor("a TTL to pass", s.ttl)
 	s.checkBlocked(r, since)
 	s.step("thaw", "the nodes: they execute the requests that came meanwhile")
 	repair()
@@ -104,7 +104,7 @@ func partition(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *
 	repair := s.breakLinks(cutOff, s.lastNodes(s.majority()), a)
 	deadline := lock.ValidUntil()
 	s.checkLoss(lock)
-	s.waitFor(s.patience(), func() bool { at, _ := r.firstSuccess(); return !at.IsZero() })
+	s.waitFor("client B to get the lock", s.patience(), func() bool { at, _ := r.firstSuccess(); return !at.IsZero() })
 	r.stop()
 	at, tries := r.firstSuccess()
 	if !at.IsZero() {

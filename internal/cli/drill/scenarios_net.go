@@ -24,7 +24,7 @@ func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r 
 	s.checkFast(a, s.nodeTimeout/2, "other locks do not wait for the node that hangs")
 	s.step("thaw", "the node: it executes the requests that came meanwhile")
 	repair()
-	back := s.waitFor(s.patience(), func() bool { return lock.Margin() == s.minority() })
+	back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return lock.Margin() == s.minority() })
 	s.promise("restored", "the node gets the lock again, and it stays held", back && lock.Check())
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)
@@ -137,9 +137,9 @@ func contend(s *scenarioRun) error {
 	pause := max(6*s.ttl/time.Duration(2*n), 2*s.nodeTimeout)
 	for i := range n {
 		repair := s.breakLinks(frozen, []int{i}, s.clients...)
-		s.showFor(pause)
+		s.showFor("the node to thaw", pause)
 		repair()
-		s.showFor(pause)
+		s.showFor("the next fault", pause)
 		s.timeline.row(time.Now(), plain, fmt.Sprintf("node %d hung", i+1), fmt.Sprintf("for %v; %d locks acquired so far", pause, total.Load()))
 		if s.ctx.Err() != nil {
 			return s.ctx.Err()

@@ -29,7 +29,9 @@ func pausedHolder(s *scenarioRun) error {
 
 	// 1. The process has the lock, and nobody else gets it.
 	s.step("a process locks", "%s", s.resource)
+	endWait := s.timeline.await("the process to get the lock", 0)
 	held, err := p.ask(holderRequest{Nodes: s.list(), TTL: s.ttl, Timeout: s.nodeTimeout, Space: s.keyspace, Resource: s.resource, History: s.path})
+	endWait()
 	if err != nil {
 		return err
 	}
@@ -39,7 +41,7 @@ func pausedHolder(s *scenarioRun) error {
 	s.timeline.event(time.Now(), green, "acquired", "fence %d", held.Fence)
 	r := s.startContender(b)
 	defer r.stop()
-	s.showFor(s.ttl / 2)
+	s.showFor("client B's attempts", s.ttl/2)
 	s.checkShutOut(r, nil)
 
 	// 2. Pause it. The next request already waits for it.
@@ -60,7 +62,7 @@ func pausedHolder(s *scenarioRun) error {
 	}
 	wrote := lock.Write(s.ctx, store) == nil
 	s.timeline.event(time.Now(), plain, "wrote", "to the store, with fence %d", lock.Fence())
-	s.showFor(s.ttl*3/2 - time.Since(stopped))
+	s.showFor("the end of the pause", s.ttl*3/2-time.Since(stopped))
 
 	// 3. Let it go on.
 	s.step("let it go on", "after %.1f s (SIGCONT); first it calls Valid()", time.Since(stopped).Seconds())

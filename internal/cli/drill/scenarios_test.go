@@ -149,19 +149,19 @@ func TestTheDrillFindsALockThatTrustsAPromotedReplica(t *testing.T) {
 func TestABrokenPromiseFailsTheDrill(t *testing.T) {
 	played := outcome{name: "x", results: []result{{"a", "a", true}, {"b", "b", false}}}
 	o := drillOptions{}
-	err := o.finish(t.Context(), newTimeline(io.Discard), []outcome{played, {name: "y", results: []result{{"c", "c", true}}}}, 0)
+	err := o.finish(t.Context(), newTimeline(io.Discard, nil), []outcome{played, {name: "y", results: []result{{"c", "c", true}}}}, 0)
 	var exit *cli.ExitError
 	require.ErrorAs(t, err, &exit)
 	require.Equal(t, cli.ExitFailed, exit.Code)
 	played.results = played.results[:1]
-	require.NoError(t, o.finish(t.Context(), newTimeline(io.Discard), []outcome{played}, 0))
+	require.NoError(t, o.finish(t.Context(), newTimeline(io.Discard, nil), []outcome{played}, 0))
 }
 
 func TestAScenarioStopsNoMoreNodesThanItMay(t *testing.T) {
 	f, err := startEmbedded()
 	require.NoError(t, err)
 	defer f.Close()
-	s := newScenarioRun(t.Context(), newTimeline(io.Discard), f, time.Second, 0, redlocktest.NewHistory(), "")
+	s := newScenarioRun(t.Context(), newTimeline(io.Discard, nil), f, time.Second, 0, redlocktest.NewHistory(), "")
 	s.maxStopped = 2
 	require.ErrorContains(t, s.stop(4, 3, 2), "may stop 2 at most")
 	require.Len(t, s.stopped, 2)

@@ -20,12 +20,22 @@ const (
 // timeline prints events in three columns: seconds since the start, what happened, and the details.
 type timeline struct {
 	w      io.Writer
+	log    *cli.Logger // shows waits; may be nil
 	start  time.Time
 	colour bool
 }
 
-func newTimeline(w io.Writer) *timeline {
-	return &timeline{w: w, start: time.Now(), colour: wantsColour(w)}
+func newTimeline(w io.Writer, log *cli.Logger) *timeline {
+	return &timeline{w: w, log: log, start: time.Now(), colour: wantsColour(w)}
+}
+
+// await shows on a terminal what the drill waits for, until end is called.
+func (t *timeline) await(what string, limit time.Duration) (end func()) {
+	if t.log == nil {
+		return func() {}
+	}
+	t.log.BeginWait(cli.Wait{For: what, Limit: limit})
+	return t.log.EndWait
 }
 
 // wantsColour returns whether w is a terminal that shows colours.

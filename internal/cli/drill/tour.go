@@ -34,7 +34,7 @@ type tour struct {
 
 // runTour runs the drill without a name.
 func (o *drillOptions) runTour(ctx context.Context, w io.Writer, nodes cli.NodeList) error {
-	line := newTimeline(w)
+	line := newTimeline(w, o.log)
 	d, err := newTour(ctx, line, nodes, o.ttl)
 	if err != nil {
 		return err
@@ -129,7 +129,8 @@ func (d *tour) printIntro() {
 }
 
 // waitForEvent prints events until one satisfies want, and returns that. It returns false if none comes in time.
-func (d *tour) waitForEvent(within time.Duration, want func(redlock.Event) bool) (redlock.Event, bool) {
+func (d *tour) waitForEvent(what string, within time.Duration, want func(redlock.Event) bool) (redlock.Event, bool) {
+	defer d.timeline.await(what, within)()
 	timer := time.NewTimer(within)
 	defer timer.Stop()
 	for {

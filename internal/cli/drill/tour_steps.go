@@ -42,6 +42,7 @@ func (d *tour) acquire() bool {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(d.ctx, d.patience())
 	defer cancel()
+	defer d.timeline.await("the nodes to vote and grant the lock", d.patience())()
 	lock, err := d.holderRecorder.Lock(ctx, d.holder, d.resource)
 	if err != nil {
 		d.timeline.event(time.Now(), red, "not acquired", "%s", d.explain(err))
@@ -76,7 +77,7 @@ func (d *tour) rivalIsRefused(want error) bool {
 
 func (d *tour) renew() {
 	d.timeline.step("wait", "for a renewal")
-	_, ok := d.waitForEvent(d.patience(), hasName("renewed"))
+	_, ok := d.waitForEvent("a renewal", d.patience(), hasName("renewed"))
 	d.promise("renew", "a held lock is renewed in time", ok && d.lock.Valid())
 }
 
@@ -107,7 +108,7 @@ func (d *tour) twoAway() bool {
 // each node.
 func (d *tour) renewsOn(n int) bool {
 	renewed := false
-	_, ok := d.waitForEvent(d.patience(), func(ev redlock.Event) bool {
+	_, ok := d.waitForEvent("a renewal", d.patience(), func(ev redlock.Event) bool {
 		d.degraded = d.degraded || ev.Name == "degraded"
 		renewed = renewed || ev.Name == "renewed" && ev.Granted <= n
 		return ev.Name == "lost" || d.degraded && renewed
@@ -119,7 +120,7 @@ func (d *tour) allBack() bool {
 	d.timeline.step("nodes 4 and 5 return", "empty, as after a crash; they get the lock again")
 	ok := d.restart(3) && d.restart(4)
 	if ok {
-		_, ok = d.waitForEvent(d.patience(), hasName("restored"))
+		_, ok = d.waitForEvent("the nodes to get the lock again", d.patience(), hasName("restored"))
 	}
 	return d.promise("restore", "nodes that come back get the lock", ok && d.lock.Valid())
 }
@@ -159,7 +160,7 @@ func (d *tour) threeAway() bool {
 	d.stop(4)
 
 	// 1. The lock cannot be renewed. It is still held.
-	_, failed := d.waitForEvent(d.patience(), hasName("renewal_failed"))
+	_, failed := d.waitForEvent("a renewal to fail", d.patience(), hasName("renewal_failed"))
 	deadline := d.lock.ValidUntil()
 	held := d.lock.Valid()
 
@@ -169,7 +170,7 @@ func (d *tour) threeAway() bool {
 
 	// 3. The lock ends at its deadline.
 	d.timeline.step("wait", "for the deadline")
-	_, lost := d.waitForEvent(d.patience(), hasName("lost"))
+	_, lost := d.waitForEvent("the lock's deadline", d.patience(), hasName("lost"))
 	if !lost {
 		return d.promise("lost", "a lock that cannot be renewed is lost by its deadline", false)
 	}
@@ -197,6 +198,7 @@ func (d *tour) lockFor(r *redlocktest.Recorder, p *redlock.Pool) (*redlocktest.R
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(d.ctx, d.patience())
 	defer cancel()
+	defer d.timeline.await("the lock", d.patience())()
 	lock, err := r.Lock(ctx, p, d.resource)
 	d.showPending()
 	if err != nil {
@@ -219,6 +221,7 @@ func (d *tour) showPending() {
 func (d *tour) checkClean() {
 	d.timeline.step("client A unlocks", "")
 	ok := d.unlock(d.ctx, d.lock)
+	defer d.timeline.await("the keys to be deleted", 0)()
 	ok = poll(d.ctx, tourInterval, d.ttl+3*time.Second, func() bool { return len(d.nodesWithKey()) == 0 }) && ok
 	d.showPending()
 	if left := d.nodesWithKey(); len(left) > 0 {

@@ -5,24 +5,23 @@ import (
 	"errors"
 	"os"
 	"syscall"
-	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 )
 
 // acquire waits for the lock. It returns early if the time of --wait is over, if a signal comes, or if the nodes have other settings.
+// After a signal at the last moment, it returns both the lock and an error.
 func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Signal) (*redlock.Lock, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	r.observer.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
+	r.showWait(pool)
 	lock, err := r.lockKeys(ctx, pool, keys)
+	r.log.EndWait()
 	stop()
-	if err = r.notAcquired(ctx, err); err != nil && lock != nil {
-		_ = lock.Unlock(context.Background())
-	}
-	return lock, err
+	return lock, r.notAcquired(ctx, err)
 }
 
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
@@ -57,25 +56,20 @@ func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string
 		lock = func(ctx context.Context) (*redlock.Lock, error) { return pool.RLock(ctx, keys[0]) }
 		tryLock = func() (*redlock.Lock, error) { return pool.TryRLock(ctx, keys[0]) }
 	}
-	lockWithin := func(d time.Duration) (*redlock.Lock, error) {
-		ctx, cancel := context.WithTimeout(ctx, d)
-		defer cancel()
-		return lock(ctx)
-	}
 	switch {
 	case r.triesOnce():
 		return tryLock()
 	case r.waitGiven:
-		return lockWithin(r.wait)
-	case !r.minHoldGiven:
+		ctx, cancel := context.WithTimeout(ctx, r.wait)
+		defer cancel()
 		return lock(ctx)
+	case r.minHoldGiven:
+		return r.tryUntilDecided(ctx, pool, keys)
 	}
-	// The job must run once, not never. So a host gives up when another one has the lock, but not while the nodes do not answer.
-	// A host that has had the lock keeps it for longer than this takes.
-	for began := time.Now(); ; {
-		l, err := lockWithin(min(time.Second, r.minHold/10))
-		if !errors.Is(err, redlock.ErrNoQuorum) || ctx.Err() != nil || time.Since(began) > min(10*time.Second, r.minHold/3) {
-			return l, err
-		}
-	}
+	return lock(ctx)
+}
+
+// showWait shows on a terminal what keeps us from the lock.
+func (r *runner) showWait(pool *redlock.Pool) {
+	r.log.BeginWait(cli.Wait{For: "the lock", Limit: r.wait, Detail: func() string { return r.observer.obstacle(pool.Stats().Nodes) }})
 }

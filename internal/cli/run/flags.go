@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	minTTL   = 100 * time.Millisecond // ending a process takes time
-	maxGrace = 5 * time.Second        // of the default grace
-	minGrace = 30 * time.Millisecond
+	minTTL      = 100 * time.Millisecond // ending a process takes time
+	maxGrace    = 5 * time.Second        // of the default grace
+	minGrace    = 30 * time.Millisecond
+	longestHold = 365 * 24 * time.Hour // the library's limit
 )
 
 // flags are those of run and lead.
@@ -92,6 +93,10 @@ func (f *flags) check() error {
 		return cli.Usagef("--max-hold %v is too short: give at least %v, because ending the command takes time", f.maxHold, minTTL)
 	case f.minHoldGiven && f.minHold <= 0:
 		return cli.Usagef("--min-hold %v: give a time that is longer than the hosts' clocks may differ", f.minHold)
+	case f.minHold > longestHold:
+		return cli.Usagef("--min-hold %v is too long: give at most a year (%dh)", f.minHold, longestHold/time.Hour)
+	case f.maxHold > longestHold:
+		return cli.Usagef("--max-hold %v is too long: give at most a year (%dh), or leave it out", f.maxHold, longestHold/time.Hour)
 	case f.maxHoldGiven && f.minHold > f.maxHold:
 		return cli.Usagef("--min-hold %v is longer than the --max-hold of %v", f.minHold, f.maxHold)
 	case f.grace < minGrace:

@@ -21,6 +21,8 @@ func TestImpossibleDurationsAreRefused(t *testing.T) {
 		{"grace beyond half of the TTL", flags{ttl: time.Second, graceGiven: true, grace: 501 * time.Millisecond}, "--grace"},
 		{"grace of half of the TTL", flags{ttl: time.Second, graceGiven: true, grace: 500 * time.Millisecond}, ""},
 		{"grace as long as max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second, graceGiven: true, grace: time.Second}, "--max-hold"},
+		{"a minimum hold above the limit", flags{ttl: time.Minute, minHoldGiven: true, minHold: longestHold + 1}, "--min-hold"},
+		{"a maximum hold above the limit", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: longestHold + 1}, "--max-hold"},
 		{"no time to hold", flags{ttl: time.Minute, maxHoldGiven: true}, "--max-hold"},
 		{"default grace fits a short max-hold", flags{ttl: time.Minute, maxHoldGiven: true, maxHold: time.Second}, ""},
 	} {

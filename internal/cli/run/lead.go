@@ -63,7 +63,10 @@ func (r *runner) lead(name string, args []string) error {
 	r.observer.onRefusal(cancel)
 	stop := endOnSignal(signals, cancel)
 	for err = errTermEnded; errors.Is(err, errTermEnded) && ctx.Err() == nil; {
+		r.showWait(pool)
 		err = pool.Lead(ctx, name, func(term context.Context) error {
+			r.log.EndWait()
+			defer r.showWait(pool) // Lead campaigns again after a loss
 			stop()
 			r.observer.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
 			defer func() { stop = endOnSignal(signals, cancel) }()
@@ -73,6 +76,7 @@ func (r *runner) lead(name string, args []string) error {
 			return r.term(redlock.FromContext(term), cmd, signals, cancel)
 		})
 	}
+	r.log.EndWait()
 	stop()
 
 	// 3. The exit code is the command's, or says what ended the campaign.

@@ -3,7 +3,6 @@
 package run
 
 import (
-	"fmt"
 	"os"
 	"syscall"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -59,31 +57,6 @@ func TestAJobWithAMinimumHoldWaitsForNodesThatDoNotAnswer(t *testing.T) {
 		require.NoError(t, n.RefuseNew(false))
 	}
 	r.RequireExit(0)
-}
-
-// With 39 s more to wait, either way.
-func TestTermEndsTheWaitForAMinimumHold(t *testing.T) {
-	t.Parallel()
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	for _, first := range []bool{true, false} { // before the command has ended, or after
-		r := clitest.Launch(t, ns, underLock(fmt.Sprintf("job-%v --min-hold 1m --ttl 20s", first), "probe", "job"), withProbes(ws))
-		job := ws.next()
-		if !first {
-			job.exit(0)
-			clitest.Await(t, "the end of the command", job.death)
-		}
-		began := time.Now()
-		for ended := false; !ended; { // one signal may still go to the command
-			_ = r.Cmd.Process.Signal(syscall.SIGTERM)
-			select {
-			case code := <-r.Ended:
-				require.Zero(t, code, r.Stderr.String())
-				ended = true
-			case <-time.After(time.Second):
-				require.Less(timing.Sensitive(t), time.Since(began), 20*time.Second)
-			}
-		}
-	}
 }
 
 func TestOneHostLeadsUntilItsCommandExits(t *testing.T) {

@@ -1,8 +1,10 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"time"
 
@@ -12,12 +14,12 @@ import (
 
 // observer turns the pool's events into messages, and remembers why the lock is not renewed.
 type observer struct {
-	log         *cli.Logger // read-only, like the others of this group
-	waits       bool        // the user wants to wait for the lock
-	interactive bool        // stderr is a terminal
+	log   *cli.Logger // read-only, like the others of this group
+	waits bool        // the user wants to wait for the lock
 
 	mu          sync.Mutex              // guards the fields below
 	giveUp      context.CancelCauseFunc // see onRefusal
+	denial      error                   // why the last attempt to acquire failed
 	renewalErr  error                   // why the last renewals failed; nil if the last one succeeded
 	lastMessage time.Time               // when the last "waiting" message was written
 }
@@ -42,15 +44,36 @@ func (o *observer) onRefusal(giveUp context.CancelCauseFunc) {
 func (o *observer) denied(ev redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock() // neither giveUp nor a detached log blocks
+	o.denial = ev.Err
 	switch {
 	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
 		o.giveUp(ev.Err)
-	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.interactive:
+	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal():
 	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
 		o.log.Printf("waiting: %s", cli.Explain(ev.Err))
 	}
+}
+
+// obstacle says in a few words what keeps us from the lock.
+func (o *observer) obstacle(nodes []redlock.NodeStats) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	votes := 0
+	for _, n := range nodes {
+		if n.Votes {
+			votes++
+		}
+	}
+	denial, _ := errors.AsType[*redlock.QuorumError](o.denial)
+	switch {
+	case votes <= len(nodes)/2, denial == nil, !errors.Is(denial, redlock.ErrHeld):
+		return cmp.Or(cli.DescribeVotes(nodes), "no quorum yet")
+	case denial.Holder == nil, denial.Holder.Label == "":
+		return "held by another"
+	}
+	return "held by " + strconv.Quote(denial.Holder.Label)
 }
 
 // noteRenewal keeps the error of the first renewal that failed. Later renewals ask only the nodes that still answer, so their errors say

@@ -68,15 +68,7 @@ func (s *site) requireOnce(line string) {
 	hosts := []*clitest.Process{s.host(line), s.host(line)}
 	s.waitForLog("ran\n")
 	hosts = append(hosts, s.host(line))
-	ended := func() (n int) {
-		for _, h := range hosts {
-			n += len(h.Ended)
-		}
-		return n
-	}
-	require.Eventually(s.t, func() bool { return ended() == 2 }, clitest.Patience, 10*time.Millisecond)
 	for _, h := range hosts {
-		_ = h.Cmd.Process.Signal(syscall.SIGTERM) // the one that ran the job keeps the lock for minutes
 		h.RequireExit(0)
 	}
 	require.Equal(s.t, "ran\n", s.log())

@@ -1,8 +1,6 @@
 package run
 
 import (
-	"os"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
@@ -31,7 +29,7 @@ func newRun(log *cli.Logger) *cobra.Command {
 	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "the exit code if another client holds the lock; 0 makes that a success")
 	f.BoolVarP(&r.shared, "shared", "s", false, "the command only reads: others with -s may run at the same time, but nobody without it; for one KEY")
 	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command after this time at most (default: no limit)")
-	f.Var((*cli.Seconds)(&r.minHold), "min-hold", "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); without --wait, run then does not wait for the lock")
+	f.Var((*cli.Seconds)(&r.minHold), "min-hold", "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); run then waits for no holder, and the hold stays after it has exited")
 	r.register(cmd)
 	return cmd
 }
@@ -63,9 +61,10 @@ nodes no longer have the lock, or redlock is killed, it gets KILL at once; if re
 before the deadline. When the command exits, run ends the rest of the job before it unlocks.
 Run may be unable to end a program that changes its user, so put sudo in front of redlock.
 
-With --min-hold, run keeps the lock for that time although the command has ended, and exits later:
-when no more than a TTL is left of it. On the other hosts run gives up after a second. While
-too few nodes answer, it asks for a third of that time, and for ten seconds at most.
+With --min-hold, run exits when the job has ended, and the nodes keep the lock for the rest of that
+time, also if the job failed; redlock release frees it. On the other hosts run gives up at once.
+It does wait for the restart guard of new or restarted nodes, and up to ten seconds for nodes that
+do not answer. Do not add --wait: a host could outwait the hold, and run the job again.
 
 The command's group gets redlock's TERM, INT, HUP, QUIT, USR1, USR2, WINCH, TSTP and CONT. The
 first six also end the wait for the lock.
@@ -88,49 +87,28 @@ func (r *runner) run(keys, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
 
 	// 2. Wait for the lock.
 	signals := catchSignals(endingSignals)
 	lock, err := r.acquire(pool, keys, signals)
 	if err != nil {
+		r.abandon(pool, lock)
 		return err
 	}
-	acquired := time.Now()
+	holdEnds := time.Now().Add(r.minHold)
 
 	// 3. Run the command until the whole job has ended.
 	notifyUnlessIgnored(signals, otherSignals)
 	s, err := r.supervise(lock, cmd, signals)
-
-	// 4. Release the lock, also if the command could not be started.
-	lost := r.release(lock)
 	if err != nil {
+		r.abandon(pool, lock)
 		return err
 	}
-	if lost == nil && !s.toldToStop {
-		r.keep(time.Until(acquired.Add(r.minHold)), signals)
-	}
-	return exitFor(s, lost)
-}
 
-// keep waits until no more than a TTL is left of the minimum hold: for so long the lock outlives us. An ending signal ends the wait.
-func (r *runner) keep(left time.Duration, signals <-chan os.Signal) {
-	if left -= r.ttl; left <= 0 {
-		return
+	// 4. Release the lock. A minimum hold stays however the job has ended, for it may have done a part of its work.
+	defer pool.Close()
+	if time.Now().Before(holdEnds) {
+		return exitFor(s, r.storeHold(lock, holdEnds, signals))
 	}
-	if r.observer.interactive { // cron would send a mail
-		r.log.Printf("the command has ended; the lock is kept for --min-hold, and redlock exits in %v", left.Round(time.Second))
-	}
-	timer := time.NewTimer(left)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-			return
-		case sig := <-signals:
-			if slices.Contains(endingSignals, sig) {
-				return
-			}
-		}
-	}
+	return exitFor(s, r.release(lock))
 }

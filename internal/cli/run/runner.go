@@ -42,14 +42,20 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		return command{}, nil, err
 	}
 	r.log.Detach()
-	r.observer = &observer{log: r.log, waits: !r.triesOnce(), interactive: cli.IsTerminal(os.Stderr)}
+	r.observer = &observer{log: r.log, waits: !r.triesOnce()}
 	pool, err := nodes.Open(r.options(r.observer.callbacks())...)
 	if err != nil {
 		return command{}, nil, err
 	}
+	r.log.BeginWait(cli.Wait{For: "the nodes to answer"})
+	defer r.log.EndWait()
 	if err := checkOuter(pool, keys); err != nil {
 		_ = pool.Close()
 		return command{}, nil, err
+	}
+	if r.minHoldGiven && r.wait > 0 {
+		r.log.Printf("warning: with --wait, a host can outwait the --min-hold of another, and run the job again: leave out --wait, " +
+			"for --min-hold waits for restarted nodes by itself")
 	}
 	if runsAsAnother(cmd.path) {
 		r.log.Printf("warning: %s runs as another user, and redlock may be unable to end it if the lock is lost: run redlock as that user, "+
@@ -86,9 +92,6 @@ func (r *runner) reason() string {
 
 // release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.
 func (r *runner) release(lock *redlock.Lock) (lost error) {
-	if r.minHoldGiven {
-		_ = lock.Extend(context.Background()) // Unlock may ask no node, but reports a loss that this finds
-	}
 	switch err := lock.Unlock(context.Background()); {
 	case errors.Is(err, redlock.ErrLost):
 		return err

@@ -1,0 +1,111 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// --min-hold runs a job once although several hosts start it: neither twice nor never.
+
+const (
+	maxSilence = 10 * time.Second       // how long nodes that do not answer are asked again
+	retryPause = 250 * time.Millisecond // between two attempts
+)
+
+// patience is how much longer a host may ask for its lock while there is no quorum. Another host may have one and run the job, and this
+// one must not outwait that hold. But while the restart guard rules out every quorum, all hosts wait alike.
+type patience struct {
+	silent  time.Duration // while too few nodes answer
+	exposed time.Duration // while another host may have a quorum
+	total   time.Duration // nodes may restart again and again
+}
+
+// newPatience leaves a part of the hold for hosts that started earlier. guard includes the failover time.
+func newPatience(hold, guard time.Duration) patience {
+	margin := min(maxSilence, hold/3)
+	return patience{silent: margin, exposed: hold - margin, total: 2*guard + maxSilence}
+}
+
+// spend counts a time for which the nodes were in this state, and returns whether to ask again.
+func (p *patience) spend(d time.Duration, nodes []redlock.NodeStats) bool {
+	need, voting, waiting := len(nodes)/2+1, 0, 0
+	for _, n := range nodes {
+		if n.Votes {
+			voting++
+		} else if n.VotesIn > 0 {
+			waiting++
+		}
+	}
+	if voting >= need || voting+waiting < need { // the guard is not what is in the way
+		p.silent -= d
+	}
+	if len(nodes)-waiting >= need {
+		p.exposed -= d
+	}
+	p.total -= d
+	return min(p.silent, p.exposed, p.total) > 0
+}
+
+// tryUntilDecided waits for the nodes, but never for a holder.
+func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
+	left := newPatience(r.minHold, r.guard+r.failover)
+	for {
+		began := time.Now()
+		attempt, cancel := context.WithTimeout(ctx, max(left.exposed, time.Second))
+		lock, err := pool.TryMultiLock(attempt, keys)
+		cancel()
+		if !errors.Is(err, redlock.ErrNoQuorum) {
+			return lock, err
+		}
+		nodes := pool.Stats().Nodes
+		if !sleep(ctx, min(retryPause, r.minHold/10)) || !left.spend(time.Since(began), nodes) {
+			return nil, err
+		}
+	}
+}
+
+// storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so the nodes are asked until a majority has
+// stored the hold. A failure is a warning: the job has run, and another exit code could make a scheduler repeat it.
+func (r *runner) storeHold(lock *redlock.Lock, until time.Time, signals <-chan os.Signal) (lost error) {
+	limit := min(maxSilence, r.ttl, time.Until(until))
+	r.log.BeginWait(cli.Wait{For: "the nodes to store the --min-hold", Limit: limit})
+	defer r.log.EndWait()
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	defer endOnSignal(signals, func(error) { cancel() })()
+
+	err := lock.Unlock(context.Background())
+	if errors.Is(err, redlock.ErrLost) {
+		return err
+	}
+	for errors.Is(err, redlock.ErrNotReleased) && sleep(ctx, retryPause) {
+		err = lock.Unlock(context.Background())
+	}
+	if err != nil {
+		r.log.Printf("warning: too few nodes have stored the --min-hold, so another host may run the job again: %s", cli.Reason(err))
+	}
+	return nil
+}
+
+// abandon gives up a lock whose job was never started, and closes the pool. Unlock and Close would store the minimum hold, and the job
+// would run on no host. So a lock with a long hold is left to expire after its TTL, as if redlock had crashed.
+func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock) {
+	if lock == nil || r.minHold <= r.ttl {
+		_ = pool.Close()
+	}
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
