@@ -224,6 +224,9 @@ func (r *round) conclude() bool {
 		return false
 	}
 	v := r.tally.verdict()
+	if v == refused && r.hasHeardTooFew() {
+		return false
+	}
 	return v != undecided && r.decide(v)
 }
 
