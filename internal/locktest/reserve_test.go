@@ -1,0 +1,66 @@
+package locktest
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+const fencesPerSecond = 1_000_000
+
+func TestLaterOwnersGetFencesAboveAReservedOne(t *testing.T) {
+	inBubbles(t, map[string]func(*Pool) (*Lock, error){
+		"writer":     func(p *Pool) (*Lock, error) { return p.Lock(bg, "b") },
+		"reader":     func(p *Pool) (*Lock, error) { return p.RLock(bg, "b") },
+		"multi":      func(p *Pool) (*Lock, error) { return p.MultiLock(bg, []string{"a", "b"}) },
+		"long lease": func(p *Pool) (*Lock, error) { return p.Lock(bg, "b", WithLease(time.Hour)) },
+	}, func(t *testing.T, _ string, take func(*Pool) (*Lock, error)) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps)
+		ps[0].Refuse()
+		l, err := take(p)
+		require.NoError(t, err)
+		reserved := l.Fence() + 14*fencesPerSecond
+		require.NoError(t, l.ReserveFence(bg, reserved))
+		require.NoError(t, l.Extend(bg))
+		require.NoError(t, l.Unlock(bg))
+		ps[0].Accept()
+		ps[1].Refuse()
+		require.Greater(t, mustAcquire(t, testPool(t, ps), "b").Fence(), reserved)
+	})
+}
+
+func TestReserveFenceNeedsAMajorityAndAHeldLock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps))
+		ps[1:].refuse()
+		require.NoError(t, l.ReserveFence(bg, l.Fence()), "the nodes carry it already")
+		require.ErrorIs(t, l.ReserveFence(bg, l.Fence()+1), ErrNotExtended)
+		<-l.Lost()
+		require.ErrorIs(t, l.ReserveFence(bg, l.Fence()), ErrLost)
+	})
+}
+
+func TestReserveFenceRefusesAFenceFarAheadOfTheClocks(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		l := mustLock(t, p)
+		require.ErrorContains(t, l.ReserveFence(bg, l.Fence()+16*fencesPerSecond), "16s ahead of the nodes' clocks, at most 15s")
+		require.ErrorContains(t, l.ReserveFence(bg, math.MaxUint64), "ahead of the nodes' clocks")
+		require.NoError(t, l.Unlock(bg))
+		require.Less(t, mustLock(t, p).Fence(), l.Fence()+fencesPerSecond)
+	})
+}
+
+func TestReserveFenceDoesNotProlongALease(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps), WithLease(10*time.Second))
+		until := l.ValidUntil()
+		time.Sleep(5 * time.Second)
+		require.NoError(t, l.ReserveFence(bg, l.Fence()+1))
+		require.Equal(t, until, l.ValidUntil())
+	})
+}
