@@ -12,20 +12,17 @@ import (
 )
 
 type gocronLocker struct {
-	pool    *redlock.Pool
-	minHold time.Duration
+	pool     *redlock.Pool
+	interval time.Duration
 }
 
-// NewGocronLocker lets one host of several run each job. minHold keeps the other hosts out, however short the job is. It must be
-// longer than twice the difference between the hosts' clocks, and shorter than the time between two runs.
-func NewGocronLocker(pool *redlock.Pool, minHold time.Duration) gocron.Locker {
-	return gocronLocker{pool, minHold}
+// NewGocronLocker lets one host of several run each job. interval is the shortest time between two runs of a job.
+func NewGocronLocker(pool *redlock.Pool, interval time.Duration) gocron.Locker {
+	return gocronLocker{pool, interval}
 }
 
 func (l gocronLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.minHold/2) // the other hosts give up before the lock is free
-	defer cancel()
-	lock, err := l.pool.Lock(ctx, "gocron:"+job, redlock.WithMinHold(l.minHold))
+	lock, err := claimRun(ctx, l.pool, "gocron:"+job, l.interval)
 	if err == nil {
 		return gocronLock{lock, job}, nil
 	}
@@ -42,7 +39,6 @@ type gocronLock struct {
 
 // Unlock logs a loss, because gocron drops its error.
 func (l gocronLock) Unlock(ctx context.Context) error {
-	_ = l.lock.Extend(context.WithoutCancel(ctx)) // within minHold, Unlock asks no node, but reports a loss that this finds
 	err := l.lock.Unlock(ctx)
 	if errors.Is(err, redlock.ErrLost) {
 		slog.Error("gocron job ran without its lock", "job", l.job, "error", err)

@@ -30,9 +30,15 @@ func TestGocronRunsAShortJobOnOneHostThoughClocksDiffer(t *testing.T) {
 			gocron.WithDistributedLocker(NewGocronLocker(pool, 10*time.Second)),
 			gocron.WithGlobalJobOptions(gocron.WithEventListeners(skipped)))
 	}
-	require.NoError(t, <-outcomes)
-	require.ErrorIs(t, <-outcomes, redlock.ErrHeld)
-	require.ErrorIs(t, <-outcomes, redlock.ErrHeld)
+	ran := 0
+	for range cap(outcomes) {
+		if err := <-outcomes; err == nil {
+			ran++
+		} else {
+			require.ErrorIs(t, err, redlock.ErrHeld)
+		}
+	}
+	require.Equal(t, 1, ran)
 }
 
 func TestOneGocronSchedulerAtATimeRunsAllJobs(t *testing.T) {

@@ -81,14 +81,14 @@ func TestAGocronElectorKeepsOthersOutUntilItIsClosed(t *testing.T) {
 }
 
 func TestCronAndGocronLogALossSinceTheLastRenewal(t *testing.T) {
-	const minHold = time.Minute
+	const interval = time.Minute
 	var logged strings.Builder
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
 	pool, rob := newRobbedHost(t)
-	lock, err := NewGocronLocker(pool, minHold).Lock(t.Context(), "invoice")
+	lock, err := NewGocronLocker(pool, interval).Lock(t.Context(), "invoice")
 	require.NoError(t, err)
-	OnOneHost(pool, "report", minHold, func(context.Context) error {
+	OnOneHost(pool, "report", interval, func(context.Context) error {
 		rob("report")
 		rob("gocron:invoice")
 		return nil
