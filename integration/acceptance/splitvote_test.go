@@ -1,0 +1,82 @@
+//go:build linux
+
+package acceptance
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// poolInZone returns a connected pool that is 2 ms nearer to one server than to the others.
+func poolInZone(t *testing.T, set *servers.Set, near int, observer redlock.Observer) *redlock.Pool {
+	var clients []*redis.Client
+	for i, s := range set.All() {
+		o := &redis.Options{Addr: s.Addr()}
+		if i != near {
+			o.Dialer = relay.Distant(new(net.Dialer).DialContext, relay.Fixed(2*time.Millisecond))
+		}
+		client := redis.NewClient(o)
+		t.Cleanup(func() { _ = client.Close() })
+		clients = append(clients, client)
+	}
+	pool, err := redlock.New(clients, redlock.WithLogger(nil), redlock.WithObserver(observer))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	_, err = pool.TryLock(t.Context(), fmt.Sprint("zone ", near))
+	require.NoError(timing.Sensitive(t), err)
+	return pool
+}
+
+func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
+	if servers.Providers(t)[0] == servers.Embedded {
+		t.Skip("needs real servers: install redis-server")
+	}
+	ticks := 30
+	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
+		ticks = 1000
+	}
+	set := servers.Start(t, 3)
+	redlocktest.Init(t, set.Clients()...)
+	var splits atomic.Int32
+	var pools []*redlock.Pool
+	for zone := range set.Len() {
+		pools = append(pools, poolInZone(t, set, zone, redlock.Observer{Acquired: func(e redlock.Event) {
+			if e.Attempt > 1 {
+				splits.Add(1)
+			}
+		}}))
+	}
+	var took []time.Duration
+	for tick := range ticks {
+		locks, errs, began := make([]*redlock.Lock, len(pools)), make([]error, len(pools)), time.Now()
+		var calls sync.WaitGroup
+		for i, pool := range pools {
+			calls.Go(func() { locks[i], errs[i] = pool.TryLock(t.Context(), "tick") })
+		}
+		calls.Wait()
+		took = append(took, time.Since(began))
+		winners := slices.DeleteFunc(locks, func(l *redlock.Lock) bool { return l == nil })
+		require.Less(t, len(winners), 2, "tick %d has several owners", tick)
+		require.NotEmpty(timing.Sensitive(t), winners, "tick %d has no winner: %v", tick, errs)
+		require.NotErrorIs(timing.Sensitive(t), errors.Join(errs...), redlock.ErrNoQuorum)
+		require.NoError(timing.Sensitive(t), winners[0].Unlock(t.Context()))
+	}
+	slices.Sort(took)
+	t.Logf("%d of %d votes were split; a tick took %v (median), %v at most", splits.Load(), ticks, took[ticks/2], took[ticks-1])
+	require.Positive(timing.Sensitive(t), splits.Load(), "no vote was split")
+}
