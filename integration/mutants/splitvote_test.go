@@ -1,0 +1,14 @@
+package mutants
+
+// splitVoteMutants edit how simultaneous calls that do not wait find a winner.
+var splitVoteMutants = []mutant{
+	{"a split vote is final",
+		one("splitvote.go", "case c.rivals == 0 || c.largest >= c.need:", "case c.rivals >= 0:"),
+		check{locktest, "TestASplitVoteHasOneWinnerHoweverShortItsWork", "winners"}},
+	{"the winner of a split vote returns at once",
+		one("try.go", "			t.awaitFollowers(ctx, a)\n", ""),
+		check{locktest, "TestASplitVoteHasOneWinnerHoweverShortItsWork", "winners"}},
+	{"an unresolved split vote is ErrHeld",
+		one("try.go", "if failed.verdict == ErrHeld {", "if false {"),
+		check{locktest, "TestASplitVoteThatIsCutShortIsNotErrHeld", "no quorum"}},
+}

@@ -1,0 +1,275 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// zonedPools returns n connected pools. Each node is 2 ms nearer to some of them, so that simultaneous calls split the vote.
+func zonedPools(t *testing.T, ps Peers, n int, oneWay time.Duration, opts ...Option) (pools []*Pool) {
+	markFounded(t, ps, opts)
+	t.Cleanup(func() { time.Sleep(time.Second) }) // for the bytes under way
+	zones := min(n, len(ps))
+	for i := range n {
+		nodes := ClientOptions(ps)
+		for j, o := range nodes {
+			latency := oneWay
+			if i%zones != j%zones {
+				latency += 2 * time.Millisecond
+			}
+			o.Dialer = relay.Distant(o.Dialer, relay.Fixed(latency))
+		}
+		pools = append(pools, poolOf(t, nodes, opts...))
+		lockAndUnlock(t, pools[i], fmt.Sprint("warm", i))
+	}
+	time.Sleep(100 * time.Millisecond)
+	return pools
+}
+
+// winnersOf lets all pools try at one instant, and counts those that succeed. The others must get ErrHeld.
+func winnersOf(t *testing.T, pools []*Pool, try func(i int, p *Pool) error) (winners int) {
+	t.Helper()
+	errs := make([]error, len(pools))
+	var calls sync.WaitGroup
+	for i, p := range pools {
+		calls.Go(func() { errs[i] = try(i, p) })
+	}
+	calls.Wait()
+	for _, err := range errs {
+		if err == nil {
+			winners++
+		} else {
+			require.ErrorIs(t, err, ErrHeld)
+		}
+	}
+	return winners
+}
+
+func tryAndKeep(ctx context.Context, resource string) func(int, *Pool) error {
+	return func(_ int, p *Pool) error {
+		_, err := p.TryLock(ctx, resource, WithLease(10*time.Second))
+		return err
+	}
+}
+
+// contendOn gives the peers to a contender that has just asked for "a". After d it is gone, and does not ask again.
+func contendOn(ps Peers, label string, d time.Duration) {
+	ps.setFor("lock:a", token.New(time.Now(), label), d)
+}
+
+func TestASplitVoteHasOneWinner(t *testing.T) {
+	type layout struct {
+		nodes, pools, dead, hung int
+		quorum                   Quorum
+		oneWay                   time.Duration
+	}
+	inBubbles(t, map[string]layout{
+		"three ways":             {nodes: 3, pools: 3},
+		"half each":              {nodes: 4, pools: 2},
+		"five ways":              {nodes: 5, pools: 5},
+		"twenty contenders":      {nodes: 5, pools: 20},
+		"all of three":           {nodes: 3, pools: 2, quorum: All},
+		"all of five":            {nodes: 5, pools: 20, quorum: All},
+		"four of five, one dead": {nodes: 5, pools: 3, quorum: AtLeast(4), dead: 1},
+		"one of three dead":      {nodes: 3, pools: 2, dead: 1},
+		"one of three hung":      {nodes: 3, pools: 2, hung: 1},
+		"one of four hung":       {nodes: 4, pools: 4, hung: 1},
+		"one dead and one hung":  {nodes: 5, pools: 10, dead: 1, hung: 1},
+		"distant nodes":          {nodes: 5, pools: 5, oneWay: 35 * time.Millisecond},
+	}, func(t *testing.T, _ string, c layout) {
+		ps := NewPeers(t, c.nodes)
+		pools := zonedPools(t, ps, c.pools, c.oneWay, WithQuorum(c.quorum))
+		ps[:c.dead].refuse()
+		ps[c.dead:][:c.hung].freeze()
+		defer ps[c.dead:][:c.hung].thaw()
+		for tick := range 3 {
+			began := time.Now()
+			require.Equal(t, 1, winnersOf(t, pools, tryAndKeep(bg, fmt.Sprint(tick))), "winners")
+			require.Less(t, time.Since(began), 3*defaultNodeTimeout)
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+}
+
+func TestASplitVoteHasOneWinnerHoweverShortItsWork(t *testing.T) {
+	inBubbles(t, map[string]func(int, *Pool) (*Lock, error){
+		"TryLock": func(_ int, p *Pool) (*Lock, error) { return p.TryLock(bg, "a") },
+		"TryMultiLock": func(i int, p *Pool) (*Lock, error) {
+			return p.TryMultiLock(bg, []string{fmt.Sprint(i), fmt.Sprint((i + 1) % 3)})
+		},
+		"TryRLock against writers": func(i int, p *Pool) (*Lock, error) {
+			if i == 0 {
+				return p.TryRLock(bg, "a")
+			}
+			return p.TryLock(bg, "a")
+		},
+	}, func(t *testing.T, _ string, try func(int, *Pool) (*Lock, error)) {
+		ps := NewPeers(t, 3)
+		pools := zonedPools(t, ps, 3, 0)
+		for range 10 {
+			require.Equal(t, 1, winnersOf(t, pools, func(i int, p *Pool) error { return unlocked(try(i, p)) }), "winners")
+			time.Sleep(50 * time.Millisecond)
+			require.Zero(t, leftovers(ps))
+		}
+	})
+}
+
+func TestASplitVoteHasAWinnerThoughItsLeaderDoesNotAskAgain(t *testing.T) {
+	inBubbles(t, map[string]time.Duration{"it gives up": 5 * time.Millisecond, "it crashes": defaultTTL}, func(t *testing.T, _ string, stays time.Duration) {
+		ps := NewPeers(t, 3)
+		pools := zonedPools(t, ps, 2, 0)
+		ps[2:].setFor("lock:a", token.New(time.Now().Add(3*time.Millisecond), "the latest token"), stays)
+		require.Equal(t, 1, winnersOf(t, pools, tryAndKeep(bg, "a")))
+	})
+}
+
+func TestATryOutlastsSlowContendersThatGiveUp(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		for i := range ps {
+			contendOn(ps[i:i+1], "slow", defaultNodeTimeout)
+		}
+		mustTryLock(t, p, "a")
+	})
+}
+
+func TestACrashedContenderThatBlocksTheQuorumCountsAsAHolder(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithQuorum(All))
+		contendOn(ps[:1], "crashed", defaultTTL)
+		began := time.Now()
+		requireHeld(t, p, "a")
+		require.Less(t, time.Since(began), 3*defaultNodeTimeout)
+	})
+}
+
+func TestAnOrdinaryRefusalTakesOneRoundAndWaitsForNoMinority(t *testing.T) {
+	for _, n := range []int{3, 4, 5} {
+		for _, quorum := range []Quorum{Majority, All} {
+			runOnPeers(t, fmt.Sprint(n, " nodes, quorum ", quorum), n, func(t *testing.T, ps Peers) {
+				p := warmPool(t, ps, WithQuorum(quorum))
+				defer mustLock(t, p).Unlock(bg)
+				synctest.Wait()
+				ps.stagger(time.Millisecond, 100*time.Microsecond)
+				ps[:(n-1)/2].freeze()
+				defer ps[:(n-1)/2].thaw()
+				began, asked := time.Now(), ps[n-1].Count("acquire")
+				requireHeld(t, p, "a")
+				require.Equal(t, asked+1, ps[n-1].Count("acquire"), "rounds")
+				require.Less(t, time.Since(began), map[Quorum]time.Duration{Majority: 2 * time.Millisecond, All: 10 * time.Millisecond}[quorum])
+			})
+		}
+	}
+}
+
+func TestLateAnswersNameTheWinnerWithoutASecondRound(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.stagger(time.Millisecond, 100*time.Microsecond)
+		contendOn(ps[:2], "loser", 2*time.Millisecond)
+		contendOn(ps[2:], "winner", 3*time.Millisecond)
+		_, err := p.TryLock(bg, "a")
+		var failed *QuorumError
+		require.ErrorAs(t, err, &failed)
+		require.ErrorIs(t, err, ErrHeld)
+		require.Equal(t, "winner", failed.Holder.Label)
+	})
+}
+
+func TestATryEndsThoughEveryRoundMeetsNewRivals(t *testing.T) {
+	type rivalry struct {
+		nodes  int
+		want   error
+		within time.Duration
+	}
+	inBubbles(t, map[string]rivalry{
+		"a busy lock":      {3, ErrHeld, 30 * time.Millisecond},
+		"an endless split": {2, ErrNoQuorum, 5 * defaultNodeTimeout},
+	}, func(t *testing.T, _ string, c rivalry) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps)
+		ps.stagger(400*time.Microsecond, -100*time.Microsecond)
+		result := make(chan error, 1)
+		go func() { result <- unlocked(p.TryLock(bg, "a")) }()
+		for range c.within / time.Millisecond {
+			for i := range c.nodes {
+				contendOn(ps[i:i+1], "rival", time.Second)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		require.Len(t, result, 1, "it still tries")
+		require.ErrorIs(t, <-result, c.want)
+	})
+}
+
+func TestASplitVoteThatIsCutShortIsNotErrHeld(t *testing.T) {
+	split := func(t *testing.T, ps Peers, opts ...Option) *Pool {
+		p := warmPool(t, ps, opts...)
+		contendOn(ps[:1], "one", time.Second)
+		contendOn(ps[1:2], "another", time.Second)
+		return p
+	}
+	runOnPeers(t, "by its ctx", 3, func(t *testing.T, ps Peers) {
+		p, began := split(t, ps), time.Now()
+		_, err := p.TryLock(timeout(t, time.Millisecond), "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "the vote was split")
+		require.Equal(t, time.Millisecond, time.Since(began))
+	})
+	runOnPeers(t, "by Close", 3, func(t *testing.T, ps Peers) {
+		p := split(t, ps)
+		time.AfterFunc(time.Millisecond, func() { assert.NoError(t, p.Close()) })
+		require.ErrorIs(t, unlocked(p.TryLock(bg, "a")), ErrClosed)
+	})
+	runOnPeers(t, "by a dead node where all are needed", 3, func(t *testing.T, ps Peers) {
+		p := split(t, ps, WithQuorum(All))
+		ps[:2].delay(time.Millisecond)
+		ps[2].Refuse()
+		requireNoQuorum(t, p, "a")
+	})
+}
+
+func TestTheWinnerOfASplitVoteHasTimeLeft(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		pools := zonedPools(t, ps, 3, 0)
+		ctx := timeout(t, 25*time.Millisecond)
+		require.Equal(t, 1, winnersOf(t, pools, func(_ int, p *Pool) error {
+			if _, err := p.TryLock(ctx, "a"); err != nil {
+				return err
+			}
+			return ctx.Err()
+		}))
+	})
+}
+
+func TestACallWithASplitVoteIsReportedOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		attempts := make(chan int, 100)
+		note := func(e Event) {
+			if e.Resources[0] == "a" {
+				attempts <- e.Attempt
+			}
+		}
+		pools := zonedPools(t, ps, 3, 0, WithObserver(Observer{Acquired: note, Denied: note}))
+		require.Equal(t, 1, winnersOf(t, pools, tryAndKeep(bg, "a")))
+		synctest.Wait()
+		require.Len(t, attempts, len(pools))
+		for _, p := range pools {
+			s := p.Stats()
+			require.Equal(t, 2, <-attempts)
+			require.EqualValues(t, 2, s.Acquired+s.Denied, "with the lock that connected it")
+			require.Zero(t, s.NoQuorum)
+		}
+	})
+}
