@@ -11,9 +11,6 @@ import (
 
 // A node that may have forgotten a lock has no vote for a guard and F of true time, whatever its stamp and the clocks say.
 
-// stampField says since when a node has had its nonce.
-const stampField = "since"
-
 // guardFaults try to shorten a node's wait.
 var guardFaults = []fault{
 	{"short-lived client", 2, func(x *nemesis) bool {
@@ -65,7 +62,7 @@ func (n *node) writeNonce() {
 // damageStamp returns false if the node has no stamp.
 func (n *node) damageStamp(r *rand.Rand) (done bool) {
 	n.Do(func() {
-		stamp := n.Fields[stampField]
+		stamp := n.Fields[protocol.SinceField]
 		words := strings.Fields(stamp)
 		if done = len(words) > 1; !done {
 			return
@@ -73,8 +70,8 @@ func (n *node) damageStamp(r *rand.Rand) (done bool) {
 		for i, word := range words[1:] { // most of these make a time earlier
 			words[1+i] = pick(r, []string{word, "0", "-" + word, word[1:], word + "0000", strings.Repeat("0", len(word))})
 		}
-		n.Fields[stampField] = pick(r, []string{"\x00\xff", stamp[:r.IntN(len(stamp))], strings.Join(words, " "), strings.Join(words, " ")})
-		n.w.logf("  ! %s has the stamp %q", n.name, n.Fields[stampField])
+		n.Fields[protocol.SinceField] = pick(r, []string{"\x00\xff", stamp[:r.IntN(len(stamp))], strings.Join(words, " "), strings.Join(words, " ")})
+		n.w.logf("  ! %s has the stamp %q", n.name, n.Fields[protocol.SinceField])
 	})
 	return done
 }

@@ -13,11 +13,15 @@ var restartScenarios = []*scenario{
 	{"cron", amnesia, anySize, cron},
 	{"readiness", amnesia, anySize, becomeReady},
 	{"wrong-wall-clock", amnesia, threeOrFive, wrongWallClock},
+	{"clocks-corrected", amnesia, anySize, clocksCorrected},
 	{"bad-stamp", amnesia, anySize, badStamp},
 	{"stale-confirmation", amnesia, nil, staleConfirmation},
 	{"revoked-in-rollout", rollout, anySize, revokedInRollout},
-	{"wrong-name", minority, func(p *plan, _ *rand.Rand) { p.Unused = 1 }, wrongName},
+	{"wrong-name", minority, oneUnused, wrongName},
+	{"moving-name", storm, oneUnused, movingName},
 }
+
+func oneUnused(p *plan, _ *rand.Rand) { p.Unused = 1 }
 
 // restartAtLeast restarts so many nodes or more while no client runs, and returns them.
 func (s *stage) restartAtLeast(least int) []*node {
@@ -89,6 +93,19 @@ func wrongWallClock(s *stage) {
 	}
 	sleep(s.ctx, time.Minute)
 	s.mustRun()
+}
+
+// clocksCorrected puts all clocks forward during a wait, by less than sound clocks may differ.
+func clocksCorrected(s *stage) {
+	s.restartAtLeast(s.plan.Need)
+	_ = s.guest().job(try())
+	step := between(s.r, time.Second, 2*time.Second)
+	for _, n := range s.nodes {
+		n.Step(step)
+	}
+	s.holder.machine.wall.Store(int64(step))
+	s.pass(time.Second, s.plan.TTL)
+	s.visit(s.holder)
 }
 
 // badStamp damages the stamps of waiting nodes, or lets an older client begin their wait anew. That may cost one more wait.
@@ -188,5 +205,24 @@ func wrongName(s *stage) {
 		s.nodes[order[2]].crash()
 		s.check.troubled(s.nodes[order[2]], s.plan.Time)
 		work()
+	})
+}
+
+// movingName lets a holder reach one server only, under each name in turn. That must not keep its lock alive.
+func movingName(s *stage) {
+	nowhere := s.nodes[s.plan.Nodes]
+	nowhere.crash()
+	s.hold(s.holder, s.anyKind(), func(h *hold) {
+		for turn := 0; turn < 12 && s.holder.stay(h, between(s.r, 2*time.Second, s.plan.TTL/3)); turn++ {
+			for i, n := range s.nodes[:s.plan.Nodes] {
+				to := nowhere
+				if i == turn%s.plan.Nodes {
+					to = s.nodes[0]
+				}
+				s.check.troubled(n, s.plan.Time)
+				n.misname(to, s.holder.links[i:i+1])
+			}
+		}
+		s.pass(s.plan.TTL, 2*s.plan.TTL)
 	})
 }

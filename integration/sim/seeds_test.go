@@ -27,10 +27,24 @@ func TestKeptSeedsBreakNoPromise(t *testing.T) {
 	}
 }
 
+// twoPlays is how many seeds it takes to play every scenario twice.
+var twoPlays = 17 * uint64(len(scenarios))
+
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
-	stats, found := playAll(t, settings{first: 1, count: 17 * uint64(len(scenarios)), class: directed}, func(*Stats, []Violation) {})
+	stats, found := playAll(t, settings{first: 1, count: twoPlays, class: directed}, func(*Stats, []Violation) {})
 	require.Empty(t, found)
 	for _, s := range scenarios {
 		require.Positive(t, stats.Classes[s.name], "%v was not played", s)
+	}
+}
+
+// Each of these scenarios has variants for several safety rules. integration/mutants removes the rules one by one.
+func TestVariantsBreakNoPromise(t *testing.T) {
+	for _, name := range []class{"wrong-wall-clock", "bad-stamp", "stale-confirmation", "long-lease-ends-early"} {
+		t.Run(string(name), func(t *testing.T) {
+			stats, found := playAll(t, settings{first: 1, count: 8 * twoPlays, class: name}, func(*Stats, []Violation) {})
+			require.Empty(t, found)
+			require.Positive(t, stats.Acquired)
+		})
 	}
 }
