@@ -1,0 +1,34 @@
+// Package move shows how to move locks to another keyspace without stopping: to other servers, or to other settings. Copy what you need.
+//
+//	step 1   lock the old keyspace                  write with its fence
+//	step 2   lock the old one and, inside, the new  write with the higher fence, reserved in both: Both, or both.sh
+//	step 3   lock the new keyspace                  write with its fence
+//
+// Neighbouring steps share a keyspace, which orders their owners and their fences. Steps 1 and 3 must never run together.
+// docs/operations.md has the procedure.
+package move
+
+import (
+	"context"
+	"errors"
+
+	"github.com/redlock/redlock"
+)
+
+// Both runs work while it holds the resource in both keyspaces. The loss of either lock ends work's ctx.
+//
+// Neither lock's own fence would do: an owner of step 3 may come between the two acquires and pass the first, and the next owner of step 1
+// gets less than the second if the old servers' clocks are behind.
+func Both(ctx context.Context, from, to *redlock.Pool, resource string, work func(ctx context.Context, fence uint64) error) error {
+	return from.Do(ctx, resource, func(ctx context.Context) error {
+		outer := redlock.FromContext(ctx)
+		return to.Do(ctx, resource, func(ctx context.Context) error {
+			inner := redlock.FromContext(ctx)
+			fence := max(outer.Fence(), inner.Fence())
+			if err := errors.Join(outer.ReserveFence(ctx, fence), inner.ReserveFence(ctx, fence)); err != nil {
+				return err
+			}
+			return work(ctx, fence)
+		})
+	})
+}

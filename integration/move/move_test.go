@@ -1,0 +1,211 @@
+package move
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/integration/fenced"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAMoveAndItsRollbackKeepOneOwnerAndRisingFences(t *testing.T) {
+	for name, p := range map[string]plan{
+		"one to three, clocks ahead":  {from: []int{0}, to: []int{1, 2, 3}, skew: 10 * time.Second},
+		"one to three, clocks behind": {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second},
+		"one to three, sharing it":    {from: []int{0}, to: []int{0, 1, 2}},
+		"a new guard":                 {from: []int{0, 1, 2}, to: []int{0, 1, 2}, longerGuard: time.Minute},
+		"script, clocks ahead":        {from: []int{0}, to: []int{1, 2, 3}, skew: 300 * time.Millisecond, script: true},
+		"script, clocks behind":       {from: []int{0}, to: []int{1, 2, 3}, skew: -300 * time.Millisecond, script: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, turns := newSite(t, p), int64(15)
+			if p.script {
+				turns = 2
+			}
+			neighbour := s.start(oldOnly)
+			s.awaitTurns(turns, neighbour)
+			middle := s.start(both)
+			var total int64
+			for _, next := range []step{newOnly, oldOnly} {
+				s.awaitTurns(turns, middle, neighbour)
+				total += neighbour.stop(t)
+				s.awaitTurns(2, middle) // the second has begun after the neighbour's last
+				neighbour = s.start(next)
+			}
+			s.awaitTurns(turns, middle, neighbour)
+			total += middle.stop(t) + neighbour.stop(t)
+			require.Equal(t, fmt.Sprint(total), s.count(), "an update was lost")
+		})
+	}
+}
+
+func TestSkippingTheMiddleStepGivesTwoOwners(t *testing.T) {
+	s := newSite(t, plan{from: []int{0}, to: []int{0, 1, 2}})
+	a, b := s.start(oldOnly), s.start(newOnly)
+	select {
+	case <-a.ended:
+	case <-b.ended:
+		a = b
+	}
+	require.Contains(t, a.stderr.String(), fenced.ErrStale.Error())
+}
+
+func TestTheMiddleStepRefusesClocksThatAreFarApart(t *testing.T) {
+	for _, skew := range []time.Duration{8 * time.Hour, -8 * time.Hour} {
+		s := newSite(t, plan{from: []int{0}, to: []int{1}, skew: skew})
+		for _, s.worker.Script = range []bool{false, true} {
+			p := s.start(both)
+			<-p.ended
+			require.Contains(t, p.stderr.String(), "synchronise the clocks")
+			require.Empty(t, s.count(), "the work has run")
+		}
+	}
+}
+
+func TestTheScriptsProbeSharesTheCounterOfItsKey(t *testing.T) {
+	for i := range 10 * fence.Stripes {
+		stripes := fence.StripesOf([]string{fmt.Sprint(i), fmt.Sprintf("%d%0256d", i, 0)})
+		require.Equal(t, stripes[0], stripes[1])
+	}
+}
+
+// bin is the directory of the redlock command, and first in PATH.
+var bin string
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-C", "../..", "-o", bin, "./cmd/redlock").CombinedOutput()
+})
+
+func TestMain(m *testing.M) {
+	if config := os.Getenv(envWorker); config != "" {
+		exitOn(runWorker(config))
+		return
+	}
+	var err error
+	bin, err = os.MkdirTemp("", "redlock-move")
+	exitOn(err)
+	defer os.RemoveAll(bin)
+	exitOn(os.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH")))
+	m.Run()
+}
+
+func exitOn(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// plan is a move between two lists of four servers.
+type plan struct {
+	from, to    []int
+	skew        time.Duration // of the new servers' clocks
+	longerGuard time.Duration
+	script      bool
+}
+
+// site is both keyspaces and the store.
+type site struct {
+	t      *testing.T
+	store  *servers.Server
+	worker worker
+}
+
+func newSite(t *testing.T, p plan) *site {
+	opts := []servers.Option{servers.WithProvider(servers.Processes)}
+	if p.skew != 0 {
+		opts = append(opts, servers.WithClock())
+	}
+	set := servers.Start(t, 5, opts...)
+	if p.skew != 0 {
+		for _, i := range p.to {
+			set.Server(i).StepClock(p.skew)
+		}
+	}
+	out, err := build()
+	require.NoError(t, err, "%s", out)
+	found := func(nodes []int, prefix string, guard time.Duration) keyspace {
+		k := keyspace{Prefix: prefix, Guard: guard}
+		for _, i := range nodes {
+			k.Nodes = append(k.Nodes, set.Server(i).URL())
+		}
+		out, err := exec.Command("redlock", "init", "--yes", "--nodes", strings.Join(k.Nodes, ","), "--prefix", prefix).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return k
+	}
+	const guard = 30 * time.Second
+	from, to, store := found(p.from, "lock:", guard), found(p.to, "lock2:", guard+p.longerGuard), set.Server(4)
+	return &site{t, store, worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
+}
+
+func (s *site) count() string { return s.store.Client().HGet(s.t.Context(), resource, "value").Val() }
+
+// process is a running worker. It ends by itself after patience.
+type process struct {
+	stdin io.Closer
+	turns atomic.Int64
+	ended chan struct{}
+
+	// Read these once it has ended.
+	stderr strings.Builder
+	err    error
+}
+
+func (s *site) start(at step) *process {
+	s.worker.Step = at
+	config, err := json.Marshal(s.worker)
+	require.NoError(s.t, err)
+	p, cmd := &process{ended: make(chan struct{})}, exec.Command(os.Args[0])
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), envWorker+"="+string(config)), p, &p.stderr
+	p.stdin, err = cmd.StdinPipe()
+	require.NoError(s.t, err)
+	require.NoError(s.t, cmd.Start())
+	go func() {
+		p.err = cmd.Wait()
+		close(p.ended)
+	}()
+	s.t.Cleanup(p.end)
+	return p
+}
+
+// awaitTurns waits until each process has had so many more turns.
+func (s *site) awaitTurns(more int64, ps ...*process) {
+	for _, p := range ps {
+		for goal := p.turns.Load() + more; p.turns.Load() < goal; {
+			select {
+			case <-p.ended:
+				s.t.Fatalf("a worker has ended: %v\n%s", p.err, &p.stderr)
+			case <-time.After(5 * time.Millisecond):
+			}
+		}
+	}
+}
+
+func (p *process) Write(output []byte) (int, error) {
+	p.turns.Add(int64(bytes.Count(output, []byte("\n"))))
+	return len(output), nil
+}
+
+func (p *process) end() {
+	_ = p.stdin.Close()
+	<-p.ended
+}
+
+// stop lets the process finish its turn, and returns how many it has had.
+func (p *process) stop(t *testing.T) int64 {
+	p.end()
+	require.NoError(t, p.err, p.stderr.String())
+	return p.turns.Load()
+}

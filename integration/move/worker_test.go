@@ -1,0 +1,114 @@
+package move
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/fenced"
+)
+
+const (
+	resource  = "account"
+	envWorker = "MOVE_TEST_WORKER" // a worker as JSON: the test binary is that process
+	patience  = 2 * time.Minute
+)
+
+type keyspace struct {
+	Nodes  []string
+	Prefix string
+	Guard  time.Duration
+}
+
+func (k keyspace) open() (*redlock.Pool, error) {
+	return redlock.Open(k.Nodes, redlock.WithKeyPrefix(k.Prefix), redlock.WithRestartGuard(k.Guard), redlock.WithNodeTimeout(2*time.Second),
+		redlock.WithLogger(nil))
+}
+
+func (k keyspace) flags() string {
+	return fmt.Sprintf("--nodes %s --prefix %s --guard %v", strings.Join(k.Nodes, ","), k.Prefix, k.Guard)
+}
+
+type step int
+
+const (
+	oldOnly step = iota + 1
+	both
+	newOnly
+)
+
+// worker is a process that increments a fenced record until its input ends. It prints a line for each increment, and exits at any error.
+type worker struct {
+	From, To keyspace
+	Store    string
+	Step     step
+	Script   bool // step 2 is both.sh
+}
+
+func runWorker(config string) error {
+	var w worker
+	if err := json.Unmarshal([]byte(config), &w); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	store := fenced.Records{Client: redis.NewClient(&redis.Options{Addr: w.Store})}
+	if fence, err := strconv.ParseUint(os.Getenv("REDLOCK_FENCE"), 10, 64); err == nil { // the command of both.sh
+		return increment(ctx, store, fence)
+	}
+	from, errFrom := w.From.open()
+	to, errTo := w.To.open()
+	if err := errors.Join(errFrom, errTo); err != nil {
+		return err
+	}
+	defer from.Close()
+	defer to.Close()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		stop()
+	}()
+	for running.Err() == nil {
+		if err := w.turn(ctx, from, to, store); err != nil {
+			return err
+		}
+		fmt.Println()
+	}
+	return ctx.Err()
+}
+
+func (w worker) turn(ctx context.Context, from, to *redlock.Pool, store fenced.Records) error {
+	plain := func(ctx context.Context) error { return increment(ctx, store, redlock.FromContext(ctx).Fence()) }
+	switch {
+	case w.Step == oldOnly:
+		return from.Do(ctx, resource, plain)
+	case w.Step == newOnly:
+		return to.Do(ctx, resource, plain)
+	case w.Script:
+		cmd := exec.CommandContext(ctx, "./both.sh", resource, os.Args[0])
+		cmd.Env, cmd.Stderr = append(os.Environ(), "FROM="+w.From.flags(), "TO="+w.To.flags()), os.Stderr
+		return cmd.Run()
+	}
+	return Both(ctx, from, to, resource, func(ctx context.Context, fence uint64) error { return increment(ctx, store, fence) })
+}
+
+// increment fails with ErrStale if two owners overlap, or if a fence is below an earlier one.
+func increment(ctx context.Context, store fenced.Records, fence uint64) error {
+	value, err := store.Claim(ctx, resource, fence)
+	if err != nil {
+		return err
+	}
+	count, _ := strconv.Atoi(value) // empty at first
+	time.Sleep(10 * time.Millisecond)
+	return store.Write(ctx, resource, fence, strconv.Itoa(count+1))
+}
