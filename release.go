@@ -91,6 +91,7 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	q.lastUse.Store(int64(q.clock.Mono()))
 
 	// 2. Count the nodes that are free already.
+	q.followServers(a)
 	holders := make([]bool, len(a.grants))
 	for i, s := range a.grants {
 		if holders[i] = s.mayHold; !holders[i] {
