@@ -119,18 +119,18 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 	all := make([]*Holding, len(resources))
 	for j, resource := range resources {
 		h := &Holding{Resource: resource, Silent: silent}
-		found, places := map[string]*candidate{}, map[protocol.Place]bool{}
+		found, places := map[string]*candidate{}, []protocol.Place(nil)
 		for _, keys := range nodes {
 			if keys == nil {
 				continue
 			}
 			h.note(keys[j], now, found)
 			for _, z := range keys[j].Queue {
-				places[protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string)))] = true
+				places = append(places, protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string))))
 			}
 		}
 		h.judge(found, p.quorum.majority)
-		h.list(slices.Sorted(maps.Keys(places)))
+		h.list(places, len(nodes)-len(silent)-p.quorum.need+1)
 		all[j] = h
 	}
 	return all
@@ -195,19 +195,19 @@ func (h *Holding) judge(found map[string]*candidate, majority int) {
 	}
 }
 
-// list sets who waits, by their sorted places. A process has one place for all of its calls, but another one on a node that missed a change.
-func (h *Holding) list(places []protocol.Place) {
-	named := map[protocol.Waiter]bool{}
+// list sets who waits, from the places in all nodes' queues. That takes as many nodes as it takes to refuse an acquire: fewer may have denied
+// one that succeeded. A waiter has an earlier place on a node that missed a change.
+func (h *Holding) list(places []protocol.Place, need int) {
+	slices.Sort(places)
+	nodes := map[protocol.Waiter]int{}
 	for _, place := range places {
 		w := place.Waiter()
-		// A holder has got what it waited for: a free key is taken without a look at the queue.
 		served := func(who *Holder) bool {
-			return protocol.WaiterLabel(who.Label) == w.Label() && place.Since().Before(who.Since)
+			return w.IsLegacy() && protocol.WaiterLabel(who.Label) == w.Label() && place.Since().Before(who.Since)
 		}
-		if !named[w] && !slices.ContainsFunc(h.Holders, served) {
+		if nodes[w]++; nodes[w] == max(1, need) && !slices.ContainsFunc(h.Holders, served) {
 			h.Waiting = append(h.Waiting, &Waiter{Label: w.Label(), Since: place.Since(), Reads: w.Reads()})
 		}
-		named[w] = true
 	}
 }
 

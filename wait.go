@@ -41,7 +41,8 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		w.reportDenied(err)
 		return a, err
 	}
-	if i := q.lines.Enter(&w.Call, w, waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared}); i >= 0 {
+	want := waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since}
+	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
 		return nil, tooManyWaiters(q.lines.Most, w.resources[i])
 	}
 	for {
@@ -80,7 +81,8 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		w.reportDenied(failed)
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld)
-		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
+		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
+			Key: failed.key, Left: failed.expiry, Pause: w.pause()})
 	}
 }
 
@@ -99,7 +101,7 @@ func (w *waiter) pause() time.Duration {
 // giveUp ends a call whose ctx has ended. The error says what is known about the resource: from the last finished round, or from the call
 // of this process that got the lock. cut is the round that ctx cut short. It knows less, so it comes last.
 func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
-	last, behind := w.Last()
+	last, ends, behind := w.Last()
 	w.Leave()
 	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources, Need: w.q.need, verdict: errQueued}
 	switch known := last.(type) {
@@ -111,6 +113,9 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 		e = cmp.Or(cut, e)
 	}
 	e = e.withContext(ctxErr)
+	if _, denied := last.(*QuorumError); denied && e.Holder != nil && e.Holder.Left >= 0 && ends > 0 && ends < clock.Forever {
+		e.Holder.Left = max(0, ends-w.q.clock.Mono()).Truncate(time.Millisecond) // it may have been renewed since that round
+	}
 	if behind {
 		e.note = "other calls of this process were before it"
 	}
@@ -120,20 +125,16 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	return e
 }
 
-// waitsOn puts a MultiLock that was denied into the queues of the key that was held, on all nodes. It reserves nothing. Only a fair one
-// keeps what it is offered for a while. It passes that on before the offers expire: after that, any call could take the keys out of order.
+// waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
 func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
-	for i := range may {
-		if may[i] { // the nodes that denied it have put it into that queue themselves
-			q.PassOn(i, a.keys[key:key+1], protocol.Join(place))
-		}
+	keys := a.keys
+	if !a.fair {
+		keys = keys[key : key+1]
 	}
-	if a.fair {
-		time.AfterFunc(protocol.OfferLasts/2, func() {
-			for i := range q.nodes {
-				q.PassOn(i, a.keys, protocol.Stay(place))
-			}
-		})
+	for i := range may {
+		if may[i] { // the nodes that denied it have done this themselves
+			q.PassOn(i, keys, protocol.Join(place))
+		}
 	}
 }
 
@@ -149,20 +150,22 @@ func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {
 	n.Wake()
 }
 
+// Timeout returns the node timeout.
+func (q *quorum) Timeout() time.Duration { return q.timeout }
+
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
 func (q *quorum) EnoughVote() bool { return q.voters.MaySuffice() }
 
 // Poll asks a node how long the keys will last.
-func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration)) bool {
+func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration)) {
 	n := q.nodes[i]
 	if !n.IsUp() {
-		return false
+		return
 	}
 	r := &pollRequest{Request: node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}
 	r.Handler = r
 	n.Submit(&r.Request)
 	n.Wake()
-	return true
 }
 
 // Subscribe calls message for what a node publishes on a channel.
@@ -187,13 +190,18 @@ func (r *pollRequest) Answered(v protocol.Answer) {
 // retry is the range of a waiter's pauses.
 type retry struct{ min, max time.Duration }
 
-// Share gives the call a handle of a read lock that another call of this process has just got. It returns false if they want different
-// settings, or if the lock ends at a time of its own.
+// Group returns what readers must have in common to share a lock. A call shares none if its lock ends at a time of its own, or if it is
+// fair: a writer may have come just before it.
+func (w *waiter) Group() any {
+	if w.fair || w.isLease() || w.maxHold > 0 || w.minHold > 0 {
+		return w
+	}
+	return w.settings
+}
+
+// Share gives the call a handle of a read lock that another call of its group has just got.
 func (w *waiter) Share(won any) bool {
 	a := won.(*acquisition)
-	if a.settings() != w.settings || a.fixed || a.maxHold > 0 || a.minHold > 0 {
-		return false
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.phase == held && a.users != nil { // otherwise it has already ended

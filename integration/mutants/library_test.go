@@ -86,14 +86,14 @@ var rootMutants = []mutant{
 	{"an offer counted as a grant",
 		one("round.go", "	if v.Kind == protocol.NoVoteOurs && a.phase == held", "	if v.Kind == protocol.Denied && protocol.IsOffer(v.Owner) {\n		v = protocol.Answer{Kind: protocol.Granted, Fence: r.Proposed}\n	}\n	if v.Kind == protocol.NoVoteOurs && a.phase == held"),
 		check{locktest, "TestAKeyThatIsOfferedToAnotherIsNobodysLock", "ErrorIs(t, err, ErrHeld)"}},
-	{"a fair MultiLock lets its offers run out",
-		one("wait.go", "time.AfterFunc(protocol.OfferLasts/2, ", "time.AfterFunc(time.Hour+protocol.OfferLasts, "),
+	{"a fair MultiLock never yields",
+		one("internal/waiting/reserve.go", "r.ends = now + r.lasts", "r.ends = now + time.Hour"),
 		check{locktest, "TestAFairMultiLockPassesOnAnOfferThatItCannotUse", "the offer was not passed on"}},
 
 	// Readers.
 	{"calls that write share a lock",
 		[]edit{
-			{"internal/waiting/line.go", "	if !l.reads {\n		return\n	}\n", ""},
+			{"internal/waiting/line.go", "	case l.reads:\n", "	case true:\n"},
 			{"wait.go", "			if w.kind != shared {\n				w.Won(a)\n			}\n", ""},
 			{"redlock.go", "	if t.kind == shared {\n		caller.Won(a)", "	if true {\n		caller.Won(a)"},
 		},

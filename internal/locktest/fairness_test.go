@@ -3,7 +3,6 @@ package locktest
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -239,28 +238,6 @@ func TestAClientWhoseClockIsAheadHasItsTurnLikeAnyone(t *testing.T) {
 	}
 }
 
-// If that ran out, whoever asks first would be next, and those who have been told nothing would ask after a second.
-func TestAFairMultiLockPassesOnWhatItWasOfferedBeforeThatRunsOut(t *testing.T) {
-	onSlowPeers(t, 1, func(t *testing.T, ps Peers) {
-		p, set, other, late := testPool(t, ps), testPool(t, ps), testPool(t, ps), testPool(t, ps)
-		warm(t, other)
-		warm(t, late)
-		a := mustLock(t, p)
-		mustAcquire(t, p, "b")
-		ctx, cancel := context.WithCancel(bg)
-		ended := make(chan error, 2)
-		go func() { _, err := set.MultiLock(ctx, []string{"a", "b"}, WithFair()); ended <- err }()
-		time.Sleep(100 * time.Millisecond)
-		time.AfterFunc(1050*time.Millisecond, func() { _, err := late.Lock(ctx, "a", WithFair()); ended <- err })
-		took := waitsFor(t, a, other, never, WithFair())
-		require.Greater(t, took, 90*time.Millisecond)
-		require.Less(t, took, 110*time.Millisecond)
-		cancel()
-		<-ended
-		<-ended
-	})
-}
-
 // Some nodes had granted what it wants, and it gave that back: there, too, it is told when the others are free.
 func TestAMultiLockWaitsOnAllNodesForWhatWasInItsWay(t *testing.T) {
 	onSlowPeers(t, 4, func(t *testing.T, ps Peers) {
@@ -272,8 +249,7 @@ func TestAMultiLockWaitsOnAllNodesForWhatWasInItsWay(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		for _, x := range ps {
 			x.Do(func() {
-				b, _ := x.Get("lock:b")
-				require.Equal(t, 1, x.Waiting()+strings.Count(b.S, "@"), "it is in the queue, or is offered the key")
+				require.Equal(t, 1, x.Waiting())
 			})
 		}
 		require.ErrorIs(t, <-ended, ErrHeld)

@@ -24,10 +24,10 @@ func (s *Server) Owner(key string) (owner string) {
 	return owner
 }
 
-// Live returns the number of keys, without offers and sorted sets. s.Mu must be held.
+// Live returns the number of keys, without offers, sorted sets and the notes of queues. s.Mu must be held.
 func (s *Server) Live() (n int) {
 	for key := range s.Keys {
-		if v, ok := s.Get(key); ok && v.Set == nil && !protocol.IsOffer(v.S) {
+		if v, ok := s.Get(key); ok && v.Set == nil && !isQueue(key) && !protocol.IsOffer(v.S) {
 			n++
 		}
 	}
@@ -53,7 +53,7 @@ func (s *Server) Tokens(key string) (all []string) {
 // TokensIn is like Tokens for the server's keys or a snapshot of them, at a moment of its clock. s.Mu must be held.
 func (s *Server) TokensIn(keys map[string]Value, key string, now time.Time) (all []string) {
 	switch v := keys[key]; {
-	case v.S == "", v.expired(now), protocol.IsOffer(v.S), strings.HasPrefix(v.S, protocol.GiveBackMark):
+	case v.S == "", v.expired(now), isQueue(key), protocol.IsOffer(v.S), strings.HasPrefix(v.S, protocol.GiveBackMark):
 		return nil
 	case v.S != protocol.SharedValue:
 		return []string{v.S}

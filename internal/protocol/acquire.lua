@@ -3,7 +3,7 @@
 --   token  one that begins with READER_MARK shares its single key, see readers.lua
 --   ttl    in milliseconds
 --   fence  the proposal, or NO_FENCE
---   place  since when the call waits, see queue.lua
+--   place  since when the call waits, see queue.lua. With a letter in front, its Standing in queue.go, earlier waiters go first
 --
 -- Replies, besides the refusals of state.lua
 --   GRANTED     with the proposed fence
@@ -19,6 +19,12 @@
 -- acquire returns the reply, and the fence if it is granted. It also serves ADOPT and HANDOFF, see handoff.lua.
 function acquire(op, at, first, last, micros, votes, refusal, fence)
   local token, ttl, proposal, place = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3], ARGV[at + 4]
+  local standing = string.byte(place)
+  if standing and standing > LAST_DIGIT then
+    place = string.sub(place, 2)
+  else
+    standing = nil
+  end
   if refusal or not votes then
     refusal = refusal or NO_VOTE
   elseif not fence then
@@ -26,24 +32,28 @@ function acquire(op, at, first, last, micros, votes, refusal, fence)
   elseif op ~= ACQUIRE then
     refusal = takeOver(op, first, last, token, ttl, ARGV[at + 4])
   elseif string.byte(token) == READER_BYTE then
-    refusal = claimShared(first, token, ttl, place, micros)
+    refusal = claimShared(first, token, ttl, place, standing, micros)
   else
-    local set = first == last and redis.pcall('SET', KEYS[first], token, 'NX', 'PX', ttl) -- a single free key costs one command
+    local set = first == last and not (standing and hasQueue(KEYS[first]))
+      and redis.pcall('SET', KEYS[first], token, 'NX', 'PX', ttl) -- a single free key costs one command
     if set then
       refusal = set.err
     else
-      refusal = claim(first, last, token, ttl, place)
+      refusal = claim(first, last, token, ttl, place, standing)
     end
   end
   return refusal or (fence == proposal and GRANTED or tonumber(fence)), not refusal and fence
 end
 
 -- claim takes keys that are missing, ours already, or offered. It returns nil, or the reply that refuses the request.
-function claim(first, last, token, ttl, place)
+function claim(first, last, token, ttl, place, standing)
   local replaced, obstacle, value, left = survey(first, last, token, place)
+  if standing and replaced then
+    obstacle, value, left = giveWay(first, last, replaced, place) -- if there is none, we have left the queues
+  end
   if obstacle then
-    local key = KEYS[obstacle]
-    return value.err or {obstacle - first + 1, left, value == SHARED and lastReader(key) or value, enqueue(key, place)}
+    local holder = value == SHARED and lastReader(KEYS[obstacle]) or value
+    return value.err or {obstacle - first + 1, left, holder, waitFor(obstacle, first, last, place, standing)}
   end
   for i = first, last do
     local err
@@ -56,4 +66,17 @@ function claim(first, last, token, ttl, place)
       return err
     end
   end
+end
+
+-- waitFor puts a place into the queue of the key in its way. A fair one joins those of its other keys too; any other leaves them. It
+-- returns nil, or the error of a server that refuses.
+function waitFor(obstacle, first, last, place, standing)
+  for i = first, last do
+    if i ~= obstacle and standing == QUEUED then
+      dequeue(KEYS[i], waiterOf(place))
+    elseif i ~= obstacle and standing then
+      enqueue(KEYS[i], place, standing)
+    end
+  end
+  return enqueue(KEYS[obstacle], place, standing)
 end

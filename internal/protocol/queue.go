@@ -9,23 +9,40 @@ import (
 
 // Waiter is a name in the queues.
 //
-//	@Jk3tN0p8RsY.host-7:4211      a process: random bits and its label
-//	@Jk3tN0p8RsY.host-7:4211&     its calls that read
-//	@Jk3tN0p8RsY.host-7:4211/3    one of its calls for several keys
+//	@Jk3tN0p8RsY~450.host-7:4211      a process: random bits, its patience in milliseconds (older clients have none) and its label
+//	@Jk3tN0p8RsY~450.host-7:4211&     its calls that read
+//	@Jk3tN0p8RsY~450.host-7:4211/3    one of its calls for several keys
+//	@Jk3tN0p8RsY~450.host-7:4211/4&   some of its calls that read
 type Waiter string
 
 // The separators in a Waiter, besides ReaderMark.
 const (
-	WaiterMark = "@"
-	CallMark   = "/"
-	labelMark  = "."
+	WaiterMark   = "@"
+	CallMark     = "/"
+	patienceMark = "~"
+	labelMark    = "."
 )
 
 const maxWaiterLabel = 48 // bytes
 
+// Patience returns how long the nodes wait for a process to answer a wake-up: a round trip, and time to collect the other nodes' offers.
+func Patience(nodeTimeout time.Duration) time.Duration {
+	return min(nodeTimeout, time.Minute) + OfferLasts
+}
+
+// SubscribeTrips is how many times as long they wait for it to connect and subscribe.
+const SubscribeTrips = 8
+
 // NewWaiter returns the name of a process.
-func NewWaiter(random [8]byte, label string) Waiter {
-	return Waiter(WaiterMark + base64.RawURLEncoding.EncodeToString(random[:]) + labelMark + WaiterLabel(label))
+func NewWaiter(random [8]byte, patience time.Duration, label string) Waiter {
+	bits, millis := base64.RawURLEncoding.EncodeToString(random[:]), strconv.FormatInt(patience.Milliseconds(), 10)
+	return Waiter(WaiterMark + bits + patienceMark + millis + labelMark + WaiterLabel(label))
+}
+
+// IsLegacy returns whether w is of an older client. Those stay in the queue when they take a free key.
+func (w Waiter) IsLegacy() bool {
+	process, _, _ := strings.Cut(string(w), labelMark)
+	return !strings.Contains(process, patienceMark)
 }
 
 // WaiterLabel returns a label as a Waiter has it: short, printable, and without separators.
@@ -41,7 +58,7 @@ func WaiterLabel(label string) string {
 // Reading returns the name under which a process waits to read.
 func (w Waiter) Reading() Waiter { return w + ReaderMark }
 
-// Call returns the name of a process's nth call for several keys.
+// Call returns the name of a process's nth call that waits by itself.
 func (w Waiter) Call(n int) Waiter { return w + CallMark + Waiter(strconv.Itoa(n)) }
 
 // Reads returns whether w waits to read.
@@ -84,6 +101,27 @@ func (p Place) Since() time.Time {
 // Waiter returns the name of a place that NewPlace made.
 func (p Place) Waiter() Waiter { return Waiter(p[PlaceDigits:]) }
 
+// Standing is how an acquire treats the queues.
+type Standing string
+
+const (
+	// Newcomer takes a free key without a look at its queue.
+	Newcomer Standing = ""
+	// Queued lets earlier waiters go first, and leaves the queue when it is served.
+	Queued Standing = "q"
+	// Fair does the same, and waits in the queues of all its keys.
+	Fair Standing = "f"
+	// FairSubscribing also keeps its place while its process does not listen yet.
+	FairSubscribing Standing = "s"
+)
+
+// As returns p as an acquire with that standing sends it. Actions accept this form, too.
+func (p Place) As(s Standing) Place { return Place(s) + p }
+
+func (p Place) withoutStanding() string {
+	return strings.TrimLeft(string(p), string(Queued+Fair+FairSubscribing))
+}
+
 // OfferLasts is how long a node keeps a released key for the first waiter. Meanwhile the key's value is that waiter's place: an offer.
 const OfferLasts = 200 * time.Millisecond
 
@@ -107,16 +145,16 @@ const (
 )
 
 // Stay leaves the queue as it is. Like every action with a place, it passes on what was offered to that place.
-func Stay(p Place) Action { return Action{StayMark + string(p)} }
+func Stay(p Place) Action { return Action{StayMark + p.withoutStanding()} }
 
 // Leave removes p's waiter from the queue.
-func Leave(p Place) Action { return Action{LeaveMark + string(p)} }
+func Leave(p Place) Action { return Action{LeaveMark + p.withoutStanding()} }
 
 // Join puts p into the queue before the key is offered: its call still waits.
-func Join(p Place) Action { return Action{JoinMark + string(p)} }
+func Join(p Place) Action { return Action{JoinMark + p.withoutStanding()} }
 
 // Retake leaves the key free for an acquire with p that follows at once, unless another waiter has an earlier place.
-func Retake(p Place) Action { return Action{RetakeMark + string(p)} }
+func Retake(p Place) Action { return Action{RetakeMark + p.withoutStanding()} }
 
 // GiveBack returns the key to the token from which Adopt took it, if that try is still open.
 func GiveBack(token string) Action { return Action{GiveBackMark + token} }

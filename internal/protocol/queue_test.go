@@ -17,7 +17,7 @@ func TestNamesAndActionsKeepTheirFormat(t *testing.T) {
 		"lock:redlock:queue:lock:a":   k.Queue("a"),
 		"lock:redlock:readers:lock:a": k.Readers("a"),
 		"lock:redlock:turn:@w":        k.Channel("@w"),
-		"@AAAAAAAAAAA.a_b_c_d_":       NewWaiter([8]byte{}, "a b/c&dé"),
+		"@AAAAAAAAAAA~450.a_b_c_d_":   NewWaiter([8]byte{}, Patience(time.Second/4), "a b/c&dé"),
 		"0000000000000042@w&":         NewPlace(42, Waiter("@w").Reading()),
 		"9000000000000000@w/3":        NewPlace(1<<63, Waiter("@w").Call(3)),
 		"[ =p -p +p >p <t]":           []Action{{}, Stay("p"), Leave("p"), Join("p"), Retake("p"), GiveBack("t")},
@@ -27,7 +27,7 @@ func TestNamesAndActionsKeepTheirFormat(t *testing.T) {
 }
 
 func TestAPlaceTellsWhoWaitsSinceWhen(t *testing.T) {
-	process := NewWaiter([8]byte{}, "host.example:7")
+	process := NewWaiter([8]byte{}, Patience(time.Second/4), "host.example:7")
 	for w, reads := range map[Waiter]bool{process: false, process.Reading(): true, process.Call(3): false} {
 		p := NewPlace(42, w)
 		require.Equal(t, time.UnixMicro(42), p.Since())

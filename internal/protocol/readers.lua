@@ -3,18 +3,22 @@
 -- own .. READERS .. key is a sorted set of their tokens, with the millisecond in which each ends as the score. It counts only while the key
 -- holds SHARED. The key ends with the last of them.
 
--- claimShared is claim for a reader. It may join others, unless a process waits to write and has an earlier place.
-function claimShared(at, token, ttl, place, micros)
-  local key, lasts = KEYS[at], ttl
-  local joins = redis.pcall('GETRANGE', key, '0', VALUE_END) == SHARED
-  if joins then
+-- claimShared is claim for a reader. It may join others, or take their offer, unless a process waits to write and has an earlier place.
+function claimShared(at, token, ttl, place, standing, micros)
+  local key, lasts, claimant = KEYS[at], ttl, place
+  local value = redis.pcall('GETRANGE', key, '0', VALUE_END)
+  local joins = value == SHARED
+  if joins or value ~= '' and not value.err and isReading(value) and mayTakeOffer(value, HELD_PLACE) and not isOfferTo(value, place) then
     local writer = wakeReaders(key, place)
     if writer and place ~= HELD_PLACE and (place == NO_PLACE or writer < place) then
-      return {1, redis.call('PTTL', key), writer, enqueue(key, place)}
+      return {1, redis.call('PTTL', key), writer, enqueue(key, place, standing)}
     end
+    claimant, standing = HELD_PLACE, nil
+  end
+  if joins then
     lasts = longer(ttl, redis.call('PTTL', key))
   end
-  return claim(at, at, SHARED, lasts, place) or addReader(micros, key, joins, lasts, token, ttl, place)
+  return claim(at, at, SHARED, lasts, claimant, standing) or addReader(micros, key, joins, lasts, token, ttl, place)
 end
 
 -- extendShared is extend for a reader. With onlyLater, its end never becomes earlier.

@@ -60,4 +60,12 @@ var luaConstants = map[string]any{
 	"OFFER_TTL":       fmt.Sprint(OfferLasts.Milliseconds()),
 	"QUEUE_TTL":       fmt.Sprint((10 * time.Minute).Milliseconds()),
 	"MAX_WAKE_UPS":    1000, // for one key in one request: the server does nothing else meanwhile
+	"MAX_EXPECTED":    32,   // woken readers that keep their places: each reader that joins has to look past them
+	"QUEUED":          int(Queued[0]), "FAIR_SUBSCRIBING": int(FairSubscribing[0]), "LAST_DIGIT": int('9'),
+
+	// Summonses.
+	"SUMMONED":         "summoned",
+	"SUBSCRIBING":      "subscribing",
+	"SUBSCRIBE_TRIPS":  SubscribeTrips,
+	"PATIENCE_PATTERN": "^[^" + labelMark + patienceMark + "]*" + patienceMark + "(%d+)",
 }

@@ -8,11 +8,6 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-const (
-	turnLocks = 8                     // A process takes this many locks in a row,
-	turnTime  = 20 * time.Millisecond // or for this long. Then it goes to the back of the queues.
-)
-
 // line is the calls for the same key, or one call for several. They are served in the order in which they came, and only the first one asks
 // the nodes. A line without calls is deleted.
 type line struct {
@@ -22,13 +17,20 @@ type line struct {
 	calls  []*Call
 	room   [1]*Call       // saves an allocation: most lines have one call
 	known  protocol.Place // the place that was last sent to the nodes
+	came   arrival        // of the place that was last drawn
+	queued bool           // the nodes may have the line in their queues
 	busy   bool           // one of its calls has the lock
 	locks  int            // since the place was drawn
 	since  time.Duration  // when the first of them was acquired
-	guess  bool           // the first call's place is by our own clock, as the nodes' time is unknown
 	rivals bool           // the last offer followed another process's release
 	last   any            // why the last round failed, or who has the lock
 	denied int            // index of the key that was held in that round
+	behind bool           // it was denied for an earlier waiter, and not for a holder
+	ends   time.Duration  // when that key expires, by a poll since that round; 0: unknown
+
+	reserved reservation
+	yielded  bool    // it has given up its reservation since its last round
+	probes   []probe // not answered yet
 
 	offers []int         // nodes that have offered the key since the last round began
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
@@ -47,24 +49,27 @@ type lineID struct {
 
 // Call is one waiting call. Use Enter first, then Turn and Refused in a loop, and at last Won or Leave.
 type Call struct {
-	lines  *Lines
-	line   *line
-	asker  Asker
-	fair   bool // it has a place of its own
-	came   time.Duration
-	place  protocol.Place
-	asking bool          // a round is under way, or the call is leaving: do not begin another one
-	open   bool          // its last round may have been cut short
-	shares bool          // it has the lock of another call, and is not in line any more
-	wake   chan struct{} // receives when another goroutine has begun its round
-	own    line          // saves an allocation: the line, if this is its first call
+	lines   *Lines
+	line    *line
+	asker   Asker
+	fair    bool // it has a place of its own
+	expires bool
+	came    arrival
+	place   protocol.Place
+	asking  bool          // a round is under way, or the call is leaving: do not begin another one
+	open    bool          // its last round may have been cut short
+	shares  bool          // it has the lock of another call, and is not in line any more
+	wake    chan struct{} // receives when another goroutine has begun its round
+	own     line          // saves an allocation: the line, if this is its first call
 }
 
 // Want is what a call waits for.
 type Want struct {
-	Keys  []string
-	Fair  bool // the call has a place of its own
-	Reads bool // it shares its key with other readers
+	Keys    []string
+	Fair    bool          // the call has a place of its own
+	Reads   bool          // it shares its key with other readers
+	Expires bool          // its keys may expire before they are released
+	Since   time.Duration // when it began
 }
 
 // Enter puts a call at the end of its line. It returns -1, or the index of a key for which too many calls wait: then the call is not in
@@ -86,42 +91,32 @@ func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
 	case want.Reads:
 		id.name = ls.name.Reading()
 	case len(keys) > 1: // a line of its own, for it waits in the queues of several keys
-		ls.sets++
-		id = lineID{name: ls.name.Call(ls.sets)}
+		id = lineID{name: ls.newName()}
 	}
 	l := ls.lines[id]
 	if l == nil {
-		l = &c.own
-		*l = line{id: id, reads: want.Reads, keys: keys, await: patience, due: clock.Forever}
-		l.calls = l.room[:0]
-		ls.lines[id] = l
+		l = ls.open(&c.own, id, keys)
+	}
+	if want.Fair && len(keys) > 1 {
+		l.reserved.lasts = firstReservation
 	}
 	l.calls = append(l.calls, c)
-	c.lines, c.line, c.asker, c.fair, c.came = ls, l, asker, want.Fair, ls.Clock.Mono()
+	c.lines, c.line, c.asker, c.fair, c.expires, c.came = ls, l, asker, want.Fair, want.Expires, ls.arrivalAt(want.Since)
 	return -1
 }
 
-// draw gives a call its place. Calls without WithFair share one, until their process has had its turn. ls.mu must be held.
-func (ls *Lines) draw(c *Call, now time.Duration) {
-	l := c.line
-	if c.place != protocol.NoPlace && !l.guess {
-		return
-	}
-	if !c.fair && l.known != protocol.NoPlace && !l.guess {
-		if l.locks < turnLocks && (l.locks == 0 || now < l.since+turnTime) {
-			c.place = l.known
-			return
-		}
-		c.came = now
-	}
-	micros := ls.Nodes.Micros(c.came)
-	if micros == 0 && c.place != protocol.NoPlace {
-		return // keep the old guess: a new one would make the call ask again
-	}
-	if l.guess = micros == 0; l.guess {
-		micros = uint64(max(0, time.Now().UnixMicro()))
-	}
-	c.place, l.locks = protocol.NewPlace(micros, l.id.name), 0
+// open makes l a new line. ls.mu must be held.
+func (ls *Lines) open(l *line, id lineID, keys []string) *line {
+	*l = line{id: id, reads: id.name.Reads(), keys: keys, await: firstAwait, due: clock.Forever}
+	l.calls = l.room[:0]
+	ls.lines[id] = l
+	return l
+}
+
+// newName returns a name for one line alone. ls.mu must be held.
+func (ls *Lines) newName() protocol.Waiter {
+	ls.names++
+	return ls.name.Call(ls.names)
 }
 
 // Won removes the call from its line, if it is in one. The next one waits until the lock ends. Calls that read share the lock instead.
@@ -135,27 +130,47 @@ func (c *Call) Won(lock any) {
 	if l.locks++; l.locks == 1 {
 		l.since = ls.Clock.Mono()
 	}
-	l.busy, l.last, l.await, l.recall = !l.reads, lock, patience, 0
+	l.busy, l.queued, l.last, l.await, l.recall, l.probes = !l.reads, false, lock, firstAwait, 0, nil
 	ls.remove(c)
-	if !l.reads {
-		return
+	switch {
+	case len(l.calls) == 0:
+	case l.reads:
+		ls.admit(l, c.asker.Group(), lock)
+	case c.expires && l.calls[0].fair: // the release would bring its place too late
+		ls.draw(l.calls[0], ls.Clock.Mono())
+		l.known, l.queued = l.calls[0].place, true
+		ls.tellAll(l.keys, protocol.Join(l.known))
 	}
-	for _, other := range slices.Clone(l.calls) {
-		if !other.asking && other.asker.Share(lock) {
-			other.shares = true
-			ls.remove(other)
-			other.wakeUp()
+}
+
+// admit dissolves a line of readers whose first call has won. Those of its group share the lock. Each other group gets a line of its own,
+// and all of these ask at once. ls.mu must be held.
+func (ls *Lines) admit(l *line, winners, lock any) {
+	lines := map[any]*line{}
+	for _, c := range l.calls {
+		group := c.asker.Group()
+		if group == winners && !c.asking && c.asker.Share(lock) {
+			c.shares = true
+			ls.uncount(l.keys)
+			c.wakeUp()
+			continue
 		}
+		if lines[group] == nil {
+			lines[group] = ls.open(new(line), lineID{ls.newName().Reading(), l.keys[0]}, l.keys)
+		}
+		c.line = lines[group]
+		c.line.calls = append(c.line.calls, c)
+		c.line.next(ls)
 	}
-	l.due = 0 // the others ask at once
-	l.next(ls)
+	ls.drop(l)
 }
 
 // Leave removes a call that gives up. If it was the last one in its line, the nodes remove our name from their queues.
 func (c *Call) Leave() {
-	ls, l := c.lines, c.line
+	ls := c.lines
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+	l := c.line
 	if c.open {
 		l.due = 0 // the nodes may not know our place, so the next call asks at once
 	}
@@ -165,36 +180,55 @@ func (c *Call) Leave() {
 	ls.remove(c)
 	l.next(ls)
 	if len(l.calls) == 0 && l.known != protocol.NoPlace {
-		for i := range ls.N {
-			ls.Nodes.PassOn(i, l.keys, protocol.Leave(l.known))
-		}
+		ls.tellAll(l.keys, protocol.Leave(l.known))
 	}
 }
+
+// tellAll sends a queue action to all nodes.
+func (ls *Lines) tellAll(keys []string, action protocol.Action) {
+	for i := range ls.N {
+		ls.Nodes.PassOn(i, keys, action)
+	}
+}
+
+// obstacle returns the key for which the line waits.
+func (l *line) obstacle() []string { return l.keys[l.denied : l.denied+1] }
 
 // remove removes a call from its line. ls.mu must be held.
 func (ls *Lines) remove(c *Call) {
 	l := c.line
 	i := slices.Index(l.calls, c)
 	l.calls = slices.Delete(l.calls, i, i+1)
+	ls.uncount(l.keys)
+	if len(l.calls) == 0 {
+		ls.drop(l)
+	}
+}
+
+// uncount notes that one call fewer waits for the keys. ls.mu must be held.
+func (ls *Lines) uncount(keys []string) {
 	if ls.Most > 0 {
-		for _, k := range l.keys {
+		for _, k := range keys {
 			if ls.crowd[k]--; ls.crowd[k] == 0 {
 				delete(ls.crowd, k)
 			}
 		}
 	}
-	if len(l.calls) == 0 {
-		delete(ls.lines, l.id)
-		if l.timer != nil {
-			l.timer.Stop()
-		}
+}
+
+// drop deletes a line. ls.mu must be held.
+func (ls *Lines) drop(l *line) {
+	l.calls = nil
+	delete(ls.lines, l.id)
+	if l.timer != nil {
+		l.timer.Stop()
 	}
 }
 
-// Last returns what is known about the lock: the Why of the last Refusal, or the holder that Won was given. behind says whether other calls
-// of this process are ahead.
-func (c *Call) Last() (last any, behind bool) {
+// Last returns what is known about the lock: the Why of the last Refusal, or the holder that Won was given. ends is when its keys expire
+// if a poll has told since, else 0. behind says whether other calls of this process are ahead.
+func (c *Call) Last() (last any, ends time.Duration, behind bool) {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
-	return c.line.last, len(c.line.calls) > 0 && c.line.calls[0] != c
+	return c.line.last, c.line.ends, len(c.line.calls) > 0 && c.line.calls[0] != c
 }

@@ -20,7 +20,8 @@ const (
 
 	// askAgain is how long a call may wait without a round. Then it asks in any case, as nodes may have forgotten their queues.
 	askAgain = time.Minute
-	// readAgain is the same for calls that read. They may wait for a process that has died while it waited to write.
+	// readAgain is the same for calls that read. They may wait for a process that has died while it waited to write. Those that
+	// know that they are behind a waiter ask at each poll.
 	readAgain = 5 * time.Second
 	// askMost limits how many calls do that after one poll.
 	askMost = 100
@@ -37,7 +38,7 @@ const (
 // listen starts the poll and the subscriptions, unless they run. They end some seconds after the last call. ls.mu must be held.
 func (ls *Lines) listen() {
 	if !ls.listening && ls.ctx.Err() == nil {
-		ls.listening = true
+		ls.listening, ls.listenedAt = true, ls.Clock.Mono()
 		ls.ended.Go(ls.poll)
 	}
 }
@@ -45,6 +46,11 @@ func (ls *Lines) listen() {
 // isSubscribed says whether the messages of at least K nodes reach us. ls.mu must be held.
 func (ls *Lines) isSubscribed() bool {
 	return slices.Sorted(slices.Values(ls.subscribed))[ls.K-1] <= ls.Clock.Mono()
+}
+
+// isSubscribing says whether the subscriptions are yet to be made, and not overdue. ls.mu must be held.
+func (ls *Lines) isSubscribing() bool {
+	return !ls.listening || ls.Clock.Mono() < ls.listenedAt+protocol.SubscribeTrips*ls.patience && !ls.isSubscribed()
 }
 
 // Subscribed says whether a node's messages reach us.
@@ -65,7 +71,7 @@ func (ls *Lines) queueAgain(node int) {
 	defer ls.mu.Unlock()
 	for _, l := range ls.lines {
 		if ls.isSubscribed() && l.known != protocol.NoPlace && !l.busy && !l.calls[0].asking {
-			ls.Nodes.PassOn(node, l.keys[l.denied:l.denied+1], protocol.Join(l.known))
+			ls.Nodes.PassOn(node, l.obstacle(), protocol.Join(l.known))
 		}
 	}
 }
@@ -93,8 +99,7 @@ func (ls *Lines) setSubscribed(node int, from time.Duration) {
 	}
 }
 
-// poll runs the subscriptions. About once a second it asks K nodes how long the keys will last that calls wait for. It draws them each
-// time, so that bad nodes do not spoil every poll.
+// poll runs the subscriptions. About once a second it asks the nodes how long the keys will last that calls wait for.
 func (ls *Lines) poll() {
 	ctx, cancel := context.WithCancel(ls.ctx)
 	var subscriptions sync.WaitGroup
@@ -141,52 +146,64 @@ func (ls *Lines) toPoll() (lines []*line, keys []string, wanted bool) {
 			continue
 		}
 		lines, keys = append(lines, l), append(keys, l.keys[l.denied])
-		if (now-l.asked > askAgain || l.reads && now-l.asked > readAgain) && again < askMost {
+		if (now-l.asked > askAgain || l.reads && (l.behind || now-l.asked > readAgain)) && again < askMost {
 			again++
-			l.due = 0
-			l.next(ls)
+			l.refresh(ls, now)
 		}
+		l.next(ls) // also corrects its place
 	}
 	return lines, keys, wanted
 }
 
-// inspection is one poll of some keys, on K nodes.
+// refresh puts a line back into queues that may have lost it. ls.mu must be held.
+func (l *line) refresh(ls *Lines, now time.Duration) {
+	if !l.yielded || now < l.rest {
+		l.due = 0
+		return
+	}
+	l.asked = now // without a round, which could begin a longer reservation
+	ls.tellAll(l.obstacle(), protocol.Join(l.known))
+}
+
+// inspection is one poll of some keys.
 type inspection struct {
-	ls    *Lines
-	lines []*line
-	begun time.Duration
-	votes bool            // K nodes had their vote then
-	open  int             // answers still to come; guarded by ls.mu, as is left
-	left  []time.Duration // how long each key lasts on the node that keeps it longest, of those that have answered
+	ls      *Lines
+	lines   []*line
+	begun   time.Duration
+	votes   bool              // K nodes had their vote then
+	answers [][]time.Duration // how long each key lasts, for each node that has answered; guarded by ls.mu
 }
 
 func (ls *Lines) inspect(lines []*line, keys []string) {
-	in := &inspection{ls: ls, lines: lines, begun: ls.Clock.Mono(), votes: ls.Nodes.EnoughVote(), open: ls.K, left: make([]time.Duration, len(lines))}
-	asked := 0
-	for _, node := range rand.Perm(ls.N) {
-		if asked < ls.K && ls.Nodes.Poll(node, keys, in.answered) {
-			asked++
-		}
+	in := &inspection{ls: ls, lines: lines, begun: ls.Clock.Mono(), votes: ls.Nodes.EnoughVote()}
+	for node := range ls.N { // K would not do: a minority may keep a released key for as long as its lease
+		ls.Nodes.Poll(node, keys, in.answered)
 	}
 }
 
-// answered takes one node's answer. After the last one we know when the keys will be free on K nodes.
+// answered takes one node's answer. From the Kth on, we know when the keys will be free on K nodes.
 func (in *inspection) answered(left []time.Duration) {
 	ls := in.ls
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	in.open--
-	now := ls.Clock.Mono()
+	if in.answers = append(in.answers, left); len(in.answers) < ls.K {
+		return
+	}
+	now, byNode := ls.Clock.Mono(), make([]time.Duration, len(in.answers))
 	for i, l := range in.lines {
-		in.left[i] = max(in.left[i], left[i])
-		if in.open != 0 || l.asked >= in.begun { // a line that has asked since knows more
+		if l.asked >= in.begun { // a line that has asked since knows more
 			continue
 		}
 		if in.votes {
 			l.endLongPause(ls, now)
 		}
-		if free := in.left[i]; free < pollEvery {
-			l.due = min(l.due, now+free+rand.N(endJitter))
+		for node, answer := range in.answers {
+			byNode[node] = answer[i]
+		}
+		slices.Sort(byNode)
+		free := byNode[ls.K-1]
+		if l.ends = now + free; free < pollEvery {
+			l.due = min(l.due, l.ends+rand.N(endJitter))
 			l.next(ls)
 		}
 	}

@@ -2,7 +2,6 @@ package waiting
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,20 +98,14 @@ func TestSubscriptionsLastWhileCallsWaitForALockOfTheirOwnProcess(t *testing.T) 
 	})
 }
 
-func TestThePollAsksAnyKNodes(t *testing.T) {
+func TestEveryPollSeesPastAMinorityThatKeepsTheKey(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		a := p.queued("a", false)
-		for range 5 {
-			require.Greater(t, p.next("a asks"), askAgain-pollEvery)
+		p.lasts(0, 1, 3, 4)
+		for range 10 {
+			require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
 			a.held()
 		}
-		groups := map[[k]int]bool{}
-		for nodes := range slices.Chunk(p.polled, k) {
-			slices.Sort(nodes)
-			require.Len(t, slices.Compact(slices.Clone(nodes)), k, "a node was asked twice")
-			groups[[k]int(nodes)] = true
-		}
-		require.Len(t, groups, 10, "whichever nodes keep an old key, some group does not")
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Processes that wait for one key, on nodes that have queue.lua in Go. Requests arrive in order on each connection.
+// Processes that wait for one key, on nodes that have the core of queue.lua in Go. Requests arrive in order on each connection.
 
 const (
 	latency = time.Millisecond // one way, and up to twice that
@@ -153,9 +153,10 @@ func (p *process) PassOn(node int, _ []string, next protocol.Action) {
 	p.send(node, func(s *server) { p.w.release(s, "nobody's", next.String()) })
 }
 
-func (*process) EnoughVote() bool { return true }
+func (*process) Timeout() time.Duration { return time.Second / 4 }
+func (*process) EnoughVote() bool       { return true }
 
-func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) bool {
+func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) {
 	p.send(node, func(s *server) {
 		left := time.Duration(0)
 		if s.holds() != "" {
@@ -163,7 +164,6 @@ func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) boo
 		}
 		time.AfterFunc(latency, func() { answered([]time.Duration{left}) })
 	})
-	return true
 }
 
 func (p *process) Subscribe(ctx context.Context, node int, _ string, ready func(), message func(string)) error {
@@ -193,9 +193,11 @@ type request struct {
 	votes chan time.Duration // 0: granted; or else how long the key is there
 }
 
+func (*request) Group() any     { return nil }
 func (*request) Share(any) bool { return false }
 
-func (r *request) Ask(place protocol.Place) {
+func (r *request) Ask(protocol.Place) {
+	place := r.Call.place // these nodes ignore its standing
 	r.place, r.token, r.votes = place, "token "+strconv.FormatUint(rand.Uint64(), 36), make(chan time.Duration, n)
 	token, votes := r.token, r.votes
 	for i := range n {
@@ -241,7 +243,7 @@ func (r *request) settle(ctx context.Context) (left time.Duration, err error) {
 // lock waits for the lock and holds it for a while. It says whether it got it.
 func (p *process) lock(ctx context.Context, fair bool, hold time.Duration) bool {
 	r, came := &request{p: p}, time.Now()
-	p.Enter(&r.Call, r, Want{Keys: []string{"a"}, Fair: fair})
+	p.Enter(&r.Call, r, Want{Keys: []string{"a"}, Fair: fair, Since: p.Clock.Mono()})
 	for {
 		if r.Turn(ctx) != nil {
 			r.Leave()

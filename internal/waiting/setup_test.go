@@ -31,7 +31,6 @@ type pool struct {
 	drop          [n]context.CancelFunc // ends a subscription
 	micros        uint64                // the nodes' time when the test began; 0: unknown
 	left          [n]time.Duration      // how long every key is on a node
-	polled        []int                 // nodes
 	subscriptions int                   // that were made
 }
 
@@ -105,15 +104,14 @@ func (p *pool) PassOn(node int, keys []string, next protocol.Action) {
 	p.events <- fmt.Sprintf("node %d: pass on %s %s", node, strings.Join(keys, "+"), p.plain(next))
 }
 
-func (*pool) EnoughVote() bool { return true }
+func (*pool) Timeout() time.Duration { return time.Second / 4 }
+func (*pool) EnoughVote() bool       { return true }
 
-func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) bool {
+func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.polled = append(p.polled, node)
 	left := slices.Repeat([]time.Duration{p.left[node]}, len(keys))
 	go answered(left)
-	return true
 }
 
 func (p *pool) Subscribe(ctx context.Context, node int, channel string, ready func(), _ func(string)) error {
@@ -179,6 +177,7 @@ type caller struct {
 	places []protocol.Place // one for each time it asked
 }
 
+func (*caller) Group() any     { return nil }
 func (*caller) Share(any) bool { return false }
 
 func (c *caller) Ask(place protocol.Place) {
@@ -190,7 +189,7 @@ func (c *caller) Ask(place protocol.Place) {
 func (p *pool) enter(name string, fair bool, keys ...string) *caller {
 	c := &caller{p: p, name: name, turn: make(chan error, 1)}
 	c.ctx, c.cancel = context.WithCancel(p.t.Context())
-	require.Equal(p.t, -1, p.Enter(&c.Call, c, Want{Keys: keys, Fair: fair}))
+	require.Equal(p.t, -1, p.Enter(&c.Call, c, Want{Keys: keys, Fair: fair, Since: p.Clock.Mono()}))
 	c.wait()
 	return c
 }

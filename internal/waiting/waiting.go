@@ -4,11 +4,11 @@
 //
 // A round is one acquire on all nodes, with its answers. In a process, the calls for the same key form a line, and only the first one asks
 // the nodes. When its lock ends, the acquire of the next one is sent right behind the releases, unless another process is ahead of it.
-// line.go keeps the lines, and wake.go begins their rounds.
+// line.go keeps the lines, place.go draws their places, and wake.go begins their rounds.
 //
 // No waiting call is forgotten:
 //
-//   - A node offers a key only to a process that is subscribed, and skips the others.
+//   - A node offers a key only to a process that is subscribed or about to be, and drops one that does not answer.
 //   - A process that does not want an offer passes it on.
 //   - If a message is lost or the holder dies, the poll finds within about a second that the keys are gone (poll.go).
 //   - A call that pauses for lack of a quorum asks again when the poll finds one.
@@ -33,11 +33,12 @@ type Nodes interface {
 	Micros(at time.Duration) uint64
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us.
 	PassOn(node int, keys []string, next protocol.Action)
+	// Timeout returns how long a node may take to answer.
+	Timeout() time.Duration
 	// EnoughVote returns whether K nodes vote, or may in a moment.
 	EnoughVote() bool
-	// Poll asks a node how long the keys will last. It returns false if the node is not connected. Otherwise it calls answered once if an
-	// answer comes.
-	Poll(node int, keys []string, answered func(left []time.Duration)) bool
+	// Poll asks a node how long the keys will last. It calls answered once if an answer comes.
+	Poll(node int, keys []string, answered func(left []time.Duration))
 	// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection
 	// breaks or ctx ends.
 	Subscribe(ctx context.Context, node int, channel string, ready func(), message func(text string)) error
@@ -47,7 +48,9 @@ type Nodes interface {
 type Asker interface {
 	// Ask queues an acquire for all nodes, behind the requests that are already queued.
 	Ask(place protocol.Place)
-	// Share gives a call that reads the lock that another one has won. It returns false if the call needs a lock of its own.
+	// Group returns a comparable value that is equal for calls that can share a read lock.
+	Group() any
+	// Share gives a call that reads the lock that another one of its group has won. It returns false if that has ended.
 	Share(won any) bool
 }
 
@@ -64,18 +67,20 @@ type Options struct {
 // Lines are the waiting calls of a pool.
 type Lines struct {
 	Options
-	name   protocol.Waiter // of this process in the nodes' queues
-	ctx    context.Context
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
+	name     protocol.Waiter // of this process in the nodes' queues
+	patience time.Duration   // see protocol.Patience
+	ctx      context.Context
+	cancel   context.CancelFunc
+	ended    sync.WaitGroup
 
 	// mu guards the fields below, all lines, and the fields of calls. It is held while requests that remove our name from the nodes' queues
 	// are queued. So the acquire of a new call is sent after them, and its place is not removed.
 	mu         sync.Mutex
 	lines      map[lineID]*line
 	crowd      map[string]int  // number of waiting calls by key; only if Most limits it
-	sets       int             // number of calls for several keys so far: each has a name of its own
+	names      int             // number of lines with a name of their own so far
 	listening  bool            // the poll and the subscriptions run
+	listenedAt time.Duration   // since when
 	subscribed []time.Duration // from when on each node's messages reach us; clock.Forever: they do not
 }
 
@@ -83,8 +88,9 @@ type Lines struct {
 func New(o Options) *Lines {
 	var bits [8]byte
 	_, _ = rand.Read(bits[:]) // does not fail
-	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, o.Label), lines: map[lineID]*line{}, crowd: map[string]int{},
-		subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
+	patience := protocol.Patience(o.Nodes.Timeout())
+	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
+		crowd: map[string]int{}, subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
 	ls.ctx, ls.cancel = context.WithCancel(context.Background())
 	return ls
 }

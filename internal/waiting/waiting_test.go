@@ -43,7 +43,7 @@ func TestACallAsksAtOnceWithKOffersAndElseAfterAWhileThatDoubles(t *testing.T) {
 		require.Zero(t, p.next("a asks"))
 		a.held()
 		p.offer("@them", 4)
-		require.Equal(t, patience, p.next("a asks"), "it begins anew")
+		require.Equal(t, firstAwait, p.next("a asks"), "it begins anew")
 		a.held()
 	})
 }
@@ -229,7 +229,7 @@ func TestMessagesThatCameDuringARoundCountAfterIt(t *testing.T) {
 		require.Zero(t, p.next("a asks"), "a message may overtake an answer")
 		p.offer("@them", 0)
 		a.held()
-		require.Equal(t, patience, p.next("a asks"))
+		require.Equal(t, firstAwait, p.next("a asks"))
 		a.held()
 		p.quiet(30 * time.Second)
 	})

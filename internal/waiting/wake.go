@@ -17,22 +17,22 @@ import (
 //
 //	process A                  each node                            process B
 //	                           denied: B joins the queue <--------- Lock: acquire
-//	Unlock: release ---------> B is the first: out of the queue,
+//	Unlock: release ---------> B is the first:
 //	                           key = offer to B ------- message --> offers from K nodes:
 //	                           key = B's token  <------------------ acquire, at once
 //
 // A line's round is due if its place is new, if K nodes have offered the key, or at l.due. poll.go sets l.due where offers are missed.
 
-// patience is how long a call waits for K offers after the first one, before it asks with fewer.
-const patience = 20 * time.Millisecond
+// firstAwait is how long a call waits for K offers after the first one, before it asks with fewer.
+const firstAwait = 20 * time.Millisecond
 
 // Turn waits until a round has begun for the call, or it shares the lock of another one. If ctx or the pool ends first, it returns ctx's error
 // or ErrClosed, and the call must Leave.
 func (c *Call) Turn(ctx context.Context) error {
-	ls, l := c.lines, c.line
+	ls := c.lines
 	for {
 		ls.mu.Lock()
-		why := ctx.Err()
+		l, why := c.line, ctx.Err()
 		if ls.ctx.Err() != nil {
 			why = ErrClosed
 		}
@@ -45,9 +45,9 @@ func (c *Call) Turn(ctx context.Context) error {
 			ls.mu.Unlock()
 			return why
 		case l.calls[0] == c && l.schedule(ls):
-			l.begin(ls)
+			place := l.begin(ls)
 			ls.mu.Unlock()
-			c.asker.Ask(c.place)
+			c.asker.Ask(place)
 			return nil
 		}
 		if c.wake == nil {
@@ -65,11 +65,12 @@ func (c *Call) Turn(ctx context.Context) error {
 
 // Refusal is why a round failed.
 type Refusal struct {
-	Why   any           // for Last
-	Held  bool          // the lock is held; otherwise too few nodes have granted or denied it
-	Key   int           // if held: index of the key that is
-	Left  time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
-	Pause time.Duration // before the next round, if no message will tell us when to ask
+	Why    any           // for Last
+	Held   bool          // the lock is held; otherwise too few nodes have granted or denied it
+	Key    int           // if held: index of the key that is
+	Behind bool          // if held: it is kept for an earlier waiter
+	Left   time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
+	Pause  time.Duration // before the next round, if no message will tell us when to ask
 }
 
 // Refused notes that the call's round has failed. Call Turn next.
@@ -78,10 +79,14 @@ func (c *Call) Refused(r Refusal) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.Clock.Mono()
-	c.asking, c.open, l.last, l.denied = false, false, r.Why, r.Key
 	if r.Held {
 		l.recall = 0
+		if l.queued && r.Key != l.denied {
+			l.reserved.renew(now)
+		}
 	}
+	c.asking, c.open = false, false
+	l.last, l.denied, l.behind, l.ends, l.queued, l.yielded = r.Why, r.Key, r.Behind, 0, true, false
 	switch {
 	case !r.Held:
 		l.rest, l.due = now+r.Pause, now+r.Pause // not sooner, though nodes offer us the keys that we have just given back
@@ -118,7 +123,9 @@ func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release
 	}
 	ls.draw(c, now)
 	unsubscribed := !ls.isSubscribed() // Other processes probably are, too. They get the key only if it is free for a moment.
-	if (l.rivals || unsubscribed) && c.place != l.known || now < l.rest {
+	stepsBack := (l.rivals || unsubscribed) && c.place != l.known && ls.standing(c) != protocol.FairSubscribing
+	if stepsBack || now < l.rest {
+		l.queued = true
 		l.known, l.offers, l.due = c.place, l.offers[:0], now+pollEvery // the releases may be lost, and our place with them
 		if unsubscribed {
 			l.due = now + turnTime
@@ -160,7 +167,17 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(protocol.NewPlace(0, m.To))) // no call waits for it any more
 		return
 	}
+	if l.reserved.lasts > 0 && m.Key != l.keys[l.denied] {
+		if m.From == m.To {
+			return // the release after its own round has found a free key: no news
+		}
+		l.reserved.begin(ls.Clock.Mono())
+	}
 	if m.Probe {
+		if p := (probe{node, m.Key}); !slices.Contains(l.probes, p) && slices.Contains(l.keys, m.Key) {
+			l.probes = append(l.probes, p)
+		}
+		l.next(ls)
 		return
 	}
 	l.rivals = m.From != ls.name
@@ -173,6 +190,23 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 	l.next(ls)
 }
 
+// probe is a node's question whether a line still waits to write.
+type probe struct {
+	node int
+	key  string
+}
+
+// answerProbes confirms the places that the line still wants. It must not be in a round: if that is won, the line would be back in the
+// queue. ls.mu must be held.
+func (l *line) answerProbes(ls *Lines, now time.Duration) {
+	for _, p := range l.probes {
+		if now >= l.rest && (!l.yielded || p.key == l.keys[l.denied]) {
+			ls.Nodes.PassOn(p.node, []string{p.key}, protocol.Join(l.known))
+		}
+	}
+	l.probes = l.probes[:0]
+}
+
 // next begins a round for the first call if it is time. It is called after everything that may make a round due: an offer, the end of a
 // lock of this process, a call that left the line, the timer, a subscription that broke or is back, and the poll. A new call asks by itself,
 // see Turn. ls.mu must be held.
@@ -183,7 +217,7 @@ func (l *line) next(ls *Lines) {
 }
 
 // schedule returns true if the first call should ask now. Otherwise it sets the timer, if a time is known. It also gives the call its
-// place. ls.mu must be held.
+// place, and keeps that in the right queues. ls.mu must be held.
 func (l *line) schedule(ls *Lines) bool {
 	c, now := l.calls[0], ls.Clock.Mono()
 	if l.busy || c.asking {
@@ -193,7 +227,9 @@ func (l *line) schedule(ls *Lines) bool {
 	if now >= l.rest && (c.place != l.known || len(l.offers) >= ls.K || now >= l.due) {
 		return true
 	}
-	if at := max(l.rest, l.due); at < clock.Forever {
+	at := min(max(l.rest, l.due), l.yield(ls, now))
+	l.answerProbes(ls, now)
+	if at < clock.Forever {
 		if l.timer == nil {
 			l.timer = time.AfterFunc(clock.Forever, func() { ls.mu.Lock(); defer ls.mu.Unlock(); l.next(ls) })
 		}
@@ -202,23 +238,23 @@ func (l *line) schedule(ls *Lines) bool {
 	return false
 }
 
-// begin notes that the first call asks now. Offers that come later count for the next round. ls.mu must be held.
-func (l *line) begin(ls *Lines) *Call {
+// begin notes that the first call asks now, and returns the place to ask with. Later offers count for the next round. ls.mu must be held.
+func (l *line) begin(ls *Lines) protocol.Place {
 	c := l.calls[0]
 	if len(l.offers) >= ls.K {
-		l.await = patience
+		l.await = firstAwait
 	} else if len(l.offers) > 0 {
 		l.await = min(2*l.await, askAgain)
 	}
 	c.asking, c.open = true, true
 	l.known, l.asked, l.due, l.offers = c.place, ls.Clock.Mono(), clock.Forever, l.offers[:0]
-	return c
+	return c.place.As(ls.standing(c))
 }
 
 // start begins a round for the first call, and wakes the call to wait for the answers. ls.mu must be held.
 func (l *line) start(ls *Lines) {
-	c := l.begin(ls)
-	c.asker.Ask(c.place)
+	c := l.calls[0]
+	c.asker.Ask(l.begin(ls))
 	c.wakeUp()
 }
 

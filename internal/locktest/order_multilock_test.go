@@ -1,0 +1,78 @@
+package locktest
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAFairMultiLockGetsItsTurnAmongReaders(t *testing.T) {
+	type load struct {
+		hold, within time.Duration // a reader holds for half of hold to all of it
+		opts         []LockOption
+	}
+	inBubbles(t, map[string]load{
+		"fair":                      {600 * time.Millisecond, 650 * time.Millisecond, []LockOption{WithFair()}},
+		"not fair":                  {600 * time.Millisecond, 650 * time.Millisecond, nil},
+		"longer than a reservation": {10 * time.Second, time.Minute, []LockOption{WithFair()}},
+	}, func(t *testing.T, _ string, c load) {
+		ps := NewPeers(t, 3)
+		slowly(ps)
+		pools := []*Pool{warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)}
+		ctx, stop := context.WithCancel(bg)
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		defer stop()
+		for i := range 12 {
+			readers.Go(func() {
+				for ctx.Err() == nil {
+					if l, err := pools[i%3].RLock(ctx, []string{"a", "b"}[i%2], c.opts...); err == nil {
+						time.Sleep(c.hold/2 + rand.N(c.hold/2))
+						_ = l.Unlock(bg)
+					}
+				}
+			})
+		}
+		for _, p := range pools {
+			time.Sleep(3 * c.hold)
+			require.NoError(t, unlocked(p.MultiLock(timeout(t, c.within), []string{"a", "b"}, WithFair())), "later readers went first")
+		}
+	})
+}
+
+// "a" is free all the time.
+func TestALaterCallWaitsBehindAFairMultiLock(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, p, other := slowPools(t)
+		b := mustAcquire(t, other, "b")
+		calls := arrivals{t: t, gap: 800 * time.Millisecond}
+		calls.add(func(ctx context.Context, _ string, opts ...LockOption) (*Lock, error) {
+			return p.MultiLock(ctx, []string{"a", "b"}, opts...)
+		}, other.Lock)
+		require.NoError(t, b.Unlock(bg))
+		calls.requireInOrder()
+	})
+}
+
+// The holder of one resource asks for the other. Strict order would be a deadlock.
+func TestAFairMultiLockYieldsToTheHolderThatItWaitsFor(t *testing.T) {
+	inBubbles(t, map[string]string{"a": "b", "b": "a"}, func(t *testing.T, first, second string) {
+		_, p, other := slowPools(t)
+		l := mustAcquire(t, other, first, WithFair())
+		both := make(chan error, 1)
+		go func() { both <- unlocked(p.MultiLock(t.Context(), []string{"a", "b"}, WithFair())) }()
+		time.Sleep(time.Second)
+		require.NoError(t, unlocked(other.Lock(timeout(t, 1100*time.Millisecond), second, WithFair())), "deadlock")
+		for range 30 {
+			time.Sleep(5 * time.Second)
+			require.NoError(t, unlocked(other.Lock(timeout(t, 10*time.Millisecond), second, WithFair())), "it yields while that holder stays")
+		}
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, <-both)
+	})
+}

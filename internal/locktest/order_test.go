@@ -1,0 +1,206 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/relay"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// arrivals starts fair calls one after the other, and records the order in which they get their locks.
+type arrivals struct {
+	t     *testing.T
+	gap   time.Duration // after each arrival
+	hold  time.Duration
+	came  int
+	calls sync.WaitGroup
+
+	mu     sync.Mutex
+	served []int
+}
+
+type lockFunc func(context.Context, string, ...LockOption) (*Lock, error)
+
+// add starts a call for "a" with each function.
+func (a *arrivals) add(locks ...lockFunc) {
+	for _, lock := range locks {
+		number, ctx := a.came, timeout(a.t, 3*time.Minute)
+		a.came++
+		a.calls.Go(func() {
+			l, err := lock(ctx, "a", WithFair())
+			if !assert.NoError(a.t, err, "call %d", number) {
+				return
+			}
+			a.mu.Lock()
+			a.served = append(a.served, number)
+			a.mu.Unlock()
+			time.Sleep(a.hold)
+			assert.NoError(a.t, l.Unlock(bg))
+		})
+		time.Sleep(a.gap)
+	}
+}
+
+func (a *arrivals) requireInOrder() {
+	a.t.Helper()
+	a.calls.Wait()
+	require.True(a.t, slices.IsSorted(a.served), "served out of order: %v", a.served)
+}
+
+// poolAt returns a connected pool with this round-trip time to every node. It has not waited yet, so it has no subscriptions.
+func poolAt(t *testing.T, ps Peers, roundTrip time.Duration, opts ...Option) *Pool {
+	markFounded(t, ps, opts)
+	nodes := ClientOptions(ps)
+	for _, o := range nodes {
+		o.Dialer = relay.Distant(o.Dialer, relay.Fixed(roundTrip/2))
+	}
+	t.Cleanup(func() { time.Sleep(time.Second + roundTrip) }) // for the relays to drain
+	p := poolOf(t, nodes, opts...)
+	lockAndUnlock(t, p, "warm-up")
+	time.Sleep(roundTrip)
+	return p
+}
+
+// Later callers are nearer, so they would win a race. The last ones arrive around the moment of the expiry.
+func TestFairOrderHoldsWhenAKeyExpires(t *testing.T) {
+	const lasts = 3 * time.Second
+	inBubbles(t, map[string]func(*testing.T, Peers){
+		"a dead holder": func(_ *testing.T, ps Peers) { ps.setFor("lock:a", "dead", lasts) },
+		"node by node, and one is down": func(_ *testing.T, ps Peers) {
+			for i := range ps {
+				ps[i:i+1].setFor("lock:a", "dead", lasts+time.Duration(i)*50*time.Millisecond)
+			}
+			ps[4].Refuse()
+		},
+		"a lease": func(t *testing.T, ps Peers) { mustLock(t, testPool(t, ps), WithLease(lasts)) },
+		"a minimum hold of a closed pool": func(t *testing.T, ps Peers) {
+			p := testPool(t, ps)
+			require.NoError(t, mustLock(t, p, WithMinHold(lasts)).Unlock(bg))
+			require.NoError(t, p.Close())
+		},
+	}, func(t *testing.T, _ string, hold func(*testing.T, Peers)) {
+		ps := NewPeers(t, 5)
+		var locks []lockFunc
+		for i, ms := range []time.Duration{40, 30, 20, 10, 2, 1} {
+			p := poolAt(t, ps, ms*time.Millisecond)
+			locks = append(locks, []lockFunc{p.Lock, p.RLock, p.Lock}[i%3])
+		}
+		hold(t, ps)
+		calls := arrivals{t: t, gap: 200 * time.Millisecond}
+		calls.add(locks[:5]...)
+		time.Sleep(lasts - 5*calls.gap + 2*time.Millisecond)
+		calls.add(locks[5])
+		calls.requireInOrder()
+		time.Sleep(time.Second)
+		require.Zero(t, places(ps))
+	})
+}
+
+// The next call of the holder's own pool must have its place before the keys expire.
+func TestFairOrderHoldsBehindAMinimumHoldOfTheSamePool(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		far, near := poolAt(t, ps, 100*time.Millisecond), poolAt(t, ps, time.Millisecond)
+		l := mustLock(t, near)
+		calls := arrivals{t: t, gap: time.Second}
+		calls.add(func(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
+			return far.Lock(ctx, resource, append(opts, WithMinHold(3*time.Second))...)
+		}, far.Lock, near.Lock)
+		require.NoError(t, l.Unlock(bg))
+		calls.requireInOrder()
+	})
+}
+
+func TestFairOrderHoldsWhereARoundTripOutlastsAnOffer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		far, near := poolAt(t, ps, 1500*time.Millisecond, WithNodeTimeout(2*time.Second)), poolAt(t, ps, time.Millisecond)
+		l := mustLock(t, near)
+		calls := arrivals{t: t, gap: 10 * time.Second}
+		calls.add(far.Lock, near.Lock, far.RLock, near.Lock)
+		require.NoError(t, l.Unlock(bg))
+		calls.requireInOrder()
+	})
+}
+
+func TestAFairWaiterIsNotPassedBeforeItHasSubscribed(t *testing.T) {
+	for _, roundTrip := range []time.Duration{20 * time.Millisecond, 200 * time.Millisecond} {
+		runOnPeers(t, fmt.Sprint(roundTrip), 3, func(t *testing.T, ps Peers) {
+			far, near := poolAt(t, ps, roundTrip), poolAt(t, ps, time.Millisecond)
+			l := mustLock(t, near)
+			calls := arrivals{t: t, gap: 2 * roundTrip}
+			calls.add(far.Lock)
+			require.NoError(t, l.Unlock(bg))
+			calls.add(near.Lock)
+			calls.requireInOrder()
+		})
+	}
+}
+
+// The call arrives before its pool has noticed that its clock and the nodes' have moved apart.
+func TestAPlaceFromAWrongClockIsCorrected(t *testing.T) {
+	inBubbles(t, map[string]time.Duration{"late": -10 * time.Minute, "early": 10 * time.Minute}, func(t *testing.T, _ string, step time.Duration) {
+		ps := NewPeers(t, 3)
+		wrong := warmPool(t, ps)
+		ourPause(ps, step)
+		ps.setFor("lock:a", "another's", 2*time.Minute)
+		calls := arrivals{t: t, gap: 100 * time.Millisecond}
+		calls.add(testPool(t, ps).Lock, wrong.Lock, testPool(t, ps).Lock)
+		time.Sleep(100 * time.Second)
+		h, err := wrong.Inspect(bg, "a")
+		require.NoError(t, err)
+		calls.requireInOrder()
+		require.Len(t, h.Waiting, 3)
+		require.WithinDuration(t, h.Waiting[0].Since, h.Waiting[2].Since, time.Second)
+	})
+}
+
+// All pools have the same label, so only the queue can tell who still waits.
+func TestAWaiterThatTakesAFreeKeyLeavesTheQueue(t *testing.T) {
+	onSlowPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.setFor("lock:a", "dead", 2*time.Second)
+		for range 3 {
+			p := testPool(t, ps, WithLabel("worker"))
+			go func() { _, _ = p.Lock(t.Context(), "a") }()
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(3 * time.Second)
+		h, err := testPool(t, ps).Inspect(bg, "a")
+		require.NoError(t, err)
+		require.Len(t, h.Holders, 1)
+		require.Len(t, h.Waiting, 2)
+		require.Equal(t, 2*3, places(ps))
+	})
+}
+
+func TestTheErrorAfterALongWaitSaysHowLongTheHolderHasLeft(t *testing.T) {
+	for _, wait := range []time.Duration{45 * time.Second, 70 * time.Second, 115 * time.Second} {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			l := mustLock(t, testPool(t, ps))
+			_, err := testPool(t, ps).Lock(timeout(t, wait), "a")
+			var held *QuorumError
+			require.ErrorAs(t, err, &held)
+			require.Greater(t, held.Holder.Left, defaultTTL/2, "%v", err)
+			require.LessOrEqual(t, held.Holder.Left, defaultTTL+time.Millisecond)
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
+}
+
+func TestALongPauseHoldsUpNoOtherCallOfAFarPool(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := poolAt(t, ps, 150*time.Millisecond)
+		ps[:3].refuse()
+		first := make(chan error, 1)
+		go func() { first <- unlocked(p.Lock(t.Context(), "a", never)) }()
+		time.Sleep(2 * time.Second)
+		ps.accept()
+		require.NoError(t, unlocked(p.Lock(timeout(t, 10*time.Second), "a")))
+		require.NoError(t, <-first)
+	})
+}

@@ -1,0 +1,69 @@
+package waiting
+
+import (
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+const (
+	turnLocks = 8                     // A process takes this many locks in a row,
+	turnTime  = 20 * time.Millisecond // or for this long. Then it goes to the back of the queues.
+)
+
+// arrival is when a call began to wait.
+type arrival struct {
+	local  time.Duration // by our monotonic clock, without its corrections
+	micros int64         // by the nodes' clocks; 0: unknown
+}
+
+// arrivalAt returns the arrival at a recent reading of our clock.
+func (ls *Lines) arrivalAt(mono time.Duration) arrival {
+	return arrival{mono - ls.Clock.Missed(), int64(ls.Nodes.Micros(mono))}
+}
+
+// correct converts an arrival to the nodes' time anew, and returns whether that changed it. If our clock and theirs have moved apart, we
+// cannot tell whether that was before the arrival or after it. So the later of both times counts, unless it lies in the future.
+func (ls *Lines) correct(a *arrival, now time.Duration) bool {
+	mono := a.local + ls.Clock.Missed()
+	micros, waited := int64(ls.Nodes.Micros(mono)), now-mono
+	noise := (ls.patience + waited/1000).Microseconds() // of the readings, and drift
+	if micros == 0 || micros-noise <= a.micros && a.micros <= micros+waited.Microseconds()+noise {
+		return false
+	}
+	a.micros = micros
+	return true
+}
+
+// draw gives a call its place, or corrects it. Calls without WithFair share one, until their process has had its turn. ls.mu must be held.
+func (ls *Lines) draw(c *Call, now time.Duration) {
+	l := c.line
+	if c.place == protocol.NoPlace && !c.fair && l.known != protocol.NoPlace {
+		if l.locks < turnLocks && (l.locks == 0 || now < l.since+turnTime) {
+			c.place, c.came = l.known, l.came
+		} else {
+			c.came = ls.arrivalAt(now)
+		}
+	}
+	if !ls.correct(&c.came, now) && c.place != protocol.NoPlace {
+		return
+	}
+	micros := c.came.micros
+	if micros == 0 {
+		micros = max(0, ls.Clock.Wall().UnixMicro()) // a guess, until the nodes' time is known
+	}
+	c.place, l.came, l.locks = protocol.NewPlace(uint64(micros), l.id.name), c.came, 0
+}
+
+// standing returns how the call's next acquire treats the queues. ls.mu must be held.
+func (ls *Lines) standing(c *Call) protocol.Standing {
+	switch {
+	case c.fair && ls.isSubscribing():
+		return protocol.FairSubscribing
+	case c.fair:
+		return protocol.Fair
+	case c.line.queued:
+		return protocol.Queued
+	}
+	return protocol.Newcomer
+}

@@ -1,0 +1,56 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// A fair call for several keys stands in the queues of all of them, so later calls wait even for those that are free. One of these calls
+// may come from the holder that it waits for: a deadlock, which no node can see. So the reservation is limited:
+//
+//	queued --(it is in somebody's way)--> reserving --(time is up)--> yielding: only in the queue of the key that is held
+//	                                          ^---(another key is in its way now: for twice as long)---/
+//
+// The doubling gives it its turn among holders of any duration.
+
+const firstReservation = time.Second
+
+// reservation is that state. Its zero value is for all other calls, which reserve nothing.
+type reservation struct {
+	lasts time.Duration
+	ends  time.Duration // 0: it has not begun
+}
+
+// begin starts the time, unless that was done before.
+func (r *reservation) begin(now time.Duration) {
+	if r.lasts > 0 && r.ends == 0 {
+		r.ends = now + r.lasts
+	}
+}
+
+// renew is begin, also after the time was up.
+func (r *reservation) renew(now time.Duration) {
+	if r.isOver(now) {
+		r.lasts, r.ends = 2*r.lasts, 0
+	}
+	r.begin(now)
+}
+
+func (r *reservation) isOver(now time.Duration) bool { return r.ends > 0 && now >= r.ends }
+
+// yield leaves the queues of all keys but the one in the way, if the reservation is over. It returns when to call it again. ls.mu must be
+// held.
+func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
+	switch {
+	case l.reserved.ends == 0 || l.yielded:
+	case !l.reserved.isOver(now):
+		return l.reserved.ends
+	default:
+		l.yielded = true
+		ls.tellAll(slices.Concat(l.keys[:l.denied], l.keys[l.denied+1:]), protocol.Leave(l.known))
+	}
+	return clock.Forever
+}
