@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -41,7 +42,8 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		w.reportDenied(err)
 		return a, err
 	}
-	want := waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since}
+	want := waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
+		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
 		return nil, tooManyWaiters(q.lines.Most, w.resources[i])
 	}
@@ -80,7 +82,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld)
+		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || w.fair && failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
 			Key: failed.key, Left: failed.expiry, Pause: w.pause()})
 	}
@@ -140,8 +142,20 @@ func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bo
 
 // What follows implements waiting.Nodes.
 
-// Micros returns the nodes' time: the median of their clocks.
-func (q *quorum) Micros(at time.Duration) uint64 { return q.fences.Micros(at) }
+// Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
+func (q *quorum) Micros(at time.Duration) (micros int64, clocks int) {
+	known := make([]int64, 0, 16)
+	for _, n := range q.nodes {
+		if atEpoch := n.Micros(); atEpoch != 0 {
+			known = append(known, atEpoch)
+		}
+	}
+	if len(known) < q.majority {
+		return 0, len(known)
+	}
+	slices.Sort(known)
+	return max(1, known[(len(q.nodes)-1)/2]+at.Microseconds()), len(known)
+}
 
 // PassOn has a node offer the keys to the next process, if it had offered them to us.
 func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {

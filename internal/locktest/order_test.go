@@ -192,15 +192,38 @@ func TestTheErrorAfterALongWaitSaysHowLongTheHolderHasLeft(t *testing.T) {
 	}
 }
 
+// A full server answers the poll, so that cannot tell when the outage ends.
 func TestALongPauseHoldsUpNoOtherCallOfAFarPool(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
+	type outage struct{ begin, end func(Peers) }
+	inBubbles(t, map[string]outage{
+		"down": {Peers.refuse, Peers.accept},
+		"full": {func(ps Peers) { ps.fail("acquire", "OOM command not allowed") }, func(ps Peers) { ps.fail("acquire", "") }},
+	}, func(t *testing.T, _ string, o outage) {
+		ps := NewPeers(t, 3)
 		p := poolAt(t, ps, 150*time.Millisecond)
-		ps[:3].refuse()
+		o.begin(ps)
 		first := make(chan error, 1)
 		go func() { first <- unlocked(p.Lock(t.Context(), "a", never)) }()
-		time.Sleep(2 * time.Second)
-		ps.accept()
-		require.NoError(t, unlocked(p.Lock(timeout(t, 10*time.Second), "a")))
+		time.Sleep(20 * time.Second)
+		time.AfterFunc(time.Second, func() { o.end(ps) })
+		require.NoError(t, unlocked(p.Lock(timeout(t, 5*time.Second), "a")), "it sat out the pause of another call")
 		require.NoError(t, <-first)
 	})
+}
+
+// A new pool draws its first place before the slowest node has told its time.
+func TestANewPoolHasItsPlaceAmongNodesWhoseClocksDiffer(t *testing.T) {
+	for slow := range 3 {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			ps[0].Step(-time.Second / 2)
+			ps[2].Step(time.Second / 2)
+			old := warmPool(t, ps)
+			l := mustRLock(t, old, "a")
+			ps[slow : slow+1].delay(10 * time.Millisecond)
+			calls := arrivals{t: t, gap: 100 * time.Millisecond, hold: time.Second}
+			calls.add(old.Lock, testPool(t, ps).RLock, old.Lock)
+			require.NoError(t, l.Unlock(bg))
+			calls.requireInOrder()
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -49,27 +50,29 @@ type lineID struct {
 
 // Call is one waiting call. Use Enter first, then Turn and Refused in a loop, and at last Won or Leave.
 type Call struct {
-	lines   *Lines
-	line    *line
-	asker   Asker
-	fair    bool // it has a place of its own
-	expires bool
-	came    arrival
-	place   protocol.Place
-	asking  bool          // a round is under way, or the call is leaving: do not begin another one
-	open    bool          // its last round may have been cut short
-	shares  bool          // it has the lock of another call, and is not in line any more
-	wake    chan struct{} // receives when another goroutine has begun its round
-	own     line          // saves an allocation: the line, if this is its first call
+	lines    *Lines
+	line     *line
+	asker    Asker
+	fair     bool // it has a place of its own
+	maxPause time.Duration
+	expires  bool
+	came     arrival
+	place    protocol.Place
+	asking   bool          // a round is under way, or the call is leaving: do not begin another one
+	open     bool          // its last round may have been cut short
+	shares   bool          // it has the lock of another call, and is not in line any more
+	wake     chan struct{} // receives when another goroutine has begun its round
+	own      line          // saves an allocation: the line, if this is its first call
 }
 
 // Want is what a call waits for.
 type Want struct {
-	Keys    []string
-	Fair    bool          // the call has a place of its own
-	Reads   bool          // it shares its key with other readers
-	Expires bool          // its keys may expire before they are released
-	Since   time.Duration // when it began
+	Keys     []string
+	Fair     bool          // the call has a place of its own
+	Reads    bool          // it shares its key with other readers
+	Expires  bool          // its keys may expire before they are released
+	Since    time.Duration // when it began
+	MaxPause time.Duration // limits the pauses of the calls before it; 0: not at all
 }
 
 // Enter puts a call at the end of its line. It returns -1, or the index of a key for which too many calls wait: then the call is not in
@@ -102,6 +105,11 @@ func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
 	}
 	l.calls = append(l.calls, c)
 	c.lines, c.line, c.asker, c.fair, c.expires, c.came = ls, l, asker, want.Fair, want.Expires, ls.arrivalAt(want.Since)
+	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
+	if soon := want.Since + c.maxPause; l.rest > soon {
+		l.rest, l.due = soon, soon
+		l.next(ls)
+	}
 	return -1
 }
 

@@ -9,29 +9,37 @@ import (
 const (
 	turnLocks = 8                     // A process takes this many locks in a row,
 	turnTime  = 20 * time.Millisecond // or for this long. Then it goes to the back of the queues.
+
+	// precision is how late a place may stay when more clocks become known: a new one costs a round.
+	precision = 5 * time.Millisecond
 )
 
 // arrival is when a call began to wait.
 type arrival struct {
 	local  time.Duration // by our monotonic clock, without its corrections
 	micros int64         // by the nodes' clocks; 0: unknown
+	clocks int           // how many of them were known
 }
 
 // arrivalAt returns the arrival at a recent reading of our clock.
 func (ls *Lines) arrivalAt(mono time.Duration) arrival {
-	return arrival{mono - ls.Clock.Missed(), int64(ls.Nodes.Micros(mono))}
+	micros, clocks := ls.Nodes.Micros(mono)
+	return arrival{mono - ls.Clock.Missed(), micros, clocks}
 }
 
 // correct converts an arrival to the nodes' time anew, and returns whether that changed it. If our clock and theirs have moved apart, we
 // cannot tell whether that was before the arrival or after it. So the later of both times counts, unless it lies in the future.
 func (ls *Lines) correct(a *arrival, now time.Duration) bool {
 	mono := a.local + ls.Clock.Missed()
-	micros, waited := int64(ls.Nodes.Micros(mono)), now-mono
-	noise := (ls.patience + waited/1000).Microseconds() // of the readings, and drift
-	if micros == 0 || micros-noise <= a.micros && a.micros <= micros+waited.Microseconds()+noise {
+	anew, waited := ls.arrivalAt(mono), now-mono
+	noise := ls.patience + waited/1000 // of the readings, and drift
+	ahead := a.micros - anew.micros
+	refined := anew.clocks > a.clocks && ahead > precision.Microseconds()
+	stepped := -ahead > noise.Microseconds() || ahead > (waited+noise).Microseconds()
+	if a.clocks = anew.clocks; anew.micros == 0 || !refined && !stepped {
 		return false
 	}
-	a.micros = micros
+	*a = anew
 	return true
 }
 

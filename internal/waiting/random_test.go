@@ -147,7 +147,9 @@ func (p *process) send(node int, do func(s *server)) {
 	})
 }
 
-func (p *process) Micros(time.Duration) uint64 { return uint64(time.Now().UnixMicro()) }
+func (p *process) Micros(at time.Duration) (int64, int) {
+	return time.Now().Add(at - p.Clock.Mono()).UnixMicro(), n
+}
 
 func (p *process) PassOn(node int, _ []string, next protocol.Action) {
 	p.send(node, func(s *server) { p.w.release(s, "nobody's", next.String()) })

@@ -30,7 +30,8 @@ import (
 // Nodes is what this package needs from the nodes. Only Subscribe blocks.
 type Nodes interface {
 	// Micros converts an instant of our monotonic clock to the nodes' time: the median of their clocks, or 0 while too few are known.
-	Micros(at time.Duration) uint64
+	// clocks is how many are. With more of them, the result can only become earlier.
+	Micros(at time.Duration) (micros int64, clocks int)
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us.
 	PassOn(node int, keys []string, next protocol.Action)
 	// Timeout returns how long a node may take to answer.

@@ -87,6 +87,9 @@ func (c *Call) Refused(r Refusal) {
 	}
 	c.asking, c.open = false, false
 	l.last, l.denied, l.behind, l.ends, l.queued, l.yielded = r.Why, r.Key, r.Behind, 0, true, false
+	for _, behind := range l.calls[1:] {
+		r.Pause = min(r.Pause, behind.maxPause)
+	}
 	switch {
 	case !r.Held:
 		l.rest, l.due = now+r.Pause, now+r.Pause // not sooner, though nodes offer us the keys that we have just given back
