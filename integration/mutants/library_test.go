@@ -3,7 +3,7 @@ package mutants
 import "slices"
 
 // libraryMutants edit the library's Go code.
-var libraryMutants = slices.Concat(rootMutants, voterMutants, transportMutants)
+var libraryMutants = slices.Concat(rootMutants, voterMutants, transportMutants, holdMutants, bridgeMutants, orderMutants)
 
 const locktest = "internal/locktest"
 
@@ -112,7 +112,7 @@ var rootMutants = []mutant{
 		one("work.go", "l.retired && l.running == 0", "l.retired"),
 		check{locktest, "TestDoUnlocksAfterTheLastWorkOfItsHandle", "released under running work"}},
 	{"a lost lock frees its other keys at once",
-		one("handle.go", "return a.users != nil && a.remaining(now) > 0", "return false"),
+		one("handle.go", "return a.users != nil && a.keptFor(now) > 0", "return false"),
 		check{locktest, "TestALostLockKeepsItsOtherKeysUntilTheLastUnlock", "released under running work"}},
 	{"a call within a lost lock gets a new one",
 		one("nested.go", "case l.loss != nil:", "case false:"),

@@ -9,10 +9,10 @@ import (
 
 // Waiter is a name in the queues.
 //
-//	@Jk3tN0p8RsY~450.host-7:4211      a process: random bits, its patience in milliseconds (older clients have none) and its label
-//	@Jk3tN0p8RsY~450.host-7:4211&     its calls that read
-//	@Jk3tN0p8RsY~450.host-7:4211/3    one of its calls for several keys
-//	@Jk3tN0p8RsY~450.host-7:4211/4&   some of its calls that read
+//	@Jk3tN0p8RsY~700.host-7:4211      a process: random bits, its patience in milliseconds (older clients have none) and its label
+//	@Jk3tN0p8RsY~700.host-7:4211&     its calls that read
+//	@Jk3tN0p8RsY~700.host-7:4211/3    one of its calls for several keys
+//	@Jk3tN0p8RsY~700.host-7:4211/4&   some of its calls that read
 type Waiter string
 
 // The separators in a Waiter, besides ReaderMark.
@@ -25,13 +25,14 @@ const (
 
 const maxWaiterLabel = 48 // bytes
 
-// Patience returns how long the nodes wait for a process to answer a wake-up: a round trip, and time to collect the other nodes' offers.
+// Patience returns how long the nodes wait for a process to answer a wake-up: a round trip, another for the requests before the
+// answer, and time to collect the other nodes' offers.
 func Patience(nodeTimeout time.Duration) time.Duration {
-	return min(nodeTimeout, time.Minute) + OfferLasts
+	return 2*min(nodeTimeout, time.Minute) + OfferLasts
 }
 
-// SubscribeTrips is how many times as long they wait for it to connect and subscribe.
-const SubscribeTrips = 8
+// SubscribeFactor is how many times as long they wait for it to connect and subscribe.
+const SubscribeFactor = 5
 
 // NewWaiter returns the name of a process.
 func NewWaiter(random [8]byte, patience time.Duration, label string) Waiter {

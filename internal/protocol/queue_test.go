@@ -17,7 +17,7 @@ func TestNamesAndActionsKeepTheirFormat(t *testing.T) {
 		"lock:redlock:queue:lock:a":   k.Queue("a"),
 		"lock:redlock:readers:lock:a": k.Readers("a"),
 		"lock:redlock:turn:@w":        k.Channel("@w"),
-		"@AAAAAAAAAAA~450.a_b_c_d_":   NewWaiter([8]byte{}, Patience(time.Second/4), "a b/c&dé"),
+		"@AAAAAAAAAAA~700.a_b_c_d_":   NewWaiter([8]byte{}, Patience(time.Second/4), "a b/c&dé"),
 		"0000000000000042@w&":         NewPlace(42, Waiter("@w").Reading()),
 		"9000000000000000@w/3":        NewPlace(1<<63, Waiter("@w").Call(3)),
 		"[ =p -p +p >p <t]":           []Action{{}, Stay("p"), Leave("p"), Join("p"), Retake("p"), GiveBack("t")},

@@ -66,6 +66,6 @@ var luaConstants = map[string]any{
 	// Summonses.
 	"SUMMONED":         "summoned",
 	"SUBSCRIBING":      "subscribing",
-	"SUBSCRIBE_TRIPS":  SubscribeTrips,
+	"SUBSCRIBE_FACTOR": SubscribeFactor,
 	"PATIENCE_PATTERN": "^[^" + labelMark + patienceMark + "]*" + patienceMark + "(%d+)",
 }

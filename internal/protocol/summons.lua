@@ -40,7 +40,7 @@ function noteAnswer(key, waiter)
 end
 
 function noteSubscribing(key, waiter)
-  redis.pcall('SET', noteOf(key, waiter), SUBSCRIBING, 'PX', decimal(SUBSCRIBE_TRIPS * patienceOf(waiter)))
+  redis.pcall('SET', noteOf(key, waiter), SUBSCRIBING, 'PX', decimal(SUBSCRIBE_FACTOR * patienceOf(waiter)))
 end
 
 -- patienceOf returns milliseconds, or nil.

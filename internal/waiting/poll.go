@@ -50,7 +50,7 @@ func (ls *Lines) isSubscribed() bool {
 
 // isSubscribing says whether the subscriptions are yet to be made, and not overdue. ls.mu must be held.
 func (ls *Lines) isSubscribing() bool {
-	return !ls.listening || ls.Clock.Mono() < ls.listenedAt+protocol.SubscribeTrips*ls.patience && !ls.isSubscribed()
+	return !ls.listening || ls.Clock.Mono() < ls.listenedAt+protocol.SubscribeFactor*ls.patience && !ls.isSubscribed()
 }
 
 // Subscribed says whether a node's messages reach us.
