@@ -141,7 +141,7 @@ func (ls *Lines) toPoll() (lines []*line, keys []string, wanted bool) {
 	defer ls.mu.Unlock()
 	again, now := 0, ls.Clock.Mono()
 	for _, l := range ls.lines {
-		wanted = wanted || l.busy || len(l.calls) > 1 || !l.calls[0].asking
+		wanted = wanted || l.busy || l.queued || len(l.calls) > 1 || !l.calls[0].asking
 		if l.busy || l.calls[0].asking {
 			continue
 		}
