@@ -37,6 +37,7 @@ func TestARollingRestartPacedByTheProbeFailsNoCall(t *testing.T) {
 func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t)
+	k.scale = newScale(3 * shortTTL) // no majority votes for more than a TTL, also if the servers start slowly
 	w := startWorkload(k.fleet)
 	var started time.Time
 	for pod := range k.Len() {

@@ -50,13 +50,16 @@ type scale struct {
 	flags     string
 }
 
-func newScale() scale {
+const shortTTL = 3 * time.Second
+
+// newScale returns the defaults, or short times with this guard.
+func newScale(guard time.Duration) scale {
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
 		return scale{ttl: 30 * time.Second, wait: 45 * time.Second, speedUp: 1}
 	}
-	const ttl, failover = 3 * time.Second, 100 * time.Millisecond
-	return scale{ttl: ttl, wait: ttl + failover, speedUp: 10, flags: fmt.Sprintf("--guard=%v --failover=%v", ttl, failover),
-		options: []redlock.Option{redlock.WithTTL(ttl), redlock.WithRestartGuard(ttl), redlock.WithFailover(failover)}}
+	const ttl, failover = shortTTL, 100 * time.Millisecond
+	return scale{ttl: ttl, wait: guard + failover, speedUp: 10, flags: fmt.Sprintf("--guard=%v --failover=%v", guard, failover),
+		options: []redlock.Option{redlock.WithTTL(ttl), redlock.WithRestartGuard(guard), redlock.WithFailover(failover)}}
 }
 
 // fleet is new servers with a password.
@@ -68,7 +71,7 @@ type fleet struct {
 }
 
 func newFleet(t *testing.T, n int, args ...string) *fleet {
-	f := &fleet{t: t, scale: newScale()}
+	f := &fleet{t: t, scale: newScale(shortTTL)}
 	f.Set = servers.Start(t, n, servers.WithProvider(servers.NeedsProcesses(t)), servers.WithPassword(password), servers.WithArgs(args...))
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("REDLOCK_TEST_RTT"), "0"))
 	require.NoError(t, err, "REDLOCK_TEST_RTT")
