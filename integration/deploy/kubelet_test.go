@@ -59,7 +59,7 @@ func newKubelet(t *testing.T) *kubelet {
 	for _, arg := range k.Args {
 		args = append(args, expand(arg, k.variables(0)))
 	}
-	k.fleet = newFleet(t, k.set.Spec.Replicas, args...)
+	k.fleet = newFleet(t, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
 	return k
 }
 

@@ -17,4 +17,15 @@ var transportMutants = []mutant{
 	{"a resent release proves a loss",
 		one("internal/node/proof.go", "a.to.mayRunTwice()", "false"),
 		check{locktest, "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
+
+	// One server under two names.
+	{"a server's confirmation under its old name still counts",
+		one("attribution.go", "		case renamed:", "		case false:"),
+		check{locktest, "TestAServerThatChangesNamesConfirmsALockOnce", "two owners"}},
+	{"a server answers a round under two names",
+		one("attribution.go", "j != i && r.votes[j].Server == v.Server", "j < 0"),
+		check{locktest, "TestAServerThatChangesNamesAnswersARoundOnce", "one server votes twice"}},
+	{"two nodes connect to one server",
+		one("internal/node/seat.go", "id != protocol.UnknownServer && other.Server() == id", "false"),
+		check{locktest, "TestNamesThatLeadNowhereCostNoWorkingConnection", "one name has cost two votes"}},
 }

@@ -79,7 +79,7 @@ func (n *Node) proven(a answer, e evidence) protocol.Answer {
 		if !e.master || a.to.mayRunTwice() { // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
-	case a.Kind == protocol.NoVote, a.Kind == protocol.NoVoteOurs && e.master: // the latter may count, see voters.RenewalCounts
+	case a.Kind == protocol.NoVote, a.Kind == protocol.NoVoteOurs && e.master: // the latter may count, see round.bridge
 		a.Why = cmp.Or(a.Why, n.voters.Why(n.index), n.voters.Doubt())
 	case a.Kind == protocol.NoAnswer:
 		a.Why = cmp.Or(n.voters.Unfit(n.index), a.Why)

@@ -1,0 +1,293 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// lookedUp is how long a pool may take to notice that a name leads elsewhere, while the old connection works.
+const lookedUp = 33 * time.Second
+
+// target is where a name leads.
+type target func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// zone resolves the host names of a pool's nodes.
+type zone struct {
+	peers Peers
+
+	mu      sync.Mutex
+	targets [][]target // by node; several take turns
+	conns   [][]net.Conn
+}
+
+// newZone returns a zone in which each name leads to its peer.
+func newZone(ps Peers) *zone {
+	z := &zone{peers: ps, conns: make([][]net.Conn, len(ps))}
+	for _, x := range ps {
+		z.targets = append(z.targets, []target{x.Dial})
+	}
+	return z
+}
+
+func (z *zone) pool(t *testing.T, opts ...Option) *Pool {
+	opts = append(opts, WithLogger(nil))
+	markFounded(t, z.peers, opts)
+	var nodes []*redis.Options
+	for i := range z.peers {
+		nodes = append(nodes, &redis.Options{Addr: fmt.Sprintf("redis-%d.test:6379", i), Dialer: z.dialer(i)})
+	}
+	return poolOf(t, nodes, opts...)
+}
+
+func (z *zone) dialer(i int) target {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		z.mu.Lock()
+		dial := z.targets[i][0]
+		z.targets[i] = append(z.targets[i][1:], dial)
+		z.mu.Unlock()
+		c, err := dial(ctx, network, addr)
+		if err == nil {
+			z.mu.Lock()
+			defer z.mu.Unlock()
+			z.conns[i] = append(z.conns[i], c)
+		}
+		return c, err
+	}
+}
+
+// point changes where name i leads. Its connections stay.
+func (z *zone) point(i int, to ...target) {
+	synctest.Wait()
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.targets[i] = to
+}
+
+// move is point, but cuts the name's connections.
+func (z *zone) move(i int, to ...target) {
+	z.point(i, to...)
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	for _, c := range z.conns[i] {
+		_ = c.Close()
+	}
+}
+
+func noSuchHost(_ context.Context, _, addr string) (net.Conn, error) {
+	return nil, &net.DNSError{Err: "no such host", Name: addr, IsNotFound: true}
+}
+
+func hanging(ctx context.Context, _, _ string) (net.Conn, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func webServer(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	go func() { _, _ = io.Copy(io.Discard, server) }()
+	go func() { _, _ = io.WriteString(server, "HTTP/1.1 400 Bad Request\r\n\r\n") }()
+	return client, nil
+}
+
+// belated makes a name lose every race for a server.
+func belated(dial target) target {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		select {
+		case <-time.After(time.Millisecond):
+			return dial(ctx, network, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// keepLocking takes a free lock twice a second. No call may fail, or wait for a faulty node.
+func keepLocking(t *testing.T, p *Pool, d time.Duration) {
+	t.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second / 2) {
+		began := time.Now()
+		require.NoError(t, unlocked(p.TryLock(bg, fmt.Sprint("free", began.UnixNano()))), "one name has cost two votes")
+		require.Less(t, time.Since(began), defaultNodeTimeout/2)
+	}
+}
+
+// Of three nodes, the other two are needed for every call.
+func TestAWrongNameCostsOneVoteAndHeals(t *testing.T) {
+	const ofFive = "redlock/2 n=5 k=3 guard=30000 failover=15000 stripes=1024"
+	type scene struct{ own, neighbour, stranger *peer.Faulty }
+	to := func(dial target) func(scene) []target { return func(scene) []target { return []target{dial} } }
+	toStranger := func(prepare func(*peer.Faulty)) func(scene) []target {
+		return func(s scene) []target {
+			prepare(s.stranger)
+			return []target{s.stranger.Dial}
+		}
+	}
+	for name, wrong := range map[string]func(scene) []target{
+		"no such host":      to(noSuchHost),
+		"resolving hangs":   to(hanging),
+		"no Redis":          to(webServer),
+		"a closed port":     toStranger((*peer.Faulty).Refuse),
+		"a silent address":  toStranger(func(x *peer.Faulty) { x.SetBlackHole(true) }),
+		"an empty server":   toStranger((*peer.Faulty).Flush),
+		"a replica":         toStranger(func(x *peer.Faulty) { x.Demote(peer.NewServer()) }),
+		"another password":  toStranger(func(x *peer.Faulty) { x.Errs["time"] = "NOAUTH Authentication required." }),
+		"another pool's":    toStranger(func(x *peer.Faulty) { storeState(x, "vote") }),
+		"other settings":    toStranger(func(x *peer.Faulty) { x.Fields["marker"] = ofFive + " run=" + x.Run + " votes" }),
+		"another node":      func(s scene) []target { return []target{s.neighbour.Dial} },
+		"several addresses": func(s scene) []target { return []target{s.neighbour.Dial, s.stranger.Dial, s.own.Dial} },
+	} {
+		for _, when := range []string{"from the start", "under a lock"} {
+			runOnPeers(t, name+"/"+when, 3, func(t *testing.T, ps Peers) {
+				z, targets := newZone(ps), wrong(scene{ps[0], ps[1], NewPeer(t, 3)})
+				z.point(1, belated(ps[1].Dial))
+				p := z.pool(t)
+				if when == "from the start" {
+					z.point(0, targets...)
+				}
+				l := mustTryLock(t, p, "a")
+				time.Sleep(time.Second)
+				if when == "under a lock" {
+					z.move(0, targets...)
+				}
+				keepLocking(t, p, 50*time.Second)
+
+				z.point(0, ps[0].Dial)
+				keepLocking(t, p, lookedUp)
+				mustTryLock(t, p, "b")
+				time.Sleep(time.Second)
+				for _, x := range ps {
+					require.NotEmpty(t, x.Owner("lock:b"), "the name has not healed")
+				}
+				require.NoError(t, l.Unlock(bg))
+			})
+		}
+	}
+}
+
+func TestTwoNamesSwapUnderALock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		l := mustLock(t, p)
+		for _, to := range [][2]int{{1, 0}, {0, 1}} {
+			z.move(0, ps[to[0]].Dial)
+			z.move(1, ps[to[1]].Dial)
+			time.Sleep(2 * time.Second)
+			keepLocking(t, p, defaultTTL)
+			require.Equal(t, 1, l.Margin())
+		}
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
+// The holder reaches one server only, under two names in turn.
+func TestAServerThatChangesNamesConfirmsALockOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		l := mustLock(t, z.pool(t))
+		z.move(2, noSuchHost)
+		for turn := range 8 {
+			z.move(turn%2, noSuchHost)
+			z.move(1-turn%2, ps[0].Dial)
+			time.Sleep(4 * time.Second)
+			_ = l.Extend(bg)
+		}
+		mustTryLock(t, testPool(t, ps), "a")
+		require.False(t, l.Valid(), "two owners")
+	})
+}
+
+// Node 0 answers and loses its server. Node 1 then reaches the same server, and sends its request again.
+func TestAServerThatChangesNamesAnswersARoundOnce(t *testing.T) {
+	for name, call := range map[string]func(*Pool, *Lock) error{
+		"acquire": func(p *Pool, _ *Lock) error { _, err := p.TryLock(bg, "b"); return err },
+		"renewal": func(_ *Pool, l *Lock) error { return l.Extend(bg) },
+	} {
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			z := newZone(ps)
+			p := z.pool(t, WithNodeTimeout(2*time.Second))
+			warm(t, p)
+			l := mustLock(t, p)
+			synctest.Wait()
+			ps[1].Vanish()
+			ps[2].Vanish()
+			result := make(chan error)
+			go func() { result <- call(p, l) }()
+			z.move(0, noSuchHost)
+			time.Sleep(1500 * time.Millisecond)
+			z.move(1, ps[0].Dial)
+			require.ErrorContains(t, <-result, "its name has moved", "one server votes twice")
+		})
+	}
+}
+
+func TestUnlockFindsAServerUnderItsNewName(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		z.move(0, ps[0].Dial)
+		lockAndUnlock(t, p, "b")                                                                          // it notices the cut
+		for end := time.Now().Add(time.Second); !p.Stats().Nodes[1].Votes; time.Sleep(time.Millisecond) { // and no longer, or a renewal finds it
+			require.True(t, time.Now().Before(end), "the node has not got its server")
+		}
+		require.NoError(t, l.Unlock(bg))
+		synctest.Wait()
+		require.Empty(t, ps[1].Owner("lock:a"))
+	})
+}
+
+func TestUnlockReportsNoLossFromAServerThatNeverHadTheLock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		l := mustLock(t, p)
+		for i := range 2 {
+			stranger := NewPeer(t, 3+i)
+			storeState(stranger, "vote")
+			z.move(i, stranger.Dial)
+		}
+		time.Sleep(2 * time.Second)
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
+func TestNamesThatLeadNowhereCostNoWorkingConnection(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z, replica := newZone(ps), NewPeer(t, 5)
+		replica.Demote(ps[3].Server)
+		p := z.pool(t, WithQuorum(AtLeast(5)))
+		warm(t, p)
+		for i, wrong := range []target{noSuchHost, hanging, ps[4].Dial, replica.Dial} {
+			z.point(i, wrong)
+		}
+		keepLocking(t, p, 2*lookedUp)
+		replica.Do(func() { require.Equal(t, 2, replica.Dials) })
+	})
+}
+
+func TestInspectCountsAServerWithTwoNamesOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(1, ps[0].Dial)
+		z.point(2, noSuchHost)
+		_, err := z.pool(t).Inspect(bg, "a")
+		require.ErrorContains(t, err, "it is the same server as redis-0.test:6379")
+	})
+}
