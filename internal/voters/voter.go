@@ -189,16 +189,16 @@ func (v *Voter) Step(c Conn) {
 		}
 	}
 
-	// 3. Decide whether the node votes.
+	// 3. Find out how old its nonce is, and those of the others.
+	if v.fault == nil && !v.date(c) {
+		return
+	}
+
+	// 4. Decide whether the node votes. If it does not, the connection may be gone afterwards.
 	if !v.keepMandate(c) {
 		return
 	}
 	v.decide(c)
-
-	// 4. Find out how old its nonce is, and those of the others.
-	if v.fault == nil && !v.date(c) {
-		return
-	}
 
 	// 5. Give our counters to a node that lost its own.
 	if v.vs.wantsCounters(v.index) && v.NoMandate() == nil {

@@ -304,18 +304,6 @@ func (vs *Voters) NotYet() string {
 	}
 }
 
-// RenewalCounts returns whether a renewal counts on node i although that has no vote. It does only if the pool has no other node, if this
-// one is waiting for its vote, and if more than F is left of the lock when the answer is counted. Nobody else gets a lock there meanwhile.
-// An old master that would still grant the lock has ended before the lock could.
-func (vs *Voters) RenewalCounts(i int, left time.Duration) bool {
-	if len(vs.nodes) > 1 || left <= vs.Drift.Stretch(vs.Failover) {
-		return false
-	}
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	return vs.nodes[i].state == waiting
-}
-
 // Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
 func (vs *Voters) Barred() time.Duration {
 	until := time.Duration(vs.barred.Load())
