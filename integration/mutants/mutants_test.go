@@ -12,7 +12,10 @@ import (
 
 const checkout = "../.."
 
-var all = slices.Concat(libraryMutants, scriptMutants, simulatorMutants, commandMutants)
+var (
+	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants)
+	all   = slices.Concat(quick, simulatorMutants, commandMutants)
+)
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
 
@@ -44,7 +47,7 @@ func TestEveryMutantIsKilled(t *testing.T) {
 // candidates returns the mutants that can run here. -short leaves out those of the simulator and the command.
 func candidates() []mutant {
 	if testing.Short() || runtime.GOOS != "linux" {
-		return slices.Concat(libraryMutants, scriptMutants)
+		return slices.Clone(quick)
 	}
 	return slices.Clone(all)
 }
