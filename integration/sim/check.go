@@ -110,7 +110,7 @@ func (k *checker) took(h *hold) bool {
 		return true
 	}
 	if h.minHold > 0 {
-		h.keepUntil = h.c.machine.now() + h.minHold*99/100 - time.Millisecond // after Close, the nodes' clocks measure it
+		h.keepUntil = k.holdEnd(h)
 		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
 	}
 	if h.reads {

@@ -37,7 +37,7 @@ func (k *checker) inOrder(w *waiting) {
 		return
 	}
 	for other := range k.calls {
-		if other.fair && other.excludes(w) && w.began-other.began > other.blur && !other.leaves() && k.hasPlace(other) {
+		if other.fair && other.excludes(w) && w.began-other.began > other.blur && !other.leaves() && !other.mayYield(k.w.now()) && k.hasPlace(other) {
 			k.violate(ruleOrder, "%v before %v", w, other)
 			return
 		}
@@ -63,3 +63,10 @@ func (w *waiting) excludes(other *waiting) bool { return w.meets(other) && (!w.r
 
 // leaves returns whether the call has been told to give up.
 func (w *waiting) leaves() bool { return w.ctx.Err() != nil || w.c.gone() }
+
+// multiInsists is how long a fair call for several resources keeps later calls from the free ones, before it first lets them pass.
+const multiInsists = time.Second
+
+func (w *waiting) mayYield(now time.Duration) bool {
+	return len(w.resources) > 1 && now-w.began > multiInsists
+}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,6 +28,20 @@ func (k *checker) owns(h *hold) time.Duration {
 		return min(time.Nanosecond, h.keepUntil-now)
 	}
 	return min(h.deadline, h.keepUntil) - now
+}
+
+// holdEnd returns until when the minimum hold of a new lock must last, by its machine's clock.
+func (k *checker) holdEnd(h *hold) time.Duration {
+	granted := h.got
+	if h.lease > h.c.guard { // a second round has followed the grant
+		for _, n := range k.w.nodes {
+			granted = min(granted, cmp.Or(n.votes.said(h.Token()).first, granted))
+		}
+		if k.since(h) >= granted { // the clock may have jumped since
+			return 0
+		}
+	}
+	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond // the nodes' clocks measure it
 }
 
 // overlaps checks that nobody else owns one of h's resources. k.mu must be held.

@@ -212,7 +212,9 @@ func wrongName(s *stage) {
 func movingName(s *stage) {
 	nowhere := s.nodes[s.plan.Nodes]
 	nowhere.crash()
-	s.hold(s.holder, s.anyKind(), func(h *hold) {
+	k := s.anyKind()
+	k.lease = pick(s.r, []time.Duration{0, time.Hour})
+	s.hold(s.holder, k, func(h *hold) {
 		for turn := 0; turn < 12 && s.holder.stay(h, between(s.r, 2*time.Second, s.plan.TTL/3)); turn++ {
 			for i, n := range s.nodes[:s.plan.Nodes] {
 				to := nowhere
@@ -223,6 +225,6 @@ func movingName(s *stage) {
 				n.misname(to, s.holder.links[i:i+1])
 			}
 		}
-		s.pass(s.plan.TTL, 2*s.plan.TTL)
+		s.holder.kill()
 	})
 }

@@ -13,6 +13,7 @@ var turnScenarios = []*scenario{
 	{"mixed-queue", calm, anySize, func(s *stage) { queue(s, func(*client) {}) }},
 	{"new-waiter", calm, func(p *plan, r *rand.Rand) { p.Delay = between(r, p.farthest()/4, p.farthest()) }, newWaiter},
 	{"multi-among-readers", calm, anySize, multiAmongReaders},
+	{"multi-yields", calm, anySize, multiYields},
 	{"many-readers", calm, func(p *plan, _ *rand.Rand) { p.Delay = 10 * time.Millisecond }, manyReaders},
 	{"writer-cut-off", isolation, anySize, writerCutOff},
 	{"long-retry", storm, anySize, longRetry},
@@ -85,6 +86,18 @@ func multiAmongReaders(s *stage) {
 	s.holdWithin(time.Second+30*s.plan.Delay, pick(s.r, []*client{s.rival, s.guest()}), fair(shared[:2]...), func(*hold) {})
 }
 
+// multiYields has a holder ask for a second resource, while a fair MultiLock waits for both. A strict order would be a deadlock.
+func multiYields(s *stage) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	order := s.r.Perm(2)
+	s.hold(s.holder, fair(shared[order[0]]), func(*hold) {
+		calls.Go(func() { s.hold(s.rival, fair(shared[:2]...), func(*hold) {}) })
+		s.pass(time.Second, 10*time.Second)
+		s.holdWithin(multiInsists+s.check.longest()+s.third.blur(), s.holder, fair(shared[order[1]]), func(*hold) {})
+	})
+}
+
 // manyReaders has one process read with options that give each call a lock of its own. They must not take turns.
 func manyReaders(s *stage) {
 	k := exclusive()
@@ -109,7 +122,7 @@ func writerCutOff(s *stage) {
 			}
 		})
 		s.challenge(s.rival)
-		s.holdWithin(s.check.longest()+s.plan.NodeTimeout*4, s.third, read, func(*hold) {})
+		s.holdWithin(s.check.longest()+s.third.blur(), s.third, read, func(*hold) {})
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,7 +21,6 @@ type waiting struct {
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
-	backoff   time.Duration // how much later than usual it may ask, see longest
 }
 
 func (w *waiting) String() string {
@@ -34,7 +32,7 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.calls.Add(1)
-	w := &waiting{ctx: ctx, c: c, resources: what.names, fair: what.fair, reads: what.reads, began: k.w.now()}
+	w := &waiting{ctx: ctx, c: c, resources: slices.Compact(slices.Sorted(slices.Values(what.names))), fair: what.fair, reads: what.reads, began: k.w.now()}
 	if w.fair && k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
@@ -90,7 +88,7 @@ func (k *checker) patient() {
 			w.free = 0
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)
-		case now-w.free > limit+w.backoff+time.Duration(w.detours)*8*k.w.plan.Delay:
+		case now-w.free > limit+time.Duration(w.detours)*8*k.w.plan.Delay:
 			k.violate(ruleWaits, "%v, free since %v", w, w.free)
 		}
 	}
@@ -113,21 +111,14 @@ func (k *checker) multiRivals(w *waiting) (n int) {
 // offer ask after 20 ms. If they were in each other's way, they ask again after 40 ms more. By then all nodes know all waiting calls, and
 // agree. The rest of the limit is for the ways to the nodes and back.
 //
-// These pauses also double while a fair call for several resources keeps its offers on some of the nodes. Calls that it has held up may
-// therefore ask later, by as long as it may keep them.
-//
-// If nodes are away, a fair call for several resources may keep an offer for half of the offer's time, although it could have the rest.
-//
-// If processes stand still, an offer to one of them runs out. The next process finds that out by a poll, at most a second later.
+// A process that stands still is dropped from the head of a queue when it has not answered a wake-up in time. Polls send that, and find out.
 func (k *checker) longest() time.Duration {
 	limit := 20*time.Millisecond + 40*time.Millisecond + 10*k.w.plan.Delay
 	switch k.w.plan.Class {
-	case calm:
+	case calm, minority, paced:
 		return limit
-	case minority:
-		return limit + protocol.OfferLasts/2
 	case isolation:
-		return limit + protocol.OfferLasts + time.Second
+		return limit + 2*time.Second + 2*k.w.plan.NodeTimeout + protocol.OfferLasts
 	}
 	return 0
 }
@@ -144,16 +135,14 @@ func (k *checker) unwell(c *client) time.Duration {
 	return until
 }
 
-// blocked returns the calls that have to wait. Some want a resource that somebody holds on at least one node. Others want a resource that
-// is offered to a fair call for several: that call has to wait itself, and keeps the offer for a while. k.mu must be held.
+// blocked returns the calls that have to wait. Some want a resource that somebody holds on at least one node. Others stand behind a fair
+// call for several, which has to wait itself; multiYields checks that this ends. k.mu must be held.
 func (k *checker) blocked() map[*waiting]bool {
-	all, kept := map[*waiting]bool{}, map[string]bool{}
+	all := map[*waiting]bool{}
 	for w := range k.calls {
 		for _, r := range w.resources {
 			for _, n := range k.w.nodes {
-				value := n.value(keyOf(r))
-				all[w] = all[w] || k.isHeld(n, r, value, w)
-				kept[r] = kept[r] || protocol.IsOffer(value) && strings.Contains(value, protocol.CallMark)
+				all[w] = all[w] || k.isHeld(n, r, n.value(keyOf(r)), w)
 			}
 		}
 	}
@@ -161,9 +150,8 @@ func (k *checker) blocked() map[*waiting]bool {
 		again = false
 		for w := range k.calls {
 			for other := range k.calls {
-				keeps := func(r string) bool { return kept[r] && slices.Contains(other.resources, r) }
-				if !all[w] && all[other] && other.fair && slices.ContainsFunc(w.resources, keeps) {
-					all[w], again, w.backoff = true, true, protocol.OfferLasts/2
+				if !all[w] && all[other] && other.fair && other.meets(w) && len(other.resources) > 1 {
+					all[w], again = true, true
 				}
 			}
 		}
