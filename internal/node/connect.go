@@ -225,6 +225,9 @@ func (n *Node) useConn(d dialed) error {
 
 // Exchange sends the voter's commands.
 func (n *Node) Exchange(cmds ...redis.Cmder) bool {
+	if n.conn == nil { // an earlier exchange of the same step has lost it
+		return false
+	}
 	n.cmds = append(n.cmds[:0], cmds...)
 	err, _ := n.exchange(n.clock.Mono())
 	n.stillInUse()
@@ -233,7 +236,9 @@ func (n *Node) Exchange(cmds ...redis.Cmder) bool {
 
 // ExchangeBlocking sends commands of the voter that may take so much longer than a node timeout.
 func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
-	defer n.conn.wire.allow(longer)()
+	if n.conn != nil {
+		defer n.conn.wire.allow(longer)()
+	}
 	return n.Exchange(cmds...)
 }
 
