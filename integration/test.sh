@@ -16,7 +16,7 @@ go build -o "$bin/" ./runner
 race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
 go test -vet=off "${race[@]}" -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
 (cd .. && go test -vet=off "${race[@]}" -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy              # failovers are timed
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move       # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                           # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
@@ -42,8 +42,7 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 	for provider; do echo "$provider . Clock"; done
 	# The checks of random histories only compute: make test runs them, without the race detector.
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
-	echo "$1 ./acceptance ."
-	echo "$1 ./deploy ."
+	for package in ./acceptance ./deploy ./move; do echo "$1 $package ."; done
 
 	# 3. One at a time: failovers run dozens of servers, and the tests beside earlier releases compile these.
 	echo "stage 1"

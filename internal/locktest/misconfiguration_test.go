@@ -64,7 +64,7 @@ func TestATTLAboveTheGuardIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "WithRestartGuard(1m0s)")
 	bubble(t, func(t *testing.T) {
 		p := guarded(t, NewPeers(t, 5))
-		for _, o := range []LockOption{WithTTL(time.Minute), WithLease(31 * time.Second)} {
+		for _, o := range []LockOption{WithTTL(time.Minute), WithTTL(31 * time.Second)} {
 			_, err := p.TryLock(bg, "a", o)
 			require.ErrorContains(t, err, "more than the restart guard of 30s")
 		}
