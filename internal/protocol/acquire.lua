@@ -34,8 +34,8 @@ function acquire(op, at, first, last, micros, votes, refusal, fence)
   elseif string.byte(token) == READER_BYTE then
     refusal = claimShared(first, token, ttl, place, standing, micros)
   else
-    local set = first == last and not (standing and hasQueue(KEYS[first]))
-      and redis.pcall('SET', KEYS[first], token, 'NX', 'PX', ttl) -- a single free key costs one command
+    local hasQueue = standing and redis.pcall('PTTL', string.sub(KEYS[#KEYS], 1, -#STATE - 1) .. QUEUE .. KEYS[first]) ~= TTL_MISSING
+    local set = first == last and not hasQueue and redis.pcall('SET', KEYS[first], token, 'NX', 'PX', ttl) -- the uncontended case
     if set then
       refusal = set.err
     else
@@ -49,7 +49,7 @@ end
 function claim(first, last, token, ttl, place, standing)
   local replaced, obstacle, value, left = survey(first, last, token, place)
   if standing and replaced then
-    obstacle, value, left = giveWay(first, last, replaced, place) -- if there is none, we have left the queues
+    obstacle, value, left = giveWay(first, last, replaced, place)
   end
   if obstacle then
     local holder = value == SHARED and lastReader(KEYS[obstacle]) or value

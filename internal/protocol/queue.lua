@@ -44,10 +44,6 @@ function dequeue(key, waiter)
   return errorOf(redis.pcall('ZREM', own .. QUEUE .. key, waiter))
 end
 
-function hasQueue(key)
-  return redis.pcall('PTTL', own .. QUEUE .. key) ~= TTL_MISSING
-end
-
 -- wakeNext offers a key to the first waiter that still waits, and drops those before it. If we retake the key, only other waiters with a
 -- place before ours count. It returns the offer, if any, and the error of a server that refuses.
 function wakeNext(key, ourPlace, retake)
@@ -70,13 +66,16 @@ function wakeNext(key, ourPlace, retake)
   end
 end
 
--- giveWay looks for an earlier waiter for one of the keys that a place could take, and offers it that key. It returns the obstacle that
--- this makes, as survey does.
+-- giveWay takes a place out of the queues of the keys that it could have. If one has an earlier waiter, it offers the key to that one, and
+-- returns this obstacle as survey does.
 function giveWay(first, last, replaced, place)
   for i = first, last do
-    local offer = replaced[i] and wakeNext(KEYS[i], place, true)
-    if offer then
-      return i, offer, OFFER_MS
+    if replaced[i] and (replaced[i] ~= '' or waiterAt(KEYS[i], '0')) then
+      dequeue(KEYS[i], waiterOf(place))
+      local offer = wakeNext(KEYS[i], place, true)
+      if offer then
+        return i, offer, OFFER_MS
+      end
     end
   end
 end

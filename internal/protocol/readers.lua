@@ -12,6 +12,8 @@ function claimShared(at, token, ttl, place, standing, micros)
     local writer = wakeReaders(key, place)
     if writer and place ~= HELD_PLACE and (place == NO_PLACE or writer < place) then
       return {1, redis.call('PTTL', key), writer, enqueue(key, place, standing)}
+    elseif writer and standing then
+      dequeue(key, waiterOf(place)) -- it may stand behind that writer with an outdated place
     end
     claimant, standing = HELD_PLACE, nil
   end
