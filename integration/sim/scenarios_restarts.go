@@ -201,6 +201,14 @@ func wrongName(s *stage) {
 		work()
 		repair()
 		s.nodes[s.plan.Nodes].crash() // within its wait: a second voting server for one name would make two lists
+		if s.r.IntN(2) == 0 {         // its pod has moved
+			n.crash()
+			n.start(nothing)
+		}
+		for range 30 {
+			s.holder.stay(h, s.plan.NodeTimeout)
+			s.hold(s.rival, call{method: byTry, names: rare[:1]}, func(*hold) {})
+		}
 		s.holder.stay(h, s.plan.wait())
 		s.nodes[order[2]].crash()
 		s.check.troubled(s.nodes[order[2]], s.plan.Time)
