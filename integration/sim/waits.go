@@ -21,6 +21,7 @@ type waiting struct {
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
+	backoff   time.Duration // how much later than usual it may ask, see longest
 }
 
 func (w *waiting) String() string {
@@ -82,13 +83,15 @@ func (k *checker) patient() {
 	}
 	blocked := k.blocked()
 	for w := range k.calls {
-		w.detours = max(w.detours, k.multiRivals(w))
+		if w.detours = max(w.detours, k.multiRivals(w)); w.detours > 0 {
+			w.backoff = protocol.OfferLasts / 2
+		}
 		switch {
 		case blocked[w] || now < k.unwell(w.c):
 			w.free = 0
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)
-		case now-w.free > limit+time.Duration(w.detours)*8*k.w.plan.Delay:
+		case now-w.free > limit+w.backoff+time.Duration(w.detours)*8*k.w.plan.Delay:
 			k.violate(ruleWaits, "%v, free since %v", w, w.free)
 		}
 	}
@@ -110,6 +113,8 @@ func (k *checker) multiRivals(w *waiting) (n int) {
 // A key that is given back is offered at once to the first call in its queue. If fewer than K nodes agree on that call, the calls with an
 // offer ask after 20 ms. If they were in each other's way, they ask again after 40 ms more. By then all nodes know all waiting calls, and
 // agree. The rest of the limit is for the ways to the nodes and back.
+//
+// These pauses double once more if calls for several resources are offered the key on some of the nodes.
 //
 // A process that stands still is dropped from the head of a queue when it has not answered a wake-up in time. Polls send that, and find out.
 func (k *checker) longest() time.Duration {
