@@ -144,10 +144,3 @@ var scriptMutants = []mutant{
 		lua("readers", "if removed == 0 then", "if false then"),
 		transcript("release/unlock reports a missing reader", "-> 0 released")},
 }
-
-// simulatorMutants show that the simulator finds faults in the Lua, too.
-var simulatorMutants = []mutant{
-	{"renewal confirms without extending",
-		lua("renew", "offered or redis.pcall('PEXPIRE', KEYS[i], ttl)", "offered"),
-		check{"integration/sim", "TestKeptSeedsBreakNoPromise", "keys end before their owner"}},
-}

@@ -1,0 +1,35 @@
+package mutants
+
+import "slices"
+
+const (
+	simSeeds     = "TestKeptSeedsBreakNoPromise"
+	simVariants  = "TestVariantsBreakNoPromise/"
+	simEarlyVote = "a vote before the wait is over"
+	simUnvouched = "a majority does not vouch"
+)
+
+// simulatorMutants show that the simulator's checks can fail. It knows the promises, not the rules that keep them.
+var simulatorMutants = []mutant{
+	{"renewal confirms without extending",
+		lua("renew", "offered or redis.pcall('PEXPIRE', KEYS[i], ttl)", "offered"),
+		check{"integration/sim", simSeeds, "keys end before their owner"}},
+	simulated("a stamp counts for any nonce", "bad-stamp", simEarlyVote),
+	simulated("one node's clock is enough for a stamp", "wrong-wall-clock", simEarlyVote),
+	simulated("a stamp allows for no skew", "clocks-corrected", simEarlyVote),
+	simulated("a node bridges by the lock's time left", "stale-confirmation", simUnvouched),
+	simulated("a node bridges to the end of its confirmation", "stale-confirmation", simUnvouched),
+	simulated("a node bridges after a denial", "stale-confirmation", simUnvouched),
+	simulated("a server's confirmation under its old name still counts", "moving-name", simUnvouched),
+	simulated("long: a lease is trusted for its whole term", "moving-name", simUnvouched),
+	simulated("long: a handoff keeps the expiry", "long-lease-ends-early", "refused without a cause"),
+}
+
+// simulated returns another mutant's edits, with a scenario of the simulator as their killer.
+func simulated(name, scenario, rule string) mutant {
+	i := slices.IndexFunc(quick, func(m mutant) bool { return m.name == name })
+	if i < 0 {
+		panic("no mutant is named " + name)
+	}
+	return mutant{"simulated: " + name, quick[i].edits, check{"integration/sim", simVariants + scenario, rule}}
+}
