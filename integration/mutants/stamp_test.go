@@ -50,7 +50,7 @@ var stampMutants = []mutant{
 		check{locktest, "TestANewProcessHealsWithTheCountersOfNodesThatItHasYetToHear", "a fence fell"}},
 	{"an acquire does not wait for stamps",
 		one(voters, "> 0) && vs.healingLocked()", "> 0) && false"),
-		check{locktest, "TestShortLivedClientsOutlastEveryKindOfWait/a new keyspace", "refused runs"}},
+		check{locktest, "TestARestartOfAllNodesCostsShortLivedClientsOneRun/a minority hangs/3 nodes/0s apart", "refused runs"}},
 	{"Close does not wait for stamps",
 		one("internal/voters/healing.go", "if !vs.Started() ||", "if true ||"),
 		check{locktest, "TestShortLivedClientsHealAMinorityOnTheirWayOut", "not healed"}},

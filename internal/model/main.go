@@ -30,7 +30,7 @@ type run struct {
 // runs returns all runs, in the order in which they are printed.
 func runs() []run {
 	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(),
-		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns())
+		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns())
 }
 
 func main() {
