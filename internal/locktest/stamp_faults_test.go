@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
@@ -102,7 +103,9 @@ func TestTheAgeOfANonceDoesNotPassToTheNextOne(t *testing.T) {
 		warm(t, p)
 		time.Sleep(time.Second)
 		fault(ps[0])
-		warm(t, p)
+		l := mustLock(t, p)
+		synctest.Wait() // until the faulty node has been asked, too
+		require.NoError(t, l.Unlock(bg))
 		time.Sleep(guard - time.Second)
 		require.NoError(t, p.Close())
 		require.NoError(t, oneShot(guarded(t, ps)))
