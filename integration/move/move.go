@@ -4,7 +4,8 @@
 //	step 2   lock the old one and, inside, the new  write with the higher fence, reserved in both: Both, or both.sh
 //	step 3   lock the new keyspace                  write with its fence
 //
-// Neighbouring steps share a keyspace, which orders their owners and their fences. Steps 1 and 3 must never run together.
+// Neighbouring steps share a keyspace, which orders their owners and their fences. Steps 1 and 3 share none. So step 2 logs in to the old
+// servers as another ACL user, and that of step 1 is deleted before step 3: a forgotten process then gets no lock.
 // docs/operations.md has the procedure.
 package move
 

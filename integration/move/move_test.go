@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/fenced"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/fence"
@@ -60,6 +61,26 @@ func TestSkippingTheMiddleStepGivesTwoOwners(t *testing.T) {
 		a = b
 	}
 	require.Contains(t, a.stderr.String(), fenced.ErrStale.Error())
+}
+
+func TestDeletingItsUserShutsOutAForgottenFirstStep(t *testing.T) {
+	ctx, s := t.Context(), newSite(t, plan{from: []int{0}, to: []int{0, 1, 2}})
+	require.NoError(t, s.old.Client().Do(ctx, "acl", "setuser", "first", "on", ">secret", "~lock:*", "+@all").Err())
+	first := s.worker.From
+	first.Nodes = []string{"redis://first:secret@" + s.old.Addr()}
+	forgotten, err := first.open()
+	require.NoError(t, err)
+	defer forgotten.Close()
+	held, err := forgotten.Lock(ctx, "held")
+	require.NoError(t, err)
+	middle := s.start(both)
+
+	require.NoError(t, s.old.Client().Do(ctx, "acl", "deluser", "first").Err())
+	require.Error(t, held.Extend(ctx))
+	_, err = forgotten.TryLock(ctx, "free")
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	s.awaitTurns(2, middle)
+	middle.stop(t)
 }
 
 func TestTheMiddleStepRefusesClocksThatAreFarApart(t *testing.T) {
@@ -119,6 +140,7 @@ type plan struct {
 // site is both keyspaces and the store.
 type site struct {
 	t      *testing.T
+	old    *servers.Server // the first of the old keyspace
 	store  *servers.Server
 	worker worker
 }
@@ -147,7 +169,7 @@ func newSite(t *testing.T, p plan) *site {
 	}
 	const guard = 30 * time.Second
 	from, to, store := found(p.from, "lock:", guard), found(p.to, "lock2:", guard+p.longerGuard), set.Server(4)
-	return &site{t, store, worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
+	return &site{t, set.Server(p.from[0]), store, worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
 }
 
 func (s *site) count() string { return s.store.Client().HGet(s.t.Context(), resource, "value").Val() }
