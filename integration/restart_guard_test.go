@@ -147,7 +147,7 @@ func TestAFlushIsNotAFirstUse(t *testing.T) {
 	offContainers(t, func(t *testing.T, r *rig) {
 		for _, flushed := range [][]int{majority, all} {
 			ps := r.ready(2)
-			l := mustLock(t, ps[0])
+			l := mustLock(t, ps[0], redlock.WithLease(guard)) // a lock that is renewed would outlast the wait
 			r.owned(l, 5, slack)
 			began := time.Now()
 			r.each(flushed, func(s *servers.Server) { require.NoError(t, s.Client().FlushAll(bg).Err()) })
