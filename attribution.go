@@ -11,7 +11,7 @@ import (
 const reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
 
 // attribute returns node i's answer, or a failure if its server has voted in this round already. What that server has confirmed under
-// another name stops counting. a.mu must be held.
+// another name moves to this one: it must neither count twice, nor bridge by the confirmation of another server. a.mu must be held.
 func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 	a := r.acq
 	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
@@ -30,6 +30,7 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 		case a.phase == asking && (renamed || replaced): // both halves of an acquire are one vote
 			return protocol.Failed(reasonNameMoved)
 		case renamed:
+			a.grants[i].keys, a.grants[i].confirmedAt = g.keys, g.confirmedAt
 			g.server, g.keys = protocol.UnknownServer, keysUnproven
 		case replaced && r.q.voters.Guard > 0 && !v.Revoked: // it votes, so this is no restart: the keys may be on the other server
 			v.Absent = false

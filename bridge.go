@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -20,9 +21,10 @@ import (
 // bridge returns whether node i's renewal counts although it has no vote. The node's goroutine calls it, with a.mu held.
 func (r *round) bridge(i int) bool {
 	switch lapse := r.q.voters.Voter(i).Lapse(); {
+	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
+		return true
 	case lapse == voters.Unexplained: // its confirmation stands, as if it had not answered
 	case lapse == voters.Waiting && r.q.mayBridge(r.acq, i, r.q.clock.Now()):
-		r.bridged++
 		return true
 	default:
 		r.acq.grants[i].keys = keysUnproven

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -22,6 +23,9 @@ import (
 // Keep your process running until the other one has the lock: the pool keeps it until then. If your process ends earlier, the string works for
 // one more TTL at most. A node that restarts forgets the lock, and does not get it back before Adopt. So with three nodes the string survives one such
 // restart, and with five nodes two.
+//
+// Only voting nodes take part. While the lock rests on nodes that have restarted, Handoff keeps it and waits for their votes (45 s by
+// default), unless ctx or the lock ends sooner.
 //
 // Handoff refuses read locks, locks with other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a mistake in the
 // arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches ErrLost.
@@ -45,6 +49,9 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 
 	// 1. Make sure that the lock is still ours, on as many nodes as possible.
 	q.confirmEverywhere(ctx, a)
+	if l.outwaitRestarts(ctx) {
+		q.confirmEverywhere(ctx, a)
+	}
 
 	// 2. End the handle. That may end ctx, too, which is no reason to give up.
 	ctx, cancel := outlive(ctx, ErrHandedOver)
@@ -58,15 +65,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 		return "", l.err
 	}
 	now := q.clock.Now()
-	if a.fixed {
-		limit = min(limit, a.remaining(now))
-	}
-	if a.longLease > 0 {
-		limit = min(limit, a.term.left(now))
-	}
-	if a.maxHold > 0 {
-		limit = min(limit, a.maxHold-clock.Elapsed(a.began, now))
-	}
+	limit = a.capToLife(limit, now)
 	ev := q.newEvent(evReleased, a)
 	a.end(ErrHandedOver)
 	a.mu.Unlock()
@@ -113,6 +112,63 @@ func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
 		}
 	}
 	q.checkDeadline(a)
+}
+
+// outwaitRestarts waits until a majority votes, if that is only a matter of time and the lock lasts so long. It returns whether it has
+// waited. A further restart does not prolong the wait.
+func (l *Lock) outwaitRestarts(ctx context.Context) bool {
+	q, a := l.q, l.acq
+	wait := q.majorityVotesIn()
+	if wait == 0 || wait == clock.Forever {
+		return false
+	}
+	wait += healTimeouts * q.timeout
+	a.mu.Lock()
+	lasts := a.capToLife(wait, q.clock.Now()) == wait
+	a.mu.Unlock()
+	if !lasts {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for ctx.Err() == nil && q.majorityVotesIn() > 0 {
+		select {
+		case <-time.After(min(q.timeout, lastReadyPause)):
+		case <-ctx.Done():
+		case <-l.Context().Done():
+			return false
+		}
+	}
+	return true
+}
+
+// healTimeouts is how many node timeouts a node is given for its fence counters and its vote, once its wait is over.
+const healTimeouts = 4
+
+// majorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
+func (q *quorum) majorityVotesIn() time.Duration {
+	waits := make([]time.Duration, len(q.nodes))
+	for i := range waits {
+		if waits[i] = q.voters.VotesIn(i); waits[i] == 0 && !q.voters.Votes(i) {
+			waits[i] = clock.Forever
+		}
+	}
+	slices.Sort(waits)
+	return waits[q.majority-1]
+}
+
+// capToLife cuts a limit to what WithLease and WithMaxHold leave of the lock. a.mu must be held.
+func (a *acquisition) capToLife(limit time.Duration, now clock.Instant) time.Duration {
+	if a.fixed {
+		limit = min(limit, a.remaining(now))
+	}
+	if a.longLease > 0 {
+		limit = min(limit, a.term.left(now))
+	}
+	if a.maxHold > 0 {
+		limit = min(limit, a.maxHold-clock.Elapsed(a.began, now))
+	}
+	return limit
 }
 
 // limitExpiry lets the keys of a handoff expire at its limit, so that the limit holds without us.

@@ -140,11 +140,9 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	}
 	a.mu.Lock()
 	v = r.attribute(req.node, v)
-	if v.Kind == protocol.NoVoteOurs && r.Op == protocol.Hold { // no work relies on a minimum hold: it only has to be stored
-		v.Kind = protocol.Granted
-	}
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted
+		r.bridged++
 	}
 	if r.Op.MayCreate() {
 		r.record(req, v)

@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -166,13 +167,52 @@ func TestOneMarkThatSurvivesARestartRevokesTheLock(t *testing.T) {
 	}
 }
 
-func TestALockRevokedOnWaitingNodesEndsByItsDeadline(t *testing.T) {
+func TestWaitingNodesShowARevocation(t *testing.T) {
+	for name, call := range map[string]func(*Lock, context.Context) error{"Extend": (*Lock).Extend, "Unlock": (*Lock).Unlock} {
+		t.Run(name, func(t *testing.T) {
+			forEachTaker(t, func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock) {
+				l := take(warmPool(t, ps))
+				ps.startWaiting()
+				revokeOn(ps[:2], l, "a")
+				scenario.RequireLost(t, call(l, bg), LossRevoked)
+			})
+		})
+	}
+}
+
+// A hold has no deadline: unless its pool sees the revocation, it stores the hold again.
+func TestARevokedHoldDoesNotReturnThroughWaitingNodes(t *testing.T) {
+	inBubbles(t, map[string]func(ps Peers, revoke func()){
+		"revoked while they wait": func(ps Peers, revoke func()) { ps.startWaiting(); revoke() },
+		"one mark survives":       func(ps Peers, revoke func()) { revoke(); ps[:2].startWaiting() },
+	}, func(t *testing.T, _ string, play func(Peers, func())) {
+		ps := NewPeers(t, 3)
+		l := mustLock(t, warmPool(t, ps), WithMinHold(dailyHold))
+		require.NoError(t, l.Unlock(bg))
+		play(ps, func() {
+			synctest.Wait()
+			ps.setFor("lock:a", l.Token(), guard)
+			revokeOn(ps, l, "a")
+		})
+		time.Sleep(bridgedWait)
+		require.Zero(t, leftovers(ps), "the hold is back")
+	})
+}
+
+// Server 1 has denied the lock, and then forgotten why. Under the name of server 0, it must not inherit that one's confirmation.
+func TestAServerThatChangesNamesBridgesOnlyByItsOwnConfirmation(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		l := mustLock(t, warmPool(t, ps))
-		ps.startWaiting()
-		revokeOn(ps[:2], l, "a")
-		time.Sleep(time.Until(l.ValidUntil()))
-		require.ErrorIs(t, l.Err(), ErrLost)
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		ps[1:2].setFor("lock:a", "another", time.Minute)
+		l := mustLock(t, p)
+		ps[1:2].startWaiting()
+		require.NoError(t, l.Extend(bg))
+		z.move(1, noSuchHost)
+		z.move(0, ps[1].Dial)
+		time.Sleep(4 * time.Second)
+		require.ErrorIs(t, l.Extend(bg), ErrNotExtended, "it has bridged")
 	})
 }
 
@@ -199,18 +239,33 @@ func TestUnlockOnWaitingNodesReportsNoLossAndLeavesNoKey(t *testing.T) {
 }
 
 // A handoff makes a new token, which only voting nodes grant.
-func TestABridgedLockIsHandedOffOnlyAfterTheWait(t *testing.T) {
+func TestHandoffWaitsForTheNodesThatBridgeItsLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		p := warmPool(t, ps)
-		early, late := mustAcquire(t, p, "early"), mustAcquire(t, p, "late")
+		l := mustLock(t, warmPool(t, ps))
 		ps.startWaiting()
-		_, err := early.Handoff(bg, time.Minute)
-		require.ErrorContains(t, err, "no vote")
-		time.Sleep(bridgedWait)
-		handoff, err := late.Handoff(bg, time.Minute)
+		handoff, err := l.Handoff(bg, 10*time.Second)
 		require.NoError(t, err)
 		next, err := testPool(t, ps).Adopt(bg, handoff)
 		require.NoError(t, err)
-		require.Greater(t, next.Fence(), late.Fence())
+		require.Greater(t, next.Fence(), l.Fence())
+	})
+}
+
+func TestHandoffWaitsNoLongerThanItsCallerOrItsLock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		short, hurried, closed := mustLock(t, p, WithMaxHold(guard)), mustAcquire(t, p, "b"), mustAcquire(t, p, "c")
+		ps.startWaiting()
+		began := time.Now()
+		_, err := short.Handoff(bg, time.Minute)
+		require.ErrorContains(t, err, "no vote")
+		_, err = hurried.Handoff(timeout(t, time.Second), time.Minute)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		time.AfterFunc(time.Second, func() { _ = p.Close() })
+		_, err = closed.Handoff(bg, time.Minute)
+		require.Error(t, err)
+		require.Less(t, time.Since(began), 3*time.Second)
+		require.NoError(t, p.Close())
+		require.Zero(t, leftovers(ps))
 	})
 }

@@ -7,8 +7,8 @@
 --   REFILLED      some keys were missing or offered, and are set again. This is no vote, for the server forgot the lock for a while
 --   NO_VOTE_OURS  one of these two, but the server lacks the expected marker
 --   NOT_OURS      a key belongs to another, or holds foreign data
---   REVOKED       an operator has revoked the lock, see revoke.lua
---   NO_VOTE       one of these two, and the server lacks the expected marker
+--   NO_VOTE       the same, but the server lacks the expected marker
+--   REVOKED       an operator has revoked the lock, see revoke.lua. That is so whatever the server has forgotten
 --
 -- A renewal has a last second, too: a late one could keep alive, for a TTL, a key that an earlier one gave back in time to a lock that has
 -- ended since.
@@ -74,8 +74,7 @@ end
 function refuseRenewal(value, token, votes)
   if value.err and not isWrongType(value.err) then
     return value.err
-  elseif not votes then
-    return NO_VOTE
   end
-  return value.err and NOT_OURS or lossOf(token, value)
+  local loss = value.err and NOT_OURS or lossOf(token, value)
+  return (votes or loss == REVOKED) and loss or NO_VOTE
 end

@@ -161,14 +161,14 @@ func (q *Question) decodeDenial(list []any) Answer {
 }
 
 // decodeAbsence reads {reply to the release, why the token was missing, the server's marker}. A server without a vote may have lost the
-// token with its data, so the absence counts only with the voting marker.
+// token with its data, so the absence counts only with the voting marker, or with the mark of a revocation.
 func decodeAbsence(list []any, voting Marker) Answer {
 	code, why, marker, ok := triple(list)
 	if !ok || len(list) > 3 {
 		return unexpected
 	}
 	v := decodeRelease(code)
-	v.Absent = v.Kind == Granted && (voting == "" || Marker(marker) == voting)
+	v.Absent = v.Kind == Granted && (voting == "" || Marker(marker) == voting || why == ReplyRevoked)
 	v.Revoked = v.Absent && why == ReplyRevoked
 	return v
 }

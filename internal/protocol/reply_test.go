@@ -57,7 +57,8 @@ func TestRepliesAreDecoded(t *testing.T) {
 		{Pass, -1, Answer{Kind: Granted, NoQueues: true}},
 		{Unlock, replyOf(0, 0, "votes"), Answer{Kind: Granted, Absent: true}},
 		{Unlock, replyOf(0, 4, "votes"), Answer{Kind: Granted, Absent: true, Revoked: true}},
-		{Unlock, replyOf(0, 4, "restarted"), Answer{Kind: Granted}},
+		{Unlock, replyOf(0, 0, "restarted"), Answer{Kind: Granted}},
+		{Unlock, replyOf(0, 4, "restarted"), Answer{Kind: Granted, Absent: true, Revoked: true}},
 		{Peek, replyOf(-2, 999), Answer{Kind: Granted, TTLs: []time.Duration{0, time.Second}}},
 		{Peek, replyOf(-1, 0), Answer{Kind: Granted, TTLs: []time.Duration{clock.Forever, time.Millisecond}}},
 	} {
