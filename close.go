@@ -67,7 +67,9 @@ func (p *Pool) Close() error {
 	case <-q.inUse.idle:
 	case <-firstHalf.Done():
 	}
+	early := q.startEarlyHolds()
 	staying = append(staying, q.endLocks(whole.Done())...)
+	unstoredEarly := q.awaitEarlyHolds(early, whole.Done())
 	if busy := q.watchdog.all(); len(busy) > 0 {
 		q.events.emit(evWarning, Event{Resources: busy[0].resources, Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
 			"their keys are left to expire. Use Shutdown to let work finish", len(busy), reason.Names(busy[0].resources))})
@@ -80,7 +82,7 @@ func (p *Pool) Close() error {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
 		q.events.emit(evUndoPending, Event{Pending: left, Err: err})
 	}
-	if unstored := q.leaveBehind(staying); unstored != nil {
+	if unstored := cmp.Or(q.leaveBehind(staying), unstoredEarly); unstored != nil {
 		q.events.emit(evWarning, Event{Err: unstored})
 		err = errors.Join(err, unstored)
 	}
@@ -175,7 +177,7 @@ func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 	a.closeHandles()
 	now := q.clock.Now()
 	released = q.newEvent(evReleased, a)
-	wasHeld, works, holdLeft, valid := a.phase == held, a.users != nil, a.keep.left(now), a.remaining(now)
+	wasHeld, works, early := a.phase == held, a.users != nil, a.needsEarlyHold(now)
 	a.beginHold(now)
 	ended := !a.isKept(now) && a.end(ErrUnlocked)
 	a.mu.Unlock()
@@ -188,8 +190,9 @@ func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 		r = q.newRenewal(a, a.ttl)
 		r.done = make(chan struct{})
 		r.enqueue(nil)
-	case wasHeld && holdLeft > valid && !a.fixed:
-		q.newRenewal(a, max(a.ttl, holdLeft)).enqueue(nil) // never less than a TTL under running work
+	case early: // renew it now: if it is lost, startEarlyHolds must give it no long keys
+		q.watchdog.plan(a, now.Mono)
+		q.watchdog.schedule(a)
 	}
 	return r, released
 }

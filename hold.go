@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
 )
 
 // A key may outlive what its holder believes. The restart guard bounds how long a lock is trusted without a confirmation, not how long its
@@ -83,6 +86,9 @@ func (l *Lock) storeHold(endedWork bool) error {
 // awaitHold waits for a round of a minimum hold, until enough is closed. It returns nil if the hold is stored, or over.
 func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 	a := r.acq
+	if q.voters.Guard == 0 && a.kind == exclusive && r.TTL > defaultTTL {
+		q.recordDone(a, r.TTL)
+	}
 	_, _ = q.awaitRenewal(context.Background(), r, enough)
 	if r.verdict == unknown && r.tally.denied > 0 && r.gaveUp == nil { // a node that was refilled counts from the next round
 		r = q.startRenewal(a, a.ttl)
@@ -93,6 +99,56 @@ func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 	if a.hold == holdStored || a.term.left(q.clock.Now()) <= 0 {
 		return nil
 	}
+	return r.notStored()
+}
+
+// recordDone tells "redlock release" that no work relies on a lock for the rest of its hold. Without a restart guard, nothing else shows
+// that its keys may be cut short. Like Ready, it uses no lock's fence counter.
+func (q *quorum) recordDone(a *acquisition, rest time.Duration) {
+	owner, _ := token.Read(a.token)
+	question := &protocol.Question{Op: protocol.Renew, Keys: []string{token.DoneKey(q.voters.Keys, token.ID(a.token), owner.Since)},
+		Token: "done", Stripes: []string{readyName}, Fence: fence.Text(0), TTL: rest, Millis: millis(rest), Timeout: q.timeout}
+	for _, n := range q.nodes {
+		n.Submit(&node.Request{Question: question, Handler: &pollRequest{}})
+	}
+	q.wakeNodes()
+}
+
+// startEarlyHolds stores the minimum holds of work that outlasts Close, and so cannot store them itself. Its keys get a TTL at least.
+func (q *quorum) startEarlyHolds() (rounds []*round) {
+	for _, a := range q.watchdog.all() {
+		a.mu.Lock()
+		now := q.clock.Now()
+		due, rest := a.needsEarlyHold(now), a.keep.left(now)
+		a.mu.Unlock()
+		if due {
+			rounds = append(rounds, q.startRenewal(a, max(a.ttl, rest)))
+		}
+	}
+	return rounds
+}
+
+// needsEarlyHold returns whether work runs under a lock whose keys may expire within its minimum hold. a.mu must be held.
+func (a *acquisition) needsEarlyHold(now clock.Instant) bool {
+	valid := a.remaining(now)
+	return a.phase == held && a.users != nil && !a.fixed && 0 < valid && valid < a.keep.left(now)
+}
+
+// awaitEarlyHolds waits for those rounds, until enough is closed. It returns the error of the first hold that is not stored.
+func (q *quorum) awaitEarlyHolds(rounds []*round, enough <-chan struct{}) (unstored error) {
+	for _, r := range rounds {
+		_, _ = q.awaitRenewal(context.Background(), r, enough)
+		r.acq.mu.Lock()
+		if unstored == nil && r.verdict != won && r.acq.hold != holdStored {
+			unstored = r.notStored()
+		}
+		r.acq.mu.Unlock()
+	}
+	return unstored
+}
+
+// notStored returns why a round has not stored a minimum hold. a.mu must be held.
+func (r *round) notStored() error {
 	failure := r.failure()
 	failure.Op, failure.verdict = protocol.Hold.String(), holdNotStoredError{}
 	return (*unconfirmed)(failure)

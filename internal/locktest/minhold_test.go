@@ -177,6 +177,31 @@ func TestCloseUnderRunningWorkLeavesTheLongerOfHoldAndTTL(t *testing.T) {
 	}
 }
 
+func TestCloseUnderRunningWorkReportsAHoldThatIsNotStored(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		_ = p.Do(bg, "a", func(context.Context) error {
+			synctest.Wait()
+			ps[:2].refuse()
+			require.ErrorIs(t, p.Close(), ErrNotReleased)
+			return nil
+		}, WithMinHold(dailyHold))
+	})
+}
+
+func TestCloseUnderRunningWorkStoresNoHoldForALostLock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		scenario.RequireLost(t, p.Do(bg, "a", func(context.Context) error {
+			synctest.Wait()
+			ps[:2].del("lock:a")
+			return p.Close()
+		}, WithMinHold(dailyHold)), LossTaken)
+		time.Sleep(defaultTTL)
+		require.Zero(t, leftovers(ps), "a long key stays")
+	})
+}
+
 func TestAStoredHoldSurvivesSilenceAndRestarts(t *testing.T) {
 	forEachTaker(t, func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock) {
 		p := warmPool(t, ps, WithLogger(nil), WithTTL(3*time.Second))
@@ -188,6 +213,10 @@ func TestAStoredHoldSurvivesSilenceAndRestarts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		requireExpiry(t, ps, over)
 		ps.each(func(x *peer.Faulty) { x.Reboot(false) })
+		time.Sleep(5 * time.Second)
+		requireExpiry(t, ps, over)
+		time.Sleep(bridgedWait)
+		ps.each((*peer.Faulty).Flush)
 		time.Sleep(5 * time.Second)
 		requireExpiry(t, ps, over)
 		require.NoError(t, p.Close())

@@ -2,6 +2,7 @@ package token
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -49,4 +50,10 @@ func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id strin
 		}
 	}
 	return nodes, call.Least, errs
+}
+
+// DoneKey returns the name of a key that exists only once the work under a token is over, and a minimum hold is all that is left. Pools
+// without a restart guard write it.
+func DoneKey(keys protocol.Keyspace, id string, since time.Time) string {
+	return keys.Own(fmt.Sprintf("done:%s:%d", id, since.UnixMilli()))
 }

@@ -1,8 +1,8 @@
 package admin
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -35,6 +35,7 @@ processes do not work at once, unless the holder is frozen or ignores the loss.
 
 A minimum hold or a long lease is free within the restart guard (30 s by default), and so is what
 it has left on a minority of the nodes. If its process has ended, release each of its keys.
+Without a guard, the hold of a writer is free within 30 s, and all else when it expires.
 
 Never delete lock:* keys in Redis instead: two processes would work at once, or all locks would
 stop for 45 s.
@@ -77,7 +78,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 		r.wrapped(line)
 	}
 	named := func(who *redlock.Holder) bool { return who.ID == r.id }
-	if i := slices.IndexFunc(h.Stragglers, named); i >= 0 && h.Stragglers[i].Left > r.longestTrust() {
+	if i := slices.IndexFunc(h.Stragglers, named); i >= 0 && h.Stragglers[i].Left > r.longestTrust(ctx, h.Stragglers[i]) {
 		return r.clearLeftover(ctx, h, h.Stragglers[i])
 	}
 	i := slices.IndexFunc(h.Holders, named)
@@ -106,7 +107,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	for _, holder := range h.Holders {
 		left = max(left, holder.Left)
 	}
-	done, left := r.revoke(ctx, h, left)
+	done, left := r.revoke(ctx, h, h.Holders[i], left)
 	if done <= count/2 {
 		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is no majority: its holder may keep it, so look again", done, count)
 	}
@@ -121,7 +122,7 @@ func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who 
 			return err
 		}
 	}
-	done, left := r.revoke(ctx, h, who.Left)
+	done, left := r.revoke(ctx, h, who, who.Left)
 	if done < who.Nodes {
 		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of the %d nodes that had it: look again", done, who.Nodes)
 	}
@@ -130,9 +131,9 @@ func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who 
 }
 
 // revoke returns on how many nodes at least the lock is revoked, and when they are free of it.
-func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, left time.Duration) (int, time.Duration) {
+func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redlock.Holder, left time.Duration) (int, time.Duration) {
 	keys := protocol.Keyspace(r.prefix)
-	done, left, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(h.Resource), keys.Readers(h.Resource), r.id, left, r.longestTrust())
+	done, lasts, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(h.Resource), keys.Readers(h.Resource), r.id, left, r.longestTrust(ctx, who))
 	for i, err := range errs {
 		if err != nil {
 			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
@@ -140,8 +141,22 @@ func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, left time.D
 			done = max(0, done-1) // it may be a second name of a server that counts already
 		}
 	}
-	return done, left
+	if left > lasts+time.Second && errors.Join(errs...) != nil {
+		r.Log.Printf("a node that did not answer may keep the key for %s: run this again when it is back", age(left))
+	}
+	return done, lasts
 }
 
 // longestTrust returns for how long a holder may trust a key without a confirmation.
-func (r *releaseRun) longestTrust() time.Duration { return cmp.Or(r.group.Guard, 365*24*time.Hour) }
+func (r *releaseRun) longestTrust(ctx context.Context, who *redlock.Holder) time.Duration {
+	if r.group.Guard > 0 {
+		return r.group.Guard
+	}
+	done := token.DoneKey(protocol.Keyspace(r.prefix), who.ID, who.Since)
+	for _, c := range r.nodes.Clients {
+		if who.Left > cli.DefaultGuard && c.PTTL(ctx, done).Val() > 0 {
+			return cli.DefaultGuard // it trusts nothing any more; this is time for its pool to find the mark
+		}
+	}
+	return 365 * 24 * time.Hour
+}

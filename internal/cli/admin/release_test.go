@@ -42,3 +42,27 @@ func TestReleaseFreesALongKeyWithinTheGuard(t *testing.T) {
 		require.LessOrEqual(t, left, 30*time.Second)
 	}
 }
+
+// Without a guard, a holder may trust a key for any time. Only its own word tells a hold from a lease.
+func TestWithoutAGuardReleaseShortensAHoldButNoLease(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	pool, err := redlock.Open(ns.URLs(), redlock.WithRestartGuard(0), redlock.WithQuorum(redlock.All), redlock.WithNodeTimeout(5*time.Second))
+	require.NoError(t, err)
+	defer pool.Close()
+	take := func(key string) *redlock.Lock {
+		l, err := pool.Lock(t.Context(), key, redlock.WithLease(24*time.Hour), redlock.WithMinHold(23*time.Hour))
+		require.NoError(t, err)
+		return l
+	}
+	release := func(l *redlock.Lock) time.Duration {
+		key := l.Resources()[0]
+		look(t, ns, nil, cli.ExitOK, "release", key, "--id", token.ID(l.Token()), "--yes")
+		return ns.Node(0).Client().PTTL(t.Context(), "lock:"+key).Val()
+	}
+	working, done := take("working"), take("done")
+	require.NoError(t, done.Unlock(t.Context()))
+	require.Greater(t, release(working), 23*time.Hour, "freed under its work")
+	require.ErrorIs(t, working.Unlock(t.Context()), redlock.ErrLost)
+	require.NoError(t, pool.Close())
+	require.LessOrEqual(t, release(done), 30*time.Second)
+}
