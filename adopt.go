@@ -46,7 +46,11 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		a, err := q.acquire(ctx, &req)
 		if err == nil {
 			q.releaseToken(token, req.keys) // closes our try, and frees the nodes that have not granted
-			return p.newHandle(ctx, a, &req), nil
+			l := p.newHandle(ctx, a, &req)
+			if t.longLease > 0 && l.discardIfLost() {
+				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)
+			}
+			return l, nil
 		}
 		q.reportDenied(err, &req)
 		failed, ok := err.(*QuorumError)

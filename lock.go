@@ -46,6 +46,16 @@ func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Loc
 	return l
 }
 
+// discardIfLost unlocks a new handle that is lost already, and returns whether it did. It is for calls that take time after the vote: for
+// the second round of a long lease, or for the losers of a split vote.
+func (l *Lock) discardIfLost() bool {
+	lost := l.knownLoss() != nil
+	if lost {
+		_ = l.Unlock(l.ctx)
+	}
+	return lost
+}
+
 // Resources returns what the lock holds, sorted and without duplicates.
 func (l *Lock) Resources() []string { return append([]string(nil), l.acq.resources...) }
 

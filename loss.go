@@ -5,7 +5,7 @@ import "github.com/redlock/redlock/internal/protocol"
 // lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
 func (r *round) lossReason() LossReason {
 	holding := max(0, r.tally.granted-r.bridged) // evidence has counted these
-	if r.kind == unlocking { // it is granted with or without the token
+	if r.kind == unlocking {                     // it is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
 	return r.evidence().lossReason(holding)

@@ -237,9 +237,24 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 			q.reportDenied(err, &req)
 			return nil, err
 		}
-		return p.newHandle(ctx, a, &req), nil
+		l := p.newHandle(ctx, a, &req)
+		if (t.longLease > 0 || req.attempt > 1) && l.discardIfLost() {
+			return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
+				verdict: ErrNoQuorum, note: "the lock was granted, but lost before the call could return it"}
+		}
+		return l, nil
 	}
-	caller := &waiter{request: req, q: q, ctx: ctx, retry: pause}
+	for {
+		if l, err := p.awaitLock(ctx, &req, pause); err != nil || t.longLease == 0 || !l.discardIfLost() {
+			return l, err
+		}
+	}
+}
+
+// awaitLock waits for the call's turn, and returns its handle.
+func (p *Pool) awaitLock(ctx context.Context, req *request, pause retry) (*Lock, error) {
+	q, t := p.quorum, &req.settings
+	caller := &waiter{request: *req, q: q, ctx: ctx, retry: pause}
 	q.counters.waiting.Add(1)
 	a, err := q.wait(ctx, caller)
 	q.counters.waiting.Add(-1)

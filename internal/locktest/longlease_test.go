@@ -137,3 +137,38 @@ func TestARevokedLongKeyIsReleasedWhereTheMarkIsMissing(t *testing.T) {
 		require.Zero(t, leftovers(ps[2:]))
 	})
 }
+
+func TestALongLeaseThatIsLostInItsSecondRoundIsNotReturned(t *testing.T) {
+	inBubbles(t, map[string]error{"Lock": nil, "TryLock": ErrNoQuorum, "Adopt": ErrHandoffSpent}, func(t *testing.T, name string, want error) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, WithLogger(nil), WithLease(longLease))
+		call, arg := p.Lock, "a"
+		switch name {
+		case "TryLock":
+			call = p.TryLock
+		case "Adopt":
+			handoff, err := mustLock(t, p).Handoff(bg, time.Minute)
+			require.NoError(t, err)
+			call, arg = p.Adopt, handoff
+		}
+		synctest.Wait()
+		before := ps[0].Owner("lock:a")
+		ps.delay(10 * time.Millisecond)
+		go func() { // between the two rounds
+			for i := 0; i < 1000 && ps[0].Owner("lock:a") == before; i++ {
+				time.Sleep(time.Millisecond)
+			}
+			time.Sleep(time.Millisecond)
+			ps.del("lock:a")
+		}()
+		l, err := call(bg, arg)
+		require.ErrorIs(t, err, want)
+		require.NotErrorIs(t, err, ErrLost)
+		if err == nil {
+			require.NoError(t, l.Unlock(bg))
+		}
+		time.Sleep(time.Second)
+		require.EqualValues(t, 1, p.Stats().Lost)
+		require.Zero(t, leftovers(ps))
+	})
+}
