@@ -252,9 +252,9 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 }
 
 // awaitLock waits for the call's turn, and returns its handle.
-func (p *Pool) awaitLock(ctx context.Context, req *request, pause retry) (*Lock, error) {
-	q, t := p.quorum, &req.settings
-	caller := &waiter{request: *req, q: q, ctx: ctx, retry: pause}
+func (p *Pool) awaitLock(ctx context.Context, t *request, pause retry) (*Lock, error) {
+	q := p.quorum
+	caller := &waiter{request: *t, q: q, ctx: ctx, retry: pause}
 	q.counters.waiting.Add(1)
 	a, err := q.wait(ctx, caller)
 	q.counters.waiting.Add(-1)
