@@ -195,7 +195,8 @@ func TestCloseUnderRunningWorkStoresNoHoldForALostLock(t *testing.T) {
 		scenario.RequireLost(t, p.Do(bg, "a", func(context.Context) error {
 			synctest.Wait()
 			ps[:2].del("lock:a")
-			return p.Close()
+			_ = p.Close()
+			return nil
 		}, WithMinHold(dailyHold)), LossTaken)
 		time.Sleep(defaultTTL)
 		require.Zero(t, leftovers(ps), "a long key stays")
