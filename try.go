@@ -59,12 +59,16 @@ type tiebreak struct {
 	splitAt time.Duration // step 0 of the timetable
 	step    time.Duration // 0: no vote was split
 	last    contest
-	changes int // of hands
+	changes int          // of hands
+	behind  *QuorumError // the last refusal, if it was a rival's turn after that
 }
 
 // awaitTurn returns nil when it is time to repeat a failed round, or else the error of the call.
 func (t *tiebreak) awaitTurn(ctx context.Context, r *round, failed *QuorumError) error {
-	// 1. An ordinary refusal ends here.
+	// 1. An ordinary refusal ends here. A round that ctx has cut short knows less than the one before.
+	if ctx.Err() != nil && r.verdict != refused && t.behind != nil {
+		return t.behind.withContext(ctx.Err())
+	}
 	c := r.contest()
 	if c.hasChangedHands(t.last) {
 		t.changes++
@@ -80,14 +84,20 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *round, failed *QuorumError)
 		again = t.pauseUntil(ctx, followersAsk*t.step+rand.N(t.step))
 		c = r.contest()
 	}
-	t.last = c
+	t.last, t.behind = c, nil
+	if r.verdict == refused && c.outcome() == voteSplit && !c.isLedBy(r.Token) {
+		t.behind = failed
+	}
 
-	// 3. Decide. ErrHeld would promise a holder, so a split vote that is not repeated has no quorum.
+	// 3. Decide. ErrHeld promises that somebody has the lock or is due. A follower whose ctx ends can leave that to the leader. Any other
+	// split vote that is not repeated has no quorum.
 	switch outcome := c.outcome(); {
 	case outcome == voteFinal, outcome == voteLeaning:
 		return r.withLateAnswers(failed)
 	case outcome == voteSplit && again:
 		return nil
+	case t.behind != nil && ctx.Err() != nil:
+		return failed.withContext(ctx.Err())
 	}
 	select {
 	case <-t.q.stopping:

@@ -217,6 +217,8 @@ func TestASplitVoteThatIsCutShortIsNotErrHeld(t *testing.T) {
 		p := warmPool(t, ps, opts...)
 		contendOn(ps[:1], "one", time.Second)
 		contendOn(ps[1:2], "another", time.Second)
+		time.Sleep(10 * time.Millisecond) // so that our token is the latest, and leads
+		ps[:2].delay(100 * time.Microsecond)
 		return p
 	}
 	runOnPeers(t, "by its ctx", 3, func(t *testing.T, ps Peers) {
@@ -237,6 +239,23 @@ func TestASplitVoteThatIsCutShortIsNotErrHeld(t *testing.T) {
 		ps[:2].delay(time.Millisecond)
 		ps[2].Refuse()
 		requireNoQuorum(t, p, "a")
+	})
+}
+
+// Each node of a busy lock may name another holder. That is no outage, wherever the deadline falls: in a pause or in a later round.
+func TestAFollowerWhoseContextEndsGetsErrHeld(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.delay(4 * time.Millisecond)
+		for limit := 5 * time.Millisecond; limit < 60*time.Millisecond; limit += time.Millisecond {
+			for i := range ps {
+				contendOn(ps[i:i+1], "rival", time.Second)
+			}
+			_, err := p.TryLock(timeout(t, limit), "a")
+			require.ErrorIs(t, err, ErrHeld, "after %v", limit)
+			time.Sleep(50 * time.Millisecond)
+		}
+		require.Zero(t, p.Stats().NoQuorum)
 	})
 }
 
