@@ -1,6 +1,9 @@
 package voters
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Nodes get their nonces, stamps and votes in the background. A process that ends after its first answer would never finish that. So an
 // acquire without a quorum waits for it, and so does Close.
@@ -32,7 +35,14 @@ func (vs *Voters) healingLocked() bool {
 			busy = true
 		}
 	}
-	return needed && inReach >= vs.majority && (busy || connecting && vs.claims.dissenter() < 0)
+	return needed && inReach >= vs.majority && (busy || connecting && vs.needsAllLocked())
+}
+
+// needsAllLocked returns whether healing depends on the nodes that are still connecting. A quorum that votes has the clocks and counters
+// that it takes, unless other clients claim a node. vs.mu must be held.
+func (vs *Voters) needsAllLocked() bool {
+	vote, _, _ := vs.countLocked()
+	return vs.claims.dissenter() < 0 && (vote < vs.Need || vs.Quarantine() > 0 || slices.ContainsFunc(vs.claims, claim.isForeign))
 }
 
 // HealingWait returns for how long acquires should still wait for nodes that are connected; 0 unless they are Healing.
