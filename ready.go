@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -174,5 +175,19 @@ func (e notReadyError) Error() string {
 	if e.note != "" {
 		text += " (" + e.note + ")"
 	}
-	return text + listNodes(e.Nodes)
+	return text + listReasons(e.Nodes)
+}
+
+// listReasons is listNodes, but gives a reason only once if all nodes share it.
+func listReasons(nodes []*NodeError) string {
+	var names []string
+	for _, n := range nodes {
+		if n.Err.Error() == nodes[0].Err.Error() {
+			names = append(names, n.Node)
+		}
+	}
+	if len(nodes) < 2 || len(names) < len(nodes) {
+		return listNodes(nodes)
+	}
+	return ": nodes " + strings.Join(names, ", ") + ": " + nodes[0].Err.Error()
 }

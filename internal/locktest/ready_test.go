@@ -126,6 +126,15 @@ func TestReadyRefusesMismatchedSettings(t *testing.T) {
 	})
 }
 
+func TestReadyGivesASharedReasonOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		requireReady(t, guarded(t, ps), time.Minute)
+		synctest.Wait()
+		err := guarded(t, ps, WithRestartGuard(time.Hour)).Ready(timeout(t, time.Second))
+		require.Regexp(t, `needed: nodes \S+, \S+, \S+: its clients have agreed on`, err)
+	})
+}
+
 func TestReadyEndsWithThePool(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
