@@ -76,21 +76,20 @@ func (c *Console) Types(s string) {
 // Shows waits for a text on the screen.
 func (c *Console) Shows(s string) {
 	c.t.Helper()
-	c.readUntil(bytes.Contains, s)
-}
-
-// EndsErased waits until the last line of the screen has been erased.
-func (c *Console) EndsErased() {
-	c.t.Helper()
-	c.readUntil(bytes.HasSuffix, " \r")
-}
-
-func (c *Console) readUntil(has func(screen, text []byte) bool, s string) {
-	c.t.Helper()
 	require.NoError(c.t, c.master.SetReadDeadline(time.Now().Add(Patience)))
-	for buf := make([]byte, 4096); !has(c.screen, []byte(s)); {
+	for buf := make([]byte, 4096); !bytes.Contains(c.screen, []byte(s)); {
 		n, err := c.master.Read(buf)
 		require.NoError(c.t, err, "%q is not on the screen:\n%s", s, c.screen)
 		c.screen = append(c.screen, buf[:n]...)
 	}
+}
+
+// HasErased requires that the last line with a text was erased. Call it after the process has ended.
+func (c *Console) HasErased(s string) {
+	c.t.Helper()
+	const end = "<end>" // its echo follows all output
+	c.Shows(s)
+	c.Types(end)
+	c.Shows(end)
+	require.Contains(c.t, string(c.screen[bytes.LastIndex(c.screen, []byte(s)):]), " \r")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -56,7 +57,8 @@ func TestAMinimumHoldSitsOutTheRestartGuard(t *testing.T) {
 	t.Parallel()
 	ns := clitest.EmptyNodes(t, 3)
 	clitest.Launch(t, ns, clitest.RunTrue("-n --min-hold 1h --prefix other: k")).RequireExit(cli.ExitNoQuorum)
-	clitest.Launch(t, ns, clitest.RunTrue("--min-hold 3s --ttl 3s --guard 3s --failover 0 k")).RequireExit(0)
+	r := clitest.Launch(t, ns, clitest.RunTrue("--min-hold 12s --ttl 5s --guard 5s --failover 0 k")) // silent nodes would get 4 s
+	require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
 }
 
 func TestAMinimumHoldWithAWaitWarns(t *testing.T) {

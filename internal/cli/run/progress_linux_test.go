@@ -21,7 +21,7 @@ func TestATerminalShowsTheWaitForAHolderUntilTheJobStarts(t *testing.T) {
 	c.Shows(`s of 1h0m0s for the lock: held by "host-7"`)
 	require.NoError(t, lock.Unlock(t.Context()))
 	r.RequireExit(0)
-	c.EndsErased()
+	c.HasErased("for the lock: ")
 }
 
 func TestATerminalShowsTheWaitForARestartGuard(t *testing.T) {
