@@ -54,23 +54,36 @@ func (n *Node) awaitConn() error {
 	if n.dialing == nil {
 		n.dialing = n.dialInBackground()
 	}
-	select {
-	case d := <-n.dialing.done:
-		n.dialing.cancel()
-		n.dialing = nil
-		switch {
-		case d.err == nil:
-			return n.useConn(d)
-		case isTimeout(d.err):
+	for {
+		select {
+		case d := <-n.dialing.done:
+			n.dialing.cancel()
+			n.dialing = nil
+			switch {
+			case d.err == nil:
+				return n.useConn(d)
+			case isTimeout(d.err):
+				return reasonNoConnection(n.opts.DialTimeout)
+			}
+			return d.err
+		case <-n.wake:
+			if n.isDispensable() {
+				return reason.Closed
+			}
+		case <-timer.C:
+			if n.isConnecting() {
+				return reasonConnecting
+			}
 			return reasonNoConnection(n.opts.DialTimeout)
 		}
-		return d.err
-	case <-timer.C:
-		if n.isConnecting() {
-			return reasonConnecting
-		}
-		return reasonNoConnection(n.opts.DialTimeout)
 	}
+}
+
+// isDispensable returns whether the pool closes, and has nothing to send to this node, which is down.
+func (n *Node) isDispensable() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.closing && n.down != nil && n.undos.len() == 0
 }
 
 // isConnecting returns whether a connection may still come in time.
