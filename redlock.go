@@ -145,7 +145,8 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 // DialTimeout (5 s by default). ctx ends all of that. TryLock returns the same errors as Lock.
 //
 // If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for a few node timeouts.
-// A call that ends before that returns ErrNoQuorum. To keep later calls out after a short job, use WithMinHold.
+// If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To keep later calls out after a short
+// job, use WithMinHold.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, opts)
 }

@@ -154,7 +154,7 @@ func Leave(p Place) Action { return Action{LeaveMark + p.withoutStanding()} }
 // Join puts p into the queue before the key is offered: its call still waits.
 func Join(p Place) Action { return Action{JoinMark + p.withoutStanding()} }
 
-// Retake leaves the key free for an acquire with p that follows at once, unless another waiter has an earlier place.
+// Retake leaves the key to an acquire with p that follows at once, unless another waiter has an earlier place.
 func Retake(p Place) Action { return Action{RetakeMark + p.withoutStanding()} }
 
 // GiveBack returns the key to the token from which Adopt took it, if that try is still open.

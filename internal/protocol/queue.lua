@@ -45,12 +45,12 @@ function dequeue(key, waiter)
 end
 
 -- wakeNext offers a key to the first waiter that still waits, and drops those before it. If we retake the key, only other waiters with a
--- place before ours count. It returns the offer, if any, and the error of a server that refuses.
+-- place before ours count. It returns the offer, if any; the error of a server that refuses; and the waiter that we go before, if any.
 function wakeNext(key, ourPlace, retake)
   for _ = 1, MAX_WAKE_UPS do
     local waiter, place, err = waiterAt(key, '0')
     if not waiter or retake and ourPlace < place then
-      return false, err
+      return false, err, waiter
     end
     local us, waits, answers = waiterOf(ourPlace), false, false
     if not (retake and waiter == us) then

@@ -6,7 +6,7 @@
 --             STAY place       leave the queue as it is
 --             LEAVE place      remove our waiter from the queue
 --             JOIN place       put the place into the queue first, for we still wait
---             RETAKE place     our next acquire follows at once: leave the key free for it, unless another process has an earlier place
+--             RETAKE place     our next acquire follows at once: leave the key to it, unless another process has an earlier place
 --             GIVE_BACK token  undo an ADOPT, see handoff.lua
 --
 -- Replies
@@ -68,7 +68,10 @@ function releaseKey(key, token, verb, place)
   elseif not (ours or missing or isOfferTo(value, place)) then
     return RELEASED, loss
   end
-  local offered, refused = wakeNext(key, place, verb == RETAKE)
+  local offered, refused, later = wakeNext(key, place, verb == RETAKE)
+  if later then -- our acquire may come with the next batch: an offer to ourselves keeps that waiter from passing it
+    offered = not redis.pcall('SET', key, place, 'PX', OFFER_TTL).err
+  end
   if not (offered or missing) then
     local deleted = redis.pcall('DEL', key)
     if type(deleted) == 'table' then
