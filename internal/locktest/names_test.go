@@ -252,6 +252,24 @@ func TestUnlockFindsAServerUnderItsNewName(t *testing.T) {
 	})
 }
 
+// Node 0 has node 1's server, and moves on to its own, which has no vote.
+func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		ps[0].Reboot(false)
+		time.Sleep(defaultNodeTimeout / 2) // between two probes of node 1
+		z.move(0, ps[0].Dial)
+		warmOthers(t, p) // it notices the cut
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, unlocked(p.TryLock(bg, "a")), "one name has cost two votes")
+	})
+}
+
 func TestUnlockReportsNoLossFromAServerThatNeverHadTheLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		z := newZone(ps)

@@ -46,7 +46,10 @@ func (n *Node) TwinError() error {
 func (n *Node) takeSeat(id protocol.ServerID) error {
 	n.seating.Lock()
 	defer n.seating.Unlock()
-	n.leaveSeat()
+	if n.Server() == id {
+		return nil
+	}
+	n.leaveSeatLocked()
 	n.reached = id
 	if other := n.speakerFor(id); other != nil {
 		return other.TwinError()
@@ -56,7 +59,38 @@ func (n *Node) takeSeat(id protocol.ServerID) error {
 }
 
 // leaveSeat lets other nodes have the server. A cut connection is no reason: its requests are about to be sent again.
-func (n *Node) leaveSeat() { n.seat.Store(uint64(protocol.UnknownServer)) }
+func (n *Node) leaveSeat() {
+	n.seating.Lock()
+	defer n.seating.Unlock()
+	n.leaveSeatLocked()
+}
+
+// leaveSeatLocked passes the server on to a node that was refused it. n.seating must be held.
+func (n *Node) leaveSeatLocked() {
+	id := n.Server()
+	if id == protocol.UnknownServer {
+		return
+	}
+	n.reached = protocol.UnknownServer // or two nodes would pass a dead server back and forth
+	n.seat.Store(uint64(protocol.UnknownServer))
+	for _, other := range n.abreast {
+		if other.reached == id {
+			other.inherit(id)
+			return
+		}
+	}
+}
+
+// inherit makes a node that is down connect at once. Requests wait for that, so the server misses no vote and no release.
+func (n *Node) inherit(id protocol.ServerID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closing {
+		n.down = nil
+		n.seat.Store(uint64(id))
+		n.Wake()
+	}
+}
 
 // speakerFor returns the node that speaks for a server; nil if none does.
 func (n *Node) speakerFor(id protocol.ServerID) *Node {
