@@ -22,7 +22,7 @@ var orderMutants = []mutant{
 		check{locktest, "TestFairReadersAndWritersAreServedInOrder", "served out of order"}},
 	{"a call takes its place after the minimum hold before it",
 		one("internal/waiting/line.go", "case c.expires && l.calls[0].fair:", "case false:"),
-		check{locktest, "TestFairOrderHoldsBehindAMinimumHoldOfTheSamePool", "served out of order"}},
+		check{locktest, "TestFairOrderHoldsBehindAMinimumHoldOfTheSamePool", "both calls have a place"}},
 	{"a place is drawn from the earlier of two clocks",
 		one("wait.go", "known[(len(q.nodes)-1)/2]", "known[(len(known)-1)/2]"),
 		check{locktest, "TestANewPoolHasItsPlaceAmongNodesWhoseClocksDiffer", "served out of order"}},

@@ -113,6 +113,8 @@ func TestFairOrderHoldsBehindAMinimumHoldOfTheSamePool(t *testing.T) {
 			return far.Lock(ctx, resource, append(opts, WithMinHold(3*time.Second))...)
 		}, far.Lock, near.Lock)
 		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		assert.Equal(t, 2*3, places(ps), "both calls have a place during the hold")
 		calls.requireInOrder()
 	})
 }
