@@ -46,6 +46,9 @@ var bridgeMutants = []mutant{
 	{"bridge: a server inherits the confirmation of its new name",
 		one("attribution.go", "a.grants[i].keys, a.grants[i].confirmedAt = g.keys, g.confirmedAt", ""),
 		check{locktest, "TestAServerThatChangesNamesBridgesOnlyByItsOwnConfirmation", "it has bridged"}},
+	{"bridge: a foreign quorum that waits is taken to hold no locks",
+		one("internal/voters/claim.go", "c.kind == foreignNonce && c.used", "false"),
+		check{locktest, "TestAForeignQuorumThatWaitsMayStillHoldLocks", "two owners"}},
 
 	{"a reserved fence is not stored",
 		one("reserve.go", "fence.Text(f)", "r.Fence"),

@@ -314,3 +314,23 @@ func TestASingleNodeThatRestartedMayStillHoldForeignLocks(t *testing.T) {
 		require.False(t, held.Valid(), "two owners")
 	})
 }
+
+func TestAForeignQuorumThatWaitsMayStillHoldLocks(t *testing.T) {
+	for restarted := 2; restarted <= 3; restarted++ {
+		onBlankPeers(t, 7, func(t *testing.T, ps Peers) {
+			markPeers(ps[:3], 3, guard, "votes")
+			markPeers(ps[3:], 7, guard, "votes")
+			ps[3:].delay(time.Millisecond)
+			held := mustLock(t, guarded(t, ps[:3]))
+			time.Sleep(guard / 2) // until all three have confirmed it
+			for _, p := range ps[:restarted] {
+				p.Reboot(true)
+			}
+			time.Sleep(guard / 2)
+			require.True(t, held.Valid())
+			_, err := lockWithin(guarded(t, ps), 2*guardOver)
+			require.NoError(t, err)
+			require.False(t, held.Valid(), "two owners")
+		})
+	}
+}

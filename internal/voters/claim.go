@@ -148,19 +148,20 @@ func (cs claims) founding() bool {
 	return returning <= len(cs)/2 || cs.count(foreignVote) == 0
 }
 
-// isRivalQuorum returns whether node i is one of enough foreign voters to grant locks without the other nodes. A pool of one node keeps its
-// locks while that node waits, too.
+// isRivalQuorum returns whether node i is one of enough foreign nodes to grant or bridge locks without the others.
 func (cs claims) isRivalQuorum(i int) bool {
-	if c := cs[i]; c.kind == foreignNonce {
-		return c.terms.Nodes == 1 && c.used && !c.replica
-	}
 	same := 0
 	for _, c := range cs {
-		if c.kind == foreignVote && c.terms == cs[i].terms && !c.replica {
+		if c.mayHoldForeignLocks() && c.terms == cs[i].terms && !c.replica {
 			same++
 		}
 	}
-	return cs[i].kind == foreignVote && same >= cs[i].terms.Need
+	return cs[i].mayHoldForeignLocks() && same >= cs[i].terms.Need
+}
+
+// mayHoldForeignLocks returns whether the node votes for clients with other settings, or waits to do so again.
+func (c claim) mayHoldForeignLocks() bool {
+	return c.kind == foreignVote || c.kind == foreignNonce && c.used
 }
 
 // rival returns the first node of a rival quorum; -1 if there is none.

@@ -131,11 +131,11 @@ func (c claim) quarantineEnd() time.Duration {
 	return c.since + c.note.Quarantine
 }
 
-// foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool of one node renews its locks under its nonce, too,
+// foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool renews its locks under its nonce, too,
 // and until its next inspection under ours. vs.mu must be held.
 func (vs *Voters) foreignLocksLocked(i int) time.Duration {
 	switch c, rival := vs.claims[i], vs.claims.isRivalQuorum(i); {
-	case c.kind == foreignNonce && c.terms.Nodes == 1 && (rival || vs.claims.founding()):
+	case c.kind == foreignNonce && (rival || c.terms.Nodes == 1 && vs.claims.founding()):
 		return vs.longerWait(c) + inspectOthers + vs.Timeout
 	case rival:
 		return vs.longerWait(c)
