@@ -96,7 +96,7 @@ func (k *checker) report(rule, format string, args ...any) {
 func (k *checker) took(h *hold) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	h.root, h.got, h.missed = h, k.w.now(), h.c.machine.missed.Load()
+	h.root, h.got, h.missed = h, k.w.now(), h.c.machine.missed.Load().Load()
 	h.fence, h.resources = h.Fence(), h.Resources()
 	if h.ended = h.c.gone(); h.ended {
 		return false

@@ -45,7 +45,7 @@ func (h *hold) clouded() bool {
 
 // corrected returns whether the pool has put its clocks forward since it got the lock. Then its locks ended earlier by that much, at
 // once. The pool also does so if nobody can tell whose clock went wrong.
-func (h *hold) corrected() bool { return h.c.machine.missed.Load() > h.missed }
+func (h *hold) corrected() bool { return h.c.machine.missed.Load().Load() > h.missed }
 
 // valid returns whether the holder has a right to believe in its lock. The question has no effect on the lock.
 func (h *hold) valid(now time.Time) bool {

@@ -14,27 +14,34 @@ import (
 type machine struct {
 	w      *world
 	ahead  atomic.Int64 // how far its clocks ran on while it was suspended
-	missed atomic.Int64 // minus the time that its clocks missed in pauses, plus the part of it that the pool has noticed
 	wall   atomic.Int64 // how far its wall clock is ahead
 	frozen gate         // the process stands still
+
+	// Minus the time that its clocks missed in pauses, plus the part of it that the newest pool has noticed. Each pool has its own: a closed
+	// one may still finish a check of the clocks.
+	missed atomic.Pointer[atomic.Int64]
 
 	mu        sync.Mutex    // guards the fields below
 	disturbed time.Duration // when it last went on after it stood still
 	paused    time.Duration // when its clocks last went on after they stood still
 }
 
-func newMachine(w *world) *machine { return &machine{w: w, disturbed: -time.Hour, paused: -time.Hour} }
+func newMachine(w *world) *machine {
+	m := &machine{w: w, disturbed: -time.Hour, paused: -time.Hour}
+	m.missed.Store(new(atomic.Int64))
+	return m
+}
 
 // clocks returns the machine's clocks for a pool that is made now. They begin at 0, whatever an earlier pool has missed.
 func (m *machine) clocks() clock.Source {
-	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(0))))
-	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: &m.missed,
+	epoch := time.Now().Add(time.Duration(m.ahead.Add(m.missed.Swap(new(atomic.Int64)).Load())))
+	return clock.Source{Boot: func() time.Duration { return m.boot(epoch) }, Missed: m.missed.Load(),
 		Wall: func() time.Time { return time.Now().Add(time.Duration(m.wall.Load())) }}
 }
 
 // now reads the clock by which the machine's locks end.
 func (m *machine) now() time.Duration {
-	return m.w.now() + time.Duration(m.ahead.Load()+m.missed.Load())
+	return m.w.now() + time.Duration(m.ahead.Load()+m.missed.Load().Load())
 }
 
 // boot reads the clock, and then stands still if the process is frozen. The worst place to stop is between the reading and its use. boot
@@ -95,7 +102,7 @@ func (m *machine) suspend(d time.Duration) {
 // pause freezes the machine for d, and its clocks with it.
 func (m *machine) pause(d time.Duration) {
 	m.freeze(d)
-	m.missed.Add(-int64(d)) // at once, for nothing reads them meanwhile
+	m.missed.Load().Add(-int64(d)) // at once, for nothing reads them meanwhile
 	m.note(d, true)
 }
 
