@@ -22,6 +22,9 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 			return protocol.Failed(reasonNameMoved)
 		}
 	}
+	if g := &a.grants[i]; g.holds() && g.server != v.Server && r.q.nodes[i].WasShared() {
+		g.keys = keysUnproven // this may be no restart, but a corrected name: then the confirmation is another server's
+	}
 	for j := range a.grants {
 		g := &a.grants[j]
 		renamed := j != i && g.server == v.Server

@@ -49,6 +49,9 @@ var bridgeMutants = []mutant{
 	{"bridge: a foreign quorum that waits is taken to hold no locks",
 		one("internal/voters/claim.go", "c.kind == foreignNonce && c.used", "false"),
 		check{locktest, "TestAForeignQuorumThatWaitsMayStillHoldLocks", "two owners"}},
+	{"bridge: a corrected name is taken for a restart",
+		one("attribution.go", "r.q.nodes[i].WasShared()", "false"),
+		check{locktest, "TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation", "it has bridged"}},
 
 	{"a reserved fence is not stored",
 		one("reserve.go", "fence.Text(f)", "r.Fence"),

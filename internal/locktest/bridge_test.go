@@ -269,3 +269,20 @@ func TestHandoffWaitsNoLongerThanItsCallerOrItsLock(t *testing.T) {
 		require.Zero(t, leftovers(ps))
 	})
 }
+
+// Node 0 has node 1's server. When its name is right again, that looks like a restart.
+func TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		ps[0].Reboot(false)
+		z.move(1, noSuchHost)
+		z.move(0, ps[0].Dial)
+		time.Sleep(4 * time.Second)
+		require.ErrorIs(t, l.Extend(bg), ErrNotExtended, "it has bridged")
+	})
+}

@@ -37,6 +37,13 @@ func (n *Node) Namesake() error {
 	return nil
 }
 
+// WasShared returns whether this node's name and another's have led to one server within the restart guard, which no TTL exceeds.
+func (n *Node) WasShared() bool {
+	n.seating.Lock()
+	defer n.seating.Unlock()
+	return n.clock.Mono() < n.sharedUntil
+}
+
 // TwinError returns why another node that reaches this node's server does not count.
 func (n *Node) TwinError() error {
 	return reason.Text("it is the same server as " + n.name + ": one server must not vote twice")
@@ -52,6 +59,8 @@ func (n *Node) takeSeat(id protocol.ServerID) error {
 	n.leaveSeatLocked()
 	n.reached = id
 	if other := n.speakerFor(id); other != nil {
+		n.sharedUntil = n.clock.Mono() + n.voters.Guard
+		other.sharedUntil = n.sharedUntil
 		return other.TwinError()
 	}
 	n.seat.Store(uint64(id))
