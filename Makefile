@@ -1,5 +1,5 @@
 # The modules of this repository: what users get, and what only its tests need.
-MODULES := . otel integration integration/recipes
+MODULES := . otel integration integration/recipes integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 .PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover soak soak-calm sim mutants
@@ -38,9 +38,8 @@ test-recipes:
 	cd otel && go test $(RACE) ./...
 	cd integration && go test $(RACE) ./telemetry
 
-# Kubernetes' types take long to compile. So they are not optimised, and their module is not among MODULES.
 test-manifest:
-	cd integration/kubernetes && go mod tidy -diff && go test -count=1 -vet=off -gcflags='k8s.io/...=-N -l -dwarf=false' .
+	cd integration/kubernetes && go test -count=1 .
 
 test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both)
 	integration/test.sh
