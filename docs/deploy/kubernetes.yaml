@@ -73,7 +73,7 @@ spec:
             - name: PASSWORD
               valueFrom:
                 secretKeyRef:
-                  name: redlock
+                  name: redlock-servers
                   key: password
             - name: POD
               valueFrom:
