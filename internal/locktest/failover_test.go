@@ -109,15 +109,15 @@ func TestPromotedReplicasThatDoNotKnowALockGiveItToNobody(t *testing.T) {
 			}
 			began := time.Now()
 			for time.Since(began) < guard+failover {
-				if other, err := rival.TryLock(bg, "a"); err == nil {
-					require.False(t, l.Valid(), "two owners after %v", time.Since(began))
-					require.Greater(t, other.Fence(), l.Fence())
-					t.Fatalf("a promoted replica votes after %v", time.Since(began))
+				for _, resource := range []string{"a", "free"} { // the holder sets its key again, which would hide an early vote
+					if _, err := rival.TryLock(bg, resource); err == nil {
+						t.Fatalf("a promoted replica votes after %v, for %q", time.Since(began), resource)
+					}
 				}
 				time.Sleep(300 * time.Millisecond)
 			}
 			fence := l.Fence()
-			_ = l.Unlock(bg) // three nodes without votes have lost it, one has kept it
+			require.NoError(t, l.Unlock(bg))
 			next := mustLock(t, rival)
 			require.Less(t, time.Since(began), wait+2*time.Second)
 			require.Greater(t, next.Fence(), fence)
