@@ -52,6 +52,9 @@ var bridgeMutants = []mutant{
 	{"bridge: a corrected name is taken for a restart",
 		one("attribution.go", "r.q.nodes[i].WasShared()", "false"),
 		check{locktest, "TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation", "it has bridged"}},
+	{"bridge: a server that lost its name serves for longer than F",
+		one("internal/node/lookup.go", "if failover == 0 {", "if true {"),
+		check{locktest, "TestAServerThatLostItsNameVotesNoLongerThanF", "two owners"}},
 
 	{"a reserved fence is not stored",
 		one("reserve.go", "fence.Text(f)", "r.Fence"),

@@ -17,7 +17,7 @@ import (
 )
 
 // lookedUp is how long a pool may take to notice that a name leads elsewhere, while the old connection works.
-const lookedUp = 33 * time.Second
+const lookedUp = failover
 
 // target is where a name leads.
 type target func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -207,6 +207,37 @@ func TestAServerThatChangesNamesConfirmsALockOnce(t *testing.T) {
 		mustTryLock(t, testPool(t, ps), "a")
 		require.False(t, l.Valid(), "two owners")
 	})
+}
+
+// A server that lives on after its name has moved is like a replaced master: it must serve nobody for longer than F. The holder meets the
+// new server first, and bridges its lock there. The rival's connection to the old one keeps working.
+func TestAServerThatLostItsNameVotesNoLongerThanF(t *testing.T) {
+	for _, f := range []time.Duration{failover, 9 * time.Second} {
+		runOnPeers(t, f.String(), 3, func(t *testing.T, ps Peers) {
+			holders, rivals, successor := newZone(ps), newZone(ps), NewPeer(t, 3)
+			successor.Flush()
+			l := mustLock(t, holders.pool(t, WithFailover(f)))
+			time.Sleep(8 * time.Second)
+			rivals.point(1, noSuchHost)
+			rival := rivals.pool(t, WithFailover(f))
+			lockAndUnlock(t, rival, "b")
+
+			rivals.point(0, successor.Dial)
+			holders.move(0, successor.Dial)
+			holders.move(2, noSuchHost)
+			var lastLock time.Duration
+			for moved := time.Now(); time.Since(moved) < guard; time.Sleep(time.Second / 4) {
+				_, err := rival.TryLock(bg, "a")
+				require.True(t, l.Valid())
+				require.Error(t, err, "two owners")
+				if unlocked(rival.TryLock(bg, "b")) == nil {
+					lastLock = time.Since(moved)
+				}
+			}
+			require.Positive(t, lastLock)
+			require.Less(t, lastLock, f)
+		})
+	}
 }
 
 // Node 0 answers and loses its server. Node 1 then reaches the same server, and sends its request again.

@@ -8,11 +8,22 @@ import (
 
 // A connection outlives the DNS record by which it was made. So a node with a host name dials again now and then, beside the connection
 // that works, and moves if the name leads to another server. It asks no resolver: only the user's dialer knows what a name means.
+//
+// A server that lives on after its name has moved is like a replaced master: its successor bridges locks and gets its vote on the
+// assumption that the old one serves nobody for longer than F.
 
 const (
-	lookUpVoting  = 30 * time.Second // between lookups of a node that votes
-	lookUpInDoubt = 5 * time.Second  // of one that does not, or that may have another node's server
+	longestLookupPause = 30 * time.Second
+	lookUpInDoubt      = 5 * time.Second // between lookups of a node that does not vote, or that may have another node's server
 )
+
+// lookupPause returns the time between lookups of a node that votes. It leaves a third of F for the dial and for DNS caches.
+func lookupPause(failover time.Duration) time.Duration {
+	if failover == 0 {
+		return longestLookupPause
+	}
+	return min(max(failover/3*2, time.Second), longestLookupPause)
+}
 
 // lookup is the state of those dials.
 type lookup struct {
@@ -51,7 +62,7 @@ func (n *Node) followName() {
 
 func (n *Node) lookupDue() bool {
 	age := n.clock.Mono() - n.lookup.last
-	return age >= lookUpVoting || age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
+	return age >= lookupPause(n.voters.Failover) || age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
 }
 
 // moveTo replaces the connection by d, if that leads to a server which may vote and for which no node speaks.
