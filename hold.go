@@ -154,6 +154,14 @@ func (r *round) notStored() error {
 	return (*unconfirmed)(failure)
 }
 
+// abandonedHold returns an error if the lock has ended within a minimum hold that was never stored. a.mu must be held.
+func (a *acquisition) abandonedHold(now clock.Instant) error {
+	if a.hold == holdUnconfirmed && a.term.left(now) > 0 {
+		return holdNotStoredError{}
+	}
+	return nil
+}
+
 // holdNotStoredError is ErrNotReleased for an Unlock within the minimum hold.
 type holdNotStoredError struct{}
 

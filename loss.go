@@ -1,6 +1,9 @@
 package redlock
 
-import "github.com/redlock/redlock/internal/protocol"
+import (
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+)
 
 // lossReason returns why a round has found the lock lost. a.mu must be held, as for all methods of round in this file.
 func (r *round) lossReason() LossReason {
@@ -32,7 +35,7 @@ func (r *round) weigh(i int, v protocol.Answer) {
 		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
 	}
 	lacks := v.Absent || r.kind == renewing && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
-	if lacks && a.remaining(r.q.clock.Now()) > 0 {
+	if lacks && a.mustHaveKeys(i, r.q.clock.Now()) {
 		r.tally.lacking++
 		if v.Revoked {
 			r.tally.revoked++
@@ -41,6 +44,12 @@ func (r *round) weigh(i int, v protocol.Answer) {
 	if r.kind == renewing {
 		r.noteLoss()
 	}
+}
+
+// mustHaveKeys returns whether the keys cannot have expired on node i. The answers to Unlock may come after the end of a minimum hold; they
+// still tell of the work, unless an earlier copy of the request has cut the expiry.
+func (l *lease) mustHaveKeys(i int, now clock.Instant) bool {
+	return l.remaining(now) > 0 || l.hold == holdUnconfirmed && !l.grants[i].inDoubt && remaining(l.validity, l.confirmedAt, now) > 0
 }
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -17,7 +18,8 @@ import (
 //
 // ErrNotReleased means: the lock was held until this call, but too few nodes have confirmed the release; it goes on in the background.
 // ErrLost means: the lock was lost before this call. The answers to the release may be the first to show that, and then only Unlock tells:
-// Err stays ErrUnlocked. A second Unlock returns the same, but asks again after ErrNotReleased.
+// Err stays ErrUnlocked. A second Unlock returns the same, but asks again after ErrNotReleased. If a minimum hold can no longer be
+// stored, ErrNotReleased stays until the hold would have ended.
 func (l *Lock) Unlock(context.Context) error {
 	q, a := l.q, l.acq
 	q.inUse.add()
@@ -41,7 +43,7 @@ func (l *Lock) Unlock(context.Context) error {
 		q.unlocking.RUnlock()
 		return q.finishRelease(r, ev, nil)
 	}
-	again, loss := a.release.by == l.user, l.loss
+	again, outcome := a.release.by == l.user, cmp.Or(l.loss, a.abandonedHold(q.clock.Now()))
 	a.mu.Unlock()
 	q.unlocking.RUnlock()
 	if again {
@@ -50,7 +52,7 @@ func (l *Lock) Unlock(context.Context) error {
 	if !q.releaseUnkept(a) {
 		q.watchdog.schedule(a) // it has to release the lock later
 	}
-	return loss
+	return outcome
 }
 
 // unlockAgain is a further Unlock of the handle that released the lock. It waits for the first release: if it overtook that, the lock would

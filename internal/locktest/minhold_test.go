@@ -248,6 +248,52 @@ func TestAHoldThatIsNotStoredIsAnErrorAndIsRetried(t *testing.T) {
 	})
 }
 
+func TestUnlockNeverConfirmsAHoldThatWasNotStored(t *testing.T) {
+	inBubbles(t, map[string]func(Peers, *Pool){
+		"its keys have expired": func(ps Peers, _ *Pool) { time.Sleep(defaultTTL); ps.accept(); time.Sleep(5 * time.Second) },
+		"the pool is closed":    func(_ Peers, p *Pool) { _ = p.Close() },
+	}, func(t *testing.T, _ string, giveUp func(Peers, *Pool)) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, WithLogger(nil))
+		l := mustLock(t, p, WithMinHold(time.Minute))
+		synctest.Wait()
+		ps.refuse()
+		require.ErrorIs(t, l.Unlock(bg), ErrNotReleased)
+		giveUp(ps, p)
+		require.Zero(t, p.Stats().Held)
+		require.ErrorIs(t, l.Unlock(bg), ErrNotReleased, "no hold is stored")
+		time.Sleep(time.Minute)
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
+func TestUnlockReportsALossThoughTheHoldEndsBeforeTheAnswers(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(time.Second))
+		time.Sleep(time.Second - 5*time.Millisecond)
+		ps.delay(20 * time.Millisecond)
+		ps.setFor("lock:a", "a rival", time.Minute)
+		scenario.RequireLost(t, l.Unlock(bg), LossTaken)
+	})
+}
+
+// The reply to the first copy is cut off. At one of these moments the servers freeze just before the second, until the keys have expired.
+func TestAResentHoldThatFindsItsKeysExpiredIsNoLoss(t *testing.T) {
+	const hold = 100 * time.Millisecond
+	for at := time.Millisecond; at < hold; at += 5 * time.Millisecond {
+		runOnPeers(t, at.String(), 3, func(t *testing.T, ps Peers) {
+			l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(hold))
+			synctest.Wait()
+			ps.delay(10 * time.Millisecond)
+			ps.dropReply("renew")
+			time.AfterFunc(at, ps.freeze)
+			time.AfterFunc(hold+20*time.Millisecond, ps.thaw)
+			require.NoError(t, l.Unlock(bg))
+			time.Sleep(2 * hold)
+		})
+	}
+}
+
 func TestAHoldIsStoredWithOneNodeDownAndOneRefilled(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(dailyHold))
