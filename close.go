@@ -69,7 +69,7 @@ func (p *Pool) Close() error {
 	}
 	early := q.startEarlyHolds()
 	staying = append(staying, q.endLocks(whole.Done())...)
-	unstoredEarly := q.awaitEarlyHolds(early, whole.Done())
+	unstored := cmp.Or(q.awaitStaying(staying, whole.Done()), q.awaitEarlyHolds(early, whole.Done()))
 	if busy := q.watchdog.all(); len(busy) > 0 {
 		q.events.emit(evWarning, Event{Resources: busy[0].resources, Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
 			"their keys are left to expire. Use Shutdown to let work finish", len(busy), reason.Names(busy[0].resources))})
@@ -82,7 +82,8 @@ func (p *Pool) Close() error {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
 		q.events.emit(evUndoPending, Event{Pending: left, Err: err})
 	}
-	if unstored := cmp.Or(q.leaveBehind(staying), unstoredEarly); unstored != nil {
+	q.leaveBehind(staying)
+	if unstored != nil {
 		q.events.emit(evWarning, Event{Err: unstored})
 		err = errors.Join(err, unstored)
 	}
@@ -120,13 +121,12 @@ func (p *Pool) stopCalls() {
 
 // lastRound is the round with which Close ends a lock.
 type lastRound struct {
-	r        *round
-	ev       Event // that tells of the release
-	unstored error // why its minimum hold is not stored
+	r  *round
+	ev Event // that tells of the release
 }
 
-// endLocks ends all handles, and all locks under which no work runs. It waits for the nodes until enough is closed. It returns the
-// locks whose keys stay, for leaveBehind.
+// endLocks ends all handles, and all locks under which no work runs. It waits for the releases until enough is closed. It returns the
+// locks whose keys stay, for awaitStaying and leaveBehind.
 func (q *quorum) endLocks(enough <-chan struct{}) (staying []lastRound) {
 	var all []lastRound
 	q.unlocking.Lock()
@@ -142,22 +142,28 @@ func (q *quorum) endLocks(enough <-chan struct{}) (staying []lastRound) {
 			_ = q.finishRelease(e.r, e.ev, enough)
 			continue
 		}
-		if e.r.Op == protocol.Hold {
-			e.unstored = q.awaitHold(e.r, enough)
-		} else {
-			_ = e.r.await(context.Background(), enough)
-		}
 		q.watchdog.remove(e.r.acq)
 		staying = append(staying, e)
 	}
 	return staying
 }
 
-// leaveBehind ends locks without releasing them. Call it when the nodes have ended: slower ones would drop the last round of a dead lock.
-// It returns the error of the first minimum hold that is not stored.
-func (q *quorum) leaveBehind(staying []lastRound) (unstored error) {
+// awaitStaying waits for the last rounds of those locks, until enough is closed. It returns the error of the first minimum hold that is
+// not stored.
+func (q *quorum) awaitStaying(staying []lastRound, enough <-chan struct{}) (unstored error) {
 	for _, e := range staying {
-		unstored = cmp.Or(unstored, e.unstored)
+		if e.r.Op == protocol.Hold {
+			unstored = cmp.Or(unstored, q.awaitHold(e.r, enough))
+		} else {
+			_ = e.r.await(context.Background(), enough)
+		}
+	}
+	return unstored
+}
+
+// leaveBehind ends locks without releasing them. Call it when the nodes have ended: slower ones would drop the last round of a dead lock.
+func (q *quorum) leaveBehind(staying []lastRound) {
+	for _, e := range staying {
 		a := e.r.acq
 		a.mu.Lock()
 		ended := a.end(ErrUnlocked)
@@ -166,7 +172,6 @@ func (q *quorum) leaveBehind(staying []lastRound) (unstored error) {
 			q.reportReleased(e.ev)
 		}
 	}
-	return unstored
 }
 
 // startEnding ends the handles of a lock, and returns its last round; nil if there is none to wait for. That is a release, or a renewal if

@@ -294,6 +294,20 @@ func TestAResentHoldThatFindsItsKeysExpiredIsNoLoss(t *testing.T) {
 	}
 }
 
+// The hold waits for the pipeline in flight, so its answers take longer than a node timeout.
+func TestCloseWaitsForDistantNodesToStoreAHold(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		mustLock(t, p, WithMinHold(dailyHold))
+		other := mustAcquire(t, p, "b")
+		synctest.Wait()
+		ps.delay(160 * time.Millisecond)
+		go func() { _ = other.Unlock(bg) }()
+		synctest.Wait()
+		require.NoError(t, p.Close())
+	})
+}
+
 func TestAHoldIsStoredWithOneNodeDownAndOneRefilled(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(dailyHold))
