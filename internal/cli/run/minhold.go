@@ -3,7 +3,9 @@ package run
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -13,8 +15,9 @@ import (
 // --min-hold runs a job once although several hosts start it: neither twice nor never.
 
 const (
-	maxSilence = 10 * time.Second       // how long nodes that do not answer are asked again
-	retryPause = 250 * time.Millisecond // between two attempts
+	maxSilence  = 10 * time.Second       // how long nodes that do not answer are asked again
+	retryPause  = 250 * time.Millisecond // between two attempts
+	lookTimeout = 2 * time.Second        // for findHold
 )
 
 // patience is how much longer a host may ask for its lock while there is no quorum. Another host may have one and run the job, and this
@@ -53,7 +56,7 @@ func (p *patience) spend(d time.Duration, nodes []redlock.NodeStats) bool {
 
 // tryUntilDecided waits for the nodes, but never for a holder.
 func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
-	left := newPatience(r.minHold, r.guard+r.failover)
+	left, looked := newPatience(r.minHold, r.guard+r.failover), false
 	for {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, max(left.exposed, time.Second))
@@ -63,10 +66,29 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 			return lock, err
 		}
 		nodes := pool.Stats().Nodes
+		if !looked && slices.ContainsFunc(nodes, func(n redlock.NodeStats) bool { return n.VotesIn > 0 }) {
+			held := findHold(ctx, pool, keys[0], len(nodes)/2+1)
+			if errors.Is(held, redlock.ErrHeld) {
+				return nil, held
+			}
+			looked = held == nil
+		}
 		if !sleep(ctx, min(retryPause, r.minHold/10)) || !left.spend(time.Since(began), nodes) {
 			return nil, err
 		}
 	}
+}
+
+// findHold returns ErrHeld if so many nodes have a key, and nil if they do not. Waiting nodes deny no acquire, but they may have the hold
+// of a host that came before their restart, and the wait for their votes could outlast it.
+func findHold(ctx context.Context, pool *redlock.Pool, key string, need int) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	h, err := pool.Inspect(ctx, key)
+	if err == nil && len(h.Holders) > 0 && h.Holders[0].Nodes >= need {
+		return fmt.Errorf("%w: %q is %v", redlock.ErrHeld, key, h.Holders[0])
+	}
+	return err
 }
 
 // storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so the nodes are asked until a majority has

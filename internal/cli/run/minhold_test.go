@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
@@ -59,6 +61,36 @@ func TestAMinimumHoldSitsOutTheRestartGuard(t *testing.T) {
 	clitest.Launch(t, ns, clitest.RunTrue("-n --min-hold 1h --prefix other: k")).RequireExit(cli.ExitNoQuorum)
 	r := clitest.Launch(t, ns, clitest.RunTrue("--min-hold 12s --ttl 5s --guard 5s --failover 0 k")) // silent nodes would get 4 s
 	require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
+}
+
+// The nodes restart between the starts of two hosts, and the second one's wait outlasts the hold.
+func TestAHostDoesNotOutwaitAHoldOnRestartedNodes(t *testing.T) {
+	for name, c := range map[string]struct {
+		keeping int // nodes that keep their data
+		want    error
+	}{
+		"a majority has the hold": {2, redlock.ErrHeld},
+		"a leftover is no hold":   {1, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				peers, r := locktest.NewPeers(t, 3), &runner{flags: flags{minHold: time.Minute, guard: cli.DefaultGuard, failover: cli.DefaultFailover}}
+				opts := []redlock.Option{redlock.WithLogger(nil), redlock.WithMinHold(r.minHold)}
+				runJob := func() error {
+					pool := locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), new(locktest.Clock), opts...)
+					defer pool.Close()
+					_, err := r.tryUntilDecided(t.Context(), pool, []string{"k"})
+					return err
+				}
+				require.NoError(t, runJob())
+				time.Sleep(20 * time.Second)
+				for i, p := range peers {
+					p.Reboot(i < c.keeping)
+				}
+				require.ErrorIs(t, runJob(), c.want)
+			})
+		})
+	}
 }
 
 func TestAMinimumHoldWithAWaitWarns(t *testing.T) {
