@@ -103,8 +103,8 @@ func WithTTL(d time.Duration) LockOption {
 // WithLease gives the lock a fixed life of d, at most a year. Then it is lost, with LossLease as the reason. Extend gives it d anew. If its
 // holder crashes, others wait for the rest of d. Default off. It cannot be combined with WithMaxHold.
 //
-// A lease up to the restart guard is a TTL that is not renewed. A longer one could outlast a node's memory of it, so the pool has the nodes
-// confirm it every third of a TTL (see WithTTL), and trusts it for a TTL each time:
+// A lease up to the restart guard, or any lease without a guard, is a TTL that is not renewed. A longer one could outlast a node's memory
+// of it, so the pool has the nodes confirm it every third of a TTL (see WithTTL), and trusts it for a TTL each time:
 //
 //   - Lock takes a second round trip to give the keys their expiry. If that fails, it returns the lock, and the pool tries again.
 //   - Context lasts for d while a majority answers. ValidUntil is at most a TTL away.
@@ -134,7 +134,8 @@ func WithMaxHold(d time.Duration) LockOption {
 // most a year, and cannot be longer than WithLease or WithMaxHold.
 //
 // The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it gives
-// them back to nodes that lose them. After that, the hold ends early if a quorum of servers loses them, as in restarts without persistence.
+// them back to nodes that lose them, except under a lease that is not renewed. Otherwise the hold ends early if a quorum of servers loses
+// them, as in restarts without persistence.
 //
 // If the job fails, no other host runs it within d. If the lock is lost, or the process crashes before Unlock, there is no hold, and another
 // host may run the job. "redlock release" ends a hold.
