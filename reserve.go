@@ -5,7 +5,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // ReserveFence makes every later owner of the lock's resources get a fence above f, so that this owner may write with f. Fence does not
@@ -29,15 +31,25 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	}
 
 	// A renewal raises the counters to the fence that it carries, on a majority. Every later quorum has one of these nodes.
-	r := q.newRenewal(a, a.ttl)
+	r := q.newRenewalWithinLease(a)
 	r.Fence, r.done = fence.Text(f), make(chan struct{})
-	if a.fixed {
-		a.mu.Lock()
-		confirmed := a.confirmedAt
-		a.mu.Unlock()
-		r.countsFrom = &confirmed
-	}
 	r.ask(nil)
 	_, err := q.awaitRenewal(ctx, r, q.closing)
 	return cmp.Or(l.Err(), err)
+}
+
+// newRenewalWithinLease makes a renewal that moves neither the deadline of a fixed lease nor the expiry of its keys.
+func (q *quorum) newRenewalWithinLease(a *acquisition) *round {
+	if !a.fixed {
+		return q.newRenewal(a, a.ttl)
+	}
+	a.mu.Lock()
+	confirmed := a.confirmedAt
+	a.mu.Unlock()
+	r := q.newRenewal(a, max(time.Millisecond, a.ttl-clock.Elapsed(confirmed, q.clock.Now())))
+	r.countsFrom = &confirmed
+	if r.Op == protocol.Renew {
+		r.Op = protocol.Lengthen // it may be applied after an Extend
+	}
+	return r
 }

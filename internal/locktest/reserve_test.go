@@ -64,3 +64,32 @@ func TestReserveFenceDoesNotProlongALease(t *testing.T) {
 		require.Equal(t, until, l.ValidUntil())
 	})
 }
+
+func TestReserveFenceDoesNotProlongTheKeysOfALease(t *testing.T) {
+	inBubbles(t, map[string]func(*Pool) (*Lock, error){
+		"writer": func(p *Pool) (*Lock, error) { return p.Lock(bg, "b", WithLease(10*time.Second)) },
+		"reader": func(p *Pool) (*Lock, error) { return p.RLock(bg, "b", WithLease(10*time.Second)) },
+	}, func(t *testing.T, _ string, take func(*Pool) (*Lock, error)) {
+		ps := NewPeers(t, 3)
+		holder, rival := warmPool(t, ps), warmPool(t, ps)
+		l, err := take(holder)
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		reserved := l.Fence() + 14*fencesPerSecond
+		require.NoError(t, l.ReserveFence(bg, reserved))
+		time.Sleep(time.Until(l.ValidUntil()) - time.Millisecond)
+		_, err = rival.TryLock(bg, "b")
+		require.ErrorIs(t, err, ErrHeld)
+		for _, x := range ps {
+			x.Refuse() // the holder cannot release
+		}
+		time.Sleep(time.Second / 2)
+		require.ErrorContains(t, holder.Close(), "unconfirmed")
+		for _, x := range ps {
+			x.Accept()
+		}
+		next, err := testPool(t, ps).TryLock(bg, "b")
+		require.NoError(t, err)
+		require.Greater(t, next.Fence(), reserved)
+	})
+}
