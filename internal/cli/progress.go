@@ -106,8 +106,8 @@ func (w *Wait) line(waited time.Duration) string {
 	return text
 }
 
-// fit makes text one line of a terminal. It cuts out the middle, because the times are at both ends. It counts bytes: no character takes
-// more columns than that.
+// fit makes text one line of a terminal. It drops the command's name first, and then the middle, because the times are at both ends. It
+// counts bytes: no character takes more columns than that.
 func fit(text string, width int) string {
 	const gap = "..."
 	if width == 0 {
@@ -115,6 +115,9 @@ func fit(text string, width int) string {
 	}
 	text = strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 	room := max(len(gap), width-echoWidth-1)
+	if len(text) > room {
+		text = strings.TrimPrefix(text, "redlock: ")
+	}
 	if len(text) <= room {
 		return text
 	}

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"testing"
+	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -11,4 +13,10 @@ func TestAWaitFitsOneLineOfTheTerminal(t *testing.T) {
 	require.Equal(t, "waiting...in 1m2s", fit("waiting for a guard that ends in 1m2s", 20))
 	require.Equal(t, "鍵鍵...鍵鍵", fit("鍵鍵鍵鍵鍵鍵鍵鍵鍵鍵", 20))
 	require.Equal(t, "...", fit("waiting", 1))
+}
+
+func TestTheLineOfARestartGuardFitsEightyColumns(t *testing.T) {
+	nodes := []redlock.NodeStats{{VotesIn: 45 * time.Second}, {VotesIn: 45 * time.Second}, {Votes: true}}
+	w := Wait{For: "the lock", Limit: 10 * time.Minute, Detail: func() string { return DescribeVotes(nodes) }}
+	require.Contains(t, fit(w.line(72*time.Second), 80), "waiting 1m12s of 10m0s for the lock: 1/3 vote, restart guard ends in 45s")
 }
