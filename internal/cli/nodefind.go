@@ -3,6 +3,7 @@ package cli
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -39,6 +40,15 @@ func FindNode(nodes []*redis.Options, name string) (int, error) {
 		}
 	}
 	return 0, Usagef("--node is not in the list of nodes: give one of %s", strings.Join(all, ", "))
+}
+
+// IsOneOfEnvNodes returns whether EnvNodes lists several nodes, and addr among them.
+func IsOneOfEnvNodes(addr string) bool {
+	urls, _ := (&NodeFlags{UseEnv: true}).readURLs() // only flags can make it fail
+	return len(urls) > 1 && slices.ContainsFunc(urls, func(url string) bool {
+		o, err := redis.ParseURL(url)
+		return err == nil && parseEndpoint(o.Addr) == parseEndpoint(addr)
+	})
 }
 
 // endpoint is an address in one spelling. host may be the path of a socket, and port may be empty.

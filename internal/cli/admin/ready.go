@@ -122,6 +122,9 @@ func (r *readyRun) check() error {
 		return cli.Usagef("--guard, --failover and --ttl must not be negative")
 	case r.given("quorum") && (r.quorum <= n/2 || r.quorum > n):
 		return cli.Usagef("--quorum %d: for %d nodes give %d to %d", r.quorum, n, n/2+1, n)
+	case n == 1 && r.given("nodes") && cli.IsOneOfEnvNodes(r.nodes.Addr(0)): // an empty server would become a keyspace of its own
+		return cli.Usagef("--nodes has only one of the nodes in %s: give --node to check that node, or unset the variable if its "+
+			"services use no other", cli.EnvNodes)
 	}
 	return nil
 }

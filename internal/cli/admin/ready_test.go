@@ -59,6 +59,20 @@ func TestReadyRefusesBadArgumentsBeforeItChangesANode(t *testing.T) {
 	require.Zero(t, ns.Node(0).Client().Exists(t.Context(), stateKey).Val())
 }
 
+// With --nodes in place of --node, a restarted server would get a keyspace of its own, and a vote in it.
+func TestReadyRefusesOneOfTheEnvironmentsNodesAsTheWholeList(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 3)
+	t.Setenv(cli.EnvNodes, clitest.List(ns))
+	_, errs := clitest.Execute(t, cli.ExitUsage, "ready", "--nodes", ns.URLs()[0])
+	require.Contains(t, errs, "give --node")
+	require.Zero(t, ns.Node(0).Client().Exists(t.Context(), stateKey).Val())
+
+	for _, other := range []string{ns.URLs()[0], ns.URLs()[1] + " " + ns.URLs()[2]} {
+		t.Setenv(cli.EnvNodes, other)
+		clitest.Execute(t, cli.ExitFailed, "ready", "--nodes", ns.URLs()[0])
+	}
+}
+
 func TestTheShellCompletesANode(t *testing.T) {
 	out, _ := clitest.Execute(t, cli.ExitOK, "__complete", "ready", "--nodes", "127.0.0.1:1", "--node", "")
 	require.Contains(t, out, "127.0.0.1:1\n")
