@@ -1,9 +1,13 @@
 #!/bin/sh
 # Step 2 of a move, for users of redlock run: runs a command under KEY in two keyspaces, with a REDLOCK_FENCE that is valid in both.
 #
-#   FROM='--nodes-file old.txt' TO='--nodes-file new.txt --prefix lock2:' FLAGS='-n' both.sh KEY COMMAND...
+#   FROM='--nodes-file old.txt' TO='--nodes-file new.txt --prefix lock2:' FLAGS='-n' both.sh KEY -- COMMAND...
 #
 # FROM and TO have each keyspace's nodes and settings. FLAGS has other flags of run, for both locks. All three are split at blanks.
+# A keyspace without --nodes or --nodes-file uses REDLOCK_NODES.
+#
+# With --min-hold, the old keyspace keeps its hold even if the new one refuses the lock. The job has not run then: free the hold with
+# redlock release.
 # shellcheck disable=SC2086
 set -euf
 
@@ -24,20 +28,29 @@ pass() {
 	fail "the keyspaces' fences are $(((fence - got) / 1000)) ms apart: synchronise the clocks of their servers"
 }
 
-[ $# -ge 2 ] && [ -n "${FROM:-}" ] && [ -n "${TO:-}" ] || fail "usage: FROM=flags TO=flags [FLAGS=flags] both.sh KEY COMMAND..."
+usage='usage: FROM=flags TO=flags [FLAGS=flags] both.sh KEY -- COMMAND...'
+[ $# -ge 3 ] && [ -n "${FROM:-}" ] && [ -n "${TO:-}" ] || fail "$usage"
 case $1 in
 --in-old)
 	shift
+	export REDLOCK_NODES="$BOTH_NODES"
 	exec redlock run $TO ${FLAGS:-} "$1" -- sh "$0" --in-both "$REDLOCK_FENCE" "$@"
 	;;
 --in-both)
 	fence=$2 key=$3 behind=$TO
-	shift 3
+	shift 4
 	if [ "$REDLOCK_FENCE" -gt "$fence" ]; then fence=$REDLOCK_FENCE behind=$FROM; fi
+	export REDLOCK_NODES="$BOTH_NODES"
 	pass $behind
-	exec env REDLOCK_FENCE="$fence" "$@"
+	unset REDLOCK_NODES BOTH_NODES
+	export REDLOCK_FENCE="$fence"
+	exec "$@"
 	;;
 *)
+	# Refuse mistakes before the first lock, whose --min-hold would stay.
+	[ "$2" = -- ] || fail "$usage"
+	command -v "$3" >/dev/null || fail "$3: command not found"
+	export BOTH_NODES="${REDLOCK_NODES:-}" # redlock run hides REDLOCK_NODES from its command
 	exec redlock run $FROM ${FLAGS:-} "$1" -- sh "$0" --in-old "$@"
 	;;
 esac

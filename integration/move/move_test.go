@@ -95,6 +95,25 @@ func TestTheMiddleStepRefusesClocksThatAreFarApart(t *testing.T) {
 	}
 }
 
+func TestTheScriptTakesItsNodesAndArgumentsAsRunDoes(t *testing.T) {
+	s := newSite(t, plan{from: []int{0}, to: []int{0}})
+	run := func(args ...string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "./both.sh", args...)
+		cmd.Env = append(os.Environ(), "REDLOCK_NODES="+s.old.URL(), "FROM=--prefix lock:", "TO=--prefix lock2:", "FLAGS=--min-hold 1h")
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	for _, args := range [][]string{{"k", "env"}, {"k", "env", "--", "env"}, {"-n", "k", "--", "env"}, {"k", "--", "./misspelt"}} {
+		out, err := run(args...)
+		require.EqualError(t, err, "exit status 125", "%q: %s", args, out)
+		require.Zero(t, s.old.Client().Exists(t.Context(), "lock:k").Val(), "%q: a minimum hold without a job", args)
+	}
+	out, err := run("k", "--", "env")
+	require.NoError(t, err, out)
+	require.Contains(t, out, "REDLOCK_FENCE=")
+	require.NotContains(t, out, s.old.URL(), "the job gets the nodes' passwords")
+}
+
 func TestTheScriptsProbeSharesTheCounterOfItsKey(t *testing.T) {
 	for i := range 10 * fence.Stripes {
 		stripes := fence.StripesOf([]string{fmt.Sprint(i), fmt.Sprintf("%d%0256d", i, 0)})

@@ -95,7 +95,7 @@ func (w worker) turn(ctx context.Context, from, to *redlock.Pool, store fenced.R
 	case w.Step == newOnly:
 		return to.Do(ctx, resource, plain)
 	case w.Script:
-		cmd := exec.CommandContext(ctx, "./both.sh", resource, os.Args[0])
+		cmd := exec.CommandContext(ctx, "./both.sh", resource, "--", os.Args[0])
 		cmd.Env, cmd.Stderr = append(os.Environ(), "FROM="+w.From.flags(), "TO="+w.To.flags()), os.Stderr
 		return cmd.Run()
 	}
