@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
@@ -87,20 +86,9 @@ func (x *nemesis) failOver(nodes ...*node) bool {
 // promote puts a replica in the place of the present master. If the old master runs, it goes on for the clients that are connected to it.
 // If an earlier master has become a replica, promote takes that one.
 func (n *node) promote(r replica) (old *process) {
-	// 1. Its data. They may lack a release, and the owner that took the lock after it. If clocks were set, keys live for longer.
-	for key := range r.keys {
-		var now, then []string
-		n.Do(func() { now, then = n.TokensIn(n.Keys, key, n.Now()), n.TokensIn(r.keys, key, time.Time{}) })
-		for _, token := range then {
-			if !slices.Contains(now, token) || n.w.wrong.Load() {
-				n.votes.change(token, func(v *votes) { v.back = true })
-			}
-		}
-		for _, token := range now {
-			if !slices.Contains(then, token) {
-				n.votes.change(token, func(v *votes) { v.barred = true })
-			}
-		}
+	// 1. Its data. They may lack a release, and the owner that took the lock after it.
+	for _, token := range n.noteRevived(r.keys) {
+		n.votes.change(token, func(v *votes) { v.barred = true })
 	}
 
 	// 2. Its process.

@@ -55,7 +55,7 @@ func (k *checker) excused(n *node, token string) bool {
 	p := k.poolOf(token)
 	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
-		k.copies[token] || n.votes.said(token).back || // a replay or a failover has undone its release
+		k.copies[token] || n.votes.said(token).back || // a replay or old data has undone its release
 		n.wasSetBack() // the server accepts late requests
 }
 

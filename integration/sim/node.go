@@ -180,6 +180,9 @@ const (
 
 // start starts a new process.
 func (n *node) start(k keeps) {
+	if k == snapshot {
+		n.noteRevived(n.keys)
+	}
 	n.Restart(k == everything || k == keysGone)
 	p := n.now()
 	p.lapsed.Store(int64(n.w.now()))
@@ -193,6 +196,26 @@ func (n *node) start(k keeps) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.down = false
+}
+
+// noteRevived notes the released tokens that old keys bring back; if clocks were set, any of them may live for longer. It returns the
+// tokens that those keys displace.
+func (n *node) noteRevived(old map[string]peer.Value) (displaced []string) {
+	for key := range old {
+		var now, then []string
+		n.Do(func() { now, then = n.TokensIn(n.Keys, key, n.Now()), n.TokensIn(old, key, time.Time{}) })
+		for _, token := range then {
+			if !slices.Contains(now, token) || n.w.wrong.Load() {
+				n.votes.change(token, func(v *votes) { v.back = true })
+			}
+		}
+		for _, token := range now {
+			if !slices.Contains(then, token) {
+				displaced = append(displaced, token)
+			}
+		}
+	}
+	return displaced
 }
 
 // flush does FLUSHALL.
