@@ -63,6 +63,7 @@ type acquisition struct {
 	seenLoss    *LostError // what answers have shown, even if nobody waited for them
 	users       *user      // its handles: more than one if calls are nested
 	keep        span       // it is held for so long, even without users
+	firstHold   *round     // the round of the Unlock that has begun the minimum hold, while that call lasts
 	predecessor string     // the token from which it takes the keys; empty once it is held
 	ticket      ticket
 	release     releaseState

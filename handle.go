@@ -74,7 +74,7 @@ func (a *acquisition) isKept(now clock.Instant) bool {
 	if a.phase == draining {
 		return a.users != nil && a.keptFor(now) > 0
 	}
-	return a.phase == held && a.isWanted(now)
+	return a.phase == held && (a.isWanted(now) || a.isJudging())
 }
 
 // releaseUnkept releases a lock in the background once nothing keeps it. It returns false if something does.

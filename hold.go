@@ -64,18 +64,34 @@ func (a *acquisition) beginHold(now clock.Instant) bool {
 	return a.hold == holdUnconfirmed
 }
 
+// newHoldRound makes a round that gives the keys the rest of the minimum hold. a.mu must be held.
+func (q *quorum) newHoldRound(a *acquisition) *round {
+	r := q.newRound(renewing, a, max(time.Millisecond, a.term.left(q.clock.Now())))
+	r.Op = protocol.Hold
+	return r
+}
+
+// isJudging returns whether Unlock has yet to hear if the lock lasted for the work. The end of the hold waits for that, or else the request
+// could be dropped. a.mu must be held.
+func (a *acquisition) isJudging() bool { return a.firstHold != nil && a.firstHold.verdict == undecided }
+
 // storeHold is Unlock within the minimum hold. Only the call that ended the work reports a loss: a later one says nothing about the work.
-func (l *Lock) storeHold(endedWork bool) error {
+func (l *Lock) storeHold(r *round) error {
 	q, a := l.q, l.acq
-	q.watchdog.schedule(a)
-	err := q.awaitHold(q.startRenewal(a, a.ttl), nil)
+	r.done = make(chan struct{})
+	r.ask(nil)
+	err := q.awaitHold(r, nil)
 	if err != nil {
 		q.watchdog.retry(a)
+	} else {
+		q.watchdog.schedule(a)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if endedWork && a.seenLoss != nil {
-		l.loss = a.seenLoss
+	if a.firstHold == r {
+		if a.firstHold = nil; a.seenLoss != nil {
+			l.loss = a.seenLoss
+		}
 	}
 	if l.loss != nil {
 		return l.loss

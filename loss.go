@@ -35,7 +35,7 @@ func (r *round) weigh(i int, v protocol.Answer) {
 		v.Absent = true // it has the token only by a refill, and no majority has confirmed the lock since
 	}
 	lacks := v.Absent || r.kind == renewing && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled)
-	if lacks && a.mustHaveKeys(i, r.q.clock.Now()) {
+	if lacks && r.mustFindKeys(i, r.q.clock.Now()) {
 		r.tally.lacking++
 		if v.Revoked {
 			r.tally.revoked++
@@ -46,10 +46,11 @@ func (r *round) weigh(i int, v protocol.Answer) {
 	}
 }
 
-// mustHaveKeys returns whether the keys cannot have expired on node i. The answers to Unlock may come after the end of a minimum hold; they
-// still tell of the work, unless an earlier copy of the request has cut the expiry.
-func (l *lease) mustHaveKeys(i int, now clock.Instant) bool {
-	return l.remaining(now) > 0 || l.hold == holdUnconfirmed && !l.grants[i].inDoubt && remaining(l.validity, l.confirmedAt, now) > 0
+// mustFindKeys returns whether the keys cannot have expired on node i. The answers to Unlock may come after the end of a minimum hold; they
+// still tell of the work, unless an earlier request has cut the expiry.
+func (r *round) mustFindKeys(i int, now clock.Instant) bool {
+	a := r.acq
+	return a.remaining(now) > 0 || r == a.firstHold && !a.grants[i].inDoubt && remaining(a.validity, a.confirmedAt, now) > 0
 }
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.
@@ -131,7 +132,7 @@ func (q *quorum) lose(a *acquisition, why *LostError) {
 func (q *quorum) checkDeadline(a *acquisition) bool {
 	a.mu.Lock()
 	now := q.clock.Now()
-	if a.phase != held || a.remaining(now) > 0 {
+	if a.phase != held || a.remaining(now) > 0 || a.isJudging() {
 		defer a.mu.Unlock()
 		return a.phase == held
 	}

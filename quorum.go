@@ -178,13 +178,10 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	rest := a.term.left(q.clock.Now())
-	if a.hold == holdNotBegun {
-		return q.newRound(lockKinds[a.kind].renew, a, max(ttl, rest))
+	if a.hold != holdNotBegun {
+		return q.newHoldRound(a)
 	}
-	r := q.newRound(renewing, a, max(time.Millisecond, rest))
-	r.Op = protocol.Hold
-	return r
+	return q.newRound(lockKinds[a.kind].renew, a, max(ttl, a.term.left(q.clock.Now())))
 }
 
 // startRenewal sends a renewal that the caller waits for.

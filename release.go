@@ -29,9 +29,13 @@ func (l *Lock) Unlock(context.Context) error {
 	a.mu.Lock()
 	left := a.leave(l.user, ErrUnlocked)
 	if a.minHold > 0 && a.beginHold(q.clock.Now()) {
+		r := q.newHoldRound(a)
+		if left {
+			a.firstHold = r
+		}
 		a.mu.Unlock()
 		q.unlocking.RUnlock()
-		return l.storeHold(left)
+		return l.storeHold(r)
 	}
 	if left && a.phase == held && a.users == nil {
 		a.end(ErrUnlocked)

@@ -121,6 +121,9 @@ func (w *watchdog) schedule(a *acquisition) {
 		end = min(end, now.Mono+a.keep.left(now))
 	}
 	renews := a.phase == held
+	if renews && a.isJudging() { // Unlock schedules it again
+		end = clock.Forever
+	}
 	a.mu.Unlock()
 
 	w.mu.Lock()

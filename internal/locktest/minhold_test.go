@@ -3,6 +3,7 @@ package locktest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -275,6 +276,44 @@ func TestUnlockReportsALossThoughTheHoldEndsBeforeTheAnswers(t *testing.T) {
 		ps.setFor("lock:a", "a rival", time.Minute)
 		scenario.RequireLost(t, l.Unlock(bg), LossTaken)
 	})
+}
+
+// Unlock's request waits for the pipeline of another call, and the hold ends meanwhile.
+func TestUnlockReportsALossThoughTheHoldEndsBeforeItsRequestLeaves(t *testing.T) {
+	for _, lost := range []bool{true, false} {
+		runOnPeers(t, fmt.Sprint("lost=", lost), 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithLogger(nil))
+			l := mustLock(t, p, WithMinHold(time.Second))
+			time.Sleep(time.Second - 5*time.Millisecond)
+			ps.delay(20 * time.Millisecond)
+			go func() { _, _ = p.TryLock(bg, "b") }()
+			synctest.Wait()
+			time.AfterFunc(10*time.Millisecond, func() { _ = l.Unlock(bg) }) // it finds the hold over
+			if lost {
+				ps.setFor("lock:a", "a rival", time.Minute)
+				scenario.RequireLost(t, l.Unlock(bg), LossTaken)
+			} else {
+				require.NoError(t, l.Unlock(bg))
+			}
+			time.Sleep(defaultNodeTimeout)
+			require.Equal(t, 1, p.Stats().Held, "the hold outlasts its end")
+		})
+	}
+}
+
+// One node is down and one has lost the key, so Unlock asks twice. For one of these holds, the second request finds the keys expired.
+func TestASecondRoundThatFindsAHoldExpiredIsNoLoss(t *testing.T) {
+	for rest := time.Millisecond; rest < 100*time.Millisecond; rest += 7 * time.Millisecond {
+		runOnPeers(t, rest.String(), 3, func(t *testing.T, ps Peers) {
+			l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(time.Second))
+			time.Sleep(time.Second - rest)
+			ps[2].Refuse()
+			ps[1].Do(func() { delete(ps[1].Keys, "lock:a") })
+			ps.delay(10 * time.Millisecond)
+			time.AfterFunc(time.Millisecond, func() { ps.delay(100 * time.Millisecond) })
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
 }
 
 // The reply to the first copy is cut off. At one of these moments the servers freeze just before the second, until the keys have expired.
