@@ -37,21 +37,23 @@ func (w *waiter) Ask(place protocol.Place) {
 // wait returns when the call has its lock, ctx has ended, or the pool is closed. A reader that shares another call's lock gets no acquisition.
 // One that has its own must call Won.
 func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
-	if q.ensureConnected(ctx); ctx.Err() != nil { // connect first: the call's place needs the nodes' time
-		a, err := q.acquire(ctx, &w.request) // its error says what is wrong with the nodes
-		w.reportDenied(err)
-		return a, err
-	}
 	want := waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
 		return nil, tooManyWaiters(q.lines.Most, w.resources[i])
 	}
+	q.ensureConnected(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
+	endedEarly := ctx.Err() != nil
 	for {
 		switch err := w.Turn(ctx); {
 		case err == waiting.ErrClosed:
 			w.Leave()
 			return nil, ErrClosed
+		case err != nil && endedEarly:
+			w.Leave()
+			a, err := q.acquire(ctx, &w.request) // its error says what is wrong with the nodes
+			w.reportDenied(err)
+			return a, err
 		case err != nil:
 			return nil, w.giveUp(err, nil)
 		}

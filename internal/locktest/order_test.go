@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
@@ -56,16 +57,21 @@ func (a *arrivals) requireInOrder() {
 
 // poolAt returns a connected pool with this round-trip time to every node. It has not waited yet, so it has no subscriptions.
 func poolAt(t *testing.T, ps Peers, roundTrip time.Duration, opts ...Option) *Pool {
+	p := newPoolAway(t, ps, roundTrip, new(Clock), opts...)
+	lockAndUnlock(t, p, "warm-up")
+	time.Sleep(roundTrip)
+	return p
+}
+
+// newPoolAway is poolAt before the pool has connected.
+func newPoolAway(t *testing.T, ps Peers, roundTrip time.Duration, c *Clock, opts ...Option) *Pool {
 	markFounded(t, ps, opts)
 	nodes := ClientOptions(ps)
 	for _, o := range nodes {
 		o.Dialer = relay.Distant(o.Dialer, relay.Fixed(roundTrip/2))
 	}
 	t.Cleanup(func() { time.Sleep(time.Second + roundTrip) }) // for the relays to drain
-	p := poolOf(t, nodes, opts...)
-	lockAndUnlock(t, p, "warm-up")
-	time.Sleep(roundTrip)
-	return p
+	return StartPool(t, New, nodes, c, opts...)
 }
 
 // Later callers are nearer, so they would win a race. The last ones arrive around the moment of the expiry.
@@ -228,4 +234,39 @@ func TestANewPoolHasItsPlaceAmongNodesWhoseClocksDiffer(t *testing.T) {
 			calls.requireInOrder()
 		})
 	}
+}
+
+func TestCallsThatComeWhileTheirPoolConnectsAreServedInOrder(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := newPoolAway(t, ps, 100*time.Millisecond, new(Clock))
+		calls := arrivals{t: t, gap: 20 * time.Millisecond}
+		calls.add(slices.Repeat([]lockFunc{p.Lock}, 10)...)
+		calls.requireInOrder()
+	})
+}
+
+func TestCallsThatWaitForConnectionsCountAsWaiters(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := testPool(t, ps, WithMaxWaiters(1))
+		ps.blackHole(true)
+		go func() { _, _ = p.Lock(t.Context(), "a") }()
+		synctest.Wait()
+		require.ErrorIs(t, unlocked(p.Lock(timeout(t, time.Millisecond), "a")), ErrTooManyWaiters)
+	})
+}
+
+// The pool's first call gives up before any node has told its time, and so makes the second one the first of its line.
+func TestANewPoolTakesNoPlaceFromItsOwnClock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		far := poolAt(t, ps, 200*time.Millisecond)
+		ps.setFor("lock:a", "dead", 2*time.Second)
+		calls := arrivals{t: t, gap: 2 * time.Second}
+		calls.add(far.Lock)
+
+		behind := newPoolAway(t, ps, 10*time.Millisecond, &Clock{Wall: -time.Hour})
+		go func() { _, _ = behind.Lock(timeout(t, time.Millisecond), "a") }()
+		synctest.Wait()
+		calls.add(behind.Lock)
+		calls.requireInOrder()
+	})
 }

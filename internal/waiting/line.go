@@ -58,6 +58,7 @@ type Call struct {
 	expires  bool
 	came     arrival
 	place    protocol.Place
+	ready    bool          // it has called Turn
 	asking   bool          // a round is under way, or the call is leaving: do not begin another one
 	open     bool          // its last round may have been cut short
 	shares   bool          // it has the lock of another call, and is not in line any more
@@ -179,6 +180,7 @@ func (c *Call) Leave() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l := c.line
+	c.lines = nil
 	if c.open {
 		l.due = 0 // the nodes may not know our place, so the next call asks at once
 	}

@@ -32,6 +32,7 @@ func (c *Call) Turn(ctx context.Context) error {
 	ls := c.lines
 	for {
 		ls.mu.Lock()
+		c.ready = true
 		l, why := c.line, ctx.Err()
 		if ls.ctx.Err() != nil {
 			why = ErrClosed
@@ -223,8 +224,8 @@ func (l *line) next(ls *Lines) {
 // place, and keeps that in the right queues. ls.mu must be held.
 func (l *line) schedule(ls *Lines) bool {
 	c, now := l.calls[0], ls.Clock.Mono()
-	if l.busy || c.asking {
-		return false // schedule is called again when that ends
+	if l.busy || c.asking || !c.ready {
+		return false // schedule is called again when that changes
 	}
 	ls.draw(c, now)
 	if now >= l.rest && (c.place != l.known || len(l.offers) >= ls.K || now >= l.due) {
