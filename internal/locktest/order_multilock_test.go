@@ -76,3 +76,36 @@ func TestAFairMultiLockYieldsToTheHolderThatItWaitsFor(t *testing.T) {
 		require.NoError(t, <-both)
 	})
 }
+
+// The keys of the holder always look as if they were about to expire.
+func TestAFairMultiLockKeepsYieldingToAHolderWithAShortTTL(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, p, other := slowPools(t)
+		l := mustAcquire(t, other, "b", WithFair(), WithTTL(time.Second))
+		both := make(chan error, 1)
+		go func() { both <- unlocked(p.MultiLock(t.Context(), []string{"a", "b"}, WithFair())) }()
+		time.Sleep(time.Second)
+		require.NoError(t, unlocked(other.Lock(timeout(t, 1100*time.Millisecond), "a", WithFair())), "deadlock")
+		for range 20 {
+			a, err := other.Lock(timeout(t, 10*time.Millisecond), "a", WithFair())
+			require.NoError(t, err, "it reserves again, though its turn has not come")
+			time.Sleep(500 * time.Millisecond)
+			require.NoError(t, a.Unlock(bg))
+		}
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, <-both)
+	})
+}
+
+func TestAFairMultiLockThatYieldsFollowsADeadHolderAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps, p, other := slowPools(t)
+		const lasts = 5 * time.Second
+		ps.setFor("lock:b", "dead", lasts)
+		ctx, both := timeout(t, lasts+20*time.Millisecond), make(chan error, 1)
+		go func() { both <- unlocked(p.MultiLock(ctx, []string{"a", "b"}, WithFair())) }()
+		time.Sleep(time.Second)
+		require.NoError(t, unlocked(other.Lock(bg, "a", WithFair())))
+		require.NoError(t, <-both, "it waits beside free resources")
+	})
+}

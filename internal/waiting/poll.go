@@ -202,10 +202,15 @@ func (in *inspection) answered(left []time.Duration) {
 		}
 		slices.Sort(byNode)
 		free := byNode[ls.K-1]
-		if l.ends = now + free; free < pollEvery {
-			l.due = min(l.due, l.ends+rand.N(endJitter))
-			l.next(ls)
+		if l.ends = now + free; free >= pollEvery {
+			continue
 		}
+		if at := l.ends + rand.N(endJitter); free > 0 {
+			l.expectFree(at)
+		} else {
+			l.due = min(l.due, at)
+		}
+		l.next(ls)
 	}
 }
 

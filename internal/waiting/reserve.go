@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -22,6 +23,7 @@ const firstReservation = time.Second
 type reservation struct {
 	lasts time.Duration
 	ends  time.Duration // 0: it has not begun
+	check time.Duration // after that: when the key in the way may expire; 0: not soon
 }
 
 // begin starts the time, unless that was done before.
@@ -41,16 +43,31 @@ func (r *reservation) renew(now time.Duration) {
 
 func (r *reservation) isOver(now time.Duration) bool { return r.ends > 0 && now >= r.ends }
 
+// expectFree has the line ask when the key in its way expires. The holder may renew it, though, and a round that meets another busy key
+// would begin a longer reservation for nothing. So a line that yields only has the nodes offer the key if it is free. ls.mu must be held.
+func (l *line) expectFree(at time.Duration) {
+	if l.reserved.isOver(at) {
+		l.reserved.check = at
+	} else {
+		l.due = min(l.due, at)
+	}
+}
+
 // yield leaves the queues of all keys but the one in the way, if the reservation is over. It returns when to call it again. ls.mu must be
 // held.
 func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
-	switch {
-	case l.reserved.ends == 0 || l.yielded:
-	case !l.reserved.isOver(now):
-		return l.reserved.ends
-	default:
+	r := &l.reserved
+	if !r.isOver(now) {
+		return cmp.Or(r.ends, clock.Forever)
+	}
+	if !l.yielded {
 		l.yielded = true
 		ls.tellAll(slices.Concat(l.keys[:l.denied], l.keys[l.denied+1:]), protocol.Leave(l.known))
 	}
-	return clock.Forever
+	if r.check > 0 && now >= r.check {
+		if r.check = 0; now >= l.rest {
+			ls.tellAll(l.obstacle(), protocol.Join(l.known))
+		}
+	}
+	return cmp.Or(r.check, clock.Forever)
 }

@@ -97,7 +97,7 @@ func (c *Call) Refused(r Refusal) {
 	case !ls.isSubscribed():
 		l.due = min(l.due, now+r.Pause)
 	case r.Left > 0 && r.Left < pollEvery:
-		l.due = min(l.due, now+r.Left)
+		l.expectFree(now + r.Left)
 	}
 }
 
