@@ -99,8 +99,8 @@ func (p Place) Since() time.Time {
 	return time.UnixMicro(micros)
 }
 
-// Waiter returns the name of a place that NewPlace made.
-func (p Place) Waiter() Waiter { return Waiter(p[PlaceDigits:]) }
+// Waiter returns the name of a place that NewPlace made, also with a standing.
+func (p Place) Waiter() Waiter { return Waiter(p.withoutStanding()[PlaceDigits:]) }
 
 // Standing is how an acquire treats the queues.
 type Standing string

@@ -194,6 +194,21 @@ func (c *Call) Leave() {
 	}
 }
 
+// Withdraw removes a place from a node's queues, unless a call still waits under its name. It is for a denial that comes after the lock
+// was granted by the other nodes and released again: that release did not know of the place.
+func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.find(place.Waiter(), keys[0]) == nil {
+		ls.Nodes.PassOn(node, keys, protocol.Leave(place))
+	}
+}
+
+// find returns the line that waits for a key under a name, or nil. ls.mu must be held.
+func (ls *Lines) find(name protocol.Waiter, key string) *line {
+	return cmp.Or(ls.lines[lineID{name, key}], ls.lines[lineID{name: name}])
+}
+
 // tellAll sends a queue action to all nodes.
 func (ls *Lines) tellAll(keys []string, action protocol.Action) {
 	for i := range ls.N {

@@ -277,3 +277,14 @@ func TestAMessageForNoWaiterOfOursIsIgnored(t *testing.T) {
 		p.quiet(time.Second)
 	})
 }
+
+func TestAPlaceIsWithdrawnOnlyIfNoCallWaitsUnderItsName(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.queued("first", true)
+		p.Withdraw(2, []string{"a"}, c.places[0])
+		p.quiet(0)
+		p.Withdraw(2, []string{"b"}, c.places[0])
+		p.next("node 2: pass on b -@us")
+		c.giveUp()
+	})
+}

@@ -1,7 +1,6 @@
 package waiting
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -166,7 +165,7 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	l := cmp.Or(ls.lines[lineID{m.To, m.Key}], ls.lines[lineID{name: m.To}])
+	l := ls.find(m.To, m.Key)
 	if l == nil {
 		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(protocol.NewPlace(0, m.To))) // no call waits for it any more
 		return
