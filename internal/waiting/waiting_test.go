@@ -288,3 +288,18 @@ func TestAPlaceIsWithdrawnOnlyIfNoCallWaitsUnderItsName(t *testing.T) {
 		c.giveUp()
 	})
 }
+
+// Nodes name different keys in their denials, so the call may stand in the queue of "a" on some of them while it waits for "b".
+func TestACallForSeveralKeysPassesOnAKeyThatItDoesNotWaitFor(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.enter("both", false, "a", "b")
+		for range 2 { // once more when it has subscribed
+			p.next("both asks")
+			c.refused(Refusal{Held: true, Key: 1, Pause: time.Hour})
+		}
+		p.offered(2, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a"})
+		require.Zero(t, p.next("node 2: pass on a -@us/1"))
+		require.Equal(t, firstAwait, p.next("both asks"), "the offer may still mean that its turn has come")
+		c.won()
+	})
+}

@@ -183,6 +183,11 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		l.next(ls)
 		return
 	}
+	if l.reserved.lasts == 0 && m.Key != l.keys[l.denied] && !l.calls[0].asking {
+		// A call for several keys that reserves none. This node named another key than the rest, and would keep it from other calls until
+		// our next round. The offer still counts.
+		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(l.known))
+	}
 	l.rivals = m.From != ls.name
 	if !slices.Contains(l.offers, node) {
 		l.offers = append(l.offers, node)
