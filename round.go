@@ -157,7 +157,11 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || complete
 	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
+	stray := v.Kind == protocol.Denied && r.kind == acquiring && r.Place != protocol.NoPlace && a.phase == dead && r.verdict == won
 	a.mu.Unlock()
+	if stray { // it has queued a call that was served and has unlocked meanwhile
+		r.q.lines.Withdraw(req.node, r.Keys, r.Place)
+	}
 	if queue { // enough others denied it before this node was asked, but those who wait stand in every queue
 		r.q.PassOn(req.node, r.Keys, protocol.Join(r.Place))
 	}

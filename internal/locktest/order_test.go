@@ -270,3 +270,15 @@ func TestANewPoolTakesNoPlaceFromItsOwnClock(t *testing.T) {
 		calls.requireInOrder()
 	})
 }
+
+// The node would keep the place of a pool that has yet to subscribe, and deny the resource to other fair calls.
+func TestADenialThatComesAfterUnlockLeavesNoPlace(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.stagger(30*time.Millisecond, -14*time.Millisecond)
+		ps[:1].setFor("lock:a", "leftover", 100*time.Millisecond)
+		require.NoError(t, mustLock(t, p, WithFair()).Unlock(bg))
+		time.Sleep(time.Second)
+		require.Zero(t, places(ps))
+	})
+}
