@@ -90,7 +90,7 @@ func TestDoctorSaysWhichWayAClockIsWrong(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).StepClock(-10 * time.Second)
 	out, _ := look(t, ns, nil, cli.ExitOK, "doctor")
-	require.Contains(t, out, "its clock is 10s behind most nodes' clocks")
+	require.Regexp(t, `its clock is (9|10)(\.\d)?s behind most nodes' clocks`, out) // a reading is as exact as its round trip
 }
 
 func TestANodeThatFailsUnderTheDoctorDoesNotVote(t *testing.T) {
