@@ -3,6 +3,7 @@ package locktest
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -285,4 +286,41 @@ func TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation(t *testing.T) 
 		time.Sleep(4 * time.Second)
 		require.ErrorIs(t, l.Extend(bg), ErrNotExtended, "it has bridged")
 	})
+}
+
+// The lock rests on nodes 0 and 1, and node 0 waits. Near the end of that wait its clock steps, and the key that it bridges expires.
+func TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps(t *testing.T) {
+	for name, voteCameFirst := range map[string]bool{"while it waits": false, "as another client gives it its vote": true} {
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			witness, z := warmPool(t, ps, WithLogger(nil)), newZone(ps)
+			z.point(2, noSuchHost)
+			l := mustLock(t, z.pool(t))
+			ps[:1].startWaiting()
+			time.Sleep(witness.Stats().Nodes[0].VotesIn - 3*time.Second)
+			require.NoError(t, l.Extend(bg))
+			z.move(0, noSuchHost) // no renewal sets the key again
+			time.Sleep(time.Second / 2)
+			lockAndUnlock(t, witness, "b")
+			synctest.Wait()
+
+			ps[0].Step(time.Minute)
+			if voteCameFirst {
+				waiting, _, _ := strings.Cut(ps[0].Marker(), " new=")
+				ps[0].Do(func() { ps[0].Fields["marker"] = waiting + " votes" })
+				lockAndUnlock(t, witness, "b") // it sees the step before the vote
+			}
+			time.Sleep(1500 * time.Millisecond)
+			require.NoError(t, witness.Close())
+			time.Sleep(5 * time.Second) // past the first wait, also by its stamp
+			rival := testPool(t, ps, WithLogger(nil))
+			lockAndUnlock(t, rival, "b")
+			time.Sleep(time.Second) // for it to restore a vote that is due
+			_, err := rival.TryLock(bg, "a")
+			require.True(t, l.Valid())
+			require.Error(t, err, "two owners")
+
+			time.Sleep(bridgedWait)
+			require.True(t, rival.Stats().Nodes[0].Votes)
+		})
+	}
 }

@@ -28,8 +28,8 @@ func (v *Voter) restore(c Conn, s standing) {
 		return
 	}
 
-	// 2. Say until when it waits.
-	forgot := s.needsNonce() || s == hasVote // the second: it was revoked
+	// 2. Say until when it waits. A wrong clock begins a wait anew, too: it may have expired the keys that the node bridges.
+	forgot := s.needsNonce() || vs.isRevoked(v.index)
 	quarantine := v.found.Note().Quarantine
 	over := v.waitBegan() + max(vs.watch, quarantine)
 	switch {

@@ -241,7 +241,7 @@ func (v *Voter) setServer(s server) {
 func (v *Voter) setMarker(s protocol.State) {
 	if s.Marker != v.found.Marker || v.since == 0 && s.Marker == "" {
 		v.since = v.vs.Clock.Mono()
-		v.vs.update(v.index, func(n *status) { n.revoked = false })
+		v.vs.update(v.index, func(n *status) { n.revoked = n.revoked && s.Marker.IsVote() }) // only a new wait makes up for it
 	}
 	if w := v.vs.watchOf(s.Marker, v.server); w != v.dating.watch {
 		v.dating = dating{watch: w}

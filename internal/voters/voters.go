@@ -4,7 +4,7 @@
 // in a marker whether it votes. The marker is lost together with the locks:
 //
 //	marker missing, or of another run --> nonce --(the same nonce for guard + F)--> votes
-//	votes --(its clock went wrong)--> nonce
+//	votes or nonce --(its clock went wrong)--> a new nonce
 //
 // A restarted node loses its vote when it is connected again. Voter.Connected sees the new run, requests name the marker of that run, and the
 // node's script (state.lua) does not find it.
