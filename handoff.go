@@ -94,17 +94,14 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
 	for i := range 1 + len(q.nodes) - q.majority {
 		a.mu.Lock()
-		full, confirmed := a.holding(q.clock.Now(), q.voters.Votes) == len(a.grants), a.confirmedAt
+		full := a.holding(q.clock.Now(), q.voters.Votes) == len(a.grants)
 		a.mu.Unlock()
 		if !q.checkDeadline(a) || i > 0 && full {
 			return
 		}
-		r := q.newRenewal(a, a.ttl)
+		r := q.newRenewalWithinLease(a)
 		if r.done = make(chan struct{}); i > 0 {
 			r.tally.need = len(q.nodes)
-		}
-		if a.fixed {
-			r.countsFrom = &confirmed
 		}
 		r.ask(nil)
 		if r.gaveUp = r.await(ctx, q.closing); i == 0 {

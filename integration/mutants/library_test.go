@@ -138,7 +138,7 @@ var rootMutants = []mutant{
 		one("adopt.go", "\t\t\topen++", "\t\t\tgone++"),
 		check{locktest, "TestAStringIsNotSpentWhileATryIsOpen", "the handoff is spent"}},
 	{"a handoff restarts the lock's validity",
-		one("handoff.go", "r.countsFrom = &confirmed", "_ = confirmed"),
+		one("handoff.go", "q.newRenewalWithinLease(a)", "q.newRenewal(a, a.ttl)"),
 		check{locktest, "TestEveryLimitHoldsThroughAHandoff", "ErrHandoffSpent, fault"}},
 	{"a handoff's keys outlast its limit",
 		one("handoff.go", "r.Millis = max(1,", "_ = max(1,"),

@@ -290,3 +290,16 @@ func TestAStringSurvivesAsManyRestartsAsNodesMayBeAway(t *testing.T) {
 		}
 	})
 }
+
+func TestARefusedHandoffDoesNotProlongTheKeysOfALease(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		l, ends := mustLock(t, p, WithLease(10*time.Second)), time.Now().Add(10*time.Second)
+		_, err := p.Lock(l.Context(), "a", WithNested())
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		_, err = l.Handoff(bg, time.Minute)
+		require.ErrorContains(t, err, "other handles")
+		requireExpiry(t, ps, ends)
+	})
+}
