@@ -115,6 +115,7 @@ func (w *watchdog) remove(a *acquisition) {
 // minimum hold if nobody uses it.
 func (w *watchdog) schedule(a *acquisition) {
 	a.mu.Lock()
+	defer a.mu.Unlock() // not sooner, or an outdated end could replace that of a later call
 	now := w.q.clock.Now()
 	end := now.Mono + min(a.keptFor(now), clock.Forever)
 	if a.users == nil {
@@ -124,7 +125,6 @@ func (w *watchdog) schedule(a *acquisition) {
 	if renews && a.isJudging() { // Unlock schedules it again
 		end = clock.Forever
 	}
-	a.mu.Unlock()
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
