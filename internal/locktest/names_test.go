@@ -283,6 +283,41 @@ func TestUnlockFindsAServerUnderItsNewName(t *testing.T) {
 	})
 }
 
+// Node 0 has the release in its queue when it learns that its name no longer leads to node 1's server.
+func TestAReleaseFollowsAServerThatLeavesItsNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		z.move(0, belated(ps[0].Dial))
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"))
+	})
+}
+
+// The server misses a release, and then another node's name gets to it first.
+func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		l := mustLock(t, p, WithLease(time.Hour))
+		z.move(0, noSuchHost)
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		z.move(1, ps[0].Dial)
+		time.Sleep(2 * time.Second)
+		z.point(0, ps[0].Dial)
+		time.Sleep(2 * time.Second)
+		require.Empty(t, ps[0].Owner("lock:a"))
+		require.Zero(t, p.Stats().Nodes[0].UndoPending)
+	})
+}
+
 // Node 0 has node 1's server, and moves on to its own, which has no vote.
 func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {

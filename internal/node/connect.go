@@ -217,10 +217,15 @@ func (n *Node) reach(ctx context.Context) (net.Conn, error) {
 // useConn makes d the node's connection, or closes it if another node has that server.
 func (n *Node) useConn(d dialed) error {
 	runID, _ := n.voters.Identify(d.found.inspection)
-	if err := n.takeSeat(serverID(runID)); err != nil {
+	id := serverID(runID)
+	if err := n.takeSeat(id); err != nil {
 		d.conn.close()
+		if id == n.lastServer {
+			n.passUndos(n.speakerFor(id))
+		}
 		return err
 	}
+	n.lastServer = id
 	n.voters.Assign(n.index, runID)
 	n.conn, n.lookup.last = d.conn, n.clock.Mono()
 	n.live.Store(d.conn)

@@ -67,8 +67,9 @@ type Node struct {
 	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
 	dialing         *dialing      // nil while no connection is being made
 	lookup          lookup
-	reportedLost    bool         // the operator knows that it is out of reach
-	calls           []scriptCall // of the pipeline; those beyond its length are kept for their memory
+	lastServer      protocol.ServerID // whose releases are on the undo list
+	reportedLost    bool              // the operator knows that it is out of reach
+	calls           []scriptCall      // of the pipeline; those beyond its length are kept for their memory
 	cmds            []redis.Cmder
 	batch           []*Request
 	batchLimit      int           // requests that the next pipeline may take

@@ -101,6 +101,25 @@ func (n *Node) inherit(id protocol.ServerID) {
 	}
 }
 
+// passUndos gives the undo list to the node that now speaks for its server, if there is one.
+func (n *Node) passUndos(to *Node) {
+	n.mu.Lock()
+	var pending []*undo
+	if to != nil && !n.closing {
+		pending, n.undos.entries, n.undos.tokens = n.undos.entries, nil, nil
+	}
+	n.mu.Unlock()
+	if len(pending) == 0 {
+		return
+	}
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	for _, u := range pending {
+		to.undoDropped.Add(uint64(to.undos.add(u)))
+	}
+	to.Wake()
+}
+
 // speakerFor returns the node that speaks for a server; nil if none does.
 func (n *Node) speakerFor(id protocol.ServerID) *Node {
 	for _, other := range n.abreast {
