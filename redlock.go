@@ -144,7 +144,8 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 // node timeout. The first call also waits until enough nodes are connected. If they do not answer, that takes as long as the clients'
 // DialTimeout (5 s by default). ctx ends all of that. TryLock returns the same errors as Lock.
 //
-// If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for a few node timeouts.
+// If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for four node timeouts
+// or, on distant nodes, 60 round trips.
 // If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To keep later calls out after a short
 // job, use WithMinHold.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {

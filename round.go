@@ -33,6 +33,7 @@ type round struct {
 
 	// Guarded by acq.mu.
 	begun       bool // a request has left
+	limited     bool // see limitSplit
 	verdict     verdict
 	start       clock.Instant // read before the first request left
 	votes       []ballot
@@ -230,10 +231,14 @@ func (r *round) conclude() bool {
 		return false
 	}
 	v := r.tally.verdict()
-	if v == refused && r.hasHeardTooFew() {
+	switch {
+	case v == undecided:
+		r.limitSplit()
+		return false
+	case v == refused && r.hasHeardTooFew():
 		return false
 	}
-	return v != undecided && r.decide(v)
+	return r.decide(v)
 }
 
 // expireAnswers counts nodes that have not answered in time as silent. It returns when to call it next: a node timeout from now at most,

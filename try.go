@@ -25,6 +25,7 @@ const (
 	shortestStep  = 2 * time.Millisecond // on a fast network, scheduling takes longer than a round trip
 	roundTimeouts = 2                    // node timeouts that a round lasts at most, see timeLeftFor
 	tryForAtMost  = 4                    // node timeouts after which a split vote is not repeated
+	tryForSteps   = 10 * winnerReturns   // or so many first steps, if that is longer: distant contenders need several timetables, too
 	busyAfter     = 2                    // changes of hands that show a busy lock, of which each node may name another holder
 )
 
@@ -111,13 +112,14 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *round, failed *QuorumError)
 	return failed
 }
 
-// schedule begins a timetable. The step doubles each time, for rivals may be farther from the nodes than we are.
+// schedule begins a timetable. The step doubles each time, for rivals may be farther from the nodes, or wait for pipelines.
 func (t *tiebreak) schedule(r *round) {
 	t.splitAt = t.q.clock.Mono()
-	if t.step == 0 {
-		t.giveUp = t.splitAt + tryForAtMost*r.Timeout
+	trip := t.q.roundTrip()
+	t.step = max(shortestStep, min(2*t.step, max(r.Timeout/8, 3*trip)), min(trip, r.Timeout/2))
+	if t.giveUp == 0 {
+		t.giveUp = t.splitAt + max(tryForAtMost*r.Timeout, tryForSteps*t.step)
 	}
-	t.step = max(shortestStep, min(2*t.step, r.Timeout/8), min(t.q.roundTrip(), r.Timeout/2))
 }
 
 // awaitFollowers delays the winner of a split vote. It leaves the caller most of the lock's validity, and of its ctx.
@@ -176,8 +178,29 @@ func (r *round) contestLocked() contest {
 // holder from a split vote. a.mu must be held.
 func (r *round) hasHeardTooFew() bool {
 	t := r.tally
-	return r.kind == acquiring && r.Place == protocol.NoPlace && t.pending() > 0 && t.granted+t.denied < r.q.majority &&
-		r.contestLocked().outcome() == voteSplit
+	return t.pending() > 0 && t.granted+t.denied < r.q.majority && r.isSplitTry()
+}
+
+// isSplitTry returns whether the answers so far show a try that shares the nodes with others. a.mu must be held.
+func (r *round) isSplitTry() bool {
+	return r.kind == acquiring && r.Place == protocol.NoPlace && r.contestLocked().outcome() == voteSplit
+}
+
+// limitSplit is called for each answer of an undecided round. If the first quorum of answers shows a split vote, the other nodes get only a
+// quarter longer. The contenders can settle it without them, but only if all give their grants back at about the same time. a.mu must be held.
+func (r *round) limitSplit() {
+	if t := r.tally; r.limited || t.granted+t.denied < t.need || !r.isSplitTry() {
+		return
+	}
+	r.limited = true
+	time.AfterFunc(max(shortestStep, (r.q.clock.Mono()-r.start.Mono)/4), func() {
+		r.acq.mu.Lock()
+		decided := r.isSplitTry() && r.decide(refused)
+		r.acq.mu.Unlock()
+		if decided {
+			r.announce()
+		}
+	})
 }
 
 // withLateAnswers returns a round's error with the denials that came after its verdict: the first ones may have named a loser as the holder.

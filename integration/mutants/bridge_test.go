@@ -61,6 +61,12 @@ var bridgeMutants = []mutant{
 	{"bridge: a server that lost its name serves for longer than F",
 		one("internal/node/lookup.go", "if failover == 0 {", "if true {"),
 		check{locktest, "TestAServerThatLostItsNameVotesNoLongerThanF", "two owners"}},
+	{"a release does not follow its server",
+		one("round.go", "if missed != protocol.UnknownServer {", "if false {"),
+		check{locktest, "TestAReleaseFollowsAServerThatLeavesItsNode", "require.Empty"}},
+	{"an undo list stays with a node that lost its server",
+		one("internal/node/connect.go", "if id == n.lastServer {", "if false {"),
+		check{locktest, "TestPendingReleasesFollowAServerToAnotherNode", "require.Empty"}},
 
 	{"a reserved fence is not stored",
 		one("reserve.go", "fence.Text(f)", "r.Fence"),

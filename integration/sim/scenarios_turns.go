@@ -9,6 +9,7 @@ import (
 var turnScenarios = []*scenario{
 	{"zones", calm, zoned, zones},
 	{"zone-down", minority, zoned, func(s *stage) { pick(s.r, s.nodes).crash(); zones(s) }},
+	{"zone-slow", minority, func(p *plan, r *rand.Rand) { zoned(p, r); p.Nodes, p.Clients = 5, 3 }, slowZone},
 	{"dead-holder", calm, anySize, func(s *stage) { queue(s, (*client).kill) }},
 	{"mixed-queue", calm, anySize, func(s *stage) { queue(s, func(*client) {}) }},
 	{"new-waiter", calm, func(p *plan, r *rand.Rand) { p.Delay = between(r, p.farthest()/4, p.farthest()) }, newWaiter},
@@ -22,8 +23,10 @@ var turnScenarios = []*scenario{
 func zoned(p *plan, r *rand.Rand) { p.Nodes, p.Clients, p.Delay = 3+r.IntN(3), 3+r.IntN(3), p.Delay/8 }
 
 // zones puts each client nearer to other nodes, so that simultaneous calls split the vote.
-func zones(s *stage) {
-	apart := between(s.r, time.Millisecond, s.plan.farthest())
+func zones(s *stage) { zonesWithin(s, s.plan.farthest(), fewTimeouts) }
+
+func zonesWithin(s *stage, farthest, timeouts time.Duration) {
+	apart := between(s.r, time.Millisecond, farthest)
 	for _, c := range s.clients {
 		for i, l := range c.links {
 			if i%len(s.clients) != c.index%len(s.nodes) {
@@ -33,8 +36,31 @@ func zones(s *stage) {
 	}
 	s.visit(s.holder)
 	for i := 0; i < 10 && sleep(s.ctx, time.Second); i++ {
-		s.tick(s.r)
+		s.tick(s.r, timeouts)
 	}
+}
+
+// slowZone splits votes while two slow nodes wait for theirs. Other calls keep those busy, so the contenders' rounds end at different times.
+func slowZone(s *stage) {
+	for _, c := range s.clients {
+		s.visit(c)
+	}
+	for _, n := range s.nodes[s.plan.Need:] {
+		n.crash()
+		n.start(nothing)
+		s.check.troubled(n, s.plan.Time)
+		for _, c := range s.clients {
+			c.links[n.index].slow.Store(int64(s.plan.NodeTimeout * 2 / 5))
+		}
+	}
+	for _, c := range s.clients {
+		s.callers.Go(func() {
+			for sleep(s.ctx, s.plan.NodeTimeout/3) {
+				s.hold(c, call{method: byTry, names: []string{"beside " + c.name}}, func(*hold) {})
+			}
+		})
+	}
+	zonesWithin(s, s.plan.farthest()/2, 3*fewTimeouts) // every other node is needed, and at a distance each request may wait for a pipeline
 }
 
 // queue lines up fair readers and writers of old and new processes behind a holder. One has a wrong clock.

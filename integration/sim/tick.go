@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/redlock/redlock"
 )
@@ -14,13 +15,16 @@ var simultaneousTries = fault{"simultaneous TryLock", 1, func(x *nemesis) bool {
 	if x.w.now() < x.w.plan.warmUp() {
 		return false
 	}
-	x.w.tick(x.rng)
+	x.w.tick(x.rng, fewTimeouts)
 	return true
 }}
 
-// tick has all clients try the same free resources at one instant, as the hosts of a scheduled job do. One must win, within a few node
+// fewTimeouts is how many node timeouts a split vote may take.
+const fewTimeouts = 6
+
+// tick has all clients try the same free resources at one instant, as the hosts of a scheduled job do. One must win, within so many node
 // timeouts. It keeps the lock until all have their answer, so a second winner is a second owner.
-func (w *world) tick(r *rand.Rand) {
+func (w *world) tick(r *rand.Rand, timeouts time.Duration) {
 	began := w.now()
 	names := []string{fmt.Sprint("tick", began), fmt.Sprint("tock", began)}[:pick(r, []int{1, 1, 1, 2})]
 	errs := make([]error, len(w.clients))
@@ -46,7 +50,7 @@ func (w *world) tick(r *rand.Rand) {
 	switch err := errors.Join(errs...); {
 	case !won.Load():
 		w.check.report(ruleWinner, "%v: %v", names, err)
-	case took > 6*w.plan.NodeTimeout:
+	case took > timeouts*w.plan.NodeTimeout:
 		w.check.report(ruleWinner, "%v took %v", names, took)
 	case w.plan.steady() && errors.Is(err, redlock.ErrNoQuorum):
 		w.check.report(ruleRefused, "%v: %v", names, err)

@@ -143,6 +143,18 @@ func TestATryOutlastsSlowContendersThatGiveUp(t *testing.T) {
 	})
 }
 
+// The slow nodes could complete any contender's quorum, but have no vote to give.
+func TestASlowMinorityDoesNotDelayASplitVote(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		pools := zonedPools(t, ps, 3, 0, WithLogger(nil))
+		ps[3:].startWaiting()
+		ps[3:].delay(defaultNodeTimeout * 4 / 5)
+		began := time.Now()
+		require.Equal(t, 1, winnersOf(t, pools, tryAndKeep(bg, "a")), "winners")
+		require.Less(t, time.Since(began), defaultNodeTimeout/2, "the slow nodes set the pace")
+	})
+}
+
 func TestACrashedContenderThatBlocksTheQuorumCountsAsAHolder(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithQuorum(All))
