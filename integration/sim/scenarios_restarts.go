@@ -16,6 +16,7 @@ var restartScenarios = []*scenario{
 	{"clocks-corrected", amnesia, anySize, clocksCorrected},
 	{"bad-stamp", amnesia, anySize, badStamp},
 	{"stale-confirmation", amnesia, nil, staleConfirmation},
+	{"step-in-wait", clocks, threeOrFive, stepInWait},
 	{"revoked-in-rollout", rollout, anySize, revokedInRollout},
 	{"wrong-name", minority, oneUnused, wrongName},
 	{"moving-name", storm, oneUnused, movingName},
@@ -147,6 +148,21 @@ func staleConfirmation(s *stage) {
 		s.pass(0, 2*time.Second)
 		s.nodes[1].crash()
 		s.check.troubled(s.nodes[1], s.plan.Time)
+		s.holder.stay(h, s.plan.wait())
+	})
+}
+
+// stepInWait steps the clock of a waiting node, which expires the key that it bridges. Its wait must begin anew.
+func stepInWait(s *stage) {
+	n := pick(s.r, s.nodes)
+	s.hold(s.holder, s.anyKind(), func(h *hold) {
+		s.pass(time.Second, 2*time.Second)
+		n.crash()
+		n.start(nothing)
+		s.pass(s.plan.noticing()*2, s.plan.TTL)
+		s.wrong.Store(true)
+		n.Step(time.Hour)
+		n.now().lapsed.Store(int64(s.now()))
 		s.holder.stay(h, s.plan.wait())
 	})
 }
