@@ -36,7 +36,7 @@ var bridgeMutants = []mutant{
 		check{locktest, "TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps/while it waits", "two owners"}},
 	{"another client's vote excuses a step of the node's clock",
 		one(voter, "n.revoked && s.Marker.IsVote()", "false"),
-		check{locktest, "TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps/as another client", "two owners"}},
+		check{locktest, "TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps/as another client gives it its vote", "two owners"}},
 	{"a flush that a renewal finds first is not bridged",
 		one("bridge.go", "lapse == voters.Unexplained:", "false:"),
 		check{locktest, "TestEveryKindOfLockOutlastsTheWaitOfAllNodes/majority/flushed", "requireHeld"}},
