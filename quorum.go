@@ -236,6 +236,11 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 	case r.isSuperseded() && r.verdict != refused: // no alarm: its requests may have been dropped
 		a.mu.Unlock()
 		return true, ErrUnlocked
+	case r.verdict == won && a.seenLoss != nil: // by the keys that an earlier round has set again, whose caller has yet to run
+		lost := a.seenLoss
+		a.mu.Unlock()
+		q.lose(a, lost)
+		return false, lost
 	case r.verdict == won:
 		if r.Op == protocol.Hold {
 			a.hold = holdStored

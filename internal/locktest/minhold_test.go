@@ -308,7 +308,7 @@ func TestASecondRoundThatFindsAHoldExpiredIsNoLoss(t *testing.T) {
 			l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(time.Second))
 			time.Sleep(time.Second - rest)
 			ps[2].Refuse()
-			ps[1].Do(func() { delete(ps[1].Keys, "lock:a") })
+			ps[1:2].del("lock:a")
 			ps.delay(10 * time.Millisecond)
 			time.AfterFunc(time.Millisecond, func() { ps.delay(100 * time.Millisecond) })
 			require.NoError(t, l.Unlock(bg))

@@ -336,3 +336,26 @@ func TestManyHeldLocksCostNoGoroutines(t *testing.T) {
 		require.Equal(t, 5000, p.Stats().Held)
 	})
 }
+
+// Two renewals share a pipeline. The first sets the missing keys again, so the second is granted, and its caller may run first.
+func TestARenewalBehindOneThatFindsALossReportsIt(t *testing.T) {
+	inBubbles(t, map[string]func(*Lock) error{
+		"Extend":  func(l *Lock) error { return l.Extend(bg) },
+		"Handoff": func(l *Lock) error { _, err := l.Handoff(bg, time.Minute); return err },
+	}, func(t *testing.T, _ string, call func(*Lock) error) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, WithLogger(nil))
+		ps.delay(10 * time.Millisecond)
+		for range 20 {
+			l := mustLock(t, p)
+			time.Sleep(time.Second)
+			ps.del("lock:a")
+			go func() { _ = unlocked(p.TryLock(bg, "b")) }() // the renewals wait for its pipeline
+			synctest.Wait()
+			go func() { _ = l.Extend(bg) }()
+			synctest.Wait()
+			require.ErrorIs(t, call(l), ErrLost)
+			require.ErrorIs(t, l.Unlock(bg), ErrLost)
+		}
+	})
+}
