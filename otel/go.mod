@@ -6,7 +6,7 @@ go 1.26.0
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0-20261225170809-db739549c6e6
+	github.com/redlock/redlock v0.0.0-20261225200213-c886be4ef89f
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
