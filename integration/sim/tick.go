@@ -19,8 +19,11 @@ var simultaneousTries = fault{"simultaneous TryLock", 1, func(x *nemesis) bool {
 	return true
 }}
 
-// fewTimeouts is how many node timeouts a split vote may take.
-const fewTimeouts = 6
+// A split vote may take so many node timeouts, or on distant nodes so many round trips.
+const (
+	fewTimeouts = 6
+	mostTrips   = 60
+)
 
 // tick has all clients try the same free resources at one instant, as the hosts of a scheduled job do. One must win, within so many node
 // timeouts. It keeps the lock until all have their answer, so a second winner is a second owner.
@@ -50,7 +53,7 @@ func (w *world) tick(r *rand.Rand, timeouts time.Duration) {
 	switch err := errors.Join(errs...); {
 	case !won.Load():
 		w.check.report(ruleWinner, "%v: %v", names, err)
-	case took > timeouts*w.plan.NodeTimeout:
+	case took > max(timeouts*w.plan.NodeTimeout, mostTrips*2*w.plan.Delay):
 		w.check.report(ruleWinner, "%v took %v", names, took)
 	case w.plan.steady() && errors.Is(err, redlock.ErrNoQuorum):
 		w.check.report(ruleRefused, "%v: %v", names, err)
