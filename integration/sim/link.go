@@ -1,23 +1,18 @@
 package sim
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/resp"
 )
 
-// link is the network between one client and one node. The packets of each connection arrive in order and late. Some get lost or stuck,
-// or arrive twice.
+// link is the network between one client and one node. The packets of each connection arrive in order and late. Some get lost, stuck
+// or refused, or arrive twice.
 type link struct {
 	c *client
 	n *node
@@ -56,6 +51,7 @@ type fate struct {
 	lost        bool          // it never arrives, and the connection breaks
 	mute        bool          // the reply never arrives, and the connection breaks
 	part        bool          // only some of its commands arrive before the connection breaks
+	refusal     string        // the server answers its calls of the lock script with this error, but not those before and behind it
 	again       time.Duration // a copy arrives this much later; 0: none
 }
 
@@ -75,7 +71,10 @@ func (l *link) fate() (f fate) {
 		return f
 	}
 	s := l.c.w.stats
-	switch r.IntN(6) {
+	if l.asked.Load() > 1 {
+		s.fault("accident within a window")
+	}
+	switch r.IntN(7) {
 	case 0:
 		f.lost = true
 		s.fault("request lost")
@@ -97,6 +96,9 @@ func (l *link) fate() (f fate) {
 			f.again = between(r, 1, p.NodeTimeout)
 		}
 		s.fault("request replayed")
+	case 6:
+		f.refusal = pick(r, []string{"NOSCRIPT No matching script. Please use EVAL.", "NOPERM No permissions to access a key"})
+		s.fault("call refused")
 	}
 	return f
 }
@@ -116,7 +118,7 @@ func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
 		return nil, ctx.Err()
 	}
-	near, far := newPipe()
+	near, far := net.Pipe()
 	p, err := l.n.admit(far, l.old.Load())
 	if err != nil {
 		return nil, err
@@ -137,145 +139,6 @@ func sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
-	}
-}
-
-var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
-
-// serve carries packets and replies until the connection ends. A packet that has left the client arrives even if the client has closed
-// its end meanwhile. So the bytes of an old connection may land behind those of a new one.
-func (l *link) serve(far *farEnd, p *process) {
-	defer l.n.dismiss(p, far)
-	r := readers.Get().(*bufio.Reader)
-	r.Reset(far)
-	defer readers.Put(r)
-	pushes := make(chan []byte, 256)
-	session := peer.Session{Push: func(b []byte) {
-		select {
-		case pushes <- b:
-		default: // a client that does not read: a server would close the connection sooner or later
-		}
-	}}
-	out := oneByOne{far, make(chan struct{}, 1)}
-	l.c.w.wires.Go(func() { l.push(out, pushes) })
-	defer func() {
-		p.server().Hangup(&session)
-		close(pushes)
-	}()
-	var reply []byte
-	for {
-		packet, err := readPacket(r, far)
-		if err != nil {
-			if !l.c.gone() { // the server does not learn of the end through a partition
-				l.there.pass(always)
-			}
-			return
-		}
-		if reply, err = l.carry(p, &session, packet, reply[:0]); err != nil {
-			return
-		}
-		if _, err := out.Write(reply); err != nil {
-			return
-		}
-	}
-}
-
-// oneByOne lets through one write at a time. A pipe does so too, but by a mutex, and a goroutine that waits for a mutex stops virtual
-// time.
-type oneByOne struct {
-	net.Conn
-	busy chan struct{}
-}
-
-func (c oneByOne) Write(p []byte) (int, error) {
-	c.busy <- struct{}{}
-	defer func() { <-c.busy }()
-	return c.Conn.Write(p)
-}
-
-// push carries the messages that the server sends unasked, about releases.
-func (l *link) push(far net.Conn, pushes <-chan []byte) {
-	for b := range pushes {
-		f := l.fate()
-		if f.lost || f.mute || f.part {
-			continue // lost, without a word
-		}
-		time.Sleep(f.back)
-		l.back.pass(always)
-		if _, err := far.Write(b); err == nil && f.again > 0 {
-			_, _ = far.Write(b)
-		}
-	}
-}
-
-// errBroken is the end of a connection.
-var errBroken = errors.New("broken")
-
-// carry takes a packet to a process of the node. It returns the reply once that has come back.
-func (l *link) carry(p *process, s *peer.Session, packet [][]string, reply []byte) ([]byte, error) {
-	l.asked.Add(1)
-	defer l.asked.Add(-1)
-	f := l.fate()
-	time.Sleep(f.there)
-	l.there.pass(always)
-	if f.lost || !l.n.wait(p) {
-		return nil, errBroken
-	}
-	if f.part {
-		packet, f.mute = packet[:len(packet)/2], true
-	}
-	l.n.toil(packet)
-	reply, cut := l.execute(p, s, packet, reply)
-	if cut || f.mute {
-		return nil, errBroken
-	}
-	if f.again > 0 {
-		l.replay(packet, f.again)
-	}
-	time.Sleep(f.back)
-	l.back.pass(always)
-	return reply, nil
-}
-
-func (l *link) execute(p *process, s *peer.Session, packet [][]string, reply []byte) (_ []byte, cut bool) {
-	if l.c.isStranger() {
-		defer l.c.w.check.unchanged(l, p.server())()
-	}
-	for _, args := range packet {
-		c, before, marker := false, len(reply), markerOf(p.server())
-		reply, c = p.server().Execute(s, args, reply)
-		cut = cut || c
-		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
-			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
-		}
-		if markerOf(p.server()) != marker {
-			l.c.w.check.remarked(l, p, marker)
-		}
-	}
-	return reply, cut
-}
-
-// replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
-func (l *link) replay(packet [][]string, after time.Duration) {
-	l.c.w.behind.Go(func() {
-		time.Sleep(after)
-		if p := l.n.now(); l.n.wait(p) && !l.n.isDown() {
-			l.c.w.check.replayed(packet)
-			l.execute(p, &peer.Session{}, packet, nil)
-		}
-	})
-}
-
-// readPacket reads the commands that arrived together.
-func readPacket(r *bufio.Reader, far *farEnd) (packet [][]string, err error) {
-	for {
-		args, err := resp.ReadCommand(r)
-		if err != nil {
-			return nil, err
-		}
-		if packet = append(packet, args); r.Buffered() == 0 && far.unread.Load() == 0 {
-			return packet, nil
-		}
 	}
 }
 

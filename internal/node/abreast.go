@@ -3,12 +3,12 @@ package node
 import "slices"
 
 // Every acquire waits in the queue of every node, and its lock's validity counts from the first request that leaves. If a fast minority ran
-// through a long queue by itself, it would use up the validity of locks that the other nodes have not even been asked for. So no node gets
-// more than one pipeline ahead of a quorum:
+// through a long queue by itself, it would use up the validity of locks that the other nodes have not even been asked for. So no node sends
+// an acquire before a quorum has room for it:
 //
 //	       newest                                  next to leave
 //	fast   [ held back ......... | free to leave ]
-//	slow   [ backlog ........... | its next pipeline ...... ]      the K-th smallest backlog counts,
+//	slow   [ backlog ........... | room in its window ..... ]      the K-th smallest backlog counts,
 //	hung   [ backlog ................................ | ... ]      so a slow minority holds back nothing
 
 // KeepAbreast makes the nodes of a pool send long queues of acquires at the pace of its quorum. Call it before Run.
@@ -36,10 +36,16 @@ func (n *Node) heldBack() int {
 	return int(backlogs[n.voters.Need-1])
 }
 
-// noteBacklogLocked publishes how many acquires will not leave with the next pipeline. If they are fewer than before, it wakes the
+// setRoomLocked notes how much more work the window takes. Acquires get what the other lanes leave of it. n.mu must be held.
+func (n *Node) setRoomLocked(room int) {
+	n.room = room
+	n.noteBacklogLocked()
+}
+
+// noteBacklogLocked publishes how many acquires have no room in the window. If they are fewer than before, it wakes the
 // nodes that may have waited for that. n.mu must be held.
 func (n *Node) noteBacklogLocked() {
-	backlog := int64(max(0, n.acquires.len()-n.lead))
+	backlog := int64(max(0, min(n.queues[acquiring].len(), n.queues.len()-n.room)))
 	if backlog != n.backlog.Load() && backlog < n.backlog.Swap(backlog) {
 		for _, other := range n.abreast {
 			other.Wake()

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -14,33 +13,26 @@ import (
 // other clients for longer than it saves.
 const maxTogether = 64
 
-// scriptCall is one command of a pipeline. Its lists are used again, so that a request costs no memory here.
+// scriptCall is one command of a flight. It is used again, so that a request costs no memory here.
 type scriptCall struct {
 	protocol.Call
-	args []any
-	cmd  *redis.Cmd
+	cmd redis.Cmd // holds the reply only
 }
 
-// pack appends the script calls for a batch to n.cmds, in its order.
-func (n *Node) pack(batch []*Request) {
-	for _, c := range n.calls { // of the last pipeline
-		clear(c.Questions)
-		clear(c.args)
+// newCall appends an empty call.
+func (f *flight) newCall() *scriptCall {
+	i := len(f.calls)
+	f.calls = slices.Grow(f.calls, 1)[:i+1]
+	if f.calls[i] == nil {
+		f.calls[i] = new(scriptCall)
 	}
-	n.calls = n.calls[:0]
-	for len(batch) > 0 {
-		k, latest := together(batch)
-		n.calls = slices.Grow(n.calls, 1)[:len(n.calls)+1]
-		c := &n.calls[len(n.calls)-1]
-		c.Call = protocol.Call{Questions: c.Questions[:0], State: n.state, Marker: n.voter.Marker(), Latest: latest}
-		for _, r := range batch[:k] {
-			c.Questions = append(c.Questions, r.Question)
-		}
-		c.args = c.AppendArgs(append(c.args[:0], "evalsha", &protocol.LockScript.Digest))
-		c.cmd = redis.NewCmd(context.Background(), c.args...)
-		n.cmds = append(n.cmds, c.cmd)
-		batch = batch[k:]
-	}
+	return f.calls[i]
+}
+
+func (c *scriptCall) reset() {
+	clear(c.Questions)
+	c.Questions = c.Questions[:0]
+	c.cmd.SetVal(nil)
 }
 
 // together returns how many requests go into one call, and their latest second: that of the first one that has any. A request with another
@@ -70,14 +62,14 @@ type answer struct {
 	to *Request
 }
 
-// unpack splits the batch that was packed last. Both parts keep its order; unanswered takes its memory.
-func (n *Node) unpack(batch []*Request) (answers []answer, unanswered []*Request) {
-	clear(n.answers)
-	n.answers, unanswered = n.answers[:0], batch[:0]
-	for _, c := range n.calls {
+// unpack splits a flight's requests. Both parts keep their order. answers takes the memory of spare, and unanswered that of the requests.
+func (f *flight) unpack(spare []answer) (answers []answer, unanswered []*Request) {
+	batch := f.requests
+	answers, unanswered = spare[:0], batch[:0]
+	for _, c := range f.calls {
 		for i, r := range batch[:len(c.Questions)] {
 			if v, ok := c.answer(i, r); ok {
-				n.answers = append(n.answers, answer{v, r})
+				answers = append(answers, answer{v, r})
 			} else {
 				r.unrun = isNoScript(c.cmd.Err())
 				unanswered = append(unanswered, r)
@@ -85,7 +77,7 @@ func (n *Node) unpack(batch []*Request) (answers []answer, unanswered []*Request
 		}
 		batch = batch[len(c.Questions):]
 	}
-	return n.answers, unanswered
+	return answers, unanswered
 }
 
 // answer returns the answer to r, the call's request i. ok is false if there is none, or if r must be sent again because the server has

@@ -31,13 +31,24 @@ type dialed struct {
 // maxDialers is how many dialers run for a node at once. A dialer may ignore its ctx; then the next one waits instead of piling up.
 const maxDialers = 2
 
-// connect makes the first connection, and looks for a node that is down.
+// reconnectPauses are the waits before each try to replace a connection that was cut under requests.
+var reconnectPauses = []time.Duration{0, 2 * time.Millisecond, 8 * time.Millisecond, 20 * time.Millisecond}
+
+// connect makes the first connection, replaces one, or looks for a node that is down.
 func (n *Node) connect() {
 	n.reconnect = false
 	start := n.clock.Mono()
-	if err := n.awaitConn(); err != nil {
-		n.markDown(reason.Of(err), start+n.timeout-n.clock.Mono())
+	var err error
+	for _, pause := range reconnectPauses {
+		time.Sleep(pause)
+		if err = n.awaitConn(); err == nil {
+			return
+		}
+		if n.again.len() == 0 || n.clock.Mono()-start >= n.timeout {
+			break
+		}
 	}
+	n.markDown(reason.Of(err), start+n.timeout-n.clock.Mono())
 }
 
 // awaitConn waits for a new connection: for a node timeout at most, or until the closing pool gives up. A dial that takes longer goes
@@ -228,6 +239,8 @@ func (n *Node) useConn(d dialed) error {
 	n.lastServer = id
 	n.voters.Assign(n.index, runID)
 	n.conn, n.lookup.last = d.conn, n.clock.Mono()
+	n.window, n.scriptLost, n.clockStale = openWindow(d.conn.wire, n.Wake), false, false
+	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono-d.found.clock.Asked.Mono)
 	n.live.Store(d.conn)
 	n.noteClock(d.found.clock.Micros, d.found.clock.Asked.Mono)
 	n.mu.Lock()
@@ -241,40 +254,6 @@ func (n *Node) useConn(d dialed) error {
 	return nil
 }
 
-// Exchange sends the voter's commands.
-func (n *Node) Exchange(cmds ...redis.Cmder) bool {
-	if n.conn == nil { // an earlier exchange of the same step has lost it
-		return false
-	}
-	n.cmds = append(n.cmds[:0], cmds...)
-	err, _ := n.exchange(n.clock.Mono())
-	n.stillInUse()
-	return n.survives(err)
-}
-
-// ExchangeBlocking sends commands of the voter that may take so much longer than a node timeout.
-func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
-	if n.conn != nil {
-		defer n.conn.wire.allow(longer)()
-	}
-	return n.Exchange(cmds...)
-}
-
-// Redial replaces the connection, and looks up the node's name again.
-func (n *Node) Redial() { n.replaceConn() }
-
-// survives returns whether the connection still works after an exchange that ended with err, and replaces it if not.
-func (n *Node) survives(err error) bool {
-	switch {
-	case err == nil:
-	case isTimeout(err):
-		n.timeOut(nil, false)
-	default:
-		n.replaceConn()
-	}
-	return err == nil
-}
-
 // replaceConn closes the connection. The next one is made at once.
 func (n *Node) replaceConn() {
 	n.disconnect()
@@ -282,20 +261,21 @@ func (n *Node) replaceConn() {
 	n.reconnect = true
 }
 
+// disconnect closes the connection. Nothing may be in flight: see drain and closeWindow.
 func (n *Node) disconnect() {
 	n.lookup.stop()
 	if n.conn != nil {
 		n.live.Store(nil)
+		n.window.close()
 		n.conn.close()
-		n.conn = nil
+		n.conn, n.window = nil, nil
 	}
 }
 
 // finish ends what Run leaves behind. It waits for a dialer that ignores its ctx until the pool gives up. If that dialer still returns a
 // connection, the goroutine that called it closes it.
 func (n *Node) finish() {
-	n.disconnect()
-	n.markDown(reason.Closed, clock.Forever)
+	n.giveUp(reason.Closed, clock.Forever)
 	if n.dialing != nil {
 		n.dialing.cancel()
 	}

@@ -2,6 +2,8 @@ package node
 
 import (
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // maxSilence is how long a connection may be silent and still be used. Nodes are asked at least once a second. So if a connection was
@@ -12,6 +14,7 @@ const maxSilence = 5 * time.Second
 func (n *Node) replaceSilent() {
 	now := n.clock.Now().Boot
 	if n.conn != nil && n.IsSilent(now) {
+		n.drain()
 		n.disconnect()
 		n.reconnects.Add(1)
 		n.voter.Connecting()
@@ -33,13 +36,13 @@ func (n *Node) IsSilent(now time.Duration) bool {
 
 // isIdle returns whether nobody needs the node now.
 func (n *Node) isIdle() bool {
-	if n.dialing != nil || !n.voters.MayDisconnect() {
+	if n.dialing != nil || n.flights.len()+n.again.len() > 0 || !n.voters.MayDisconnect() {
 		return false
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.undos.take(n.clock.Mono(), 0) // drops what has run out by itself
-	return !n.closing && n.urgent.len()+n.acquires.len() == 0 && n.undos.len() == 0
+	return !n.closing && n.queues.len() == 0 && n.undos.len() == 0
 }
 
 // disconnectIdle closes the connection until somebody wants a lock again. Then all nodes are connected as they were at first.
@@ -52,11 +55,11 @@ func (n *Node) disconnectIdle() {
 	n.leaveSeat()
 	n.mu.Lock()
 	n.down = nil
-	if n.urgent.len()+n.acquires.len() == 0 {
-		n.urgent, n.acquires = fifo{}, fifo{}
+	if n.queues.len() == 0 {
+		n.queues = queues{}
 	}
 	n.mu.Unlock()
 	// Let go of what these have grown to.
-	n.calls, n.cmds, n.batch, n.answers = nil, nil, nil, nil
-	<-n.wake
+	n.spare, n.args, n.answers = nil, nil, nil
+	n.sleep(clock.Forever)
 }

@@ -72,8 +72,10 @@ func (n *Node) moveTo(d dialed) {
 		d.conn.close()
 		return
 	}
+	n.drain()
 	n.disconnect()
 	n.reconnects.Add(1)
+	n.reconnect = false
 	if err := n.useConn(d); err != nil {
 		n.markDown(err, n.timeout)
 	}

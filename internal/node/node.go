@@ -1,16 +1,17 @@
-// Package node sends what is asked of one Redis server, in one pipeline at a time, and answers every request exactly once.
+// Package node sends what is asked of one Redis server, and answers every request exactly once.
 //
-// A node has two queues, shared under a mutex, and one goroutine. That one, Run, alone owns the connection, the voter and the batch that is
-// under way. Dialers and subscriptions have goroutines and connections of their own.
+// A node has three queues, shared under a mutex, and one goroutine. That one, Run, alone owns the voter and what is in flight, and writes to
+// the connection. A second one only reads replies. Dialers and subscriptions have goroutines and connections of their own.
 //
-//	Submit --> renewals, releases --+
-//	       --> acquires ------------+--> one pipeline --> Handler.Answered
-//	                                          |
-//	                                          +--> what may still have to be undone --> undo list --> released later
+//	Submit --> renewals --+
+//	       --> releases --+--> a window of pipelines --> Handler.Answered
+//	       --> acquires --+             |
+//	                                    +--> what may still have to be undone --> undo list --> released later
 //
-// Renewals and releases leave first, so no number of callers costs a held lock. A request's time begins when it leaves.
+// Renewals leave first, and have room of their own in the window, so no number of callers costs a held lock. A request's time begins when it
+// leaves.
 //
-// A request passes queue.go, pipeline.go and proof.go. If it gets no answer, it passes undo.go instead of proof.go.
+// A request passes queue.go, flight.go, window.go and proof.go. If it gets no answer, it passes failure.go and undo.go instead of proof.go.
 package node
 
 import (
@@ -44,14 +45,13 @@ type Node struct {
 	ended       chan struct{} // closed when Run has ended
 	dialers     chan struct{} // holds one for each that runs
 
-	mu       sync.Mutex // guards the fields below
-	urgent   fifo       // what is about locks that are held, or were
-	acquires fifo
-	lead     int   // how many of them other nodes may send before this one does
-	down     error // why the node gets no requests; nil while it is up
-	closing  bool  // nothing new is accepted
-	closeBy  time.Duration
-	undos    undoList
+	mu      sync.Mutex // guards the fields below
+	queues  queues
+	room    int   // in the window, as Run saw it last
+	down    error // why the node gets no requests; nil while it is up
+	closing bool  // nothing new is accepted
+	closeBy time.Duration
+	undos   undoList
 
 	reached     protocol.ServerID // where its name has last led; guarded by seating
 	sharedUntil time.Duration     // see WasShared; monotonic, and guarded by seating
@@ -59,6 +59,10 @@ type Node struct {
 	// Only for the goroutine of Run.
 	voter           *voters.Voter
 	conn            *conn
+	window          *window // of conn
+	pace            pacer
+	alarm           alarm
+	cuts            recentCount
 	server          serverClock   // written under mu, because Submit reads it
 	probeAt         time.Duration // when a node that is down is tried next, monotonic since the epoch
 	clockAskedAt    time.Duration // when the clock was last asked for, read or not, monotonic since the epoch
@@ -69,19 +73,24 @@ type Node struct {
 	lookup          lookup
 	lastServer      protocol.ServerID // whose releases are on the undo list
 	reportedLost    bool              // the operator knows that it is out of reach
-	calls           []scriptCall      // of the pipeline; those beyond its length are kept for their memory
-	cmds            []redis.Cmder
-	batch           []*Request
-	batchLimit      int           // requests that the next pipeline may take
-	emptyRTT        time.Duration // how long the last one with next to nothing in it took, or one since then that took less
-	answers         []answer
-	voterDue        bool // there is something to do for the node's vote
+	voterDue        bool              // there is something to do for the node's vote
+
+	// What is in flight; only for the goroutine of Run, too.
+	flights    fifo[*flight]
+	again      fifo[*Request] // cut off or refused: they leave before the queues
+	heldUntil  uint64         // nothing leaves the queues before the flight with this number has landed
+	lastUpkeep uint64         // the number of that flight
+	scriptLost bool           // the next calls need SCRIPT LOAD before them
+	loadedBy   uint64         // the last flight that left before that
+	spare      []*flight      // kept for their memory, like the next two
+	args       []any
+	answers    []answer
 
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
 	lastUse      atomic.Int64         // when conn was last used, on the clock that counts suspension, since the epoch
 	live         atomic.Pointer[conn] // the same as conn, for those who may only close it
 	seat         atomic.Uint64        // see Server
-	backlog      atomic.Int64         // acquires beyond the lead; written under mu
+	backlog      atomic.Int64         // acquires that have no room in the window; written under mu
 	served       atomic.Uint64
 	pipelines    atomic.Uint64
 	reconnects   atomic.Uint64
@@ -96,7 +105,7 @@ type Node struct {
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), batchLimit: firstBatch, seating: new(sync.Mutex),
+		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, seating: new(sync.Mutex),
 		lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 
@@ -116,7 +125,7 @@ func (n *Node) Close(giveUp time.Duration) {
 	n.Wake()
 }
 
-// Abort breaks an exchange that is under way, however long its connection would let it last.
+// Abort breaks what is in flight, however long its connection would let it last.
 func (n *Node) Abort() {
 	if c := n.live.Load(); c != nil {
 		_ = c.wire.Close()
@@ -130,19 +139,15 @@ func (n *Node) Done() <-chan struct{} { return n.ended }
 func (n *Node) Run() {
 	defer close(n.ended)
 	defer n.finish()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	defer n.alarm.stop()
 	for {
+		n.land()
 		wait, ok := n.untilNext()
 		if !ok {
 			return
 		}
 		if wait > 0 {
-			timer.Reset(wait)
-			select {
-			case <-n.wake:
-			case <-timer.C:
-			}
+			n.sleep(wait)
 			continue
 		}
 		if n.isIdle() {
@@ -159,15 +164,8 @@ func (n *Node) Run() {
 				continue
 			}
 		}
-		if batch := n.take(); len(batch) > 0 {
-			n.sendBatch(batch)
-		}
-		if n.conn != nil && n.maintenanceDue() {
-			n.maintain()
-		}
-		if n.conn != nil {
-			n.followName()
-		}
+		n.sendDue()
+		n.followName()
 	}
 }
 
@@ -176,36 +174,29 @@ func (n *Node) untilNext() (time.Duration, bool) {
 	now, heldBack := n.clock.Mono(), n.heldBack()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lead = n.batchLimit
-	n.noteBacklogLocked()
-	waiting := n.urgent.len() > 0 || n.acquires.len() > heldBack
-	wait := clock.Forever
+	due := n.batchDueLocked(heldBack)
 	if n.closing {
-		if !waiting && n.undos.len() == 0 || now >= n.closeBy {
+		if n.queues.len()+n.again.len()+n.flights.len()+n.undos.len() == 0 || now >= n.closeBy {
 			return 0, false
 		}
-		wait = n.closeBy - now
+		due = min(due, n.closeBy)
 	}
-	if n.down != nil {
-		return min(wait, max(0, n.probeAt-now)), true
+	n.voterDue = !n.closing && n.conn != nil && now >= n.voter.Next()
+	switch {
+	case n.down != nil && n.closing:
+		due = min(n.probeAt, n.closeBy)
+	case n.down != nil:
+		due = n.probeAt
+	case n.conn == nil && (n.reconnect || n.voters.Started()):
+		due = atOnce
+	case n.conn == nil:
+		due = min(due, n.undoDueLocked())
+	case n.closing:
+		due = min(due, n.upkeepDueLocked())
+	default:
+		due = min(due, n.upkeepDueLocked(), n.voter.Next())
 	}
-	if n.voterDue = !n.closing && n.conn != nil && now >= n.voter.Next(); n.voterDue {
-		return 0, true
-	}
-	if waiting || n.reconnect || n.conn == nil && n.voters.Started() {
-		return 0, true
-	}
-	if due, ok := n.undos.next(); ok {
-		wait = min(wait, max(0, max(due, n.undoPausedUntil)-now))
-	}
-	if n.conn != nil && n.clockStale {
-		return 0, true
-	}
-	if n.conn != nil && !n.closing {
-		wait = min(wait, n.voter.Next()-now)
-		wait = min(wait, max(0, n.clockDue()-now))
-	}
-	return wait, true
+	return due - now, true
 }
 
 // IsUp returns whether the node accepts requests.
@@ -235,7 +226,7 @@ func (n *Node) Counts() Counts {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return Counts{
-		Connected: n.live.Load() != nil, Down: n.down, Queued: n.urgent.len() + n.acquires.len(),
+		Connected: n.live.Load() != nil, Down: n.down, Queued: n.queues.len(),
 		Requests: n.served.Load(), Pipelines: n.pipelines.Load(), Reconnects: n.reconnects.Load(),
 		Timeouts: n.timeouts.Load(), RoundTrip: time.Duration(n.roundTrip.Load()),
 		UndoPending: n.undos.len(), Undone: n.undone.Load(), UndoDropped: n.undoDropped.Load(),

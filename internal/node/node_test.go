@@ -74,10 +74,15 @@ func newServer(t *testing.T) *peer.Faulty {
 // startNode is one node that asks nothing by itself.
 func startNode(t *testing.T, p *peer.Faulty) *Node {
 	t.Helper()
+	return startGuarded(t, p.Options(), 0)
+}
+
+func startGuarded(t *testing.T, opts *redis.Options, guard time.Duration) *Node {
+	t.Helper()
 	epoch := time.Now()
-	vs := voters.New(voters.Options{Nodes: []string{p.Name}, Keys: "lock:", Need: 1, Timeout: timeout, Drift: clock.Drift{Factor: 0.01},
+	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: guard, Timeout: timeout, Drift: clock.Drift{Factor: 0.01},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }}), Pool: nobody{}})
-	n := New(0, p.Options(), vs, nobody{})
+	n := New(0, opts, vs, nobody{})
 	go n.Run()
 	t.Cleanup(func() {
 		n.Close(n.clock.Mono() + 2*timeout)
@@ -95,12 +100,16 @@ func withNode(t *testing.T, test func(t *testing.T, p *peer.Faulty, n *Node, v *
 }
 
 func (n *Node) ask(v *voter, o protocol.Op, key, token string) {
-	n.Submit(&Request{Handler: ballotOf{v, token}, Question: &protocol.Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
-		Millis: 30_000, Timeout: n.timeout}})
+	n.Submit(&Request{Handler: ballotOf{v, token}, Question: question(o, key, token)})
 	n.Wake()
 }
 
-func TestWhatWaitsGoesIntoOnePipeline(t *testing.T) {
+func question(o protocol.Op, key, token string) *protocol.Question {
+	return &protocol.Question{Op: o, Keys: []string{key}, Stripes: []string{"0"}, Fence: fence.Text(1), Token: token, TTL: 30 * time.Second,
+		Millis: 30_000, Timeout: timeout}
+}
+
+func TestABurstLeavesInFewPipelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newServer(t)
 		p.Delay = 10 * time.Millisecond
@@ -114,7 +123,7 @@ func TestWhatWaitsGoesIntoOnePipeline(t *testing.T) {
 		}
 		time.Sleep(time.Second / 2)
 		require.Len(t, v.all(), 1001)
-		require.LessOrEqual(t, n.pipelines.Load()-before, uint64(5), "128, twice as many, ...")
+		require.LessOrEqual(t, n.pipelines.Load()-before, uint64(maxBurst+12), "a few at once, then 128, twice as many, ...")
 	})
 }
 
@@ -124,17 +133,15 @@ func TestRenewalsAndReleasesLeaveBeforeAcquires(t *testing.T) {
 		p.Delay = 10 * time.Millisecond
 		n := startNode(t, p)
 		v := &voter{want: true}
-		n.ask(v, protocol.Acquire, "a0", "first")
-		time.Sleep(25 * time.Millisecond) // the handshake is over, the first is on its way
-		for i := range 5 * MaxBatch {
+		for i := range 5 * MaxBatch { // while it connects
 			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 		}
-		n.ask(v, protocol.Renew, "a0", "first")
-		n.ask(v, protocol.Release, "a0", "first")
+		n.ask(v, protocol.Release, "a", "released")
+		n.ask(v, protocol.Renew, "b", "renewed")
 		time.Sleep(time.Second)
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		require.Equal(t, []string{"first", "first", "first", "t"}, v.of[:4])
+		require.Equal(t, []string{"renewed", "released", "t"}, v.of[:3])
 	})
 }
 

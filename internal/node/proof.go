@@ -13,52 +13,72 @@ import (
 )
 
 // An answer says what a server did. Whether that counts as a vote depends on the server: it may have failed over, or its clock may have
-// jumped. The voter has the rules; this file applies them to the answers of one pipeline.
+// jumped. The voter has the rules; this file applies them to the answers of one flight.
 
-// evidence is what a pipeline has shown of its server.
+// evidence is what a flight has shown of its server.
 type evidence struct {
 	master  bool  // no replica can have replaced it while it answered
 	trusted bool  // its clock has kept pace with ours
 	micros  int64 // its time by the last grant of an acquire; 0 without one
 }
 
-// probe is a check that the server is still the master. It must run behind the requests for which it vouches.
+// probe is a check that the server is still the master. It vouches for all that ran before it.
 type probe struct {
 	cmd   redis.Cmder // nil: none is needed
 	asked time.Duration
 }
 
-// appendProbe adds a probe to the pipeline, if the voter wants one.
-func (n *Node) appendProbe(now time.Duration) probe {
-	p := probe{n.voter.Proof(now), now}
-	if p.cmd != nil {
-		n.cmds = append(n.cmds, p.cmd)
+// addProbe ends a flight with a probe, if the voter wants one.
+func (n *Node) addProbe(f *flight) {
+	if f.probe = (probe{n.voter.Proof(f.asked.Mono), f.asked.Mono}); f.probe.cmd != nil {
+		n.add(f, f.probe.cmd)
 	}
-	return p
 }
 
-// lacksProbe returns whether a pipeline without a probe took so long that its grants need one after all.
-func (n *Node) lacksProbe(p probe, answers []answer) bool {
-	return p.cmd == nil && slices.ContainsFunc(answers, answer.holds) && n.voter.NeedsProof(n.clock.Mono())
+// awaitsProof returns whether the oldest flight, which is answered, has to wait. It may have no probe, but have taken so long that it needs
+// one after all. Then it takes that of a later flight.
+func (n *Node) awaitsProof(f *flight) bool {
+	if !n.lacksProbe(f) {
+		return false
+	}
+	for _, later := range n.flights.all() {
+		if later.probe.cmd == nil {
+			continue
+		}
+		if later.isAnswered() {
+			f.probe = later.probe
+		}
+		return f.probe.cmd == nil
+	}
+	later := n.newFlight(requests)
+	later.asked = n.voters.Now()
+	if n.addProbe(later); later.probe.cmd != nil {
+		n.launch(later, 0)
+	}
+	return later.probe.cmd != nil
 }
 
-// holds returns whether the server says that the keys are ours.
-func (a answer) holds() bool {
-	return a.to.Op.MayCreate() && (a.Kind == protocol.Granted || a.Kind == protocol.NoVoteOurs)
+func (n *Node) lacksProbe(f *flight) bool {
+	return f.cargo == requests && f.probe.cmd == nil && n.voter.NeedsProof(n.clock.Mono()) &&
+		slices.ContainsFunc(f.requests, func(r *Request) bool { return r.Op.MayCreate() })
 }
 
-// examine tells the voter what a pipeline has shown. A grant carries the server's time, so a step of its clock shows before the grant counts.
-func (n *Node) examine(answers []answer, p probe, asked clock.Instant) (e evidence) {
+// examine tells the voter what a flight has shown that has just left the window. A grant carries the server's time, so a step of its clock
+// shows before the grant counts.
+func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evidence) {
 	noVote, moved := false, false
-	for _, a := range answers {
+	for i := range answers {
+		a := &answers[i]
 		e.micros = max(e.micros, a.Micros)
 		noVote = noVote || a.Kind == protocol.NoVote || a.Kind == protocol.NoVoteOurs
 		moved = moved || movedAway(a.Why)
 		n.clockStale = n.clockStale || a.Kind == protocol.TooLate
 	}
-	e.master = n.voter.Proven(p.cmd, p.asked)
-	e.trusted = e.micros == 0 || n.voter.Compare(voters.Sample{Micros: e.micros, Asked: asked, Heard: n.voters.Now()})
-	if noVote {
+	// The voter asks for another marker after a clock step, a failover or a fault. So this voids all that was in flight then.
+	outdated := f.marker != n.voter.Marker()
+	e.master = n.isProven(f) && !outdated
+	e.trusted = e.micros == 0 || n.voter.Compare(voters.Sample{Micros: e.micros, Asked: f.asked, Heard: heard})
+	if noVote && !outdated {
 		n.voter.DoubtMarker()
 	}
 	if moved {
@@ -67,13 +87,25 @@ func (n *Node) examine(answers []answer, p probe, asked clock.Instant) (e eviden
 	return e
 }
 
+// isProven returns whether the server was the master while it answered f. A probe that fails voids all flights behind it, whatever their own
+// probes say.
+func (n *Node) isProven(f *flight) bool {
+	if n.voter.Proven(f.probe.cmd, f.probe.asked) {
+		return !f.voided
+	}
+	for _, behind := range n.flights.all() {
+		behind.voided = true
+	}
+	return false
+}
+
 // movedAway returns whether a server refuses writes as an old master does: it is a replica by now, or its replicas have left it.
 func movedAway(why error) bool {
 	return why != nil && (strings.HasPrefix(why.Error(), "READONLY") || strings.HasPrefix(why.Error(), "NOREPLICAS"))
 }
 
 // proven returns as much of an answer as the evidence supports, with the reason if it is no vote.
-func (n *Node) proven(a answer, e evidence) protocol.Answer {
+func (n *Node) proven(a *answer, e evidence) protocol.Answer {
 	switch op := a.to.Op; {
 	case op.Releases():
 		if !e.master || a.to.mayRunTwice() { // its first copy may have removed the token

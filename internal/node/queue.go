@@ -8,7 +8,48 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Requests wait in two queues, and leave them in batches.
+// Requests wait in three queues, and leave them in batches.
+
+// lane is a queue. All of one lane leaves before anything of the next.
+type lane uint8
+
+const (
+	keeping   lane = iota // what keeps a lock alive
+	ending                // releases, and what is about waiters
+	acquiring             // what brings more of both
+	lanes
+)
+
+// laneOf returns a request's lane. A handoff keeps its order with the renewals of both its tokens, and with the release that undoes it.
+func laneOf(q *protocol.Question) lane {
+	switch {
+	case q.Op == protocol.Acquire:
+		return acquiring
+	case q.Op.MayCreate() && q.Op != protocol.Hold, q.Next.GivesBack():
+		return keeping
+	}
+	return ending
+}
+
+// queues are guarded by their node's mutex.
+type queues [lanes]fifo[*Request]
+
+func (qs *queues) len() int { return qs[keeping].len() + qs[ending].len() + qs[acquiring].len() }
+
+// next returns the queue whose turn it is, if the window has room for it; nil if there is none. The newest heldBack acquires stay.
+func (qs *queues) next(room, limit, heldBack int) *fifo[*Request] {
+	switch {
+	case qs[keeping].len() > 0 && room+limit > 0:
+		return &qs[keeping]
+	case room <= 0:
+		return nil
+	case qs[ending].len() > 0:
+		return &qs[ending]
+	case qs[acquiring].len() > heldBack:
+		return &qs[acquiring]
+	}
+	return nil
+}
 
 // Submit queues a request; Wake has it sent. It never blocks: a node that is down or closed answers at once.
 func (n *Node) Submit(r *Request) {
@@ -20,12 +61,8 @@ func (n *Node) Submit(r *Request) {
 	case n.down != nil:
 		why = n.down
 	default:
-		if r.Op == protocol.Acquire { // Adopt and Handoff are about a held lock: they keep their order with renewals and releases
-			n.acquires.push(r)
-			n.noteBacklogLocked()
-		} else {
-			n.urgent.push(r)
-		}
+		n.queues[laneOf(r.Question)].push(r)
+		n.noteBacklogLocked()
 		n.mu.Unlock()
 		return
 	}
@@ -40,105 +77,63 @@ func (n *Node) Submit(r *Request) {
 func (n *Node) IsCrowded() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.acquires.len() > MaxBatch
+	return n.queues[acquiring].len() > MaxBatch
 }
 
-// A pipeline takes what the server does in a part of the node timeout, however far away it is; see pace.
-const (
-	minBatch      = 16 // requests
-	firstBatch    = 128
-	MaxBatch      = 1024
-	maxBatchBytes = 1 << 20 // of keys: long names must not make their neighbours late
-	workShare     = 4       // the part of what the way there and back leaves of the node timeout
-)
+// batchDueLocked returns when the next batch may leave the queues; clock.Forever if that takes another request or an answer. n.mu must be
+// held.
+func (n *Node) batchDueLocked(heldBack int) time.Duration {
+	room := n.pace.room()
+	n.setRoomLocked(room)
+	switch {
+	case n.again.len() > 0:
+		return atOnce
+	case n.clockStale: // the server would refuse them as late
+		return clock.Forever
+	case !n.hasLanded(n.heldUntil), n.queues.next(room, n.pace.limit, heldBack) == nil:
+		return clock.Forever
+	case n.queues.len()-heldBack >= n.pace.batch(): // a full one has nothing to wait for
+		return atOnce
+	}
+	return n.pace.due()
+}
 
-// take removes the next batch from the queues. It leaves out what nobody wants any more.
-func (n *Node) take() []*Request {
-	n.batch = n.batch[:0]
+// take fills an empty batch from the queues. It leaves out what nobody wants any more.
+func (n *Node) take(batch []*Request) (_ []*Request, work int) {
 	var now clock.Instant
-	for size := 0; len(n.batch) < n.batchLimit && size < maxBatchBytes; {
-		at, heldBack := len(n.batch), n.heldBack()
+	for full := n.pace.batch(); work < full; {
+		at, heldBack := len(batch), n.heldBack()
 		n.mu.Lock()
-		for len(n.batch) < n.batchLimit && size < maxBatchBytes {
-			q := &n.urgent
-			if q.len() == 0 && n.acquires.len() > heldBack {
-				q = &n.acquires
-			}
-			if q.len() == 0 {
+		for work < full {
+			q := n.queues.next(n.pace.room()-work, n.pace.limit, heldBack)
+			if q == nil {
 				break
 			}
 			r := q.pop()
-			for _, k := range r.Keys {
-				size += len(k)
-			}
-			n.batch = append(n.batch, r)
+			batch, work = append(batch, r), work+r.work()
 		}
-		n.noteBacklogLocked()
+		n.setRoomLocked(n.pace.room() - work)
 		n.mu.Unlock()
-		if len(n.batch) == at {
+		if len(batch) == at {
 			break
 		}
 		if at == 0 {
 			now = n.clock.Now()
 		}
-		kept := n.batch[:at]
-		for _, r := range n.batch[at:] {
+		kept := batch[:at]
+		for _, r := range batch[at:] {
 			if r.Handler.Sending(now) {
 				kept = append(kept, r)
 			} else {
+				work -= r.work()
 				r.Handler.Answered(protocol.Answer{Kind: protocol.NotSent, Why: reasonNeverSent})
 			}
 		}
-		clear(n.batch[len(kept):])
-		n.batch = kept
+		if len(kept) == len(batch) {
+			break
+		}
+		clear(batch[len(kept):])
+		batch = kept
 	}
-	return n.batch
-}
-
-// pace sets how many requests the next pipeline takes, by how long the server worked for the last one. A slow server would answer too
-// many of them too late, and would look silent.
-func (n *Node) pace(requests int, took time.Duration) {
-	if requests <= minBatch || took < n.emptyRTT {
-		n.emptyRTT = took
-	}
-	work, share := took-n.emptyRTT, max(0, n.timeout-n.emptyRTT)/workShare
-	if work > share {
-		n.batchLimit = max(minBatch, int(int64(requests)*int64(share)/int64(work)))
-	} else if requests == n.batchLimit {
-		n.batchLimit = min(2*n.batchLimit, MaxBatch)
-	}
-}
-
-// fifo is a queue of requests.
-type fifo struct {
-	list []*Request
-	head int // list[head:] waits
-}
-
-func (q *fifo) len() int { return len(q.list) - q.head }
-
-func (q *fifo) push(r *Request) {
-	if q.head > 0 && len(q.list) == cap(q.list) {
-		k := copy(q.list, q.list[q.head:])
-		clear(q.list[k:])
-		q.list, q.head = q.list[:k], 0
-	}
-	q.list = append(q.list, r)
-}
-
-func (q *fifo) pop() *Request {
-	r := q.list[q.head]
-	q.list[q.head] = nil
-	q.head++
-	if q.head == len(q.list) {
-		q.list, q.head = q.list[:0], 0
-	}
-	return r
-}
-
-// flush empties the queue and returns what was in it.
-func (q *fifo) flush() []*Request {
-	all := q.list[q.head:]
-	*q = fifo{}
-	return all
+	return batch, work
 }

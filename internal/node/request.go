@@ -14,7 +14,19 @@ type Request struct {
 	Handler Handler
 	latest  int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
 	Resent  bool  // a first copy was cut off or refused
-	unrun   bool  // the server lacked the script for the first copy, so that had no effect
+	unrun   bool  // the first copy had no effect: it never left, or the server lacked the script
+}
+
+// bytesPerKey is the length of a name that costs a server as much as one more key.
+const bytesPerKey = 1 << 10
+
+// work estimates how long the server takes for r, in keys.
+func (r *Request) work() int {
+	size := 0
+	for _, k := range r.Keys {
+		size += len(k)
+	}
+	return len(r.Keys) + size/bytesPerKey
 }
 
 // mayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.

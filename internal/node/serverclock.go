@@ -11,6 +11,14 @@ type serverClock struct {
 	asked  time.Duration // monotonic since the epoch
 }
 
+// latestSecond is the last second of the node's clock at which a request that starts at start and is waited for until
+// timeout may be applied: start + timeout, rounded up, plus one second for a rate that differs and for what the
+// reading's own round trip hides.
+func (s serverClock) latestSecond(start, timeout time.Duration) int64 {
+	at := s.micros + int64((start-s.asked+timeout)/time.Microsecond)
+	return (at+999_999)/1_000_000 + 1
+}
+
 // untilPast is how long after now the node's clock will have left the given second, by its newest reading; the true
 // wait may be longer, so it is checked against the node's own answer.
 func (s serverClock) untilPast(second int64, now time.Duration) time.Duration {

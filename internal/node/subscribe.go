@@ -2,11 +2,9 @@ package node
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,8 +18,6 @@ const (
 	pingEvery = 2 * time.Second
 	// refusedPause is how long we wait before we ask a server again that refused a subscription.
 	refusedPause = 30 * time.Second
-	// maxMessage limits one string of a message. A key is shorter.
-	maxMessage = 1 << 20
 )
 
 // Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection breaks
@@ -56,7 +52,7 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	defer context.AfterFunc(ctx, func() { _ = c.wire.Close() })()
 
 	// 2. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
-	command := fmt.Sprintf("*2\r\n$9\r\nsubscribe\r\n$%d\r\n%s\r\n", len(channel), channel)
+	command := appendCommand(nil, []any{"subscribe", channel})
 	in, asked, confirmed := bufio.NewReader(c.wire), false, false
 	for silent := true; ; {
 		if silent {
@@ -64,7 +60,7 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 				return errors.New("no answer to a ping")
 			}
 			_ = c.wire.SetWriteDeadline(time.Now().Add(n.timeout))
-			if _, err := io.WriteString(c.wire, command); err != nil {
+			if _, err := c.wire.Write(command); err != nil {
 				return err
 			}
 			asked = true
@@ -99,34 +95,18 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	}
 }
 
-// readMessage reads the three parts of a message, or of a subscription's confirmation.
+// readMessage reads the three parts of a message, or of a subscription's confirmation, whose last part is a number.
 func readMessage(in *bufio.Reader) (parts [3]string, err error) {
-	head, err := in.ReadString('\n')
-	switch {
-	case err != nil:
-		return parts, err
-	case head[0] == '-':
-		return parts, errors.New(strings.TrimSpace(head[1:]))
-	case head != "*3\r\n":
-		return parts, errReplyShape
+	reply, err := readReply(in)
+	if refusal, ok := reply.(serverError); ok {
+		return parts, refusal
+	}
+	list, _ := reply.([]any)
+	if len(list) != len(parts) {
+		return parts, cmp.Or(err, error(errReplyShape))
 	}
 	for i := range parts {
-		line, err := in.ReadString('\n')
-		if err != nil {
-			return parts, err
-		}
-		if line[0] == ':' {
-			continue
-		}
-		size, err := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(line, "$"), "\r\n"))
-		if err != nil || size < 0 || size > maxMessage {
-			return parts, errReplyShape
-		}
-		text := make([]byte, size+2)
-		if _, err := io.ReadFull(in, text); err != nil {
-			return parts, err
-		}
-		parts[i] = string(text[:size])
+		parts[i], _ = list[i].(string)
 	}
 	return parts, nil
 }

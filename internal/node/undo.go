@@ -2,10 +2,8 @@ package node
 
 import (
 	"container/heap"
-	"slices"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
@@ -42,10 +40,10 @@ func (n *Node) noteDoubt(r *Request, wrote bool) {
 
 // settleRelease puts a release on the undo list if it did not settle the matter: the server refused it, or a request with the same token
 // is in doubt and may still be applied after it.
-func (n *Node) settleRelease(r *Request, v protocol.Answer) {
+func (n *Node) settleRelease(r *Request, answer protocol.Kind) {
 	n.mu.Lock()
 	latest, doubt := n.undos.uncertain[r.Token]
-	if v.Kind != protocol.Granted || doubt && n.server.micros/1_000_000 <= latest {
+	if answer != protocol.Granted || doubt && n.server.micros/1_000_000 <= latest {
 		n.undoLaterLocked(r)
 	}
 	n.mu.Unlock()
@@ -71,47 +69,65 @@ func (n *Node) undoLaterLocked(r *Request) {
 	}
 }
 
-// maintenanceDue returns whether the server's clock has to be read, or something has to be undone.
-func (n *Node) maintenanceDue() bool {
-	now := n.clock.Mono()
-	n.mu.Lock()
-	due, ok := n.undos.next()
-	n.mu.Unlock()
-	return n.clockStale || now >= n.clockDue() || ok && max(due, n.undoPausedUntil) <= now
+// upkeepDueLocked returns when the server's clock has to be read, or something has to be undone. n.mu must be held.
+func (n *Node) upkeepDueLocked() time.Duration {
+	due := clock.Forever
+	switch {
+	case !n.hasLanded(n.lastUpkeep):
+		return due
+	case n.clockStale:
+		return atOnce
+	case !n.closing:
+		due = n.clockDue()
+	}
+	return min(due, n.undoDueLocked())
 }
 
-// maintain reads the server's clock, and in the same pipeline releases what is due on the undo list.
-func (n *Node) maintain() {
-	asked := n.voters.Now()
-	n.clockStale, n.clockAskedAt = false, asked.Mono // a server that refuses TIME is not asked more often for it
-	due := n.takeUndos(asked.Mono)
-	releases := make([]*Request, len(due))
-	for i, u := range due {
-		q := &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}
-		releases[i] = &Request{Question: q, Resent: true} // so each has a call of its own
+func (n *Node) undoDueLocked() time.Duration {
+	if due, ok := n.undos.next(); ok {
+		return max(due, n.undoPausedUntil)
 	}
-	n.cmds = append(n.cmds[:0], n.conn.time)
-	n.pack(releases)
-	err, _ := n.exchange(asked.Mono)
+	return clock.Forever
+}
 
-	second := int64(0)
+// sendUpkeep reads the server's clock, and in the same pipeline releases what is due on the undo list.
+func (n *Node) sendUpkeep() {
+	f := n.newFlight(upkeep)
+	f.asked = n.voters.Now()
+	n.clockAskedAt = f.asked.Mono // a server that refuses TIME is not asked more often for it
+	f.undos = n.takeUndos(f.asked.Mono)
+	for _, u := range f.undos {
+		q := &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}
+		r := &Request{Question: q, Resent: true} // so each has a call of its own
+		f.requests, f.work = append(f.requests, r), f.work+r.work()
+	}
+	n.add(f, n.conn.time)
+	n.pack(f)
+	n.launch(f, 0)
+	n.lastUpkeep = f.number
+}
+
+// settleUpkeep takes the replies to sendUpkeep, as far as they have come.
+func (n *Node) settleUpkeep(f *flight, heard clock.Instant) {
+	asked, second := f.asked.Mono, int64(0)
+	n.clockStale = false
 	if micros, ok := n.conn.micros(); ok {
 		second = micros / 1_000_000
-		n.voter.Compare(voters.Sample{Micros: micros, Asked: asked, Heard: n.voters.Now()})
-		n.noteClock(micros, asked.Mono)
+		n.voter.Compare(voters.Sample{Micros: micros, Asked: f.asked, Heard: heard})
+		n.noteClock(micros, asked)
 	}
-	if len(due) > 0 {
+	if len(f.undos) > 0 {
 		n.undoPausedUntil = 0
 	}
-	for i, u := range due {
-		v, answered := n.calls[i].answer(0, releases[i])
+	for i, u := range f.undos {
+		v, answered := f.calls[i].answer(0, f.requests[i])
 		if answered && v.Kind != protocol.Granted {
-			n.undoPausedUntil = asked.Mono + undoRetry
+			n.undoPausedUntil = asked + undoRetry
 		}
-		n.settleUndo(u, v, second, asked.Mono)
-	}
-	if n.survives(err) && slices.ContainsFunc(n.cmds, func(c redis.Cmder) bool { return isNoScript(c.Err()) }) {
-		n.replaceConn() // a new connection loads the script
+		if isNoScript(f.calls[i].cmd.Err()) {
+			n.reloadScript(f)
+		}
+		n.settleUndo(u, v, second, asked)
 	}
 }
 

@@ -37,22 +37,19 @@ func (s shielded) Close() (err error) {
 	return s.Conn.Close()
 }
 
-// wire is one network connection to a node. It counts what was written, so that we know whether a byte may have left,
-// and refuses replies of impossible size.
+// wire is one network connection to a node. It refuses replies of impossible size.
 type wire struct {
 	net.Conn
-	written    atomic.Int64
-	connecting bool       // it is being made, which has a longer limit than an answer: whoever makes it closes it then
-	shape      replyShape // used by the reader alone, like the fields below
+	deadline   atomic.Pointer[time.Time] // of reading
+	connecting bool                      // it is being made, which has a longer limit than an answer: whoever makes it closes it then
+	shape      replyShape                // used by the reader alone, like the fields below
 	broken     bool
 	first      string        // the beginning of the first reply
-	deadline   time.Time     // of reading
 	longer     time.Duration // added to it, for a command that blocks
 }
 
 func (w *wire) Write(p []byte) (int, error) {
 	n, err := w.Conn.Write(p)
-	w.written.Add(int64(n))
 	if err != nil && w.first == "" && !isTimeout(err) {
 		err = cmp.Or(w.tlsAlert(), err)
 	}
@@ -89,14 +86,14 @@ func (w *wire) allow(longer time.Duration) (undo func()) {
 	return func() { w.longer = 0 }
 }
 
-// SetReadDeadline is for the reader.
+// SetReadDeadline may be called during a read.
 func (w *wire) SetReadDeadline(t time.Time) error {
 	if w.connecting {
 		t = time.Time{}
 	} else if w.longer > 0 && !t.IsZero() {
 		t = t.Add(w.longer)
 	}
-	w.deadline = t
+	w.deadline.Store(&t)
 	if !t.IsZero() {
 		t = t.Add(-lastLook)
 	}
@@ -108,11 +105,8 @@ func (w *wire) Read(p []byte) (int, error) {
 		return 0, errReplyShape
 	}
 	n, err := w.Conn.Read(p)
-	if now := time.Now(); n == 0 && isTimeout(err) && now.Sub(w.deadline) < maxBehind {
-		if now = now.Add(lastLook); now.Before(w.deadline) {
-			now = w.deadline
-		}
-		_ = w.Conn.SetReadDeadline(now)
+	if deadline := w.deadline.Load(); n == 0 && isTimeout(err) && deadline != nil && time.Since(*deadline) < maxBehind {
+		_ = w.Conn.SetReadDeadline(time.Now().Add(max(lastLook, time.Until(*deadline))))
 		n, err = w.Conn.Read(p)
 	}
 	if w.first == "" {
@@ -133,9 +127,12 @@ func (w *wire) SetWriteDeadline(t time.Time) error {
 	return w.Conn.SetWriteDeadline(t)
 }
 
+// longAgo is a deadline that ends a read at once.
+var longAgo = time.Unix(1, 0)
+
 // keepsDeadlines says whether a read ends at its deadline. It is asked while nothing is to be read.
 func (w *wire) keepsDeadlines(limit time.Duration) bool {
-	_ = w.Conn.SetReadDeadline(time.Unix(1, 0))
+	_ = w.Conn.SetReadDeadline(longAgo)
 	ended := make(chan struct{})
 	go func() { // ends with the connection, if not before
 		defer close(ended)
@@ -148,7 +145,7 @@ func (w *wire) keepsDeadlines(limit time.Duration) bool {
 	defer timer.Stop()
 	select {
 	case <-ended:
-		return true // go-redis sets the next one
+		return true // the reader sets the next one
 	case <-timer.C:
 		return false
 	}

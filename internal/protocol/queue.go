@@ -160,9 +160,12 @@ func Retake(p Place) Action { return Action{RetakeMark + p.withoutStanding()} }
 // GiveBack returns the key to the token from which Adopt took it, if that try is still open.
 func GiveBack(token string) Action { return Action{GiveBackMark + token} }
 
+// GivesBack returns whether the action was made by GiveBack.
+func (a Action) GivesBack() bool { return strings.HasPrefix(a.text, GiveBackMark) }
+
 // Deferred returns the action for a release that is repeated later. A place is out of date by then, but a key must still be given back.
 func (a Action) Deferred() Action {
-	if strings.HasPrefix(a.text, GiveBackMark) {
+	if a.GivesBack() {
 		return a
 	}
 	return Action{}

@@ -53,7 +53,8 @@ type Voter struct {
 
 // Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
 type Conn interface {
-	// Exchange sends commands in one pipeline. It returns false if the connection broke: it is being replaced.
+	// Exchange sends commands in one pipeline. It returns false if the connection broke: it is being replaced. Meanwhile the answers to
+	// earlier requests reach Proven, Compare and the like; those to later ones do not before the next Exchange, or the end of Step.
 	Exchange(cmds ...redis.Cmder) bool
 	// Redial replaces the connection, and looks up the node's name again.
 	Redial()
@@ -175,10 +176,12 @@ func (v *Voter) Step(c Conn) {
 			c.Redial()
 			return
 		}
-		if inspection := v.vs.Inspection(); !c.Exchange(inspection...) {
+		inspection, run := v.vs.Inspection(), v.server.run
+		if !c.Exchange(inspection...) {
 			return
-		} else {
-			v.readInspection(inspection)
+		}
+		if v.readInspection(inspection); v.fault != nil || v.server.run != run {
+			v.chooseMarker() // at once, for requests go on during the rest of this step
 		}
 	}
 

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// atOnce is a time that has passed.
+const atOnce = -clock.Forever
+
+// alarm wakes the node's goroutine. That sleeps twice for each request and is nearly always woken before its time, so the timer is set
+// only if it would come too late.
+type alarm struct {
+	timer *time.Timer
+	at    time.Time
+}
+
+// sleep returns when the node is woken, and after d at the latest. It may return earlier for no reason.
+func (n *Node) sleep(d time.Duration) {
+	if d < clock.Forever/2 {
+		n.alarm.set(d, n)
+	}
+	<-n.wake
+}
+
+func (a *alarm) set(d time.Duration, n *Node) {
+	switch left := time.Until(a.at); {
+	case a.timer == nil:
+		a.timer = time.AfterFunc(d, n.Wake)
+	case left > 0 && left <= d:
+		return
+	default:
+		a.timer.Reset(d)
+	}
+	a.at = time.Now().Add(d)
+}
+
+func (a *alarm) stop() {
+	if a.timer != nil {
+		a.timer.Stop()
+	}
+}

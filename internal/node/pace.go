@@ -1,0 +1,123 @@
+package node
+
+import (
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// pacer decides when a pipeline may leave, and how much work may be in flight. It goes by round-trip times alone:
+//
+//	|<------------- a pipeline's round trip ------------->|
+//	|------ the network's ------|-- the server's, ours ---|
+//
+// While the wait is the network's, requests leave at once. While it is a processor's, they gather: one system call and one call of the
+// script for many of them leave that processor more time.
+//
+// Work is counted in keys, see Request.work. Times are monotonic since the epoch.
+type pacer struct {
+	timeout time.Duration
+
+	// When.
+	shortest recentMin     // round trip: the network's part
+	queueing time.Duration // what even the faster ones of the last round trips took beyond that
+	nextAt   time.Duration // before then no pipeline joins others in flight
+
+	// How much.
+	inFlight int
+	limit    int           // of inFlight
+	unloaded time.Duration // the last round trip with next to nothing in flight, or a shorter one since
+}
+
+const (
+	minGap   = 250 * time.Microsecond // between pipelines in flight, on average; a shorter round trip has one at a time
+	maxBurst = 8                      // pipelines that may leave without a gap, after a pause
+
+	minWork   = 16
+	firstWork = 128
+	maxWork   = 8 * MaxBatch
+	workShare = 4 // the part of what the network leaves of the node timeout, for which a server may be behind
+
+	// MaxBatch is the most requests in one pipeline.
+	MaxBatch = 1024
+)
+
+// connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
+func (p *pacer) connected(now, took time.Duration) {
+	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
+}
+
+// due returns when the next pipeline may leave; clock.Forever: when those in flight are answered.
+func (p *pacer) due() time.Duration {
+	switch network := p.shortest.value(); {
+	case p.inFlight == 0:
+		return atOnce
+	case network < max(minGap, p.queueing):
+		return clock.Forever
+	}
+	return p.nextAt
+}
+
+// room returns how much more work may leave. Renewals have as much again to themselves.
+func (p *pacer) room() int { return p.limit - p.inFlight }
+
+// batch returns the work of a full pipeline: what the server does in its share of the node timeout. The rest of the limit is on the wire.
+func (p *pacer) batch() int {
+	return min(max(minWork, scale(p.limit, p.share(), p.unloaded+p.share())), MaxBatch)
+}
+
+func (p *pacer) share() time.Duration { return max(1, (p.timeout-p.unloaded)/workShare) }
+
+// sent notes a pipeline, and returns the work in flight with it.
+func (p *pacer) sent(now time.Duration, work int) (load int) {
+	if work > 0 {
+		gap := max(minGap, p.queueing)
+		p.nextAt = min(max(p.nextAt, now-maxBurst*gap), now) + gap
+	}
+	p.inFlight += work
+	return p.inFlight
+}
+
+// done notes that a pipeline is no longer in flight.
+func (p *pacer) done(work int) { p.inFlight -= work }
+
+// measure takes the round trip of a pipeline that left with the given load.
+func (p *pacer) measure(now time.Duration, load int, took time.Duration) {
+	p.shortest.add(now, took)
+	beyond := took - p.shortest.value()
+	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
+
+	if load <= minWork || took < p.unloaded {
+		p.unloaded = took
+	}
+	p.adjust(load, took)
+}
+
+// adjust sets the limit by a pipeline that took so long, or has timed out. A server that is given too much would look silent.
+func (p *pacer) adjust(load int, took time.Duration) {
+	if behind := took - p.unloaded; behind > p.share() {
+		p.limit = max(minWork, scale(load, p.share(), behind))
+	} else {
+		p.limit = max(p.limit, min(scale(load, p.share(), max(behind, p.share()/2, 1)), maxWork))
+	}
+}
+
+// scale returns n * a / b, rounded.
+func scale(n int, a, b time.Duration) int { return int(float64(n)*float64(a)/float64(b) + 0.5) }
+
+// recentMin is the least value of the last one or two periods, so that it follows a route that gets longer.
+type recentMin struct {
+	began         time.Duration // the current period
+	current, last time.Duration
+}
+
+const minPeriod = time.Second
+
+func (m *recentMin) add(now, v time.Duration) {
+	if now-m.began >= minPeriod {
+		m.began, m.last, m.current = now, m.current, v
+	}
+	m.current = min(m.current, v)
+}
+
+func (m *recentMin) value() time.Duration { return min(m.current, m.last) }
