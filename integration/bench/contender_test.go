@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-redsync/redsync/v4"
 	"github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
@@ -31,7 +32,7 @@ type contender struct {
 	Begin   time.Time     // when all begin
 	Hold    int           // instead: how many resources it holds until its input ends
 
-	RoundTrip time.Duration // instead: it only relays connections to the nodes, with this round trip
+	Routes []route // instead: it only relays connections
 }
 
 // played is the result of a contender's callers.
@@ -60,7 +61,7 @@ func contenderMain(text string) {
 			return
 		}
 		switch {
-		case c.RoundTrip > 0:
+		case len(c.Routes) > 0:
 			c.relay(b)
 		case c.Hold > 0:
 			c.hold(b)
@@ -76,7 +77,7 @@ func contenderMain(text string) {
 
 func (c contender) locker(b testing.TB) (*redlock.Pool, locker) {
 	if c.Redsync {
-		return nil, newRedsync(b, c.URLs, true)
+		return nil, redsyncLocker(onGoRedis(b, c.URLs, 1), redsync.WithExpiry(shortTTL), redsync.WithFailFast(true))
 	}
 	var opts []redlock.Option
 	if c.Fair {

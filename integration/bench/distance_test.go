@@ -7,63 +7,134 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/require"
 )
 
-// far returns URLs that lead to the same servers over a longer distance. A separate process relays the bytes, so that
-// the callers under test do not slow it down.
-func far(b testing.TB, urls []string, roundTrip time.Duration) []string {
-	if roundTrip == 0 {
+// distance is the round-trip time to each node, in milliseconds. A single value stands for all nodes.
+type distance []int
+
+// unequal has a quorum in the client's region, one node in the next region, and one overseas.
+var unequal = distance{1, 2, 2, 20, 160}
+
+func (d distance) to(node int) time.Duration { return time.Duration(d[node%len(d)]) * time.Millisecond }
+
+func (d distance) longest() time.Duration { return time.Duration(slices.Max(d)) * time.Millisecond }
+
+// String returns a name for a sub-benchmark.
+func (d distance) String() string {
+	if len(d) > 1 {
+		return "unequal"
+	}
+	return fmt.Sprintf("%dms", d[0])
+}
+
+// route is a server behind the relay.
+type route struct {
+	Addr      string
+	RoundTrip time.Duration
+}
+
+// far returns URLs that lead to the same servers over a distance. A separate process relays the bytes, so that the callers under test do
+// not slow it down.
+func far(b testing.TB, urls []string, d distance) []string {
+	if d.longest() == 0 {
 		return urls
 	}
-	var there []string
-	for addr := range strings.FieldsSeq(start(b, contender{URLs: urls, RoundTrip: roundTrip}).hear()) {
-		there = append(there, "redis://"+addr)
+	var routes []route
+	for i, u := range urls {
+		routes = append(routes, route{hostPort(b, u), d.to(i)})
+	}
+	there := strings.Fields(start(b, contender{Routes: routes}).hear())
+	require.Len(b, there, len(urls))
+	for i, u := range urls {
+		there[i] = strings.Replace(u, routes[i].Addr, there[i], 1)
 	}
 	return there
 }
 
 // relay carries connections to the servers until its input ends.
 func (c contender) relay(b testing.TB) {
+	runtime.GOMAXPROCS(1) // threads that look for work would take processor time from the client and the servers
+	latencies := map[time.Duration]relay.Latency{}
 	var addrs []string
-	for _, u := range c.URLs {
-		settings, err := redis.ParseURL(u)
-		require.NoError(b, err)
+	for _, r := range c.Routes {
+		if latencies[r.RoundTrip] == nil {
+			latencies[r.RoundTrip] = punctual(b, r.RoundTrip/2)
+		}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(b, err)
-		b.Cleanup(relay.Serve(l, relay.To(func() string { return settings.Addr }), relay.Fixed(c.RoundTrip/2)))
+		b.Cleanup(relay.Serve(l, relay.To(func() string { return r.Addr }), latencies[r.RoundTrip]))
 		addrs = append(addrs, l.Addr().String())
 	}
 	fmt.Println(strings.Join(addrs, " "))
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 }
 
-// BenchmarkDistance shows that the distance is no bottleneck: PINGs as long as our requests, sent without waiting for
-// their answers.
+// punctual returns a fixed latency that also wakes the process when the bytes are due, so that the relay's timers fire on time. Otherwise
+// each direction would take up to 1 ms longer, depending on the traffic. Its goroutine ends with the benchmark.
+func punctual(b testing.TB, oneWay time.Duration) relay.Latency {
+	sleepUntil := newAlarm(b)
+	due := make(chan time.Time, 1<<14)
+	var waking sync.WaitGroup
+	waking.Go(func() {
+		for t := range due {
+			sleepUntil(t)
+		}
+	})
+	b.Cleanup(func() { close(due); waking.Wait() })
+	return func() time.Duration {
+		select {
+		case due <- time.Now().Add(oneWay):
+		default: // with so many bytes under way, the process does not sleep
+		}
+		return oneWay
+	}
+}
+
+// BenchmarkDistance shows that the relay adds the round-trip time that it should, and is no bottleneck. It sends PINGs as long as our
+// requests: first one at a time, then without waiting for their answers.
 func BenchmarkDistance(b *testing.B) {
-	const n = 500_000
+	const size, batch, batches = 300, 100, 2000
+	ping := fmt.Appendf(nil, "*2\r\n$4\r\nPING\r\n$%d\r\n%s\r\n", size, strings.Repeat("x", size))
+	answer := make([]byte, len("$300\r\n\r\n")+size)
 	urls := servers.Start(b, 1).URLs()
-	ping := []byte("*2\r\n$4\r\nPING\r\n$300\r\n" + strings.Repeat("x", 300) + "\r\n")
-	for _, roundTrip := range []time.Duration{0, 20 * time.Millisecond, 160 * time.Millisecond} {
-		c, err := net.Dial("tcp", strings.TrimPrefix(far(b, urls, roundTrip)[0], "redis://"))
+	t := newTable("distance", "PING p50", "PING p90", "pipelined PINGs/s")
+	for _, d := range []distance{{0}, {2}, {20}, {160}} {
+		c, err := net.Dial("tcp", hostPort(b, far(b, urls, d)[0]))
 		require.NoError(b, err)
+		require.NoError(b, c.SetDeadline(time.Now().Add(time.Minute)))
+		var took []time.Duration
+		for end := time.Now().Add(time.Second); time.Now().Before(end); {
+			began := time.Now()
+			_, err = c.Write(ping)
+			require.NoError(b, err)
+			_, err = io.ReadFull(c, answer)
+			require.NoError(b, err)
+			took = append(took, time.Since(began))
+		}
+
 		began := time.Now()
-		go func() {
-			many := bytes.Repeat(ping, 100)
-			for range n / 100 {
-				_, _ = c.Write(many)
+		var writing sync.WaitGroup
+		writing.Go(func() {
+			many := bytes.Repeat(ping, batch)
+			for range batches {
+				_, _ = c.Write(many) // the reader notices a failure
 			}
-		}()
-		_, err = io.CopyN(io.Discard, c, int64(n*len("$300\r\n\r\n")+n*300))
+		})
+		_, err = io.CopyN(io.Discard, c, int64(batches*batch*len(answer)))
+		writing.Wait()
 		require.NoError(b, err)
-		fmt.Printf("%v away: %.0f PINGs/s\n", roundTrip, n/time.Since(began).Seconds())
+		t.add(d, quantile(took, 0.5), quantile(took, 0.9), batches*batch/(time.Since(began)-d.longest()).Seconds())
 		require.NoError(b, c.Close())
 	}
+	t.print()
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
 
@@ -59,8 +58,7 @@ func contend(b *testing.B, urls []string) (acquired, raised uint64) {
 // BenchmarkFences measures how often the nodes answer different fences. Two processes with 64 callers each use the same
 // 64 resources.
 func BenchmarkFences(b *testing.B) {
-	set := servers.Start(b, 5)
-	newRedlock(b, set.URLs())
+	set := startNodes(b)
 	peer := exec.Command(os.Args[0], "-test.benchtime=1x")
 	peer.Env = append(os.Environ(), peerEnv+"="+strings.Join(set.URLs(), " "))
 	var out bytes.Buffer

@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/redlock/redlock/integration/servers"
 )
 
 // BenchmarkReaders compares 64 readers of one resource with 64 exclusive callers of a resource each, in one process and in four.
 func BenchmarkReaders(b *testing.B) {
-	set := servers.Start(b, 5)
-	newRedlock(b, set.URLs())
+	const rounds = 3
+	set := startNodes(b)
 	for _, processes := range []int{1, 4} {
 		var perSecond [2]float64
 		for range rounds {
@@ -34,8 +32,7 @@ func BenchmarkReaders(b *testing.B) {
 
 // BenchmarkReadersAndAWriter measures six processes that read in loops, and one that writes.
 func BenchmarkReadersAndAWriter(b *testing.B) {
-	set := servers.Start(b, 5)
-	newRedlock(b, set.URLs())
+	set := startNodes(b)
 	begin := time.Now().Add(2 * time.Second)
 	var all []*process
 	for i := range 7 {

@@ -1,52 +1,111 @@
 package bench
 
 import (
-	"fmt"
+	"context"
+	"errors"
+	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/go-redsync/redsync/v4"
+	redsyncredis "github.com/go-redsync/redsync/v4/redis"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	redsyncrueidis "github.com/go-redsync/redsync/v4/redis/rueidis"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+	"github.com/redis/rueidis/rueidiscompat"
 	"github.com/stretchr/testify/require"
 )
 
-// redsyncHeld returns how many cores redsync uses for n locks. 64 goroutines share the work and extend each lock every
-// 3 s.
-func redsyncHeld(b *testing.B, urls []string, n int, watch time.Duration) float64 {
-	rs := openRedsync(b, urls)
-	var all []*redsync.Mutex
-	for i := range n {
-		m := rs.NewMutex(fmt.Sprintf("redsync:held-%d", i), redsync.WithExpiry(30*time.Second))
-		require.NoError(b, m.Lock())
-		all = append(all, m)
-	}
-	const workers, every = 64, 3 * time.Second
-	stop := make(chan struct{})
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			tick := time.NewTicker(every)
-			defer tick.Stop()
-			for {
-				for i := w; i < n; i += workers {
-					if ok, err := all[i].Extend(); !ok {
-						b.Errorf("redsync lost one: %v", err)
-						return
-					}
-				}
-				select {
-				case <-stop:
-					return
-				case <-tick.C:
-				}
+const redsyncName = "redsync"
+
+// redsyncVariants returns redsync on both drivers, with and without FailFast, as far as onlyEnv selects them. The two variants of a
+// driver share its connections.
+func redsyncVariants(b testing.TB, urls []string, clients, concurrent int) []locker {
+	var ls []locker
+	for _, driver := range []struct {
+		name string
+		open func() *redsync.Redsync
+	}{
+		{"go-redis", func() *redsync.Redsync { return onGoRedis(b, urls, concurrent) }},
+		{"rueidis", func() *redsync.Redsync { return onRueidis(b, urls) }},
+	} {
+		open := sync.OnceValue(func() []*redsync.Redsync { return several(b, clients, driver.open) })
+		for _, failFast := range []bool{false, true} {
+			name := redsyncName + " " + driver.name
+			if failFast {
+				name += " FailFast"
 			}
-		})
+			if !selected(b, name) {
+				continue
+			}
+			var locks []lockFunc
+			for _, rs := range open() {
+				locks = append(locks, redsyncLocker(rs, redsync.WithExpiry(defaultTTL), redsync.WithFailFast(failFast)).lock)
+			}
+			ls = append(ls, inTurn(name, locks))
+		}
 	}
-	time.Sleep(every)
-	begin, start := cpu(), time.Now()
-	time.Sleep(watch)
-	cores := float64(cpu()-begin) / float64(time.Since(start))
-	close(stop)
+	return ls
+}
+
+func (l locker) isRedsync() bool { return strings.HasPrefix(l.name, redsyncName) }
+
+// onGoRedis returns redsync with an open connection to each node for each concurrent call. It may open as many again, as FailFast leaves
+// requests behind, and at least as many as go-redis allows by default on a machine with six cores.
+func onGoRedis(b testing.TB, urls []string, concurrent int) *redsync.Redsync {
+	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
+	defer cancel()
+	var pools []redsyncredis.Pool
+	var conns []*redis.Conn
+	for _, u := range urls {
+		c := redis.NewClient(&redis.Options{Addr: hostPort(b, u), PoolSize: max(60, 2*concurrent)})
+		b.Cleanup(func() { _ = c.Close() })
+		pools = append(pools, goredis.NewPool(c))
+		for range concurrent {
+			conns = append(conns, c.Conn())
+		}
+	}
+
+	// A Conn keeps its connection until Close returns it to the pool, so each PING opens a new one.
+	errs := make([]error, len(conns))
+	var wg sync.WaitGroup
+	for i, conn := range conns {
+		wg.Go(func() { errs[i] = conn.Ping(ctx).Err() })
+	}
 	wg.Wait()
-	return cores
+	for i, conn := range conns {
+		require.NoError(b, errors.Join(errs[i], conn.Close()))
+	}
+	return redsync.New(pools...)
+}
+
+// onRueidis returns redsync with one open connection to each node, on which rueidis pipelines concurrent requests.
+func onRueidis(b testing.TB, urls []string) *redsync.Redsync {
+	var pools []redsyncredis.Pool
+	for _, u := range urls {
+		c, err := rueidis.NewClient(rueidis.ClientOption{
+			InitAddress: []string{hostPort(b, u)}, PipelineMultiplex: -1, ForceSingleClient: true, DisableCache: true,
+		})
+		require.NoError(b, err)
+		b.Cleanup(c.Close)
+		pools = append(pools, redsyncrueidis.NewPool(rueidiscompat.NewAdapter(c)))
+	}
+	return redsync.New(pools...)
+}
+
+func redsyncLocker(rs *redsync.Redsync, opts ...redsync.Option) locker {
+	return locker{redsyncName, func(ctx context.Context, resource string) (func() error, error) {
+		m := rs.NewMutex(resource, opts...)
+		if err := m.LockContext(ctx); err != nil {
+			return nil, err
+		}
+		return func() error {
+			ok, err := m.UnlockContext(ctx)
+			if !ok && err == nil {
+				err = errors.New("not unlocked")
+			}
+			return err
+		}, nil
+	}}
 }

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"text/tabwriter"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,27 +28,24 @@ func BenchmarkPersistence(b *testing.B) {
 		name string
 		opts []servers.Option
 	}{
-		{"nothing", nil},
+		{"none", nil},
 		{"everysec", []servers.Option{servers.WithAOF(), servers.WithArgs("--appendfsync", "everysec")}},
 		{"always", []servers.Option{servers.WithAOF(), servers.WithArgs("--appendfsync", "always")}},
 	} {
-		_, l := newRedlock(b, servers.Start(b, 5, mode.opts...).URLs())
+		_, l := newRedlock(b, startNodes(b, mode.opts...).URLs())
 		l.name = mode.name
 		ls = append(ls, l)
 	}
+	t := newTable("callers", "persistence", "pairs/s", "vs none", "Lock p50", "Lock p99", "failed")
 	for _, callers := range []int{1, 64, 256} {
-		all := sideBySide(ls, callers, time.Second)
-		table(fmt.Sprintf("\n%d callers\tpairs/s\tof nothing kept\tLock p50\tis\tLock p99\tfailed\t", callers), func(w *tabwriter.Writer) {
-			for i, l := range ls {
-				s := all[i]
-				fmt.Fprintf(w, "%s\t%.0f\t%.2f x\t%v\t%.2f x\t%v\t%d\t\n", l.name, median(s, perSec), ratio(s, all[0], perSec),
-					median(s, func(s sample) time.Duration { return s.p50 }), ratio(s, all[0], p50),
-					median(s, func(s sample) time.Duration { return s.p99 }), median(s, func(s sample) int { return s.failed }))
-			}
-		})
+		all := sideBySide(b, ls, callers)
+		for i, s := range all {
+			t.add(callers, ls[i].name, median(s, perSec), times(ratio(s, all[0], perSec)), median(s, p50), median(s, p99), failures(s))
+		}
 		b.ReportMetric(ratio(all[1], all[0], perSec), fmt.Sprintf("x_everysec_%d", callers))
 		b.ReportMetric(ratio(all[2], all[0], perSec), fmt.Sprintf("x_always_%d", callers))
 	}
+	t.print()
 }
 
 // BenchmarkEviction holds 200 locks on servers that may use no more than 4 MB, and fills these with data that does not
@@ -86,6 +83,7 @@ func BenchmarkEviction(b *testing.B) {
 // BenchmarkServerMemory measures how much memory a server uses for us.
 func BenchmarkServerMemory(b *testing.B) {
 	set := servers.Start(b, 1)
+	redlocktest.Init(b, set.Clients()...)
 	p, _ := newRedlock(b, set.URLs())
 	ctx := context.Background()
 	c := set.Server(0).Client()

@@ -9,19 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"text/tabwriter"
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
-
-// quantile returns a quantile of the list, and sorts the list.
-func quantile(all []time.Duration, share float64) time.Duration {
-	slices.Sort(all)
-	return all[min(len(all)-1, int(share*float64(len(all))))]
-}
 
 // handovers measures the time from the moment at which another process begins to unlock until a waiting Lock returns
 // here. Between these measurements it measures an uncontended Lock.
@@ -61,17 +53,17 @@ func handovers(b *testing.B, c contender, n int, settle time.Duration) (handed, 
 
 // BenchmarkHandover measures the time from Unlock in one process to Lock in another that waits.
 func BenchmarkHandover(b *testing.B) {
-	set := servers.Start(b, 5)
+	set := startNodes(b)
 	ours, alone := handovers(b, contender{URLs: set.URLs()}, 1000, 5*time.Millisecond)
-	theirs, _ := handovers(b, contender{URLs: set.URLs(), Redsync: true}, 50, 20*time.Millisecond)
-	table("\nUnlock to the waiter's Lock\tp50\tp99\tmost\t", func(w *tabwriter.Writer) {
-		for _, row := range []struct {
-			name string
-			all  []time.Duration
-		}{{"redlock", ours}, {"one uncontended Lock", alone}, {"redsync FailFast", theirs}} {
-			fmt.Fprintf(w, "%s\t%v\t%v\t%v\t\n", row.name, quantile(row.all, 0.5), quantile(row.all, 0.99), row.all[len(row.all)-1])
-		}
-	})
+	theirs, _ := handovers(b, contender{URLs: set.URLs(), Redsync: true}, 30, 20*time.Millisecond)
+	t := newTable("Unlock to the waiter's Lock", "p50", "p99", "longest")
+	for _, row := range []struct {
+		name string
+		all  []time.Duration
+	}{{"redlock", ours}, {"one uncontended Lock", alone}, {"redsync FailFast", theirs}} {
+		t.add(row.name, quantile(row.all, 0.5), quantile(row.all, 0.99), quantile(row.all, 1))
+	}
+	t.print()
 	base := float64(quantile(alone, 0.5))
 	b.ReportMetric(float64(quantile(ours, 0.5))/base, "p50_of_a_Lock")
 	b.ReportMetric(float64(quantile(ours, 0.99))/base, "p99_of_a_Lock's_p50")
@@ -80,7 +72,8 @@ func BenchmarkHandover(b *testing.B) {
 
 // BenchmarkLocalWaiters compares 1 000 callers of one process on one resource with a single caller.
 func BenchmarkLocalWaiters(b *testing.B) {
-	set := servers.Start(b, 5)
+	const rounds = 5
+	set := startNodes(b)
 	var many, one []float64
 	var longest time.Duration
 	var commands, plain float64
@@ -102,8 +95,7 @@ func BenchmarkLocalWaiters(b *testing.B) {
 
 // BenchmarkLoneWaiter measures 4 callers of one process against 1 of another.
 func BenchmarkLoneWaiter(b *testing.B) {
-	set := servers.Start(b, 5)
-	newRedlock(b, set.URLs())
+	set := startNodes(b)
 	begin := time.Now().Add(2 * time.Second)
 	busy := start(b, contender{URLs: set.URLs(), Callers: 4, For: 10 * time.Second, Begin: begin})
 	lone := start(b, contender{URLs: set.URLs(), Callers: 1, For: 10 * time.Second, Begin: begin})
@@ -126,13 +118,12 @@ func jain(all []int) float64 {
 
 // BenchmarkFairness measures 5 processes of 40 callers each on one resource, with and without WithFair.
 func BenchmarkFairness(b *testing.B) {
-	set := servers.Start(b, 5)
-	newRedlock(b, set.URLs())
+	set := startNodes(b)
 	for _, fair := range []bool{true, false} {
-		begin := time.Now().Add(3 * time.Second)
+		begin := time.Now().Add(2 * time.Second)
 		var all []*process
 		for range 5 {
-			all = append(all, start(b, contender{URLs: set.URLs(), Fair: fair, Callers: 40, For: 20 * time.Second, Begin: begin}))
+			all = append(all, start(b, contender{URLs: set.URLs(), Fair: fair, Callers: 40, For: 10 * time.Second, Begin: begin}))
 		}
 		var locks []int
 		var longest time.Duration
@@ -155,8 +146,8 @@ func BenchmarkFairness(b *testing.B) {
 
 // BenchmarkIdleWaiters measures 10 000 calls that wait for 10 000 resources. Another process holds these.
 func BenchmarkIdleWaiters(b *testing.B) {
-	const n, watch = 10_000, 20 * time.Second
-	set := servers.Start(b, 5)
+	const n, watch = 10_000, 10 * time.Second
+	set := startNodes(b)
 	other := start(b, contender{URLs: set.URLs(), Hold: n})
 	require.Equal(b, "held", other.hear())
 	p, _ := newRedlock(b, set.URLs(), redlock.WithTTL(9*time.Second))

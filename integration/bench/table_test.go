@@ -1,0 +1,74 @@
+package bench
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// table collects results, and prints them as Markdown.
+type table struct {
+	rows [][]string // the first is the header
+}
+
+// times is a ratio.
+type times float64
+
+func newTable(header ...string) *table { return &table{rows: [][]string{header}} }
+
+// add appends a row. A duration is shown in milliseconds, a float64 without decimals, and nil as a dash.
+func (t *table) add(cells ...any) {
+	var row []string
+	for _, cell := range cells {
+		row = append(row, format(cell))
+	}
+	t.rows = append(t.rows, row)
+}
+
+func format(cell any) string {
+	switch v := cell.(type) {
+	case nil:
+		return "-"
+	case times:
+		return fmt.Sprintf("%.2f x", v)
+	case float64:
+		return fmt.Sprintf("%.0f", v)
+	case time.Duration:
+		switch ms := v.Seconds() * 1000; {
+		case ms < 10:
+			return fmt.Sprintf("%.2f ms", ms)
+		case ms < 100:
+			return fmt.Sprintf("%.1f ms", ms)
+		default:
+			return fmt.Sprintf("%.0f ms", ms)
+		}
+	}
+	return fmt.Sprint(cell)
+}
+
+// print prints the table, unless it has no rows.
+func (t *table) print() {
+	if len(t.rows) == 1 {
+		return
+	}
+	widths := make([]int, len(t.rows[0]))
+	for _, row := range t.rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], len(cell))
+		}
+	}
+	fmt.Println()
+	for n, row := range t.rows {
+		for i, cell := range row {
+			fmt.Printf("| %-*s ", widths[i], cell)
+		}
+		fmt.Println("|")
+		if n == 0 {
+			for _, width := range widths {
+				fmt.Print("|", strings.Repeat("-", width+2))
+			}
+			fmt.Println("|")
+		}
+	}
+	fmt.Println()
+}
