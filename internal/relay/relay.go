@@ -88,16 +88,20 @@ func carry(to, from net.Conn, oneWay Latency) {
 		data []byte
 		due  time.Time
 	}
-	pieces := make(chan piece, 4096)
+	// A relay may carry thousands of connections. So the queue holds pointers, and the buffer grows only if it is filled.
+	pieces := make(chan *piece, 4096)
 	go func() { // ends when from is closed; the loop below waits for that
 		defer close(pieces)
 		var sent, due time.Time
-		buf := make([]byte, 64<<10)
+		buf := make([]byte, 4<<10)
 		for n, err := from.Read(buf); err == nil; n, err = from.Read(buf) {
 			if now := time.Now(); now.After(sent) { // what is sent in one instant is one packet
 				sent, due = now, now.Add(oneWay())
 			}
-			pieces <- piece{bytes.Clone(buf[:n]), due}
+			pieces <- &piece{bytes.Clone(buf[:n]), due}
+			if n == len(buf) && n < 64<<10 {
+				buf = make([]byte, 4*n)
+			}
 		}
 	}()
 	for p := range pieces {
