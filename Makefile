@@ -69,8 +69,8 @@ model: ## walk through the protocols' models; make model STATES=100000000 to go 
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)
 
-bench: ## the figures of docs/performance.md, on redis-server processes; up to half an hour
-	cd integration && go test -run '^$$' -bench . -benchtime 1x -timeout 1h ./bench
+bench: ## the figures of docs/performance.md, on redis-server processes, and its plot; a quarter of an hour
+	cd integration && REDLOCK_BENCH_PLOT=$(CURDIR)/docs/latency.svg go test -run '^$$' -bench . -benchtime 1x -timeout 1h ./bench
 
 TURNS := 10
 

@@ -46,7 +46,7 @@ func (l latencies) p99() time.Duration { return quantile(l.pairs, 0.99) }
 func openLoop(b testing.TB, ls []locker, rate, rounds int, each time.Duration) []latencies {
 	sleepUntil := newAlarm(b)
 	pooled := make([]latencies, len(ls))
-	for i, results := range alternate(b, ls, rounds, func(l locker, round int) latencies {
+	for i, results := range alternate(ls, rounds, func(l locker, round int) latencies {
 		return offer(l, poisson(rate, each, round), sleepUntil)
 	}) {
 		for _, r := range results {

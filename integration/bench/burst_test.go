@@ -38,7 +38,8 @@ func BenchmarkBurst(b *testing.B) {
 				t.add([]int(row.distance), row.ttl.String(), l.name, callers-len(errs), len(errs), took, mostFrequent(errs))
 				return len(errs)
 			}
-			p := openPool(b, urls, redlock.WithLogger(nil), redlock.WithTTL(row.ttl))
+			p := openPool(b, urls, redlock.WithTTL(row.ttl))
+			awaitAllNodes(b, p)
 			failed := run(ours(p.TryLock))
 			require.Less(b, failed, callers, "all calls failed")
 			b.ReportMetric(float64(failed), "failed")

@@ -1,6 +1,13 @@
-// Package bench compares redlock with redsync and with a plain quorum written with go-redis, on the same five servers
-// in one run. Machines are noisy. So the variants take turns in short rounds, and the result is the median of their
-// ratios.
+// Package bench compares redlock with redsync, on go-redis and on rueidis, and with etcd's mutex. Machines are noisy, so the variants take
+// turns in short rounds on the same five servers, and the results are ratios within one run. They are printed as Markdown tables.
 //
-//	go test -run '^$' -bench . -benchtime 1x ./bench
+// `make bench` runs all benchmarks. A row of a table is a sub-benchmark:
+//
+//	go test -run '^$' -benchtime 1x -bench 'OpenLoop/^2ms,pools=1,plain' ./bench
+//
+// With -v, the pools' warnings are shown. The environment can change a run:
+//
+//	REDLOCK_BENCH_ONLY    a regular expression for the variants to compare; redlock alone gives a clean -cpuprofile
+//	REDLOCK_BENCH_ROUNDS  the number of rounds in a comparison; more of them steady a p99
+//	REDLOCK_BENCH_PLOT    the path to which BenchmarkSweep writes its plot, as SVG
 package bench

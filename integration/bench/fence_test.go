@@ -18,18 +18,6 @@ import (
 // peerEnv is the environment variable with the nodes' URLs for the process that BenchmarkFences starts.
 const peerEnv = "REDLOCK_BENCH_PEER"
 
-func TestMain(m *testing.M) {
-	if urls := os.Getenv(peerEnv); urls != "" {
-		testing.Benchmark(func(b *testing.B) { fmt.Println(counted(contend(b, strings.Fields(urls)))) })
-		os.Exit(0)
-	}
-	if c := os.Getenv(contenderEnv); c != "" {
-		contenderMain(c)
-		os.Exit(0)
-	}
-	os.Exit(m.Run())
-}
-
 // counted returns the line in which the other process reports its counts.
 func counted(acquired, raised uint64) string { return fmt.Sprintf("counted %d %d", acquired, raised) }
 

@@ -1,11 +1,13 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,91 +16,117 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// cpu returns the processor time that this process has used.
-func cpu() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// memory returns the size of heap and stacks after a garbage collection.
-func memory() uint64 {
-	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return m.HeapInuse + m.StackInuse
-}
-
-// BenchmarkHeld keeps 10 000 locks of TTL 9 s alive, by the watchdog and by redsync's Extend every 3 s.
+// BenchmarkHeld measures what held locks cost while the watchdog renews them. The bytes include a resource name and the caller's pointer
+// to the lock. For 10 000 locks, it compares the processor time with that of redsync's Extend at the same interval.
 func BenchmarkHeld(b *testing.B) {
-	const n, watch = 10_000, 18 * time.Second
-	set := startNodes(b)
-	ctx := context.Background()
+	t := newTable("held locks", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores", "extra goroutines", "lost", "worst lateness")
+	defer t.print()
+	for _, row := range []struct {
+		n       int
+		ttl     time.Duration
+		watch   time.Duration // a multiple of the renewal interval, which is a third of the TTL
+		redsync bool
+	}{
+		{10_000, shortTTL, shortTTL, true},
+		{100_000, defaultTTL, defaultTTL / 3, false},
+		{1_000_000, defaultTTL, defaultTTL / 3, false},
+	} {
+		b.Run(fmt.Sprint("locks=", row.n), func(b *testing.B) {
+			urls := startNodes(b).URLs()
+			p := openPool(b, urls, redlock.WithTTL(row.ttl))
+			awaitAllNodes(b, p)
+			idle, base := runtime.NumGoroutine(), memory()
+			locks := hold(b, p, row.n)
+			acquired := time.Now()
+			used := cores(row.watch)
+			awaitRenewal(b, locks, acquired, row.ttl)
+			live, inUse := memory().each(base, row.n)
+			routines, lost, lateness := runtime.NumGoroutine()-idle, countLost(locks), p.Stats().MaxLateness
+			require.Less(b, lost, row.n, "all locks were lost")
+			_ = p.Close()
 
-	p, _ := newRedlock(b, set.URLs())
-	l, err := p.Lock(ctx, "first")
-	require.NoError(b, err)
-	require.NoError(b, l.Unlock(ctx))
-	idle, base := runtime.NumGoroutine(), memory()
-	locks := make([]*redlock.Lock, n)
-	for i := range locks {
-		locks[i], err = p.Lock(ctx, fmt.Sprintf("held-%d", i))
-		require.NoError(b, err)
+			var theirs any
+			if row.redsync && selected(b, redsyncName+" rueidis") {
+				theirs = fmt.Sprintf("%.3f", redsyncHeld(b, urls, row.n, row.ttl/3, row.watch))
+			}
+			t.add(row.n, row.ttl.String(), live, inUse, fmt.Sprintf("%.3f", used), theirs, routines, lost, lateness)
+			b.ReportMetric(live, "B/held")
+			b.ReportMetric(float64(lost), "lost")
+		})
 	}
-	time.Sleep(3 * time.Second)
-	each := float64(memory()-base) / n
-	begin, start := cpu(), time.Now()
-	time.Sleep(watch)
-	ours := float64(cpu()-begin) / float64(time.Since(start))
-	routines := runtime.NumGoroutine() - idle
-	for _, l := range locks {
-		require.True(b, l.Valid())
-	}
-	stats := p.Stats()
-	require.NoError(b, p.Close())
-
-	theirs := redsyncHeld(b, set.URLs(), n, watch)
-	fmt.Println(ours, theirs, each, routines, stats.Lost)
 }
 
-// redsyncHeld returns how many cores redsync uses for n locks. 64 goroutines share the work and extend each lock every
-// 3 s.
-func redsyncHeld(b *testing.B, urls []string, n int, watch time.Duration) float64 {
-	rs := onGoRedis(b, urls, 1)
-	var all []*redsync.Mutex
-	for i := range n {
-		m := rs.NewMutex(fmt.Sprintf("redsync:held-%d", i), redsync.WithExpiry(30*time.Second))
-		require.NoError(b, m.Lock())
-		all = append(all, m)
-	}
-	const workers, every = 64, 3 * time.Second
-	stop := make(chan struct{})
+// hold acquires n free resources, up to 512 at a time.
+func hold(b testing.TB, p *redlock.Pool, n int, opts ...redlock.LockOption) []*redlock.Lock {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	locks := make([]*redlock.Lock, n)
+	errs := make([]error, min(n, 512))
 	var wg sync.WaitGroup
-	for w := range workers {
+	for w := range errs {
 		wg.Go(func() {
-			tick := time.NewTicker(every)
-			defer tick.Stop()
-			for {
-				for i := w; i < n; i += workers {
-					if ok, err := all[i].Extend(); !ok {
-						b.Errorf("redsync lost one: %v", err)
-						return
-					}
-				}
-				select {
-				case <-stop:
-					return
-				case <-tick.C:
-				}
+			for i := w; i < n && errs[w] == nil; i += len(errs) {
+				locks[i], errs[w] = p.Lock(ctx, freeResources(1)[0], opts...)
 			}
 		})
 	}
-	time.Sleep(every)
-	begin, start := cpu(), time.Now()
-	time.Sleep(watch)
-	cores := float64(cpu()-begin) / float64(time.Since(start))
-	close(stop)
 	wg.Wait()
-	return cores
+	require.NoError(b, cmp.Or(errs...), "%d of %d locks are held, %d were lost", p.Stats().Held, n, p.Stats().Lost)
+	return locks
+}
+
+func countLost(locks []*redlock.Lock) (lost int) {
+	for _, l := range locks {
+		if !l.Valid() {
+			lost++
+		}
+	}
+	return lost
+}
+
+// awaitRenewal returns once each lock has been renewed since the given time, or is lost.
+func awaitRenewal(b testing.TB, locks []*redlock.Lock, since time.Time, ttl time.Duration) {
+	require.Eventually(b, func() bool {
+		for len(locks) > 0 && (!locks[0].Valid() || locks[0].ValidUntil().After(since.Add(ttl))) {
+			locks = locks[1:]
+		}
+		return len(locks) == 0
+	}, ttl, 100*time.Millisecond, "a lock was neither renewed nor lost")
+}
+
+// redsyncHeld returns how many cores redsync on rueidis uses for n locks. 64 goroutines share the work, and extend each lock once an
+// interval.
+func redsyncHeld(b testing.TB, urls []string, n int, interval, watch time.Duration) float64 {
+	rs := onRueidis(b, urls)
+	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout+watch)
+	defer cancel()
+	var locked, done sync.WaitGroup
+	var stop atomic.Bool
+	for resources := range slices.Chunk(freeResources(n), n/64+1) {
+		locked.Add(1)
+		done.Go(func() {
+			var own []*redsync.Mutex
+			var err error
+			for _, resource := range resources {
+				m := rs.NewMutex(resource, redsync.WithExpiry(defaultTTL))
+				own, err = append(own, m), cmp.Or(err, m.LockContext(ctx))
+			}
+			locked.Done()
+			for tick := time.Tick(interval); err == nil && !stop.Load(); <-tick {
+				for _, m := range own {
+					if ok, why := m.ExtendContext(ctx); !ok {
+						err = cmp.Or(err, why, redsync.ErrExtendFailed)
+					}
+				}
+			}
+			if err != nil {
+				b.Errorf("redsync: %v", err)
+			}
+		})
+	}
+	locked.Wait()
+	used := cores(watch)
+	stop.Store(true)
+	done.Wait()
+	return used
 }

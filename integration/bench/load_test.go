@@ -1,10 +1,7 @@
 package bench
 
 import (
-	"cmp"
-	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,7 +32,8 @@ func BenchmarkLoad(b *testing.B) {
 	} {
 		b.Run(fmt.Sprintf("%v,callers=%d", row.distance, row.callers), func(b *testing.B) {
 			urls := far(b, startNodes(b).URLs(), row.distance)
-			p := openPool(b, urls, redlock.WithLogger(nil))
+			p := openPool(b, urls)
+			awaitAllNodes(b, p)
 			locks := hold(b, p, held, redlock.WithTTL(2*time.Second))
 			s := measure(ours(p.TryLock), row.callers, row.each)
 			lost := countLost(locks)
@@ -61,29 +59,4 @@ func tryingRedsync(b testing.TB, urls []string, ttl time.Duration) locker {
 	l := redsyncLocker(onRueidis(b, urls), redsync.WithExpiry(ttl), redsync.WithFailFast(true), redsync.WithTries(1))
 	l.name = tryingRedsyncName
 	return l
-}
-
-// hold acquires n free resources, up to 512 at a time.
-func hold(b testing.TB, p *redlock.Pool, n int, opts ...redlock.LockOption) []*redlock.Lock {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	defer cancel()
-	locks := make([]*redlock.Lock, n)
-	var next atomic.Int64
-	errs := several(b, min(n, 512), func() (err error) {
-		for i := next.Add(1) - 1; i < int64(n) && err == nil; i = next.Add(1) - 1 {
-			locks[i], err = p.Lock(ctx, freeResources(1)[0], opts...)
-		}
-		return err
-	})
-	require.NoError(b, cmp.Or(errs...), "%d of %d locks are held, %d were lost", p.Stats().Held, n, p.Stats().Lost)
-	return locks
-}
-
-func countLost(locks []*redlock.Lock) (lost int) {
-	for _, l := range locks {
-		if !l.Valid() {
-			lost++
-		}
-	}
-	return lost
 }

@@ -39,11 +39,16 @@ type locker struct {
 // variants returns redlock with default settings and the four variants of redsync, as far as onlyEnv selects them. Each has that many
 // clients, which take the calls in turn. Each client is connected, and prepared for that many concurrent calls.
 func variants(b testing.TB, urls []string, clients, concurrent int) []locker {
-	var ls []locker
-	if selected(b, redlockName) {
-		ls = append(ls, inTurn(redlockName, several(b, clients, func() lockFunc { return ours(openPool(b, urls).Lock).lock })))
+	peers := redsyncVariants(b, urls, clients, concurrent) // first: their many new connections could make a pool's requests time out
+	if !selected(b, redlockName) {
+		return peers
 	}
-	return append(ls, redsyncVariants(b, urls, clients, concurrent)...)
+	pools := several(b, clients, func() lockFunc {
+		p := openPool(b, urls)
+		awaitAllNodes(b, p)
+		return ours(p.Lock).lock
+	})
+	return append([]locker{inTurn(redlockName, pools)}, peers...)
 }
 
 // selected returns whether onlyEnv lets the variant take part.
@@ -53,16 +58,18 @@ func selected(b testing.TB, name string) bool {
 	return match
 }
 
-// several calls open n times at once, since connecting takes several round trips.
+// several opens n clients, five at a time. All at once, they would overload the machine that they share with the servers.
 func several[T any](b testing.TB, n int, open func() T) []T {
 	all := make([]T, n)
-	var wg sync.WaitGroup
-	for i := range all {
-		wg.Go(func() { all[i] = open() })
-	}
-	wg.Wait()
-	if b.Failed() {
-		b.FailNow()
+	for some := range slices.Chunk(all, 5) {
+		var wg sync.WaitGroup
+		for i := range some {
+			wg.Go(func() { some[i] = open() })
+		}
+		wg.Wait()
+		if b.Failed() {
+			b.FailNow()
+		}
 	}
 	return all
 }
@@ -92,6 +99,13 @@ func openPool(b testing.TB, urls []string, opts ...redlock.Option) *redlock.Pool
 	defer cancel()
 	require.NoError(b, p.Ready(ctx))
 	return p
+}
+
+// awaitAllNodes returns once every node votes. Ready waits only for a quorum.
+func awaitAllNodes(b testing.TB, p *redlock.Pool) {
+	require.Eventually(b, func() bool {
+		return !slices.ContainsFunc(p.Stats().Nodes, func(n redlock.NodeStats) bool { return !n.Connected || !n.Votes })
+	}, setUpTimeout, 10*time.Millisecond, "a node does not vote")
 }
 
 // newRedlock returns a ready pool whose TTL and restart guard are shortTTL, so that short benchmarks include renewals.

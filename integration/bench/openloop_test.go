@@ -48,6 +48,9 @@ func BenchmarkOpenLoop(b *testing.B) {
 	for _, d := range deployments {
 		b.Run(d.String(), func(b *testing.B) {
 			ls, all := d.measure(b)
+			if len(ls) == 0 {
+				b.Skipf("%s matches no variant of this row", onlyEnv)
+			}
 			for i, r := range all {
 				require.NotEmpty(b, r.pairs, "%s: all %d calls failed", ls[i].name, r.failed)
 				details.add(d, ls[i].name, r.p50(), r.p99(), len(r.pairs), r.failed)
@@ -76,8 +79,16 @@ func (d deployment) measure(b *testing.B) ([]locker, []latencies) {
 	ls := variants(b, far(b, set.URLs(), d.distance), d.pools, concurrent)
 	each := max(500*time.Millisecond, 8*d.distance.longest()) // most pairs find others under way
 	rounds := roundsOr(b, d.rounds)
-	warmUp(b, ls, max(d.pools, 16))
-	all := openLoop(b, ls, openLoopRate, rounds, each)
+	run := func(some []locker, rounds int) []latencies {
+		warmUp(b, some, max(d.pools, 16))
+		return openLoop(b, some, openLoopRate, rounds, each)
+	}
+	all := run(ls, rounds)
+	if d.etcd {
+		// It starts afterwards, so that its heartbeats and disk writes disturb no other variant. No ratio needs its samples.
+		etcd := etcdVariant(b, d.distance, d.pools)
+		ls, all = append(ls, etcd...), append(all, run(etcd, (rounds+2)/3)...)
+	}
 	return ls, all
 }
 

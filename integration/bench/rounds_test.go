@@ -28,8 +28,7 @@ func roundsOr(b testing.TB, usual int) int {
 }
 
 // alternate runs each variant once a round, and returns each one's results. Each round begins with another variant.
-func alternate[T any](b testing.TB, ls []locker, rounds int, run func(l locker, round int) T) [][]T {
-	require.NotEmpty(b, ls, "%s matches no variant", onlyEnv)
+func alternate[T any](ls []locker, rounds int, run func(l locker, round int) T) [][]T {
 	all := make([][]T, len(ls))
 	for round := range rounds {
 		for turn := range ls {

@@ -158,7 +158,7 @@ func BenchmarkIdleWaiters(b *testing.B) {
 		wg.Go(func() { _, _ = p.Lock(ctx, fmt.Sprint("held-", i)) })
 	}
 	time.Sleep(5 * time.Second)
-	each := float64(memory()-base) / n
+	_, each := memory().each(base, n)
 	more := runtime.NumGoroutine() - routines - n
 	connections := 0
 	for i := range set.Len() {
@@ -170,15 +170,14 @@ func BenchmarkIdleWaiters(b *testing.B) {
 			}
 		}
 	}
-	before, begin, began := requests(p), cpu(), time.Now()
-	time.Sleep(watch)
-	cores := float64(cpu()-begin) / float64(time.Since(began))
+	before, began := requests(p), time.Now()
+	used := cores(watch)
 	asked := float64(requests(p)-before) / time.Since(began).Seconds()
 	cancel()
 	wg.Wait()
 	fmt.Printf("\n10 000 waiters on 10 000 held resources: %.3f cores, %.0f requests/s, %d subscribed connections, %d goroutines more, %.0f bytes each\n",
-		cores, asked, connections, more, each)
-	b.ReportMetric(cores, "cores")
+		used, asked, connections, more, each)
+	b.ReportMetric(used, "cores")
 	b.ReportMetric(float64(connections), "connections")
 	b.ReportMetric(each, "B/waiter")
 }
