@@ -14,7 +14,8 @@ import (
 )
 
 // BenchmarkBurst measures 20 000 callers that each try once to lock a free resource, all at the same time. But for the TTL, the settings
-// are the defaults. redsync runs on rueidis, with FailFast and one try.
+// are the defaults. A lock with the default TTL is held until the burst is over. One with a short TTL is released at once: renewing so
+// many so often would saturate the machine. redsync runs on rueidis, with FailFast and one try.
 func BenchmarkBurst(b *testing.B) {
 	const callers = 20_000
 	t := newTable("round-trip times (ms)", "TTL", "variant", "acquired", "failed", "within", "most frequent error")
@@ -34,7 +35,7 @@ func BenchmarkBurst(b *testing.B) {
 			urls := far(b, startNodes(b).URLs(), row.distance)
 			run := func(l locker) (failed int) {
 				warmUp(b, []locker{l}, 1)
-				errs, took := burst(l, callers)
+				errs, took := burst(l, callers, row.ttl == defaultTTL)
 				t.add([]int(row.distance), row.ttl.String(), l.name, callers-len(errs), len(errs), took, mostFrequent(errs))
 				return len(errs)
 			}
@@ -51,12 +52,14 @@ func BenchmarkBurst(b *testing.B) {
 	}
 }
 
-// burst returns the errors of the callers that did not get their lock, and how long it took until the last call returned. The locks are
-// held until then.
-func burst(l locker, callers int) (errs []error, took time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+// burst returns the errors of the callers that did not get their lock, and how long it took until the last call returned. If keep is set,
+// the locks are held until then.
+func burst(l locker, callers int, keep bool) (errs []error, took time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	unlocks, errs := make([]func() error, callers), make([]error, callers)
+	returned := make([]time.Duration, callers)
+	var start time.Time // set before begin is closed
 	var ready, done sync.WaitGroup
 	begin := make(chan struct{})
 	ready.Add(callers)
@@ -64,14 +67,19 @@ func burst(l locker, callers int) (errs []error, took time.Duration) {
 		done.Go(func() {
 			ready.Done()
 			<-begin
-			unlocks[i], errs[i] = l.lock(ctx, resource)
+			unlock, err := l.lock(ctx, resource)
+			errs[i], returned[i] = err, time.Since(start)
+			if keep {
+				unlocks[i] = unlock
+			} else if err == nil {
+				_ = unlock()
+			}
 		})
 	}
 	ready.Wait()
-	start := time.Now()
+	start = time.Now()
 	close(begin)
 	done.Wait()
-	took = time.Since(start)
 
 	for _, unlock := range unlocks {
 		if unlock != nil {
@@ -79,7 +87,7 @@ func burst(l locker, callers int) (errs []error, took time.Duration) {
 		}
 	}
 	done.Wait()
-	return slices.DeleteFunc(errs, func(err error) bool { return err == nil }), took
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil }), slices.Max(returned)
 }
 
 // mostFrequent returns a cell with the most frequent innermost cause of errs.

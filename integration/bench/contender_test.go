@@ -123,6 +123,7 @@ func (c contender) play(b testing.TB) played {
 	}
 	wg.Wait()
 	out.Took = time.Since(start)
+	require.Positive(b, out.sum(), "no caller got a lock")
 	out.Requests = requests(p) - before
 	return out
 }

@@ -40,6 +40,7 @@ func contend(b *testing.B, urls []string) (acquired, raised uint64) {
 	}
 	wg.Wait()
 	after := p.Stats()
+	require.Greater(b, after.Acquired, before.Acquired, "no caller got a lock")
 	return after.Acquired - before.Acquired, after.FencesRaised - before.FencesRaised
 }
 

@@ -29,11 +29,11 @@ func BenchmarkHeld(b *testing.B) {
 	}{
 		{10_000, shortTTL, shortTTL, true},
 		{100_000, defaultTTL, defaultTTL / 3, false},
-		{1_000_000, defaultTTL, defaultTTL / 3, false},
+		{1_000_000, 2 * time.Minute, 40 * time.Second, false}, // the default TTL would take 100 000 renewals a second, too many for two cores
 	} {
 		b.Run(fmt.Sprint("locks=", row.n), func(b *testing.B) {
 			urls := startNodes(b).URLs()
-			p := openPool(b, urls, redlock.WithTTL(row.ttl))
+			p := openPool(b, urls, redlock.WithTTL(row.ttl), redlock.WithRestartGuard(max(row.ttl, defaultTTL)))
 			awaitAllNodes(b, p)
 			idle, base := runtime.NumGoroutine(), memory()
 			locks := hold(b, p, row.n)
@@ -58,7 +58,7 @@ func BenchmarkHeld(b *testing.B) {
 
 // hold acquires n free resources, up to 512 at a time.
 func hold(b testing.TB, p *redlock.Pool, n int, opts ...redlock.LockOption) []*redlock.Lock {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	locks := make([]*redlock.Lock, n)
 	errs := make([]error, min(n, 512))

@@ -54,9 +54,11 @@ func BenchmarkLoad(b *testing.B) {
 
 const tryingRedsyncName = redsyncName + " rueidis FailFast"
 
-// tryingRedsync returns redsync's counterpart of TryLock, in the variant that copes best with many concurrent calls.
+// tryingRedsync returns redsync's counterpart of TryLock, in the variant that copes best with many concurrent calls. Its timeout is a
+// share of the TTL; for a short TTL the share is raised, so that distant nodes can answer.
 func tryingRedsync(b testing.TB, urls []string, ttl time.Duration) locker {
-	l := redsyncLocker(onRueidis(b, urls), redsync.WithExpiry(ttl), redsync.WithFailFast(true), redsync.WithTries(1))
+	l := redsyncLocker(onRueidis(b, urls), redsync.WithExpiry(ttl), redsync.WithFailFast(true), redsync.WithTries(1),
+		redsync.WithTimeoutFactor(max(0.05, 0.5/ttl.Seconds())))
 	l.name = tryingRedsyncName
 	return l
 }

@@ -11,7 +11,7 @@ import (
 
 // The layout of the plot, in pixels.
 const (
-	plotWidth, plotHeight   = 860, 430
+	plotWidth, plotHeight   = 860, 440
 	panelWidth, panelHeight = 350, 260
 	panelTop                = 56
 	legendTop               = 380
@@ -86,7 +86,11 @@ func (s *svg) panel(name string, x, y logAxis, curves []curve, latency func(poin
 	}
 	for _, v := range y.ticks() {
 		fmt.Fprintf(&grid, "M%.0f %.0fH%.0f", x.from, y.at(v), x.to)
-		s.text(x.from-6, y.at(v)+4, "end", fmt.Sprint(v, " ms"))
+		label := fmt.Sprint(v, " ms")
+		if v == y.high {
+			label = fmt.Sprint("≥ ", v/1000, " s")
+		}
+		s.text(x.from-6, y.at(v)+4, "end", label)
 	}
 	fmt.Fprintf(s, `<path d="%s" fill="none" stroke="%s" stroke-opacity=".3"/>`+"\n", &grid, ink)
 
@@ -108,9 +112,9 @@ func (s *svg) panel(name string, x, y logAxis, curves []curve, latency func(poin
 	}
 }
 
-// legend lists the curves in two rows.
+// legend lists the curves in three columns.
 func (s *svg) legend(curves []curve) {
-	place := func(i int) (x, y float64) { return float64(64 + i%4*195), float64(legendTop + i/4*24) }
+	place := func(i int) (x, y float64) { return float64(64 + i%3*270), float64(legendTop + i/3*22) }
 	for i, c := range curves {
 		x, y := place(i)
 		s.line(c.name, fmt.Sprintf("%.0f,%.0f %.0f,%.0f", x, y, x+26, y))

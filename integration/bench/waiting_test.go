@@ -158,6 +158,7 @@ func BenchmarkIdleWaiters(b *testing.B) {
 		wg.Go(func() { _, _ = p.Lock(ctx, fmt.Sprint("held-", i)) })
 	}
 	time.Sleep(5 * time.Second)
+	require.Equal(b, n, p.Stats().Waiting)
 	_, each := memory().each(base, n)
 	more := runtime.NumGoroutine() - routines - n
 	connections := 0
