@@ -3,6 +3,8 @@ package locktest
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -184,4 +186,80 @@ func TestABurstOfAcquiresGoesAtThePaceOfTheQuorum(t *testing.T) {
 			require.Less(t, time.Since(began), row.within)
 		})
 	}
+}
+
+func TestFiveThousandCallersAt160msCostNoHeldLock(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := farPeers(t, 100*time.Microsecond) // more releases wait than it does in a TTL's third
+		ps.delay(160 * time.Millisecond)
+		p := testPool(t, ps)
+		held := lockMany(t, p, "held", 10, WithTTL(2*time.Second))
+		burst := lockAtOnce(t, p, 5000)
+		var calls sync.WaitGroup
+		for _, l := range burst {
+			calls.Go(func() { _ = l.Unlock(bg) })
+		}
+		calls.Wait()
+		for _, l := range held {
+			require.NoError(t, l.Err(), "lost behind releases")
+		}
+	})
+}
+
+// lockAtOnce has n callers take a free resource each.
+func lockAtOnce(t *testing.T, p *Pool, n int, opts ...LockOption) []*Lock {
+	t.Helper()
+	locks, errs := make([]*Lock, n), make([]error, n)
+	var calls sync.WaitGroup
+	for i := range n {
+		calls.Go(func() { locks[i], errs[i] = p.TryLock(bg, fmt.Sprint("r", i), opts...) })
+	}
+	calls.Wait()
+	for _, err := range errs {
+		require.NoError(t, err, "a free resource")
+	}
+	return locks
+}
+
+// The quorum needs a far node. That one has renewals and releases to send, too, and the near one must not run ahead meanwhile.
+func TestThousandsOfShortLocksAtUnequalDistancesAreAllGranted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ps := farPeers(t, 100*time.Microsecond)
+		ps[:1].delay(0)
+		ps[1:].delay(160 * time.Millisecond)
+		p := testPool(t, ps)
+		warm(t, p)
+		errs := make([]error, 4000)
+		var calls sync.WaitGroup
+		for i := range errs {
+			calls.Go(func() { errs[i] = unlocked(p.TryLock(bg, fmt.Sprint("r", i), WithTTL(time.Second))) })
+		}
+		calls.Wait()
+		for _, err := range errs {
+			require.NoError(t, err, "a free resource")
+		}
+	})
+}
+
+func TestCallsThatArriveAtRandomTakeTwoRoundTrips(t *testing.T) {
+	const roundTrip = 20 * time.Millisecond
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(roundTrip)
+		p := warmPool(t, ps)
+		time.Sleep(time.Second)
+		took, random := make([]time.Duration, 300), rand.New(rand.NewPCG(1, 2))
+		var calls sync.WaitGroup
+		for i := range took {
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second/300)))
+			calls.Go(func() {
+				began := time.Now()
+				if err := unlocked(p.Lock(bg, fmt.Sprint("r", i))); err != nil {
+					t.Error(err)
+				}
+				took[i] = time.Since(began)
+			})
+		}
+		calls.Wait()
+		require.LessOrEqual(t, slices.Max(took), 2*roundTrip*101/100, "a call has waited for another's pipeline")
+	})
 }

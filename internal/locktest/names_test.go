@@ -361,7 +361,7 @@ func TestNamesThatLeadNowhereCostNoWorkingConnection(t *testing.T) {
 		for i, wrong := range []target{noSuchHost, hanging, ps[4].Dial, replica.Dial} {
 			z.point(i, wrong)
 		}
-		keepLocking(t, p, 2*lookedUp)
+		keepLocking(t, p, 2*lookedUp-time.Second) // the third lookup would come at the very end
 		replica.Do(func() { require.Equal(t, 2, replica.Dials) })
 	})
 }
