@@ -25,7 +25,7 @@ var windowMutants = []mutant{
 
 	{"window: a cut sends only the oldest pipeline again",
 		one("internal/node/failure.go", "	if r.Resent || n.clock", "	if r.Resent || n.again.len() > 0 || n.clock"),
-		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "not sent again"}},
+		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "out of order"}},
 	{"window: the tail of a cut is not in doubt",
 		one("internal/node/failure.go", "	n.noteDoubt(r, f.wrote)\n", ""),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "are in doubt"}},

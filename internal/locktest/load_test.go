@@ -190,7 +190,7 @@ func TestABurstOfAcquiresGoesAtThePaceOfTheQuorum(t *testing.T) {
 
 func TestFiveThousandCallersAt160msCostNoHeldLock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		ps := farPeers(t, 100*time.Microsecond) // more releases wait than it does in a TTL's third
+		ps := farPeers(t, 400*time.Microsecond) // the releases take them a TTL
 		ps.delay(160 * time.Millisecond)
 		p := testPool(t, ps)
 		held := lockMany(t, p, "held", 10, WithTTL(2*time.Second))
