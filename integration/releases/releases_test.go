@@ -14,6 +14,7 @@ var releases = []release{
 	{revision: "675668d", format: 2},
 	{revision: "6f35dfa", format: 2},
 	{revision: "63a28fa", format: 2},
+	{revision: "ff7b908", format: 2},
 }
 
 // currentFormat is the stored format of this checkout. Releases with the same one run beside it; an older one is migrated.
