@@ -19,7 +19,8 @@ import (
 // BenchmarkHeld measures what held locks cost while the watchdog renews them. The bytes include a resource name and the caller's pointer
 // to the lock. For 10 000 locks, it compares the processor time with that of redsync's Extend at the same interval.
 func BenchmarkHeld(b *testing.B) {
-	t := newTable("held locks", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores", "extra goroutines", "lost", "worst lateness")
+	t := newTable("held locks", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores",
+		"extra goroutines", "lost", "worst lateness")
 	defer t.print()
 	for _, row := range []struct {
 		n       int
