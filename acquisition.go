@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/site"
 )
 
@@ -29,10 +28,10 @@ type policy struct {
 // request is what a call wants to lock.
 type request struct {
 	settings
-	resources, keys []string
-	ticket          ticket
-	predecessor     string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
-	keep            span   // Handoff: its limit
+	names
+	ticket      ticket
+	predecessor string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
+	keep        span   // Handoff: its limit
 
 	// For events and errors.
 	since   time.Duration // when the call began
@@ -52,10 +51,8 @@ type request struct {
 type acquisition struct {
 	lease
 
-	policy    // set by newAcquisition, then read-only, like the others of this group
-	resources []string
-	keys      []string
-	stripes   []string // the fence counters of the resources
+	policy // set by newAcquisition, then read-only, like the others of this group
+	names
 
 	mu          sync.Mutex // guards the fields below, and the lease
 	phase       phase
@@ -84,7 +81,7 @@ const (
 func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
 		lease:  lease{terms: r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
-		policy: r.policy, resources: r.resources, keys: r.keys, stripes: fence.StripesOf(r.resources),
+		policy: r.policy, names: r.names,
 		ticket: r.ticket, predecessor: r.predecessor, keep: r.keep,
 	}
 }
@@ -116,5 +113,5 @@ func (a *acquisition) end(err error) bool {
 // lostError returns the error of a loss. a.mu must be held.
 func (a *acquisition) lostError(why LossReason, nodes []*NodeError, c clock.Clock) *LostError {
 	at := time.Now() // first: a pause between the two readings must not make the deadline later
-	return &LostError{Reason: why, Deadline: at.Add(a.proven(c.Now())), resources: a.resources, nodes: nodes}
+	return &LostError{Reason: why, Deadline: at.Add(a.proven(c.Now())), resources: a.resources(), nodes: nodes}
 }

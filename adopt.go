@@ -39,13 +39,13 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		return nil, ErrClosed
 	}
 	defer p.calls.Done()
-	req := request{settings: t, resources: resources, keys: p.keysOf(resources), predecessor: token, since: q.clock.Mono(), attempt: 1}
+	req := request{settings: t, names: newNames(resources, q.voters.Keys), predecessor: token, since: q.clock.Mono(), attempt: 1}
 	defer func() { q.reportGaveUp(ctx, &req, err) }()
 	for {
 		began := q.clock.Mono()
 		a, err := q.acquire(ctx, &req)
 		if err == nil {
-			q.releaseToken(token, req.keys) // closes our try, and frees the nodes that have not granted
+			q.releaseToken(token, req.keys()) // closes our try, and frees the nodes that have not granted
 			l := p.newHandle(ctx, a, &req)
 			if t.longLease > 0 && l.discardIfLost() {
 				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)

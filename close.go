@@ -71,8 +71,8 @@ func (p *Pool) Close() error {
 	staying = append(staying, q.endLocks(whole.Done())...)
 	unstored := cmp.Or(q.awaitStaying(staying, whole.Done()), q.awaitEarlyHolds(early, whole.Done()))
 	if busy := q.watchdog.all(); len(busy) > 0 {
-		q.events.emit(evWarning, Event{Resources: busy[0].resources, Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
-			"their keys are left to expire. Use Shutdown to let work finish", len(busy), reason.Names(busy[0].resources))})
+		q.events.emit(evWarning, Event{Resources: busy[0].resources(), Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
+			"their keys are left to expire. Use Shutdown to let work finish", len(busy), reason.Names(busy[0].resources()))})
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.

@@ -13,7 +13,7 @@ import (
 // failure returns why the round was not won, node by node. a.mu must be held.
 func (r *round) failure() *QuorumError {
 	o := roundKinds[r.kind].partOf
-	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources), Need: r.tally.need, Granted: r.tally.granted, verdict: ErrNoQuorum}
+	e := &QuorumError{Op: o.String(), Resources: slices.Clone(r.acq.resources()), Need: r.tally.need, Granted: r.tally.granted, verdict: ErrNoQuorum}
 	switch {
 	case o == protocol.Renew:
 		e.verdict = ErrNotExtended
@@ -90,9 +90,9 @@ func (r *round) deniedBecause(v protocol.Answer) error {
 		return reason.Text("is not there any more")
 	}
 	if protocol.IsOffer(v.Owner) {
-		return reason.Text("another call waits for " + reason.Quote(r.acq.resources[v.Key]) + ", and comes first")
+		return reason.Text("another call waits for " + reason.Quote(r.acq.resources()[v.Key]) + ", and comes first")
 	}
-	d := &denial{Resource: r.acq.resources[v.Key], Left: v.Left}
+	d := &denial{Resource: r.acq.resources()[v.Key], Left: v.Left}
 	(*Holder)(d).identify(v.Owner, r.q.fences.Time(r.q.clock.Mono()))
 	return d
 }

@@ -16,9 +16,9 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 		a.mu.Unlock()
 		return nil
 	}
-	a.setFence(a.lowestFence(acquire.tally.need))
+	a.fence = a.lowestFence(acquire.tally.need)
 	if acquire.Proposed == 0 { // the nodes' clocks were not known yet, and their counters may be far behind them
-		a.setFence(max(a.fence, acquire.grantTime()))
+		a.fence = max(a.fence, acquire.grantTime())
 	}
 	if a.carriers() >= acquire.tally.need || a.kind == inTransit { // nobody writes with the fence of a lock that has no handle
 		a.mu.Unlock()
@@ -67,13 +67,6 @@ func (r *round) grantTime() uint64 {
 		return median
 	}
 	return 0
-}
-
-// setFence sets the proposal, and later the fence.
-func (l *lease) setFence(f uint64) {
-	if l.fence != f || l.fenceText == "" {
-		l.fence, l.fenceText = f, fence.Text(f)
-	}
 }
 
 // lowestFence returns the smallest fence that need of the nodes can carry: none of them answered more. At least need nodes must have

@@ -123,7 +123,7 @@ func (q *quorum) warnIfDropped(a *acquisition) {
 	if dropped.at != 0 {
 		at = ", taken at " + dropped.at.String() + ","
 	}
-	q.events.warnOnce("dropped"+at, Event{Resources: a.resources, Label: a.label, Err: usageError("the lock on %s%s is held, but its "+
+	q.events.warnOnce("dropped"+at, Event{Resources: a.resources(), Label: a.label, Err: usageError("the lock on %s%s is held, but its "+
 		"handle is gone, so nobody can unlock it: it is renewed until the pool is closed. Unlock it when the work is done, best with defer; to "+
-		"hold it for good, keep the handle", reason.Names(a.resources), at)})
+		"hold it for good, keep the handle", reason.Names(a.resources()), at)})
 }

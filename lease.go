@@ -24,8 +24,7 @@ type lease struct {
 	terms // read-only, like token
 	token string
 
-	fence     uint64 // the proposal, 0 for none; set to what K nodes carry before the lock is held, then read-only
-	fenceText string // the same, as nodes store it
+	fence uint64 // the proposal, 0 for none; set to what K nodes carry before the lock is held, then read-only
 
 	// Guarded by the acquisition's mu, which all methods need.
 	began       clock.Instant // read before the first request left; the earliest moment at which a node may count from

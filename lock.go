@@ -57,7 +57,7 @@ func (l *Lock) discardIfLost() bool {
 }
 
 // Resources returns what the lock holds, sorted and without duplicates.
-func (l *Lock) Resources() []string { return append([]string(nil), l.acq.resources...) }
+func (l *Lock) Resources() []string { return append([]string(nil), l.acq.resources()...) }
 
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
 // nodes' clocks) and the label, separated by spaces. The token of a read lock begins with &.

@@ -58,11 +58,11 @@ func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
 
 // nest is nested for one lock of ctx.
 func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
-	missing := slices.DeleteFunc(slices.Clone(r.resources), func(name string) bool {
-		_, held := slices.BinarySearch(l.acq.resources, name)
+	missing := slices.DeleteFunc(slices.Clone(r.resources()), func(name string) bool {
+		_, held := slices.BinarySearch(l.acq.resources(), name)
 		return held
 	})
-	if len(missing) == len(r.resources) {
+	if len(missing) == len(r.resources()) {
 		return nil, nil
 	}
 	l.q.checkDeadline(l.acq)
@@ -75,12 +75,12 @@ func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
 	case l.err != nil || ctxErr != nil:
 		return nil, nil
 	case len(missing) > 0:
-		return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources))
+		return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources()))
 	case l.acq.kind == shared && r.kind != shared:
-		return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources))
+		return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources()))
 	case !r.nested:
 		return nil, fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
-			ErrWithin, reason.Names(r.resources))
+			ErrWithin, reason.Names(r.resources()))
 	}
 	return newLock(ctx, l.q, l.acq, r.at), nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -228,6 +229,7 @@ func (e *events) deliver(q *queued) {
 
 func (e *events) observe(f func(Event), ev Event) {
 	defer e.caught("the Observer, told of " + ev.Name + ",")
+	ev.Resources = slices.Clone(ev.Resources) // renewals find their fence counters by the lock's own
 	f(ev)
 }
 

@@ -212,11 +212,12 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if err != nil {
 		return nil, err
 	}
-	if resources, err = checkResources(resources); err != nil {
+	sorted, err := checkResources(resources)
+	if err != nil {
 		return nil, err
 	}
 	q := p.quorum
-	req := request{settings: t, resources: resources, since: q.clock.Mono(), attempt: 1}
+	req := request{settings: t, names: newNames(sorted, q.voters.Keys), since: q.clock.Mono(), attempt: 1}
 	if !p.beginCall() {
 		return q.nestedOrClosed(ctx, &req)
 	}
@@ -229,10 +230,9 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return l, err
 	}
 	if ctx.Err() != nil {
-		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
+		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
-	req.keys = p.keysOf(resources)
 	if !wait {
 		a, err := q.try(ctx, &req)
 		if err != nil {
@@ -241,7 +241,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		}
 		l := p.newHandle(ctx, a, &req)
 		if (t.longLease > 0 || req.attempt > 1) && l.discardIfLost() {
-			return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: q.need,
+			return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
 				verdict: ErrNoQuorum, note: "the lock was granted, but lost before the call could return it"}
 		}
 		return l, nil
@@ -274,14 +274,6 @@ func (p *Pool) awaitLock(ctx context.Context, t *request, pause retry) (*Lock, e
 	return l, nil
 }
 
-func (p *Pool) keysOf(resources []string) []string {
-	keys := make([]string, len(resources))
-	for i, r := range resources {
-		keys[i] = p.quorum.voters.Keys.Lock(r)
-	}
-	return keys
-}
-
 // checkResources returns a sorted copy without duplicates.
 func checkResources(resources []string) ([]string, error) {
 	if len(resources) == 0 {
@@ -306,7 +298,7 @@ func checkResources(resources []string) ([]string, error) {
 		return nil, usageError("%d resources with names of %d bytes together: at most %d, or they would keep the nodes from everybody else; use a hash of each name",
 			len(resources), size, maxNames)
 	}
-	sorted := slices.Clone(resources)
+	sorted := append(make([]string, 0, 2*len(resources)), resources...) // with room for newNames
 	slices.Sort(sorted)
 	return slices.Compact(sorted), nil
 }

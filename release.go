@@ -86,7 +86,7 @@ type releaseState struct {
 func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	// 1. Use up the ticket: a second release must not change the queues again.
 	a.mu.Lock()
-	end := ending{ticket: a.ticket, kind: a.kind, predecessor: a.predecessor, keys: len(a.keys), fair: a.fair, cause: a.err}
+	end := ending{ticket: a.ticket, kind: a.kind, predecessor: a.predecessor, keys: len(a.keys()), fair: a.fair, cause: a.err}
 	a.ticket = ticket{}
 	kind := releasing
 	if end.served && a.release.by != nil {
@@ -129,13 +129,13 @@ func (r *round) carryOut(end ending, holders []bool) {
 		r.enqueue(func(i int) bool { return holders[i] })
 		for i := range holders {
 			if plan.reach == allNodes && !holders[i] {
-				q.PassOn(i, a.keys, next)
+				q.PassOn(i, a.keys(), next)
 			}
 		}
 	}
 	switch plan.sequel {
 	case wakeLocalWaiter:
-		q.lines.Ended(a.keys, a.kind == shared, plan.next, send)
+		q.lines.Ended(a.keys(), a.kind == shared, plan.next, send)
 	case awaitBlockingKey:
 		q.waitsOn(a, end.place, plan.blocking, holders)
 		send(plan.next)

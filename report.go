@@ -31,14 +31,14 @@ func (q *quorum) reportDenied(err error, req *request) {
 	} else {
 		q.counters.noQuorum.Add(1)
 	}
-	q.events.emit(evDenied, Event{Resources: req.resources, Label: req.label, Attempt: req.attempt,
+	q.events.emit(evDenied, Event{Resources: req.resources(), Label: req.label, Attempt: req.attempt,
 		Wait: q.clock.Mono() - req.since, Granted: failed.Granted, Need: failed.Need, Nodes: len(q.nodes), Err: err})
 }
 
 // reportGaveUp tells the observer how a call ended that got no lock. If err is nil, it got one.
 func (q *quorum) reportGaveUp(ctx context.Context, req *request, err error) {
 	if err != nil {
-		q.events.emit(evGaveUp, Event{Context: ctx, Resources: req.resources, Label: req.label, Wait: q.clock.Mono() - req.since, Err: err})
+		q.events.emit(evGaveUp, Event{Context: ctx, Resources: req.resources(), Label: req.label, Wait: q.clock.Mono() - req.since, Err: err})
 	}
 }
 
@@ -94,6 +94,6 @@ func (q *quorum) newEvent(k kind, a *acquisition) Event {
 	}
 	now := q.clock.Now()
 	g := a.holding(now, q.voters.Votes)
-	return Event{Resources: a.resources, Label: a.label, Fence: a.fence, Hold: clock.Elapsed(a.began, now), Granted: g, Need: q.need,
+	return Event{Resources: a.resources(), Label: a.label, Fence: a.fence, Hold: clock.Elapsed(a.began, now), Granted: g, Need: q.need,
 		Nodes: len(q.nodes), Margin: margin(g, q.need, len(q.nodes)), Validity: max(0, a.remaining(now))}
 }

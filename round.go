@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -64,13 +65,19 @@ func (r *nodeRequest) Answered(v protocol.Answer)     { r.round.answered(r, v) }
 // newRound makes a round that begins when its first request leaves.
 func (q *quorum) newRound(kind roundKind, a *acquisition, ttl time.Duration) *round {
 	r := &round{
-		Question: protocol.Question{Op: roundKinds[kind].op, Keys: a.keys, Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
-			Millis: millis(ttl), Stripes: a.stripes, Fence: a.fenceText, Proposed: a.fence},
+		Question: protocol.Question{Op: roundKinds[kind].op, Keys: a.keys(), Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
+			Millis: millis(ttl), Proposed: a.fence},
 		kind: kind, q: q, acq: a, votes: make([]ballot, len(q.nodes)),
 		tally: tally{nodes: len(q.nodes), need: q.need, rivalNeeds: q.need},
 	}
 	if roundKinds[kind].needs == byMajority {
 		r.tally.need = q.majority
+	}
+	if r.Op.MayCreate() {
+		r.Stripes = fence.StripesOf(a.resources())
+		if a.fence > 0 { // an acquire proposes one when it leaves
+			r.Fence = fence.Text(a.fence)
+		}
 	}
 	r.adaptExpiry()
 	return r
@@ -116,8 +123,8 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 		r.begun, r.start = true, now
 		if r.Op.Acquires() && a.phase == asking {
 			a.began, a.confirmedAt = now, now
-			a.setFence(r.q.fences.Next(now.Mono))
-			r.Fence, r.Proposed = a.fenceText, a.fence
+			a.fence = r.q.fences.Next(now.Mono)
+			r.Fence, r.Proposed = fence.Text(a.fence), a.fence
 		}
 	}
 	if !req.sent {
@@ -193,7 +200,7 @@ func (r *round) record(req *nodeRequest, v protocol.Answer) {
 	if req.sent {
 		g.noteReturned(v.Kind, req.Resent)
 	}
-	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt), len(a.keys))
+	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt), len(a.keys()))
 	switch {
 	case v.Kind == protocol.Denied:
 		a.ticket.queued = true

@@ -37,10 +37,10 @@ func (w *waiter) Ask(place protocol.Place) {
 // wait returns when the call has its lock, ctx has ended, or the pool is closed. A reader that shares another call's lock gets no acquisition.
 // One that has its own must call Won.
 func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
-	want := waiting.Want{Keys: w.keys, Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
+	want := waiting.Want{Keys: w.keys(), Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
-		return nil, tooManyWaiters(q.lines.Most, w.resources[i])
+		return nil, tooManyWaiters(q.lines.Most, w.resources()[i])
 	}
 	q.ensureConnected(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
 	endedEarly := ctx.Err() != nil
@@ -107,12 +107,12 @@ func (w *waiter) pause() time.Duration {
 func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	last, ends, behind := w.Last()
 	w.Leave()
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources, Need: w.q.need, verdict: errQueued}
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources(), Need: w.q.need, verdict: errQueued}
 	switch known := last.(type) {
 	case *QuorumError:
 		e = known
 	case *acquisition:
-		e.verdict, e.Holder, e.at = ErrHeld, known.holder(w.q.clock.Now(), w.resources[0]), time.Now()
+		e.verdict, e.Holder, e.at = ErrHeld, known.holder(w.q.clock.Now(), w.resources()[0]), time.Now()
 	default:
 		e = cmp.Or(cut, e)
 	}
@@ -131,7 +131,7 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 
 // waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
 func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
-	keys := a.keys
+	keys := a.keys()
 	if !a.fair {
 		keys = keys[key : key+1]
 	}

@@ -50,17 +50,26 @@ func Text(f uint64) string {
 // TooFar says whether a fence is so far ahead of a clock that only a damaged counter can have given it.
 func TooFar(f, micros uint64) bool { return f > Max || f > micros+maxAhead*1000 }
 
-// StripesOf lists the counter of each resource. All clients must agree on it: FNV-1a, 32 bits, modulo Stripes.
+// StripesOf lists the counter of each resource. The list is read-only.
 func StripesOf(resources []string) []string {
-	all := make([]string, 0, len(resources))
-	for _, r := range resources {
-		h := uint32(2166136261)
-		for i := range len(r) {
-			h = (h ^ uint32(r[i])) * 16777619
-		}
-		all = append(all, StripeNames[h%Stripes])
+	if len(resources) == 1 {
+		i := stripeOf(resources[0])
+		return StripeNames[i : i+1 : i+1]
+	}
+	all := make([]string, len(resources))
+	for i, r := range resources {
+		all[i] = StripeNames[stripeOf(r)]
 	}
 	return all
+}
+
+// stripeOf returns the index of a resource's counter. All clients must agree on it: FNV-1a, 32 bits, modulo Stripes.
+func stripeOf(resource string) uint32 {
+	h := uint32(2166136261)
+	for i := range len(resource) {
+		h = (h ^ uint32(resource[i])) * 16777619
+	}
+	return h % Stripes
 }
 
 // Clock is one node's clock.
