@@ -3,6 +3,7 @@ package redlock
 import (
 	"cmp"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -25,9 +26,29 @@ type policy struct {
 	label       string
 }
 
+// settingsCache lets locks with equal settings point to one copy. Most calls have the pool's defaults, or the options of the call before.
+type settingsCache struct {
+	defaults settings // set by New, then read-only
+	last     atomic.Pointer[settings]
+}
+
+// share returns a read-only copy of t.
+func (c *settingsCache) share(t settings) *settings {
+	if t == c.defaults {
+		return &c.defaults
+	}
+	last := c.last.Load()
+	if last == nil || *last != t {
+		last = new(settings)
+		*last = t
+		c.last.Store(last)
+	}
+	return last
+}
+
 // request is what a call wants to lock.
 type request struct {
-	settings
+	*settings
 	names
 	ticket      ticket
 	predecessor string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
@@ -51,7 +72,7 @@ type request struct {
 type acquisition struct {
 	lease
 
-	policy // set by newAcquisition, then read-only, like the others of this group
+	*policy // set by newAcquisition, then read-only, like the others of this group
 	names
 
 	mu          sync.Mutex // guards the fields below, and the lease
@@ -80,13 +101,13 @@ const (
 
 func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
-		lease:  lease{terms: r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
-		policy: r.policy, names: r.names,
+		lease:  lease{terms: &r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
+		policy: &r.policy, names: r.names,
 		ticket: r.ticket, predecessor: r.predecessor, keep: r.keep,
 	}
 }
 
-func (a *acquisition) settings() settings { return settings{a.terms, a.policy} }
+func (a *acquisition) settings() settings { return settings{*a.terms, *a.policy} }
 
 // holder returns the Holder that other calls of this process see in their errors.
 func (a *acquisition) holder(now clock.Instant, resource string) *Holder {

@@ -39,7 +39,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		return nil, ErrClosed
 	}
 	defer p.calls.Done()
-	req := request{settings: t, names: newNames(resources, q.voters.Keys), predecessor: token, since: q.clock.Mono(), attempt: 1}
+	req := request{settings: p.settings.share(t), names: newNames(resources, q.voters.Keys), predecessor: token, since: q.clock.Mono(), attempt: 1}
 	defer func() { q.reportGaveUp(ctx, &req, err) }()
 	for {
 		began := q.clock.Mono()

@@ -76,7 +76,7 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 	f.Add([]byte{63, 0, 63, 0, 1, 1, 1, 2, 1, 3, 1, 4}) // past the deadline, then all confirm
 	f.Fuzz(func(t *testing.T, script []byte) {
 		const n, majority = 5, 3
-		a := lease{terms: terms{ttl: 100, validity: 99}, grants: make([]grant, n)}
+		a := lease{terms: &terms{ttl: 100, validity: 99}, grants: make([]grant, n)}
 		now := time.Duration(0)
 		for i := range majority {
 			a.grants[i].note(protocol.Granted, clock.Instant{}, 1)

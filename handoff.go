@@ -74,7 +74,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	// also after a long lease: a key that old data brings back must expire before its node votes, or the string would work twice.
 	t := a.settings()
 	t.kind, t.fixed, t.longLease, t.maxHold, t.minHold = inTransit, false, 0, 0, 0
-	kept, err := q.acquire(ctx, &request{settings: t, names: a.names, predecessor: a.token, keep: span{now, limit}})
+	kept, err := q.acquire(ctx, &request{settings: &t, names: a.names, predecessor: a.token, keep: span{now, limit}})
 	q.startRelease(a, nil)
 	if failed, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
 		return "", l.lostInHandoff(failed)

@@ -16,13 +16,13 @@ type terms struct {
 }
 
 // isLease returns whether the lock was taken with WithLease.
-func (t terms) isLease() bool { return t.fixed || t.longLease > 0 }
+func (t *terms) isLease() bool { return t.fixed || t.longLease > 0 }
 
 // lease is one token, what each node said about it, and until when that proves ownership. It is the same for every kind of lock, and
 // knows nothing of handles, queues and handoffs. clockdrift.go computes its deadline, and fence.go its fence.
 type lease struct {
-	terms // read-only, like token
-	token string
+	*terms // read-only, like token
+	token  string
 
 	fence uint64 // the proposal, 0 for none; set to what K nodes carry before the lock is held, then read-only
 

@@ -27,8 +27,8 @@ func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Loc
 	q := p.quorum
 	a.mu.Lock()
 	l := newLock(ctx, q, a, req.at)
-	if req.minHold > 0 {
-		a.keep = span{q.clock.Now(), req.minHold}
+	if a.minHold > 0 {
+		a.keep = span{q.clock.Now(), a.minHold}
 		if a.maxHold > 0 {
 			a.keep.length = min(a.keep.length, remaining(a.maxHold, a.began, a.keep.from))
 		}

@@ -70,6 +70,7 @@ type lockOptions struct {
 
 type poolOptions struct {
 	lock        lockOptions
+	defaults    settings // of a call without options
 	nodeTimeout time.Duration
 	guard       time.Duration
 	failover    time.Duration
@@ -304,7 +305,8 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 	if o.nodeTimeout == 0 {
 		o.nodeTimeout = min(defaultNodeTimeout, ttl/timeoutShare)
 	}
-	return o, nil
+	o.defaults, _, err = o.settings(nil) // now with the node timeout
+	return o, err
 }
 
 // advice returns what works, but promises less or costs more than it seems.

@@ -31,6 +31,7 @@ const (
 // New or Open, share it, and Close it at the end.
 type Pool struct {
 	opts       *poolOptions // set by New, then read-only, like the fields below
+	settings   *settingsCache
 	quorum     *quorum
 	keyspace   string         // under which register found it first; empty: another pool was there
 	goroutines errgroup.Group // one goroutine per node, the watchdog's
@@ -117,7 +118,7 @@ func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Poo
 	}
 	node.KeepAbreast(q.nodes)
 	q.watchdog = newWatchdog(q)
-	p := &Pool{opts: o, quorum: q, ended: make(chan struct{})}
+	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
 	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
 	for _, n := range q.nodes {
@@ -217,7 +218,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return nil, err
 	}
 	q := p.quorum
-	req := request{settings: t, names: newNames(sorted, q.voters.Keys), since: q.clock.Mono(), attempt: 1}
+	req := request{settings: p.settings.share(t), names: newNames(sorted, q.voters.Keys), since: q.clock.Mono(), attempt: 1}
 	if !p.beginCall() {
 		return q.nestedOrClosed(ctx, &req)
 	}

@@ -87,7 +87,7 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
 		terms, _, err := p.opts.settings(nil)
 		require.NoError(t, err)
-		a, err := p.quorum.acquire(bg, &request{settings: terms, names: names{"a", "lock:a"}})
+		a, err := p.quorum.acquire(bg, &request{settings: &terms, names: names{"a", "lock:a"}})
 		require.NoError(t, err)
 		poolHost{p.quorum}.ClockMissed(31 * time.Second) // all nodes' replies say so
 		l := p.newHandle(bg, a, &request{})

@@ -212,7 +212,7 @@ func (w *waiter) Group() any {
 	if w.fair || w.isLease() || w.maxHold > 0 || w.minHold > 0 {
 		return w
 	}
-	return w.settings
+	return *w.settings
 }
 
 // Share gives the call a handle of a read lock that another call of its group has just got.
