@@ -80,8 +80,6 @@ type acquisition struct {
 	err         error      // why it is not held
 	seenLoss    *LostError // what answers have shown, even if nobody waited for them
 	users       *user      // its handles: more than one if calls are nested
-	keep        span       // it is held for so long, even without users
-	firstHold   *round     // the round of the Unlock that has begun the minimum hold, while that call lasts
 	predecessor string     // the token from which it takes the keys; empty once it is held
 	ticket      ticket
 	release     releaseState
@@ -101,9 +99,9 @@ const (
 
 func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
-		lease:  lease{terms: &r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes)},
+		lease:  lease{terms: &r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes), tenure: newTenure(r)},
 		policy: &r.policy, names: r.names,
-		ticket: r.ticket, predecessor: r.predecessor, keep: r.keep,
+		ticket: r.ticket, predecessor: r.predecessor,
 	}
 }
 

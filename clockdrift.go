@@ -72,8 +72,8 @@ func (s span) left(now clock.Instant) time.Duration {
 
 // remaining returns for how long the lease lasts without another renewal. Zero or less means that it is over.
 func (l *lease) remaining(now clock.Instant) time.Duration {
-	if l.hold != holdNotBegun {
-		return l.term.left(now)
+	if l.hold() != holdNotBegun {
+		return l.term().left(now)
 	}
 	return l.proven(now)
 }
@@ -81,8 +81,8 @@ func (l *lease) remaining(now clock.Instant) time.Duration {
 // proven returns for how long the lease still proves ownership.
 func (l *lease) proven(now clock.Instant) time.Duration {
 	left := remaining(l.validity, l.confirmedAt, now)
-	if l.term.isSet() {
-		left = min(left, l.term.left(now))
+	if l.term().isSet() {
+		left = min(left, l.term().left(now))
 	}
 	if l.maxHold > 0 {
 		left = min(left, remaining(l.maxHold, l.began, now))
@@ -115,7 +115,7 @@ func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	switch {
 	case byMaxHold:
 		return a.lostError(LossMaxHold, nil, c)
-	case a.fixed, a.term.isSet() && a.term.left(now) <= 0:
+	case a.fixed, a.term().isSet() && a.term().left(now) <= 0:
 		return a.lostError(LossLease, nil, c)
 	}
 	return a.lostError(LossSilence, a.coverage.notRenewedBy, c)

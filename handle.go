@@ -67,7 +67,9 @@ func (a *acquisition) leave(u *user, err error) bool {
 }
 
 // isWanted returns whether the lock has a handle, or its minimum hold is not over. a.mu must be held.
-func (a *acquisition) isWanted(now clock.Instant) bool { return a.users != nil || a.keep.left(now) > 0 }
+func (a *acquisition) isWanted(now clock.Instant) bool {
+	return a.users != nil || a.keep().left(now) > 0
+}
 
 // isKept returns whether the keys must not be released yet. a.mu must be held.
 func (a *acquisition) isKept(now clock.Instant) bool {

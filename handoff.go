@@ -160,7 +160,7 @@ func (a *acquisition) capToLife(limit time.Duration, now clock.Instant) time.Dur
 		limit = min(limit, a.remaining(now))
 	}
 	if a.longLease > 0 {
-		limit = min(limit, a.term.left(now))
+		limit = min(limit, a.term().left(now))
 	}
 	if a.maxHold > 0 {
 		limit = min(limit, a.maxHold-clock.Elapsed(a.began, now))
@@ -170,7 +170,7 @@ func (a *acquisition) capToLife(limit time.Duration, now clock.Instant) time.Dur
 
 // limitExpiry lets the keys of a handoff expire at its limit, so that the limit holds without us.
 func (r *round) limitExpiry() {
-	r.Millis = max(1, min(r.Millis, millis(r.acq.keep.left(r.q.clock.Now()))))
+	r.Millis = max(1, min(r.Millis, millis(r.acq.keep().left(r.q.clock.Now()))))
 }
 
 // lostInHandoff reports that too many nodes no longer had the token that Handoff wanted to replace.

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -19,6 +20,31 @@ import (
 //	any acquire             TTL                            by the TTL
 //	lease above the guard   max(TTL, rest of the lease)    by the TTL, and the end of the lease at the latest
 //	hold after Unlock       rest of the hold               none: no work relies on it, so silent nodes do not end it
+
+// tenure is the state of these two features, and of a lock in transit. Other locks have none, and the methods below return zero for them.
+type tenure struct {
+	term      span // of a long lease that is held, or of a minimum hold that has begun
+	keep      span // the lock is held for so long, even without users
+	hold      holdState
+	firstHold *round // the round of the Unlock that has begun the minimum hold, while that call lasts
+}
+
+func newTenure(r *request) *tenure {
+	if r.longLease == 0 && r.minHold == 0 && r.kind != inTransit {
+		return nil
+	}
+	return &tenure{keep: r.keep}
+}
+
+func (l *lease) term() span        { return l.tenure.orZero().term }
+func (l *lease) keep() span        { return l.tenure.orZero().keep }
+func (l *lease) hold() holdState   { return l.tenure.orZero().hold }
+func (l *lease) firstHold() *round { return l.tenure.orZero().firstHold }
+
+// orZero is for reading only.
+func (t *tenure) orZero() *tenure { return cmp.Or(t, &noTenure) }
+
+var noTenure tenure
 
 // holdState is how far the part of a minimum hold has got that follows the last Unlock.
 type holdState uint8
@@ -41,39 +67,42 @@ func (r *round) adaptExpiry() {
 }
 
 // isSuperseded returns whether a round is from before the last Unlock, and would undo the expiry of the minimum hold. a.mu must be held.
-func (r *round) isSuperseded() bool { return r.acq.hold != holdNotBegun && r.Op != protocol.Hold }
+func (r *round) isSuperseded() bool { return r.acq.hold() != holdNotBegun && r.Op != protocol.Hold }
 
 // longestExpiry returns for how long a node may keep the keys if it misses their release. a.mu must be held.
 func (a *acquisition) longestExpiry(d clock.Drift) time.Duration {
-	if !a.term.isSet() {
+	if !a.term().isSet() {
 		return a.ttl
 	}
-	most := max(a.ttl, a.longLease, a.term.length)
+	most := max(a.ttl, a.longLease, a.term().length)
 	return most + d.Allowance(most)
 }
 
 // beginHold begins the rest of the minimum hold once the last handle has left. It returns whether that has yet to be stored. a.mu must be
 // held.
 func (a *acquisition) beginHold(now clock.Instant) bool {
-	if a.phase != held || a.users != nil || a.minHold == 0 || a.keep.left(now) <= 0 {
+	if a.phase != held || a.users != nil || a.minHold == 0 || a.keep().left(now) <= 0 {
 		return false
 	}
-	if a.hold == holdNotBegun {
-		a.hold, a.term = holdUnconfirmed, a.keep
+	if a.hold() == holdNotBegun {
+		a.tenure.hold, a.tenure.term = holdUnconfirmed, a.tenure.keep
 	}
-	return a.hold == holdUnconfirmed
+	return a.hold() == holdUnconfirmed
 }
 
 // newHoldRound makes a round that gives the keys the rest of the minimum hold. a.mu must be held.
 func (q *quorum) newHoldRound(a *acquisition) *round {
-	r := q.newRound(renewing, a, max(time.Millisecond, a.term.left(q.clock.Now())))
+	r := q.newRound(renewing, a, max(time.Millisecond, a.term().left(q.clock.Now())))
 	r.Op = protocol.Hold
 	return r
 }
 
 // isJudging returns whether Unlock has yet to hear if the lock lasted for the work. The end of the hold waits for that, or else the request
 // could be dropped. a.mu must be held.
-func (a *acquisition) isJudging() bool { return a.firstHold != nil && a.firstHold.verdict == undecided }
+func (a *acquisition) isJudging() bool {
+	r := a.firstHold()
+	return r != nil && r.verdict == undecided
+}
 
 // storeHold is Unlock within the minimum hold. Only the call that ended the work reports a loss: a later one says nothing about the work.
 func (l *Lock) storeHold(r *round) error {
@@ -88,8 +117,8 @@ func (l *Lock) storeHold(r *round) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.firstHold == r {
-		if a.firstHold = nil; a.seenLoss != nil {
+	if a.firstHold() == r {
+		if a.tenure.firstHold = nil; a.seenLoss != nil {
 			l.loss = a.seenLoss
 		}
 	}
@@ -112,7 +141,7 @@ func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hold == holdStored || a.term.left(q.clock.Now()) <= 0 {
+	if a.hold() == holdStored || a.term().left(q.clock.Now()) <= 0 {
 		return nil
 	}
 	return r.notStored()
@@ -135,7 +164,7 @@ func (q *quorum) startEarlyHolds() (rounds []*round) {
 	for _, a := range q.watchdog.all() {
 		a.mu.Lock()
 		now := q.clock.Now()
-		due, rest := a.needsEarlyHold(now), a.keep.left(now)
+		due, rest := a.needsEarlyHold(now), a.keep().left(now)
 		a.mu.Unlock()
 		if due {
 			rounds = append(rounds, q.startRenewal(a, max(a.ttl, rest)))
@@ -147,7 +176,7 @@ func (q *quorum) startEarlyHolds() (rounds []*round) {
 // needsEarlyHold returns whether work runs under a lock whose keys may expire within its minimum hold. a.mu must be held.
 func (a *acquisition) needsEarlyHold(now clock.Instant) bool {
 	valid := a.remaining(now)
-	return a.phase == held && a.users != nil && !a.fixed && 0 < valid && valid < a.keep.left(now)
+	return a.phase == held && a.users != nil && !a.fixed && 0 < valid && valid < a.keep().left(now)
 }
 
 // awaitEarlyHolds waits for those rounds, until enough is closed. It returns the error of the first hold that is not stored.
@@ -155,7 +184,7 @@ func (q *quorum) awaitEarlyHolds(rounds []*round, enough <-chan struct{}) (unsto
 	for _, r := range rounds {
 		_, _ = q.awaitRenewal(context.Background(), r, enough)
 		r.acq.mu.Lock()
-		if unstored == nil && r.verdict != won && r.acq.hold != holdStored {
+		if unstored == nil && r.verdict != won && r.acq.hold() != holdStored {
 			unstored = r.notStored()
 		}
 		r.acq.mu.Unlock()
@@ -172,7 +201,7 @@ func (r *round) notStored() error {
 
 // abandonedHold returns an error if the lock has ended within a minimum hold that was never stored. a.mu must be held.
 func (a *acquisition) abandonedHold(now clock.Instant) error {
-	if a.hold == holdUnconfirmed && a.term.left(now) > 0 {
+	if a.hold() == holdUnconfirmed && a.term().left(now) > 0 {
 		return holdNotStoredError{}
 	}
 	return nil
@@ -191,11 +220,11 @@ func (q *quorum) extendTerm(r *round) bool {
 	a := r.acq
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hold != holdNotBegun || a.remaining(q.clock.Now()) <= 0 {
+	if a.hold() != holdNotBegun || a.remaining(q.clock.Now()) <= 0 {
 		return false
 	}
-	if a.longLease > 0 && r.start.Mono > a.term.from.Mono {
-		a.term.from = r.start
+	if a.longLease > 0 && r.start.Mono > a.term().from.Mono {
+		a.tenure.term.from = r.start
 	}
 	return true
 }
@@ -206,7 +235,7 @@ func (a *acquisition) keptFor(now clock.Instant) time.Duration {
 	if a.longLease > 0 {
 		var lost *LostError
 		if errors.As(a.err, &lost) && lost.Reason == LossSilence {
-			return a.term.left(now)
+			return a.term().left(now)
 		}
 	}
 	return a.remaining(now)

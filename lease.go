@@ -31,8 +31,7 @@ type lease struct {
 	confirmedAt clock.Instant // the deadline is validity later
 	refilledAt  time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
 	grants      []grant       // by node
-	term        span          // of a long lease that is held, or of a minimum hold that has begun; see hold.go
-	hold        holdState
+	tenure      *tenure       // nil if its keys simply last for a TTL; see hold.go
 }
 
 // holding counts the voting nodes that hold our keys at now.

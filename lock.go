@@ -28,12 +28,15 @@ func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Loc
 	a.mu.Lock()
 	l := newLock(ctx, q, a, req.at)
 	if a.minHold > 0 {
-		a.keep = span{q.clock.Now(), a.minHold}
+		keep := span{q.clock.Now(), a.minHold}
 		if a.maxHold > 0 {
-			a.keep.length = min(a.keep.length, remaining(a.maxHold, a.began, a.keep.from))
+			keep.length = min(keep.length, remaining(a.maxHold, a.began, keep.from))
 		}
+		a.tenure.keep = keep
 	}
-	a.term = span{a.began, a.longLease}
+	if a.longLease > 0 {
+		a.tenure.term = span{a.began, a.longLease}
+	}
 	a.mu.Unlock()
 	q.reportAcquired(l, req) // before the watchdog can tell how the lock ended
 	q.watchdog.add(a)

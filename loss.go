@@ -50,7 +50,7 @@ func (r *round) weigh(i int, v protocol.Answer) {
 // still tell of the work, unless an earlier request has cut the expiry.
 func (r *round) mustFindKeys(i int, now clock.Instant) bool {
 	a := r.acq
-	return a.remaining(now) > 0 || r == a.firstHold && !a.grants[i].inDoubt && remaining(a.validity, a.confirmedAt, now) > 0
+	return a.remaining(now) > 0 || r == a.firstHold() && !a.grants[i].inDoubt && remaining(a.validity, a.confirmedAt, now) > 0
 }
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.

@@ -178,10 +178,10 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hold != holdNotBegun {
+	if a.hold() != holdNotBegun {
 		return q.newHoldRound(a)
 	}
-	return q.newRound(lockKinds[a.kind].renew, a, max(ttl, a.term.left(q.clock.Now())))
+	return q.newRound(lockKinds[a.kind].renew, a, max(ttl, a.term().left(q.clock.Now())))
 }
 
 // startRenewal sends a renewal that the caller waits for.
@@ -243,7 +243,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		return false, lost
 	case r.verdict == won:
 		if r.Op == protocol.Hold {
-			a.hold = holdStored
+			a.tenure.hold = holdStored
 		}
 		a.coverage.notRenewedBy = nil
 		ev := q.newEvent(evRenewed, a)

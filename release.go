@@ -31,7 +31,7 @@ func (l *Lock) Unlock(context.Context) error {
 	if a.minHold > 0 && a.beginHold(q.clock.Now()) {
 		r := q.newHoldRound(a)
 		if left {
-			a.firstHold = r
+			a.tenure.firstHold = r
 		}
 		a.mu.Unlock()
 		q.unlocking.RUnlock()

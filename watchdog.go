@@ -119,7 +119,7 @@ func (w *watchdog) schedule(a *acquisition) {
 	now := w.q.clock.Now()
 	end := now.Mono + min(a.keptFor(now), clock.Forever)
 	if a.users == nil {
-		end = min(end, now.Mono+a.keep.left(now))
+		end = min(end, now.Mono+a.keep().left(now))
 	}
 	renews := a.phase == held
 	if renews && a.isJudging() { // Unlock schedules it again
