@@ -75,15 +75,14 @@ type acquisition struct {
 	*policy // set by newAcquisition, then read-only, like the others of this group
 	names
 
-	mu          sync.Mutex // guards the fields below, and the lease
-	phase       phase
-	err         error      // why it is not held
-	seenLoss    *LostError // what answers have shown, even if nobody waited for them
-	users       *user      // its handles: more than one if calls are nested
-	predecessor string     // the token from which it takes the keys; empty once it is held
-	ticket      ticket
-	release     releaseState
-	coverage    coverage
+	mu       sync.Mutex // guards the fields below, and the lease
+	phase    phase
+	err      error      // why it is not held
+	seenLoss *LostError // what answers have shown, even if nobody waited for them
+	users    *user      // its handles: more than one if calls are nested
+	bid      *bid       // nil once a held lock needs it no longer
+	release  releaseState
+	coverage coverage
 
 	watch watch // the watchdog's
 }
@@ -101,7 +100,7 @@ func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
 		lease:  lease{terms: &r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes), tenure: newTenure(r)},
 		policy: &r.policy, names: r.names,
-		ticket: r.ticket, predecessor: r.predecessor,
+		bid: newBid(r, nodes),
 	}
 }
 

@@ -33,7 +33,7 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 	to := make([]bool, len(a.grants))
 	for i, s := range a.grants {
 		switch {
-		case s.holds() && s.fence == a.fence:
+		case s.holds() && a.bid.fences[i] == a.fence:
 			r.cast(i, protocol.Answer{Kind: protocol.Granted})
 		case s.holds() && a.mayCarry(i), s.unanswered > 0:
 			to[i] = true // behind its acquire, where that has not been answered
@@ -71,12 +71,12 @@ func (r *round) grantTime() uint64 {
 
 // lowestFence returns the smallest fence that need of the nodes can carry: none of them answered more. At least need nodes must have
 // granted.
-func (l *lease) lowestFence(need int) uint64 {
+func (a *acquisition) lowestFence(need int) uint64 {
 	var buf [16]uint64
 	answers := buf[:0]
-	for _, s := range l.grants {
-		if s.holds() && s.fence > 0 {
-			answers = append(answers, s.fence)
+	for i, f := range a.bid.fences {
+		if a.grants[i].holds() && f > 0 {
+			answers = append(answers, f)
 		}
 	}
 	slices.Sort(answers)
@@ -85,16 +85,16 @@ func (l *lease) lowestFence(need int) uint64 {
 
 // mayCarry returns whether node i carries the fence once its counters are raised to it. Its own grant must not have answered more. And no
 // copy of the request may still be applied there: it could set the keys again after another client had them.
-func (l *lease) mayCarry(i int) bool {
-	s := l.grants[i]
-	return s.fence > 0 && s.fence <= l.fence && !s.inDoubt
+func (a *acquisition) mayCarry(i int) bool {
+	f := a.bid.fences[i]
+	return f > 0 && f <= a.fence && !a.grants[i].inDoubt
 }
 
 // carriers counts the nodes that answered the fence itself.
-func (l *lease) carriers() int {
+func (a *acquisition) carriers() int {
 	c := 0
-	for _, s := range l.grants {
-		if s.holds() && s.fence == l.fence {
+	for i, f := range a.bid.fences {
+		if a.grants[i].holds() && f == a.fence {
 			c++
 		}
 	}

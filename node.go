@@ -11,9 +11,8 @@ type grant struct {
 	mayHold     bool          // a request that may create the keys was sent, and no later answer rules out that they are there
 	everHeld    bool          // it held our keys at some time
 	inDoubt     bool          // such a request was never answered, and may still be applied
-	unanswered  int           // such requests that are under way
+	unanswered  int32         // such requests that are under way
 	confirmedAt clock.Instant // read before the request left that confirmed the keys, or set them again; zero: none did
-	fence       uint64        // its answer to the acquire; 0 before
 
 	server protocol.ServerID // who has answered last
 }

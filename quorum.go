@@ -119,11 +119,11 @@ func (q *quorum) newAcquire(req *request) *round {
 	q.lastUse.Store(int64(now))
 	a := newAcquisition(req, token.New(q.fences.Time(now), req.label), len(q.nodes))
 	kind := lockKinds[a.kind].acquire
-	if kind == acquiring && a.predecessor != "" {
+	if kind == acquiring && a.bid.predecessor != "" {
 		kind = adopting
 	}
 	r := q.newRound(kind, a, a.ttl)
-	r.Place, r.From = a.ticket.place, a.predecessor
+	r.Place, r.From = a.bid.place, a.bid.predecessor
 	r.done = make(chan struct{})
 	return r
 }
@@ -147,8 +147,8 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	a.mu.Lock()
 	now := q.clock.Now()
 	left := a.remaining(now)
-	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.predecessor) {
-		a.phase, a.ticket.served, a.predecessor = held, a.kind != inTransit, ""
+	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.bid.predecessor) {
+		a.phase, a.bid.served, a.bid.predecessor = held, a.kind != inTransit, ""
 		a.mu.Unlock()
 		return a, nil
 	}

@@ -84,10 +84,9 @@ type releaseState struct {
 // the acquisition, or confirms the release. done is closed once K nodes are free, or no longer can be. The releases also update the queues
 // of waiting calls.
 func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
-	// 1. Use up the ticket: a second release must not change the queues again.
+	// 1. Make the round.
 	a.mu.Lock()
-	end := ending{ticket: a.ticket, kind: a.kind, predecessor: a.predecessor, keys: len(a.keys()), fair: a.fair, cause: a.err}
-	a.ticket = ticket{}
+	end := a.useTicket()
 	kind := releasing
 	if end.served && a.release.by != nil {
 		kind = unlocking

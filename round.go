@@ -201,11 +201,16 @@ func (r *round) record(req *nodeRequest, v protocol.Answer) {
 		g.noteReturned(v.Kind, req.Resent)
 	}
 	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt), len(a.keys()))
-	switch {
-	case v.Kind == protocol.Denied:
-		a.ticket.queued = true
-	case v.Kind == protocol.Granted && a.phase == asking:
-		g.fence = max(g.fence, v.Fence)
+	if b := a.bid; b != nil {
+		if r.kind == acquiring {
+			b.pending--
+		}
+		switch {
+		case v.Kind == protocol.Denied:
+			b.queued = true
+		case v.Kind == protocol.Granted && a.phase == asking:
+			b.fences[req.node] = max(b.fences[req.node], v.Fence)
+		}
 	}
 	if r.Op.Renews() && a.phase == held {
 		a.moveDeadline(r.q.majority, r.q.clock.Now)

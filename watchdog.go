@@ -281,6 +281,9 @@ func (w *watchdog) attend(a *acquisition) {
 		w.schedule(a)
 		return
 	}
+	a.mu.Lock()
+	a.dropBid()
+	a.mu.Unlock()
 
 	// 2. Nodes that have not answered a renewal in time are counted as silent.
 	now := w.q.clock.Now()
