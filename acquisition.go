@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,14 +76,19 @@ type acquisition struct {
 
 	mu       sync.Mutex // guards the fields below, and the lease
 	phase    phase
-	err      error      // why it is not held
 	seenLoss *LostError // what answers have shown, even if nobody waited for them
 	users    *user      // its handles: more than one if calls are nested
 	bid      *bid       // nil once a held lock needs it no longer
-	release  releaseState
+	outcome  *outcome   // nil until it drains or is dead
 	coverage coverage
 
 	watch watch // the watchdog's
+}
+
+// outcome is how an acquisition has ended.
+type outcome struct {
+	cause   error // the first reason why it is not held
+	release releaseState
 }
 
 type phase uint8
@@ -121,11 +125,27 @@ func (a *acquisition) end(err error) bool {
 	if a.phase == dead {
 		return false
 	}
-	a.phase, a.err = dead, cmp.Or(a.err, err)
+	a.enter(dead, err)
 	for a.users != nil {
 		a.leave(a.users, err)
 	}
 	return true
+}
+
+// enter moves an acquisition on to draining or dead. a.mu must be held.
+func (a *acquisition) enter(p phase, why error) {
+	a.phase = p
+	if a.outcome == nil {
+		a.outcome = &outcome{cause: why}
+	}
+}
+
+// err returns why the acquisition is not held; nil while it is, or may be soon. a.mu must be held.
+func (a *acquisition) err() error {
+	if a.outcome == nil {
+		return nil
+	}
+	return a.outcome.cause
 }
 
 // lostError returns the error of a loss. a.mu must be held.

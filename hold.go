@@ -234,7 +234,7 @@ func (q *quorum) extendTerm(r *round) bool {
 func (a *acquisition) keptFor(now clock.Instant) time.Duration {
 	if a.longLease > 0 {
 		var lost *LostError
-		if errors.As(a.err, &lost) && lost.Reason == LossSilence {
+		if errors.As(a.err(), &lost) && lost.Reason == LossSilence {
 			return a.term().left(now)
 		}
 	}

@@ -89,7 +89,7 @@ func (r *round) judge() bool {
 		}
 	}
 	if r.noteLoss(); a.seenLoss != nil {
-		a.release.by.loss = a.seenLoss
+		a.outcome.release.by.loss = a.seenLoss
 		return true
 	}
 	return r.tally.isSettled(refilled)
@@ -107,7 +107,7 @@ func (q *quorum) lose(a *acquisition, why *LostError) {
 	if a.users == nil && (why.Reason == LossLease || why.Reason == LossMaxHold) { // kept for as long as agreed, after the work
 		kind, count = evReleased, &q.counters.released
 	}
-	a.phase, a.err = draining, why
+	a.enter(draining, why)
 	for u := a.users; u != nil; u = u.next {
 		u.loss = why
 		u.end(why)

@@ -224,7 +224,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 	a.mu.Lock()
 	switch {
 	case !alive || a.phase != held:
-		err = a.err
+		err = a.err()
 		a.mu.Unlock()
 		return false, err
 	case a.kind == inTransit: // no alarm if too few nodes have it: it was adopted, or will be. Its deadline ends it
@@ -245,7 +245,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		if r.Op == protocol.Hold {
 			a.tenure.hold = holdStored
 		}
-		a.coverage.notRenewedBy = nil
+		a.coverage.failedRenewal = nil
 		ev := q.newEvent(evRenewed, a)
 		a.mu.Unlock()
 		q.counters.renewed.Add(1)
@@ -261,7 +261,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		}
 		return true, (*unconfirmed)(failure.withContext(r.gaveUp))
 	}
-	a.coverage.notRenewedBy = failure.Nodes
+	a.coverage.failedRenewal = failure
 	ev := q.newEvent(evRenewalFailed, a)
 	a.mu.Unlock()
 	q.counters.renewalsFailed.Add(1)

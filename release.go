@@ -39,15 +39,15 @@ func (l *Lock) Unlock(context.Context) error {
 	}
 	if left && a.phase == held && a.users == nil {
 		a.end(ErrUnlocked)
-		a.release.by, a.release.decided = l.user, make(chan struct{})
+		a.outcome.release.by, a.outcome.release.decided = l.user, make(chan struct{})
 		ev := q.newEvent(evReleased, a)
 		ev.Context = l.ctx
 		a.mu.Unlock()
-		r := q.startRelease(a, a.release.decided)
+		r := q.startRelease(a, a.outcome.release.decided)
 		q.unlocking.RUnlock()
 		return q.finishRelease(r, ev, nil)
 	}
-	again, outcome := a.release.by == l.user, cmp.Or(l.loss, a.abandonedHold(q.clock.Now()))
+	again, result := a.phase == dead && a.outcome.release.by == l.user, cmp.Or(l.loss, a.abandonedHold(q.clock.Now()))
 	a.mu.Unlock()
 	q.unlocking.RUnlock()
 	if again {
@@ -56,16 +56,16 @@ func (l *Lock) Unlock(context.Context) error {
 	if !q.releaseUnkept(a) {
 		q.watchdog.schedule(a) // it has to release the lock later
 	}
-	return outcome
+	return result
 }
 
 // unlockAgain is a further Unlock of the handle that released the lock. It waits for the first release: if it overtook that, the lock would
 // look lost.
 func (l *Lock) unlockAgain() error {
 	q, a := l.q, l.acq
-	<-a.release.decided
+	<-a.outcome.release.decided
 	a.mu.Lock()
-	loss, released := l.loss, a.release.confirmed
+	loss, released := l.loss, a.outcome.release.confirmed
 	a.mu.Unlock()
 	if loss != nil || released {
 		return loss
@@ -88,7 +88,7 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	a.mu.Lock()
 	end := a.useTicket()
 	kind := releasing
-	if end.served && a.release.by != nil {
+	if end.served && a.outcome.release.by != nil {
 		kind = unlocking
 	}
 	r := q.newRound(kind, a, a.longestExpiry(q.voters.Drift))
@@ -150,10 +150,10 @@ func (q *quorum) awaitRelease(r *round, enough <-chan struct{}) error {
 	_ = r.await(context.Background(), enough)
 	r.acq.mu.Lock()
 	defer r.acq.mu.Unlock()
-	if r.kind == unlocking && r.acq.release.by.loss != nil {
-		return r.acq.release.by.loss
+	if r.kind == unlocking && r.acq.outcome.release.by.loss != nil {
+		return r.acq.outcome.release.by.loss
 	}
-	if !r.acq.release.confirmed {
+	if !r.acq.outcome.release.confirmed {
 		return (*unconfirmed)(r.failure())
 	}
 	return nil

@@ -60,8 +60,16 @@ func (q *quorum) reportLost(a *acquisition, why error) {
 // coverage is what events and errors say about the nodes that lack a lock.
 type coverage struct {
 	complete        bool         // every node has answered the acquire
-	reportedMissing int          // how many nodes did not hold it, as last reported
-	notRenewedBy    []*NodeError // nodes that did not confirm the last renewal, if it failed
+	reportedMissing int32        // how many nodes did not hold it, as last reported
+	failedRenewal   *QuorumError // the last renewal, if it failed
+}
+
+// notRenewedBy returns the nodes that did not confirm the last renewal, if it failed.
+func (c *coverage) notRenewedBy() []*NodeError {
+	if c.failedRenewal == nil {
+		return nil
+	}
+	return c.failedRenewal.Nodes
 }
 
 // reportMargin tells the observer if a held lock is on fewer nodes than before, or on all of them again.
@@ -70,7 +78,7 @@ func (q *quorum) reportMargin(a *acquisition) {
 		return
 	}
 	a.mu.Lock()
-	missing := len(a.grants) - a.holding(q.clock.Now(), q.voters.Votes)
+	missing := int32(len(a.grants) - a.holding(q.clock.Now(), q.voters.Votes))
 	before := a.coverage.reportedMissing
 	known := a.phase == held && a.coverage.complete
 	if known {

@@ -32,6 +32,8 @@ type round struct {
 	watchdog *watchdog     // told without acq.mu
 	lateness time.Duration // how much later than planned the watchdog began it
 
+	answersDue time.Duration // of the watchdog, guarded by its mu: when a node has had its time to answer
+
 	// Guarded by acq.mu.
 	begun       bool // a request has left
 	limited     bool // see limitSplit
@@ -165,7 +167,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || complete
-	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err, ErrHeld)
+	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err(), ErrHeld)
 	stray := v.Kind == protocol.Denied && r.kind == acquiring && r.Place != protocol.NoPlace && a.phase == dead && r.verdict == won
 	a.mu.Unlock()
 	if missed != protocol.UnknownServer {
@@ -293,7 +295,7 @@ func (r *round) decide(v verdict) bool {
 	}
 	r.verdict = v
 	if r.Op.Releases() && v == won {
-		r.acq.release.confirmed = true
+		r.acq.outcome.release.confirmed = true
 	}
 	return true
 }

@@ -47,15 +47,14 @@ type watchdog struct {
 
 // watch is the watchdog's part of an acquisition.
 type watch struct {
-	on         bool          // the lock is in the list
-	lost       bool          // it is draining
-	pos        int           // in the list
-	index      int           // in the heap; -1 while it is not there
-	next       time.Duration // when to attend to it, monotonic since the epoch
-	renewAt    time.Duration // when its renewal is due
-	onlyTopUp  bool          // the first due is for a top-up alone
-	round      *round        // the renewal under way
-	answersDue time.Duration // when a node has had its time to answer that
+	on        bool          // the lock is in the list
+	lost      bool          // it is draining
+	onlyTopUp bool          // the first due is for a top-up alone
+	pos       int32         // in the list
+	index     int32         // in the heap; -1 while it is not there
+	next      time.Duration // when to attend to it, monotonic since the epoch
+	renewAt   time.Duration // when its renewal is due
+	round     *round        // the renewal under way
 }
 
 func newWatchdog(q *quorum) *watchdog {
@@ -70,7 +69,7 @@ func (w *watchdog) add(a *acquisition) {
 		w.tick = longestTick
 	}
 	w.tick = tickFor(w.tick, a.ttl)
-	a.watch = watch{on: true, pos: len(w.list), index: -1, renewAt: a.began.Mono + a.nodeTimeout, onlyTopUp: true}
+	a.watch = watch{on: true, pos: int32(len(w.list)), index: -1, renewAt: a.began.Mono + a.nodeTimeout, onlyTopUp: true}
 	w.list = append(w.list, a)
 	w.mu.Unlock()
 	w.schedule(a)
@@ -107,7 +106,7 @@ func (w *watchdog) remove(a *acquisition) {
 	w.list[last] = nil
 	w.list = w.list[:last]
 	if a.watch.index >= 0 {
-		heap.Remove(&w.heap, a.watch.index)
+		heap.Remove(&w.heap, int(a.watch.index))
 	}
 }
 
@@ -134,13 +133,13 @@ func (w *watchdog) schedule(a *acquisition) {
 	}
 	t.next = t.renewAt
 	if t.round != nil {
-		t.next = t.answersDue
+		t.next = t.round.answersDue
 	}
 	if !renews || end < t.next {
 		t.next = end
 	}
 	if t.index >= 0 {
-		heap.Fix(&w.heap, t.index)
+		heap.Fix(&w.heap, int(t.index))
 	} else {
 		heap.Push(&w.heap, a)
 	}
@@ -295,7 +294,7 @@ func (w *watchdog) attend(a *acquisition) {
 	case r != nil:
 		wait := r.expireAnswers()
 		w.mu.Lock()
-		a.watch.answersDue = now.Mono + wait
+		r.answersDue = now.Mono + wait
 		w.mu.Unlock()
 
 	// 3. A renewal is due.
@@ -361,7 +360,7 @@ func (w *watchdog) renew(a *acquisition, late time.Duration) {
 		}
 	}
 	w.mu.Lock()
-	a.watch.round, a.watch.onlyTopUp, a.watch.answersDue = r, false, w.q.clock.Mono()+r.Timeout
+	a.watch.round, a.watch.onlyTopUp, r.answersDue = r, false, w.q.clock.Mono()+r.Timeout
 	a.watch.renewAt = clock.Forever // until renewalDone, or renewBy
 	w.mu.Unlock()
 	r.enqueue(nil)
@@ -390,10 +389,10 @@ func (h watchHeap) Len() int           { return len(h) }
 func (h watchHeap) Less(i, j int) bool { return h[i].watch.next < h[j].watch.next }
 func (h watchHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].watch.index, h[j].watch.index = i, j
+	h[i].watch.index, h[j].watch.index = int32(i), int32(j)
 }
 func (h *watchHeap) Push(x any) {
-	x.(*acquisition).watch.index = len(*h)
+	x.(*acquisition).watch.index = int32(len(*h))
 	*h = append(*h, x.(*acquisition))
 }
 func (h *watchHeap) Pop() any {
