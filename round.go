@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -43,6 +44,11 @@ type round struct {
 	tally       tally
 	bridged     int // grants of waiting nodes, also after the verdict
 	outstanding int // requests without an answer
+
+	room struct { // saves two allocations
+		votes    [usualNodes]ballot
+		requests [usualNodes]nodeRequest
+	}
 }
 
 // ballot is what one node said in one round.
@@ -69,9 +75,10 @@ func (q *quorum) newRound(kind roundKind, a *acquisition, ttl time.Duration) *ro
 	r := &round{
 		Question: protocol.Question{Op: roundKinds[kind].op, Keys: a.keys(), Token: a.token, TTL: ttl, Timeout: a.nodeTimeout,
 			Millis: millis(ttl), Proposed: a.fence},
-		kind: kind, q: q, acq: a, votes: make([]ballot, len(q.nodes)),
+		kind: kind, q: q, acq: a,
 		tally: tally{nodes: len(q.nodes), need: q.need, rivalNeeds: q.need},
 	}
+	r.votes = slices.Grow(r.room.votes[:0], len(q.nodes))[:len(q.nodes)]
 	if roundKinds[kind].needs == byMajority {
 		r.tally.need = q.majority
 	}
@@ -93,7 +100,7 @@ func (r *round) ask(to func(i int) bool) {
 
 // enqueue is ask without waking the nodes, so that many rounds can leave together.
 func (r *round) enqueue(to func(i int) bool) {
-	r.requests = make([]nodeRequest, 0, len(r.q.nodes))
+	r.requests = slices.Grow(r.room.requests[:0], len(r.q.nodes))
 	for i := range r.q.nodes {
 		if to == nil || to(i) {
 			r.requests = append(r.requests, nodeRequest{Request: node.Request{Question: &r.Question}, round: r, node: i})
