@@ -28,9 +28,9 @@ const (
 //
 //     add --> heap --> attend: deadline passed? renewal due? --> round --> renewalDone --> heap
 type watchdog struct {
-	q    *quorum       // set by newWatchdog, then read-only
-	wake chan struct{} // with room for one
-	stop chan struct{}
+	q     *quorum     // set by newWatchdog, then read-only
+	timer *time.Timer // wakes run; set under mu
+	stop  chan struct{}
 
 	dropped atomic.Bool // a handle was lost: from now on locks remember the line that took them
 
@@ -58,7 +58,7 @@ type watch struct {
 }
 
 func newWatchdog(q *quorum) *watchdog {
-	return &watchdog{q: q, wake: make(chan struct{}, 1), stop: make(chan struct{}), tick: longestTick}
+	return &watchdog{q: q, timer: time.NewTimer(clock.Forever), stop: make(chan struct{}), tick: longestTick}
 }
 
 // add begins to watch a lock that was just acquired. One node timeout later, when every node had time to answer, nodes that do not hold it
@@ -144,15 +144,17 @@ func (w *watchdog) schedule(a *acquisition) {
 		heap.Push(&w.heap, a)
 	}
 	if t.next < w.sleeps {
-		w.wakeUp()
+		w.sleepUntil(t.next)
 	}
 }
 
-func (w *watchdog) wakeUp() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+// sleepUntil has run wake up at a monotonic time, or after a tick. It does not wake run now: most locks are gone before they are due. w.mu
+// must be held.
+func (w *watchdog) sleepUntil(at time.Duration) {
+	now := w.q.clock.Mono()
+	wait := min(w.tick, max(0, at-now))
+	w.sleeps = now + wait
+	w.timer.Reset(wait)
 }
 
 // all returns the locks that are held or draining.
@@ -171,24 +173,20 @@ func (w *watchdog) count() int {
 
 // run is the watchdog's goroutine. It ends when stop is closed.
 func (w *watchdog) run() {
-	timer := time.NewTimer(clock.Forever)
-	defer timer.Stop()
+	defer w.timer.Stop()
 	for {
 		w.attendDue()
-		wait := clock.Forever
 		w.mu.Lock()
-		now := w.q.clock.Mono()
 		if len(w.heap) > 0 {
-			wait = min(w.tick, max(0, w.heap[0].watch.next-now))
+			w.sleepUntil(w.heap[0].watch.next)
+		} else {
+			w.sleeps = w.q.clock.Mono() + clock.Forever
 		}
-		w.sleeps = now + wait
 		w.mu.Unlock()
-		timer.Reset(wait)
 		select {
 		case <-w.stop:
 			return
-		case <-w.wake:
-		case <-timer.C:
+		case <-w.timer.C:
 		}
 	}
 }
@@ -206,8 +204,10 @@ func (w *watchdog) attendDue() {
 			w.q.wakeNodes()
 		}
 	}
+	if len(due) > 0 {
+		w.q.wakeNodes()
+	}
 	clear(due)
-	w.q.wakeNodes()
 }
 
 // clockJumped returns whether the clock that runs on during a suspend has jumped ahead since the last call. Once a second it also finds the
