@@ -13,6 +13,8 @@ import (
 // user is what an acquisition knows of one of its handles. It must not point to the Lock: otherwise nobody could see that the caller has
 // dropped it. The acquisition's mu guards it.
 type user struct {
+	q *quorum // set by newLock, then read-only
+
 	next   *user
 	at     site.Line               // the line of code that took the lock; 0: unknown
 	handle *Lock                   // until the first renewal: short locks need no weak pointer
@@ -22,15 +24,15 @@ type user struct {
 	lost   chan struct{}           // nil until Lost is called
 
 	// A handle that has ended keeps the keys until it leaves.
-	inUse   *useCount // the pool's; nil once it has left
-	running int       // functions of Do and Lead under way
-	retired bool      // the last of them unlocks
-	loss    error     // why the lock was lost before the handle left. Unlike err, it may be found after the handle has ended
+	running int32 // functions of Do and Lead under way
+	retired bool  // the last of them unlocks
+	left    bool
+	loss    error // why the lock was lost before the handle left. Unlike err, it may be found after the handle has ended
 }
 
 // newLock adds a handle to an acquisition. at is the line of code that takes it. a.mu must be held.
 func newLock(ctx context.Context, q *quorum, a *acquisition, at site.Line) *Lock {
-	l := &Lock{q: q, acq: a, ctx: ctx, user: &user{next: a.users, at: at, inUse: q.inUse}}
+	l := &Lock{acq: a, ctx: ctx, user: &user{q: q, next: a.users, at: at}}
 	q.inUse.add()
 	l.handle, a.users = l, l.user
 	return l
@@ -53,7 +55,7 @@ func (u *user) end(err error) {
 
 // leave ends a handle, which keeps the keys no longer. It returns false if it has left before. a.mu must be held.
 func (a *acquisition) leave(u *user, err error) bool {
-	if u.inUse == nil {
+	if u.left {
 		return false
 	}
 	at := &a.users
@@ -61,8 +63,8 @@ func (a *acquisition) leave(u *user, err error) bool {
 		at = &(*at).next
 	}
 	u.end(err)
-	u.inUse.done()
-	*at, u.next, u.inUse = u.next, nil, nil
+	u.q.inUse.done()
+	*at, u.next, u.left = u.next, nil, true
 	return true
 }
 

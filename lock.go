@@ -13,8 +13,7 @@ import (
 // call Pool.Lock again. If you drop the handle without Unlock, the lock stays held until the pool is closed, because its work may go on. A
 // warning tells you.
 type Lock struct {
-	q   *quorum // set by newLock, then read-only, like the fields below
-	acq *acquisition
+	acq *acquisition    // set by newLock, then read-only, like the fields below
 	ctx context.Context // that the Lock call got
 	*user
 
