@@ -103,8 +103,7 @@ const (
 func newAcquisition(r *request, value string, nodes int) *acquisition {
 	return &acquisition{
 		lease:  lease{terms: &r.terms, token: lockKinds[r.kind].tokenMark + value, grants: make([]grant, nodes), tenure: newTenure(r)},
-		policy: &r.policy, names: r.names,
-		bid: newBid(r, nodes),
+		policy: &r.policy, names: r.names, bid: newBid(r, nodes),
 	}
 }
 

@@ -1,0 +1,29 @@
+package redlock
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock/internal/locktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAShortLockDoesNotWakeTheWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := testPool(t, locktest.NewPeers(t, 3))
+		time.Sleep(2 * longestTick)
+		w := p.quorum.watchdog
+		ranAt := func() time.Duration { // after such a pause, the first run tunes the tick
+			synctest.Wait()
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.tuned
+		}
+		before := ranAt()
+		l, err := p.Lock(bg, "a")
+		require.NoError(t, err)
+		require.Equal(t, before, ranAt())
+		require.NoError(t, l.Unlock(bg))
+	})
+}
