@@ -16,7 +16,7 @@ var rootMutants = []mutant{
 		one("quorum.go", "	now := q.clock.Now()\n	left := a.remaining(now)\n	if r.verdict == won", "	now := r.start\n	left := a.remaining(now)\n	if r.verdict == won"),
 		check{locktest, "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"deadline counted from the reply",
-		one("quorum.go", "a.phase, a.ticket.served,", "a.confirmedAt = now\na.phase, a.ticket.served,"),
+		one("quorum.go", "a.phase, a.bid.served,", "a.confirmedAt = now\na.phase, a.bid.served,"),
 		check{locktest, "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"deadline counted from the last request",
 		one("round.go", "	if !req.sent {\n", "	if r.Op.Acquires() && a.phase == asking {\n		a.began, a.confirmedAt = now, now\n	}\n	if !req.sent {\n"),
@@ -72,14 +72,14 @@ var rootMutants = []mutant{
 
 	// Fences.
 	{"different answers are not raised",
-		one("fence.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if a.setFence(a.fence); true {\n		a.mu.Unlock()\n		return nil"),
+		one("fence.go", "	if acquire.verdict != won {\n		a.mu.Unlock()\n		return nil", "	if true {\n		a.mu.Unlock()\n		return nil"),
 		check{locktest, "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},
 	{"denial counted while the fence is raised",
 		one("round.go", "r.cast(i, v)",
 			"if r.kind.raisesFence() && (v.Kind == protocol.Denied || v.Kind == protocol.Refilled) { v.Kind = protocol.Granted }; r.cast(i, v)"),
 		check{locktest, "TestAWaiterOutlivesADenialWhileItsFenceIsRaised", "it was denied first"}},
 	{"answers above the fence counted",
-		one("fence.go", "return s.fence > 0 && s.fence <= l.fence && !s.inDoubt", "return !s.inDoubt"),
+		one("fence.go", "f > 0 && f <= a.fence && ", "f >= 0 && "),
 		check{locktest, "TestANodeThatAnsweredAHigherFenceDoesNotCarryIt", "only one node carries"}},
 
 	// Waiting.
@@ -101,7 +101,7 @@ var rootMutants = []mutant{
 
 	// Clients that disagree.
 	{"an acquire under way ignores the quarantine",
-		one("quorum.go", " && !q.isQuarantined(a.predecessor)", ""),
+		one("quorum.go", " && !q.isQuarantined(a.bid.predecessor)", ""),
 		check{locktest, "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
 
 	// How a lock ends.
@@ -118,7 +118,7 @@ var rootMutants = []mutant{
 		one("nested.go", "case l.loss != nil:", "case false:"),
 		check{locktest, "TestACallWithinALostLockGetsNoNewOne", "work ran within a lost lock"}},
 	{"Unlock ignores the answers to its release",
-		one("release.go", "if end.served && a.release.by != nil {", "if false {"),
+		one("release.go", "if end.served && a.outcome.release.by != nil {", "if false {"),
 		check{locktest, "TestUnlockFindsALossSinceTheLastRenewal", "lock lost"}},
 	{"Unlock ignores nodes that never had the lock",
 		one("loss.go", "if !s.mayHold && r.q.voters.Votes(i) {", "if false && !s.mayHold && r.q.voters.Votes(i) {"),
