@@ -10,7 +10,8 @@
 -- The constants are in script_constants.go. script_assemble.go inlines the functions that this file calls, so those return only at their end.
 
 local redis, KEYS, ARGV = redis, KEYS, ARGV -- locals are faster
-local micros, votes, refusal, counters, raised, replies
+local micros, votes, refusal, counters, raised
+local replies -- stays nil where the time alone is the reply
 local at, stripe, first = 2, 2, 1 -- where the next request has its arguments and its stripes in ARGV, and its keys in KEYS
 if ARGV[1] ~= '0' then
   at = 4 + ARGV[1]
@@ -45,16 +46,13 @@ while ARGV[at] do
   end
   if replies then
     replies[#replies + 1] = reply
-  else
+  elseif ARGV[at] or reply ~= (micros and GRANTED or RELEASED) then
     replies = {micros or 0, reply} -- cheaper than growing a list
   end
   first = last + 1
 end
 
 if raised then
-  replies = storeCounters(raised, replies)
+  replies = storeCounters(raised, micros, replies)
 end
-if #replies == 2 and replies[2] == (micros and GRANTED or RELEASED) then
-  return replies[1]
-end
-return replies
+return replies or micros or 0

@@ -22,7 +22,16 @@ function release(op, at, first, last)
   end
   local reply, loss = RELEASED, nil
   for i = first, last do
-    local outcome, lost = releaseKey(KEYS[i], token, verb, place)
+    local key, outcome, lost = KEYS[i], nil, nil
+    local value = redis.pcall('GETRANGE', key, '0', VALUE_END)
+    local ours = value == token and token ~= '' and token ~= SHARED
+    local queue = ours and not verb and redis.pcall('ZRANGE', string.sub(KEYS[#KEYS], 1, -#STATE - 1) .. QUEUE .. key, '0', '0')
+    if queue and not (queue[1] or queue.err) then -- the uncontended case
+      local deleted = redis.pcall('DEL', key)
+      outcome = deleted ~= 1 and errorOf(deleted) or RELEASED
+    else
+      outcome, lost = releaseKey(key, value, ours, token, verb, place)
+    end
     if lost and loss ~= REVOKED then
       loss = lost
     end
@@ -39,9 +48,9 @@ function release(op, at, first, last)
   return reply
 end
 
--- releaseKey returns RELEASED, NO_QUEUES or an error; and REVOKED or NOT_OURS if the key did not hold the token.
-function releaseKey(key, token, verb, place)
-  local value = redis.pcall('GETRANGE', key, '0', VALUE_END)
+-- releaseKey is given the key's value, or the failure to read it, and whether that is the token. It returns RELEASED, NO_QUEUES or an
+-- error; and REVOKED or NOT_OURS if the key did not hold the token.
+function releaseKey(key, value, ours, token, verb, place)
   if value.err then
     return isWrongType(value.err) and RELEASED or value.err, NOT_OURS
   end
@@ -51,7 +60,7 @@ function releaseKey(key, token, verb, place)
     dequeue(key, waiterOf(place))
   end
 
-  local ours, loss = value == token and token ~= '', nil
+  local loss
   if value == SHARED then
     ours, loss = removeReader(key, token)
     if verb == LEAVE and not ours then

@@ -16,8 +16,9 @@ function readState(lastStripe, expected, lastSecond)
   local time = redis.call('TIME')
   local micros = time[1] * 1000000 + time[2]
   local fields = redis.pcall('HMGET', KEYS[#KEYS], MARKER_FIELD, unpack(ARGV, 2, lastStripe))
-  local marker, counters, refusal = fields[1], {}, fields.err
-  for i = 2, lastStripe do
+  local marker, refusal = fields[1], fields.err
+  local counters = {[ARGV[2]] = fields[2] or ''} -- cheaper than growing an empty table
+  for i = 3, lastStripe do
     counters[ARGV[i]] = fields[i] or ''
   end
   if micros >= (lastSecond + 1) * 1000000 then
@@ -65,9 +66,11 @@ function raiseCounters(counters, raised, firstStripe, lastStripe, fence)
 end
 
 -- storeCounters writes what was raised. If that fails, every grant and renewal is answered with the error, so that it is undone.
-function storeCounters(raised, replies)
+-- replies is nil for a single request that is GRANTED.
+function storeCounters(raised, micros, replies)
   local done = redis.pcall('HSET', KEYS[#KEYS], unpack(raised))
   if type(done) == 'table' then
+    replies = replies or {micros, GRANTED}
     for i = 2, #replies do
       if type(replies[i]) == 'number' and replies[i] >= GRANTED then
         replies[i] = done.err
