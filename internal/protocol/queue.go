@@ -88,9 +88,9 @@ const (
 
 // NewPlace returns the place of w, which has waited since the given time.
 func NewPlace(micros uint64, w Waiter) Place {
-	var buf [64]byte
+	var buf [1 + PlaceDigits]byte
 	padded := strconv.AppendUint(buf[:0], 1e16+min(micros, MaxMicros), 10)[1:]
-	return Place(append(padded, w...))
+	return Place(string(padded) + string(w))
 }
 
 // Since returns the time of a place that NewPlace made.
