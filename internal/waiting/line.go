@@ -136,7 +136,7 @@ func (c *Call) Won(lock any) {
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if l.locks++; l.locks == 1 {
+	if l.locks++; l.locks == 1 && len(l.calls) > 1 { // otherwise the line ends here
 		l.since = ls.Clock.Mono()
 	}
 	l.busy, l.queued, l.last, l.await, l.recall, l.probes = !l.reads, false, lock, firstAwait, 0, nil

@@ -32,7 +32,7 @@ func (c *Call) Turn(ctx context.Context) error {
 	for {
 		ls.mu.Lock()
 		c.ready = true
-		l, why := c.line, ctx.Err()
+		l, why, now := c.line, ctx.Err(), ls.Clock.Mono()
 		if ls.ctx.Err() != nil {
 			why = ErrClosed
 		}
@@ -44,8 +44,8 @@ func (c *Call) Turn(ctx context.Context) error {
 			c.asking = true // so that nobody begins a round before it leaves
 			ls.mu.Unlock()
 			return why
-		case l.calls[0] == c && l.schedule(ls):
-			place := l.begin(ls)
+		case l.calls[0] == c && l.schedule(ls, now):
+			place := l.begin(ls, now)
 			ls.mu.Unlock()
 			c.asker.Ask(place)
 			return nil
@@ -138,7 +138,7 @@ func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release
 		return
 	}
 	release(protocol.Retake(c.place))
-	l.start(ls)
+	l.start(ls, now)
 }
 
 // subscribe keeps a subscription to the offers of one node until ctx ends.
@@ -219,15 +219,15 @@ func (l *line) answerProbes(ls *Lines, now time.Duration) {
 // lock of this process, a call that left the line, the timer, a subscription that broke or is back, and the poll. A new call asks by itself,
 // see Turn. ls.mu must be held.
 func (l *line) next(ls *Lines) {
-	if len(l.calls) > 0 && l.schedule(ls) {
-		l.start(ls)
+	if now := ls.Clock.Mono(); len(l.calls) > 0 && l.schedule(ls, now) {
+		l.start(ls, now)
 	}
 }
 
 // schedule returns true if the first call should ask now. Otherwise it sets the timer, if a time is known. It also gives the call its
 // place, and keeps that in the right queues. ls.mu must be held.
-func (l *line) schedule(ls *Lines) bool {
-	c, now := l.calls[0], ls.Clock.Mono()
+func (l *line) schedule(ls *Lines, now time.Duration) bool {
+	c := l.calls[0]
 	if l.busy || c.asking || !c.ready {
 		return false // schedule is called again when that changes
 	}
@@ -247,7 +247,7 @@ func (l *line) schedule(ls *Lines) bool {
 }
 
 // begin notes that the first call asks now, and returns the place to ask with. Later offers count for the next round. ls.mu must be held.
-func (l *line) begin(ls *Lines) protocol.Place {
+func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
 	c := l.calls[0]
 	if len(l.offers) >= ls.K {
 		l.await = firstAwait
@@ -255,14 +255,14 @@ func (l *line) begin(ls *Lines) protocol.Place {
 		l.await = min(2*l.await, askAgain)
 	}
 	c.asking, c.open = true, true
-	l.known, l.asked, l.due, l.offers = c.place, ls.Clock.Mono(), clock.Forever, l.offers[:0]
+	l.known, l.asked, l.due, l.offers = c.place, now, clock.Forever, l.offers[:0]
 	return c.place.As(ls.standing(c))
 }
 
 // start begins a round for the first call, and wakes the call to wait for the answers. ls.mu must be held.
-func (l *line) start(ls *Lines) {
+func (l *line) start(ls *Lines, now time.Duration) {
 	c := l.calls[0]
-	c.asker.Ask(l.begin(ls))
+	c.asker.Ask(l.begin(ls, now))
 	c.wakeUp()
 }
 
