@@ -66,8 +66,8 @@ func (e ending) plan() releasePlan {
 	}
 	denial, _ := e.cause.(*QuorumError)
 	switch {
-	case denial == nil || denial.verdict != ErrHeld && (!e.fair || !denial.outvoted):
-		// Too few nodes answer. At the head of a queue, this call would only delay others. A split vote costs no fair call its place.
+	case denial == nil || denial.verdict != ErrHeld && !denial.outvoted:
+		// Too few nodes answer. At the head of a queue, this call would only delay others. An outvoted one keeps its place.
 		return e.leave()
 	case e.keys == 1: // it still waits
 		return releasePlan{next: protocol.Join(e.place)}

@@ -303,3 +303,21 @@ func TestACallForSeveralKeysPassesOnAKeyThatItDoesNotWaitFor(t *testing.T) {
 		c.won()
 	})
 }
+
+func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.queued("c", false)
+		p.offer("@other", 0, 1, 2)
+		p.next("c asks")
+		for _, pause := range []time.Duration{firstAwait, 2 * firstAwait, 4 * firstAwait} {
+			c.refused(Refusal{Held: true, Outvoted: true, Pause: time.Hour})
+			p.offer(p.name, 0, 1, 2)
+			require.Equal(t, pause, p.next("c asks"))
+		}
+		c.refused(Refusal{Held: true, Outvoted: true, Pause: time.Hour})
+		p.offer(p.name, 0, 1, 2)
+		p.offer("@other", 3)
+		require.Zero(t, p.next("c asks"))
+		c.won()
+	})
+}

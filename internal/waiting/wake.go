@@ -65,12 +65,13 @@ func (c *Call) Turn(ctx context.Context) error {
 
 // Refusal is why a round failed.
 type Refusal struct {
-	Why    any           // for Last
-	Held   bool          // the lock is held; otherwise too few nodes have granted or denied it
-	Key    int           // if held: index of the key that is
-	Behind bool          // if held: it is kept for an earlier waiter
-	Left   time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
-	Pause  time.Duration // before the next round, if no message will tell us when to ask
+	Why      any           // for Last
+	Held     bool          // the lock is held; otherwise too few nodes have granted or denied it
+	Outvoted bool          // if held: on so few nodes that the silent ones have decided the round
+	Key      int           // if held: index of the key that is
+	Behind   bool          // if held: it is kept for an earlier waiter
+	Left     time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
+	Pause    time.Duration // before the next round, if no message will tell us when to ask
 }
 
 // Refused notes that the call's round has failed. Call Turn next.
@@ -85,7 +86,7 @@ func (c *Call) Refused(r Refusal) {
 			l.reserved.renew(now)
 		}
 	}
-	c.asking, c.open = false, false
+	c.asking, c.open, l.news = false, false, l.news || !r.Outvoted
 	l.last, l.denied, l.behind, l.ends, l.queued, l.yielded = r.Why, r.Key, r.Behind, 0, true, false
 	for _, behind := range l.calls[1:] {
 		r.Pause = min(r.Pause, behind.maxPause)
@@ -128,7 +129,7 @@ func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release
 	unsubscribed := !ls.isSubscribed() // Other processes probably are, too. They get the key only if it is free for a moment.
 	stepsBack := (l.rivals || unsubscribed) && c.place != l.known && ls.standing(c) != protocol.FairSubscribing
 	if stepsBack || now < l.rest {
-		l.queued = true
+		l.queued, l.news = true, true
 		l.known, l.offers, l.due = c.place, l.offers[:0], now+pollEvery // the releases may be lost, and our place with them
 		if unsubscribed {
 			l.due = now + turnTime
@@ -188,7 +189,7 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		// our next round. The offer still counts.
 		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(l.known))
 	}
-	l.rivals = m.From != ls.name
+	l.rivals, l.news = m.From != ls.name, l.news || m.From != m.To
 	if !slices.Contains(l.offers, node) {
 		l.offers = append(l.offers, node)
 	}
@@ -232,7 +233,7 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 		return false // schedule is called again when that changes
 	}
 	ls.draw(c, now)
-	if now >= l.rest && (c.place != l.known || len(l.offers) >= ls.K || now >= l.due) {
+	if now >= l.rest && (c.place != l.known || l.isOffered(ls) || now >= l.due) {
 		return true
 	}
 	at := min(max(l.rest, l.due), l.yield(ls, now))
@@ -246,15 +247,19 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 	return false
 }
 
+// isOffered returns whether K nodes have offered the key. The releases of an outvoted round can cause that many by themselves, as nodes
+// without a vote make offers too. To ask at once then would be a busy loop. ls.mu must be held.
+func (l *line) isOffered(ls *Lines) bool { return len(l.offers) >= ls.K && l.news }
+
 // begin notes that the first call asks now, and returns the place to ask with. Later offers count for the next round. ls.mu must be held.
 func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
 	c := l.calls[0]
-	if len(l.offers) >= ls.K {
+	if l.isOffered(ls) {
 		l.await = firstAwait
 	} else if len(l.offers) > 0 {
 		l.await = min(2*l.await, askAgain)
 	}
-	c.asking, c.open = true, true
+	c.asking, c.open, l.news = true, true, false
 	l.known, l.asked, l.due, l.offers = c.place, now, clock.Forever, l.offers[:0]
 	return c.place.As(ls.standing(c))
 }
