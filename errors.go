@@ -92,7 +92,7 @@ type QuorumError struct {
 	expiry  time.Duration // held: when enough keys in the way will have run out; 0 if unknown
 	key     int           // held: one of those in the way
 
-	outvoted bool // some nodes denied the acquire, and enough answer for a quorum
+	outvoted bool // too few nodes denied the acquire to refuse it, but it would have a quorum with them
 
 	spent, contested bool // of Adopt, see judgeAdoption
 }

@@ -51,20 +51,20 @@ func (r *round) failure() *QuorumError {
 	if r.Op.NeedsKey() {
 		e.judgeAdoption(r)
 	}
-	e.outvoted = r.tally.denied > 0 && r.tally.nodes-r.tally.silent >= r.tally.need
+	e.outvoted = r.verdict == unknown && r.tally.denied > 0 && r.tally.nodes-r.tally.silent >= r.tally.need
 	e.Holder, e.at = mostNamed(e.Nodes), time.Now()
 	switch {
 	case o != protocol.Acquire:
 	case r.verdict == refused:
-		e.expiry = r.nextExpiry()
+		e.expiry = r.nextExpiry(r.tally.nodes)
 	default:
-		e.note = r.q.voters.NotYet()
+		e.expiry, e.note = r.nextExpiry(r.tally.nodes-r.tally.silent), r.q.voters.NotYet()
 	}
 	return e
 }
 
-// nextExpiry returns when enough of the keys in the way will have expired for a quorum to be within reach; 0 if unknown.
-func (r *round) nextExpiry() time.Duration {
+// nextExpiry returns when enough of the keys in the way will have expired for a quorum among so many nodes; 0 if unknown.
+func (r *round) nextExpiry(among int) time.Duration {
 	var left []time.Duration
 	for _, b := range r.votes {
 		if b.cast && b.Kind == protocol.Denied && b.Left >= 0 {
@@ -72,7 +72,7 @@ func (r *round) nextExpiry() time.Duration {
 		}
 	}
 	slices.Sort(left)
-	missing := r.tally.need - (len(r.votes) - r.tally.denied)
+	missing := r.tally.need - (among - r.tally.denied)
 	if missing < 1 || missing > len(left) {
 		return 0
 	}

@@ -84,9 +84,9 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || w.fair && failed.outvoted
+		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
-			Key: failed.key, Left: failed.expiry, Pause: w.pause()})
+			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
 	}
 }
 
