@@ -42,7 +42,7 @@ func (r *round) failure() *QuorumError {
 		case !b.cast:
 			why = cmp.Or(r.q.voters.Why(i), pending[i])
 		case b.Kind == protocol.Denied:
-			why, e.key = r.deniedBecause(b.Answer), max(e.key, b.Key) // a renewal does not name its key
+			why = r.deniedBecause(b.Answer)
 		case why == nil:
 			why = reason.Unexpected
 		}
@@ -52,7 +52,7 @@ func (r *round) failure() *QuorumError {
 		e.judgeAdoption(r)
 	}
 	e.outvoted = r.verdict == unknown && r.tally.denied > 0 && r.tally.nodes-r.tally.silent >= r.tally.need
-	e.Holder, e.at = mostNamed(e.Nodes), time.Now()
+	e.key, e.Holder, e.at = r.obstacle(), mostNamed(e.Nodes), time.Now()
 	switch {
 	case o != protocol.Acquire:
 	case r.verdict == refused:

@@ -22,6 +22,7 @@ import (
 type round struct {
 	protocol.Question
 	kind       roundKind
+	firstKey   int // index of the acquisition's key with which Keys begins, see beginWith
 	q          *quorum
 	acq        *acquisition
 	requests   []nodeRequest
@@ -149,6 +150,9 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 // and for the deadline.
 func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	a := r.acq
+	if v.Kind == protocol.Denied && r.firstKey > 0 {
+		v.Key = (v.Key + r.firstKey) % len(r.Keys)
+	}
 	if v.Fence > 0 {
 		if r.q.fences.TooFar(v.Fence, r.q.clock.Mono()) {
 			v = protocol.Failed(r.q.voters.Damaged())

@@ -18,18 +18,20 @@ import (
 type waiter struct {
 	waiting.Call
 	request
-	q      *quorum
-	ctx    context.Context
-	retry  retry
-	limit  time.Duration // the next pause is drawn from 0 to this
-	round  *round        // begun by Ask
-	shared *Lock         // set by Share
+	q       *quorum
+	ctx     context.Context
+	retry   retry
+	limit   time.Duration // the next pause is drawn from 0 to this
+	awaited int           // index of the key that was in the way in the last round
+	round   *round        // begun by Ask
+	shared  *Lock         // set by Share
 }
 
 // Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
 func (w *waiter) Ask(place protocol.Place) {
 	if w.ticket.place = place; w.q.isReady() {
 		w.round = w.q.newAcquire(&w.request)
+		w.round.beginWith(w.awaited)
 		w.round.ask(nil)
 	}
 }
@@ -84,6 +86,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
+		w.awaited = failed.key
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
 			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
@@ -127,6 +130,33 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 		w.reportDenied(e)
 	}
 	return e
+}
+
+// beginWith has the nodes look first at the key for which an unfair MultiLock waits. A node queues a call for the first key in its way. If
+// that were a key which a rival has only for a failing round, it would be offered to the MultiLock, which cannot use it, and the rival's
+// next round would fail for that offer: a livelock. The order of the stripes does not matter, as all get one fence.
+func (r *round) beginWith(key int) {
+	if key > 0 && !r.acq.fair {
+		r.firstKey, r.Keys = key, slices.Concat(r.Keys[key:], r.Keys[:key])
+	}
+}
+
+// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. An unfair call keeps to its first
+// key while half of the denials name that. a.mu must be held.
+func (r *round) obstacle() (key int) {
+	first := 0
+	for _, b := range r.votes {
+		if b.cast && b.Kind == protocol.Denied {
+			key = max(key, b.Key) // a renewal does not name its key
+			if b.Key == r.firstKey {
+				first++
+			}
+		}
+	}
+	if !r.acq.fair && 2*first >= r.tally.denied {
+		return r.firstKey
+	}
+	return key
 }
 
 // waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
