@@ -42,7 +42,7 @@ func (n *Node) setRoomLocked(room int) {
 	n.noteBacklogLocked()
 }
 
-// noteBacklogLocked publishes how many acquires have no room in the window. If they are fewer than before, it wakes the
+// noteBacklogLocked publishes how many acquires have no room in the window, if each has one key. If they are fewer than before, it wakes the
 // nodes that may have waited for that. n.mu must be held.
 func (n *Node) noteBacklogLocked() {
 	backlog := int64(max(0, min(n.queues[acquiring].len(), n.queues.len()-n.room)))

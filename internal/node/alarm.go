@@ -25,7 +25,8 @@ func (n *Node) sleep(d time.Duration) {
 }
 
 func (a *alarm) set(d time.Duration, n *Node) {
-	switch left := time.Until(a.at); {
+	now := time.Now() // first, so that at is not after the timer's time
+	switch left := a.at.Sub(now); {
 	case a.timer == nil:
 		a.timer = time.AfterFunc(d, n.Wake)
 	case left > 0 && left <= d:
@@ -33,7 +34,7 @@ func (a *alarm) set(d time.Duration, n *Node) {
 	default:
 		a.timer.Reset(d)
 	}
-	a.at = time.Now().Add(d)
+	a.at = now.Add(d)
 }
 
 func (a *alarm) stop() {

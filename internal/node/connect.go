@@ -165,7 +165,7 @@ func credentials(ctx context.Context, opts *redis.Options) (_ *redis.Options, er
 	defer recoverReply(&err)
 	o := *opts
 	switch {
-	case o.StreamingCredentialsProvider != nil: // go-redis follows it for as long as the connection lasts
+	case o.StreamingCredentialsProvider != nil: // go-redis asks it
 		return opts, nil
 	case o.CredentialsProviderContext != nil:
 		o.Username, o.Password, err = o.CredentialsProviderContext(ctx)

@@ -18,12 +18,11 @@ func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool 
 		return false
 	}
 	f := &flight{cargo: inquiry, asked: n.voters.Now()}
+	if longer > 0 {
+		f.cargo = blocking
+	}
 	n.add(f, cmds...)
 	n.launch(f, longer)
-	if longer > 0 { // requests would only use up their time behind it
-		f.cargo = blocking
-		n.holdQueues()
-	}
 	for n.land(); !n.hasLanded(f.number); n.land() {
 		if wait := n.untilSend(); wait > 0 {
 			n.sleep(wait)
@@ -35,7 +34,13 @@ func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool 
 	return n.conn != nil
 }
 
-// drain waits until the window is empty, for a connection that is to be replaced. It sends nothing new.
+// isBlocked returns whether the server may hold up the newest flight on purpose. Others would only use up their time behind it.
+func (n *Node) isBlocked() bool {
+	all := n.flights.all()
+	return len(all) > 0 && all[len(all)-1].cargo == blocking
+}
+
+// drain waits until the window is empty, for a connection that is to be replaced. It sends no further request.
 func (n *Node) drain() {
 	for n.land(); n.flights.len() > 0; n.land() {
 		n.sleep(clock.Forever)

@@ -73,7 +73,8 @@ func (n *Node) add(f *flight, cmds ...redis.Cmder) {
 func (n *Node) launch(f *flight, longer time.Duration) {
 	f.number, f.load = n.pipelines.Add(1), n.pace.sent(f.asked.Mono, f.work)
 	n.flights.push(f)
-	n.window.send(&f.pipeline, limits{alone: n.timeout + longer, behind: n.timeout + longer - n.pace.unloaded})
+	f.alone, f.behind = n.timeout+longer, n.timeout+longer-n.pace.unloaded
+	n.window.send(&f.pipeline)
 }
 
 // holdQueues keeps requests in their queues until all that is in flight now has landed.
@@ -159,7 +160,7 @@ func (n *Node) pack(f *flight) {
 // from that decides whether later ones count.
 func (n *Node) land() {
 	if n.flights.len() == 0 {
-		return // a connection that broke while it was idle is replaced when it is needed
+		return
 	}
 	fault := n.window.err() // first: all that is answered before it lands as usual
 	for f := n.flights.front(); f != nil; f = n.flights.front() {

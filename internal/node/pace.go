@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -87,7 +88,7 @@ func (p *pacer) measure(now time.Duration, load int, took time.Duration) {
 	beyond := took - p.shortest.value()
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
 
-	if load <= minWork || took < p.unloaded {
+	if load <= minWork || p.limit == minWork || took < p.unloaded { // at the least limit, it is the route that has become longer
 		p.unloaded = took
 	}
 	p.adjust(load, took)
@@ -98,12 +99,16 @@ func (p *pacer) adjust(load int, took time.Duration) {
 	if behind := took - p.unloaded; behind > p.share() {
 		p.limit = max(minWork, scale(load, p.share(), behind))
 	} else {
-		p.limit = max(p.limit, min(scale(load, p.share(), max(behind, p.share()/2, 1)), maxWork))
+		p.limit = max(p.limit, scale(load, p.share(), max(behind, p.share()/2, 1)))
 	}
+	// What is not on the wire may all wait in a server that has become slower since.
+	p.limit = min(p.limit, scale(2*MaxBatch, p.unloaded+p.share(), p.share()), maxWork)
 }
 
 // scale returns n * a / b, rounded.
-func scale(n int, a, b time.Duration) int { return int(float64(n)*float64(a)/float64(b) + 0.5) }
+func scale(n int, a, b time.Duration) int {
+	return int(min(float64(n)*float64(a)/float64(b)+0.5, math.MaxInt32))
+}
 
 // recentMin is the least value of the last one or two periods, so that it follows a route that gets longer.
 type recentMin struct {

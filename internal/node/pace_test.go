@@ -70,7 +70,7 @@ func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {
 		"nearly too much": {firstWork, share * 4 / 5, firstWork * 5 / 4},
 		"twice too much":  {firstWork, 2 * share, firstWork / 2},
 		"far too much":    {firstWork, 100 * share, minWork},
-		"the most":        {maxWork, 0, maxWork},
+		"the most":        {maxWork, 0, 2 * MaxBatch * 7 / 6},
 	} {
 		p := pacerAt(network)
 		p.measure(0, c.load, network+c.behind)

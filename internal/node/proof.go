@@ -74,7 +74,7 @@ func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evid
 		moved = moved || movedAway(a.Why)
 		n.clockStale = n.clockStale || a.Kind == protocol.TooLate
 	}
-	// The voter asks for another marker after a clock step, a failover or a fault. So this voids all that was in flight then.
+	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
 	outdated := f.marker != n.voter.Marker()
 	e.master = n.isProven(f) && !outdated
 	e.trusted = e.micros == 0 || n.voter.Compare(voters.Sample{Micros: e.micros, Asked: f.asked, Heard: heard})

@@ -86,6 +86,8 @@ func (n *Node) batchDueLocked(heldBack int) time.Duration {
 	room := n.pace.room()
 	n.setRoomLocked(room)
 	switch {
+	case n.isBlocked(), n.again.len() > 0 && room+n.pace.limit <= 0:
+		return clock.Forever
 	case n.again.len() > 0:
 		return atOnce
 	case n.clockStale: // the server would refuse them as late

@@ -73,7 +73,7 @@ func (n *Node) undoLaterLocked(r *Request) {
 func (n *Node) upkeepDueLocked() time.Duration {
 	due := clock.Forever
 	switch {
-	case !n.hasLanded(n.lastUpkeep):
+	case !n.hasLanded(n.lastUpkeep), n.isBlocked():
 		return due
 	case n.clockStale:
 		return atOnce

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/reason"
@@ -40,11 +39,11 @@ func (s shielded) Close() (err error) {
 // wire is one network connection to a node. It refuses replies of impossible size.
 type wire struct {
 	net.Conn
-	deadline   atomic.Pointer[time.Time] // of reading
-	connecting bool                      // it is being made, which has a longer limit than an answer: whoever makes it closes it then
-	shape      replyShape                // used by the reader alone, like the fields below
+	connecting bool       // it is being made, which has a longer limit than an answer: whoever makes it closes it then
+	shape      replyShape // used by the reader alone, like the fields below
 	broken     bool
 	first      string        // the beginning of the first reply
+	deadline   time.Time     // of reading
 	longer     time.Duration // added to it, for a command that blocks
 }
 
@@ -86,14 +85,14 @@ func (w *wire) allow(longer time.Duration) (undo func()) {
 	return func() { w.longer = 0 }
 }
 
-// SetReadDeadline may be called during a read.
+// SetReadDeadline is for the reader.
 func (w *wire) SetReadDeadline(t time.Time) error {
 	if w.connecting {
 		t = time.Time{}
 	} else if w.longer > 0 && !t.IsZero() {
 		t = t.Add(w.longer)
 	}
-	w.deadline.Store(&t)
+	w.deadline = t
 	if !t.IsZero() {
 		t = t.Add(-lastLook)
 	}
@@ -105,8 +104,8 @@ func (w *wire) Read(p []byte) (int, error) {
 		return 0, errReplyShape
 	}
 	n, err := w.Conn.Read(p)
-	if deadline := w.deadline.Load(); n == 0 && isTimeout(err) && deadline != nil && time.Since(*deadline) < maxBehind {
-		_ = w.Conn.SetReadDeadline(time.Now().Add(max(lastLook, time.Until(*deadline))))
+	if n == 0 && isTimeout(err) && time.Since(w.deadline) < maxBehind {
+		_ = w.Conn.SetReadDeadline(time.Now().Add(max(lastLook, time.Until(w.deadline))))
 		n, err = w.Conn.Read(p)
 	}
 	if w.first == "" {
@@ -127,12 +126,9 @@ func (w *wire) SetWriteDeadline(t time.Time) error {
 	return w.Conn.SetWriteDeadline(t)
 }
 
-// longAgo is a deadline that ends a read at once.
-var longAgo = time.Unix(1, 0)
-
 // keepsDeadlines says whether a read ends at its deadline. It is asked while nothing is to be read.
 func (w *wire) keepsDeadlines(limit time.Duration) bool {
-	_ = w.Conn.SetReadDeadline(longAgo)
+	_ = w.Conn.SetReadDeadline(time.Unix(1, 0))
 	ended := make(chan struct{})
 	go func() { // ends with the connection, if not before
 		defer close(ended)
