@@ -5,10 +5,10 @@ const transport = "internal/node"
 // windowMutants edit the rules for several pipelines in flight.
 var windowMutants = []mutant{
 	{"window: one pipeline at a time",
-		one("internal/node/pace.go", "	case network < max(minGap, p.queueing):", "	case network >= 0:"),
+		one("internal/node/pace.go", "	case p.gathers():", "	case true:"),
 		check{transport, "TestARequestDoesNotWaitForThoseInFlight", "it waited"}},
 	{"window: no gathering while the wait is the server's",
-		one("internal/node/pace.go", "network < max(minGap, p.queueing)", "network < minGap"),
+		one("internal/node/pace.go", "< max(minGap, p.queueing) }", "< minGap }"),
 		check{transport, "TestPipelinesGatherWhileTheWaitIsAProcessors", "gathers"}},
 	{"window: the work in flight has no bound",
 		one("internal/node/queue.go", "	case room <= 0:", "	case false:"),
@@ -23,6 +23,13 @@ var windowMutants = []mutant{
 		one("internal/node/abreast.go", "n.queues.len()-n.room", "n.queues[acquiring].len()-MaxBatch"),
 		check{locktest, "TestThousandsOfShortLocksAtUnequalDistancesAreAllGranted", "a free resource"}},
 
+	{"window: the limit stays low on a longer route",
+		one("internal/node/pace.go", " || p.limit == minWork", ""),
+		check{transport, "TestALongerRouteDoesNotCollapseTheLimitForGood", "Queued"}},
+	{"window: an old limit is too high for a server that has become slower",
+		one("internal/node/pace.go", "scale(2*MaxBatch, p.unloaded+p.share(), p.share()), ", ""),
+		check{transport, "TestAnOldLimitDoesNotTimeOutAServerThatAnswers", "Timeouts"}},
+
 	{"window: a cut sends only the oldest pipeline again",
 		one("internal/node/failure.go", "	if r.Resent || n.clock", "	if r.Resent || n.again.len() > 0 || n.clock"),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "out of order"}},
@@ -30,13 +37,13 @@ var windowMutants = []mutant{
 		one("internal/node/failure.go", "	n.noteDoubt(r, f.wrote)\n", ""),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "are in doubt"}},
 	{"window: the newest pipeline's timeout counts",
-		one("internal/node/window.go", "	p.deadline = p.sentAt.Add(p.alone)\n", "	p.deadline = p.sentAt.Add(p.alone)\n	for _, each := range w.unanswered.all() {\n		each.deadline = p.deadline\n	}\n"),
+		one("internal/node/window.go", "		win.fail(win.read())\n", "		err := win.read()\n		for len(win.written) > 0 {\n			time.Sleep(time.Until((<-win.written).deadline(time.Time{})))\n		}\n		win.fail(err)\n"),
 		check{transport, "TestTheOldestTimeoutFailsAllBehindIt", "with the oldest"}},
 	{"window: only the oldest pipeline is in doubt after a timeout",
 		one("internal/node/failure.go", "n.fail(r, f.wrote, why) })", "n.fail(r, f.load == f.work, why) })"),
 		check{transport, "TestTheOldestTimeoutFailsAllBehindIt", "all that was written is in doubt"}},
 	{"window: the wait behind our own pipelines is silence",
-		one("internal/node/window.go", "time.Since(p.sentAt)+p.behind", "0"),
+		one("internal/node/window.go", "max(0, last.Sub(p.sentAt))+p.behind", "0"),
 		check{transport, "TestTheWaitBehindOurOwnPipelinesIsNoSilence", "timed out"}},
 
 	{"window: the voter's commands drain it",

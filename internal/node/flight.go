@@ -119,6 +119,8 @@ func (n *Node) sendRequests() {
 	f, take := n.newFlight(requests), n.take
 	if n.again.len() > 0 {
 		take = n.takeAgain
+	} else {
+		n.letCallersCatchUp()
 	}
 	if f.requests, f.work = take(f.requests); len(f.requests) == 0 {
 		n.recycle(f)
@@ -193,6 +195,7 @@ func (n *Node) settle(f *flight, heard clock.Instant) (unanswered []*Request) {
 	case requests:
 		n.answers, unanswered = f.unpack(n.answers)
 		n.deliver(n.answers, n.examine(f, n.answers, heard), f.asked.Mono)
+		n.justAnswered = len(n.answers)
 		clear(n.answers)
 	}
 	return unanswered

@@ -76,15 +76,16 @@ type Node struct {
 	voterDue        bool              // there is something to do for the node's vote
 
 	// What is in flight; only for the goroutine of Run, too.
-	flights    fifo[*flight]
-	again      fifo[*Request] // cut off or refused: they leave before the queues
-	heldUntil  uint64         // nothing leaves the queues before the flight with this number has landed
-	lastUpkeep uint64         // the number of that flight
-	scriptLost bool           // the next calls need SCRIPT LOAD before them
-	loadedBy   uint64         // the last flight that left before that
-	spare      []*flight      // kept for their memory, like the next two
-	args       []any
-	answers    []answer
+	flights      fifo[*flight]
+	again        fifo[*Request] // cut off or refused: they leave before the queues
+	heldUntil    uint64         // nothing leaves the queues before the flight with this number has landed
+	lastUpkeep   uint64         // the number of that flight
+	scriptLost   bool           // the next calls need SCRIPT LOAD before them
+	loadedBy     uint64         // the last flight that left before that
+	justAnswered int            // requests of the last flight
+	spare        []*flight      // kept for their memory, like the next two
+	args         []any
+	answers      []answer
 
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
 	lastUse      atomic.Int64         // when conn was last used, on the clock that counts suspension, since the epoch

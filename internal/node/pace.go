@@ -50,14 +50,17 @@ func (p *pacer) connected(now, took time.Duration) {
 
 // due returns when the next pipeline may leave; clock.Forever: when those in flight are answered.
 func (p *pacer) due() time.Duration {
-	switch network := p.shortest.value(); {
+	switch {
 	case p.inFlight == 0:
 		return atOnce
-	case network < max(minGap, p.queueing):
+	case p.gathers():
 		return clock.Forever
 	}
 	return p.nextAt
 }
+
+// gathers returns whether the wait is a processor's rather than the network's.
+func (p *pacer) gathers() bool { return p.shortest.value() < max(minGap, p.queueing) }
 
 // room returns how much more work may leave. Renewals have as much again to themselves.
 func (p *pacer) room() int { return p.limit - p.inFlight }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -98,6 +99,21 @@ func (n *Node) batchDueLocked(heldBack int) time.Duration {
 		return atOnce
 	}
 	return n.pace.due()
+}
+
+// letCallersCatchUp yields the processor while batches gather. The callers that were just answered are about to ask again, and the first of
+// them has woken us: without this it would get a pipeline to itself. Renewals do not wait for that.
+func (n *Node) letCallersCatchUp() {
+	const mostYields = 2
+	for i := 0; i < mostYields && n.justAnswered > 1 && n.pace.gathers(); i++ {
+		n.mu.Lock()
+		enough := n.queues.len() >= n.justAnswered || n.queues[keeping].len() > 0
+		n.mu.Unlock()
+		if enough {
+			return
+		}
+		runtime.Gosched()
+	}
 }
 
 // take fills an empty batch from the queues. It leaves out what nobody wants any more.

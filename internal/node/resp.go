@@ -46,6 +46,12 @@ func appendBulk[T string | []byte](out []byte, text T) []byte {
 }
 
 func appendHeader(out []byte, kind byte, size int) []byte {
+	switch { // the usual sizes first: there are a dozen for each request
+	case size < 10:
+		return append(out, kind, '0'+byte(size), '\r', '\n')
+	case size < 100:
+		return append(out, kind, '0'+byte(size/10), '0'+byte(size%10), '\r', '\n')
+	}
 	return append(strconv.AppendInt(append(out, kind), int64(size), 10), crlf...)
 }
 

@@ -110,6 +110,9 @@ func asReply(v resp.Value) any {
 }
 
 func FuzzAppendCommand(f *testing.F) {
+	for _, size := range []int{0, 9, 10, 99, 100} {
+		f.Add(strings.Repeat("x", size), int64(size))
+	}
 	f.Add("a\r\n$1", int64(-1<<63))
 	f.Fuzz(func(t *testing.T, text string, n int64) {
 		got, err := resp.ReadCommand(bufio.NewReader(bytes.NewReader(appendCommand(nil, []any{text, &text, n, &n, int(n)}))))
