@@ -112,7 +112,7 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *round, failed *QuorumError)
 	return failed
 }
 
-// schedule begins a timetable. The step doubles each time, for rivals may be farther from the nodes, or wait for pipelines.
+// schedule begins a timetable. The step doubles each time, for rivals may be farther from the nodes, or busy.
 func (t *tiebreak) schedule(r *round) {
 	t.splitAt = t.q.clock.Mono()
 	trip := t.q.roundTrip()
