@@ -31,7 +31,8 @@ type tape struct {
 type taped struct {
 	net.Conn
 	tp     *tape
-	unread []byte // of the latest reply; only Read uses it
+	unread []byte // of the latest reply; only Read uses it, like the next one
+	stream resp.Scanner
 
 	sent      bytes.Buffer // guarded by the tape's mu, like the next two
 	confirmed bool         // the server has answered a subscription
@@ -150,8 +151,8 @@ func (c *taped) Read(p []byte) (int, error) {
 		c.unread = p[:n]
 		c.tp.mu.Lock()
 		c.confirmed = c.confirmed || bytes.Contains(c.unread, []byte("\r\nsubscribe\r\n"))
-		if c.tp.forged != "" {
-			c.unread = []byte(c.tp.forged)
+		if replies := c.countReplies(c.unread); c.tp.forged != "" {
+			c.unread = bytes.Repeat([]byte(c.tp.forged), replies)
 		}
 		if c.tp.muted && bytes.Contains(c.unread, []byte("\r\nmessage\r\n")) {
 			c.unread, c.tp.lost = nil, c.tp.lost+1
@@ -161,6 +162,17 @@ func (c *taped) Read(p []byte) (int, error) {
 	n := copy(p, c.unread)
 	c.unread = c.unread[n:]
 	return n, nil
+}
+
+// countReplies returns how many replies end in the next piece of the stream.
+func (c *taped) countReplies(piece []byte) (n int) {
+	for len(piece) > 0 {
+		used, done := c.stream.Next(piece)
+		if piece = piece[used:]; done {
+			n++
+		}
+	}
+	return n
 }
 
 func (c *taped) Close() error {

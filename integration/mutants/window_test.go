@@ -24,7 +24,7 @@ var windowMutants = []mutant{
 		check{locktest, "TestThousandsOfShortLocksAtUnequalDistancesAreAllGranted", "a free resource"}},
 
 	{"window: the limit stays low on a longer route",
-		one("internal/node/pace.go", " || p.limit == minWork", ""),
+		one("internal/node/pace.go", "} else if p.limit == minWork {", "} else if false {"),
 		check{transport, "TestALongerRouteDoesNotCollapseTheLimitForGood", "Queued"}},
 	{"window: an old limit is too high for a server that has become slower",
 		one("internal/node/pace.go", "scale(2*MaxBatch, p.unloaded+p.share(), p.share()), ", ""),
@@ -47,7 +47,7 @@ var windowMutants = []mutant{
 		check{transport, "TestTheWaitBehindOurOwnPipelinesIsNoSilence", "timed out"}},
 
 	{"window: the voter's commands drain it",
-		one("internal/node/exchange.go", "	if longer > 0 {", "	if longer >= 0 {"),
+		one("internal/node/exchange.go", "; longer > 0 {", "; longer >= 0 {"),
 		check{transport, "TestInspectionsClockReadingsAndUndoRideInTheWindow", "it waited"}},
 	{"window: clock readings and undo drain it",
 		one("internal/node/undo.go", "	n.lastUpkeep = f.number\n", "	n.lastUpkeep = f.number\n	n.holdQueues()\n"),

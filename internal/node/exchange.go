@@ -18,11 +18,10 @@ func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool 
 		return false
 	}
 	f := &flight{cargo: inquiry, asked: n.voters.Now()}
-	if longer > 0 {
-		f.cargo = blocking
-	}
 	n.add(f, cmds...)
-	n.launch(f, longer)
+	if n.launch(f, longer); longer > 0 {
+		f.cargo, n.lastBlocking = blocking, f.number
+	}
 	for n.land(); !n.hasLanded(f.number); n.land() {
 		if wait := n.untilSend(); wait > 0 {
 			n.sleep(wait)
@@ -34,10 +33,15 @@ func (n *Node) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool 
 	return n.conn != nil
 }
 
-// isBlocked returns whether the server may hold up the newest flight on purpose. Others would only use up their time behind it.
-func (n *Node) isBlocked() bool {
-	all := n.flights.all()
-	return len(all) > 0 && all[len(all)-1].cargo == blocking
+// isBlocked returns whether the server may hold up a flight on purpose. Others would only use up their time behind it.
+func (n *Node) isBlocked() bool { return !n.hasLanded(n.lastBlocking) }
+
+// blockedFor returns for how long the server may do so.
+func (n *Node) blockedFor() (longer time.Duration) {
+	for _, f := range n.flights.all() {
+		longer = max(longer, f.alone-n.timeout)
+	}
+	return longer
 }
 
 // drain waits until the window is empty, for a connection that is to be replaced. It sends no further request.

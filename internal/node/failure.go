@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
@@ -25,7 +26,7 @@ func (n *Node) windowFailed(fault error) {
 			n.pace.adjust(oldest.load, now-oldest.asked.Mono)
 		}
 		n.giveUp(reason.Timeout(n.timeout), 0)
-	case n.cuts.add(now, n.timeout) > maxCuts:
+	case slices.ContainsFunc(n.flights.all(), (*flight).isVoters) && n.cuts.add(now, n.timeout) > maxCuts:
 		n.giveUp(reason.Of(fault), n.timeout)
 	default:
 		n.closeWindow(func(f *flight, r *Request) { n.sendAgain(f, r, fault) })
@@ -33,8 +34,8 @@ func (n *Node) windowFailed(fault error) {
 	}
 }
 
-// maxCuts is how many cut connections are replaced within a node timeout. A proxy may hang up on a command that the voter sends on each
-// new one.
+// maxCuts is how many connections that were cut under the voter's commands are replaced within a node timeout. A proxy may hang up on one
+// that it sends on each new connection. Requests cause no such loop: each is sent again only once.
 const maxCuts = 16
 
 // recentCount counts events in periods.

@@ -36,6 +36,8 @@ const (
 	blocking              // the same, if the server may hold them up on purpose
 )
 
+func (f *flight) isVoters() bool { return f.cargo == inquiry || f.cargo == blocking }
+
 // maxSpare is how many flights are kept for their memory.
 const maxSpare = 16
 
@@ -178,7 +180,7 @@ func (n *Node) land() {
 			n.pace.measure(heard.Mono, f.load, took)
 		}
 		n.sendRefusedAgain(f, n.settle(f, heard))
-		if f.cargo == inquiry || f.cargo == blocking {
+		if f.isVoters() {
 			return
 		}
 		n.recycle(f)

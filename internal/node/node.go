@@ -79,11 +79,13 @@ type Node struct {
 	flights      fifo[*flight]
 	again        fifo[*Request] // cut off or refused: they leave before the queues
 	heldUntil    uint64         // nothing leaves the queues before the flight with this number has landed
-	lastUpkeep   uint64         // the number of that flight
-	scriptLost   bool           // the next calls need SCRIPT LOAD before them
-	loadedBy     uint64         // the last flight that left before that
-	justAnswered int            // requests of the last flight
-	spare        []*flight      // kept for their memory, like the next two
+	lastBlocking uint64         // the number of that flight, like the next one
+	lastUpkeep   uint64
+	scriptLost   bool          // the next calls need SCRIPT LOAD before them
+	loadedBy     uint64        // the last flight that left before that
+	justAnswered int           // requests of the last flight
+	noYieldUntil time.Duration // see letCallersCatchUp; monotonic since the epoch
+	spare        []*flight     // kept for their memory, like the next two
 	args         []any
 	answers      []answer
 

@@ -210,6 +210,17 @@ func TestACutConnectionRefusesNobody(t *testing.T) {
 	})
 }
 
+func TestCutsInQuickSuccessionRefuseNobody(t *testing.T) {
+	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
+		for i := range 3 * maxCuts {
+			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
+			time.Sleep(time.Millisecond)
+			require.Equal(t, protocol.Granted, v.all()[i].Kind)
+			p.Cut()
+		}
+	})
+}
+
 func TestAServerThatForgotTheScriptsGetsThemBack(t *testing.T) {
 	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t")

@@ -91,8 +91,10 @@ func (p *pacer) measure(now time.Duration, load int, took time.Duration) {
 	beyond := took - p.shortest.value()
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
 
-	if load <= minWork || p.limit == minWork || took < p.unloaded { // at the least limit, it is the route that has become longer
+	if load <= minWork || took < p.unloaded || p.unloaded == 0 {
 		p.unloaded = took
+	} else if p.limit == minWork { // it may be the route that has become longer
+		p.unloaded = max(p.unloaded, p.shortest.value())
 	}
 	p.adjust(load, took)
 }

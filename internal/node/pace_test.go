@@ -135,3 +135,59 @@ func TestAnOldLimitDoesNotTimeOutAServerThatAnswers(t *testing.T) {
 		require.Zero(t, n.Counts().Timeouts)
 	})
 }
+
+// The server needs the same time for each request, and answers the least limit well within the node timeout.
+func TestASlowServerIsNotTimedOutAgainAndAgain(t *testing.T) {
+	for _, work := range []time.Duration{2 * ms, 5 * ms, 6 * ms} {
+		t.Run(work.String(), func(t *testing.T) {
+			withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
+				t.Cleanup(func() { time.Sleep(5 * time.Second) })
+				n.ask(v, protocol.Acquire, "a", "a")
+				time.Sleep(time.Second)
+				p.Do(func() { p.Delay, p.Work = ms, work })
+				var early uint64
+				for i := range 200 { // 100 wait at any time, for 20 s
+					for k := n.Counts().Queued; k < 100; k++ {
+						n.Submit(&Request{Handler: ballotOf{v, "t"}, Question: question(protocol.Acquire, fmt.Sprint("k", k), "t")})
+					}
+					n.Wake()
+					time.Sleep(100 * ms)
+					if i == 50 {
+						early = n.Counts().Timeouts
+					}
+				}
+				require.Zero(t, n.Counts().Timeouts-early, "timeouts after the first 5 s")
+			})
+		})
+	}
+}
+
+// A new pool's first burst, at 160 ms.
+func TestTheFirstBurstOnADistantNodeDoesNotShrinkTheLimit(t *testing.T) {
+	took := func(warm bool) (d time.Duration) {
+		withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
+			t.Cleanup(func() { time.Sleep(5 * time.Second) })
+			p.Do(func() { p.Delay = 160 * ms })
+			n.voters.Start()
+			n.Wake()
+			for i := 0; i < 3000 && !n.Counts().Connected; i++ {
+				time.Sleep(ms)
+			}
+			if warm {
+				time.Sleep(3 * time.Second)
+			}
+			began := time.Now()
+			for i := range 800 {
+				n.Submit(&Request{Handler: ballotOf{v, "t"}, Question: question(protocol.Acquire, fmt.Sprint("k", i), "t")})
+			}
+			n.Wake()
+			for i := 0; i < 1000 && len(v.all()) < 800; i++ {
+				time.Sleep(10 * ms)
+			}
+			d = time.Since(began)
+		})
+		return d
+	}
+	cold, warm := took(false), took(true)
+	require.LessOrEqual(t, cold, warm+200*ms)
+}

@@ -53,7 +53,7 @@ func (n *Node) awaitsProof(f *flight) bool {
 	later := n.newFlight(requests)
 	later.asked = n.voters.Now()
 	if n.addProbe(later); later.probe.cmd != nil {
-		n.launch(later, 0)
+		n.launch(later, n.blockedFor())
 	}
 	return later.probe.cmd != nil
 }

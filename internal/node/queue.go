@@ -102,17 +102,22 @@ func (n *Node) batchDueLocked(heldBack int) time.Duration {
 }
 
 // letCallersCatchUp yields the processor while batches gather. The callers that were just answered are about to ask again, and the first of
-// them has woken us: without this it would get a pipeline to itself. Renewals do not wait for that.
+// them has woken us: without this it would get a pipeline to itself. Beside other busy goroutines a yield takes long, and would hold
+// up renewals: then there is none for a while.
 func (n *Node) letCallersCatchUp() {
-	const mostYields = 2
+	const mostYields, longYield, pause = 2, 2 * time.Millisecond, time.Second
 	for i := 0; i < mostYields && n.justAnswered > 1 && n.pace.gathers(); i++ {
 		n.mu.Lock()
 		enough := n.queues.len() >= n.justAnswered || n.queues[keeping].len() > 0
 		n.mu.Unlock()
-		if enough {
+		began := n.clock.Mono()
+		if enough || began < n.noYieldUntil {
 			return
 		}
 		runtime.Gosched()
+		if now := n.clock.Mono(); now-began > longYield {
+			n.noYieldUntil = now + pause
+		}
 	}
 }
 

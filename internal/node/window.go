@@ -26,6 +26,7 @@ type window struct {
 	out    []byte // the commands of the next pipeline; of the writer alone, like closed
 	closed bool
 
+	begun atomic.Uint64         // how many pipelines the writer has begun to write
 	fault atomic.Pointer[error] // the first one
 }
 
@@ -43,6 +44,8 @@ type pipeline struct {
 	alone  time.Duration // from sentAt
 	behind time.Duration // or from when the one before it was answered, if that ends later; but twice alone at most
 }
+
+const errUnasked = reason.Text("sent a reply to no command")
 
 // openWindow takes over a connection that has nothing left to read. wake is called when a pipeline is answered, and at a fault. close ends
 // the reader.
@@ -71,6 +74,7 @@ func (w *window) send(p *pipeline) {
 	if w.err() != nil {
 		return
 	}
+	w.begun.Add(1)
 	if err := w.write(p, out); err != nil {
 		w.fail(err)
 		return
@@ -102,6 +106,7 @@ func (w *window) read() (err error) {
 	defer recoverReply(&err)
 	in := bufio.NewReaderSize(w.wire, bufferSize)
 	var last time.Time // when the last pipeline was answered, if another was waiting
+	var count uint64
 	for p := range w.written {
 		_ = w.wire.SetReadDeadline(p.deadline(last))
 		for _, cmd := range p.cmds {
@@ -111,8 +116,10 @@ func (w *window) read() (err error) {
 				return errReplyShape
 			}
 		}
-		if len(w.written) > 0 {
+		if count++; count < w.begun.Load() {
 			last = time.Now()
+		} else if in.Buffered() > 0 { // it would answer the next command
+			return errUnasked
 		}
 		p.answered.Store(true)
 		w.wake()

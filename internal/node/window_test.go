@@ -102,3 +102,22 @@ func TestAFaultOfAUsersConnectionCostsOnlyThatConnection(t *testing.T) {
 		})
 	}
 }
+
+// A faulty proxy delivers one reply twice. The copy must not answer the next request.
+func TestAnUnrequestedReplyIsNoGrant(t *testing.T) {
+	twice := func(nc net.Conn, b []byte) (int, error) {
+		n, err := nc.Read(b[:len(b)/2])
+		return n + copy(b[n:], b[:n]), err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		v, armed := &voter{want: true}, new(atomic.Bool)
+		n := startWrapped(t, newServer(t), v, func(nc net.Conn) net.Conn { return onceWrong{nc, armed, twice, nil} })
+		armed.Store(true)
+		n.ask(v, protocol.Acquire, "b", "first")
+		time.Sleep(10 * ms)
+		n.ask(v, protocol.Acquire, "b", "second")
+		time.Sleep(timeout / 2)
+		require.Len(t, v.all(), 3)
+		require.NotEqual(t, protocol.Granted, v.all()[2].Kind, "the server has denied it")
+	})
+}
