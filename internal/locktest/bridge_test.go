@@ -142,7 +142,7 @@ func TestANodeThatReturnsDuringARenewalGetsAnotherOne(t *testing.T) {
 		synctest.Wait()
 		ps[:2].refuse()
 		ps[2:].delay(400 * time.Millisecond)
-		time.Sleep(2 * time.Second)
+		time.Sleep(2500 * time.Millisecond) // between two dials
 		ps[:2].each(func(x *peer.Faulty) { x.Reboot(false) })
 		ps[1:2].delay(20 * time.Millisecond) // so node 0 begins a renewal, which node 1 misses
 		ps[:2].accept()

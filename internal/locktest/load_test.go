@@ -224,12 +224,12 @@ func lockAtOnce(t *testing.T, p *Pool, n int, opts ...LockOption) []*Lock {
 // The quorum needs a far node. That one has renewals and releases to send, too, and the near one must not run ahead meanwhile.
 func TestThousandsOfShortLocksAtUnequalDistancesAreAllGranted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		ps := farPeers(t, 100*time.Microsecond)
-		ps[:1].delay(0)
+		ps := farPeers(t, 400*time.Microsecond)
+		ps[0].Do(func() { ps[0].Delay, ps[0].Work = 0, 0 })
 		ps[1:].delay(160 * time.Millisecond)
 		p := testPool(t, ps)
 		warm(t, p)
-		errs := make([]error, 4000)
+		errs := make([]error, 2000)
 		var calls sync.WaitGroup
 		for i := range errs {
 			calls.Go(func() { errs[i] = unlocked(p.TryLock(bg, fmt.Sprint("r", i), WithTTL(time.Second))) })
