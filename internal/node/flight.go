@@ -42,11 +42,12 @@ func (f *flight) isVoters() bool { return f.cargo == inquiry || f.cargo == block
 const maxSpare = 16
 
 func (n *Node) newFlight(c cargo) *flight {
-	f := new(flight)
-	if last := len(n.spare) - 1; last >= 0 {
-		f, n.spare = n.spare[last], n.spare[:last]
+	last := len(n.spare) - 1
+	if last < 0 {
+		return &flight{cargo: c}
 	}
-	f.cargo = c
+	f := n.spare[last]
+	f.cargo, n.spare = c, n.spare[:last]
 	return f
 }
 

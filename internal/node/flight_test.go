@@ -292,3 +292,12 @@ func TestAServerThatHangsUpOnEveryConnectionIsNotDialledWithoutEnd(t *testing.T)
 		require.True(t, n.voters.Votes(0))
 	})
 }
+
+func TestAFlightAndItsCallsAreUsedAgain(t *testing.T) {
+	n := new(Node)
+	require.Zero(t, testing.AllocsPerRun(10, func() {
+		f := n.newFlight(requests)
+		f.newCall()
+		n.recycle(f)
+	}))
+}

@@ -79,13 +79,13 @@ type Node struct {
 	flights      fifo[*flight]
 	again        fifo[*Request] // cut off or refused: they leave before the queues
 	heldUntil    uint64         // nothing leaves the queues before the flight with this number has landed
-	lastBlocking uint64         // the number of that flight, like the next one
-	lastUpkeep   uint64
-	scriptLost   bool          // the next calls need SCRIPT LOAD before them
-	loadedBy     uint64        // the last flight that left before that
-	justAnswered int           // requests of the last flight
-	noYieldUntil time.Duration // see letCallersCatchUp; monotonic since the epoch
-	spare        []*flight     // kept for their memory, like the next two
+	lastBlocking uint64         // number of the last flight with that cargo
+	lastUpkeep   uint64         // likewise
+	scriptLost   bool           // the next calls need SCRIPT LOAD before them
+	loadedBy     uint64         // the last flight that left before that
+	justAnswered int            // requests of the last flight
+	noYieldUntil time.Duration  // see letCallersCatchUp; monotonic since the epoch
+	spare        []*flight      // kept for their memory, like the next two
 	args         []any
 	answers      []answer
 
@@ -108,8 +108,8 @@ type Node struct {
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, seating: new(sync.Mutex),
-		lookup: lookup{enabled: hasHostName(client.Addr)}}
+		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), seating: new(sync.Mutex),
+		pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 
 // Wake wakes the node's goroutine, if there is something to send.
