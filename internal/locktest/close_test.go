@@ -91,7 +91,8 @@ func TestCloseReleasesWhatIsBeingRenewed(t *testing.T) {
 }
 
 func TestCloseWaitsNoLongerForTheReleasesOfManyLocksAtFarNodes(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
+	bubble(t, func(t *testing.T) {
+		ps := farPeers(t, 100*time.Microsecond) // the releases take them a second
 		ps.delay(160 * time.Millisecond)
 		p := testPool(t, ps, WithLogger(nil))
 		var calls sync.WaitGroup
