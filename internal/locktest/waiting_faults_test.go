@@ -300,3 +300,21 @@ func TestTheErrorNamesTheResourceThatIsInTheWay(t *testing.T) {
 		}
 	})
 }
+
+// Without ZREM, a place stays in the queue after its call was served. Its process declines each offer to it.
+func TestAKeyIsNotOfferedWithoutEndToAPlaceThatCannotBeRemoved(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.delay(5 * time.Millisecond)
+		ps.fail("zrem", "NOPERM this user has no permissions to run the 'zrem' command")
+		holder, p := warmPool(t, ps), warmPool(t, ps)
+		l := mustLock(t, holder)
+		time.AfterFunc(time.Second/2, func() { _ = l.Unlock(bg) })
+		require.NoError(t, mustLock(t, p, WithFair()).Unlock(bg))
+
+		time.Sleep(50 * time.Millisecond)
+		offers := counts(ps, "publish")
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, offers, counts(ps, "publish"), "offered again and again")
+		mustTryLock(t, holder, "a")
+	})
+}

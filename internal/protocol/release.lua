@@ -54,10 +54,11 @@ function releaseKey(key, value, ours, token, verb, place)
   if value.err then
     return isWrongType(value.err) and RELEASED or value.err, NOT_OURS
   end
+  local offered, refused, later
   if verb == JOIN then
     enqueue(key, place)
   elseif verb == LEAVE then
-    dequeue(key, waiterOf(place))
+    refused = dequeue(key, waiterOf(place))
   end
 
   local loss
@@ -77,7 +78,9 @@ function releaseKey(key, value, ours, token, verb, place)
   elseif not (ours or missing or isOfferTo(value, place)) then
     return RELEASED, loss
   end
-  local offered, refused, later = wakeNext(key, place, verb == RETAKE)
+  if not refused then -- or else the place that has declined the key would be offered it again
+    offered, refused, later = wakeNext(key, place, verb == RETAKE)
+  end
   if later then -- our acquire may come with the next batch: an offer to ourselves keeps that waiter from passing it
     offered = not redis.pcall('SET', key, place, 'PX', OFFER_TTL).err
   end
