@@ -198,3 +198,16 @@ func TestStatsCountTheLocksThatANodeLacks(t *testing.T) {
 		require.Zero(t, p.Stats().Degraded)
 	})
 }
+
+// A renewal is the first to find the connection cut, and waits to be sent again while the node is given up.
+func TestALostNodeIsReportedBeforeTheLocksThatItDegrades(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		told := make(chan string, 8)
+		tell := func(e Event) { told <- e.Name }
+		l := mustLock(t, warmPool(t, ps, WithObserver(Observer{NodeLost: tell, Degraded: tell})))
+		synctest.Wait()
+		ps[4:].refuse()
+		require.NoError(t, l.Extend(bg))
+		require.Equal(t, []string{"node_lost", "degraded"}, []string{<-told, <-told})
+	})
+}

@@ -105,12 +105,12 @@ func (n *Node) markDown(why error, probeIn time.Duration) {
 	case wasUp:
 		n.voter.Connecting()
 	}
-	for _, r := range unsent {
-		n.fail(r, false, why)
-	}
-	if !connecting && !closing && !n.reportedLost {
+	if !connecting && !closing && !n.reportedLost { // before the events that the failed requests cause
 		n.reportedLost = true
 		n.events.NodeLost(n.name, why)
+	}
+	for _, r := range unsent {
+		n.fail(r, false, why)
 	}
 }
 
