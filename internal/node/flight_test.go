@@ -12,6 +12,7 @@ import (
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -65,6 +66,17 @@ func withDistant(t *testing.T, test func(t *testing.T, d *distant)) {
 		require.True(t, d.voters.Votes(0))
 		test(t, d)
 	})
+}
+
+// nearby returns the same without a distance.
+func nearby(t *testing.T) *distant {
+	d := &distant{server: newServer(t)}
+	d.server.Info["connected_slaves"] = "1"
+	d.Node = startGuarded(t, d.server.Options(), 30*time.Second)
+	d.voters.Start()
+	d.Wake()
+	d.pass(time.Second / 2)
+	return d
 }
 
 func (d *distant) call(o protocol.Op, token string) *call { return d.callFor(o, token, token) }
@@ -226,6 +238,7 @@ func TestAClockStepVoidsTheGrantsBehindIt(t *testing.T) {
 		d.pass(time.Second)
 		require.ErrorContains(t, shows.Why, "clock")
 		require.Equal(t, protocol.NoAnswer, behind.Kind, "a renewal behind a clock step")
+		require.NotContains(t, behind.Why.Error(), "failed over")
 	})
 }
 
@@ -234,12 +247,7 @@ func TestASlowGrantWithoutAProbeWaitsForALaterOne(t *testing.T) {
 	for name, failsOver := range map[string]bool{"still the master": false, "promoted": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := &distant{server: newServer(t)}
-				d.server.Info["connected_slaves"] = "1"
-				d.Node = startGuarded(t, d.server.Options(), 30*time.Second)
-				d.voters.Start()
-				d.Wake()
-				d.pass(time.Second / 2)
+				d := nearby(t)
 				d.call(protocol.Acquire, "probed")
 				d.pass(ms)
 
@@ -300,4 +308,39 @@ func TestAFlightAndItsCallsAreUsedAgain(t *testing.T) {
 		f.newCall()
 		n.recycle(f)
 	}))
+}
+
+// The grant needs a probe after all, and the connection is cut in place of its answer.
+func TestASlowGrantWhoseProbeIsCutOffDoesNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := nearby(t)
+		d.call(protocol.Acquire, "probed")
+		d.pass(ms)
+
+		d.server.Freeze()
+		slow := d.call(protocol.Acquire, "slow")
+		d.pass(50 * ms)
+		d.server.Do(func() { d.server.Drop = "info" })
+		d.server.Thaw()
+		d.pass(ms)
+		require.Equal(t, 2, d.keys())
+		require.Equal(t, protocol.NoAnswer, slow.Kind, "a grant without a probe")
+	})
+}
+
+// The replicas acknowledge nothing, so the server holds up WAIT, and all behind it.
+func TestRequestsDoNotUseUpTheirTimeBehindWAIT(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &distant{server: newServer(t)}
+		d.server.Info["connected_slaves"], d.server.Info["min_slaves_good_slaves"], d.server.Deserted = "1", "1", true
+		d.Node = startWith(t, d.server.Options(), voters.Options{Guard: 30 * time.Second, Failover: 15 * time.Second})
+		d.voters.Start()
+		d.Wake()
+		d.pass(10 * ms)
+		require.Equal(t, 1, d.server.Count("wait"))
+		c := d.call(protocol.Release, "a")
+		d.pass(timeout)
+		require.Equal(t, protocol.Granted, c.Kind)
+		require.Equal(t, c.took, c.left, "it has left behind WAIT")
+	})
 }

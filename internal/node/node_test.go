@@ -79,9 +79,16 @@ func startNode(t *testing.T, p *peer.Faulty) *Node {
 
 func startGuarded(t *testing.T, opts *redis.Options, guard time.Duration) *Node {
 	t.Helper()
+	return startWith(t, opts, voters.Options{Guard: guard})
+}
+
+// startWith takes the guard and F from o.
+func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
+	t.Helper()
 	epoch := time.Now()
-	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: guard, Timeout: timeout, Drift: clock.Drift{Factor: 0.01},
-		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }}), Pool: nobody{}})
+	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, Timeout: timeout,
+		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
+		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
 	n := New(0, opts, vs, nobody{})
 	go n.Run()
 	t.Cleanup(func() {

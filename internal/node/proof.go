@@ -17,9 +17,10 @@ import (
 
 // evidence is what a flight has shown of its server.
 type evidence struct {
-	master  bool  // no replica can have replaced it while it answered
-	trusted bool  // its clock has kept pace with ours
-	micros  int64 // its time by the last grant of an acquire; 0 without one
+	master   bool  // no replica can have replaced it while it answered
+	outdated bool  // the voter asks for another marker by now; then master is false
+	trusted  bool  // its clock has kept pace with ours
+	micros   int64 // its time by the last grant of an acquire; 0 without one
 }
 
 // probe is a check that the server is still the master. It vouches for all that ran before it.
@@ -75,10 +76,10 @@ func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evid
 		n.clockStale = n.clockStale || a.Kind == protocol.TooLate
 	}
 	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
-	outdated := f.marker != n.voter.Marker()
-	e.master = n.isProven(f) && !outdated
+	e.outdated = f.marker != n.voter.Marker()
+	e.master = n.isProven(f) && !e.outdated
 	e.trusted = e.micros == 0 || n.voter.Compare(voters.Sample{Micros: e.micros, Asked: f.asked, Heard: heard})
-	if noVote && !outdated {
+	if noVote && !e.outdated {
 		n.voter.DoubtMarker()
 	}
 	if moved {
@@ -115,6 +116,8 @@ func (n *Node) proven(a *answer, e evidence) protocol.Answer {
 		a.Why = cmp.Or(a.Why, n.voters.Why(n.index), n.voters.Doubt())
 	case a.Kind == protocol.NoAnswer:
 		a.Why = cmp.Or(n.voters.Unfit(n.index), a.Why)
+	case op.MayCreate() && e.outdated:
+		return protocol.Failed(cmp.Or(n.voters.Unfit(n.index), error(reasonOutdated)))
 	case op.MayCreate() && !e.master:
 		return protocol.Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:

@@ -54,6 +54,7 @@ const (
 	reasonNeverSent  = reason.Text("not asked: the round was over first")
 	reasonClock      = reason.Text("its clock differs from ours: no vote until that is settled")
 	reasonMoved      = reason.Text("it failed over, or was a replica for a moment: no vote until that is checked")
+	reasonOutdated   = reason.Text("its vote changed while the request was under way")
 	reasonNoQueues   = reason.Text("PUBLISH or a command for its queues was refused")
 )
 
