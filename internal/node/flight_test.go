@@ -118,6 +118,18 @@ func TestARequestDoesNotWaitForThoseInFlight(t *testing.T) {
 	})
 }
 
+// Each pipeline costs a busy server a turn of its own, behind its other clients.
+func TestAcquiresThatHaveNoRoomDoNotMakeEachRenewalAPipeline(t *testing.T) {
+	withDistant(t, func(t *testing.T, d *distant) {
+		d.series(protocol.Acquire, 4*firstWork, 0)
+		before := d.Counts().Pipelines
+		d.series(protocol.Renew, 60, 0)
+		require.LessOrEqual(t, d.Counts().Pipelines-before, uint64(maxBurst+1), "one by one")
+		d.pass(time.Second)
+		require.Len(t, d.answered, 4*firstWork+60)
+	})
+}
+
 func TestInspectionsClockReadingsAndUndoRideInTheWindow(t *testing.T) {
 	withDistant(t, func(t *testing.T, d *distant) {
 		d.server.Do(func() { d.server.Errs["release"] = "MISCONF" })

@@ -52,6 +52,14 @@ func (qs *queues) next(room, limit, heldBack int) *fifo[*Request] {
 	return nil
 }
 
+// ready returns how many requests wait in the lanes that the window has room for.
+func (qs *queues) ready(room, heldBack int) int {
+	if room <= 0 {
+		return qs[keeping].len()
+	}
+	return qs.len() - min(heldBack, qs[acquiring].len())
+}
+
 // Submit queues a request; Wake has it sent. It never blocks: a node that is down or closed answers at once.
 func (n *Node) Submit(r *Request) {
 	n.mu.Lock()
@@ -95,7 +103,7 @@ func (n *Node) batchDueLocked(heldBack int) time.Duration {
 		return clock.Forever
 	case !n.hasLanded(n.heldUntil), n.queues.next(room, n.pace.limit, heldBack) == nil:
 		return clock.Forever
-	case n.queues.len()-heldBack >= n.pace.batch(): // a full one has nothing to wait for
+	case n.queues.ready(room, heldBack) >= n.pace.batch(): // a full one has nothing to wait for
 		return atOnce
 	}
 	return n.pace.due()
