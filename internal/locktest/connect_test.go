@@ -190,6 +190,35 @@ func TestANodeThatRefusesWhileADialHangsIsAskedOnceInANodeTimeout(t *testing.T) 
 	})
 }
 
+// A dial and a login take several round trips: on a distant node more than a node timeout.
+func TestADialThatHangsDoesNotKeepADistantNodeAway(t *testing.T) {
+	for _, roundTrip := range []time.Duration{0, 70 * time.Millisecond, 160 * time.Millisecond} {
+		runInBubble(t, roundTrip.String(), func(t *testing.T) {
+			ps := NewPeers(t, 1)
+			ps.delay(roundTrip)
+			var hangs atomic.Bool
+			p := dialedBy(t, ps, func(int) redis.Options {
+				return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+					if hangs.Swap(false) {
+						<-ctx.Done()
+						return nil, ctx.Err()
+					}
+					time.Sleep(3 * roundTrip) // TCP and TLS
+					return ps[0].Dial(ctx, network, addr)
+				}}
+			})
+			warm(t, p)
+			time.Sleep(2 * time.Second)
+			hangs.Store(true)
+			ps[0].Cut()
+			_, _ = p.TryLock(timeout(t, time.Millisecond), "a") // finds the cut
+			time.Sleep(300*time.Millisecond + 8*roundTrip)
+			require.False(t, hangs.Load())
+			require.True(t, p.Stats().Nodes[0].Connected, "it waits for the first dial")
+		})
+	}
+}
+
 // tunnel is a connection that knows no deadlines. Where it refuses them, as one of SSH does, closing it ends nothing that hangs in it.
 type tunnel struct {
 	net.Conn

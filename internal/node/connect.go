@@ -31,6 +31,9 @@ type dialed struct {
 // maxDialers is how many dialers run for a node at once. A dialer may ignore its ctx; then the next one waits instead of piling up.
 const maxDialers = 2
 
+// connectTrips is how many round trips a new connection takes at most: TCP, TLS, the login and the first inspection.
+const connectTrips = 8
+
 // reconnectPauses are the waits before each try to replace a connection that was cut under requests.
 var reconnectPauses = []time.Duration{0, 2 * time.Millisecond, 8 * time.Millisecond, 20 * time.Millisecond}
 
@@ -104,6 +107,7 @@ func (n *Node) isConnecting() bool { return n.dialing != nil && n.clock.Mono() <
 func (n *Node) dialInBackground() *dialing {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &dialing{ctx: ctx, cancel: cancel, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
+	eachTry := n.timeout + connectTrips*min(n.pace.shortest.value(), n.timeout)
 	go n.dialer(d, func() {
 		opts, err := credentials(ctx, n.opts) // they may take as long as they like
 		if err != nil {
@@ -116,7 +120,7 @@ func (n *Node) dialInBackground() *dialing {
 			n.dialer(d, func() {
 				for ctx.Err() == nil {
 					next := n.clock.Mono() + n.timeout
-					if r := n.dialAndCheck(ctx, opts, n.timeout); r.err == nil {
+					if r := n.dialAndCheck(ctx, opts, eachTry); r.err == nil {
 						d.deliver(r)
 						return
 					}
