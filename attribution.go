@@ -28,6 +28,9 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 	if g := &a.grants[i]; g.holds() && g.server != v.Server && r.q.nodes[i].WasShared() {
 		g.keys = keysUnproven // this may be no restart, but a corrected name: then the confirmation is another server's
 	}
+	if had := a.grants[i].server; had != v.Server && had != protocol.UnknownServer {
+		r.q.followServers(a) // before that one is forgotten
+	}
 	for j := range a.grants {
 		g := &a.grants[j]
 		renamed := j != i && g.server == v.Server

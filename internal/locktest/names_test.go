@@ -299,6 +299,26 @@ func TestAReleaseFollowsAServerThatLeavesItsNode(t *testing.T) {
 	})
 }
 
+// Node 0's own server answers a renewal that node 1 was too late for. So only the acquire has reached node 1's server.
+func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		time.Sleep(defaultNodeTimeout / 2) // between two probes of node 1
+		z.move(0, belated(ps[0].Dial))
+		_ = l.Extend(bg)
+		time.Sleep(10 * time.Millisecond)
+		require.NotEmpty(t, ps[1].Owner("lock:a"))
+		_ = l.Unlock(bg)
+		time.Sleep(time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"), "left behind")
+	})
+}
+
 // The server misses a release, and then another node's name gets to it first.
 func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
