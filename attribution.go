@@ -59,6 +59,7 @@ func (q *quorum) followServers(a *acquisition) {
 		for j := range a.grants {
 			if g := &a.grants[j]; g.server == server && g.mayHold {
 				a.grants[i].mayHold = true
+				a.grants[i].everHeld = a.grants[i].everHeld || g.everHeld
 			}
 		}
 	}
