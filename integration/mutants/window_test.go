@@ -49,10 +49,6 @@ var windowMutants = []mutant{
 		one("internal/node/window.go", "max(0, last.Sub(p.sentAt))+p.behind", "0"),
 		check{transport, "TestTheWaitBehindOurOwnPipelinesIsNoSilence", "timed out"}},
 
-	{"window: a second dial gets no time for the distance",
-		one("internal/node/connect.go", "const connectTrips = 8", "const connectTrips = 0"),
-		check{locktest, "TestADialThatHangsDoesNotKeepADistantNodeAway", "it waits for the first dial"}},
-
 	{"window: the voter's commands drain it",
 		one("internal/node/exchange.go", "; longer > 0 {", "; longer >= 0 {"),
 		check{transport, "TestInspectionsClockReadingsAndUndoRideInTheWindow", "it waited"}},

@@ -219,6 +219,60 @@ func TestADialThatHangsDoesNotKeepADistantNodeAway(t *testing.T) {
 	}
 }
 
+// waitFor has a call of p wait for "a" until the test ends, so that p subscribes.
+func waitFor(t *testing.T, p *Pool) {
+	ctx, cancel := context.WithCancel(bg)
+	var call sync.WaitGroup
+	call.Go(func() { _, _ = p.Lock(ctx, "a") })
+	t.Cleanup(func() { cancel(); call.Wait() })
+}
+
+func TestASubscriptionThatWasSlowToConnectEndsItsOtherDial(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		mustLock(t, testPool(t, ps))
+		p := dialedBy(t, ps, func(int) redis.Options {
+			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				time.Sleep(400 * time.Millisecond)
+				return ps[0].Dial(ctx, network, addr)
+			}}
+		})
+		waitFor(t, p)
+		time.Sleep(5 * time.Second)
+		var before int
+		ps[0].Do(func() { before = ps[0].Dials })
+		time.Sleep(5 * time.Second)
+		ps[0].Do(func() {
+			require.Equal(t, before, ps[0].Dials, "it goes on dialling")
+			require.Equal(t, 3, ps[0].Connections(), "one for each pool, and the subscription")
+		})
+	})
+}
+
+// Dials that begin during an outage hang, as after a lost SYN. Later ones work.
+func TestASubscriptionsDialDoesNotKeepANodeAway(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		mustLock(t, testPool(t, ps))
+		var outage atomic.Bool
+		p := dialedBy(t, ps, func(int) redis.Options {
+			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if outage.Load() {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return ps[0].Dial(ctx, network, addr)
+			}}
+		})
+		waitFor(t, p)
+		time.Sleep(time.Second)
+		outage.Store(true)
+		ps[0].Cut()
+		time.Sleep(2 * time.Second)
+		outage.Store(false)
+		time.Sleep(2 * defaultNodeTimeout)
+		require.True(t, p.Stats().Nodes[0].Connected, "no dialer is free")
+	})
+}
+
 // tunnel is a connection that knows no deadlines. Where it refuses them, as one of SSH does, closing it ends nothing that hangs in it.
 type tunnel struct {
 	net.Conn

@@ -18,6 +18,7 @@ import (
 type dialing struct {
 	ctx    context.Context // ends it
 	cancel context.CancelFunc
+	slots  dialers
 	done   chan dialed   // the first connection that works, or why there is none
 	until  time.Duration // from then on the node counts as out of reach; monotonic since the epoch
 }
@@ -28,7 +29,10 @@ type dialed struct {
 	err   error
 }
 
-// maxDialers is how many dialers run for a node at once. A dialer may ignore its ctx; then the next one waits instead of piling up.
+// dialers holds one for each dialer that runs. A dialer may ignore its ctx; then the next one waits instead of piling up.
+type dialers chan struct{}
+
+// maxDialers is how many run at once for a node's requests. Its subscription has as many again, so that neither keeps the other away.
 const maxDialers = 2
 
 // connectTrips is how many round trips a new connection takes at most: TCP, TLS, the login and the first inspection.
@@ -66,7 +70,7 @@ func (n *Node) awaitConn() error {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	if n.dialing == nil {
-		n.dialing = n.dialInBackground()
+		n.dialing = n.dialInBackground(n.dialers)
 	}
 	for {
 		select {
@@ -104,11 +108,11 @@ func (n *Node) isDispensable() bool {
 func (n *Node) isConnecting() bool { return n.dialing != nil && n.clock.Mono() < n.dialing.until }
 
 // dialInBackground starts the goroutines that make a connection. They end with their dialers; finish cancels them and waits.
-func (n *Node) dialInBackground() *dialing {
+func (n *Node) dialInBackground(slots dialers) *dialing {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &dialing{ctx: ctx, cancel: cancel, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
+	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
 	eachTry := n.timeout + connectTrips*min(n.pace.shortest.value(), n.timeout)
-	go n.dialer(d, func() {
+	go d.dialer(func() {
 		opts, err := credentials(ctx, n.opts) // they may take as long as they like
 		if err != nil {
 			d.deliver(dialed{err: err})
@@ -117,7 +121,7 @@ func (n *Node) dialInBackground() *dialing {
 		// A packet that was lost while the node was out of reach is sent again only after seconds. So from a node timeout on a
 		// second dialer tries again and again beside this one, which may just need its time.
 		again := time.AfterFunc(n.timeout, func() {
-			n.dialer(d, func() {
+			d.dialer(func() {
 				for ctx.Err() == nil {
 					next := n.clock.Mono() + n.timeout
 					if r := n.dialAndCheck(ctx, opts, eachTry); r.err == nil {
@@ -144,10 +148,10 @@ func (n *Node) dialInBackground() *dialing {
 }
 
 // dialer runs f once fewer than maxDialers run.
-func (n *Node) dialer(d *dialing, f func()) {
+func (d *dialing) dialer(f func()) {
 	select {
-	case n.dialers <- struct{}{}:
-		defer func() { <-n.dialers }()
+	case d.slots <- struct{}{}:
+		defer func() { <-d.slots }()
 		f()
 	case <-d.ctx.Done():
 	}
@@ -288,11 +292,13 @@ func (n *Node) finish() {
 	n.mu.Unlock()
 	timer := time.NewTimer(left)
 	defer timer.Stop()
-	for range maxDialers {
-		select {
-		case n.dialers <- struct{}{}:
-		case <-timer.C:
-			return
+	for _, slots := range []dialers{n.dialers, n.subscribers} {
+		for range maxDialers {
+			select {
+			case slots <- struct{}{}:
+			case <-timer.C:
+				return
+			}
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (n *Node) followName() {
 	}
 	if l.dialing == nil {
 		if n.lookupDue() {
-			l.last, l.dialing = n.clock.Mono(), n.dialInBackground()
+			l.last, l.dialing = n.clock.Mono(), n.dialInBackground(n.dialers)
 		}
 		return
 	}

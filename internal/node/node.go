@@ -43,7 +43,8 @@ type Node struct {
 	seating     *sync.Mutex // shared by them: held to take a seat, and guards reached
 	wake        chan struct{}
 	ended       chan struct{} // closed when Run has ended
-	dialers     chan struct{} // holds one for each that runs
+	dialers     dialers       // for requests
+	subscribers dialers       // for the subscription
 
 	mu      sync.Mutex // guards the fields below
 	queues  queues
@@ -108,7 +109,7 @@ type Node struct {
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(chan struct{}, maxDialers), seating: new(sync.Mutex),
+		ended: make(chan struct{}), dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), seating: new(sync.Mutex),
 		pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 

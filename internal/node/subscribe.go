@@ -36,7 +36,7 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 
 func (n *Node) listen(ctx context.Context, channel string, ready func(), message func(text string)) error {
 	// 1. Connect, in the same way as for requests.
-	d := n.dialInBackground()
+	d := n.dialInBackground(n.subscribers)
 	defer d.cancel()
 	var c *conn
 	select {
@@ -44,6 +44,7 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 		if made.err != nil {
 			return made.err
 		}
+		d.cancel() // a second dialer may be running
 		c = made.conn
 	case <-ctx.Done():
 		return ctx.Err()
