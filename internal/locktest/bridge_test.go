@@ -288,6 +288,22 @@ func TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation(t *testing.T) 
 	})
 }
 
+// Two names lead to node 0's server in turn, never at once. Node 1's own server lives on, and the lock's key there will expire.
+func TestANameThatTakesOverAServerDoesNotBridgeByItsLastConfirmation(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		ps[:1].startWaiting()
+		keepLocking(t, p, time.Second)
+		z.move(0, noSuchHost)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		z.move(1, ps[0].Dial)
+		time.Sleep(4 * time.Second)
+		require.ErrorIs(t, l.Extend(bg), ErrNotExtended, "it has bridged")
+	})
+}
+
 // The lock rests on nodes 0 and 1, and node 0 waits. Near the end of that wait its clock steps, and the key that it bridges expires.
 func TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps(t *testing.T) {
 	for name, voteCameFirst := range map[string]bool{"while it waits": false, "as another client gives it its vote": true} {

@@ -248,25 +248,46 @@ func TestASubscriptionThatWasSlowToConnectEndsItsOtherDial(t *testing.T) {
 	})
 }
 
-// Dials that begin during an outage hang, as after a lost SYN. Later ones work.
+// duringOutage lets dials that begin during an outage hang, as after a lost SYN. Later ones work.
+func duringOutage(outage *atomic.Bool, dial target) func(int) redis.Options {
+	return func(int) redis.Options {
+		return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if outage.Load() {
+				return hanging(ctx, network, addr)
+			}
+			return dial(ctx, network, addr)
+		}}
+	}
+}
+
 func TestASubscriptionsDialDoesNotKeepANodeAway(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		mustLock(t, testPool(t, ps))
 		var outage atomic.Bool
-		p := dialedBy(t, ps, func(int) redis.Options {
-			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if outage.Load() {
-					<-ctx.Done()
-					return nil, ctx.Err()
-				}
-				return ps[0].Dial(ctx, network, addr)
-			}}
-		})
+		p := dialedBy(t, ps, duringOutage(&outage, ps[0].Dial))
 		waitFor(t, p)
 		time.Sleep(time.Second)
 		outage.Store(true)
 		ps[0].Cut()
 		time.Sleep(2 * time.Second)
+		outage.Store(false)
+		time.Sleep(2 * defaultNodeTimeout)
+		require.True(t, p.Stats().Nodes[0].Connected, "no dialer is free")
+	})
+}
+
+func TestAnInspectionsDialDoesNotKeepANodeAway(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		var outage atomic.Bool
+		p := dialedBy(t, ps, duringOutage(&outage, ps[0].Dial))
+		warm(t, p)
+		outage.Store(true)
+		ps[0].Cut()
+		_, _ = p.TryLock(timeout(t, time.Millisecond), "a") // finds the cut
+		var call sync.WaitGroup
+		defer call.Wait()
+		call.Go(func() { _, _ = p.Inspect(bg, "a") })
+		time.Sleep(time.Second)
 		outage.Store(false)
 		time.Sleep(2 * defaultNodeTimeout)
 		require.True(t, p.Stats().Nodes[0].Connected, "no dialer is free")

@@ -32,7 +32,8 @@ type dialed struct {
 // dialers holds one for each dialer that runs. A dialer may ignore its ctx; then the next one waits instead of piling up.
 type dialers chan struct{}
 
-// maxDialers is how many run at once for a node's requests. Its subscription has as many again, so that neither keeps the other away.
+// maxDialers is how many run at once for a node's requests. Its subscription and its sessions have their own, so that they never
+// keep the node away.
 const maxDialers = 2
 
 // connectTrips is how many round trips a new connection takes at most: TCP, TLS, the login and the first inspection.
@@ -292,7 +293,7 @@ func (n *Node) finish() {
 	n.mu.Unlock()
 	timer := time.NewTimer(left)
 	defer timer.Stop()
-	for _, slots := range []dialers{n.dialers, n.subscribers} {
+	for _, slots := range []dialers{n.dialers, n.subscribers, n.visitors} {
 		for range maxDialers {
 			select {
 			case slots <- struct{}{}:

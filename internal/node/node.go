@@ -45,6 +45,7 @@ type Node struct {
 	ended       chan struct{} // closed when Run has ended
 	dialers     dialers       // for requests
 	subscribers dialers       // for the subscription
+	visitors    dialers       // for sessions
 
 	mu      sync.Mutex // guards the fields below
 	queues  queues
@@ -56,6 +57,7 @@ type Node struct {
 
 	reached     protocol.ServerID // where its name has last led; guarded by seating
 	sharedUntil time.Duration     // see WasShared; monotonic, and guarded by seating
+	formerSeats []formerSeat      // within the restart guard; guarded by seating
 
 	// Only for the goroutine of Run.
 	voter           *voters.Voter
@@ -109,8 +111,8 @@ type Node struct {
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), seating: new(sync.Mutex),
-		pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
+		ended: make(chan struct{}), dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),
+		seating: new(sync.Mutex), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 
 // Wake wakes the node's goroutine, if there is something to send.

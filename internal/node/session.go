@@ -24,7 +24,7 @@ type Session struct {
 
 // Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so does ctx; not the session.
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
-	d := n.dialInBackground(n.dialers)
+	d := n.dialInBackground(n.visitors)
 	defer d.cancel()
 	timer := time.NewTimer(n.opts.DialTimeout)
 	defer timer.Stop()
