@@ -29,7 +29,7 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 		g.keys = keysUnproven // this may be no restart, but a corrected name: then the confirmation is another server's
 	}
 	if had := a.grants[i].server; had != v.Server && had != protocol.UnknownServer {
-		r.q.followServers(a) // before that one is forgotten
+		r.q.beforeForgetting(a, i)
 	}
 	for j := range a.grants {
 		g := &a.grants[j]
@@ -40,6 +40,7 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 			return protocol.Failed(reasonNameMoved)
 		case renamed:
 			a.grants[i].keys, a.grants[i].confirmedAt = g.keys, g.confirmedAt
+			a.grants[i].inherit(g)
 			g.server, g.keys = protocol.UnknownServer, keysUnproven
 		case replaced && r.q.voters.Guard > 0 && !v.Revoked: // it votes, so this is no restart: the keys may be on the other server
 			v.Absent = false
@@ -53,15 +54,29 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 func (q *quorum) followServers(a *acquisition) {
 	for i, n := range q.nodes {
 		server := n.Server()
-		if a.grants[i].mayHold || server == protocol.UnknownServer {
-			continue
-		}
 		for j := range a.grants {
-			if g := &a.grants[j]; g.server == server && g.mayHold {
-				a.grants[i].mayHold = true
-				a.grants[i].everHeld = a.grants[i].everHeld || g.everHeld
+			if g := &a.grants[j]; j != i && g.server == server && server != protocol.UnknownServer {
+				a.grants[i].inherit(g)
 			}
 		}
+	}
+}
+
+// beforeForgetting makes a release reach the server that has last answered for node i, whose name now leads to another one. Its new
+// name may be that of any node that has no server. a.mu must be held.
+func (q *quorum) beforeForgetting(a *acquisition, i int) {
+	g := &a.grants[i]
+	for j, n := range q.nodes {
+		if server := n.Server(); server == g.server || server == protocol.UnknownServer {
+			a.grants[j].inherit(g)
+		}
+	}
+}
+
+// inherit notes that the node may have the keys that a server got under another node's name.
+func (g *grant) inherit(from *grant) {
+	if from.mayHold {
+		g.mayHold, g.everHeld, g.inDoubt = true, g.everHeld || from.everHeld, g.inDoubt || from.inDoubt
 	}
 }
 

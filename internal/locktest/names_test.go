@@ -319,6 +319,51 @@ func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
 	})
 }
 
+// Two names are corrected one after the other, with a renewal between.
+func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, noSuchHost)
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		z.move(0, ps[0].Dial)
+		lockAndUnlock(t, p, "b") // it notices the cut
+		require.ErrorIs(t, l.Extend(bg), ErrNotExtended)
+		time.Sleep(10 * time.Millisecond)
+		z.point(1, ps[1].Dial)
+		time.Sleep(defaultNodeTimeout + 10*time.Millisecond)
+		require.NotEmpty(t, ps[1].Owner("lock:a"))
+		_ = l.Unlock(bg)
+		time.Sleep(time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"), "left behind")
+	})
+}
+
+// It denies a renewal, as one of two keys is another's, and still has the other key.
+func TestARenamedServerThatDeniesStillGetsTheRelease(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, belated(ps[1].Dial))
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l, err := p.MultiLock(bg, []string{"a", "b"})
+		require.NoError(t, err)
+		z.move(0, ps[0].Dial)
+		lockAndUnlock(t, p, "c") // it notices the cut
+		time.Sleep(100 * time.Millisecond)
+		ps[1:2].setFor("lock:b", "another", time.Minute)
+		require.NoError(t, l.Extend(bg))
+		time.Sleep(10 * time.Millisecond)
+		require.NotEmpty(t, ps[1].Owner("lock:a"))
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"), "left behind")
+	})
+}
+
 // The server misses a release, and then another node's name gets to it first.
 func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
