@@ -76,8 +76,14 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	t.kind, t.fixed, t.longLease, t.maxHold, t.minHold = inTransit, false, 0, 0, 0
 	kept, err := q.acquire(ctx, &request{settings: &t, names: a.names, predecessor: a.token, keep: span{now, limit}})
 	q.startRelease(a, nil)
-	if failed, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
-		return "", l.lostInHandoff(failed)
+	if lost := l.lostInHandoff(err); lost != nil {
+		if err == nil {
+			kept.mu.Lock()
+			kept.end(lost)
+			kept.mu.Unlock()
+			q.startRelease(kept, nil)
+		}
+		return "", lost
 	}
 	q.reportReleased(ev)
 	if err != nil {
@@ -173,17 +179,26 @@ func (r *round) limitExpiry() {
 	r.Millis = max(1, min(r.Millis, millis(r.acq.keep().left(r.q.clock.Now()))))
 }
 
-// lostInHandoff reports that too many nodes no longer had the token that Handoff wanted to replace.
-func (l *Lock) lostInHandoff(denied *QuorumError) error {
-	why := LossTaken
-	if denied.Holder != nil && denied.Holder.Revoked {
-		why = LossRevoked
+// lostInHandoff reports a loss that has shown since the handle ended: too many nodes no longer had the token that Handoff wanted to replace,
+// or say so in late answers to a renewal. err is that of the replacement. It returns nil if there is no loss.
+func (l *Lock) lostInHandoff(err error) *LostError {
+	a := l.acq
+	a.mu.Lock()
+	lost := a.seenLoss
+	if denied, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
+		why := LossTaken
+		if denied.Holder != nil && denied.Holder.Revoked {
+			why = LossRevoked
+		}
+		lost = a.lostError(why, denied.Nodes, l.q.clock)
 	}
-	l.acq.mu.Lock()
-	lost := l.acq.lostError(why, denied.Nodes, l.q.clock)
-	l.loss = lost
-	l.acq.mu.Unlock()
-	l.q.reportLost(l.acq, lost)
+	if lost != nil {
+		l.loss = lost
+	}
+	a.mu.Unlock()
+	if lost != nil {
+		l.q.reportLost(a, lost)
+	}
 	return lost
 }
 

@@ -46,11 +46,12 @@ func (r *round) weigh(i int, v protocol.Answer) {
 	}
 }
 
-// mustFindKeys returns whether the keys cannot have expired on node i. The answers to Unlock may come after the end of a minimum hold; they
-// still tell of the work, unless an earlier request has cut the expiry.
+// mustFindKeys returns whether the keys cannot have expired on node i. The answers to Unlock, and to renewals before it, may come after the end
+// of a minimum hold; they still tell of the work, unless an earlier request has cut the expiry.
 func (r *round) mustFindKeys(i int, now clock.Instant) bool {
 	a := r.acq
-	return a.remaining(now) > 0 || r == a.firstHold() && !a.grants[i].inDoubt && remaining(a.validity, a.confirmedAt, now) > 0
+	ofTheWork := r == a.firstHold() || r.isSuperseded()
+	return a.remaining(now) > 0 || ofTheWork && !a.grants[i].inDoubt && remaining(a.validity, a.confirmedAt, now) > 0
 }
 
 // noteLoss records a loss as soon as the tally shows it, so that no handle is unlocked with nil before the lock is ended.

@@ -145,6 +145,25 @@ func TestAHandoffThatFailsReleasesTheLock(t *testing.T) {
 	})
 }
 
+// Nodes 0 and 2 have lost the key. An earlier renewal sets it again, but node 2 says so only while the token is being replaced.
+func TestHandoffReportsALossThatShowsWhileItRuns(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		l := mustLock(t, p)
+		ps[:2].delay(10 * time.Millisecond)
+		ps[2:].delay(16 * time.Millisecond)
+		time.Sleep(5 * time.Second / 2)
+		Peers{ps[0], ps[2]}.del("lock:a")
+		go func() { _ = l.Extend(bg) }()
+		synctest.Wait()
+		_, err := l.Handoff(bg, time.Minute)
+		require.ErrorIs(t, err, ErrLost, "hidden")
+		require.ErrorIs(t, l.Unlock(bg), ErrLost)
+		time.Sleep(time.Second / 2)
+		mustTryLock(t, p, "a")
+	})
+}
+
 func TestWhatCannotBeHandedOver(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, unguarded := testPool(t, ps), testPool(t, NewPeers(t, 3), WithRestartGuard(0))

@@ -278,6 +278,19 @@ func TestUnlockReportsALossThoughTheHoldEndsBeforeTheAnswers(t *testing.T) {
 	})
 }
 
+// A renewal sets the keys again just before Unlock's request arrives. Only its answers show the loss, and they come after the hold.
+func TestUnlockReportsALossThatAnEarlierRenewalFindsAfterTheHold(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithMinHold(time.Second))
+		time.Sleep(time.Second - 5*time.Millisecond)
+		ps.delay(20 * time.Millisecond)
+		ps.del("lock:a")
+		go func() { _ = l.Extend(bg) }()
+		synctest.Wait()
+		require.ErrorIs(t, l.Unlock(bg), ErrLost, "hidden")
+	})
+}
+
 // Unlock's request waits for the pipeline of another call, and the hold ends meanwhile.
 func TestUnlockReportsALossThoughTheHoldEndsBeforeItsRequestLeaves(t *testing.T) {
 	for _, lost := range []bool{true, false} {
