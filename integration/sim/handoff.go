@@ -49,7 +49,7 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 	case h.maxHold > 0:
 		life = h.got + h.maxHold - c.w.now()
 	}
-	began := c.w.now()
+	began, wasOpen := c.w.now(), !h.pool.isClosed()
 	k.gave(h)
 	k.mu.Lock()
 	h.keepUntil = 0
@@ -57,8 +57,13 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 	var err error
 	if o.text, err = h.Handoff(always, limit); err != nil {
 		c.w.logf("%s did not hand off %v: %v", c.name, h.resources, err)
-		if !h.pool.isClosed() {
+		switch {
+		case !h.pool.isClosed():
 			k.result(h, fmt.Errorf("handoff: %w", err))
+		case wasOpen && !errors.Is(err, redlock.ErrLost): // Close has ended its wait for the answers, so no later Unlock knows them
+			k.mu.Lock()
+			h.owesLoss = ""
+			k.mu.Unlock()
 		}
 		return nil
 	}
