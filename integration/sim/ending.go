@@ -28,6 +28,12 @@ func (k *checker) gave(h *hold) {
 	k.w.logf("%s gives back %v fence %d", h.c.name, h.resources, h.fence)
 }
 
+// Only the nodes' answers show these two losses.
+const (
+	wasRevoked = "it was revoked"
+	wasDeleted = "its key was deleted"
+)
+
 // evidentLoss returns why the call that ends h now cannot miss that the lock is lost; "" if it can, or if it is not. k.mu must be held.
 func (k *checker) evidentLoss(h *hold) string {
 	p := k.w.plan
@@ -42,9 +48,9 @@ func (k *checker) evidentLoss(h *hold) string {
 	case !p.steady() || isShared: // no release is sent, or its answers may be lost
 	case time.Until(h.ValidUntil()) < p.NodeTimeout: // they may come after the deadline, when a missing key proves nothing
 	case how == revoked:
-		return "it was revoked"
+		return wasRevoked
 	case how == deleted:
-		return "its key was deleted"
+		return wasDeleted
 	}
 	return ""
 }
@@ -60,6 +66,8 @@ func (k *checker) result(h *hold, err error) {
 		k.violate(ruleBegun, "%v: %v", h, err)
 	case errors.As(err, &lost):
 		k.caused(h, lost)
+	case h.owesLoss == wasDeleted && slices.ContainsFunc(k.w.nodes, func(n *node) bool { return n.votes.said(h.Token()).escaped }):
+		// that node and a refill may confirm the lock before a third one answers
 	case h.owesLoss != "":
 		k.violate(ruleHidden, "%v: %s, but the result is %v", h, h.owesLoss, err)
 	}

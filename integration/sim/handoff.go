@@ -62,7 +62,9 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 			k.result(h, fmt.Errorf("handoff: %w", err))
 		case wasOpen && !errors.Is(err, redlock.ErrLost): // Close has ended its wait for the answers, so no later Unlock knows them
 			k.mu.Lock()
-			h.owesLoss = ""
+			if h.owesLoss == wasRevoked || h.owesLoss == wasDeleted {
+				h.owesLoss = ""
+			}
 			k.mu.Unlock()
 		}
 		return nil

@@ -26,17 +26,14 @@ var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
 	}
 	key := keyOf(pick(x.rng, h.resources))
 	x.logf("%s of %.6s is deleted", key, h.Token())
-	how := deleted
 	for _, n := range x.w.nodes {
-		if n.votes.said(h.Token()).first == 0 && x.w.now()-h.root.got < x.w.plan.NodeTimeout {
-			how = shaken // the acquire may still arrive there, and a refill then makes a majority
-		}
+		n.votes.change(h.Token(), func(v *votes) { v.deleted = true })
 		if owners := n.Tokens(key); slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(shaken, owners...)
 			n.Do(func() { delete(n.Keys, key) })
 		}
 	}
-	x.w.check.tamper(how, h.Token())
+	x.w.check.tamper(deleted, h.Token())
 	return true
 }}
 

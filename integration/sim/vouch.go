@@ -26,6 +26,8 @@ type votes struct {
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
+	deleted bool          // an operator has deleted its key on all nodes
+	escaped bool          // its acquire has arrived here after that
 }
 
 func newRecord() record { return record{all: map[string]*votes{}} }
@@ -71,6 +73,7 @@ func (n *node) listen(process *process) {
 					v.answer = fence
 				}
 				v.carries = max(v.carries, lowest)
+				v.escaped = v.escaped || v.deleted && fence > 0
 				v.barred = v.barred || isOld && fence > 0 // the new master does not know that the previous owner gave it back
 			})
 		}
