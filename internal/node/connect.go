@@ -112,7 +112,7 @@ func (n *Node) isConnecting() bool { return n.dialing != nil && n.clock.Mono() <
 func (n *Node) dialInBackground(slots dialers) *dialing {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
-	eachTry := n.timeout + connectTrips*min(time.Duration(n.roundTrip.Load()), n.timeout)
+	eachTry := n.timeout + connectTrips*min(time.Duration(n.distance.Load()), n.timeout)
 	go d.dialer(func() {
 		opts, err := credentials(ctx, n.opts) // they may take as long as they like
 		if err != nil {

@@ -179,6 +179,7 @@ func (n *Node) land() {
 		if took := heard.Mono - f.asked.Mono; f.cargo != blocking {
 			n.roundTrip.Store(int64(took))
 			n.pace.measure(heard.Mono, f.load, took)
+			n.distance.Store(int64(n.pace.shortest.value()))
 		}
 		n.sendRefusedAgain(f, n.settle(f, heard))
 		if f.isVoters() {

@@ -104,6 +104,7 @@ type Node struct {
 	undone       atomic.Uint64
 	undoDropped  atomic.Uint64
 	roundTrip    atomic.Int64 // of the last exchange
+	distance     atomic.Int64 // the shortest recent round trip
 	clockAtEpoch atomic.Int64 // the server's clock, in microseconds, at the pool's epoch; 0 while unknown
 }
 
