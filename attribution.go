@@ -29,7 +29,7 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 		g.keys = keysUnproven // this may be no restart, but a corrected name: then the confirmation is another server's
 	}
 	if had := a.grants[i].server; had != v.Server && had != protocol.UnknownServer {
-		r.q.beforeForgetting(a, i)
+		r.beforeForgetting(i, v)
 	}
 	for j := range a.grants {
 		g := &a.grants[j]
@@ -62,12 +62,14 @@ func (q *quorum) followServers(a *acquisition) {
 	}
 }
 
-// beforeForgetting makes a release reach the server that has last answered for node i, whose name now leads to another one. Its new
-// name may be that of any node that has no server. a.mu must be held.
-func (q *quorum) beforeForgetting(a *acquisition, i int) {
-	g := &a.grants[i]
-	for j, n := range q.nodes {
-		if server := n.Server(); server == g.server || server == protocol.UnknownServer {
+// beforeForgetting makes a release reach the server that has last answered for node i, now that another one answers v. Unless that is a
+// restart, the first one may come back under the name of any node that has no server. a.mu must be held.
+func (r *round) beforeForgetting(i int, v protocol.Answer) {
+	a, g := r.acq, &r.acq.grants[i]
+	votes := r.Op.MayCreate() && r.q.voters.Guard > 0 && v.Kind != protocol.NoVote && v.Kind != protocol.NoVoteOurs
+	noRestart := votes || r.q.nodes[i].WasShared()
+	for j, n := range r.q.nodes {
+		if server := n.Server(); server == g.server || server == protocol.UnknownServer && noRestart {
 			a.grants[j].inherit(g)
 		}
 	}

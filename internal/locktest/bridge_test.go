@@ -217,6 +217,21 @@ func TestAServerThatChangesNamesBridgesOnlyByItsOwnConfirmation(t *testing.T) {
 	})
 }
 
+func TestAServerTakesItsConfirmationToItsNewName(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		l := mustLock(t, p)
+		ps[1:2].startWaiting()
+		require.NoError(t, l.Extend(bg))
+		z.move(1, noSuchHost)
+		z.move(0, ps[1].Dial)
+		time.Sleep(4 * time.Second)
+		require.NoError(t, l.Extend(bg), "it has not bridged")
+	})
+}
+
 func TestWaitingNodesProlongALeaseOnlyByExtend(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		l := mustLock(t, warmPool(t, ps), WithLease(defaultTTL))

@@ -341,6 +341,21 @@ func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
 	})
 }
 
+func TestARestartGivesADeadNodeNothingToRelease(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[4].Refuse()
+		p := testPool(t, ps, WithLogger(nil))
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		ps[0].Reboot(false)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, l.Extend(bg))
+		synctest.Wait()
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, p.Close())
+	})
+}
+
 // It denies a renewal, as one of two keys is another's, and still has the other key.
 func TestARenamedServerThatDeniesStillGetsTheRelease(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
