@@ -63,6 +63,7 @@ func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
 	if !l.yielded {
 		l.yielded = true
 		ls.tellAll(slices.Concat(l.keys[:l.denied], l.keys[l.denied+1:]), protocol.Leave(l.known))
+		l.forgetOffers(ls, now)
 	}
 	if r.check > 0 && now >= r.check {
 		if r.check = 0; now >= l.rest {
@@ -70,4 +71,13 @@ func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
 		}
 	}
 	return cmp.Or(r.check, clock.Forever)
+}
+
+// forgetOffers cancels the round that too few offers have made due. They may be of keys that the line has given up, and the round would find
+// one of these taken. The nodes repeat those of the key in the way. ls.mu must be held.
+func (l *line) forgetOffers(ls *Lines, now time.Duration) {
+	if len(l.offers) > 0 && now >= l.rest && ls.isSubscribed() { // otherwise the round is due for its own reasons
+		l.offers, l.due = l.offers[:0], clock.Forever
+		ls.tellAll(l.obstacle(), protocol.Join(l.known))
+	}
 }

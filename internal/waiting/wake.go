@@ -175,6 +175,10 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		if m.From == m.To {
 			return // the release after its own round has found a free key: no news
 		}
+		if l.yielded && !l.calls[0].asking {
+			ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(l.known)) // the offer has crossed our leaving, or that was lost
+			return
+		}
 		l.reserved.begin(ls.Clock.Mono())
 	}
 	if m.Probe {
@@ -236,7 +240,8 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 	if now >= l.rest && (c.place != l.known || l.isOffered(ls) || now >= l.due) {
 		return true
 	}
-	at := min(max(l.rest, l.due), l.yield(ls, now))
+	at := l.yield(ls, now) // it may change l.due
+	at = min(at, max(l.rest, l.due))
 	l.answerProbes(ls, now)
 	if at < clock.Forever {
 		if l.timer == nil {
