@@ -132,33 +132,6 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	return e
 }
 
-// beginWith has the nodes look first at the key for which an unfair MultiLock waits. A node queues a call for the first key in its way. If
-// that were a key which a rival has only for a failing round, it would be offered to the MultiLock, which cannot use it, and the rival's
-// next round would fail for that offer: a livelock. The order of the stripes does not matter, as all get one fence.
-func (r *round) beginWith(key int) {
-	if key > 0 && !r.acq.fair {
-		r.firstKey, r.Keys = key, slices.Concat(r.Keys[key:], r.Keys[:key])
-	}
-}
-
-// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. An unfair call keeps to its first
-// key while half of the denials name that. a.mu must be held.
-func (r *round) obstacle() (key int) {
-	first := 0
-	for _, b := range r.votes {
-		if b.cast && b.Kind == protocol.Denied {
-			key = max(key, b.Key) // a renewal does not name its key
-			if b.Key == r.firstKey {
-				first++
-			}
-		}
-	}
-	if !r.acq.fair && 2*first >= r.tally.denied {
-		return r.firstKey
-	}
-	return key
-}
-
 // waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
 func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
 	keys := a.keys()
