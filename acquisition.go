@@ -76,6 +76,7 @@ type acquisition struct {
 
 	mu       sync.Mutex // guards the fields below, and the lease
 	phase    phase
+	strayed  bool       // a server that may have its keys is that of no grant any more, see beforeForgetting
 	seenLoss *LostError // what answers have shown, even if nobody waited for them
 	users    *user      // its handles: more than one if calls are nested
 	bid      *bid       // nil once a held lock needs it no longer

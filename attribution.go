@@ -54,8 +54,14 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 func (q *quorum) followServers(a *acquisition) {
 	for i, n := range q.nodes {
 		server := n.Server()
+		if server == protocol.UnknownServer {
+			continue
+		}
+		if a.strayed && server != a.grants[i].server {
+			a.grants[i].mayHold = true
+		}
 		for j := range a.grants {
-			if g := &a.grants[j]; j != i && g.server == server && server != protocol.UnknownServer {
+			if g := &a.grants[j]; j != i && g.server == server {
 				a.grants[i].inherit(g)
 			}
 		}
@@ -63,11 +69,13 @@ func (q *quorum) followServers(a *acquisition) {
 }
 
 // beforeForgetting makes a release reach the server that has last answered for node i, now that another one answers v. Unless that is a
-// restart, the first one may come back under the name of any node that has no server. a.mu must be held.
+// restart, the first one may come back under the name of any node that has no server. If it may be one, only a node that is back by the time
+// of the release gets it: Close would wait for a dead one. a.mu must be held.
 func (r *round) beforeForgetting(i int, v protocol.Answer) {
 	a, g := r.acq, &r.acq.grants[i]
 	votes := r.Op.MayCreate() && r.q.voters.Guard > 0 && v.Kind != protocol.NoVote && v.Kind != protocol.NoVoteOurs
 	noRestart := votes || r.q.nodes[i].WasShared()
+	a.strayed = a.strayed || g.mayHold
 	for j, n := range r.q.nodes {
 		if server := n.Server(); server == g.server || server == protocol.UnknownServer && noRestart {
 			a.grants[j].inherit(g)

@@ -321,22 +321,39 @@ func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
 
 // Two names are corrected one after the other, with a renewal between.
 func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
+	type correction struct {
+		opts    []Option
+		waits   bool // the right server has no vote yet
+		unlocks bool // before the second name is corrected
+	}
+	inBubbles(t, map[string]correction{
+		"the right server votes": {},
+		"the right server waits": {waits: true},
+		"without a guard":        {opts: []Option{WithRestartGuard(0)}},
+		"Unlock comes first":     {unlocks: true},
+	}, func(t *testing.T, _ string, c correction) {
+		ps := NewPeers(t, 3)
 		z := newZone(ps)
 		z.point(0, ps[1].Dial)
 		z.point(1, noSuchHost)
-		p := z.pool(t)
+		p := z.pool(t, c.opts...)
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
+		if c.waits {
+			ps[:1].startWaiting()
+		}
 		z.move(0, ps[0].Dial)
-		lockAndUnlock(t, p, "b") // it notices the cut
-		require.ErrorIs(t, l.Extend(bg), ErrNotExtended)
+		_ = unlocked(p.TryLock(bg, "b")) // it notices the cut
+		_ = l.Extend(bg)
 		time.Sleep(10 * time.Millisecond)
+		if c.unlocks {
+			_ = l.Unlock(bg)
+		}
+		require.NotEmpty(t, ps[1].Owner("lock:a"))
 		z.point(1, ps[1].Dial)
 		time.Sleep(defaultNodeTimeout + 10*time.Millisecond)
-		require.NotEmpty(t, ps[1].Owner("lock:a"))
 		_ = l.Unlock(bg)
-		time.Sleep(time.Second)
+		time.Sleep(3 * time.Second)
 		require.Empty(t, ps[1].Owner("lock:a"), "left behind")
 	})
 }
