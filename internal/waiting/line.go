@@ -34,7 +34,7 @@ type line struct {
 	probes   []probe // not answered yet
 
 	offers []int         // nodes that have offered the key since the last round began
-	news   bool          // that round was not outvoted, or an offer has followed the release of another waiter or holder
+	news   bool          // that round was not contested, see isOffered; or an offer has followed the release of another waiter or holder
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
 	rest   time.Duration // no round begins before this time
 	recall time.Duration // a poll may end a long rest so long after the last round; doubles each time, until a round has a quorum of answers

@@ -321,3 +321,25 @@ func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
 		c.won()
 	})
 }
+
+// Its rounds meet the failing rounds of rivals, now on this key and now on that one, and spoil them in turn.
+func TestACallWhoseObstacleChangesDoesNotAskAtOnceForTheOffersOfItsOwnReleases(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.enter("both", false, "a", "b")
+		offer := func(key string, from protocol.Waiter) {
+			for node := range k {
+				p.offered(node, protocol.WakeUp{To: c.places[0].Waiter(), From: from, Key: key})
+			}
+		}
+		p.next("both asks")
+		c.refused(Refusal{Held: true, Key: 0, Pause: time.Hour})
+		p.next("both asks") // it has subscribed
+		c.refused(Refusal{Held: true, Key: 1, Pause: time.Hour})
+		offer("b", c.places[0].Waiter())
+		require.Equal(t, firstAwait, p.next("both asks"), "it chases its rivals")
+		c.refused(Refusal{Held: true, Key: 0, Pause: time.Hour})
+		offer("a", "@other")
+		require.Zero(t, p.next("both asks"), "the release of another is news")
+		c.won()
+	})
+}

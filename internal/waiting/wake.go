@@ -80,13 +80,15 @@ func (c *Call) Refused(r Refusal) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.Clock.Mono()
+	moved := l.queued && r.Key != l.denied
 	if r.Held {
 		l.recall = 0
-		if l.queued && r.Key != l.denied {
+		if moved {
 			l.reserved.renew(now)
 		}
 	}
-	c.asking, c.open, l.news = false, false, l.news || !r.Outvoted
+	contested := r.Outvoted || moved && !c.fair
+	c.asking, c.open, l.news = false, false, l.news || !contested
 	l.last, l.denied, l.behind, l.ends, l.queued, l.yielded = r.Why, r.Key, r.Behind, 0, true, false
 	for _, behind := range l.calls[1:] {
 		r.Pause = min(r.Pause, behind.maxPause)
@@ -253,7 +255,8 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 }
 
 // isOffered returns whether K nodes have offered the key. The releases of an outvoted round can cause that many by themselves, as nodes
-// without a vote make offers too. To ask at once then would be a busy loop. ls.mu must be held.
+// without a vote make offers too. So can those of a call for several keys that meets the failing rounds of rivals, now on this key and now on
+// that one. To ask at once then would be a busy loop. ls.mu must be held.
 func (l *line) isOffered(ls *Lines) bool { return len(l.offers) >= ls.K && l.news }
 
 // begin notes that the first call asks now, and returns the place to ask with. Later offers count for the next round. ls.mu must be held.
