@@ -2,10 +2,8 @@ package redlock
 
 import (
 	"slices"
-	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/token"
 )
 
 // beginWith has the nodes look first at the key for which an unfair MultiLock waits. A node queues a call for the first key in its way. If
@@ -17,30 +15,22 @@ func (r *round) beginWith(key int) {
 	}
 }
 
-// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. An unfair call keeps to its first
-// key while most denials name that. If half of them do, the oldest lock decides: a younger one may be a rival's grant in a failing round.
+// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. A fair call waits for the last.
+// An unfair one keeps to its first key while most denials name that. After a tie it changes: one of the two may be a rival's grant in a
+// failing round, or left over on one node. Such a key is soon offered, and the round that follows changes back. One that is held is not.
 func obstacle(votes []ballot, firstKey int, fair bool) int {
-	var last, lead int // lead: denials that name the first key, less the others
-	oldest, since := firstKey, time.Time{}
+	var first, others, last int
 	for _, b := range votes {
-		if !b.cast || b.Kind != protocol.Denied {
-			continue
-		}
-		last = max(last, b.Key) // a renewal does not name its key
-		if b.Key == firstKey {
-			lead++
-		} else {
-			lead--
-		}
-		if owner, ok := token.Read(b.Owner); ok && (since.IsZero() || owner.Since.Before(since)) {
-			oldest, since = b.Key, owner.Since
+		switch {
+		case !b.cast || b.Kind != protocol.Denied:
+		case b.Key == firstKey && !fair:
+			first++
+		default:
+			others, last = others+1, max(last, b.Key) // a renewal does not name its key
 		}
 	}
-	switch {
-	case fair || lead < 0:
-		return last
-	case lead == 0:
-		return oldest
+	if others == 0 || first > others {
+		return firstKey
 	}
-	return firstKey
+	return last
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
 
@@ -107,5 +108,26 @@ func TestAFairMultiLockThatYieldsFollowsADeadHolderAtOnce(t *testing.T) {
 		time.Sleep(time.Second)
 		require.NoError(t, unlocked(other.Lock(bg, "a", WithFair())))
 		require.NoError(t, <-both, "it waits beside free resources")
+	})
+}
+
+// The nearest node has missed a release and an acquire, so each round is refused by two denials that name different keys.
+func TestAMultiLockDoesNotWaitForAKeyThatOneNodeHasKept(t *testing.T) {
+	inBubbles(t, map[string]string{"a": "b", "b": "a"}, func(t *testing.T, held, free string) {
+		ps := NewPeers(t, 3)
+		holder, p, other := warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)
+		ps[:1].setFor("lock:"+free, token.New(time.Now().Add(-time.Second), ""), 25*time.Second)
+		l := mustAcquire(t, holder, held)
+		time.Sleep(10 * time.Millisecond)
+		ps[:1].del("lock:" + held)
+		ps.stagger(time.Millisecond, time.Millisecond)
+		both := make(chan error, 1)
+		go func() { both <- unlocked(p.MultiLock(t.Context(), []string{"a", "b"})) }()
+		for range 20 {
+			time.Sleep(100 * time.Millisecond)
+			require.NoError(t, unlocked(other.TryLock(bg, free)), "it is kept for a call that cannot use it")
+		}
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, <-both)
 	})
 }
