@@ -76,12 +76,14 @@ type acquisition struct {
 
 	mu       sync.Mutex // guards the fields below, and the lease
 	phase    phase
-	strayed  bool       // a server that may have its keys is that of no grant any more, see beforeForgetting
+	coverage coverage
 	seenLoss *LostError // what answers have shown, even if nobody waited for them
 	users    *user      // its handles: more than one if calls are nested
 	bid      *bid       // nil once a held lock needs it no longer
 	outcome  *outcome   // nil until it drains or is dead
-	coverage coverage
+	strays   *strays    // nil until another server answers for one of its nodes
+
+	failedRenewal *QuorumError // the last renewal, if it failed
 
 	watch watch // the watchdog's
 }

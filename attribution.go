@@ -57,7 +57,7 @@ func (q *quorum) followServers(a *acquisition) {
 		if server == protocol.UnknownServer {
 			continue
 		}
-		if a.strayed && server != a.grants[i].server {
+		if a.strays != nil && slices.Contains(a.strays[:], server) {
 			a.grants[i].mayHold = true
 		}
 		for j := range a.grants {
@@ -69,18 +69,36 @@ func (q *quorum) followServers(a *acquisition) {
 }
 
 // beforeForgetting makes a release reach the server that has last answered for node i, now that another one answers v. Unless that is a
-// restart, the first one may come back under the name of any node that has no server. If it may be one, only a node that is back by the time
-// of the release gets it: Close would wait for a dead one. a.mu must be held.
+// restart, the first one may come back under the name of any node that has no server. If it may be one, Close must not wait for a
+// dead node: the server gets the release only if it is back by then. a.mu must be held.
 func (r *round) beforeForgetting(i int, v protocol.Answer) {
 	a, g := r.acq, &r.acq.grants[i]
 	votes := r.Op.MayCreate() && r.q.voters.Guard > 0 && v.Kind != protocol.NoVote && v.Kind != protocol.NoVoteOurs
 	noRestart := votes || r.q.nodes[i].WasShared()
-	a.strayed = a.strayed || g.mayHold
+	if g.mayHold {
+		a.strays = a.strays.with(g.server)
+	}
 	for j, n := range r.q.nodes {
 		if server := n.Server(); server == g.server || server == protocol.UnknownServer && noRestart {
 			a.grants[j].inherit(g)
 		}
 	}
+}
+
+// strays are the last servers that may have a lock's keys, and for whose nodes other servers have answered since. One that has restarted
+// never comes back.
+type strays [4]protocol.ServerID
+
+// with adds a server, and forgets the oldest. s may be nil.
+func (s *strays) with(server protocol.ServerID) *strays {
+	if s == nil {
+		s = new(strays)
+	}
+	if !slices.Contains(s[:], server) {
+		copy(s[1:], s[:])
+		s[0] = server
+	}
+	return s
 }
 
 // inherit notes that the node may have the keys that a server got under another node's name.

@@ -118,5 +118,5 @@ func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	case a.fixed, a.term().isSet() && a.term().left(now) <= 0:
 		return a.lostError(LossLease, nil, c)
 	}
-	return a.lostError(LossSilence, a.coverage.notRenewedBy(), c)
+	return a.lostError(LossSilence, a.notRenewedBy(), c)
 }

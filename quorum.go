@@ -245,7 +245,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		if r.Op == protocol.Hold {
 			a.tenure.hold = holdStored
 		}
-		a.coverage.failedRenewal = nil
+		a.failedRenewal = nil
 		ev := q.newEvent(evRenewed, a)
 		a.mu.Unlock()
 		q.counters.renewed.Add(1)
@@ -261,7 +261,7 @@ func (q *quorum) finishRenewal(r *round) (alive bool, err error) {
 		}
 		return true, (*unconfirmed)(failure.withContext(r.gaveUp))
 	}
-	a.coverage.failedRenewal = failure
+	a.failedRenewal = failure
 	ev := q.newEvent(evRenewalFailed, a)
 	a.mu.Unlock()
 	q.counters.renewalsFailed.Add(1)

@@ -57,19 +57,18 @@ func (q *quorum) reportLost(a *acquisition, why error) {
 	q.events.emit(evLost, ev)
 }
 
-// coverage is what events and errors say about the nodes that lack a lock.
+// coverage is what events say about the nodes that lack a lock. It shares a word with the acquisition's phase.
 type coverage struct {
-	complete        bool         // every node has answered the acquire
-	reportedMissing int32        // how many nodes did not hold it, as last reported
-	failedRenewal   *QuorumError // the last renewal, if it failed
+	complete        bool  // every node has answered the acquire
+	reportedMissing int16 // how many nodes did not hold it, as last reported
 }
 
 // notRenewedBy returns the nodes that did not confirm the last renewal, if it failed.
-func (c *coverage) notRenewedBy() []*NodeError {
-	if c.failedRenewal == nil {
+func (a *acquisition) notRenewedBy() []*NodeError {
+	if a.failedRenewal == nil {
 		return nil
 	}
-	return c.failedRenewal.Nodes
+	return a.failedRenewal.Nodes
 }
 
 // reportMargin tells the observer if a held lock is on fewer nodes than before, or on all of them again.
@@ -78,7 +77,7 @@ func (q *quorum) reportMargin(a *acquisition) {
 		return
 	}
 	a.mu.Lock()
-	missing := int32(len(a.grants) - a.holding(q.clock.Now(), q.voters.Votes))
+	missing := int16(len(a.grants) - a.holding(q.clock.Now(), q.voters.Votes))
 	before := a.coverage.reportedMissing
 	known := a.phase == held && a.coverage.complete
 	if known {

@@ -358,6 +358,26 @@ func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
 	})
 }
 
+func TestARestartHidesNoLossBehindANodeThatNeverHadTheLock(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		ps[1].Refuse()
+		p := testPool(t, ps, WithLogger(nil))
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p)
+		ps[0].Reboot(false)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, l.Extend(bg))
+		time.Sleep(time.Second)
+		ps[1:2].accept()
+		keepLocking(t, p, 3*time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"))
+		ps[1:2].freeze()
+		defer ps[1:2].thaw()
+		ps[3:].del("lock:a")
+		require.ErrorIs(t, l.Unlock(bg), ErrLost)
+	})
+}
+
 func TestARestartGivesADeadNodeNothingToRelease(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps[4].Refuse()
