@@ -364,6 +364,7 @@ func TestARestartHidesNoLossBehindANodeThatNeverHadTheLock(t *testing.T) {
 		p := testPool(t, ps, WithLogger(nil))
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
+		synctest.Wait() // an acquire that the restart cuts off stays in doubt
 		ps[0].Reboot(false)
 		time.Sleep(2 * time.Second)
 		require.NoError(t, l.Extend(bg))
@@ -384,6 +385,7 @@ func TestARestartGivesADeadNodeNothingToRelease(t *testing.T) {
 		p := testPool(t, ps, WithLogger(nil))
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
+		synctest.Wait() // an acquire that the restart cuts off stays in doubt
 		ps[0].Reboot(false)
 		time.Sleep(2 * time.Second)
 		require.NoError(t, l.Extend(bg))
@@ -444,6 +446,7 @@ func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
 		p := z.pool(t)
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
+		synctest.Wait() // an acquire that the restart cuts off stays in doubt
 		ps[0].Reboot(false)
 		time.Sleep(defaultNodeTimeout / 2) // between two probes of node 1
 		z.move(0, ps[0].Dial)
