@@ -358,16 +358,23 @@ func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
 	})
 }
 
+// lockThroughARestart returns a lock that was taken while one node was dead, and renewed after node 0 has restarted.
+func lockThroughARestart(t *testing.T, ps Peers, dead int) (*Pool, *Lock) {
+	t.Helper()
+	ps[dead].Refuse()
+	p := testPool(t, ps, WithLogger(nil))
+	keepLocking(t, p, time.Second)
+	l := mustLock(t, p)
+	synctest.Wait() // an acquire that the restart cuts off stays in doubt
+	ps[0].Reboot(false)
+	time.Sleep(2 * time.Second)
+	require.NoError(t, l.Extend(bg))
+	return p, l
+}
+
 func TestARestartHidesNoLossBehindANodeThatNeverHadTheLock(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		ps[1].Refuse()
-		p := testPool(t, ps, WithLogger(nil))
-		keepLocking(t, p, time.Second)
-		l := mustLock(t, p)
-		synctest.Wait() // an acquire that the restart cuts off stays in doubt
-		ps[0].Reboot(false)
-		time.Sleep(2 * time.Second)
-		require.NoError(t, l.Extend(bg))
+		p, l := lockThroughARestart(t, ps, 1)
 		time.Sleep(time.Second)
 		ps[1:2].accept()
 		keepLocking(t, p, 3*time.Second)
@@ -381,14 +388,7 @@ func TestARestartHidesNoLossBehindANodeThatNeverHadTheLock(t *testing.T) {
 
 func TestARestartGivesADeadNodeNothingToRelease(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		ps[4].Refuse()
-		p := testPool(t, ps, WithLogger(nil))
-		keepLocking(t, p, time.Second)
-		l := mustLock(t, p)
-		synctest.Wait() // an acquire that the restart cuts off stays in doubt
-		ps[0].Reboot(false)
-		time.Sleep(2 * time.Second)
-		require.NoError(t, l.Extend(bg))
+		p, l := lockThroughARestart(t, ps, 4)
 		synctest.Wait()
 		require.NoError(t, l.Unlock(bg))
 		require.NoError(t, p.Close())
@@ -446,7 +446,6 @@ func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
 		p := z.pool(t)
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
-		synctest.Wait() // an acquire that the restart cuts off stays in doubt
 		ps[0].Reboot(false)
 		time.Sleep(defaultNodeTimeout / 2) // between two probes of node 1
 		z.move(0, ps[0].Dial)
