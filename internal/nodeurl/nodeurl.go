@@ -1,7 +1,16 @@
-// Package nodeurl reads nodes as people write them, for Open and for the command.
+// Package nodeurl reads nodes as people write them, for Open and for the command. Its errors never quote their input: the part that does
+// not parse may be a password.
 package nodeurl
 
-import "github.com/redis/go-redis/v9"
+import (
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
+)
 
 // Node is one entry of a list of nodes. Exactly one of its pointers is set.
 type Node struct {
@@ -9,4 +18,146 @@ type Node struct {
 	Sentinel *redis.FailoverOptions
 	Cluster  *redis.ClusterOptions
 	Votes    int // of a cluster; 0 if its URL does not say
+
+	doubt error // what is probably a mistake, but leaves a list that can lock
+}
+
+// Addrs returns the address of a server, the seeds of a cluster, or the addresses of the Sentinels.
+func (n Node) Addrs() []string {
+	switch {
+	case n.Cluster != nil:
+		return n.Cluster.Addrs
+	case n.Sentinel != nil:
+		return n.Sentinel.SentinelAddrs
+	}
+	return []string{n.Server.Addr}
+}
+
+const (
+	errEmpty     = reason.Text("it is empty; write host:port or redis://host:port")
+	errSyntax    = reason.Text("its URL does not parse; write redis://user:password@host:port/db, with every special character of the password percent-encoded")
+	errScheme    = reason.Text("its URL must start with redis://, rediss:// or unix://, or with redis+cluster:// or redis+sentinel:// (rediss+ for TLS; valkey may replace redis)")
+	errFragment  = reason.Text("its URL has a #; in a password write it as %23")
+	errSocket    = reason.Text("its URL does not fit unix://user:password@/path/to/redis.sock?db=0")
+	errDatabase  = reason.Text("its URL must end in a database number, as in redis://host:port/0")
+	errParameter = reason.Text("its URL has a query parameter that go-redis does not know or cannot read")
+	errNoHost    = reason.Text("its URL has no host (is a variable unset?)")
+	errHost      = reason.Text("its host has a character that no host name has; give each node as an entry of its own, without quotes")
+	errPort      = reason.Text("its port is not between 1 and 65535")
+)
+
+var (
+	hasScheme = regexp.MustCompile(`(?i)://|^(unix|rediss?):/`)
+	schemes   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
+)
+
+// Parse reads one node, with or without blanks around it:
+//
+//	host:port
+//	redis://user:password@host:port/db
+//	unix://user:password@/path?db=0
+//	redis+cluster://user:password@host:port?addr=host2:port&votes=3
+//	redis+sentinel://host:port/db?addr=host2:port&master_name=m&username=user&password=password
+//
+// In a scheme, rediss means TLS, and valkey and valkeys may replace redis and rediss. Other query parameters are those of go-redis. As
+// there, a user and a password before the host of a Sentinel URL are those of the Sentinels.
+func Parse(text string) (Node, error) {
+	// 1. Make it a URL.
+	if text = strings.TrimSpace(text); text == "" {
+		return Node{}, errEmpty
+	}
+	u, err := url.Parse(WithScheme(text))
+	switch {
+	case err != nil:
+		return Node{}, errSyntax
+	case u.Scheme != "unix" && !schemes.MatchString(u.Scheme):
+		return Node{}, errScheme
+	case u.Fragment != "":
+		return Node{}, errFragment
+	case u.Scheme == "unix":
+		return parseSocket(u)
+	case !hasScheme.MatchString(text) && checkHost(u.Hostname()) == errHost:
+		return Node{}, errHost
+	}
+
+	// 2. Let go-redis read it, under a scheme that it knows.
+	scheme := schemes.FindStringSubmatch(u.Scheme)
+	u.Scheme = "redis" + scheme[1]
+	switch scheme[2] {
+	case "cluster":
+		return parseCluster(u)
+	case "sentinel":
+		return parseSentinel(u)
+	}
+	return parseServer(u)
+}
+
+// WithScheme puts redis:// before an entry that has no scheme.
+func WithScheme(entry string) string {
+	if hasScheme.MatchString(entry) {
+		return entry
+	}
+	return "redis://" + entry
+}
+
+func parseSocket(u *url.URL) (Node, error) {
+	o, err := redis.ParseURL(u.String())
+	if err != nil {
+		return Node{}, errSocket
+	}
+	return Node{Server: o}, nil
+}
+
+func parseServer(u *url.URL) (Node, error) {
+	o, err := redis.ParseURL(u.String())
+	switch query := u.Query(); {
+	case err == nil:
+	case query.Has("master_name"):
+		return Node{}, reason.Text("its URL has a master_name: for Sentinels, start it with redis+sentinel://")
+	case query.Has("addr") || query.Has("votes"):
+		return Node{}, reason.Text("its URL has addr or votes: for a cluster, start it with redis+cluster://")
+	default:
+		return Node{}, whyRefused(u)
+	}
+	n := Node{Server: o}
+	switch err := checkAddress(u); err {
+	case nil:
+	case errNoHost:
+		n.doubt = errNoHost + ", so it means this machine: if that is right, write localhost"
+	default:
+		n.doubt = reason.Format("it can never vote: %v", err)
+	}
+	return n, nil
+}
+
+// whyRefused says why go-redis has refused a URL. Its own error quotes the URL.
+func whyRefused(u *url.URL) error {
+	if strings.Trim(strings.Trim(u.Path, "/"), "0123456789") != "" {
+		return errDatabase
+	}
+	return errParameter
+}
+
+func checkAddress(u *url.URL) error {
+	if err := checkHost(u.Hostname()); err != nil || u.Port() == "" {
+		return err
+	}
+	return checkPort(u.Port())
+}
+
+func checkHost(host string) error {
+	switch {
+	case host == "":
+		return errNoHost
+	case strings.ContainsAny(host, "!\"$&'()*+,;<=>[] "):
+		return errHost
+	}
+	return nil
+}
+
+func checkPort(port string) error {
+	if p, err := strconv.ParseUint(port, 10, 16); err != nil || p == 0 {
+		return errPort
+	}
+	return nil
 }

@@ -1,0 +1,108 @@
+package nodeurl
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// The URLs of this file name a group of servers: a cluster, or the Sentinels of a master.
+
+func parseCluster(u *url.URL) (Node, error) {
+	query, err := checkGroup(u)
+	if err != nil {
+		return Node{}, err
+	}
+
+	// 1. What go-redis would ignore or refuse.
+	var n Node
+	for _, db := range append(query["db"], strings.Trim(u.Path, "/")) {
+		if strings.Trim(db, "0") != "" {
+			return Node{}, reason.Text("a cluster has only database 0: leave the database out of its URL, and keep locks apart by their key prefix")
+		}
+	}
+	if votes := query["votes"]; votes != nil {
+		if n.Votes, _ = strconv.Atoi(votes[0]); len(votes) > 1 || !slices.Contains([]int{1, 3, 5}, n.Votes) {
+			return Node{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
+		}
+	}
+	skipVerify := false
+	if u.Scheme == "rediss" && query.Has("skip_verify") {
+		if skipVerify, err = strconv.ParseBool(query.Get("skip_verify")); err != nil {
+			return Node{}, errParameter
+		}
+		query.Del("skip_verify")
+	}
+	query.Del("db")
+	query.Del("votes")
+	u.RawQuery = query.Encode()
+
+	// 2. The rest.
+	if n.Cluster, err = redis.ParseClusterURL(u.String()); err != nil {
+		return Node{}, errParameter
+	}
+	if c := n.Cluster.TLSConfig; c != nil {
+		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, skipVerify
+		shareServerName(c)
+	}
+	return n, nil
+}
+
+func parseSentinel(u *url.URL) (Node, error) {
+	if _, err := checkGroup(u); err != nil {
+		return Node{}, err
+	}
+	o, err := redis.ParseFailoverURL(u.String())
+	switch {
+	case err != nil:
+		return Node{}, whyRefused(u)
+	case o.MasterName == "":
+		return Node{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
+	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
+		return Node{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
+	}
+	if o.TLSConfig != nil {
+		shareServerName(o.TLSConfig)
+	}
+	return Node{Sentinel: o}, nil
+}
+
+// checkGroup checks the addresses of a group, and returns its query.
+func checkGroup(u *url.URL) (url.Values, error) {
+	query, err := url.ParseQuery(u.RawQuery) // go-redis would drop the parameters that do not parse
+	if err != nil {
+		return nil, reason.Text("the query of its URL does not parse; join parameters with &, and percent-encode every special character of a password")
+	}
+	if err := checkAddress(u); err == errHost {
+		return nil, errFurtherAddress
+	} else if err != nil {
+		return nil, err
+	}
+	if len(query["addr"]) > MaxNodes {
+		return nil, reason.Format("its URL has %d addresses: give at most %d", len(query["addr"]), MaxNodes)
+	}
+	for _, addr := range query["addr"] {
+		host, port, err := net.SplitHostPort(addr)
+		if cmp.Or(err, checkHost(host), checkPort(port)) != nil {
+			return nil, errFurtherAddress
+		}
+	}
+	return query, nil
+}
+
+const errFurtherAddress = reason.Text("each further address needs a parameter of its own, with a host and a port up to 65535, as in ?addr=host2:port&addr=host3:port")
+
+// shareServerName keeps the rule of go-redis that all servers of a group have a certificate for the URL's host, unless that is an IP
+// address. Then each needs one for its own address.
+func shareServerName(c *tls.Config) {
+	if net.ParseIP(c.ServerName) != nil {
+		c.ServerName = ""
+	}
+}

@@ -1,0 +1,73 @@
+package nodeurl
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// MaxNodes is the length of the longest list. A longer one is some other data, and would only use up the process's connections.
+const MaxNodes = 1000
+
+// ParseAll reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
+//
+// The caller must show the warnings. They are about a server without a host, with an impossible address, or listed twice. These are
+// mistakes, but such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a server that is listed twice
+// gets one vote. An empty list is no error here.
+func ParseAll(entries []string) (nodes []Node, warnings []error, err error) {
+	return ParseNamed(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
+}
+
+// ParseNamed is ParseAll with the caller's names for the entries.
+func ParseNamed(entries []string, name func(i int) string) (nodes []Node, warnings []error, err error) {
+	if len(entries) > MaxNodes {
+		return nil, nil, reason.Format("%d nodes: give at most %d; three or five are usual", len(entries), MaxNodes)
+	}
+	first := map[identity]int{}
+	for i, entry := range entries {
+		n, err := Parse(entry)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
+		}
+		if n.doubt != nil {
+			warnings = append(warnings, fmt.Errorf("%s: %w", name(i), n.doubt))
+		}
+		for _, id := range n.identities() {
+			switch j, seen := first[id]; {
+			case !seen:
+				first[id] = i
+			case j == i:
+			case n.Cluster != nil:
+				return nil, nil, reason.Format("%s is the same cluster as %s: list it once, and add votes=3 to its URL for three votes", name(i), name(j))
+			case n.Sentinel != nil:
+				return nil, nil, reason.Format("%s is the same master as %s: list it once, with its other Sentinels as addr=host:port", name(i), name(j))
+			default:
+				warnings = append(warnings, reason.Format("%s has the same address as %s: a server votes once, so the list is a node short", name(i), name(j)))
+			}
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes, warnings, nil
+}
+
+// identity is equal for two entries only if they mean the same node.
+type identity struct {
+	addr    string
+	cluster bool
+	master  string // of Sentinels
+}
+
+func (n Node) identities() (all []identity) {
+	for _, addr := range n.Addrs() {
+		id := identity{addr: addr, cluster: n.Cluster != nil}
+		if !strings.HasPrefix(addr, "/") {
+			id.addr = strings.ToLower(addr)
+		}
+		if n.Sentinel != nil {
+			id.master = n.Sentinel.MasterName
+		}
+		all = append(all, id)
+	}
+	return all
+}
