@@ -1,0 +1,38 @@
+package servers
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+func TestACutOffMemberServesClientsAndHearsNothing(t *testing.T) {
+	t.Parallel()
+	const key, slot = "{a}", 15495
+	ctx := t.Context()
+	c := StartCluster(t, ClusterSpec{Shards: 3, Replicas: 1, TLS: true, Cuts: true}, WithPassword("secret"), WithUser("u", "p", "~* +@all"))
+	old := c.Master(slot)
+	replica := old.Replicas()[0]
+	client := redis.NewClient(&redis.Options{Addr: old.Addr(), Username: "u", Password: "p", TLSConfig: c.Options().TLSConfig, MaxRetries: -1})
+	defer client.Close()
+
+	old.CutOff()
+	replica.Failover(Takeover)
+	require.Same(t, replica, c.AwaitMaster(slot, old))
+	require.NoError(t, client.Set(ctx, key, "lost", 0).Err())
+	old.CutOffClients()
+	require.Error(t, client.WithTimeout(100*time.Millisecond).Ping(ctx).Err())
+	require.ErrorIs(t, replica.Client().Get(ctx, key).Err(), redis.Nil)
+	require.Len(t, c.Masters(), 4)
+
+	old.Rejoin()
+	old.Restart()
+	c.AwaitWhole()
+	require.Equal(t, []*Member{old}, replica.Replicas())
+
+	require.NoError(t, replica.Client().Set(ctx, key, "moved", 0).Err())
+	c.Reshard(slot, c.Master(0))
+	require.Equal(t, "moved", c.Master(0).Client().Get(ctx, key).Val())
+}
