@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -80,12 +81,71 @@ func (f *fatal) Fatal(args ...any) {
 	runtime.Goexit()
 }
 
+// refusalOfInit returns the message with which Init ends a test.
+func refusalOfInit(t *testing.T, clients ...*redis.Client) string {
+	broken := &fatal{TB: t}
+	var test sync.WaitGroup
+	test.Go(func() { Init(broken, clients...) })
+	test.Wait()
+	return broken.said
+}
+
 func TestInitRefusesWhereALockMayBeHeld(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	n.Set("lock:k", "token", time.Minute)
-	broken := &fatal{TB: t}
-	var test sync.WaitGroup
-	test.Go(func() { Init(broken, n.Client()) })
-	test.Wait()
-	require.Contains(t, broken.said, "lock:k")
+	require.Contains(t, refusalOfInit(t, n.Client()), "lock:k")
+}
+
+// newServers returns clients of nodes that look like new servers.
+func newServers(t *testing.T, n int) (*Nodes, []*redis.Client) {
+	ns := Start(t, n)
+	for _, node := range ns.All() {
+		node.FlushAll()
+	}
+	return ns, ns.Clients()
+}
+
+func TestInitMayBeRepeatedWhileALockIsHeld(t *testing.T) {
+	ctx := testContext(t)
+	ns, clients := newServers(t, 3)
+	Init(t, clients...)
+	Init(t, clients...)
+	pool, err := redlock.New(clients, redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+	defer pool.Close()
+	held, err := pool.TryLock(ctx, "held")
+	require.NoError(t, err)
+	eventually(t, func() bool { return held.Extend(ctx) == nil && held.Margin() == 1 }, "the lock is on all nodes")
+
+	Init(t, clients...)
+	ns.Node(0).FlushAll()
+	Init(t, clients...)
+	marker, _ := ns.Node(0).HGet("lock:redlock:node", protocol.MarkerField)
+	require.False(t, protocol.Marker(marker).IsByInit() || protocol.Marker(marker).IsVote(), "a node that forgot the lock votes: %s", marker)
+	require.NoError(t, held.Extend(ctx))
+
+	ns.Node(1).FlushAll()
+	require.Contains(t, refusalOfInit(t, clients...), "no node was changed", "a majority has forgotten the lock")
+}
+
+func TestInitRefusesServersThatVoteInAPoolOfAnotherSize(t *testing.T) {
+	_, clients := newServers(t, 3)
+	Init(t, clients...)
+	require.True(t, locks(t, clients, redlock.WithNodeTimeout(2*time.Second)))
+	require.Contains(t, refusalOfInit(t, clients[0]), "used before")
+}
+
+func TestParallelTestsMayEachCallInit(t *testing.T) {
+	_, clients := newServers(t, 3)
+	for i := range 8 {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			t.Parallel()
+			Init(t, clients...)
+			pool, err := redlock.New(clients, redlock.WithNodeTimeout(2*time.Second))
+			require.NoError(t, err)
+			defer pool.Close()
+			_, err = pool.TryLock(testContext(t), t.Name())
+			require.NoError(t, err)
+		})
+	}
 }
