@@ -30,6 +30,9 @@ import (
 // Handoff refuses read locks, locks with other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a mistake in the
 // arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches ErrLost.
 func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error) {
+	if l.isZero() {
+		return "", errZeroLock
+	}
 	q, a := l.q, l.acq
 	switch {
 	case ctx == nil:

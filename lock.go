@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -12,6 +13,8 @@ import (
 // Lock is the handle of one lock. Its methods are safe for concurrent use. Once the lock is lost or unlocked, it stays so: to lock again,
 // call Pool.Lock again. If you drop the handle without Unlock, the lock stays held until the pool is closed, because its work may go on. A
 // warning tells you.
+//
+// The zero Lock holds nothing, and behaves like one that was unlocked. A mock gets a held one from redlocktest.HeldLock.
 type Lock struct {
 	acq *acquisition    // set by newLock, then read-only, like the fields below
 	ctx context.Context // that the Lock call got
@@ -20,6 +23,11 @@ type Lock struct {
 	// Guarded by acq.mu.
 	live context.Context // nil until Context is called
 }
+
+var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
+
+// isZero returns whether no pool has made the handle.
+func (l *Lock) isZero() bool { return l.acq == nil }
 
 // newHandle makes the handle, and has the watchdog keep the lock.
 func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Lock {
@@ -59,20 +67,40 @@ func (l *Lock) discardIfLost() bool {
 }
 
 // Resources returns what the lock holds, sorted and without duplicates.
-func (l *Lock) Resources() []string { return append([]string(nil), l.acq.resources()...) }
+func (l *Lock) Resources() []string {
+	if l.isZero() {
+		return nil
+	}
+	return append([]string(nil), l.acq.resources()...)
+}
 
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
 // nodes' clocks) and the label, separated by spaces. The token of a read lock begins with &.
-func (l *Lock) Token() string { return l.acq.token }
+func (l *Lock) Token() string {
+	if l.isZero() {
+		return ""
+	}
+	return l.acq.token
+}
 
 // Fence returns a number that rises with every new owner of a resource, over all clients. It is never 0. Send it with each write. The store
 // must refuse a write whose fence is lower than the highest fence that it has seen, in the same step as the write. Nothing else stops a
 // process that was paused while it held the lock. A lock of several resources has one fence for all of them.
-func (l *Lock) Fence() uint64 { return l.acq.fence }
+func (l *Lock) Fence() uint64 {
+	if l.isZero() {
+		return 0
+	}
+	return l.acq.fence
+}
 
 // Context returns a ctx with the values of the ctx that Lock got, but not its cancellation. It ends when the lock is lost or unlocked.
 // context.Cause says which, as Err does. FromContext finds the lock in it.
 func (l *Lock) Context() context.Context {
+	if l.isZero() {
+		ctx, cancel := context.WithCancelCause(context.Background())
+		cancel(errZeroLock)
+		return ctx
+	}
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
 	if l.live == nil {
@@ -89,6 +117,9 @@ func (l *Lock) Context() context.Context {
 // Lost returns a channel that is closed when the lock is lost, at its deadline at the latest. It is never closed after Unlock or Pool.Close:
 // work that has to stop then, too, watches Context.
 func (l *Lock) Lost() <-chan struct{} {
+	if l.isZero() {
+		return nil
+	}
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
 	if l.lost == nil {
@@ -102,6 +133,9 @@ func (l *Lock) Lost() <-chan struct{} {
 
 // Err returns nil while the lock is held. Afterwards it returns ErrUnlocked, or a *LostError that matches ErrLost and says why.
 func (l *Lock) Err() error {
+	if l.isZero() {
+		return errZeroLock
+	}
 	l.q.checkDeadline(l.acq)
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
@@ -115,6 +149,9 @@ func (l *Lock) Valid() bool { return l.Err() == nil }
 // ValidUntil returns when the lock ends if it is not renewed before. If the lock is lost or unlocked, that time has passed. It is computed
 // at each call, so a suspended machine does not make it later. It is at most a TTL away, also under a lease above the restart guard.
 func (l *Lock) ValidUntil() time.Time {
+	if l.isZero() {
+		return time.Time{}
+	}
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
 	at := time.Now()

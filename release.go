@@ -21,6 +21,9 @@ import (
 // Err stays ErrUnlocked. A second Unlock returns the same, but asks again after ErrNotReleased. If a minimum hold can no longer be
 // stored, ErrNotReleased stays until the hold would have ended.
 func (l *Lock) Unlock(context.Context) error {
+	if l.isZero() {
+		return nil
+	}
 	q, a := l.q, l.acq
 	q.inUse.add()
 	defer q.inUse.done()

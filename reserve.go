@@ -16,6 +16,9 @@ import (
 // If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease. It refuses an f
 // that is more than half the restart guard ahead of the nodes' clocks, because only these keep fences rising after a loss of data.
 func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
+	if l.isZero() {
+		return errZeroLock
+	}
 	if ctx == nil {
 		return errNilContext
 	}

@@ -36,6 +36,9 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 
 // beginWork notes that a function runs under the handle, unless that has ended: then it returns Err.
 func (l *Lock) beginWork() error {
+	if l.isZero() {
+		return errZeroLock
+	}
 	l.q.checkDeadline(l.acq)
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
