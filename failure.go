@@ -2,12 +2,14 @@ package redlock
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // failure returns why the round was not won, node by node. a.mu must be held.
@@ -61,6 +63,11 @@ func (r *round) failure() *QuorumError {
 		e.expiry, e.note = r.nextExpiry(r.tally.nodes-r.tally.silent), r.q.voters.NotYet()
 	}
 	return e
+}
+
+// isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.
+func (e *QuorumError) isOnMiniredis() bool {
+	return e.verdict == ErrNoQuorum && errors.Is(e, voters.Miniredis)
 }
 
 // nextExpiry returns when enough of the keys in the way will have expired for a quorum among so many nodes; 0 if unknown.

@@ -66,7 +66,7 @@ func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 			return nil
 		case ctx.Err() != nil:
 			return notReadyError{cmp.Or(last, failed).withContext(ctx.Err())} // an attempt that was cut short knows less
-		case settled && failed.cause == ErrSettings, probe != nil && !probe.Retry(notReadyError{failed}, settled):
+		case settled && failed.cause == ErrSettings, failed.isOnMiniredis(), probe != nil && !probe.Retry(notReadyError{failed}, settled):
 			return notReadyError{failed}
 		}
 		last = failed

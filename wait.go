@@ -79,7 +79,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 				w.Won(a)
 			}
 			return a, nil
-		case !ok: // the pool is closed
+		case !ok, failed.isOnMiniredis(): // the pool is closed, or no wait would help
 			w.Leave()
 			return nil, err
 		case ctx.Err() != nil:

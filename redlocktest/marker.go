@@ -12,8 +12,7 @@ import (
 
 // markUnused writes the marker of a keyspace before its first read. e.run must be held.
 func (e *engine) markUnused(c *server.Peer, s *session, cmd string, args []string) {
-	if e.markedKeyspaces == nil || s.multi || cmd != "HGET" || len(args) != 2 || args[1] != protocol.MarkerField ||
-		!strings.HasSuffix(args[0], protocol.Keyspace("").State()) {
+	if e.markedKeyspaces == nil || s.multi || !readsMarker(cmd, args) {
 		return
 	}
 	space := s.database + " " + args[0]
@@ -24,4 +23,9 @@ func (e *engine) markUnused(c *server.Peer, s *session, cmd string, args []strin
 	marker := protocol.Cleared(protocol.NewRun(info["run_id"], info["master_replid2"]))
 	reply := e.capture(c, "HSETNX", []string{args[0], protocol.MarkerField, string(marker)})
 	e.markedKeyspaces[space] = strings.HasPrefix(reply, ":")
+}
+
+// readsMarker returns whether a command reads the marker of the hash args[0].
+func readsMarker(cmd string, args []string) bool {
+	return cmd == "HGET" && len(args) == 2 && args[1] == protocol.MarkerField && strings.HasSuffix(args[0], protocol.Keyspace("").State())
 }

@@ -38,6 +38,8 @@ func parseInfo(text string, evictionAllowed bool) server {
 	mode := cmp.Or(f["redis_mode"], f["server_mode"]) // the second is Valkey's
 
 	switch {
+	case isMiniredis(f):
+		s.fault = Miniredis
 	case !s.run.IsValid():
 		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
 	case mode == "sentinel":
@@ -52,6 +54,15 @@ func parseInfo(text string, evictionAllowed bool) server {
 		s.fault = mayEvict(f["maxmemory"], f["maxmemory_policy"])
 	}
 	return s
+}
+
+// Miniredis is the fault of a miniredis that a test has not prepared. No wait would end it.
+const Miniredis = reason.Text("it looks like miniredis, whose INFO shows no run_id: call redlocktest.InitMiniredis in the test, " +
+	"and again after SetError or Restart")
+
+// isMiniredis returns whether INFO has just the fields that miniredis shows.
+func isMiniredis(f map[string]string) bool {
+	return len(f) == 3 && f["connected_clients"] != "" && f["total_connections_received"] != "" && f["total_commands_processed"] != ""
 }
 
 func infoFields(text string) map[string]string {

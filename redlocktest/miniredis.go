@@ -1,0 +1,44 @@
+package redlocktest
+
+import (
+	"bufio"
+	"crypto/sha1"
+	"fmt"
+	"io"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// InitMiniredis lets a running miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
+// under test needs no other options than in production. There is no restart guard: after FlushAll, too, locks are granted at once.
+//
+// It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. SetError and Restart
+// remove the hook: call InitMiniredis again after them. For tests of faults, use [Start].
+func InitMiniredis(m *miniredis.Miniredis) {
+	// The run is the address, so that it stays the same when InitMiniredis is repeated.
+	process := fmt.Sprintf("%x", sha1.Sum([]byte(m.Addr())))
+	info := "redis_version:" + redisVersion + "\r\nrun_id:" + process + "\r\nmaxmemory:0\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid2:" + noID + "\r\n"
+	cleared := protocol.Cleared(protocol.NewRun(process, noID))
+
+	m.ClockTTL(true)
+	srv := m.Server()
+	srv.SetPreHook(func(c *server.Peer, cmd string, args ...string) bool {
+		switch {
+		case cmd == "INFO" && len(args) == 0:
+			c.WriteBulk(info)
+			return true
+		case readsMarker(cmd, args):
+			dispatchUnseen(srv, c, "HSETNX", args[0], protocol.MarkerField, string(cleared))
+		}
+		return false
+	})
+}
+
+// dispatchUnseen runs a command in the name of a connection, and drops the reply.
+func dispatchUnseen(srv *server.Server, c *server.Peer, args ...string) {
+	shadow := server.NewPeer(bufio.NewWriter(io.Discard))
+	shadow.Ctx = c.Ctx
+	srv.Dispatch(shadow, args)
+}

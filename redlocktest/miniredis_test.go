@@ -1,0 +1,102 @@
+package redlocktest_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// onMiniredis runs a test for each kind of client, with a miniredis of its own. open returns a new pool.
+func onMiniredis(t *testing.T, test func(t *testing.T, mr *miniredis.Miniredis, open func(...redlock.Option) *redlock.Pool)) {
+	t.Run("plain", func(t *testing.T) {
+		mr := miniredis.RunT(t)
+		test(t, mr, func(opts ...redlock.Option) *redlock.Pool {
+			client := redis.NewClient(&redis.Options{Addr: mr.Addr()})
+			t.Cleanup(func() { _ = client.Close() })
+			pool, err := redlock.New([]*redis.Client{client}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = pool.Close() })
+			return pool
+		})
+	})
+}
+
+// soon ends well before the wait of a new server.
+func soon(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func TestMiniredisGrantsLocksAtOnceAfterInitMiniredis(t *testing.T) {
+	onMiniredis(t, func(t *testing.T, mr *miniredis.Miniredis, open func(...redlock.Option) *redlock.Pool) {
+		redlocktest.InitMiniredis(mr)
+		ctx, a, b := soon(t), open(), open()
+		first, err := a.TryLock(ctx, "k", redlock.WithLease(5*time.Minute))
+		require.NoError(t, err)
+		_, err = open(redlock.WithKeyPrefix("other:")).TryLock(ctx, "k")
+		require.NoError(t, err)
+
+		redlocktest.InitMiniredis(mr)
+		_, err = b.TryLock(ctx, "k")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.NoError(t, first.Extend(ctx))
+
+		time.AfterFunc(50*time.Millisecond, func() { _ = first.Unlock(ctx) })
+		second, err := b.Lock(ctx, "k")
+		require.NoError(t, err)
+		require.Greater(t, second.Fence(), first.Fence())
+	})
+}
+
+func TestMiniredisGrantsLocksAgainAfterWhatTestsDoToIt(t *testing.T) {
+	onMiniredis(t, func(t *testing.T, mr *miniredis.Miniredis, open func(...redlock.Option) *redlock.Pool) {
+		redlocktest.InitMiniredis(mr)
+		pool := open()
+		for _, step := range []struct {
+			name string
+			do   func()
+		}{
+			{"nothing", func() {}},
+			{"FlushAll", mr.FlushAll},
+			{"FastForward", func() { mr.FastForward(time.Hour) }},
+			{"SetError", func() {
+				mr.SetError("LOADING Redis is loading the dataset in memory")
+				_, err := pool.TryLock(soon(t), "k")
+				require.ErrorIs(t, err, redlock.ErrNoQuorum)
+				redlocktest.InitMiniredis(mr)
+			}},
+			{"Restart", func() {
+				mr.Close()
+				require.NoError(t, mr.Restart())
+				redlocktest.InitMiniredis(mr)
+			}},
+		} {
+			step.do()
+			require.NoError(t, pool.Do(soon(t), step.name, func(context.Context) error { return nil }), step.name)
+			require.NoError(t, pool.Ready(soon(t)), step.name)
+		}
+	})
+}
+
+func TestWithoutInitMiniredisCallsSayWhatToDoAndDoNotWait(t *testing.T) {
+	onMiniredis(t, func(t *testing.T, _ *miniredis.Miniredis, open func(...redlock.Option) *redlock.Pool) {
+		ctx, pool := soon(t), open()
+		_, errTry := pool.TryLock(ctx, "k")
+		_, errLock := pool.Lock(ctx, "k")
+		_, errRead := pool.RLock(ctx, "k")
+		errLead := pool.Lead(ctx, "k", func(context.Context) error { return nil })
+		for _, err := range []error{errTry, errLock, errRead, errLead, pool.Ready(ctx)} {
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			require.ErrorContains(t, err, "redlocktest.InitMiniredis")
+		}
+		require.NoError(timing.Sensitive(t), ctx.Err())
+	})
+}
