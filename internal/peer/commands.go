@@ -33,6 +33,11 @@ func (s *Server) Eval(source string, keys []string, args ...string) resp.Value {
 }
 
 func (s *Server) fromClient(c *Session, name string, args []string) resp.Value {
+	if s.member != nil {
+		if reply, ok := s.member.fromClient(c, name, args); ok {
+			return reply
+		}
+	}
 	switch {
 	case name == "evalsha":
 		return s.evalsha(args[0], args[2:2+atoi(args[1])], args[2+atoi(args[1]):])
@@ -131,6 +136,11 @@ func (s *Server) fromScript(args []string) resp.Value {
 	if text := s.Errs[name]; text != "" {
 		return failure(text)
 	}
+	if s.member != nil {
+		if reply, ok := s.member.fromScript(name, args[1:]); ok {
+			return reply
+		}
+	}
 	return s.command(name, args[1:])
 }
 
@@ -202,6 +212,9 @@ func (s *Server) info() string {
 	fields := map[string]string{"run_id": s.Run, "master_replid2": s.Promoted, "role": "master", "connected_slaves": "0",
 		"maxmemory": "0", "maxmemory_policy": "noeviction", "cluster_enabled": "0", "redis_version": "7.0.15"}
 	s.describeReplicas(fields)
+	if s.member != nil {
+		s.member.describe(fields)
+	}
 	maps.Copy(fields, s.Info)
 	var text strings.Builder
 	text.WriteString("# Server\r\n")

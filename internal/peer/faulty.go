@@ -138,7 +138,7 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		open := true
 		session := Session{Push: out.put}
 		for j, ok := jobs.take(); ok && p.ready(j.at, number); j, ok = jobs.take() {
-			if j.args[0] == "subscribe" && p.isDeaf() {
+			if (j.args[0] == "subscribe" || j.args[0] == "ssubscribe") && p.isDeaf() {
 				continue
 			}
 			p.toil(j.args)

@@ -219,7 +219,7 @@ func (e entry) hdel(fields []string) resp.Value {
 
 // writableHash returns the key's hash, which no snapshot shares.
 func (e entry) writableHash() map[string]string {
-	if isState(e.key) {
+	if isState(e.key) && e.s.member == nil {
 		e.s.state = e.key
 		return e.s.Fields
 	}

@@ -27,7 +27,7 @@ func (s *Server) Owner(key string) (owner string) {
 // Live returns the number of keys, without offers, sorted sets and the notes of queues. s.Mu must be held.
 func (s *Server) Live() (n int) {
 	for key := range s.Keys {
-		if v, ok := s.Get(key); ok && v.Set == nil && !isQueue(key) && !protocol.IsOffer(v.S) {
+		if v, ok := s.Get(key); ok && v.Set == nil && !isQueue(key) && !isState(key) && !protocol.IsOffer(v.S) {
 			n++
 		}
 	}

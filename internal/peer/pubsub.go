@@ -9,7 +9,10 @@ type Session struct {
 	channels map[string]bool
 }
 
-// subscribe does SUBSCRIBE or UNSUBSCRIBE, which have a reply for each channel. s.Mu must be held.
+// shardMark begins the name of a shard channel in Subscribers: PUBLISH and SPUBLISH have separate channels.
+const shardMark = "shard "
+
+// subscribe does SUBSCRIBE, UNSUBSCRIBE or their sharded twins, which have a reply for each channel. s.Mu must be held.
 func (s *Server) subscribe(c *Session, name string, channels []string) resp.Value {
 	if c.Push == nil {
 		return failure("NOPERM this user has no permissions to access one of the channels used as arguments")
@@ -18,8 +21,12 @@ func (s *Server) subscribe(c *Session, name string, channels []string) resp.Valu
 		c.channels = map[string]bool{}
 	}
 	var out []byte
-	for _, channel := range channels {
-		if name == "subscribe" {
+	for _, given := range channels {
+		channel := given
+		if name == "ssubscribe" || name == "sunsubscribe" {
+			channel = shardMark + given
+		}
+		if name == "subscribe" || name == "ssubscribe" {
 			if s.Subscribers[channel] == nil {
 				s.Subscribers[channel] = map[*Session]bool{}
 			}
@@ -28,7 +35,7 @@ func (s *Server) subscribe(c *Session, name string, channels []string) resp.Valu
 		} else {
 			s.unsubscribe(c, channel)
 		}
-		out = appendReply(out, array(bulk(name), bulk(channel), number(len(c.channels))))
+		out = appendReply(out, array(bulk(name), bulk(given), number(len(c.channels))))
 	}
 	return raw(string(out))
 }

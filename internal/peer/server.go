@@ -18,10 +18,12 @@ type Server struct {
 	Mu sync.Mutex // guards the fields below; Do holds it
 
 	Keys    map[string]Value
-	Fields  map[string]string // of the hash with the marker and the counters; a server has one, and it is not in Keys
+	Fields  map[string]string // of the hash with the marker and the counters. It is not in Keys, except in a cluster, which has several
 	state   string            // that hash's key, as it was last used
 	Scripts map[string]script // by digest
 	lua     *interpreter
+
+	member *ClusterNode // nil unless the server is part of a cluster
 
 	now   time.Time // of the present command: time stands still within a script
 	cut   bool      // its reply is dropped
