@@ -1,12 +1,9 @@
 package redlocktest
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"sync"
 )
@@ -31,18 +28,6 @@ func OpenHistory(path string, opts ...HistoryOption) (*History, error) {
 	}
 	h := NewHistory(opts...)
 	h.file = &historyFile{path: path, out: out}
-	return h, nil
-}
-
-// ReadHistory reads files into one history in memory. They must come from the same machine. It skips lines whose writer was killed in the
-// middle, and [History.Torn] counts them. Any other line that is no record is an error.
-func ReadHistory(paths ...string) (*History, error) {
-	h := NewHistory()
-	for _, path := range paths {
-		if err := h.readFile(path); err != nil {
-			return nil, fmt.Errorf("redlocktest: reading a history: %w", err)
-		}
-	}
 	return h, nil
 }
 
@@ -81,47 +66,4 @@ func (f *historyFile) read() (*History, error) {
 		return nil, err
 	}
 	return ReadHistory(f.path)
-}
-
-// readFile adds the records of a file to h. No other goroutine may use h yet.
-func (h *History) readFile(path string) error {
-	in, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }()
-	lines := bufio.NewReaderSize(in, 1<<20)
-	for number := 1; ; number++ {
-		line, err := lines.ReadBytes('\n')
-		if len(line) > 0 {
-			if err := h.readLine(line); err != nil {
-				return fmt.Errorf("%s, line %d: %w", path, number, err)
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// readLine adds one line. If a writer was killed in the middle of its line, the next record begins in that same line. A record itself never
-// contains `{"at":`, because JSON escapes the quotes in strings.
-func (h *History) readLine(line []byte) error {
-	begin := max(0, bytes.LastIndex(line, []byte(`{"at":`)))
-	if begin > 0 {
-		h.torn++
-	}
-	var r Record
-	if err := json.Unmarshal(line[begin:], &r); err != nil {
-		if line[len(line)-1] == '\n' {
-			return err
-		}
-		h.torn++
-		return nil
-	}
-	h.records = append(h.records, r.upgraded())
-	return nil
 }

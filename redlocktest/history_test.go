@@ -175,3 +175,76 @@ func TestFilesAreMergedByTime(t *testing.T) {
 	_, err = ReadHistory(filepath.Join(dir, "missing"))
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
+
+func TestOnlyHistoriesAreRead(t *testing.T) {
+	const record = `{"at":1,"kind":"fault"}`
+	for name, c := range map[string]struct {
+		file    string
+		records int
+		says    string
+	}{
+		"an empty file":           {file: ""},
+		"a blank last line":       {file: record + "\n\n", records: 1},
+		"blank lines":             {file: "\n \t\n" + record + "\n\r\n" + record + "\n ", records: 2},
+		"a byte order mark":       {file: "\ufeff" + record + "\r\n", records: 1},
+		"CR line ends":            {file: record + "\r" + record + "\r", records: 2},
+		"one line":                {file: record + record + " " + record + "\n", records: 3},
+		"zeros after a crash":     {file: record + "\n\x00\x00\x00", records: 1},
+		"another order of fields": {file: `{"kind": "fault", "at": 1}`, records: 1},
+		"an array":                {file: "[" + record + "," + record + "]", says: "line 1: it is a JSON array"},
+		"an array and a newline":  {file: "[" + record + "]\n", says: "line 1: it is a JSON array"},
+		"an empty array":          {file: "[]", says: "line 1: it is a JSON array"},
+		"an array in an object":   {file: `{"records":[` + record + "]}", says: "line 1: it is not a record"},
+		"another object":          {file: `{"scenarios":[]}`, says: "line 1: it is not a record"},
+		"null":                    {file: "null\n", says: "line 1: it is not a record"},
+		"a word":                  {file: record + "\n\nhello", says: "line 3: it is not a record"},
+		"indented JSON":           {file: "{\n \"at\": 1\n}\n", says: "line 1: it is not a record"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "history")
+			require.NoError(t, os.WriteFile(path, []byte(c.file), 0o600))
+			h, err := ReadHistory(path)
+			if c.says != "" {
+				require.ErrorContains(t, err, c.says)
+				return
+			}
+			require.NoError(t, err)
+			require.Len(t, h.Records(), c.records)
+			require.Zero(t, h.Torn())
+		})
+	}
+}
+
+func TestAWriterMayBeKilledAtAnyByte(t *testing.T) {
+	line, err := json.Marshal(Record{At: 12, Kind: Acquired, Resources: []string{"é", `"{"at":`}, Reads: true, Value: -1})
+	require.NoError(t, err)
+	for n := 1; n < len(line); n++ {
+		torn := string(line[:n])
+		h := NewHistory()
+		require.NoError(t, h.readLines(strings.NewReader(torn+string(line)+"\n"+torn+torn+string(line)+"\n"+torn+torn)), torn)
+		require.Len(t, h.Records(), 2, torn)
+		require.GreaterOrEqual(t, h.Torn(), 3, torn)
+	}
+}
+
+// sparseFile returns a file of zeros that takes no space.
+func sparseFile(t *testing.T, size int64) string {
+	path := filepath.Join(t.TempDir(), "history")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	require.NoError(t, os.Truncate(path, size))
+	return path
+}
+
+func TestAHugeHistoryIsRefusedUnread(t *testing.T) {
+	_, err := ReadHistory(sparseFile(t, 3e9))
+	require.ErrorContains(t, err, "the limit is 2 GiB")
+	_, err = ReadHistory(sparseFile(t, 1.5e9), sparseFile(t, 1.5e9))
+	require.ErrorContains(t, err, "the limit is 2 GiB")
+	_, err = ReadHistory(sparseFile(t, 1e8))
+	require.ErrorContains(t, err, "line 1: it is longer than the limit of 16 MiB")
+}
+
+func TestAStreamEndsAtTheLimit(t *testing.T) {
+	stream := &limitedHistory{in: strings.NewReader(strings.Repeat(`{"at":1,"kind":"fault"}`+"\n", 10)), left: 100}
+	require.ErrorIs(t, NewHistory().readLines(stream), errHistorySize)
+}

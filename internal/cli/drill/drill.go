@@ -7,7 +7,6 @@ package drill
 import (
 	"context"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -50,12 +49,13 @@ type drillOptions struct {
 
 	log         *cli.Logger
 	settleGiven bool
+	nodesFile   *string          // nil without --nodes-file
 	opts        []redlock.Option // tests break the lock with these
 }
 
 // Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
 func Commands(s cli.Streams) []*cobra.Command {
-	return []*cobra.Command{newDrill(s.Out, s.Log), newReport(), newHolder(s.In, s.Out)}
+	return []*cobra.Command{newDrill(s.Out, s.Log), newReport(s.Log), newHolder(s.In, s.Out)}
 }
 
 func newDrill(stdout io.Writer, log *cli.Logger) *cobra.Command {
@@ -84,6 +84,9 @@ Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be f
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.names = args
 			o.settleGiven = cmd.Flags().Changed("settle")
+			if f := cmd.Flags().Lookup("nodes-file"); f.Changed {
+				o.nodesFile = new(f.Value.String())
+			}
 			ctx, stop := cli.Interruptible()
 			defer stop()
 			return o.run(ctx, stdout)
@@ -126,15 +129,14 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if len(nodes.URLs) == 0 && o.nodesFile != nil { // an unset variable must not make a drill of other nodes pass
+		return cli.Usagef("--nodes-file is empty: name a file, or leave the flag out to use embedded nodes")
+	}
 	if len(nodes.URLs) == 0 && !o.commands.isEmpty() {
 		return cli.Usagef("--stop-cmd, --start-cmd and --failover-cmd are for your own nodes: name them with --nodes or --nodes-file")
 	}
-	for _, file := range o.outputFiles() {
-		f, err := os.OpenFile(file.path, os.O_CREATE|os.O_WRONLY, 0o666) // fail now, not at the end of the drill
-		if err != nil {
-			return cli.Usagef("%s: %v", file.flag, err)
-		}
-		_ = f.Close()
+	if err := o.checkOutputs(nodes.TLS); err != nil {
+		return err
 	}
 	logging.Disable() // go-redis would log every fault of the drill
 	if len(o.names) == 0 {

@@ -52,19 +52,23 @@ func jsonOf(out outcome) outcomeJSON {
 
 // outputFile is a file that the user has asked for.
 type outputFile struct {
-	flag, path string
-	write      func([]outcome) error
+	namedFile
+	write func([]outcome) error
 }
 
 func (o *drillOptions) outputFiles() []outputFile {
-	all := []outputFile{{"--report", o.report, o.writeReport}, {"--json", o.json, o.writeJSON}, {"--history", o.history, o.writeHistory}}
+	all := []outputFile{
+		{namedFile{"--report", o.report}, o.writeReport},
+		{namedFile{"--json", o.json}, o.writeJSON},
+		{namedFile{"--history", o.history}, o.writeHistory},
+	}
 	return slices.DeleteFunc(all, func(f outputFile) bool { return f.path == "" })
 }
 
 func (o *drillOptions) write(outcomes []outcome) error {
 	for _, f := range o.outputFiles() {
 		if err := f.write(outcomes); err != nil {
-			return cli.Exitf(cli.ExitIncomplete, "%s: %v", f.flag, err)
+			return cli.Exitf(cli.ExitIncomplete, "%s: %v", f.name, err)
 		}
 	}
 	return nil

@@ -1,0 +1,96 @@
+//go:build linux || darwin
+
+package drill
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/stretchr/testify/require"
+)
+
+const oneLock = `{"at":1,"kind":"acquired","client":"A","hold":"a","resources":["r"],"fence":1,"deadline":9}`
+
+// spellings returns paths that lead to an existing file.
+func spellings(t *testing.T, path string) []string {
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(path, dir+"/soft"))
+	require.NoError(t, os.Link(path, dir+"/hard"))
+	require.NoError(t, os.Symlink(filepath.Dir(path), dir+"/dir"))
+	return []string{path, filepath.Dir(path) + "/./" + filepath.Base(path), dir + "/soft", dir + "/hard", dir + "/dir/" + filepath.Base(path)}
+}
+
+func TestAReportOfNothingIsRefused(t *testing.T) {
+	for text, says := range map[string]string{
+		"":                  "no records",
+		"\n\n":              "no records",
+		oneLock[:20]:        "no records",
+		"[" + oneLock + "]": "JSON array",
+		"{}":                "not a record",
+	} {
+		history, page := filepath.Join(t.TempDir(), "h"), clitest.TempFile(t, "the last page")
+		require.NoError(t, os.WriteFile(history, []byte(text), 0o600))
+		_, errs := clitest.Execute(t, cli.ExitUsage, "report", history, "-o", page)
+		require.Contains(t, errs, says, text)
+		require.Contains(t, errs, history)
+		require.Contains(t, clitest.ReadFile(t, page), "the last page")
+	}
+}
+
+func TestAReportWithoutALockSaysThatItCheckedNothing(t *testing.T) {
+	page := filepath.Join(t.TempDir(), "page.html")
+	_, errs := clitest.Execute(t, cli.ExitOK, "report", clitest.TempFile(t, `{"at":1,"kind":"failed","client":"A"}`), "-o", page)
+	require.Contains(t, errs, "nothing to check")
+	require.Contains(t, clitest.ReadFile(t, page), "nothing to check")
+
+	_, errs = clitest.Execute(t, cli.ExitOK, "report", clitest.TempFile(t, oneLock, ""), clitest.TempFile(t), "-o", page)
+	require.Empty(t, errs)
+}
+
+func TestAReportOverwritesNoHistory(t *testing.T) {
+	history, other := clitest.TempFile(t, "", oneLock), clitest.TempFile(t, oneLock)
+	for _, out := range spellings(t, history) {
+		_, errs := clitest.Execute(t, cli.ExitUsage, "report", other, history, "-o", out)
+		require.Contains(t, errs, "are the same file")
+	}
+	_, errs := clitest.Execute(t, cli.ExitUsage, "report", "-o", other, history) // report -o *.jsonl
+	require.Contains(t, errs, "is a history")
+	require.Contains(t, clitest.ReadFile(t, history), oneLock)
+	require.Contains(t, clitest.ReadFile(t, other), oneLock)
+}
+
+func TestADrillOverwritesNoInput(t *testing.T) {
+	nodes, pem := clitest.TempFile(t, "127.0.0.1:1"), clitest.TempFile(t, "a key")
+	for _, output := range []string{"--report", "--json", "--history"} {
+		for _, out := range spellings(t, nodes) {
+			_, errs := clitest.Execute(t, cli.ExitUsage, "drill", "flush", "--nodes-file", nodes, output, out)
+			require.Contains(t, errs, "are the same file")
+		}
+		for _, input := range []string{"--cacert", "--cert", "--key"} {
+			_, errs := clitest.Execute(t, cli.ExitUsage, "drill", "flush", "--nodes-file", nodes, input, pem, output, pem)
+			require.Contains(t, errs, "are the same file")
+		}
+	}
+}
+
+func TestTheOutputsOfADrillDoNotShareAFile(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(dir+"/out", dir+"/link"))
+	_, errs := clitest.Execute(t, cli.ExitUsage, "drill", "nonsense", "--report", dir+"/link", "--history", dir+"/out")
+	require.Contains(t, errs, "are the same file")
+	require.NoFileExists(t, dir+"/out", "a drill that has not begun leaves no empty file")
+	require.FileExists(t, dir+"/link")
+
+	_, errs = clitest.Execute(t, cli.ExitUsage, "drill", "nonsense", "--report", os.DevNull, "--json", os.DevNull)
+	require.Contains(t, errs, "there is no scenario")
+}
+
+func TestAnEmptyListOfNodesDoesNotMeanEmbeddedNodes(t *testing.T) {
+	for _, args := range [][]string{{"--nodes-file", ""}, {"--nodes-file="}, {"--nodes", ""}, {"--nodes", " ,"}, {"--nodes-file", clitest.TempFile(t, "# none")}} {
+		_, errs := clitest.Execute(t, cli.ExitUsage, append([]string{"drill", "nonsense"}, args...)...)
+		require.Contains(t, errs, "is empty", args)
+	}
+}
