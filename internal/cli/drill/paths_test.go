@@ -94,3 +94,11 @@ func TestAnEmptyListOfNodesDoesNotMeanEmbeddedNodes(t *testing.T) {
 		require.Contains(t, errs, "is empty", args)
 	}
 }
+
+func TestAHistoryThatIsNamedTwiceCountsOnce(t *testing.T) {
+	history, page := clitest.TempFile(t, oneLock), filepath.Join(t.TempDir(), "page.html")
+	clitest.Execute(t, cli.ExitOK, "report", "-o", page, history)
+	once := clitest.ReadFile(t, page)
+	clitest.Execute(t, cli.ExitOK, append([]string{"report", "-o", page}, spellings(t, history)...)...)
+	require.Equal(t, once, clitest.ReadFile(t, page))
+}

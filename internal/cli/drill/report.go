@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/redlock/redlock/internal/cli"
@@ -43,7 +44,7 @@ func runReport(paths []string, out, title string, log *cli.Logger) error {
 	if isHistory(out) {
 		return cli.Usagef("-o %s is a history, and the page would overwrite it: name another file", out)
 	}
-	h, err := redlocktest.ReadHistory(paths...)
+	h, err := redlocktest.ReadHistory(distinct(paths)...)
 	if err != nil {
 		return cli.Usagef("%s", strings.TrimPrefix(err.Error(), "redlocktest: "))
 	}
@@ -65,6 +66,21 @@ func runReport(paths []string, out, title string, log *cli.Logger) error {
 		return cli.Exitf(cli.ExitFailed, "the history breaks a rule: see the top of %s", out)
 	}
 	return nil
+}
+
+// distinct returns the first path to each file. The records of a file that is read twice would break the rules.
+func distinct(paths []string) (kept []string) {
+	var seen []os.FileInfo
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			if slices.ContainsFunc(seen, func(s os.FileInfo) bool { return os.SameFile(s, info) }) {
+				continue
+			}
+			seen = append(seen, info)
+		}
+		kept = append(kept, path)
+	}
+	return kept
 }
 
 // isHistory returns whether path is a regular file that begins with a record, as the first of "-o *.jsonl" does.
