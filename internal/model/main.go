@@ -30,7 +30,8 @@ type run struct {
 // runs returns all runs, in the order in which they are printed.
 func runs() []run {
 	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(),
-		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns())
+		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns(),
+		clusterRuns(), migrationRuns(), slotsRuns())
 }
 
 func main() {

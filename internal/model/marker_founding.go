@@ -53,6 +53,7 @@ type foundingState struct {
 	markers  [foundingNodes]foundingMarker
 	pools    [2]foundingPool
 	restarts uint8
+	cut      bool // the large pool's requests to the first node time out; see cluster_founding.go
 }
 
 type foundingRules struct {
@@ -92,12 +93,15 @@ func (r foundingRules) next(s foundingState, step func(string, foundingState)) {
 			continue
 		}
 		for n := range foundingList(p) {
+			if s.cut && p == largePool && n == 0 {
+				continue
+			}
 			to := s
 			if v := s.pools[p].views[n]; v.stale || v.kind == foundingUnread {
 				settled = false
 				to.read(p, n)
 				step(fmt.Sprint(name, " reads node ", n), to)
-			} else if m, ok := r.write(s.pools[p], p, n); ok {
+			} else if m, ok := r.write(s, p, n); ok {
 				settled = settled && m.kind == foundingVote
 				to.set(n, m)
 				to.read(p, n)
@@ -156,7 +160,8 @@ func (s foundingState) tick() foundingState {
 }
 
 // write returns the marker that pool p writes to node n, if any.
-func (r foundingRules) write(pool foundingPool, p uint8, n int) (foundingMarker, bool) {
+func (r foundingRules) write(s foundingState, p uint8, n int) (foundingMarker, bool) {
+	pool := s.pools[p]
 	var own, foreign [foundingVote + 1]int
 	for _, v := range pool.views[:foundingList(p)] {
 		if v.kind >= foundingNonce && v.pool != p {
@@ -164,6 +169,9 @@ func (r foundingRules) write(pool foundingPool, p uint8, n int) (foundingMarker,
 		} else {
 			own[v.kind]++
 		}
+	}
+	if s.cut && p == largePool {
+		own[foundingUnread]--
 	}
 	v, founds := pool.views[n], own[foundingVote] == 0
 	nonce, vote := foundingMarker{kind: foundingNonce, pool: p}, foundingMarker{kind: foundingVote, pool: p}
