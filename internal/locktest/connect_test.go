@@ -152,7 +152,7 @@ func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 	})
 }
 
-// A dialer that ignores its ctx is not called again and again.
+// A dialer that ignores its ctx is called again only after ever longer waits.
 func TestDialersThatHangDoNotPileUp(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		var calls atomic.Int32
@@ -166,7 +166,7 @@ func TestDialersThatHangDoNotPileUp(t *testing.T) {
 		})
 		requireNoQuorum(t, p, "a")
 		time.Sleep(time.Minute)
-		require.EqualValues(t, 6, calls.Load())
+		require.LessOrEqual(t, calls.Load(), int32(3*10))
 		start := time.Now()
 		require.NoError(t, p.Close())
 		require.LessOrEqual(t, time.Since(start), time.Second)

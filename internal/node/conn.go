@@ -26,6 +26,7 @@ type conn struct {
 	sticky *redis.Conn
 	pipe   redis.Pipeliner
 	time   *redis.TimeCmd // reused by every exchange
+	login  *login
 }
 
 // ClientOptions turns the options of a user's client into those of our own connection. It connects as the client would, and its
@@ -69,7 +70,7 @@ func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, now func() c
 	found, err := c.check(ctx, now, inspection)
 	if err != nil {
 		c.close()
-		return nil, checked{}, cmp.Or(w.rejection(), missingPassword(w.first, opts, err), err)
+		return nil, checked{}, cmp.Or(w.rejection(), missingPassword(w.first, opts, err), misfit(w.first, opts, err), err)
 	}
 	w.connecting = false
 	return c, found, nil
@@ -116,7 +117,9 @@ func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection [
 		return checked{}, err
 	}
 	found := checked{clock: voters.Sample{Asked: asked, Heard: now()}, inspection: inspection}
-	if sha, err := load.Result(); err != nil {
+	if sha, err := load.Result(); isServerError(err) {
+		return checked{}, scriptRefused{err}
+	} else if err != nil {
 		return checked{}, err
 	} else if sha != protocol.LockScript.Digest {
 		return checked{}, reason.Text("SCRIPT LOAD answered another digest")
@@ -138,6 +141,10 @@ func (c *conn) micros() (int64, bool) {
 // command has a reply; a server's error stays with its command.
 func (c *conn) exchange(cmds []redis.Cmder) (err error) {
 	defer recoverReply(&err)
+	c.login.renew(func(auth redis.Cmder) { err = c.send(context.Background(), []redis.Cmder{auth}) })
+	if err != nil && !isServerError(err) {
+		return err
+	}
 	err = c.send(context.Background(), cmds)
 	var server redis.Error
 	if err == nil || errors.As(err, &server) {
@@ -171,6 +178,7 @@ func (c *conn) close() {
 	_ = c.wire.Close()
 	_ = c.sticky.Close()
 	_ = c.client.Close()
+	c.login.close()
 }
 
 // isServerError says whether err is an error reply, as opposed to a connection that failed or spoke gibberish.

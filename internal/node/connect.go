@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -21,6 +22,8 @@ type dialing struct {
 	slots  dialers
 	done   chan dialed   // the first connection that works, or why there is none
 	until  time.Duration // from then on the node counts as out of reach; monotonic since the epoch
+
+	hasCredentials atomic.Bool // a try has got that far
 }
 
 type dialed struct {
@@ -29,7 +32,13 @@ type dialed struct {
 	err   error
 }
 
-// dialers holds one for each dialer that runs. A dialer may ignore its ctx; then the next one waits instead of piling up.
+func (d dialed) close() {
+	if d.conn != nil {
+		d.conn.close()
+	}
+}
+
+// dialers holds one for each dialer that runs. A dialer may ignore its ctx; then the next one waits instead of piling up: see strays.
 type dialers chan struct{}
 
 // maxDialers is how many run at once for a node's requests. Its subscription and its sessions have their own, so that they never
@@ -93,9 +102,17 @@ func (n *Node) awaitConn() error {
 			if n.isConnecting() {
 				return reasonConnecting
 			}
-			return reasonNoConnection(n.opts.DialTimeout)
+			return n.whyLate(n.dialing)
 		}
 	}
+}
+
+// whyLate is the reason of a dial that has taken too long.
+func (n *Node) whyLate(d *dialing) error {
+	if hasProvider(n.opts) && !d.hasCredentials.Load() {
+		return reasonNoCredentials
+	}
+	return reasonNoConnection(n.opts.DialTimeout)
 }
 
 // isDispensable returns whether the pool closes, and has nothing to send to this node, which is down.
@@ -114,18 +131,13 @@ func (n *Node) dialInBackground(slots dialers) *dialing {
 	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
 	eachTry := n.timeout + connectTrips*min(time.Duration(n.distance.Load()), n.timeout)
 	go d.dialer(func() {
-		opts, err := credentials(ctx, n.opts) // they may take as long as they like
-		if err != nil {
-			d.deliver(dialed{err: err})
-			return
-		}
 		// A packet that was lost while the node was out of reach is sent again only after seconds. So from a node timeout on a
-		// second dialer tries again and again beside this one, which may just need its time.
-		again := time.AfterFunc(n.timeout, func() {
+		// second dialer tries again and again beside this one, which may just need its time. Credentials get a dial timeout before that.
+		again := time.AfterFunc(n.opts.DialTimeout, func() {
 			d.dialer(func() {
 				for ctx.Err() == nil {
 					next := n.clock.Mono() + n.timeout
-					if r := n.dialAndCheck(ctx, opts, eachTry); r.err == nil {
+					if r := n.try(d, n.opts.DialTimeout, eachTry, func() {}); r.err == nil {
 						d.deliver(r)
 						return
 					}
@@ -139,7 +151,11 @@ func (n *Node) dialInBackground(slots dialers) *dialing {
 			})
 		})
 		defer again.Stop()
-		r := n.dialAndCheck(ctx, opts, opts.DialTimeout)
+		r := n.try(d, max(n.opts.DialTimeout, slowestProvider), n.opts.DialTimeout, func() {
+			if again.Stop() {
+				again.Reset(n.timeout)
+			}
+		})
 		if r.err == nil {
 			again.Stop() // a lookup takes its result only later
 		}
@@ -163,33 +179,38 @@ func (d *dialing) deliver(r dialed) {
 	select {
 	case d.done <- r:
 	case <-d.ctx.Done():
-		if r.conn != nil {
-			r.conn.close()
-		}
+		r.close()
 	}
 }
 
-// credentials returns opts with the user name and password that their provider returns now.
-func credentials(ctx context.Context, opts *redis.Options) (_ *redis.Options, err error) {
-	defer recoverReply(&err)
-	o := *opts
-	switch {
-	case o.StreamingCredentialsProvider != nil: // go-redis asks it
-		return opts, nil
-	case o.CredentialsProviderContext != nil:
-		o.Username, o.Password, err = o.CredentialsProviderContext(ctx)
-	case o.CredentialsProvider != nil:
-		o.Username, o.Password = o.CredentialsProvider()
-	}
-	o.CredentialsProviderContext, o.CredentialsProvider = nil, nil
-	return &o, err
-}
-
-// dialAndCheck makes a connection that is ready for requests, within limit.
-func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options, limit time.Duration) (d dialed) {
-	defer recoverReply(&d.err)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// try gets credentials within one limit, calls dials, and makes a connection within the other. It returns even if a callback never does.
+func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func()) dialed {
+	ctx, cancel := context.WithTimeout(d.ctx, forCredentials)
 	defer cancel()
+	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.credentials(ctx, n.opts) })
+	if err != nil {
+		return dialed{err: err}
+	}
+	d.hasCredentials.Store(true)
+	dials()
+	ctx, cancel = context.WithTimeout(d.ctx, forConn)
+	defer cancel()
+	made, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (dialed, error) {
+		r := n.dialAndCheck(ctx, pass.opts)
+		return r, r.err
+	})
+	if err != nil {
+		pass.close()
+		return dialed{err: err}
+	}
+	n.strays.inARow.Store(0)
+	made.conn.login = pass.login
+	return made
+}
+
+// dialAndCheck makes a connection that is ready for requests, before ctx ends.
+func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options) (d dialed) {
+	defer recoverReply(&d.err)
 	nc, err := n.reach(ctx)
 	if err != nil {
 		return dialed{err: err}
@@ -209,7 +230,7 @@ func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options, limit time
 	case !d.conn.wire.keepsDeadlines(n.timeout):
 		d.conn.close()
 		n.timeless.Store(true)
-		return n.dialAndCheck(ctx, opts, limit)
+		return n.dialAndCheck(ctx, opts)
 	}
 	return d
 }

@@ -92,6 +92,7 @@ type Node struct {
 	args         []any
 	answers      []answer
 
+	strays       strays
 	timeless     atomic.Bool          // its dialer's connections ignore deadlines
 	lastUse      atomic.Int64         // when conn was last used, on the clock that counts suspension, since the epoch
 	live         atomic.Pointer[conn] // the same as conn, for those who may only close it
@@ -173,6 +174,7 @@ func (n *Node) Run() {
 		}
 		n.sendDue()
 		n.followName()
+		n.followToken()
 	}
 }
 

@@ -39,7 +39,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		runID, _ := n.voters.Identify(made.found.inspection)
 		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID), conn: made.conn, node: n}, nil
 	case <-timer.C:
-		return nil, reasonNoConnection(n.opts.DialTimeout)
+		return nil, n.whyLate(d)
 	case <-ctx.Done():
 		return nil, reasonConnecting
 	}

@@ -56,6 +56,9 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	command := appendCommand(nil, []any{"subscribe", channel})
 	in, asked, confirmed := bufio.NewReader(c.wire), false, false
 	for silent := true; ; {
+		if c.login.isOutdated() {
+			return errNewToken
+		}
 		if silent {
 			if asked {
 				return errors.New("no answer to a ping")

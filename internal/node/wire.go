@@ -175,8 +175,8 @@ func (p piped) Close() error {
 	return p.Conn.Close()
 }
 
-// maxGreeting is how much of a first reply is kept.
-const maxGreeting = 80
+// maxGreeting is how much of a first reply is kept: that to HELLO as far as the server's mode.
+const maxGreeting = 160
 
 // rejection returns what a server says to a connection that it closes unasked: there are too many, or it is protected. It returns nil if
 // the server said nothing like that. go-redis takes the text for the answer to HELLO, goes on, and finds a broken pipe.
