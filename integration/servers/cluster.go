@@ -56,13 +56,11 @@ func WithUser(name, password, rule string) Option {
 	return WithArgs(append([]string{"--user", name, "on", ">" + password}, strings.Fields(rule)...)...)
 }
 
-// StartCluster starts an empty cluster and returns once it is whole, after about three seconds. It ends with the test. Without
-// redis-server processes of version 7 or later, the test is skipped.
+// StartCluster starts an empty cluster and returns once it is whole, after about three seconds. It ends with the test. See
+// [NeedsClusters] for when the test is skipped.
 func StartCluster(t testing.TB, spec ClusterSpec, opts ...Option) *Cluster {
 	t.Helper()
-	if Start(t, 1, WithProvider(NeedsProcesses(t))).Server(0).endWithVersion() < 700 {
-		Differs(t, "a cluster is refused")
-	}
+	NeedsClusters(t)
 	c := &Cluster{t: t, spec: spec, cfg: config{name: t.Name()}}
 	for _, opt := range opts {
 		opt(&c.cfg)
@@ -83,10 +81,14 @@ func StartCluster(t testing.TB, spec ClusterSpec, opts ...Option) *Cluster {
 	return c
 }
 
-// endWithVersion returns the server's version and kills it.
-func (s *Server) endWithVersion() int {
+// NeedsClusters skips the test without redis-server processes of version 7 or later.
+func NeedsClusters(t testing.TB) {
+	t.Helper()
+	s := Start(t, 1, WithProvider(NeedsProcesses(t))).Server(0)
 	defer s.Kill()
-	return s.RedisVersion()
+	if s.RedisVersion() < 700 {
+		Differs(t, "a cluster is refused")
+	}
 }
 
 func (c *Cluster) startMember(i int, opts []Option) *Member {

@@ -119,12 +119,28 @@ func (c *Cluster) CanMigrateAtomically() bool {
 func (c *Cluster) MigrateAtomically(slot int, to *Member) {
 	c.t.Helper()
 	from := c.Master(slot)
+	to.dropOrphans(slot, from)
 	if from.has("cluster|migrateslots") {
 		from.do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", to.id)
 	} else {
 		to.do("CLUSTER", "MIGRATION", "IMPORT", slot, slot)
 	}
 	c.AwaitMaster(slot, from)
+}
+
+// dropOrphans deletes the keys that an abandoned migration has left on m. With them, Valkey 9.1 crashes in an atomic migration.
+func (m *Member) dropOrphans(slot int, owner *Member) {
+	m.t.Helper()
+	m.do("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id)
+	defer m.do("CLUSTER", "SETSLOT", slot, "STABLE")
+	pipe := m.client.Pipeline()
+	for _, key := range m.do("CLUSTER", "GETKEYSINSLOT", slot, 1<<20).([]any) {
+		pipe.Do(context.Background(), "ASKING")
+		pipe.Do(context.Background(), "DEL", key)
+	}
+	if _, err := pipe.Exec(context.Background()); err != nil {
+		m.t.Fatalf("servers: deleting the keys of slot %d on %s: %v", slot, m.Addr(), err)
+	}
 }
 
 func (m *Member) has(command string) bool {
