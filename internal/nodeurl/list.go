@@ -10,6 +10,8 @@ import (
 // MaxNodes is the length of the longest list. A longer one is some other data, and would only use up the process's connections.
 const MaxNodes = 1000
 
+var errTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
+
 // ParseAll reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
 //
 // The caller must show the warnings. They are about a server without a host, with an impossible address, or listed twice. These are
@@ -22,7 +24,7 @@ func ParseAll(entries []string) (nodes []Node, warnings []error, err error) {
 // ParseNamed is ParseAll with the caller's names for the entries.
 func ParseNamed(entries []string, name func(i int) string) (nodes []Node, warnings []error, err error) {
 	if len(entries) > MaxNodes {
-		return nil, nil, reason.Format("%d nodes: give at most %d; three or five are usual", len(entries), MaxNodes)
+		return nil, nil, errTooMany
 	}
 	first := map[identity]int{}
 	for i, entry := range entries {

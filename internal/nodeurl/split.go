@@ -1,0 +1,171 @@
+package nodeurl
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Entry is the text of one node in a list.
+type Entry struct {
+	Text string
+	Line int // from 1; 0 in a JSON list
+}
+
+// Split cuts the value of a flag or a variable into its entries. Commas, semicolons and white space separate them. It drops what other
+// formats put around a list: quotes, brackets, the dashes and the key of YAML, REDLOCK_NODES=, and comments from a # that begins a word.
+func Split(text string) ([]Entry, error) { return split(text, false) }
+
+// SplitFile is Split for the content of a file, in UTF-8 or UTF-16. There a password may have a comma, and a line of prose is refused.
+func SplitFile(content []byte) ([]Entry, error) { return split(decode(content), true) }
+
+var (
+	lineEnd    = regexp.MustCompile(`\r\n|\r|\n`)
+	ourSetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?REDLOCK_NODES\s*=`)
+	anySetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?\w+\s*=`)
+	yamlItem   = regexp.MustCompile(`^\s*[-*]\s`)
+	yamlKey    = regexp.MustCompile(`^[A-Za-z_][\w-]*:$`)
+	hasPort    = regexp.MustCompile(`:\d+([/?].*)?$`)
+	groupURL   = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
+)
+
+func split(text string, inFile bool) (all []Entry, err error) {
+	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text) // invisible; the last ends a file of DOS
+	if list := []string(nil); json.Unmarshal([]byte(text), &list) == nil {
+		for _, entry := range list {
+			all = append(all, Entry{Text: strings.TrimSpace(entry)})
+		}
+		return all, nil
+	}
+	lines := lineEnd.Split(text, -1)
+	isEnv, isYAML := slices.ContainsFunc(lines, ourSetting.MatchString), slices.ContainsFunc(lines, yamlItem.MatchString)
+	separators := 0
+	for i, line := range lines {
+		switch {
+		case !isEnv:
+		case ourSetting.MatchString(line):
+			all, line = nil, ourSetting.ReplaceAllString(line, "") // the last one counts, as in a shell
+		case anySetting.MatchString(line):
+			continue
+		}
+		words := strings.Fields(line)
+		if at := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); at >= 0 {
+			words = words[:at]
+		}
+		if len(words) > 0 && yamlKey.MatchString(words[0]) && (isYAML || len(words) > 1 && (inFile || words[1][0] == '[')) {
+			words = words[1:]
+		}
+		for _, w := range words {
+			separators += strings.Count(w, ",") + strings.Count(w, ";")
+		}
+		if separators > 2*MaxNodes || len(all) > MaxNodes { // before splitWord, whose time grows with their square
+			return nil, errTooMany
+		}
+		entries, err := splitLine(words, inFile)
+		if err != nil && inFile {
+			return nil, reason.Format("line %d: %v", i+1, err)
+		} else if err != nil {
+			return nil, err
+		}
+		for _, entry := range entries {
+			all = append(all, Entry{entry, i + 1})
+		}
+	}
+	return all, nil
+}
+
+// splitLine returns the entries of one line. It refuses what would silently become other nodes than the writer meant.
+func splitLine(words []string, inFile bool) (entries []string, err error) {
+	for _, word := range words {
+		for _, piece := range splitWord(word, inFile) {
+			if entry := unwrap(piece); strings.Trim(entry, `-*\`) != "" {
+				entries = append(entries, entry)
+			}
+		}
+	}
+	punctuated := strings.ContainsAny(strings.Join(words, ""), ",;")
+	for i := 1; i < len(entries); i++ {
+		before, entry := entries[i-1], entries[i]
+		switch {
+		case groupURL.MatchString(before) && !hasScheme.MatchString(entry):
+			return nil, reason.Text("an address follows the URL of a cluster or of Sentinels: if it is one of their servers, add it to that URL " +
+				"as ?addr=host:port&addr=host:port; if it is another node, put redis:// before it")
+		case inFile && (isAddress(before) != isAddress(entry) || !isAddress(entry) && (!punctuated || strings.Trim(entry, "0123456789") == "")):
+			return nil, reason.Text("not all of it is host:port or a URL: write each node on a line of its own, and # before a comment")
+		}
+	}
+	return entries, nil
+}
+
+// isAddress returns whether text cannot be a mere word.
+func isAddress(text string) bool { return hasScheme.MatchString(text) || hasPort.MatchString(text) }
+
+var (
+	nextURL     = regexp.MustCompile(`^[,;]*(["'\[]*[A-Za-z][A-Za-z0-9+.-]*://|["'\]]*$)`)
+	nextAddress = regexp.MustCompile(`^[,;]*["']?[\w.:\[\]-]+:\d+([,;/?"'\]]|$)`)
+	endsInPort  = regexp.MustCompile(`@[\w.:\[\]-]+:\d+(/\d*)?["']?$`)
+	laterURL    = regexp.MustCompile(`[,;]["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
+)
+
+// splitWord cuts a word at its commas and semicolons, except those that belong to a password, a query or the path of a socket. Outside a
+// file, every comma cuts.
+func splitWord(word string, inFile bool) (pieces []string) {
+	start := 0
+	for i, c := range word {
+		if c == ',' && !inFile || (c == ',' || c == ';') && separates(word[start:i], word[i+1:]) {
+			pieces, start = append(pieces, word[start:i]), i+1
+		}
+	}
+	return append(pieces, word[start:])
+}
+
+// separates returns whether an entry ends between two texts.
+func separates(left, right string) bool {
+	if left == "" || nextURL.MatchString(right) || endsInPort.MatchString(left) || strings.HasSuffix(left, `"`) {
+		return true
+	}
+	if at := strings.IndexByte(right, '@'); at >= 0 && !laterURL.MatchString(right[:at]) {
+		return false
+	}
+	inTail := strings.Contains(left, "?") || strings.Contains(left, "unix:/")
+	return !inTail || nextAddress.MatchString(right)
+}
+
+var ipv6 = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:].]*:[[:xdigit:]:.]*(%[^\]]*)?\]`)
+
+// unwrap removes quotes, and the brackets of a list. Those of an IPv6 address stay.
+func unwrap(text string) string {
+	const quotes = "\"'`‘’“”"
+	if text = strings.Trim(text, quotes); !ipv6.MatchString(text) {
+		text = strings.TrimPrefix(text, "[")
+	}
+	if strings.Count(text, "]") > strings.Count(text, "[") {
+		text = strings.TrimSuffix(text, "]")
+	}
+	return strings.Trim(text, quotes)
+}
+
+// decode returns a file's text. UTF-16 shows in its byte order mark, or in the zero byte of its first character.
+func decode(content []byte) string {
+	var order binary.ByteOrder
+	switch {
+	case len(content) < 2:
+		return string(content)
+	case content[0] == 0xff && content[1] == 0xfe, content[1] == 0:
+		order = binary.LittleEndian
+	case content[0] == 0xfe && content[1] == 0xff, content[0] == 0:
+		order = binary.BigEndian
+	default:
+		return string(content)
+	}
+	units := make([]uint16, len(content)/2)
+	for i := range units {
+		units[i] = order.Uint16(content[2*i:])
+	}
+	return string(utf16.Decode(units))
+}

@@ -1,0 +1,141 @@
+package nodeurl
+
+import (
+	"encoding/binary"
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+)
+
+// layouts are ways to write the nodes A, B and C.
+var layouts = []string{
+	"A,B,C", "A;B;C", "A, B, C", "A ; B ; C;", "A B\tC", "A\nB\nC\n", "A\r\nB\r\nC", "A\rB\rC\r", "A,\nB,\nC,\n", "A,,B,C,",
+	"\ufeffA\u00a0B\u200b C\n\x1a", "# nodes; all, really\nA # first\n\n  B\nC\n", "A, \\\n B, \\\n C",
+	`"A,B,C"`, `'A B C'`, `"A","B","C"`, `'A';'B';'C'`, "“A”\n“B”\n“C”",
+	`["A","B","C"]`, "[\n  \"A\",\n  \"B\",\n  \"C\",\n]", `['A', 'B', 'C']`, "[A, B, C]", "[A,B,C]",
+	"- A\n- B\n- C", "---\nnodes:\n  - \"A\"\n  - B\n  - C", "nodes: [A, B, C]",
+	"REDLOCK_NODES=A,B,C", "PORT=80\nexport REDLOCK_NODES=\"A B C\"\nDEBUG=1", "REDLOCK_NODES=old\nREDLOCK_NODES='A,B,C'",
+}
+
+func texts(entries []Entry) (all []string) {
+	for _, e := range entries {
+		all = append(all, e.Text)
+	}
+	return all
+}
+
+func inUTF16(text string, order binary.AppendByteOrder) (content []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		content = order.AppendUint16(content, unit)
+	}
+	return content
+}
+
+func requireSameInEveryLayout(t *testing.T, nodes []string) {
+	t.Helper()
+	for _, layout := range layouts {
+		text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
+		got, err := Split(text)
+		require.NoError(t, err, text)
+		require.Equal(t, nodes, texts(got), text)
+		for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
+			inUTF16("\n"+text, binary.LittleEndian)} {
+			got, err := SplitFile(content)
+			require.NoError(t, err, text)
+			require.Equal(t, nodes, texts(got), text)
+		}
+	}
+}
+
+func TestEveryLayoutGivesTheSameNodes(t *testing.T) {
+	for _, nodes := range []string{
+		"a:1 b:2 c:3",
+		"[::1]:1 [fe80::1%25eth0]:2 redis://[::2]",
+		"u:p@a:1 u:p@b:2/0 u:p@c:3",
+		"redis://u:p;w'd@a:1 valkeys://:1;2@b unix:///run/s?db=1",
+		"redis://a:1?protocol=2 b:2 c:3",
+		"redis+cluster://a:1?addr=b:2&votes=3 redis://c:3 redis+sentinel://d:4?master_name=m&password=p",
+	} {
+		requireSameInEveryLayout(t, strings.Fields(nodes))
+	}
+}
+
+func TestAFileMayHaveCommasInsideAURL(t *testing.T) {
+	for _, text := range []string{"redis://u:pa,ss@a:1", "redis://u:1,2@a", ":p@s,s@a:1", "unix:///a,b.sock", "redis://a?client_name=x,y"} {
+		got, err := SplitFile([]byte("\n" + text))
+		require.NoError(t, err)
+		require.Equal(t, []Entry{{text, 2}}, got)
+	}
+}
+
+func TestWhatMayMeanOtherNodesIsRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"a:1\nOur Redis nodes":           "line 2: not all of it",
+		"a:1 primary":                    "line 1: not all of it",
+		"a 6379":                         "line 1: not all of it",
+		"a,6379":                         "line 1: not all of it",
+		"first,a:1":                      "line 1: not all of it",
+		"redis://u:hunter2 x@a:1 y":      "line 1: not all of it",
+		"redis+cluster://a:1,b:2,c:3":    "?addr=host:port",
+		strings.Repeat("a:1\n", 100_000): "at most 1000",
+		strings.Repeat("a:1;@", 100_000): "at most 1000",
+	} {
+		_, err := SplitFile([]byte(text))
+		require.ErrorContains(t, err, want)
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}
+
+// Whatever stands around a password, no error and no warning shows it.
+func FuzzNoMessageShowsAPassword(f *testing.F) {
+	const secret = "s3cr3t"
+	for text := range refused {
+		before, after, _ := strings.Cut(text, "hunter2")
+		f.Add(before, after)
+	}
+	for text := range accepted {
+		f.Add(text+",:", "@"+text)
+	}
+	f.Fuzz(func(t *testing.T, before, after string) {
+		text := before + secret + after
+		inValue, err1 := Split(text)
+		inFile, err2 := SplitFile([]byte(text))
+		messages := []error{err1, err2}
+		for _, list := range [][]string{{text, text}, texts(inValue), texts(inFile)} {
+			nodes, warnings, err := ParseAll(list)
+			messages = append(append(messages, err), warnings...)
+			for _, n := range nodes {
+				require.NotEmpty(t, describe(n))
+			}
+		}
+		for _, err := range messages {
+			if err != nil {
+				require.NotContains(t, err.Error(), secret)
+			}
+		}
+	})
+}
+
+// Percent-encoded credentials come back as they were, from every kind of URL in every layout.
+func FuzzCredentialsSurviveAList(f *testing.F) {
+	f.Add("user", "p,w;'\"# ]@/:%+&=\xff", uint16(6379))
+	f.Fuzz(func(t *testing.T, user, password string, port uint16) {
+		encode := func(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
+		number := strconv.Itoa(max(int(port), 1))
+		login, addr := encode(user)+":"+encode(password)+"@", "h:"+number
+		list := []string{login + addr, "rediss+cluster://" + login + addr + "?votes=5",
+			"valkey+sentinel://" + login + addr + "?master_name=m&password=" + encode(password)}
+		requireSameInEveryLayout(t, list)
+		nodes, warnings, err := ParseAll(list)
+		require.NoError(t, err)
+		require.Empty(t, warnings)
+		pair := " " + addr + " " + user + ":" + password
+		require.Equal(t, "tcp"+pair+" db=0 tls=false", describe(nodes[0]))
+		require.Equal(t, "cluster"+pair+" votes=5 tls=true", describe(nodes[1]))
+		require.Equal(t, "sentinel"+pair+" m :"+password+" db=0 tls=false", describe(nodes[2]))
+	})
+}
