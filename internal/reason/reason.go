@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -73,16 +74,41 @@ func WithoutSecrets(err error, secrets ...string) error {
 	if i := strings.Index(text, ", with args beginning with"); i >= 0 {
 		text = text[:i]
 	}
-	clean := text
-	for _, s := range secrets {
-		if s != "" {
-			clean = strings.ReplaceAll(clean, s, "***")
-		}
-	}
+	clean := Hide(text, secrets...)
 	if clean == err.Error() {
 		return err
 	}
 	return Text(clean)
+}
+
+// longSecret is the length from which a secret is no part of another word by chance.
+const longSecret = 8
+
+// Hide replaces secrets by ***. A short one is replaced only as a whole word: "***sername" is hard to read, and gives the secret away.
+func Hide(text string, secrets ...string) string {
+	hidden := make([]bool, len(text)) // secrets may overlap
+	for _, s := range secrets {
+		for i := 0; s != "" && i+len(s) <= len(text); i++ {
+			if end := i + len(s); text[i:end] == s && (len(s) >= longSecret || !insideWord(text, i) && !insideWord(text, end)) {
+				copy(hidden[i:], slices.Repeat([]bool{true}, len(s)))
+			}
+		}
+	}
+	var b strings.Builder
+	for i := range len(text) {
+		if !hidden[i] {
+			b.WriteByte(text[i])
+		} else if i == 0 || !hidden[i-1] {
+			b.WriteString("***")
+		}
+	}
+	return b.String()
+}
+
+// insideWord returns whether there is a letter or a digit on both sides of position i.
+func insideWord(text string, i int) bool {
+	isPart := func(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' }
+	return i > 0 && i < len(text) && isPart(text[i-1]) && isPart(text[i])
 }
 
 // Names are cut in messages, so that a name of 64 KiB does not flood a log.

@@ -19,3 +19,15 @@ func TestTheTextOfAServerBeginsWithItsError(t *testing.T) {
 		require.EqualError(t, ServerText(said), want)
 	}
 }
+
+func TestOnlyWholeWordsAreHidden(t *testing.T) {
+	for _, c := range []struct{ text, user, password, want string }{
+		{"invalid username-password pair or user is disabled", "u", "pass", "invalid username-password pair or user is disabled"},
+		{"user u may not: 'u' 'pw'", "u", "pw", "user *** may not: '***' '***'"},
+		{"redis-cli -along-secret", "", "long-secret", "redis-cli -a***"},
+		{"x!pw!y", "", "!pw!", "x***y"},
+		{"said joe-secret", "joe", "joe-secret", "said ***"},
+	} {
+		require.EqualError(t, WithoutSecrets(Text(c.text), c.user, c.password), c.want)
+	}
+}
