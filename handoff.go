@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -243,7 +244,7 @@ func writeHandoff(keyspace, token string, resources []string) string {
 
 func readHandoff(keyspace, handoff string) (value string, resources []string, err error) {
 	damaged := usageError("this is no string from Handoff, or it was damaged on the way: it has %d bytes", len(handoff))
-	all, err := base64.RawURLEncoding.DecodeString(handoff)
+	all, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(handoff))
 	if err != nil || len(all) < 8 || binary.BigEndian.Uint32(all) != crc32.ChecksumIEEE(all[4:]) {
 		return "", nil, damaged
 	}

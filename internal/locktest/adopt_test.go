@@ -160,3 +160,11 @@ func TestALostLockIsNotHandedOver(t *testing.T) {
 		}
 	})
 }
+
+func TestBlanksAroundAHandoffStringAreIgnored(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := testPool(t, ps)
+		text := mustHandOff(t, mustTryLock(t, p, "a"), 10*time.Second)
+		require.NoError(t, unlocked(p.Adopt(bg, " \t"+text+" \r\n")))
+	})
+}
