@@ -42,6 +42,9 @@ func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	for _, commands := range groups {
 		root.AddCommand(commands(Streams{os.Stdin, stdout, log})...)
 	}
+	for _, cmd := range root.Commands() {
+		cmd.Flags().VisitAll(acceptSeconds)
+	}
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -50,7 +53,7 @@ func Execute(args []string, stdout, stderr io.Writer, groups ...Group) int {
 	if err == nil {
 		return ExitOK
 	}
-	exit := &ExitError{ExitUsage, err.Error()}
+	exit := &ExitError{ExitUsage, Reason(err)}
 	errors.As(err, &exit)
 	if exit.text != "" {
 		log.Printf("%s", exit.text)
@@ -73,7 +76,8 @@ of the nodes grants it.
   redlock ready --wait 2m           wait until all nodes vote, as after a restart
   redlock doctor                    check whether each node votes
   redlock list                      show who holds which locks
-  redlock release KEY --id ID       take a lock away from a holder that does not give it back`,
+  redlock release KEY --id ID       take a lock away from a holder that does not give it back
+  redlock completion SHELL          print the completion script for bash, zsh, fish or powershell`,
 		Version: version(),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

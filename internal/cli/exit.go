@@ -45,9 +45,9 @@ func Usagef(format string, args ...any) error { return Exitf(ExitUsage, format, 
 // ExitWith returns an ExitError whose message is that of err.
 func ExitWith(code int, err error) error { return &ExitError{code, Reason(err)} }
 
-// Reason returns an error's text without "redlock: ", to be part of a sentence.
+// Reason returns an error's text without "redlock: " and with flags for options, to be part of a sentence.
 func Reason(err error) string {
-	return strings.TrimPrefix(err.Error(), "redlock: ")
+	return NameFlags(strings.TrimPrefix(err.Error(), "redlock: "))
 }
 
 // Explain returns why the nodes did not grant the lock, and what to do if it is about certificates.

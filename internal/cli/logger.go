@@ -21,6 +21,7 @@ type Logger struct {
 
 	mu       sync.Mutex // guards the fields below
 	detached bool
+	quiet    bool
 	queue    []string
 	drained  chan struct{} // closed when the goroutine that writes the queue ends; nil while there is none
 	progress progress
@@ -45,6 +46,26 @@ func (l *Logger) Printf(format string, args ...any) {
 	if !detached {
 		<-drained
 	}
+}
+
+// Notef is Printf for what does not change the outcome: a warning, or the reason of a wait.
+func (l *Logger) Notef(format string, args ...any) {
+	l.mu.Lock()
+	quiet := l.quiet
+	l.mu.Unlock()
+	if !quiet {
+		l.Printf(format, args...)
+	}
+}
+
+// Warn notes a warning.
+func (l *Logger) Warn(err error) { l.Notef("warning: %s", Reason(err)) }
+
+// Quiet turns notes and the status line off.
+func (l *Logger) Quiet() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.quiet = true
 }
 
 // enqueueLocked has a line written in the background. l.mu must be held.

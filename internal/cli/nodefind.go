@@ -3,10 +3,12 @@ package cli
 import (
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/nodeurl"
 )
 
 // FindNode returns the index of the node that --node names: by its address or URL or, if that fits only one, by its host or the first
@@ -17,8 +19,8 @@ func FindNode(nodes []*redis.Options, name string) (int, error) {
 		return 0, Usagef("--node has a password, and everybody on this machine can read it in the list of processes: give only host:port")
 	}
 	name = strings.TrimSpace(name)
-	if o, err := redis.ParseURL(name); err == nil {
-		name = o.Addr
+	if n, err := nodeurl.Parse(name); err == nil && nodeurl.WithScheme(name) == name {
+		name = n.Addrs()[0]
 	}
 	want := parseEndpoint(name)
 	var all []string
@@ -44,10 +46,10 @@ func FindNode(nodes []*redis.Options, name string) (int, error) {
 
 // IsOneOfEnvNodes returns whether EnvNodes lists several nodes, and addr among them.
 func IsOneOfEnvNodes(addr string) bool {
-	urls, _ := (&NodeFlags{UseEnv: true}).readURLs() // only flags can make it fail
-	return len(urls) > 1 && slices.ContainsFunc(urls, func(url string) bool {
-		o, err := redis.ParseURL(url)
-		return err == nil && parseEndpoint(o.Addr) == parseEndpoint(addr)
+	entries, _ := nodeurl.Split(os.Getenv(EnvNodes))
+	return len(entries) > 1 && slices.ContainsFunc(entries, func(e nodeurl.Entry) bool {
+		n, err := nodeurl.Parse(e.Text)
+		return err == nil && parseEndpoint(n.Addrs()[0]) == parseEndpoint(addr)
 	})
 }
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 
+	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/spf13/pflag"
 )
 
@@ -33,61 +33,75 @@ func (s *NodeFlags) Register(f *pflag.FlagSet) {
 	f.StringVar(&s.tls.Key, "key", "", "PEM `FILE` with the key of that certificate (default: "+envKey+")")
 }
 
-// Read returns the nodes, and the files for their TLS connections.
+// Read returns the nodes, and the files for their TLS connections. Its errors never quote a URL, because that may have a password.
 func (s *NodeFlags) Read() (NodeList, error) {
-	urls, err := s.readURLs()
+	entries, err := s.entries()
 	if err != nil {
 		return NodeList{}, err
 	}
-	if len(urls) == 0 {
-		switch {
-		case !s.UseEnv && (len(s.list) > 0 || s.file != ""):
-			err = Usagef("the list of nodes is empty: name them with --nodes or --nodes-file")
-		case !s.UseEnv:
-		case os.Getenv(EnvOuter) != "":
-			err = Usagef("no nodes: a command under redlock run does not get %s, so give --nodes or --nodes-file", EnvNodes)
-		default:
-			err = Usagef("no nodes: set %s, or give --nodes or --nodes-file", EnvNodes)
-		}
-		return NodeList{}, err
+	if len(entries) == 0 {
+		return NodeList{}, s.whyEmpty()
 	}
-	return NodeList{urls, TLSFiles{
+	list := newNodeList(entries, s.file)
+	list.TLS = TLSFiles{
 		CACert: cmp.Or(s.tls.CACert, os.Getenv(envCACert)),
 		Cert:   cmp.Or(s.tls.Cert, os.Getenv(envCert)),
 		Key:    cmp.Or(s.tls.Key, os.Getenv(envKey)),
-	}}, nil
+	}
+	_, list.Warnings, err = nodeurl.ParseNamed(list.URLs, list.name)
+	if err != nil {
+		return NodeList{}, ExitWith(ExitUsage, err)
+	}
+	return list, nil
 }
 
-// readURLs returns the nodes' URLs. Its errors never quote a URL, because that may have a password.
-func (s *NodeFlags) readURLs() ([]string, error) {
-	var list []string
+// entries reads the one source that counts.
+func (s *NodeFlags) entries() (entries []nodeurl.Entry, err error) {
+	source := EnvNodes
 	switch {
 	case len(s.list) > 0 && s.file != "":
 		return nil, Usagef("give either --nodes or --nodes-file, not both")
-	case len(s.list) > 0:
-		raw := strings.Join(s.list, ",")
-		if hasPassword(raw) {
-			return nil, Usagef("--nodes has a password, and everybody on this machine can read it in the list of "+
-				"processes: %s", s.passwordHint())
-		}
-		list = split(raw)
 	case s.file != "":
-		text, err := os.ReadFile(s.file)
-		if err != nil {
-			return nil, Usagef("--nodes-file: %v", err)
-		}
-		if list, err = lines(string(text)); err != nil {
-			return nil, err
-		}
+		return readNodesFile(s.file)
+	case hasPassword(strings.Join(s.list, ",")):
+		return nil, Usagef("--nodes has a password, and everybody on this machine can read it in the list of "+
+			"processes: %s", s.passwordHint())
+	case len(s.list) > 0:
+		source = "--nodes"
+		entries, err = nodeurl.Split(strings.Join(s.list, "\n"))
 	case s.UseEnv:
-		list = split(os.Getenv(EnvNodes))
+		entries, err = nodeurl.Split(os.Getenv(EnvNodes))
 	}
-	for i, u := range list {
-		if !strings.Contains(u, "://") {
-			list[i] = "redis://" + u
-		}
+	if err != nil {
+		return nil, Usagef("%s: %v", source, err)
 	}
-	return list, nil
+	return entries, nil
+}
+
+func readNodesFile(path string) (entries []nodeurl.Entry, err error) {
+	content, err := readFile(path)
+	if err == nil {
+		entries, err = nodeurl.SplitFile(content)
+	}
+	if err != nil {
+		return nil, Usagef("--nodes-file: %v", err)
+	}
+	return entries, nil
+}
+
+// whyEmpty returns the error for a list without nodes; nil if the command can do without one.
+func (s *NodeFlags) whyEmpty() error {
+	switch {
+	case s.file != "":
+		return Usagef("--nodes-file: the list of nodes in %s is empty: write one URL or host:port on each line", s.file)
+	case len(s.list) > 0:
+		return Usagef("--nodes: the list of nodes is empty: write it as in --nodes A,B,C")
+	case !s.UseEnv:
+		return nil
+	case os.Getenv(EnvOuter) != "":
+		return Usagef("no nodes: a command under redlock run does not get %s, so give --nodes or --nodes-file", EnvNodes)
+	}
+	return Usagef("no nodes: set %s, or give --nodes or --nodes-file", EnvNodes)
 }
 
 // passwordHint says where to put a password.
@@ -98,30 +112,8 @@ func (s *NodeFlags) passwordHint() string {
 	return "put the URLs into a file for --nodes-file"
 }
 
-func split(s string) []string {
-	return strings.FieldsFunc(s, func(r rune) bool { return r == ',' || strings.ContainsRune(" \t\r\n", r) })
-}
-
-// lines parses the text of a --nodes-file.
-func lines(text string) ([]string, error) {
-	var list []string
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
-		fields := strings.Fields(line)
-		if at := slices.IndexFunc(fields, func(f string) bool { return strings.HasPrefix(f, "#") }); at >= 0 {
-			fields = fields[:at]
-		}
-		switch {
-		case len(fields) > 1 || len(fields) == 1 && strings.Contains(fields[0], ",") && strings.Count(fields[0], "://") > 1:
-			return nil, Usagef("--nodes-file: line %d has more than one URL: write each on a line of its own", i+1)
-		case len(fields) == 1:
-			list = append(list, fields[0])
-		}
-	}
-	return list, nil
-}
-
 // urlStart matches where a URL in a list can begin.
-var urlStart = regexp.MustCompile(`(^|[,\s])[A-Za-z][A-Za-z0-9+.-]*://`)
+var urlStart = regexp.MustCompile(`(^|[,;\s])["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
 
 // hasPassword returns whether a list of URLs has a password: a colon before an @, or password=. A password may have unencoded commas and
 // slashes, so parsing the URLs could miss it. This checks the whole text, and returns true if in doubt.

@@ -33,6 +33,7 @@ func TestPasswordsInAListAreSeen(t *testing.T) {
 		"redis://a:6379,redis://b:6379,c:6379",
 		"redis://user@a:6379,redis://user@b:6379",
 		"a:6379 redis://user@b:6379",
+		`["redis://user@a:6379";"redis://user@b:6379"]`,
 		"rediss://[::1]:6379/2?protocol=2",
 		"unix:///tmp/a@b.sock",
 	} {
@@ -42,7 +43,7 @@ func TestPasswordsInAListAreSeen(t *testing.T) {
 
 func TestARefusedPasswordIsNotRepeated(t *testing.T) {
 	s := NodeFlags{list: []string{"redis://a:1", "redis://u:hunter2@b:1"}, UseEnv: true}
-	_, err := s.readURLs()
+	_, err := s.Read()
 	require.ErrorContains(t, err, EnvNodes)
 	require.NotContains(t, err.Error(), "hunter2")
 }
@@ -62,22 +63,66 @@ func TestNodesComeFromOneSource(t *testing.T) {
 		{"file before environment", NodeFlags{file: file, UseEnv: true}, []string{"redis://u:p%23w@a:1", "redis://b:2"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := c.s.readURLs()
+			got, err := c.s.Read()
 			require.NoError(t, err)
-			require.Equal(t, c.want, got)
+			require.Equal(t, c.want, got.URLs)
 		})
 	}
-	_, err := (&NodeFlags{list: []string{"a:1"}, file: file}).readURLs()
+	_, err := (&NodeFlags{list: []string{"a:1"}, file: file}).Read()
 	require.ErrorContains(t, err, "not both")
-	_, err = (&NodeFlags{file: file + ".no"}).readURLs()
+	_, err = (&NodeFlags{file: file + ".no"}).Read()
 	require.ErrorContains(t, err, "--nodes-file")
 }
 
-func TestALineOfAFileHoldsOneURL(t *testing.T) {
-	for _, text := range []string{"a:1\nredis://u:hunter2@b:2 redis://c:3\n", "a:1\nredis://u:hunter2@b:2,redis://c:3"} {
-		_, err := lines(text)
-		require.ErrorContains(t, err, "line 2")
+func TestMessagesAboutAFileNameTheLine(t *testing.T) {
+	read := func(text string) (NodeList, error) {
+		file := filepath.Join(t.TempDir(), "nodes")
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		return (&NodeFlags{file: file, UseEnv: true}).Read()
+	}
+	for text, want := range map[string]string{
+		"# nodes\n\na:1\nb:2\nredis://u:hunter2@c:x\n": "node 3 of 3 (line 5 of ",
+		"a:1\nredis://u:hunter2@b:2 the second\n":      "line 2",
+		"":          "is empty",
+		"# later\n": "is empty",
+	} {
+		_, err := read(text)
+		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "hunter2")
+	}
+	list, err := read("a:1\n\na:1\nb:1")
+	require.NoError(t, err)
+	require.Len(t, list.Warnings, 1)
+	require.Regexp(t, "line 3 .* has the same address as .*line 1 ", list.Warnings[0])
+}
+
+func TestAHugeFileIsRefusedUnread(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "dump")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.Truncate(file, 2*maxFile))
+	for _, s := range []NodeFlags{{file: file}, {list: []string{"rediss://a"}, tls: TLSFiles{CACert: file}}} {
+		list, err := s.Read()
+		if err == nil {
+			_, err = list.Parse()
+		}
+		require.ErrorContains(t, err, "limit of 4 MiB")
+	}
+}
+
+func TestEveryPasswordOfAListIsRedacted(t *testing.T) {
+	n := Nodes{List: NodeList{URLs: []string{"redis://u:p%40w@a:1", "redis+sentinel://:s@a:1?master_name=m&password=x%2By"}}}
+	require.Equal(t, "*** *** *** *** *** user a:1 says", n.Redact("p%40w p@w s x%2By x+y user a:1 says"))
+}
+
+func TestMessagesNameFlags(t *testing.T) {
+	for text, want := range map[string]string{
+		"or accept the risk with WithEvictionAllowed":           "or accept the risk with --eviction-allowed",
+		"set WithRestartGuard(45s) (--guard 45s) or more":       "set --guard 45s or more",
+		"the same nodes, WithQuorum and WithFailover for all":   "the same nodes, --quorum and --failover for all",
+		"WithQuorum: AtLeast(4) can never be reached":           "--quorum 4 can never be reached",
+		`"WithTTL" is held; WithUnknown(1) and WithTTL(1s) are`: `"WithTTL" is held; WithUnknown(1) and --ttl 1s are`,
+	} {
+		require.Equal(t, want, NameFlags(text))
 	}
 }
 
@@ -88,6 +133,8 @@ func TestASplitListIsToldFromKeys(t *testing.T) {
 		"a:6379,b:6379, c:6379 k":      true,
 		"a:7001, k a:7002,a:7003":      true,
 		"a:6379 ,b:6379 ,c:6379 k":     true,
+		"a:1; b:1; c:1 k":              true,
+		"a, valkey://b k":              true,
 		"a , b , c k":                  true,
 		"a, [::1]:7002 k":              true,
 		"a, rediss://:hunter2@b k":     true,

@@ -1,15 +1,39 @@
 package cli
 
 import (
+	"crypto/tls"
+	"fmt"
+
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/nodeurl"
 )
 
 // NodeList is what the user says about the nodes. A drill also sends it to a process of its own.
 type NodeList struct {
-	URLs []string
-	TLS  TLSFiles
+	URLs     []string
+	TLS      TLSFiles
+	Warnings []error `json:"-"` // about likely mistakes; the command must show them
+
+	file  string // where the URLs are from, if from a file
+	lines []int  // of each URL in that file
+}
+
+func newNodeList(entries []nodeurl.Entry, file string) NodeList {
+	l := NodeList{file: file}
+	for _, e := range entries {
+		l.URLs, l.lines = append(l.URLs, nodeurl.WithScheme(e.Text)), append(l.lines, e.Line)
+	}
+	return l
+}
+
+// name says where the user finds URL i.
+func (l NodeList) name(i int) string {
+	if l.file == "" || l.lines[i] == 0 {
+		return fmt.Sprintf("node %d of %d", i+1, len(l.URLs))
+	}
+	return fmt.Sprintf("node %d of %d (line %d of %s)", i+1, len(l.URLs), l.lines[i], l.file)
 }
 
 // Open makes a pool. It sends nothing yet.
@@ -17,6 +41,19 @@ func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
 	settings, err := l.Settings()
 	if err != nil {
 		return nil, err
+	}
+	return NewPool(settings, opts...)
+}
+
+// OpenRotating makes a pool that reads passwords and certificates again for each connection. warn is told if that fails.
+func (l NodeList) OpenRotating(warn func(error), opts ...redlock.Option) (*redlock.Pool, error) {
+	nodes, err := l.Parse()
+	if err != nil {
+		return nil, err
+	}
+	var settings []*redis.Options
+	for _, n := range newRotation(l, nodes, warn).nodes() {
+		settings = append(settings, n.Server)
 	}
 	return NewPool(settings, opts...)
 }
@@ -33,34 +70,56 @@ func NewPool(settings []*redis.Options, opts ...redlock.Option) (*redlock.Pool, 
 }
 
 // Settings returns how to connect to each node. Its errors never quote a URL.
-func (l NodeList) Settings() ([]*redis.Options, error) {
-	// 1. The library's errors about URLs are clear.
-	pool, err := redlock.Open(l.URLs, redlock.WithLogger(nil))
+func (l NodeList) Settings() (all []*redis.Options, err error) {
+	nodes, err := l.Parse()
+	for _, n := range nodes {
+		all = append(all, n.Server)
+	}
+	return all, err
+}
+
+// Parse returns the entries of the list, with the certificates. Its errors never quote a URL.
+func (l NodeList) Parse() ([]nodeurl.Node, error) {
+	nodes, _, err := nodeurl.ParseNamed(l.URLs, l.name)
 	if err != nil {
 		return nil, ExitWith(ExitUsage, err)
 	}
-	_ = pool.Close()
-
-	// 2. Read each file once, for all nodes.
 	ours, err := l.TLS.load()
 	if err != nil {
 		return nil, err
 	}
-	var all []*redis.Options
-	for i, u := range l.URLs {
-		s, err := redis.ParseURL(u)
-		if err != nil {
-			panic("go-redis refuses a URL that the library accepts") // both read it with the same function
+	for i, n := range nodes {
+		if n.Server == nil {
+			return nil, Usagef("%s is no single server", l.name(i))
 		}
-		s.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
-		switch {
+		n.Server.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
+		switch c := tlsOf(n); {
 		case l.TLS == TLSFiles{}:
-		case s.TLSConfig == nil: // never send a password in clear text because of one letter
-			return nil, Usagef("node %d of %d has no TLS: begin its URL with rediss://, or leave out %s", i+1, len(l.URLs), l.TLS.source())
+		case c == nil: // never send a password in clear text because of one letter
+			return nil, Usagef("%s has no TLS: begin its URL with %s, or leave out %s", l.name(i), tlsScheme(n), l.TLS.source())
 		default:
-			s.TLSConfig.RootCAs, s.TLSConfig.Certificates = ours.RootCAs, ours.Certificates
+			c.RootCAs, c.Certificates = ours.RootCAs, ours.Certificates
 		}
-		all = append(all, s)
 	}
-	return all, nil
+	return nodes, nil
+}
+
+func tlsOf(n nodeurl.Node) *tls.Config {
+	switch {
+	case n.Cluster != nil:
+		return n.Cluster.TLSConfig
+	case n.Sentinel != nil:
+		return n.Sentinel.TLSConfig
+	}
+	return n.Server.TLSConfig
+}
+
+func tlsScheme(n nodeurl.Node) string {
+	switch {
+	case n.Cluster != nil:
+		return "rediss+cluster://"
+	case n.Sentinel != nil:
+		return "rediss+sentinel://"
+	}
+	return "rediss://"
 }

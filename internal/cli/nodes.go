@@ -2,10 +2,12 @@ package cli
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // Nodes has a plain client for each node of a list, for requests that do not go through a pool.
@@ -51,17 +53,18 @@ func (n *Nodes) Close() {
 	}
 }
 
-// Redact replaces the nodes' passwords in a text.
+// Redact replaces the nodes' passwords in a text: as they are, and as their URLs spell them.
 func (n *Nodes) Redact(text string) string {
-	for i := range n.List.URLs {
-		if u, err := url.Parse(n.List.URLs[i]); err == nil && u.User != nil { // percent-encoded, as in the URL
-			if _, coded, has := strings.Cut(u.User.String(), ":"); has && coded != "" {
-				text = strings.ReplaceAll(text, coded, "***")
-			}
-		}
-		if p := n.Options(i).Password; p != "" {
-			text = strings.ReplaceAll(text, p, "***")
+	var secrets []string
+	for _, entry := range n.List.URLs {
+		for _, found := range passwordInURL.FindAllStringSubmatch(entry, -1) {
+			inLogin, _ := url.PathUnescape(found[1])
+			inQuery, _ := url.QueryUnescape(found[2])
+			_, recoded, _ := strings.Cut(url.UserPassword("", inLogin).String(), ":")
+			secrets = append(secrets, found[1], found[2], inLogin, inQuery, recoded)
 		}
 	}
-	return text
+	return reason.Hide(text, secrets...)
 }
+
+var passwordInURL = regexp.MustCompile(`//[^:/?]*:([^/?]*)@|[?&]password=([^&]*)`)

@@ -16,10 +16,10 @@ func (s *NodeFlags) CheckSplitList(keys []string) error {
 	if len(s.list) == 0 || len(keys) < 2 {
 		return nil
 	}
-	open := slices.ContainsFunc(s.list, func(list string) bool { return strings.HasSuffix(list, ",") })
+	open := slices.ContainsFunc(s.list, endsOpen)
 	for _, key := range keys {
-		follows := open || strings.HasPrefix(key, ",")
-		if follows && (strings.HasSuffix(key, ",") || slices.ContainsFunc(split(key), s.resemblesNode)) {
+		follows := open || strings.IndexAny(key, ",;") == 0
+		if follows && (endsOpen(key) || slices.ContainsFunc(split(key), s.resemblesNode)) {
 			return Usagef("the list of --nodes ends at a blank, and the nodes behind it would be locked as keys: " +
 				"write it without blanks or a comma at its end, as in --nodes A,B,C")
 		}
@@ -27,10 +27,16 @@ func (s *NodeFlags) CheckSplitList(keys []string) error {
 	return nil
 }
 
+func endsOpen(list string) bool { return strings.TrimRight(list, ",;") != list }
+
+func split(s string) []string {
+	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) })
+}
+
 // resemblesNode returns whether text is a Redis URL or an IP address, or has the host or the port of one of the nodes.
 func (s *NodeFlags) resemblesNode(text string) bool {
 	u := parseAddress(text)
-	if slices.Contains([]string{"redis", "rediss", "unix"}, u.Scheme) || net.ParseIP(u.Hostname()) != nil {
+	if strings.HasPrefix(u.Scheme, "redis") || strings.HasPrefix(u.Scheme, "valkey") || u.Scheme == "unix" || net.ParseIP(u.Hostname()) != nil {
 		return true
 	}
 	return u.Port() != "" && slices.ContainsFunc(split(strings.Join(s.list, ",")), func(node string) bool {

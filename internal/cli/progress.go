@@ -46,6 +46,9 @@ func (l *Logger) BeginWait(w Wait) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.quiet {
+		return
+	}
 	l.progress.wait = &w
 	began := time.Now()
 	time.AfterFunc(progressDelay, func() { // ends with the wait

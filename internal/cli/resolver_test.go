@@ -26,7 +26,7 @@ func TestNoNameIsResolvedBeforeItsNodeConnects(t *testing.T) {
 	nodes, err := cli.NewNodes(list)
 	require.NoError(t, err)
 	defer nodes.Close()
-	pool, err := list.Open(redlock.WithLogger(nil)) // it calls both redlock.Open and redlock.New
+	pool, err := list.Open(redlock.WithLogger(nil))
 	require.NoError(t, err)
 	defer pool.Close()
 	require.Zero(t, queries.Load())

@@ -1,21 +1,34 @@
 package cli
 
 import (
+	"errors"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
-// Seconds is a flag for a duration that may also be a number of seconds, as in flock -w 5.
-type Seconds time.Duration
+// acceptSeconds lets a flag for a duration take a number of seconds, too, as in flock -w 5.
+func acceptSeconds(f *pflag.Flag) {
+	if f.Value.Type() != "duration" {
+		return
+	}
+	f.Value = seconds{f.Value}
+	if f.DefValue == "0s" {
+		f.DefValue = "" // or the help would show it
+	}
+}
 
-func (s *Seconds) String() string { return "" } // of the default
-func (s *Seconds) Type() string   { return "duration" }
+type seconds struct{ pflag.Value }
 
-func (s *Seconds) Set(text string) error {
+func (s seconds) Set(text string) error {
+	text = strings.TrimSpace(text)
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
 		text += "s"
 	}
-	d, err := time.ParseDuration(text)
-	*s = Seconds(d)
-	return err
+	if _, err := time.ParseDuration(text); err != nil {
+		return errors.New("write seconds, as in 30 or 0.5, or units up to hours, as in 500ms, 5m or 1h30m")
+	}
+	return s.Value.Set(text)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 )
@@ -69,14 +68,18 @@ func (f TLSFiles) load() (*tls.Config, error) {
 	if end := chain[0].NotAfter; time.Now().After(end) {
 		return nil, Usagef("%s: the certificate in %s expired on %s: get a new one", certSource, f.Cert, end.Format(time.DateOnly))
 	}
-	key, err := os.ReadFile(f.Key)
+	key, err := readFile(f.Key)
 	if err != nil {
 		return nil, Usagef("%s: %v", keySource, err)
 	}
 	if bytes.Contains(key, []byte("ENCRYPTED")) {
 		return nil, Usagef("%s: the key in %s has a passphrase: write it without one, as openssl pkey does", keySource, f.Key)
 	}
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	var certs []byte
+	for _, c := range chain { // the file may be a pipe, which can be read only once
+		certs = append(certs, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	pair, err := tls.X509KeyPair(certs, key)
 	if err != nil {
 		return nil, Usagef("%s: %s is not the key of the certificate in %s: %s", keySource, f.Key, f.Cert,
 			strings.TrimPrefix(err.Error(), "tls: "))
@@ -87,7 +90,7 @@ func (f TLSFiles) load() (*tls.Config, error) {
 
 // readCertificates returns the certificates of a PEM file. The standard library would skip those that are cut off.
 func readCertificates(path string) (all []*x509.Certificate, err error) {
-	text, err := os.ReadFile(path)
+	text, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}

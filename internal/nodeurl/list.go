@@ -2,6 +2,7 @@ package nodeurl
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/redlock/redlock/internal/reason"
@@ -72,4 +73,10 @@ func (n Node) identities() (all []identity) {
 		all = append(all, id)
 	}
 	return all
+}
+
+// Is returns whether two entries mean the same node, whatever their credentials.
+func (n Node) Is(other Node) bool {
+	theirs := other.identities()
+	return slices.ContainsFunc(n.identities(), func(id identity) bool { return slices.Contains(theirs, id) })
 }

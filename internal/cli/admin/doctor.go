@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ type doctorRun struct {
 	guard, failover time.Duration
 	guardGiven      bool
 	failoverGiven   bool
+	quorum          int // 0: as the nodes say
 	evictionAllowed bool
 }
 
@@ -44,6 +46,7 @@ arguments, 130 if it was interrupted.`,
 	f := cmd.Flags()
 	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, or 30s); give 0 if they have turned it off, for the nodes do not know that")
 	f.DurationVar(&r.failover, "failover", 0, "your services' WithFailover (default: what they have agreed on, or 15s)")
+	f.IntVar(&r.quorum, "quorum", 0, "your services' WithQuorum, as a number of nodes (default: what they have agreed on, or a majority)")
 	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed, so servers that may evict locks vote")
 	return cmd
 }
@@ -64,7 +67,7 @@ func (r *doctorRun) run(ctx context.Context) error {
 	for i, n := range h.Nodes {
 		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, n.Node, health(n)))
 		for _, advice := range n.Advice {
-			r.wrapped("  advice: " + advice)
+			r.wrapped("  advice: " + cli.NameFlags(advice))
 		}
 	}
 	return r.conclude(h)
@@ -97,7 +100,10 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	case strangers != nil:
 		r.Log.Printf("%v", strangers) // and go on: one of them may have come from another group
 	case r.used:
-		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(agreed.Need)))
+		r.quorum = cmp.Or(r.quorum, agreed.Need)
+	}
+	if r.quorum != 0 {
+		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(r.quorum)))
 	}
 	return opts
 }
@@ -125,7 +131,7 @@ func (r *doctorRun) conclude(h *redlock.Health) error {
 func health(n *redlock.NodeHealth) string {
 	text := "votes"
 	if n.Problem != "" {
-		text = "NO VOTE: " + n.Problem
+		text = "NO VOTE: " + cli.NameFlags(n.Problem)
 	}
 	if n.Version == "" {
 		return text

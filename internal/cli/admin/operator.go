@@ -55,6 +55,9 @@ func (o *operator) withNodes(run func(context.Context) error) error {
 	if err != nil {
 		return err
 	}
+	for _, w := range list.Warnings {
+		o.Log.Warn(w)
+	}
 	if o.nodes, err = cli.NewNodes(list); err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func newReady(s cli.Streams) *cobra.Command {
 	f := cmd.Flags()
 	r.given = f.Changed
 	f.StringVar(&r.node, "node", "", "`ADDR` of the one node that must vote: host:port, a URL, or an unambiguous host (default: all nodes)")
-	f.VarP((*cli.Seconds)(&r.wait), "wait", "w", "how long to wait, as 60 or 1m (default: check once)")
+	f.DurationVarP(&r.wait, "wait", "w", 0, "how long to wait, as 60 or 1m (default: check once)")
 	r.register(cmd)
 	f.DurationVar(&r.guard, "guard", cli.DefaultGuard, "your services' WithRestartGuard")
 	f.DurationVar(&r.failover, "failover", cli.DefaultFailover, "your services' WithFailover")

@@ -28,10 +28,13 @@ type flags struct {
 	failover time.Duration // how long an old master may go on; 0: no replicas
 	label    string
 	prefix   string
+	quorum   int  // if quorumGiven
+	evicting bool // servers that may evict locks vote
+	quiet    bool
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
-	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven bool // which flags were given
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, quorumGiven bool // which flags were given
 }
 
 // register adds the flags that run and lead share.
@@ -44,11 +47,14 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; 0 turns it off")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, the same for all clients; 0: the nodes have no replicas")
+	set.IntVar(&f.quorum, "quorum", 0, "how many nodes must grant the lock, the same for all clients (default: a majority)")
+	set.BoolVar(&f.evicting, "eviction-allowed", false, "let servers vote that may evict locks when their memory is full; an evicted lock can get a second owner")
+	set.BoolVarP(&f.quiet, "quiet", "q", false, "print no warnings and nothing about a wait; errors and a loss of the lock are still printed")
 	set.StringVar(&f.label, "label", "", "tells operators who holds the lock (default: host:pid)")
 	set.StringVar(&f.prefix, "prefix", cli.DefaultPrefix, "text before each key in Redis")
 	cmd.PreRun = func(*cobra.Command, []string) {
 		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
-		f.maxHoldGiven, f.minHoldGiven = set.Changed("max-hold"), set.Changed("min-hold")
+		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
 	}
 }
 
@@ -122,6 +128,12 @@ func (f *flags) options(observer redlock.Observer) []redlock.Option {
 		redlock.WithLogger(nil), // the observer writes our own messages
 		redlock.WithKeyPrefix(f.prefix),
 		redlock.WithObserver(observer),
+	}
+	if f.quorumGiven {
+		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(f.quorum)))
+	}
+	if f.evicting {
+		opts = append(opts, redlock.WithEvictionAllowed())
 	}
 	if f.labelGiven {
 		opts = append(opts, redlock.WithLabel(f.label))

@@ -29,7 +29,7 @@ func (o *observer) callbacks() redlock.Observer {
 		Denied:        o.denied,
 		Renewed:       func(redlock.Event) { o.noteRenewal(nil) },
 		RenewalFailed: func(ev redlock.Event) { o.noteRenewal(ev.Err) },
-		Warning:       func(ev redlock.Event) { o.log.Printf("warning: %s", cli.Reason(ev.Err)) },
+		Warning:       func(ev redlock.Event) { o.log.Warn(ev.Err) },
 	}
 }
 
@@ -52,7 +52,7 @@ func (o *observer) denied(ev redlock.Event) {
 	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
-		o.log.Printf("waiting: %s", cli.Explain(ev.Err))
+		o.log.Notef("waiting: %s", cli.Explain(ev.Err))
 	}
 }
 

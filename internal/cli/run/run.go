@@ -24,12 +24,12 @@ func newRun(log *cli.Logger) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.VarP((*cli.Seconds)(&r.wait), "wait", "w", "how long to wait for the lock, as 5 or 5s; 0 tries once (default: for ever)")
+	f.DurationVarP(&r.wait, "wait", "w", 0, "how long to wait for the lock, as 5 or 5s; 0 tries once (default: for ever)")
 	f.BoolVarP(&r.nonblock, "nonblock", "n", false, "try once, as --wait 0")
 	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "the exit code if another client holds the lock; 0 makes that a success")
 	f.BoolVarP(&r.shared, "shared", "s", false, "the command only reads: others with -s may run at the same time, but nobody without it; for one KEY")
 	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command after this time at most (default: no limit)")
-	f.Var((*cli.Seconds)(&r.minHold), "min-hold", "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); run then waits for no holder, and the hold stays after it has exited")
+	f.DurationVar(&r.minHold, "min-hold", 0, "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); run then waits for no holder, and the hold stays after it has exited")
 	r.register(cmd)
 	return cmd
 }
@@ -38,12 +38,16 @@ const runHelp = `Run waits for the lock of all KEYs together, runs COMMAND while
 releases it. Everything after -- belongs to the command.
 
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES (separated
-by commas or white space), in this order. host:port is short for redis://host:port. Run refuses
-passwords in arguments. --cacert, --cert and --key are for rediss:// nodes.
+by commas or white space), in this order. A node is one of
+  host:port, or redis://user:password@host:port/db
+  redis+cluster://host:port?addr=host2:port&votes=3
+  redis+sentinel://host:port?addr=host2:port&master_name=NAME
+Run refuses passwords in arguments. Write rediss for TLS; --cacert, --cert and --key are for such
+nodes. Passwords and certificates in files are read again for each new connection.
 
 -n, -w, -s and -E mean the same as for flock. With -s, other commands with -s may run at the same
 time. -E 0 makes "another client holds the lock" a success without a message, for cron and
-Kubernetes.
+Kubernetes. --quiet also drops warnings.
 
 The command has redlock's stdin, stdout and stderr. Its environment has
   REDLOCK_KEYS      the keys, sorted, one on each line

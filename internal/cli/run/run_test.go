@@ -55,7 +55,7 @@ func TestExitCodes(t *testing.T) {
 		{"no nodes", nil, underLock("k", "exit", "0"), cli.ExitUsage, "no nodes"},
 		{"no such flag", ns, underLock("--wat 0 k", "exit", "0"), cli.ExitUsage, "--wat"},
 		{"no such subcommand", ns, []string{"walk"}, cli.ExitUsage, "walk"},
-		{"bad duration", ns, underLock("--ttl 5 k", "exit", "0"), cli.ExitUsage, "--ttl"},
+		{"bad duration", ns, underLock("--ttl 5x k", "exit", "0"), cli.ExitUsage, "--ttl"},
 		{"bad grace", ns, underLock("--ttl 5s --grace 4s k", "exit", "0"), cli.ExitUsage, "--grace"},
 		{"bad key", ns, underLock("redlock:x", "exit", "0"), cli.ExitUsage, "redlock:x"},
 		{"bad label", ns, append([]string{"run", "--label", "a\nb"}, underLock("k", "exit", "0")[1:]...), cli.ExitUsage, "label"},

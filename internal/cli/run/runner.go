@@ -42,8 +42,14 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		return command{}, nil, err
 	}
 	r.log.Detach()
+	if r.quiet {
+		r.log.Quiet()
+	}
+	for _, w := range nodes.Warnings {
+		r.log.Warn(w)
+	}
 	r.observer = &observer{log: r.log, waits: !r.triesOnce()}
-	pool, err := nodes.Open(r.options(r.observer.callbacks())...)
+	pool, err := nodes.OpenRotating(r.log.Warn, r.options(r.observer.callbacks())...)
 	if err != nil {
 		return command{}, nil, err
 	}
@@ -54,11 +60,11 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		return command{}, nil, err
 	}
 	if r.minHoldGiven && r.wait > 0 {
-		r.log.Printf("warning: with --wait, a host can outwait the --min-hold of another, and run the job again: leave out --wait, " +
+		r.log.Notef("warning: with --wait, a host can outwait the --min-hold of another, and run the job again: leave out --wait, " +
 			"for --min-hold waits for restarted nodes by itself")
 	}
 	if runsAsAnother(cmd.path) {
-		r.log.Printf("warning: %s runs as another user, and redlock may be unable to end it if the lock is lost: run redlock as that user, "+
+		r.log.Notef("warning: %s runs as another user, and redlock may be unable to end it if the lock is lost: run redlock as that user, "+
 			"as in sudo redlock run KEY -- COMMAND", args[0])
 	}
 	return cmd, pool, nil

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+)
+
+// flagOf has what the command's user writes for an option of the library.
+var flagOf = map[string]string{
+	"WithTTL":             "--ttl",
+	"WithMaxHold":         "--max-hold",
+	"WithMinHold":         "--min-hold",
+	"WithLabel":           "--label",
+	"WithQuorum":          "--quorum",
+	"WithRestartGuard":    "--guard",
+	"WithFailover":        "--failover",
+	"WithEvictionAllowed": "--eviction-allowed",
+	"WithKeyPrefix":       "--prefix",
+	"WithNodeTimeout":     "--node-timeout",
+	"WithClusterVotes":    "?votes=",
+}
+
+// option matches a quoted text, or an option with its argument and with the flag that a message may give beside it.
+var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)\))?(?: \(--[^()]*\))?`)
+
+// goOnly removes from the library's messages what only a Go program has.
+var goOnly = strings.NewReplacer("WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
+	", or in the client's options", "")
+
+// NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes --guard 0. Keys and labels are in
+// quotes, and stay as they are.
+func NameFlags(text string) string {
+	return option.ReplaceAllStringFunc(goOnly.Replace(text), func(found string) string {
+		parts := option.FindStringSubmatch(found)
+		flag, known := flagOf[parts[1]]
+		switch {
+		case !known:
+			return found
+		case parts[2] == "" || strings.HasSuffix(flag, "="):
+			return flag + parts[2]
+		}
+		return flag + " " + parts[2]
+	})
+}

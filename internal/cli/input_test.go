@@ -1,0 +1,146 @@
+//go:build linux || darwin
+
+package cli_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/admin"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/cli/drill"
+	"github.com/redlock/redlock/internal/cli/run"
+	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/require"
+)
+
+func TestEveryDurationMayBeSeconds(t *testing.T) {
+	s := cli.Streams{}
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "duration" {
+				help, _ := clitest.Execute(t, cli.ExitOK, cmd.Name(), "--"+f.Name, "1.5", "--help")
+				require.NotContains(t, help, "(default 0s)")
+				_, said := clitest.Execute(t, cli.ExitUsage, cmd.Name(), "--"+f.Name, "1d")
+				require.Contains(t, said, "1h30m")
+			}
+		})
+	}
+	_, said := clitest.Execute(t, cli.ExitUsage, clitest.RunTrue("k --nodes 127.0.0.1:1 --ttl 45")...)
+	require.Contains(t, said, "a TTL of 45s")
+	require.Contains(t, said, "set --guard 45s")
+}
+
+func TestRunHasAFlagForEachSettingOfAKeyspace(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 3)
+	clitest.Execute(t, cli.ExitOK, "init", "--yes", "--nodes", clitest.List(ns))
+	for _, n := range ns.All() {
+		n.SetInfo("maxmemory_policy", "volatile-lru")
+		n.SetInfo("maxmemory", "1000000000")
+	}
+	clitest.Launch(t, ns, clitest.RunTrue("k -n --quorum 3")).RequireExit(cli.ExitNoQuorum, "with --eviction-allowed")
+	clitest.Launch(t, ns, clitest.RunTrue("k -w 30 --quorum 3 --eviction-allowed")).RequireExit(0)
+	clitest.Launch(t, ns, clitest.RunTrue("k -w 30 --eviction-allowed")).RequireExit(cli.ExitUsage, "--quorum")
+}
+
+func TestQuietLeavesOnlyErrors(t *testing.T) {
+	ns := redlocktest.Start(t, 1)
+	clitest.Launch(t, ns, clitest.RunTrue("k")).RequireExit(0, "warning: a pool of one node")
+	r := clitest.Launch(t, ns, clitest.RunTrue("k --quiet"))
+	r.RequireExit(0)
+	require.Empty(t, r.Stderr.String())
+
+	ns.Node(0).Stop()
+	r = clitest.Launch(t, ns, clitest.RunTrue("k -q -w 0.2"))
+	r.RequireExit(cli.ExitNoQuorum, "not acquired")
+	require.Equal(t, 1, strings.Count(r.Stderr.String(), "\n"))
+}
+
+// openAsRun makes a pool from flags as run and lead do. The channel gets its warnings.
+func openAsRun(t *testing.T, args ...string) (*redlock.Pool, <-chan error) {
+	t.Helper()
+	var flags cli.NodeFlags
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.Register(set)
+	require.NoError(t, set.Parse(args))
+	list, err := flags.Read()
+	require.NoError(t, err)
+	warnings := make(chan error, 100)
+	pool, err := list.OpenRotating(func(err error) { warnings <- err }, redlock.WithLogger(nil))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	return pool, warnings
+}
+
+func requireLocks(t *testing.T, pool *redlock.Pool, key string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	require.NoError(t, pool.Do(ctx, key, func(context.Context) error { return nil }))
+}
+
+func TestANewPasswordIsReadFromTheFile(t *testing.T) {
+	ns, file := redlocktest.Start(t, 3), clitest.TempFile(t)
+	cut := func() {
+		for _, n := range ns.All() {
+			n.Cut()
+		}
+	}
+	rotate := func(password string, order func([]string)) {
+		for i, n := range ns.All() {
+			n.RequirePassword(password + strings.Repeat("x", i))
+		}
+		urls := ns.URLs()
+		order(urls)
+		require.NoError(t, os.WriteFile(file, []byte(strings.Join(urls, "\n")), 0o600))
+	}
+	rotate("old", func([]string) {})
+	pool, warnings := openAsRun(t, "--nodes-file", file)
+	requireLocks(t, pool, "a")
+	rotate("new", func(urls []string) { urls[0], urls[1] = urls[1], urls[0] })
+	cut()
+	requireLocks(t, pool, "b")
+
+	// A file that is broken takes no password away.
+	require.NoError(t, os.WriteFile(file, []byte("redis://:hunter2@a:b"), 0o600))
+	cut()
+	requireLocks(t, pool, "c")
+	require.ErrorContains(t, clitest.Await(t, "a warning", warnings), "going on with what was read before")
+}
+
+func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
+	n, hour := redlocktest.Start(t, 1).Node(0), time.Now().Add(time.Hour)
+	files := issue(t, hour)
+	var server atomic.Pointer[tls.Config]
+	rotate := func() { // the authority, too
+		next := issue(t, hour)
+		pair, err := tls.LoadX509KeyPair(next.Cert, next.Key)
+		require.NoError(t, err)
+		trusted := x509.NewCertPool()
+		trusted.AddCert(pair.Leaf)
+		server.Store(&tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: trusted})
+		for from, to := range map[string]string{next.CACert: files.CACert, next.Cert: files.Cert, next.Key: files.Key} {
+			require.NoError(t, os.Rename(from, to))
+		}
+	}
+	rotate()
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return server.Load(), nil }})
+	require.NoError(t, err)
+	t.Cleanup(relay.Serve(l, relay.To(n.Addr), nil))
+	pool, _ := openAsRun(t, "--nodes", "rediss://"+l.Addr().String(), "--cacert", files.CACert, "--cert", files.Cert, "--key", files.Key)
+	requireLocks(t, pool, "a")
+	rotate()
+	n.Cut()
+	requireLocks(t, pool, "b")
+}
