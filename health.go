@@ -69,7 +69,7 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 		h.Nodes[i] = &NodeHealth{Node: name}
 	}
 	s.Each(func(i int, c *node.Session) error {
-		findings[i] = q.voters.Examine(c, c.Inspection)
+		findings[i] = q.voters.Examine(i, c, c.Inspection, c.Location)
 		return h.Nodes[i].ask(s, c, findings[i])
 	})
 

@@ -89,7 +89,7 @@ func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.
 	case <-q.closing:
 		return nil, ErrClosed
 	default:
-		return survey.Open(ctx, q.nodes, q.voters.Keys, q.clock, patience, q.closing), nil
+		return survey.Open(ctx, q.nodes, q.clock, patience, q.closing), nil
 	}
 }
 

@@ -163,7 +163,7 @@ func (l *Lock) ValidUntil() time.Time {
 }
 
 // Margin returns how many nodes may still forget the lock, unnoticed, before another client could get it: 0 if only a quorum holds it, 2 if
-// all of five nodes do. It returns 0 once the lock is lost or unlocked.
+// all of five nodes do. Slots of a cluster that share a master count as one. It returns 0 once the lock is lost or unlocked.
 func (l *Lock) Margin() int {
 	if !l.Valid() {
 		return 0
@@ -171,7 +171,7 @@ func (l *Lock) Margin() int {
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
 	q := l.q
-	return margin(l.acq.holding(q.clock.Now(), q.voters.Votes), q.need, len(q.nodes))
+	return margin(l.acq.holding(q.clock.Now(), q.voters.VotesApart), q.need, len(q.nodes))
 }
 
 // Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if

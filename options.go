@@ -75,6 +75,7 @@ type poolOptions struct {
 	guard       time.Duration
 	failover    time.Duration
 	evicting    bool // servers that may evict locks are accepted
+	votes       int  // of a cluster; 0: not set
 	quorum      Quorum
 	drift       clock.Drift
 	prefix      string
@@ -82,6 +83,7 @@ type poolOptions struct {
 	logger      *slog.Logger
 	silent      bool // no logger at all
 	observer    *Observer
+	warnings    []error // about the list of nodes
 }
 
 func (o *lockOptions) fail(format string, args ...any) {
@@ -249,8 +251,22 @@ func WithEvictionAllowed() Option {
 	return poolOption(func(o *poolOptions) { o.evicting = true })
 }
 
+// WithClusterVotes gives a Redis Cluster that is the pool's only node k votes, on k hash slots: 1, 3 or 5. Default 1. With three votes on
+// three masters, held locks survive the loss of any one shard, and new ones hardly pause. With one vote, a failover stops new locks for the
+// restart guard and WithFailover together. All clients of a keyspace must have the same value.
+func WithClusterVotes(k int) Option {
+	return poolOption(func(o *poolOptions) {
+		if k != 1 && k != 3 && k != 5 {
+			o.lock.fail("WithClusterVotes(%d): a cluster has 1, 3 or 5 votes", k)
+		}
+		o.votes = k
+	})
+}
+
 // WithKeyPrefix sets what stands before a resource's name in its Redis key. Default "lock:". With "" the key is the bare name, as in other
 // Redlock libraries, and both exclude each other. A prefix has at most 256 bytes.
+//
+// In a Redis Cluster the prefix chooses the hash slots, and each key begins with a hash tag. So there no prefix excludes other libraries.
 func WithKeyPrefix(s string) Option {
 	return poolOption(func(o *poolOptions) {
 		if len(s) > maxPrefix {
@@ -311,6 +327,7 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 
 // advice returns what works, but promises less or costs more than it seems.
 func (o *poolOptions) advice(n, need int) (all []error) {
+	all = append(all, o.warnings...)
 	switch {
 	case n == 1:
 		all = append(all, usageError("a pool of one node has no majority to fall back on: no lock can be had while it is away; use 3 or 5"))

@@ -2,9 +2,7 @@ package redlock
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +13,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/internal/waiting"
 	"golang.org/x/sync/errgroup"
@@ -28,7 +27,7 @@ const (
 )
 
 // Pool locks resources by the votes of N independent Redis nodes. Its methods are safe for concurrent use. Make one Pool for a process with
-// New or Open, share it, and Close it at the end.
+// New, NewUniversal or Open, share it, and Close it at the end.
 type Pool struct {
 	opts       *poolOptions // set by New, then read-only, like the fields below
 	settings   *settingsCache
@@ -55,61 +54,73 @@ func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := nodeSettings(clients)
+	universal := make([]redis.UniversalClient, len(clients))
+	for i, c := range clients {
+		universal[i] = c
+	}
+	nodes, err := target.FromClients(universal, o.prefix, o.votes)
+	return newPool(nodes, err, o)
+}
+
+// NewUniversal is New for plain, Sentinel and cluster clients, in any mix. Each is one node. A Redis Cluster needs version 7, and votes
+// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. Other clients, such as a Ring, are refused.
+func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
 	if err != nil {
 		return nil, err
 	}
-	var servers []string
-	for _, c := range clients {
-		servers = append(servers, fmt.Sprintf("%p", c)) // an address may mean anything to its dialer
-	}
-	return newPool(nodes, servers, o)
+	nodes, err := target.FromClients(clients, o.prefix, o.votes)
+	return newPool(nodes, err, o)
 }
 
-// Open makes a pool from URLs, one for each node: redis://, rediss:// (TLS) or unix://. A password goes into the URL, percent-encoded. No
-// error or log shows it. Open sends nothing.
+// Open makes a pool from URLs, one for each node. It sends nothing.
+//
+//	host:port
+//	redis://user:password@host:port/db
+//	unix://user:password@/path?db=0
+//	redis+cluster://user:password@host:port?addr=host2:port&votes=3
+//	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
+//
+// rediss means TLS, and valkey and valkeys may replace redis and rediss. votes is WithClusterVotes. Other query parameters are those of
+// go-redis. A password is percent-encoded. No error or log shows it.
 func Open(urls []string, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
 		return nil, err
 	}
-	var nodes []*redis.Options
-	var servers []string
-	for i, u := range urls {
-		settings, err := parseURL(u)
-		if err != nil {
-			return nil, usageError("node %d of %d: %w", i+1, len(urls), err)
-		}
-		c := redis.NewClient(node.ClientOptions(settings, o.nodeTimeout)) // it fills in the defaults, and never connects
-		nodes, servers = append(nodes, c.Options()), append(servers, c.Options().Addr+"/"+strconv.Itoa(settings.DB))
-		_ = c.Close()
-	}
-	return newPool(nodes, servers, o)
+	nodes, err := parseURLs(urls, o)
+	return newPool(nodes, err, o)
 }
 
-// newPool must be called directly by New and Open. servers identifies the nodes, to find a second pool for the same ones.
-func newPool(nodes []*redis.Options, servers []string, o *poolOptions) (*Pool, error) {
-	if len(nodes) == 0 {
-		return nil, errNoNodes
+// newPool must be called directly by New, NewUniversal and Open. wrong is their error about the nodes, if any.
+func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
+	if err := checkNodes(nodes, wrong, o); err != nil {
+		return nil, err
 	}
 	need, err := o.quorum.of(len(nodes))
 	if err != nil {
 		return nil, err
 	}
 	p := start(nodes, o, need, clock.New())
-	slices.Sort(servers)
-	p.register(o.prefix+"\n"+strings.Join(servers, "\n"), site.Caller(1))
+	p.register(nodes, site.Caller(1))
 	return p, nil
 }
 
 // start builds a pool and starts its goroutines. Close ends them and waits.
-func start(nodes []*redis.Options, o *poolOptions, need int, c clock.Clock) *Pool {
+func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool {
 	q := &quorum{need: need, majority: majorityOf(len(nodes)), timeout: o.nodeTimeout, clock: c, closing: make(chan struct{}),
 		stopping: make(chan struct{}), inUse: newUseCount(), events: newEvents(o.observer, o.logger, o.silent)}
-	q.voters = voters.New(voters.Options{Nodes: nodeNames(nodes), Keys: protocol.Keyspace(o.prefix), Need: need, Guard: o.guard, Failover: o.failover,
-		EvictionAllowed: o.evicting, Timeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: poolHost{q}})
-	for i, settings := range nodes {
-		n := node.New(i, settings, q.voters, q.events)
+	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: protocol.Keyspace(o.prefix), Need: need,
+		Guard: o.guard, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: poolHost{q}})
+	var cluster *node.Cluster
+	for i, t := range nodes {
+		n := node.New(i, t.Options, q.voters, q.events)
+		if t.Cluster != nil {
+			if t.Slot.Vote == 0 { // its further slots come next
+				cluster = node.NewCluster(t.Cluster, c, o.nodeTimeout)
+			}
+			n.FollowSlot(cluster)
+		}
 		q.nodes = append(q.nodes, n)
 		q.connectTimeout = max(q.connectTimeout, n.DialTimeout())
 	}

@@ -102,5 +102,5 @@ func (q *quorum) newEvent(k kind, a *acquisition) Event {
 	now := q.clock.Now()
 	g := a.holding(now, q.voters.Votes)
 	return Event{Resources: a.resources(), Label: a.label, Fence: a.fence, Hold: clock.Elapsed(a.began, now), Granted: g, Need: q.need,
-		Nodes: len(q.nodes), Margin: margin(g, q.need, len(q.nodes)), Validity: max(0, a.remaining(now))}
+		Nodes: len(q.nodes), Margin: margin(a.holding(now, q.voters.VotesApart), q.need, len(q.nodes)), Validity: max(0, a.remaining(now))}
 }

@@ -155,7 +155,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	}
 	if v.Fence > 0 {
 		if r.q.fences.TooFar(v.Fence, r.q.clock.Mono()) {
-			v = protocol.Failed(r.q.voters.Damaged())
+			v = protocol.Failed(r.q.voters.Damaged(req.node))
 		}
 		r.q.fences.Saw(v.Fence)
 	}

@@ -61,19 +61,26 @@ const bufferSize = 16 << 10
 
 // newConn speaks to the server behind nc for the first time: it authenticates, loads the script, reads the server's clock
 // and runs the voters' inspection, all before ctx ends. On an error nc is closed.
-func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, now func() clock.Instant, inspection []redis.Cmder) (*conn, checked, error) {
-	w := &wire{Conn: nc, connecting: true}
-	c := &conn{wire: w, client: redis.NewClient(handOver(w, opts)), time: redis.NewTimeCmd(context.Background(), "time")}
-	c.sticky = c.client.EphemeralConn()
-	c.pipe = c.sticky.Pipeline()
-
-	found, err := c.check(ctx, now, inspection)
+func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script *protocol.Script, now func() clock.Instant,
+	inspection []redis.Cmder) (*conn, checked, error) {
+	c := wrapConn(nc, opts)
+	w := c.wire
+	found, err := c.check(ctx, script, now, inspection)
 	if err != nil {
 		c.close()
 		return nil, checked{}, cmp.Or(w.rejection(), missingPassword(w.first, opts, err), misfit(w.first, opts, err), err)
 	}
 	w.connecting = false
 	return c, found, nil
+}
+
+// wrapConn returns a connection that logs in with its first commands.
+func wrapConn(nc net.Conn, opts *redis.Options) *conn {
+	w := &wire{Conn: nc, connecting: true}
+	c := &conn{wire: w, client: redis.NewClient(handOver(w, opts)), time: redis.NewTimeCmd(context.Background(), "time")}
+	c.sticky = c.client.EphemeralConn()
+	c.pipe = c.sticky.Pipeline()
+	return c
 }
 
 // missingPassword returns NOAUTH if that is why a first exchange ended with err. Before a login, a server hangs up on an argument above
@@ -107,10 +114,10 @@ type checked struct {
 }
 
 // check fails with the server's own words where it cannot serve us: NOAUTH, NOPERM, LOADING and the like.
-func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection []redis.Cmder) (_ checked, err error) {
+func (c *conn) check(ctx context.Context, script *protocol.Script, now func() clock.Instant, inspection []redis.Cmder) (_ checked, err error) {
 	defer recoverReply(&err)
 	asked := now()
-	load := redis.NewStringCmd(ctx, "script", "load", protocol.LockScript.Source)
+	load := redis.NewStringCmd(ctx, "script", "load", script.Source)
 	err = c.send(ctx, append([]redis.Cmder{c.time, load}, inspection...))
 	// Where the connection itself was refused no command has an answer; one that the server refused has its own error.
 	if err != nil && (!isServerError(err) || errors.Is(c.time.Err(), errUnanswered)) {
@@ -121,7 +128,7 @@ func (c *conn) check(ctx context.Context, now func() clock.Instant, inspection [
 		return checked{}, scriptRefused{err}
 	} else if err != nil {
 		return checked{}, err
-	} else if sha != protocol.LockScript.Digest {
+	} else if sha != script.Digest {
 		return checked{}, reason.Text("SCRIPT LOAD answered another digest")
 	}
 	var ok bool

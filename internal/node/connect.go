@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -29,6 +30,7 @@ type dialing struct {
 type dialed struct {
 	conn  *conn
 	found checked
+	at    cluster.Location // of a slot's master
 	err   error
 }
 
@@ -183,11 +185,15 @@ func (d *dialing) deliver(r dialed) {
 	}
 }
 
-// try gets credentials within one limit, calls dials, and makes a connection within the other. It returns even if a callback never does.
+// try finds the server and gets credentials within one limit, calls dials, and makes a connection within the other. It returns even if a callback never does.
 func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func()) dialed {
 	ctx, cancel := context.WithTimeout(d.ctx, forCredentials)
 	defer cancel()
-	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.credentials(ctx, n.opts) })
+	at, err := n.locate(ctx, d)
+	if err != nil {
+		return dialed{err: err}
+	}
+	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.ticketFor(ctx, at) })
 	if err != nil {
 		return dialed{err: err}
 	}
@@ -204,21 +210,21 @@ func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func
 		return dialed{err: err}
 	}
 	n.strays.inARow.Store(0)
-	made.conn.login = pass.login
+	made.conn.login, made.at = pass.login, at
 	return made
 }
 
 // dialAndCheck makes a connection that is ready for requests, before ctx ends.
 func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options) (d dialed) {
 	defer recoverReply(&d.err)
-	nc, err := n.reach(ctx)
+	nc, err := n.reach(ctx, opts)
 	if err != nil {
 		return dialed{err: err}
 	}
 	// go-redis heeds a ctx's deadline, but not its cancellation.
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
-	d.conn, d.found, d.err = newConn(ctx, nc, opts, n.voters.Now, n.voters.Inspection())
+	d.conn, d.found, d.err = newConn(ctx, nc, opts, n.slot.LockScript(), n.voters.Now, n.voters.Inspection(n.index))
 	switch {
 	case ctx.Err() != nil:
 		if d.err == nil {
@@ -247,8 +253,8 @@ func withAdvice(err error) error {
 }
 
 // reach dials. If the dialer's connections have no deadlines, it adds them.
-func (n *Node) reach(ctx context.Context) (net.Conn, error) {
-	nc, err := n.dial(ctx, n.opts.Network, n.opts.Addr)
+func (n *Node) reach(ctx context.Context, opts *redis.Options) (net.Conn, error) {
+	nc, err := shieldDialer(opts.Dialer)(ctx, opts.Network, opts.Addr)
 	if err == nil && (n.timeless.Load() || nc.SetReadDeadline(time.Time{}) != nil) {
 		nc = withDeadlines(nc)
 	}
@@ -257,7 +263,7 @@ func (n *Node) reach(ctx context.Context) (net.Conn, error) {
 
 // useConn makes d the node's connection, or closes it if another node has that server.
 func (n *Node) useConn(d dialed) error {
-	runID, _ := n.voters.Identify(d.found.inspection)
+	runID, _ := n.voters.Identify(n.index, d.found.inspection)
 	id := serverID(runID)
 	if err := n.takeSeat(id); err != nil {
 		d.conn.close()
@@ -276,6 +282,7 @@ func (n *Node) useConn(d dialed) error {
 	n.mu.Lock()
 	n.down = nil
 	n.mu.Unlock()
+	n.voter.Reached(d.at)
 	n.voter.Connected(d.found.inspection, d.found.clock)
 	if n.reportedLost {
 		n.reportedLost = false

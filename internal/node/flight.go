@@ -144,7 +144,7 @@ func (n *Node) sendRequests() {
 func (n *Node) pack(f *flight) {
 	if n.scriptLost {
 		n.scriptLost = false
-		n.add(f, redis.NewStringCmd(context.Background(), "script", "load", protocol.LockScript.Source))
+		n.add(f, redis.NewStringCmd(context.Background(), "script", "load", n.slot.LockScript().Source))
 	}
 	f.marker = n.voter.Marker()
 	for batch := f.requests; len(batch) > 0; {
@@ -154,8 +154,8 @@ func (n *Node) pack(f *flight) {
 		for _, r := range batch[:k] {
 			c.Questions = append(c.Questions, r.Question)
 		}
-		n.args = c.AppendArgs(append(n.args[:0], "evalsha", &protocol.LockScript.Digest))
-		n.window.add(&f.pipeline, &c.cmd, n.args)
+		n.args = c.AppendArgs(append(n.args[:0], "evalsha", &n.slot.LockScript().Digest))
+		n.window.addCall(&f.pipeline, &c.cmd, n.args, n.slot.Tag)
 		clear(n.args)
 		batch = batch[k:]
 	}
@@ -210,7 +210,7 @@ func (n *Node) deliver(answers []answer, e evidence, asked time.Duration) {
 	server := n.Server()
 	for i := range answers {
 		a := &answers[i]
-		if a.NoQueues {
+		if a.NoQueues && n.refusesQueues() {
 			n.events.NoMessages(n.name, reasonNoQueues)
 		}
 		if a.to.Op.Releases() {

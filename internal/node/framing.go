@@ -6,7 +6,7 @@ import "github.com/redlock/redlock/internal/reason"
 // announces and recurses into nested replies, so both are bounded before it sees them.
 const (
 	maxReplyBulk  = 1 << 20 // bytes of one string
-	maxReplyItems = 4096    // elements of one array or map
+	maxReplyItems = 1 << 14 // elements of one array or map: CLUSTER SLOTS may have one for each slot
 	maxReplyDepth = 16      // arrays within arrays
 	maxReplyLine  = 64 << 10
 )

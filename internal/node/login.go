@@ -56,13 +56,13 @@ func hasProvider(o *redis.Options) bool {
 }
 
 // credentials asks the provider of opts, if there is one. The caller closes the ticket.
-func (n *Node) credentials(ctx context.Context, opts *redis.Options) (_ ticket, err error) {
+func credentials(ctx context.Context, opts *redis.Options, s *strays) (_ ticket, err error) {
 	defer recoverReply(&err)
 	o := *opts
 	var l *login
 	switch {
 	case o.StreamingCredentialsProvider != nil:
-		if l, err = subscribeTo(o.StreamingCredentialsProvider, &n.strays); err == nil {
+		if l, err = subscribeTo(o.StreamingCredentialsProvider, s); err == nil {
 			o.Username, o.Password = l.accepted.user, l.accepted.password
 		}
 	case o.CredentialsProviderContext != nil:

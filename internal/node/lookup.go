@@ -42,7 +42,10 @@ func hasHostName(addr string) bool {
 // server's clock every second.
 func (n *Node) followName() {
 	l := &n.lookup
-	if !l.enabled {
+	if n.cluster != nil && n.conn != nil {
+		n.followSlot()
+	}
+	if !l.enabled || n.cluster != nil {
 		return
 	}
 	if l.dialing == nil {
@@ -67,7 +70,7 @@ func (n *Node) lookupDue() bool {
 
 // moveTo replaces the connection by d, if that leads to a server which may vote and for which no node speaks.
 func (n *Node) moveTo(d dialed) {
-	runID, fit := n.voters.Identify(d.found.inspection)
+	runID, fit := n.voters.Identify(n.index, d.found.inspection)
 	if !fit || runID == "" || n.speakerFor(serverID(runID)) != nil {
 		d.conn.close()
 		return

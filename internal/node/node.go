@@ -15,8 +15,6 @@
 package node
 
 import (
-	"context"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,13 +30,14 @@ type Node struct {
 	index       int    // set by New, then read-only, like the fields below
 	name        string // address without credentials
 	opts        *redis.Options
-	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
+	slot        protocol.Slot
+	cluster     *Cluster      // nil for a standalone server; set by FollowSlot
 	timeout     time.Duration // of every exchange, and between probes
 	clock       clock.Clock
 	maxClockAge time.Duration // how old a reading of the clock may grow
 	events      Events
 	voters      *voters.Voters
-	state       string      // key of the hash with the node's marker and fence counters
+	state       string      // key of the hash with the node's marker and fence counters, without a slot's tag
 	abreast     []*Node     // all nodes of the pool; set by KeepAbreast
 	seating     *sync.Mutex // shared by them: held to take a seat, and guards reached
 	wake        chan struct{}
@@ -74,6 +73,7 @@ type Node struct {
 	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
 	dialing         *dialing      // nil while no connection is being made
 	lookup          lookup
+	queueDoubt      queueDoubt
 	lastServer      protocol.ServerID // whose releases are on the undo list
 	reportedLost    bool              // the operator knows that it is out of reach
 	voterDue        bool              // there is something to do for the node's vote
@@ -111,7 +111,7 @@ type Node struct {
 
 // New makes node i of vs. Start Run next.
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
-	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), dial: shieldDialer(client.Dialer), timeout: vs.Timeout, clock: vs.Clock,
+	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), slot: vs.Slot(i), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
 		ended: make(chan struct{}), dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),
 		seating: new(sync.Mutex), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}

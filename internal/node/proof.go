@@ -73,6 +73,9 @@ func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evid
 		e.micros = max(e.micros, a.Micros)
 		noVote = noVote || a.Kind == protocol.NoVote || a.Kind == protocol.NoVoteOurs
 		moved = moved || movedAway(a.Why)
+		if a.Kind == protocol.NoAnswer {
+			a.Why = cmp.Or(n.voter.DoubtSlot(a.Why), a.Why)
+		}
 		n.clockStale = n.clockStale || a.Kind == protocol.TooLate
 	}
 	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.

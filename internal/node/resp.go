@@ -18,7 +18,23 @@ const crlf = "\r\n"
 
 // appendCommand encodes a command.
 func appendCommand(out []byte, args []any) []byte {
-	out = appendHeader(out, '*', len(args))
+	return appendArgs(appendHeader(out, '*', len(args)), args)
+}
+
+// appendTagged encodes EVALSHA as protocol.Call gives it, with a tag before each key.
+func appendTagged(out []byte, args []any, tag string) []byte {
+	const firstKey = 3 // after the command, the digest and the number of keys
+	rest := firstKey + args[firstKey-1].(int)
+	out = appendArgs(appendHeader(out, '*', len(args)), args[:firstKey])
+	for _, arg := range args[firstKey:rest] {
+		key := *arg.(*string)
+		out = appendHeader(out, '$', len(tag)+len(key))
+		out = append(append(append(out, tag...), key...), crlf...)
+	}
+	return appendArgs(out, args[rest:])
+}
+
+func appendArgs(out []byte, args []any) []byte {
 	for _, arg := range args {
 		switch v := arg.(type) {
 		case *string:

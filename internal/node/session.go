@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
@@ -16,6 +17,9 @@ type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
 	Clock      voters.Sample
 	Server     protocol.ServerID
+	Slot       protocol.Slot
+	Location   cluster.Location  // of a slot's master
+	Keys       protocol.Keyspace // as the server has them
 
 	conn   *conn
 	node   *Node
@@ -36,8 +40,9 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		case made.err != nil:
 			return nil, reason.Of(made.err)
 		}
-		runID, _ := n.voters.Identify(made.found.inspection)
-		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID), conn: made.conn, node: n}, nil
+		runID, _ := n.voters.Identify(n.index, made.found.inspection)
+		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID),
+			Slot: n.slot, Location: made.at, Keys: n.voters.KeysOf(n.index), conn: made.conn, node: n}, nil
 	case <-timer.C:
 		return nil, n.whyLate(d)
 	case <-ctx.Done():

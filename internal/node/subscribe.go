@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -19,6 +20,8 @@ const (
 	// refusedPause is how long we wait before we ask a server again that refused a subscription.
 	refusedPause = 30 * time.Second
 )
+
+const errSlotMoved = reason.Text("its slot has moved")
 
 // Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection breaks
 // or ctx ends.
@@ -39,13 +42,15 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	d := n.dialInBackground(n.subscribers)
 	defer d.cancel()
 	var c *conn
+	var server protocol.ServerID
 	select {
 	case made := <-d.done:
 		if made.err != nil {
 			return made.err
 		}
 		d.cancel() // a second dialer may be running
-		c = made.conn
+		runID, _ := n.voters.Identify(n.index, made.found.inspection)
+		c, server = made.conn, serverID(runID)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -53,11 +58,15 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	defer context.AfterFunc(ctx, func() { _ = c.wire.Close() })()
 
 	// 2. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
-	command := appendCommand(nil, []any{"subscribe", channel})
+	_, subscribe := n.slot.Messaging()
+	command := appendCommand(nil, []any{subscribe, n.slot.Tag + channel})
 	in, asked, confirmed := bufio.NewReader(c.wire), false, false
 	for silent := true; ; {
 		if c.login.isOutdated() {
 			return errNewToken
+		}
+		if seat := n.Server(); n.cluster != nil && seat != server && seat != protocol.UnknownServer {
+			return errSlotMoved // an old master keeps the subscription, but the new one would not count it
 		}
 		if silent {
 			if asked {
@@ -90,8 +99,10 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 		}
 		asked = false
 		switch {
-		case reply[0] == "message":
-			message(reply[2])
+		case reply[0] == "message", reply[0] == "smessage":
+			message(n.slot.Untag(reply[2]))
+		case reply[0] == "sunsubscribe":
+			return errSlotMoved
 		case !confirmed:
 			confirmed = true
 			ready()

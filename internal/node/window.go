@@ -59,10 +59,17 @@ func openWindow(w *wire, wake func()) *window {
 }
 
 // add appends a command to the pipeline that is sent next. cmd gets the reply.
-func (w *window) add(p *pipeline, cmd redis.Cmder, args []any) {
+func (w *window) add(p *pipeline, cmd redis.Cmder, args []any) { w.addCall(p, cmd, args, "") }
+
+// addCall is add for a call of a script, whose keys get a tag.
+func (w *window) addCall(p *pipeline, cmd redis.Cmder, args []any, tag string) {
 	cmd.SetErr(errUnanswered)
 	p.cmds = append(p.cmds, cmd)
-	w.out = appendCommand(w.out, args)
+	if tag == "" {
+		w.out = appendCommand(w.out, args)
+	} else {
+		w.out = appendTagged(w.out, args, tag)
+	}
 }
 
 // send writes a pipeline. It blocks only while the window or the connection's buffers are full, and no longer than a pipeline may take.

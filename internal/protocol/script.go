@@ -6,6 +6,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"io/fs"
+	"strings"
 )
 
 // Script is a Lua script as SCRIPT LOAD takes it, and the digest by which EVALSHA calls it.
@@ -16,6 +17,9 @@ var (
 	LockScript   = newScript("lock", "state", "acquire", "renew", "release", "handoff", "peek", "readers", "queue", "summons", "keys")
 	MarkScript   = newScript("mark")
 	RevokeScript = newScript("revoke")
+
+	// SlotLockScript is LockScript for a cluster, see Slot.Messaging.
+	SlotLockScript = withDigest(strings.Replace(LockScript.Source, "'PUBLISH'", "'SPUBLISH'", 1))
 )
 
 //go:embed *.lua

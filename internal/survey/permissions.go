@@ -14,14 +14,15 @@ import (
 // TryCommands tries every command that locks need, on a key of our own that is gone afterwards. locks says why the node grants nothing: our
 // user lacks ACL permissions, or the server takes no writes. queues says which permissions are missing that only waiting calls need.
 func (s *Survey) TryCommands(c *node.Session) (locks, queues error) {
-	key, channel := s.keys.Own("check"), s.keys.Channel("check")
-	peek := protocol.Call{Questions: []*protocol.Question{{Op: protocol.Peek, Keys: []string{key}}}, State: s.keys.State()}
+	key, channel := c.Keys.Own("check"), c.Keys.Channel("check")
+	peek := protocol.Call{Questions: []*protocol.Question{{Op: protocol.Peek, Keys: []string{key}}}, State: c.Keys.State()}
 	forLocks := s.commands([][]any{
 		{"hset", key, "x", "x"}, {"hmget", key, "x"}, {"pexpire", key, 1000}, {"pttl", key}, {"del", key},
-		{"set", key, "x", "xx"}, {"getrange", key, 0, 0}, peek.AppendArgs([]any{"evalsha", protocol.LockScript.Digest}),
+		{"set", key, "x", "xx"}, {"getrange", key, 0, 0}, peek.AppendArgs([]any{"evalsha", c.Slot.LockScript().Digest}),
 	})
+	publish, subscribe := c.Slot.Messaging()
 	forQueues := s.commands([][]any{
-		{"zadd", key, "xx", 0, "x"}, {"zrange", key, 0, 0}, {"zrem", key, "x"}, {"publish", channel, "x"}, {"subscribe", channel},
+		{"zadd", key, "xx", 0, "x"}, {"zrange", key, 0, 0}, {"zrem", key, "x"}, {publish, channel, "x"}, {subscribe, channel},
 	})
 	if err := c.Do(forLocks...); err != nil {
 		return err, nil
@@ -29,7 +30,7 @@ func (s *Survey) TryCommands(c *node.Session) (locks, queues error) {
 	_ = c.Do(forQueues...) // locks do without these
 
 	stateReads := c.Inspection[1:] // none without a restart guard: such a pool needs no HGET
-	return cmp.Or(s.forbidden(slices.Concat(stateReads, forLocks)), refusedWrite(forLocks)), s.forbidden(forQueues)
+	return cmp.Or(forbidden(c, slices.Concat(stateReads, forLocks)), refusedWrite(forLocks)), forbidden(c, forQueues)
 }
 
 func (s *Survey) commands(all [][]any) (cmds []redis.Cmder) {
@@ -40,7 +41,7 @@ func (s *Survey) commands(all [][]any) (cmds []redis.Cmder) {
 }
 
 // forbidden returns which permissions our user needs for cmds; nil if it has them.
-func (s *Survey) forbidden(cmds []redis.Cmder) error {
+func forbidden(c *node.Session, cmds []redis.Cmder) error {
 	var refused []string
 	var why error
 	for _, cmd := range cmds {
@@ -52,7 +53,7 @@ func (s *Survey) forbidden(cmds []redis.Cmder) error {
 		return nil
 	}
 	return reason.Format("its user lacks rights (%v): grant it %s, the keys that begin with %s and the channels %s",
-		why, strings.Join(slices.Compact(refused), " "), reason.Quote(string(s.keys)), s.keys.Channel("*"))
+		why, strings.Join(slices.Compact(refused), " "), reason.Quote(string(c.Keys)), c.Keys.Channel("*"))
 }
 
 // refusedWrite returns the error of a server that would refuse a lock, whatever its marker says. Other errors may come from a concurrent check.

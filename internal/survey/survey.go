@@ -22,7 +22,6 @@ type Survey struct {
 	Nodes  []*node.Session // nil: it does not answer
 	Silent []error         // why not; nil if it does
 
-	keys   protocol.Keyspace
 	clock  clock.Clock
 	clocks fence.Proposer
 	ctx    context.Context
@@ -30,8 +29,8 @@ type Survey struct {
 }
 
 // Open connects to all nodes. Once a majority is connected, the others have only patience left. ctx, or closing, ends the survey.
-func Open(ctx context.Context, nodes []*node.Node, keys protocol.Keyspace, c clock.Clock, patience time.Duration, closing <-chan struct{}) *Survey {
-	s := &Survey{Nodes: make([]*node.Session, len(nodes)), Silent: make([]error, len(nodes)), keys: keys, clock: c}
+func Open(ctx context.Context, nodes []*node.Node, c clock.Clock, patience time.Duration, closing <-chan struct{}) *Survey {
+	s := &Survey{Nodes: make([]*node.Session, len(nodes)), Silent: make([]error, len(nodes)), clock: c}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	go func() { // ends with s.ctx
 		select {
@@ -122,7 +121,8 @@ func (s *Survey) Each(f func(i int, c *node.Session) error) {
 func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		for cursor := uint64(0); s.Silent[i] == nil; {
-			page := redis.NewScanCmd(s.ctx, nil, "scan", cursor, "match", s.keys.Pattern(pattern), "count", 500)
+			space := s.Nodes[i].Keys
+			page := redis.NewScanCmd(s.ctx, nil, "scan", cursor, "match", space.Pattern(pattern), "count", 500)
 			if s.Silent[i] = s.Nodes[i].Do(page); s.Silent[i] != nil {
 				return
 			}
@@ -137,7 +137,7 @@ func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 			}
 			var names []string
 			for _, key := range keys {
-				if name, ok := strings.CutPrefix(key, string(s.keys)); ok && s.keys.MayLock(key) {
+				if name, ok := strings.CutPrefix(key, string(space)); ok && space.MayLock(key) {
 					names = append(names, name)
 				}
 			}
@@ -169,10 +169,10 @@ func (s *Survey) Look(resources []string) [][]Key {
 	s.Each(func(i int, c *node.Session) error {
 		var cmds []redis.Cmder
 		for _, name := range resources {
-			key := s.keys.Lock(name)
+			key := c.Keys.Lock(name)
 			cmds = append(cmds, redis.NewStringCmd(s.ctx, "getrange", key, 0, protocol.MaxToken), redis.NewIntCmd(s.ctx, "pttl", key),
-				redis.NewZSliceCmd(s.ctx, "zrange", s.keys.Readers(name), 0, 999, "withscores"),
-				redis.NewZSliceCmd(s.ctx, "zrange", s.keys.Queue(name), 0, mostWaiting-1, "withscores"))
+				redis.NewZSliceCmd(s.ctx, "zrange", c.Keys.Readers(name), 0, 999, "withscores"),
+				redis.NewZSliceCmd(s.ctx, "zrange", c.Keys.Queue(name), 0, mostWaiting-1, "withscores"))
 		}
 		if err := c.Do(cmds...); err != nil {
 			return err

@@ -22,7 +22,7 @@ func (r *rules) adviceFor(s server) []error {
 func (s server) adviceOn(failover time.Duration) (advice []error) {
 	r := s.replicas
 	switch {
-	case s.fault != nil, !s.replicated, failover == 0 && r.connected <= 0:
+	case s.fault != nil, !s.replicated, failover == 0 && r.connected <= 0, failover > 0 && s.sharded:
 		return nil
 	case failover == 0:
 		return []error{reason.Text("it has replicas, but WithFailover(0) says that there are none, so a failover could let two owners in: " +

@@ -73,12 +73,12 @@ func (r *rules) succeeds(old protocol.Agreement) bool {
 	return old.Legacy && old.Nodes == len(r.Nodes) && old.Need == r.Need
 }
 
-// objection returns why a node with this claim has no vote for us, and what to do; nil if the claim is no obstacle.
-func (r *rules) objection(c claim) error {
+// objection returns why node i with this claim has no vote for us, and what to do; nil if the claim is no obstacle.
+func (r *rules) objection(i int, c claim) error {
 	both := "its clients have agreed on " + reason.Quote(c.settings) + ", this pool is set to " + reason.Quote(r.settings)
 	switch {
 	case c.kind == damaged:
-		return reason.Format("its marker is damaged (%s): run HDEL %s %s on that node alone", reason.Quote(c.settings), r.Keys.State(), protocol.MarkerField)
+		return reason.Format("its marker is damaged (%s): run HDEL %s %s on that node alone", reason.Quote(c.settings), r.KeysOf(i).State(), protocol.MarkerField)
 	case !c.isForeign():
 		return nil
 	case r.Guard == 0:
@@ -90,12 +90,20 @@ func (r *rules) objection(c claim) error {
 		return reason.Format("%s: to migrate the keyspace, set WithRestartGuard(%v) (--guard %[2]v) or more", both, c.terms.Guard)
 	}
 	return reason.Format("%s: use the same nodes, WithQuorum, WithRestartGuard and WithFailover for all clients, or another key prefix; "+
-		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, r.Keys.State(), protocol.MarkerField)
+		"to change them, stop all clients, wait for the old guard, and run HDEL %s %s on every node", both, r.stateKeys(i), protocol.MarkerField)
 }
 
-// Identify returns the run_id in the replies to Inspection, "" if there is none, and whether that kind of server may vote.
-func (r *rules) Identify(inspection []redis.Cmder) (runID string, fit bool) {
-	got := r.read(inspection)
+// stateKeys returns what to call the state hashes of all nodes in a message about node i.
+func (r *rules) stateKeys(i int) string {
+	if r.Slot(i).InCluster() {
+		return r.KeysOf(i).State() + " (each slot has its own tag)"
+	}
+	return r.Keys.State()
+}
+
+// Identify returns the run_id (for a slot, with its tag) in the replies to Inspection, "" if there is none, and whether that kind of server may vote.
+func (r *rules) Identify(i int, inspection []redis.Cmder) (runID string, fit bool) {
+	got := r.read(i, inspection)
 	return got.server.process, got.fault == nil && !got.server.moved
 }
 

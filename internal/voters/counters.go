@@ -100,7 +100,7 @@ func (v *Voter) sendCounters(c Conn) {
 // server did not answer, or has another marker than we thought.
 func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
 	ctx := context.Background()
-	args := []any{"hmget", v.vs.Keys.State(), protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
+	args := []any{"hmget", v.keys.State(), protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
 	for _, stripe := range fence.StripeNames {
 		args = append(args, stripe)
 	}
@@ -127,7 +127,7 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 			continue
 		}
 		if f, err := strconv.ParseUint(counter, 10, 64); err != nil || len(counter) != fence.TextLen || fence.TooFar(f, micros) {
-			v.adviseOnce(v.vs.Damaged())
+			v.adviseOnce(v.vs.Damaged(v.index))
 			continue
 		}
 		counters[stripe] = counter
@@ -135,9 +135,9 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 	return counters, micros, true
 }
 
-// Damaged returns the error for a fence counter that is no number, or years ahead.
-func (vs *Voters) Damaged() error {
-	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.Keys.State())
+// Damaged returns the error for a fence counter of node i that is no number, or years ahead.
+func (vs *Voters) Damaged(i int) error {
+	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.KeysOf(i).State())
 }
 
 // leap returns counters for a node that lost its own, when too few others can tell them. known are those that are known. Lost counters are

@@ -119,7 +119,7 @@ func (v *Voter) sendTime(c Conn) bool {
 	if len(lacking) == 0 {
 		return true
 	}
-	now, stamp := vs.timeAndStamp(v.dating.watch)
+	now, stamp := vs.timeAndStamp(v.index, v.dating.watch)
 	if !c.Exchange(now, stamp) {
 		return false
 	}
@@ -136,10 +136,10 @@ func (v *Voter) sendTime(c Conn) bool {
 	return true
 }
 
-// timeAndStamp returns the commands that read a server's clock and the stamp of w.
-func (r *rules) timeAndStamp(w protocol.Watch) (*redis.TimeCmd, *redis.StringCmd) {
+// timeAndStamp returns the commands that read node i's clock and the stamp of w.
+func (r *rules) timeAndStamp(i int, w protocol.Watch) (*redis.TimeCmd, *redis.StringCmd) {
 	ctx := context.Background()
-	return redis.NewTimeCmd(ctx, "time"), redis.NewStringCmd(ctx, "hget", r.Keys.State(), w.Field())
+	return redis.NewTimeCmd(ctx, "time"), redis.NewStringCmd(ctx, "hget", r.KeysOf(i).State(), w.Field())
 }
 
 // watchOf returns what our stamp on this marker counts for.
@@ -176,7 +176,7 @@ func (vs *Voters) timeFor(i int) (now timeOfDay, ok bool) {
 
 // writeStamp stores a stamp. If that is refused, or late, the next process waits in full. It returns false if the connection broke.
 func (v *Voter) writeStamp(c Conn, text string, next datingPhase) bool {
-	if !c.Exchange(redis.NewCmd(context.Background(), "hset", v.vs.Keys.State(), v.dating.watch.Field(), text)) {
+	if !c.Exchange(redis.NewCmd(context.Background(), "hset", v.keys.State(), v.dating.watch.Field(), text)) {
 		return false
 	}
 	v.endDating(next)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -30,16 +31,18 @@ type Finding struct {
 	stamped bool   // that stamp counts. Set by Judge
 }
 
-// Examine looks at one server, given its replies to Inspection. It changes no marker. It takes up to a few seconds, or until c breaks.
-func (vs *Voters) Examine(c Exchanger, inspection []redis.Cmder) *Finding {
+// Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
+// a few seconds, or until c breaks.
+func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
 	if marker := protocol.ReadMarker(vs.Keys.State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
 		inspection = append(slices.Clip(inspection), marker)
 	}
-	f := &Finding{view: vs.read(inspection)}
+	f := &Finding{view: vs.read(i, inspection)}
+	f.fault = cmp.Or(f.fault, vs.unwitnessed(f.shard, f.shard.witnesses(at), vs.standingOf(f.stored.Marker, f.server.run)))
 	if vs.needsMandate(f.server) {
-		vs.examineReplicas(c, f)
+		vs.examineReplicas(i, c, f)
 	}
-	now, stamp := vs.timeAndStamp(vs.watchOf(f.stored.Marker, f.server))
+	now, stamp := vs.timeAndStamp(i, vs.watchOf(f.stored.Marker, f.server))
 	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamp) && now.Err() == nil {
 		f.micros, f.stamp = now.Val().UnixMicro(), stamp.Val()
 	}
@@ -49,9 +52,9 @@ func (vs *Voters) Examine(c Exchanger, inspection []redis.Cmder) *Finding {
 }
 
 // examineReplicas finds out whether a master's replicas follow it, and whether its min-replicas settings fit, if our user may read them.
-func (vs *Voters) examineReplicas(c Exchanger, f *Finding) {
+func (vs *Voters) examineReplicas(i int, c Exchanger, f *Finding) {
 	m := mandate{replicas: f.server.replicas}
-	for m.renew(vs, c) && m.isAwaited(vs) {
+	for m.renew(vs, i, c) && m.isAwaited(vs) {
 		time.Sleep(probeSoon)
 	}
 	if m.noWait != nil {
@@ -83,7 +86,7 @@ func (f *Finding) describe(info string) {
 }
 
 // Refused records why the server refuses the commands of a lock, if it does. For a kind of server that never votes, that is only a symptom.
-func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.fault, why, f.fault) }
+func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.fault, f.pause, why, f.fault) }
 
 // Judge decides for each node whether it votes. findings has nil for a node that did not answer. Judge has no rules of its own: it asks those
 // of a new pool that has seen the findings. What this pool has seen of clocks and waits counts for more.
@@ -98,6 +101,9 @@ func (vs *Voters) Judge(findings []*Finding) {
 			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
 		}
 		f.Why = cmp.Or(f.Why, fresh.explain(i, f), fresh.explainQuarantine())
+		if advice := vs.sharedMaster(i, func(j int) string { return fresh.nodes[j].process }); advice != nil {
+			f.Advice = append(f.Advice, advice)
+		}
 	}
 }
 
@@ -156,8 +162,8 @@ func (vs *Voters) explain(i int, got *Finding) error {
 	r, c := vs.rule(i), vs.claims[i]
 	left := max(r.until, c.since+max(vs.watch, c.note.Quarantine)) - vs.Clock.Mono()
 	switch {
-	case r.action == keepOut, r.action == takeOver, s == cleared:
-		return cmp.Or(vs.objection(c), r.why) // the ruling would speak of a takeover, which Check does not begin
+	case r.action == keepOut, r.action == takeOver, s == cleared, r.why == reasonFirstSlot:
+		return cmp.Or(vs.objection(i, c), r.why) // the ruling would speak of a takeover, which Check does not begin
 	case s == legacy:
 		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
 	case s == unmarked:

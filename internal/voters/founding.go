@@ -62,14 +62,14 @@ func (vs *Voters) Conflict() *Conflict {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	if i := vs.claims.dissenter(); i >= 0 {
-		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(vs.claims[i])), Final: true}
+		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(i, vs.claims[i])), Final: true}
 	}
 	left := vs.Quarantine()
 	if left <= 0 {
 		return nil
 	}
 	if i := vs.claims.rival(); i >= 0 { // it has not been taken over yet, or cannot be
-		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(vs.claims[i]))}
+		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(i, vs.claims[i]))}
 	}
 	return &Conflict{Why: quarantineError(left)}
 }
@@ -153,7 +153,7 @@ func (vs *Voters) rule(i int) ruling {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	c := vs.claims[i]
-	switch why := vs.objection(c); {
+	switch why := vs.objection(i, c); {
 	case why != nil && vs.mayTakeOverLocked(i):
 		return ruling{action: takeOver, why: why, note: protocol.Note{Quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
 	case c.kind == foreignNonce:
@@ -162,9 +162,9 @@ func (vs *Voters) rule(i int) ruling {
 	case why != nil:
 		return ruling{action: keepOut, why: why}
 	case vs.claims.founding():
-		return vs.ruleFounderLocked(i)
+		return vs.firstSlotLocked(i, vs.ruleFounderLocked(i))
 	}
-	return ruling{action: proceed}
+	return vs.firstSlotLocked(i, ruling{action: proceed})
 }
 
 // ruleFounderLocked is rule for a founder's node that is not foreign. vs.mu must be held.

@@ -17,12 +17,17 @@ import (
 // one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
 // its vote without a wait. A client with fewer nodes than Init was given is refused.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
+	return InitSlots(ctx, clients, nil, prefix)
+}
+
+// InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
+func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
 	// 1. Look at all nodes.
-	keys := protocol.Keyspace(prefix)
+	r := newRules(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
 	var names []string
 	var found []view
 	for i, client := range clients {
-		got, err := lookAlone(ctx, client, keys, len(clients))
+		got, err := r.lookAlone(ctx, client, i, len(clients))
 		names, found = append(names, client.Options().Addr), append(found, got)
 		if err = cmp.Or(err, twinError(names, i, func(j int) string { return found[j].server.process })); err != nil {
 			return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], err)
@@ -32,7 +37,7 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	// 2. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
 	// write that is late finds something else.
 	for i, client := range clients {
-		run := found[i].server.run
+		run, keys := found[i].server.run, r.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
 		err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
@@ -45,15 +50,14 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	return nil
 }
 
-// lookAlone inspects one of n servers. It returns an error if that cannot get a new keyspace.
-func lookAlone(ctx context.Context, client *redis.Client, keys protocol.Keyspace, n int) (view, error) {
-	r := newRules(Options{Keys: keys, Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
-	inspection := r.Inspection()
+// lookAlone inspects node i of n. It returns an error if that cannot get a new keyspace.
+func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (view, error) {
+	inspection, keys := r.Inspection(i), r.KeysOf(i)
 	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
 		return view{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
-	got := r.read(inspection)
+	got := r.read(i, inspection)
 	m := got.stored.Marker
 	terms, _ := m.Agreement()
 	switch s := r.standingOf(m, got.server.run); {
@@ -90,7 +94,7 @@ func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark)
 // sendInTurn sends commands until one fails. The error stays with that command.
 func sendInTurn(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
 	for _, cmd := range cmds {
-		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) {
+		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) && slotError(err) == nil {
 			return
 		}
 	}

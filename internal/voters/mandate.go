@@ -108,7 +108,7 @@ func (m *mandate) fault(vs *Voters) error {
 }
 
 // renew sends a probe, and looks which ones are acknowledged. It returns false if the connection broke.
-func (m *mandate) renew(vs *Voters, c Exchanger) bool {
+func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 	ctx, began := context.Background(), vs.Clock.Now()
 	every := min(vs.term()/probesPerTerm, inspectVoting)
 	if began.Mono > m.nextAt+vs.term()/2 { // nobody has looked for long: the replicas get their time again
@@ -116,7 +116,7 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 	}
 
 	// 1. Probe. If acquires wait for the result, WAIT asks the replicas to acknowledge at once. Only their offsets are evidence.
-	before, write := replicationInfo(), m.write(vs)
+	before, write := replicationInfo(), m.write(vs, i)
 	cmds, after, blocks := []redis.Cmder{before, write}, before, time.Duration(0)
 	var wait *redis.Cmd
 	if !m.hurried && m.noWait == nil && len(m.replicas.online) > 0 && (m.overdue || m.left(vs) <= 0) {
@@ -133,7 +133,7 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 	}
 	if !m.noPublish && (reason.IsForbidden(write.Err()) || write.Err() != nil && strings.HasPrefix(write.Err().Error(), "ERR")) {
 		m.noPublish, m.hurried = true, false
-		return m.renew(vs, c)
+		return m.renew(vs, i, c)
 	}
 
 	// 2. Read the acknowledgements.
@@ -168,10 +168,10 @@ func (m *mandate) renew(vs *Voters, c Exchanger) bool {
 }
 
 // write returns a command that adds to the replication stream. PUBLISH stores nothing, and works on a server whose memory is full. But locks
-// must work without that permission.
-func (m *mandate) write(vs *Voters) *redis.Cmd {
-	if m.noPublish {
-		return redis.NewCmd(context.Background(), "hset", vs.Keys.State(), protocol.ProbeField, "")
+// must work without that permission, and a cluster does not replicate messages.
+func (m *mandate) write(vs *Voters, i int) *redis.Cmd {
+	if m.noPublish || vs.Slot(i).InCluster() {
+		return redis.NewCmd(context.Background(), "hset", vs.KeysOf(i).State(), protocol.ProbeField, "")
 	}
 	return redis.NewCmd(context.Background(), "publish", vs.Keys.Channel("probe"), "")
 }
@@ -196,7 +196,7 @@ func (v *Voter) keepMandate(c Conn) bool {
 		return true
 	}
 	lapsed := v.fault == nil && !m.overdue && m.left(vs) <= 0 // a suspend does not show in nextAt
-	if (lapsed || vs.Clock.Mono() >= m.nextAt) && !m.renew(vs, c) {
+	if (lapsed || vs.Clock.Mono() >= m.nextAt) && !m.renew(vs, v.index, c) {
 		return false
 	}
 	v.adviseOnce(m.noWait)
@@ -211,8 +211,8 @@ func (v *Voter) keepMandate(c Conn) bool {
 
 // NoMandate returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
 func (v *Voter) NoMandate() error {
-	if !v.vs.needsMandate(v.server) {
-		return nil
+	if err := v.unnamed(); err != nil || !v.vs.needsMandate(v.server) {
+		return err
 	}
 	return v.mandate.fault(v.vs)
 }

@@ -79,7 +79,7 @@ func (v *Voter) restore(c Conn, s standing) {
 // migrate replaces a redlock/1 marker, which shuts its clients out. Their least ACL rule has no GETRANGE, without which we could neither renew
 // nor release. Then they keep the node.
 func (v *Voter) migrate(c Conn) {
-	probe := redis.NewStringCmd(context.Background(), "getrange", v.vs.Keys.State()+":probe", 0, 0)
+	probe := redis.NewStringCmd(context.Background(), "getrange", v.keys.State()+":probe", 0, 0)
 	switch {
 	case !c.Exchange(probe):
 	case redis.HasErrorPrefix(probe.Err(), "NOPERM"):
@@ -111,7 +111,7 @@ func (v *Voter) writeVote(c Conn, counters map[string]string) {
 // replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
 func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
-	mark := protocol.Mark{Key: v.vs.Keys.State(), From: v.found, To: to, Counters: counters}
+	mark := protocol.Mark{Key: v.keys.State(), From: v.found, To: to, Counters: counters}
 	cmds := mark.Commands()
 	if !c.Exchange(append([]redis.Cmder{load}, cmds...)...) { // together, or a SCRIPT FLUSH could come between
 		return

@@ -33,11 +33,25 @@ func (r *rules) waitOf(a protocol.Agreement) time.Duration {
 	return r.Drift.Stretch(min(a.Guard, clock.Forever) + min(a.Failover, clock.Forever))
 }
 
-// Inspection returns the commands that show which run a server is in, and whether it may vote. They go first on each new connection.
-func (r *rules) Inspection() []redis.Cmder {
+// Slot returns node i's hash slot; the zero value if it is a standalone server.
+func (r *rules) Slot(i int) protocol.Slot {
+	if i >= len(r.Slots) {
+		return protocol.Slot{}
+	}
+	return r.Slots[i]
+}
+
+// KeysOf returns the keyspace as node i's server has it.
+func (r *rules) KeysOf(i int) protocol.Keyspace { return r.Slot(i).Keys(r.Keys) }
+
+// Inspection returns the commands that show which run node i's server is in, and whether it may vote. They go first on each new connection.
+func (r *rules) Inspection(i int) []redis.Cmder {
 	cmds := []redis.Cmder{redis.NewStringCmd(context.Background(), "info")}
 	if r.Guard > 0 { // otherwise the lock script looks at the marker
-		cmds = append(cmds, protocol.ReadState(r.Keys.State())...)
+		cmds = append(cmds, protocol.ReadState(r.KeysOf(i).State())...)
+	}
+	if r.Slot(i).InCluster() { // after the marker: a nonce's wait must not begin during a migration
+		cmds = append(cmds, redis.NewStringCmd(context.Background(), "cluster", "nodes"))
 	}
 	return cmds
 }
@@ -49,6 +63,10 @@ type view struct {
 	stored protocol.State
 	fault  error // why the server must not vote, whatever its marker says
 	redial bool  // the node's name may lead to another server by now
+
+	// Of a slot.
+	shard shard
+	pause error // the fault, if it passes by itself
 }
 
 // extent is how much of a view is known.
@@ -61,9 +79,10 @@ const (
 )
 
 // read interprets the replies to Inspection.
-func (r *rules) read(inspection []redis.Cmder) view {
+func (r *rules) read(i int, inspection []redis.Cmder) view {
+	slot := r.Slot(i)
 	info, err := inspection[0].(*redis.StringCmd).Result()
-	got := view{extent: readServer, server: parseInfo(info, r.EvictionAllowed)}
+	got := view{extent: readServer, server: parseServer(info, slot, r.EvictionAllowed)}
 	switch {
 	case r.Guard == 0: // every kind of server votes, and INFO only serves to find twins
 		got.server.fault = nil
@@ -73,14 +92,19 @@ func (r *rules) read(inspection []redis.Cmder) view {
 		return view{fault: reason.Text("INFO failed: " + err.Error())}
 	case got.server.fault != nil:
 		got.fault, got.redial = got.server.fault, got.server.moved
-	default:
-		got.fault = got.server.abandoned(r.Failover)
-		got.redial = got.fault != nil
 	}
 	if len(inspection) == 1 {
 		return got
 	}
-	if got.stored, err = protocol.ParseState(inspection[1:]); err != nil {
+	got.stored, err = protocol.ParseState(inspection[1:])
+	if slot.InCluster() {
+		got = readSlot(got, slot, inspection[len(inspection)-1].(*redis.StringCmd), err)
+	}
+	if r.Guard > 0 && got.fault == nil {
+		got.fault = got.server.abandoned(r.Failover)
+		got.redial = got.fault != nil
+	}
+	if err != nil {
 		got.fault = cmp.Or(got.fault, error(reason.Text("its marker cannot be read: "+err.Error())))
 		return got
 	}

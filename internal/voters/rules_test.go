@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/stretchr/testify/require"
@@ -46,11 +47,11 @@ func TestWhichServersMustNotVote(t *testing.T) {
 		"silent for 2s":         {info: silent, extent: readAll, redial: true},
 	} {
 		inspection := replies(row.info, "", row.infoErr, row.markerErr)
-		got := guarded.read(inspection)
+		got := guarded.read(0, inspection)
 		require.ErrorContains(t, got.fault, fault)
 		require.Equal(t, row.extent, got.extent, fault)
 		require.Equal(t, row.redial, got.redial, fault)
-		require.Equal(t, row.markerErr != nil, unguarded.read(inspection).fault != nil, "without a guard: %s", fault)
+		require.Equal(t, row.markerErr != nil, unguarded.read(0, inspection).fault != nil, "without a guard: %s", fault)
 	}
 }
 
@@ -78,7 +79,7 @@ func TestWhatAMarkerMeans(t *testing.T) {
 		"redlock/1 n=1 k=1 guard=60000 stripes=1024 run=a steady": {legacy, ownNonce, false},
 		"redlock/1 n=1 k=1 guard=60001 stripes=1024 run=a steady": {legacy, foreignVote, false},
 	} {
-		got := guarded.read(replies("", m, nil, nil))
+		got := guarded.read(0, replies("", m, nil, nil))
 		require.NoError(t, got.fault, m)
 		require.Equal(t, want.standing, guarded.standingOf(m, got.server.run), m)
 		require.Equal(t, want.claim, guarded.claimOf(got.stored, got.server, 0).kind, m)
@@ -102,7 +103,7 @@ func (noPool) Report(Event)              {}
 func TestANodeThatWasRepairedWhileThePoolWasIdleVotes(t *testing.T) {
 	vs := New(Options{Nodes: []string{"n"}, Need: 1, Guard: time.Minute, Clock: clock.New(), Pool: noPool{}})
 	vs.update(0, func(n *status) { n.state, n.why = unfit, reason.Text("it would evict locks") })
-	f := vs.Examine(brokenConn{}, replies("", vs.terms.Vote(thisRun), nil, nil))
+	f := vs.Examine(0, brokenConn{}, replies("", vs.terms.Vote(thisRun), nil, nil), cluster.Location{})
 	vs.Judge([]*Finding{f})
 	require.NoError(t, f.Why)
 }

@@ -13,25 +13,31 @@ import (
 // server is what INFO says of a server.
 type server struct {
 	run        protocol.Run
-	process    string // run_id
+	process    string // run_id, and for a slot its tag: two slots of one master are two nodes
 	promoted   string // master_replid2
 	moved      bool   // it is no master: the node's name may lead to another server by now
 	fault      error  // why it must not vote
 	replicated bool   // it has replicas, was one, should have some, or does not say
 	replicas   replicas
-	major      int // of its Redis version; 0 if INFO does not say
+	sharded    bool // it is one of several masters of a cluster
+	major      int  // of its Redis version; 0 if INFO does not say
 }
 
 // noPromotion is the master_replid2 of a server that was never promoted.
 const noPromotion = "0000000000000000000000000000000000000000"
 
-// parseInfo reads the fields of INFO that decide whether a server may vote.
+// parseInfo is parseServer for a standalone server.
 func parseInfo(text string, evictionAllowed bool) server {
+	return parseServer(text, protocol.Slot{}, evictionAllowed)
+}
+
+// parseServer reads the fields of INFO that decide whether a server may vote.
+func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	f := infoFields(text)
 	process, promoted := strings.Clone(f["run_id"]), strings.Clone(f["master_replid2"]) // or else they keep all of the text
 	s := server{process: process, promoted: promoted, moved: f["role"] != "master"}
 	if process != "" {
-		s.run = protocol.NewRun(process, promoted)
+		s.run, s.process = protocol.NewRun(process, promoted), process+slot.Tag
 	}
 	s.replicas, s.major = parseReplicas(f), majorVersion(f["redis_version"])
 	s.replicated = s.replicas.connected != 0 || s.replicas.required || promoted != "" && promoted != noPromotion
@@ -40,6 +46,8 @@ func parseInfo(text string, evictionAllowed bool) server {
 	switch {
 	case isMiniredis(f):
 		s.fault = Miniredis
+	case slot.InCluster() && unfitForSlot(process, s) != nil:
+		s.fault = unfitForSlot(process, s)
 	case !s.run.IsValid():
 		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
 	case mode == "sentinel":
@@ -48,8 +56,8 @@ func parseInfo(text string, evictionAllowed bool) server {
 		s.fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
 	case s.moved:
 		s.fault = reason.Text("it is a " + reason.Short(f["role"]) + ", not a master: give a name that leads to the master")
-	case f["cluster_enabled"] == "1", mode == "cluster":
-		s.fault = reason.Text("it is a cluster node: use servers with cluster-enabled no")
+	case !slot.InCluster() && (f["cluster_enabled"] == "1" || mode == "cluster"):
+		s.fault = reason.Text("it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient")
 	case !evictionAllowed:
 		s.fault = mayEvict(f["maxmemory"], f["maxmemory_policy"])
 	}

@@ -22,8 +22,9 @@ const (
 
 // Voter brings one node to its vote. It belongs to the node's goroutine.
 type Voter struct {
-	vs    *Voters // set by newVoter, then read-only, like the next one
+	vs    *Voters // set by newVoter, then read-only, like the next two
 	index int
+	keys  protocol.Keyspace // as its server has them
 
 	// What the last inspection has shown.
 	server    server
@@ -45,6 +46,7 @@ type Voter struct {
 	waits        bool            // this connection has shown that the node waits for its vote
 	advised      map[string]bool
 	mandate      mandate // of this run
+	slot         slotState
 
 	clocks baselines     // readings of this run's clock
 	missed time.Duration // by our own, when they were made
@@ -69,7 +71,7 @@ type Exchanger interface {
 }
 
 func newVoter(vs *Voters, i int) *Voter {
-	return &Voter{vs: vs, index: i, wantedMarker: protocol.Unmatched, advised: map[string]bool{}}
+	return &Voter{vs: vs, index: i, keys: vs.KeysOf(i), wantedMarker: protocol.Unmatched, advised: map[string]bool{}}
 }
 
 // Marker returns the marker that a request must find on the server to get a vote; "" if every server without a marker votes.
@@ -123,6 +125,7 @@ func (v *Voter) Proven(proof redis.Cmder, asked time.Duration) bool {
 	}
 	// A master that has had no replica for an hour forgets its promotion. That is no new one.
 	s := parseInfo(proof.(*redis.StringCmd).Val(), true)
+	s.replicas.required = s.replicas.required && !v.server.sharded
 	if s.moved || s.abandoned(v.vs.Failover) != nil || s.promoted != v.server.promoted && s.promoted != noPromotion {
 		v.dueAt = 0
 		return false
@@ -176,7 +179,7 @@ func (v *Voter) Step(c Conn) {
 			c.Redial()
 			return
 		}
-		inspection, run := v.vs.Inspection(), v.server.run
+		inspection, run := v.vs.Inspection(v.index), v.server.run
 		if !c.Exchange(inspection...) {
 			return
 		}
@@ -211,16 +214,25 @@ func (v *Voter) Step(c Conn) {
 
 // readInspection stores what an inspection has shown.
 func (v *Voter) readInspection(inspection []redis.Cmder) {
-	got := v.vs.read(inspection)
+	got := v.vs.read(v.index, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
 	if v.dueAt = v.vs.Clock.Mono() + inspectVoting; v.vs.Guard == 0 {
 		v.dueAt = clock.Forever
 	}
+	if got.extent == readServer {
+		got.server = got.server.keepRun(v.found.Marker)
+	}
 	if got.extent >= readServer {
 		v.setServer(got.server)
 	}
+	if got.shard.id != "" {
+		v.setSlot(got)
+	}
 	if got.extent == readAll {
 		v.setMarker(got.stored)
+	}
+	if got.shard.id != "" {
+		v.checkSlot()
 	}
 }
 
@@ -251,6 +263,7 @@ func (v *Voter) setMarker(s protocol.State) {
 		v.vs.update(v.index, func(n *status) { n.readings = nil })
 	}
 	v.found = s
+	v.checkWitnesses()
 	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.waitBegan()))
 }
 
@@ -267,16 +280,20 @@ func (v *Voter) decide(c Conn) {
 		v.fault = fault
 		v.dueAt = min(v.dueAt, vs.Clock.Mono()+inspectOthers)
 		v.setState(unfit, fault, 0)
+		v.void(c, s)
 	case s == hasVote && !vs.isRevoked(v.index):
 		v.fails = 0
 		v.setState(voting, nil, 0)
 		for _, what := range vs.adviceFor(v.server) {
 			v.adviseOnce(what)
 		}
+		v.adviseOnce(vs.sharesMaster(v.index))
 	default:
 		v.restore(c, s)
 	}
-	v.chooseMarker()
+	if v.chooseMarker(); v.fault == nil {
+		v.slot.paused = nil
+	}
 }
 
 // chooseMarker sets the marker that requests ask for.

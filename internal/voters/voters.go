@@ -14,7 +14,8 @@
 // an old master may go on granting locks after its replica was promoted: the new master does not know these.
 //
 // rules.go says what a node's replies mean. A pool acts on that in voter.go and restore.go; examine.go only explains it, for Check. A marker
-// also has the settings of its clients. founding.go has the rules for markers of clients with other settings.
+// also has the settings of its clients. founding.go has the rules for markers of clients with other settings, and slot.go
+// those for a Redis Cluster.
 package voters
 
 import (
@@ -31,13 +32,14 @@ import (
 
 // Options are what all voters of a pool share.
 type Options struct {
-	Nodes           []string // their names, for messages
-	Keys            protocol.Keyspace
-	Need            int           // how many must grant an acquire
-	Guard           time.Duration // no lock lives longer without a renewal; 0: every node that answers votes
-	Failover        time.Duration // F; 0: the nodes have no replicas
-	EvictionAllowed bool          // servers that may evict locks vote too
-	Timeout         time.Duration // how long a node may take to answer
+	Nodes           []string          // their names, for messages
+	Slots           []protocol.Slot   // by node; may be nil if none is in a cluster
+	Keys            protocol.Keyspace // without a slot's tag, see KeysOf
+	Need            int               // how many must grant an acquire
+	Guard           time.Duration     // no lock lives longer without a renewal; 0: every node that answers votes
+	Failover        time.Duration     // F; 0: the nodes have no replicas
+	EvictionAllowed bool              // servers that may evict locks vote too
+	Timeout         time.Duration     // how long a node may take to answer
 	Drift           clock.Drift
 	Clock           clock.Clock
 	Pool            Pool
@@ -120,7 +122,7 @@ type status struct {
 	wanted     *collection   // waiting: the counters that it needs
 	excluded   time.Duration // until then this pool does not count its vote, whatever its marker says; monotonic
 	clockFault error         // why: how its clock went wrong
-	revoked    bool          // its clock is wrong: take its vote away for all clients
+	revoked    bool          // its clock is wrong, or its slot may have lost keys: take its vote away for all clients
 	compare    bool          // read its clock at once, as the first reading of a new series
 	quietUntil time.Duration // until then another step of its clock is not reported
 }
@@ -130,7 +132,7 @@ type state uint8
 const (
 	unseen  state = iota // not connected yet
 	away                 // does not answer
-	unfit                // must not vote: a replica, a cluster node, other settings, ...
+	unfit                // must not vote: a replica, a migrating slot, other settings, ...
 	waiting              // may have forgotten a lock
 	voting
 )

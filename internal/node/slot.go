@@ -1,0 +1,137 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A node that is a hash slot looks for the slot's master before each connection and whenever its voter wants a census. It puts the slot's tag
+// before each key and channel. All else is as for a standalone server. The rules for its vote are in package voters.
+
+// Cluster is the way to the masters of one cluster. The nodes of a pool share it.
+type Cluster struct {
+	*cluster.Locator
+	description *cluster.Description
+	timeout     time.Duration
+	strays      strays
+}
+
+// NewCluster makes a Cluster. It sends nothing yet.
+func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *Cluster {
+	to := &Cluster{description: d, timeout: timeout}
+	to.Locator = cluster.NewLocator(d.Seeds, to.send, c, timeout)
+	return to
+}
+
+// FollowSlot makes the node connect to its slot's master. Call it before Run.
+func (n *Node) FollowSlot(c *Cluster) { n.cluster = c }
+
+// locate returns the master of the node's slot; the zero value for a standalone server.
+func (n *Node) locate(ctx context.Context, d *dialing) (cluster.Location, error) {
+	if n.cluster == nil {
+		return cluster.Location{}, nil
+	}
+	d.hasCredentials.Store(true) // if it lacks them, the census says so
+	return n.cluster.Locate(ctx, n.slot.Number, 0)
+}
+
+// ticketFor returns what to connect with to the server that locate has found.
+func (n *Node) ticketFor(ctx context.Context, at cluster.Location) (ticket, error) {
+	if n.cluster == nil {
+		return credentials(ctx, n.opts, &n.strays)
+	}
+	return n.cluster.ticketFor(ctx, at.Addr)
+}
+
+// followSlot starts a census if the voter wants one, or gives it the result. Like followName it never waits, and needs no timer: a slot
+// is inspected often enough.
+func (n *Node) followSlot() {
+	l := &n.lookup
+	if l.dialing != nil {
+		select {
+		case d := <-l.dialing.done:
+			if l.stop(); d.err == nil {
+				n.voter.Located(d.at)
+			}
+		default:
+		}
+	} else if maxAge, ok := n.voter.WantsCensus(); ok {
+		ctx, cancel := context.WithCancel(context.Background())
+		d := &dialing{ctx: ctx, cancel: cancel, slots: n.dialers, done: make(chan dialed)}
+		l.dialing = d
+		go d.dialer(func() { // ends as a dialer does
+			ctx, cancel := context.WithTimeout(ctx, max(n.opts.DialTimeout, slowestProvider))
+			defer cancel()
+			at, err := n.cluster.Locate(ctx, n.slot.Number, maxAge)
+			d.deliver(dialed{at: at, err: err})
+		})
+	}
+}
+
+func (c *Cluster) ticketFor(ctx context.Context, addr string) (_ ticket, err error) {
+	defer recoverReply(&err)
+	return credentials(ctx, ClientOptions(c.description.Options(addr), c.timeout), &c.strays)
+}
+
+// send implements cluster.Send. It returns even if a user's callback never does.
+func (c *Cluster) send(ctx context.Context, addr string, cmds ...redis.Cmder) error {
+	pass, err := outlast(ctx, &c.strays, c.timeout, func() (ticket, error) { return c.ticketFor(ctx, addr) })
+	if err != nil {
+		return err
+	}
+	defer pass.close()
+	ctx, cancel := context.WithTimeout(ctx, pass.opts.DialTimeout)
+	defer cancel()
+	_, err = outlast(ctx, &c.strays, c.timeout, func() (ticket, error) { return ticket{}, sendOnce(ctx, pass.opts, cmds) })
+	switch {
+	case err == nil:
+		c.strays.inARow.Store(0)
+		return nil
+	case ctx.Err() != nil:
+		return reasonNoConnection(pass.opts.DialTimeout)
+	}
+	return withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
+}
+
+// sendOnce connects, logs in, sends commands and hangs up. The error of a command that the server refuses stays with the command.
+func sendOnce(ctx context.Context, opts *redis.Options, cmds []redis.Cmder) (err error) {
+	defer recoverReply(&err)
+	nc, err := shieldDialer(opts.Dialer)(ctx, opts.Network, opts.Addr)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	c := wrapConn(nc, opts)
+	defer c.close()
+	err = c.send(ctx, cmds)
+	if err == nil || isServerError(err) && !errors.Is(cmds[0].Err(), errUnanswered) && !redis.IsAuthError(err) {
+		return nil
+	}
+	return cmp.Or(c.wire.rejection(), misfit(c.wire.first, opts, err), err)
+}
+
+// queueDoubt tells a server that refuses queues from a slot that migrates: a script may then use no key that is missing.
+type queueDoubt struct {
+	since, last time.Duration // of the present series of refusals; monotonic
+}
+
+// refusesQueues takes a refusal, and returns whether to believe it. A migration takes the node's vote within a second or two.
+func (n *Node) refusesQueues() bool {
+	const believeAfter, forgetAfter = 2 * time.Second, 10 * time.Second
+	if n.cluster == nil {
+		return true
+	}
+	q, now := &n.queueDoubt, n.clock.Mono()
+	if q.last == 0 || now-q.last > forgetAfter || n.voter.NoMandate() != nil {
+		q.since = now
+	}
+	q.last = now
+	return now-q.since >= believeAfter
+}

@@ -1,0 +1,112 @@
+package target
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A ClusterClient is only a description. Its own idea of the topology may be a minute old, and it follows redirections.
+
+// ofCluster returns a cluster as one entry of a list, without its slots.
+func ofCluster(o *redis.ClusterOptions) (Target, error) {
+	each := &serverOptions{cluster: o}
+	if o.ClusterSlots != nil {
+		shared := sharedOptions(o, "ClusterSlots")
+		shared.Dialer = dialFound(each.get, func(ctx context.Context) (string, error) { return soleMaster(ctx, o) })
+		return Target{Options: withDefaults(&shared)}, nil
+	}
+	if len(o.Addrs) == 0 {
+		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
+	}
+	shared := sharedOptions(o, o.Addrs[0])
+	return Target{Options: withDefaults(&shared), Cluster: &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get}}, nil
+}
+
+// slotsOf returns the nodes of a cluster.
+func slotsOf(t Target, prefix string, votes int) (all []Target) {
+	const patience = 250 * time.Millisecond
+	masters := node.NewCluster(t.Cluster, clock.New(), patience)
+	for vote := range votes {
+		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
+		o.Addr += " slot " + strconv.Itoa(slot.Number)
+		o.Dialer = dialFound(t.Cluster.Options, func(ctx context.Context) (string, error) {
+			at, err := masters.Locate(ctx, slot.Number, 0)
+			return at.Addr, err
+		})
+		all = append(all, Target{Identity: t.Identity, Options: &o, Slot: slot, Cluster: t.Cluster})
+	}
+	return all
+}
+
+// dialFound returns a dialer that asks for the address each time.
+func dialFound(options func(addr string) *redis.Options, find func(context.Context) (string, error)) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		addr, err := find(ctx)
+		if err != nil {
+			return nil, err
+		}
+		o := options(addr)
+		return o.Dialer(ctx, o.Network, o.Addr)
+	}
+}
+
+// soleMaster asks the callback of a client such as NewFailoverClusterClient makes. Its master is a standalone server, and must have the same
+// keys as for a FailoverClient.
+func soleMaster(ctx context.Context, o *redis.ClusterOptions) (addr string, _ error) {
+	spans, err := o.ClusterSlots(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, span := range spans {
+		if len(span.Nodes) == 0 {
+			continue
+		}
+		if addr = cmp.Or(addr, span.Nodes[0].Addr); addr != span.Nodes[0].Addr {
+			return "", reason.Text("its ClusterSlots names several masters: give a plain client for each server, or a ClusterClient with Addrs alone")
+		}
+	}
+	if addr == "" {
+		return "", reason.Text("its ClusterSlots names no master")
+	}
+	return addr, nil
+}
+
+// sharedOptions returns what decides how a ClusterClient connects to a server.
+func sharedOptions(o *redis.ClusterOptions, addr string) redis.Options {
+	return redis.Options{
+		Addr: addr, Dialer: o.Dialer, DialTimeout: o.DialTimeout, TLSConfig: o.TLSConfig, OnConnect: o.OnConnect, ClientName: o.ClientName,
+		Username: o.Username, Password: o.Password, CredentialsProvider: o.CredentialsProvider,
+		CredentialsProviderContext: o.CredentialsProviderContext, StreamingCredentialsProvider: o.StreamingCredentialsProvider,
+	}
+}
+
+// serverOptions has the options for each server of a cluster. The user's NewClient may change them. It is called once for an address,
+// as by go-redis: it may register metrics.
+type serverOptions struct {
+	cluster *redis.ClusterOptions
+	byAddr  sync.Map
+}
+
+func (s *serverOptions) get(addr string) *redis.Options {
+	o, ok := s.byAddr.Load(addr)
+	if !ok {
+		newClient := s.cluster.NewClient
+		if newClient == nil {
+			newClient = redis.NewClient
+		}
+		o, _ = s.byAddr.LoadOrStore(addr, optionsOf(newClient, sharedOptions(s.cluster, addr)))
+	}
+	return o.(*redis.Options)
+}

@@ -1,0 +1,159 @@
+// Package target turns clients and URLs into the nodes of a pool: servers, masters that Sentinels name, and hash slots of clusters.
+package target
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/sentinel"
+)
+
+// Target is one node.
+type Target struct {
+	Name     string         // for messages: it tells the nodes apart, and has no credentials
+	Identity string         // equal for the nodes of two pools that use the same client or address
+	Options  *redis.Options // with go-redis' defaults filled in. Its dialer leads to the node's present master; read-only
+
+	// Of a hash slot. A pool connects by Cluster, not by Options.
+	Slot    protocol.Slot
+	Cluster *cluster.Description
+}
+
+// FromClients returns the nodes of a user's clients. votes is WithClusterVotes; 0 if it is not set.
+func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all []Target, err error) {
+	for i, c := range clients {
+		if v := reflect.ValueOf(c); c == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+			return nil, reason.Format("client %d of %d is nil", i+1, len(clients))
+		}
+		var t Target
+		switch c := c.(type) {
+		case given:
+			all = append(all, c.Target)
+			continue
+		case interface{ Options() *redis.Options }:
+			t = Target{Options: c.Options(), Identity: fmt.Sprintf("%p", c)} // an address may mean anything to its dialer
+		case interface{ Options() *redis.ClusterOptions }:
+			t, err = ofCluster(c.Options())
+			t.Identity = fmt.Sprintf("%p", c)
+		default:
+			err = reason.Format("a %T cannot be a node: give a *redis.Client for each server, a FailoverClient or a *redis.ClusterClient", c)
+		}
+		if err != nil {
+			return nil, reason.Format("client %d of %d: %v", i+1, len(clients), err)
+		}
+		if j := slices.IndexFunc(all, func(other Target) bool { return other.Identity == t.Identity }); j >= 0 {
+			return nil, reason.Format("clients %d and %d are the same: one server must not vote twice", j+1, i+1)
+		}
+		all = append(all, t)
+	}
+	if len(all) > 0 && all[0].Name != "" { // they are from AsClients
+		return all, nil
+	}
+	return finish(all, prefix, votes)
+}
+
+// FromURLs returns the nodes of a list. votes is WithClusterVotes; 0 if it is not set.
+func FromURLs(nodes []nodeurl.Node, prefix string, votes int) (all []Target, err error) {
+	for i, n := range nodes {
+		var t Target
+		switch {
+		case n.Votes != 0 && votes != 0 && n.Votes != votes:
+			err = reason.Format("its URL has votes=%d, but WithClusterVotes(%d) is set: leave one out", n.Votes, votes)
+		case n.Cluster != nil:
+			t, err = ofCluster(n.Cluster)
+		case n.Sentinel != nil:
+			t.Options = withDefaults(sentinel.Options(n.Sentinel))
+		default:
+			t.Options = withDefaults(n.Server)
+		}
+		if err != nil {
+			return nil, reason.Format("node %d of %d: %v", i+1, len(nodes), err)
+		}
+		t.Identity = t.Options.Addr + "/" + strconv.Itoa(t.Options.DB)
+		all = append(all, t)
+	}
+	for _, n := range nodes {
+		votes = max(votes, n.Votes)
+	}
+	return finish(all, prefix, votes)
+}
+
+// finish gives each cluster its slots, and each node its name.
+func finish(listed []Target, prefix string, votes int) (all []Target, _ error) {
+	votes = cmp.Or(votes, 1)
+	if votes > 1 && len(listed) > 0 && (len(listed) > 1 || listed[0].Cluster == nil) {
+		return nil, reason.Format("%d votes (WithClusterVotes, or votes= in a URL) are for a Redis Cluster that is the only node: "+
+			"give just that, or leave them out", votes)
+	}
+	for _, t := range listed {
+		if t.Cluster == nil {
+			all = append(all, t)
+		} else {
+			all = append(all, slotsOf(t, prefix, votes)...)
+		}
+	}
+	count := map[string]int{} // tunnels may share an address
+	for _, t := range all {
+		count[t.Options.Addr]++
+	}
+	for i := range all {
+		t := &all[i]
+		if t.Name = t.Options.Addr; count[t.Name] > 1 {
+			t.Name += " (client " + strconv.Itoa(i+1) + ")"
+		}
+	}
+	return all, nil
+}
+
+// withDefaults returns a copy of o as a client would have it.
+func withDefaults(o *redis.Options) *redis.Options {
+	return optionsOf(redis.NewClient, *o)
+}
+
+// optionsOf returns the options of a client that never connects.
+func optionsOf(newClient func(*redis.Options) *redis.Client, o redis.Options) *redis.Options {
+	o.MinIdleConns, o.ClientSideCacheConfig, o.ClientSideCache = 0, nil, nil
+	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
+	c := newClient(&o)
+	defer c.Close()
+	return c.Options()
+}
+
+// Names returns the name of each node.
+func Names(nodes []Target) (names []string) {
+	for _, t := range nodes {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Slots returns the slot of each node.
+func Slots(nodes []Target) (slots []protocol.Slot) {
+	for _, t := range nodes {
+		slots = append(slots, t.Slot)
+	}
+	return slots
+}
+
+// AsClients returns nodes in the form that redlock.NewUniversal takes, for a pool with the prefix that they were made for. They are no
+// clients for any other use.
+func AsClients(nodes []Target) (clients []redis.UniversalClient) {
+	for _, t := range nodes {
+		clients = append(clients, given{Target: t})
+	}
+	return clients
+}
+
+type given struct {
+	redis.UniversalClient
+	Target
+}

@@ -1,0 +1,172 @@
+package voters
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A node may be a hash slot of a Redis Cluster. Its server is the slot's master, so a slot that moves is in a new run. But a cluster can
+// also lose keys within a run, and have two masters for a slot. internal/model/cluster*.go finds two owners without each of these rules.
+// With n masters:
+//
+//  1. A slot that migrates has no vote, and its marker is voided: an abandoned migration may leave it without its locks. The wait begins
+//     when the slot is stable.
+//  2. A master counts for F after a census in which n/2 other masters have named it, see package cluster. With two or more masters that
+//     takes the place of min-replicas-to-write. cluster-node-timeout is no such bound, nor is pong-recv: a pong may have waited in a
+//     socket while the master was frozen.
+//  3. A master begins its wait, and bridges locks, only once (n+1)/2 other masters have named it. Then the old one cannot have n/2.
+//  4. A further slot gets its vote only once some slot votes under our settings.
+//
+// A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that voids the
+// marker. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
+//
+// This file has the rules, and slot_voter.go the steps.
+
+// minSlotVersion is the first Redis with SPUBLISH.
+const minSlotVersion = 7
+
+const (
+	reasonMigrating   = reason.Text("its slot is migrating: no vote until that is finished or abandoned, and a wait after it")
+	reasonSlotMoved   = reason.Text("its slot has moved to another master")
+	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others")
+	reasonFirstSlot   = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
+)
+
+// shard is what an inspection has shown of a slot's master.
+type shard struct {
+	id        string
+	masters   []string // by ID
+	migrating bool
+}
+
+// readSlot adds what the reply to CLUSTER NODES shows of a slot. refusal is why the marker could not be read, or nil.
+func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal error) view {
+	seen, err := cluster.ParseView(nodes.Val())
+	if nodes.Err() != nil {
+		err = cluster.Refusal(nodes.Err())
+	}
+	if err != nil {
+		got.fault = cmp.Or(got.fault, err)
+		return got
+	}
+	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
+	if len(seen.Masters) > 1 {
+		got.server.sharded, got.server.replicas.required = true, false
+	}
+	switch owner, _ := seen.Owner(slot.Number); {
+	case got.server.moved, owner.ID != seen.Self:
+		got.fault, got.pause, got.shard.migrating = nil, reasonSlotMoved, false
+	case got.shard.migrating:
+		got.pause = reasonMigrating
+	default:
+		got.pause = slotError(refusal)
+	}
+	got.fault, got.redial = cmp.Or(got.fault, got.pause), got.pause == reasonSlotMoved
+	return got
+}
+
+// slotError returns why a server refuses a slot's keys for now; nil for other errors.
+func slotError(err error) error {
+	if err == nil {
+		return nil
+	}
+	switch code, _, _ := strings.Cut(err.Error(), " "); code {
+	case "MOVED":
+		return reasonSlotMoved
+	case "ASK", "TRYAGAIN":
+		return reasonMigrating
+	case "CLUSTERDOWN":
+		return reasonClusterDown
+	}
+	return nil
+}
+
+// unfitForSlot returns why a server cannot be a slot's master for us; nil if it can.
+func unfitForSlot(runID string, s server) error {
+	switch {
+	case strings.Trim(runID, "0") == "", s.promoted == "":
+		return reason.Text("its INFO shows no real run_id or no master_replid2, so it is a proxy that may hide failovers: " +
+			"serverless and proxied clusters are not supported")
+	case s.major < minSlotVersion:
+		return reason.Format("a cluster needs Redis %d or later, and it has version %d: upgrade it, or use standalone servers", minSlotVersion, s.major)
+	}
+	return nil
+}
+
+// witnesses returns how many other masters have named this one. Only those count that it knows as masters: another may be a replaced one.
+func (s shard) witnesses(at cluster.Location) (n int) {
+	for _, id := range at.Witnesses {
+		if at.ID == s.id && slices.Contains(s.masters, id) {
+			n++
+		}
+	}
+	return n
+}
+
+// toCount and toBegin return how many witnesses rules 2 and 3 take.
+func (s shard) toCount() int { return len(s.masters) / 2 }
+func (s shard) toBegin() int { return (len(s.masters) + 1) / 2 }
+
+// needsWitnesses returns whether other masters are our evidence that this one has not been replaced.
+func (r *rules) needsWitnesses(s shard) bool { return len(s.masters) > 1 && r.Failover > 0 }
+
+// unwitnessed returns an error if so many witnesses are too few for a master that has this standing.
+func (r *rules) unwitnessed(s shard, have int, st standing) error {
+	need := s.toCount()
+	if st < cleared {
+		need = s.toBegin()
+	}
+	if !r.needsWitnesses(s) || have >= need {
+		return nil
+	}
+	return reason.Format("%d of the %d other masters must confirm within %v that its master owns the slot: check that they can be reached",
+		need, len(s.masters)-1, r.Failover)
+}
+
+// firstSlotLocked applies rule 4 to a ruling. Pools with different numbers of votes share only the first slot, so that is where they meet,
+// and its timeout is no reason to go on without it. vs.mu must be held.
+func (vs *Voters) firstSlotLocked(i int, r ruling) ruling {
+	if r.action != proceed || vs.Slot(i).Vote == 0 || vs.claims.count(ownVote) > 0 {
+		return r
+	}
+	if r.action = nonceOnly; vs.nodes[0].state == away || vs.nodes[0].state == unfit {
+		r.why = reasonFirstSlot
+	}
+	return r
+}
+
+// sharedMaster returns what to do if an earlier node's slot is on the master of node i; nil if none is. process returns what Identify
+// does for a node.
+func (r *rules) sharedMaster(i int, process func(i int) string) error {
+	master := func(j int) string { return strings.TrimSuffix(process(j), r.Slot(j).Tag) }
+	for j := range r.Slot(i).Vote {
+		if master(j) != "" && master(j) == master(i) {
+			return reason.Format("it shares its master with slot %d, so one failure costs both votes: move slot %d to a master that has no vote",
+				r.Slot(j).Number, r.Slot(i).Number)
+		}
+	}
+	return nil
+}
+
+// VotesApart is Votes, but slots that share a master count once.
+func (vs *Voters) VotesApart(i int) bool { return vs.Votes(i) && vs.sharesMaster(i) == nil }
+
+func (vs *Voters) sharesMaster(i int) error {
+	if vs.Slot(i).Vote == 0 {
+		return nil
+	}
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	return vs.sharedMaster(i, func(j int) string {
+		if vs.nodes[j].state != voting {
+			return ""
+		}
+		return vs.nodes[j].process
+	})
+}
