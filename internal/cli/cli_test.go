@@ -128,11 +128,11 @@ func TestWrongFilesForTLSAreNamed(t *testing.T) {
 		"a key with a lock":    {"rediss://a:1", cli.TLSFiles{Cert: good.Cert, Key: locked}, "has a passphrase"},
 		"expired":              {"rediss://a:1", cli.TLSFiles{Cert: expired.Cert, Key: expired.Key}, "expired on"},
 	} {
-		_, err := cli.NodeList{URLs: []string{c.url}, TLS: c.f}.Settings()
+		_, err := cli.NodeList{URLs: []string{c.url}, TLS: c.f}.Parse()
 		require.ErrorContains(t, err, c.want, name)
 		require.NotContains(t, err.Error(), "\n")
 	}
-	_, err := cli.NodeList{URLs: []string{"rediss://a:1"}, TLS: good}.Settings()
+	_, err := cli.NodeList{URLs: []string{"rediss://a:1"}, TLS: good}.Parse()
 	require.NoError(t, err)
 }
 

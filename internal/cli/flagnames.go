@@ -24,7 +24,7 @@ var flagOf = map[string]string{
 var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)\))?(?: \(--[^()]*\))?`)
 
 // goOnly removes from the library's messages what only a Go program has.
-var goOnly = strings.NewReplacer("WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
+var goOnly = strings.NewReplacer("WithClusterVotes, or ", "", "WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
 	", or in the client's options", "")
 
 // NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes --guard 0. Keys and labels are in

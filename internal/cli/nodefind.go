@@ -1,47 +1,87 @@
 package cli
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/nodeurl"
 )
 
-// FindNode returns the index of the node that --node names: by its address or URL or, if that fits only one, by its host or the first
-// labels of its host. It resolves no name, for a node must be found while its name does not resolve. Its errors do not quote the
-// argument, which may have a password.
-func FindNode(nodes []*redis.Options, name string) (int, error) {
+// Find returns the index of the node that --node names, or -1 if it may name a server of a cluster or under Sentinels. A server is named
+// as for MatchAddress, a slot by its number, and a master under Sentinels by its name. Find resolves no name, for a node must be found
+// while its name does not resolve. Its errors do not quote the argument, which may have a password.
+func (n *Nodes) Find(name string) (int, error) {
 	if hasPassword(name) {
 		return 0, Usagef("--node has a password, and everybody on this machine can read it in the list of processes: give only host:port")
 	}
 	name = strings.TrimSpace(name)
-	if n, err := nodeurl.Parse(name); err == nil && nodeurl.WithScheme(name) == name {
-		name = n.Addrs()[0]
+	var found []int
+	servers, hasGroup := make([]string, n.Len()), false
+	for i, t := range n.Targets {
+		switch e := n.Entry(i); {
+		case e.Server != nil:
+			servers[i] = e.Server.Addr
+		case name == t.Name, e.Sentinel != nil && name == e.Sentinel.MasterName,
+			e.Cluster != nil && strings.TrimLeft(strings.TrimPrefix(name, "slot"), " :=") == strconv.Itoa(t.Slot.Number):
+			found = append(found, i)
+		default:
+			hasGroup = true
+		}
 	}
-	want := parseEndpoint(name)
-	var all []string
-	for _, n := range nodes {
-		all = append(all, n.Addr)
+	if found == nil {
+		found = MatchAddress(servers, name)
 	}
+	switch all := strings.Join(n.Names(), ", "); {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return 0, Usagef("--node fits %d nodes: give one of %s", len(found), all)
+	case !hasGroup || name == "":
+		return 0, Usagef("--node is not in the list of nodes: give one of %s", all)
+	}
+	return -1, nil
+}
+
+// MatchAddress returns the indexes of the addresses that equal an address or a URL or, if none does, that have this host or these first
+// labels of a host.
+func MatchAddress(addrs []string, name string) (found []int) {
+	want := parseName(name)
 	for _, fits := range []func(endpoint) bool{want.equals, want.abbreviates} {
-		var found []int
-		for i, addr := range all {
-			if fits(parseEndpoint(addr)) {
+		for i, addr := range addrs {
+			if addr != "" && fits(parseEndpoint(addr)) {
 				found = append(found, i)
 			}
 		}
-		if len(found) == 1 {
-			return found[0], nil
-		}
-		if len(found) > 1 {
-			return 0, Usagef("--node fits %d nodes: give one of %s", len(found), strings.Join(all, ", "))
+		if found != nil {
+			break
 		}
 	}
-	return 0, Usagef("--node is not in the list of nodes: give one of %s", strings.Join(all, ", "))
+	return found
+}
+
+// Resolve returns name with each IP address of its host; nothing if it does not resolve.
+func Resolve(ctx context.Context, name string) (addrs []string) {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	defer cancel()
+	e := parseName(name)
+	ips, _ := net.DefaultResolver.LookupHost(ctx, e.host)
+	for _, ip := range ips {
+		addrs = append(addrs, net.JoinHostPort(ip, e.port))
+	}
+	return addrs
+}
+
+func parseName(name string) endpoint {
+	name = strings.TrimSpace(name)
+	if n, err := nodeurl.Parse(name); err == nil && nodeurl.WithScheme(name) == name {
+		name = n.Addrs()[0]
+	}
+	return parseEndpoint(name)
 }
 
 // IsOneOfEnvNodes returns whether EnvNodes lists several nodes, and addr among them.

@@ -8,12 +8,14 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/target"
 )
 
 // NodeList is what the user says about the nodes. A drill also sends it to a process of its own.
 type NodeList struct {
 	URLs     []string
 	TLS      TLSFiles
+	Prefix   string  // of the keys; it decides which slots of a cluster vote
 	Warnings []error `json:"-"` // about likely mistakes; the command must show them
 
 	file  string // where the URLs are from, if from a file
@@ -36,26 +38,38 @@ func (l NodeList) name(i int) string {
 	return fmt.Sprintf("node %d of %d (line %d of %s)", i+1, len(l.URLs), l.lines[i], l.file)
 }
 
-// Open makes a pool. It sends nothing yet.
+// Open makes a pool. Its key prefix must be the list's, if that has a cluster. Open sends nothing yet.
 func (l NodeList) Open(opts ...redlock.Option) (*redlock.Pool, error) {
-	settings, err := l.Settings()
+	entries, err := l.Parse()
 	if err != nil {
 		return nil, err
 	}
-	return NewPool(settings, opts...)
+	targets, err := l.targets(entries)
+	if err != nil {
+		return nil, err
+	}
+	return redlock.NewUniversal(target.AsClients(targets), opts...)
 }
 
-// OpenRotating makes a pool that reads passwords and certificates again for each connection. warn is told if that fails.
+// OpenRotating is Open for a pool that reads passwords and certificates again for each connection. warn is told if that fails.
 func (l NodeList) OpenRotating(warn func(error), opts ...redlock.Option) (*redlock.Pool, error) {
-	nodes, err := l.Parse()
+	entries, err := l.Parse()
 	if err != nil {
 		return nil, err
 	}
-	var settings []*redis.Options
-	for _, n := range newRotation(l, nodes, warn).nodes() {
-		settings = append(settings, n.Server)
+	targets, err := newRotation(l, entries, warn).targets()
+	if err != nil {
+		return nil, err
 	}
-	return NewPool(settings, opts...)
+	return redlock.NewUniversal(target.AsClients(targets), opts...)
+}
+
+func (l NodeList) targets(entries []nodeurl.Node) ([]target.Target, error) {
+	targets, err := target.FromURLs(entries, l.Prefix, 0)
+	if err != nil {
+		return nil, ExitWith(ExitUsage, err)
+	}
+	return targets, nil
 }
 
 // NewPool makes a pool for nodes with these settings.
@@ -69,15 +83,6 @@ func NewPool(settings []*redis.Options, opts ...redlock.Option) (*redlock.Pool, 
 	return redlock.New(clients, opts...)
 }
 
-// Settings returns how to connect to each node. Its errors never quote a URL.
-func (l NodeList) Settings() (all []*redis.Options, err error) {
-	nodes, err := l.Parse()
-	for _, n := range nodes {
-		all = append(all, n.Server)
-	}
-	return all, err
-}
-
 // Parse returns the entries of the list, with the certificates. Its errors never quote a URL.
 func (l NodeList) Parse() ([]nodeurl.Node, error) {
 	nodes, _, err := nodeurl.ParseNamed(l.URLs, l.name)
@@ -89,10 +94,9 @@ func (l NodeList) Parse() ([]nodeurl.Node, error) {
 		return nil, err
 	}
 	for i, n := range nodes {
-		if n.Server == nil {
-			return nil, Usagef("%s is no single server", l.name(i))
+		if n.Server != nil { // or NewClient waits for a DNS lookup
+			n.Server.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 		}
-		n.Server.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
 		switch c := tlsOf(n); {
 		case l.TLS == TLSFiles{}:
 		case c == nil: // never send a password in clear text because of one letter

@@ -1,50 +1,122 @@
 package cli
 
 import (
+	"context"
 	"net/url"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/target"
 )
 
-// Nodes has a plain client for each node of a list, for requests that do not go through a pool.
+// How long a plain client waits. For a cluster or Sentinels it has to find the master first.
+const (
+	clientTimeout = time.Second
+	searchTimeout = 3 * time.Second
+)
+
+// Nodes has a plain client for each node of a list, for requests that do not go through a pool. A cluster is a node for each of its
+// votes. A client connects to whichever server is the node's master at that time.
 type Nodes struct {
-	List     NodeList
-	Clients  []*redis.Client
-	settings []*redis.Options
+	List    NodeList
+	Targets []target.Target // they dial with the clients' timeouts
+	Clients []*redis.Client
+	entries []nodeurl.Node
 }
 
 // NewNodes makes the clients. It sends nothing yet.
 func NewNodes(list NodeList) (*Nodes, error) {
-	settings, err := list.Settings()
+	entries, err := list.Parse()
 	if err != nil {
 		return nil, err
 	}
-	n := &Nodes{List: list, settings: settings}
-	for i := range settings {
+	n := &Nodes{List: list, entries: entries}
+	n.Targets, err = n.TargetsWith(func(_ time.Duration, isGroup bool) time.Duration {
+		if isGroup {
+			return searchTimeout
+		}
+		return clientTimeout
+	})
+	for i := range n.Targets {
 		n.Clients = append(n.Clients, n.NewClient(i))
 	}
-	return n, nil
+	return n, err
+}
+
+// TargetsWith returns the nodes with other dial timeouts. given is that of the URL, or 0. A group is a cluster or a set of Sentinels.
+func (n *Nodes) TargetsWith(dialTimeout func(given time.Duration, isGroup bool) time.Duration) ([]target.Target, error) {
+	var entries []nodeurl.Node
+	for _, e := range n.entries {
+		switch e = e.Clone(); {
+		case e.Cluster != nil:
+			e.Cluster.DialTimeout = dialTimeout(e.Cluster.DialTimeout, true)
+		case e.Sentinel != nil:
+			e.Sentinel.DialTimeout = dialTimeout(e.Sentinel.DialTimeout, true)
+		default:
+			e.Server.DialTimeout = dialTimeout(e.Server.DialTimeout, false)
+		}
+		entries = append(entries, e)
+	}
+	return n.List.targets(entries)
 }
 
 // NewClient returns a new client of node i. It does not retry.
-func (n *Nodes) NewClient(i int) *redis.Client {
-	settings := n.Options(i)
-	settings.DialTimeout, settings.ReadTimeout, settings.WriteTimeout = time.Second, time.Second, time.Second
-	settings.MaxRetries, settings.DialerRetries, settings.DisableIdentity, settings.Protocol = -1, 1, true, 2
-	return redis.NewClient(settings)
+func (n *Nodes) NewClient(i int) *redis.Client { return PlainClient(*n.Targets[i].Options) }
+
+// PlainClient returns a client that does not retry.
+func PlainClient(o redis.Options) *redis.Client {
+	o.ReadTimeout, o.WriteTimeout, o.PushNotificationProcessor = clientTimeout, clientTimeout, nil
+	o.MaxRetries, o.DialerRetries, o.DisableIdentity, o.Protocol = -1, 1, true, 2
+	return redis.NewClient(&o)
 }
 
-func (n *Nodes) Len() int          { return len(n.settings) }
-func (n *Nodes) Addr(i int) string { return n.Options(i).Addr }
+// NewPool makes a pool for the list's prefix.
+func (n *Nodes) NewPool(targets []target.Target, opts ...redlock.Option) (*redlock.Pool, error) {
+	return redlock.NewUniversal(target.AsClients(targets), append(opts, redlock.WithKeyPrefix(n.List.Prefix))...)
+}
 
-// Options returns a copy of the settings of node i.
+func (n *Nodes) Len() int { return len(n.Targets) }
+
+// Addr returns the address of a server. For a slot or a master under Sentinels it is only a name.
+func (n *Nodes) Addr(i int) string { return n.Targets[i].Options.Addr }
+
+// Names returns the nodes as messages name them.
+func (n *Nodes) Names() []string { return target.Names(n.Targets) }
+
+// Entry returns the entry of the list that node i comes from. A cluster with several votes is the only entry.
+func (n *Nodes) Entry(i int) nodeurl.Node { return n.entries[min(i, len(n.entries)-1)] }
+
+// Keys returns the list's keyspace as node i has it.
+func (n *Nodes) Keys(i int) protocol.Keyspace {
+	return n.Targets[i].Slot.Keys(protocol.Keyspace(n.List.Prefix))
+}
+
+// Options returns a copy of the settings of node i: those of its URL, or else settings whose dialer finds the master.
 func (n *Nodes) Options(i int) *redis.Options {
-	settings := *n.settings[i]
+	if e := n.Entry(i); e.Server != nil {
+		return e.Clone().Server
+	}
+	settings := *n.Targets[i].Options
 	return &settings
+}
+
+// Master returns the IP address and port of the server that node i is on now.
+func (n *Nodes) Master(ctx context.Context, i int) (string, error) {
+	o := n.Targets[i].Options
+	ctx, cancel := context.WithTimeout(ctx, o.DialTimeout)
+	defer cancel()
+	conn, err := o.Dialer(ctx, o.Network, o.Addr)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	return conn.RemoteAddr().String(), nil
 }
 
 func (n *Nodes) Close() {

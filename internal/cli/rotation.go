@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/sentinel"
+	"github.com/redlock/redlock/internal/target"
 )
 
 // rotation follows passwords and certificates that change in their files while a command runs. It reads the files for each new
@@ -31,26 +33,44 @@ func newRotation(list NodeList, nodes []nodeurl.Node, warn func(error)) *rotatio
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// nodes returns copies of the nodes that follow the files.
-func (r *rotation) nodes() (all []nodeurl.Node) {
-	for i, n := range r.first {
-		switch {
-		case n.Cluster != nil:
-			o := *n.Cluster
-			o.Dialer, n.Cluster = r.dialer(o.TLSConfig), &o
-			o.CredentialsProvider = func() (string, string) { now := r.login(i).Cluster; return now.Username, now.Password }
-		case n.Sentinel != nil:
-			o := *n.Sentinel
-			o.Dialer, n.Sentinel = r.dialer(o.TLSConfig), &o
-			o.CredentialsProvider = func() (string, string) { now := r.login(i).Sentinel; return now.Username, now.Password }
-		default:
-			o := *n.Server
-			o.Dialer, n.Server = r.dialer(o.TLSConfig), &o
-			o.CredentialsProvider = func() (string, string) { now := r.login(i).Server; return now.Username, now.Password }
-		}
-		all = append(all, n)
+// targets returns nodes that follow the files.
+func (r *rotation) targets() ([]target.Target, error) {
+	var entries []nodeurl.Node
+	for i := range r.first {
+		entries = append(entries, r.follow(i))
 	}
-	return all
+	all, err := r.list.targets(entries)
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range entries {
+		if e.Sentinel == nil {
+			continue
+		}
+		all[i].Options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) { // the Sentinels' own login has no provider
+			o, now := *e.Sentinel, r.login(i).Sentinel
+			o.SentinelUsername, o.SentinelPassword = now.SentinelUsername, now.SentinelPassword
+			return sentinel.Options(&o).Dialer(ctx, network, addr)
+		}
+	}
+	return all, nil
+}
+
+// follow returns entry i with a dialer and a provider of credentials.
+func (r *rotation) follow(i int) nodeurl.Node {
+	n := r.first[i].Clone()
+	switch dialer := r.dialer(tlsOf(n)); {
+	case n.Cluster != nil:
+		n.Cluster.Dialer = dialer
+		n.Cluster.CredentialsProvider = func() (string, string) { now := r.login(i).Cluster; return now.Username, now.Password }
+	case n.Sentinel != nil:
+		n.Sentinel.Dialer = dialer
+		n.Sentinel.CredentialsProvider = func() (string, string) { now := r.login(i).Sentinel; return now.Username, now.Password }
+	default:
+		n.Server.Dialer = dialer
+		n.Server.CredentialsProvider = func() (string, string) { now := r.login(i).Server; return now.Username, now.Password }
+	}
+	return n
 }
 
 // login returns node i as the file has it now, or as it last had it.

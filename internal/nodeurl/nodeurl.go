@@ -33,6 +33,19 @@ func (n Node) Addrs() []string {
 	return []string{n.Server.Addr}
 }
 
+// Clone returns a node whose options may be set without changing those of n.
+func (n Node) Clone() Node {
+	n.Server, n.Sentinel, n.Cluster = clone(n.Server), clone(n.Sentinel), clone(n.Cluster)
+	return n
+}
+
+func clone[T any](p *T) *T {
+	if p == nil {
+		return nil
+	}
+	return new(*p)
+}
+
 const (
 	errEmpty     = reason.Text("it is empty; write host:port or redis://host:port")
 	errSyntax    = reason.Text("its URL does not parse; write redis://user:password@host:port/db, with every special character of the password percent-encoded")

@@ -22,10 +22,17 @@ import (
 // It returns on how many nodes the lock is revoked, and for how long the marks last. The holder loses the lock if they are a majority. errs is in
 // the order of the clients: why a node did not answer.
 func Revoke(ctx context.Context, clients []*redis.Client, key, readers, id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
+	return RevokeEach(ctx, clients, func(int) (string, string) { return key, readers }, id, left, most)
+}
+
+// RevokeEach is Revoke for nodes whose keys differ, as those of hash slots do.
+func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node int) (key, readers string), id string, left, most time.Duration) (nodes int, lasts time.Duration, errs []error) {
 	errs = make([]error, len(clients))
 	marks := make([]time.Duration, len(clients)) // how long each one lasts; 0: there is none
-	call := protocol.Revocation{Key: key, Readers: readers, ID: id, Least: min(left, most).Truncate(time.Millisecond), Most: most}
+	call := protocol.Revocation{ID: id, Least: min(left, most).Truncate(time.Millisecond), Most: most}
 	ask := func(i int) {
+		call := call
+		call.Key, call.Readers = keysOf(i)
 		cmd := call.Command()
 		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript.Source).Err(); errs[i] == nil {
 			errs[i] = clients[i].Process(ctx, cmd)

@@ -57,6 +57,7 @@ func (r *doctorRun) run(ctx context.Context) error {
 		return err
 	}
 	defer pool.Close()
+	masters := r.findMasters(ctx)
 	h, err := pool.Check(ctx)
 	if ctx.Err() != nil {
 		return errInterrupted
@@ -65,12 +66,31 @@ func (r *doctorRun) run(ctx context.Context) error {
 		return cli.ExitWith(cli.ExitUsage, err)
 	}
 	for i, n := range h.Nodes {
-		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, n.Node, health(n)))
+		r.wrapped(fmt.Sprintf("node %d (%s): %s%s", i+1, n.Node, health(n), <-masters[i]))
 		for _, advice := range n.Advice {
 			r.wrapped("  advice: " + cli.NameFlags(advice))
 		}
 	}
 	return r.conclude(h)
+}
+
+// findMasters says for each slot and each master under Sentinels which server it is on, as the end of its line. Each channel gets one
+// text, or an empty one, within the dial timeout.
+func (r *doctorRun) findMasters(ctx context.Context) (all []chan string) {
+	for i := range r.nodes.Len() {
+		text := make(chan string, 1)
+		all = append(all, text)
+		go func() {
+			defer close(text)
+			if r.nodes.Entry(i).Server != nil {
+				return
+			}
+			if addr, err := r.nodes.Master(ctx, i); err == nil {
+				text <- " | on " + addr
+			}
+		}()
+	}
+	return all
 }
 
 // serviceOptions returns the options of the services that use the nodes: as the flags say, or else as the nodes do.

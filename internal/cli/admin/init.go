@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
@@ -58,7 +59,7 @@ func (r *initRun) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
 	r.Log.BeginWait(cli.Wait{For: "the nodes to be searched for locks", Limit: initTimeout})
-	if err := voters.Init(ctx, r.nodes.Clients, r.prefix); err != nil {
+	if err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix); err != nil {
 		return cli.Exitf(cli.ExitIncomplete, "%s", r.nodes.Redact(cli.Reason(err)))
 	}
 	for i := range r.nodes.Len() {

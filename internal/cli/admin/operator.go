@@ -12,6 +12,7 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
@@ -55,6 +56,7 @@ func (o *operator) withNodes(run func(context.Context) error) error {
 	if err != nil {
 		return err
 	}
+	list.Prefix = o.prefix
 	for _, w := range list.Warnings {
 		o.Log.Warn(w)
 	}
@@ -89,15 +91,19 @@ func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) erro
 
 // newPool makes a pool that takes no part in locks. People wait longer for an answer than locks.
 func (o *operator) newPool(opts ...redlock.Option) (*redlock.Pool, error) {
-	base := []redlock.Option{redlock.WithKeyPrefix(o.prefix), redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}
-	return redlock.New(o.nodes.Clients, append(base, opts...)...)
+	base := []redlock.Option{redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}
+	return o.nodes.NewPool(o.nodes.Targets, append(base, opts...)...)
 }
 
 // checkGroup returns an error if the user has not named all nodes of a group: the others could hold another lock.
 func (o *operator) checkGroup(ctx context.Context) error {
-	o.group, o.used = voters.Agreed(ctx, o.nodes.Clients, o.prefix)
+	o.group, o.used = voters.AgreedSlots(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix)
 	if o.used && o.group.Nodes != o.nodes.Len() {
-		return cli.Usagef("these nodes belong to a group of %d, and you have named %d: name all of them", o.group.Nodes, o.nodes.Len())
+		advice := "name all of them"
+		if o.nodes.Entry(0).Cluster != nil && len(o.nodes.List.URLs) == 1 {
+			advice += ", or give the cluster's URL the votes= of your services"
+		}
+		return cli.Usagef("these nodes belong to a group of %d, and you have named %d: %s", o.group.Nodes, o.nodes.Len(), advice)
 	}
 	return nil
 }

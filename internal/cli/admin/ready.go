@@ -3,10 +3,12 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/readiness"
@@ -17,6 +19,9 @@ import (
 // and that has to fit into one probe.
 const readyDialTimeout = 2 * time.Second
 
+// searchInterval is the pause between two searches for the server of --node.
+const searchInterval = 500 * time.Millisecond
+
 const readyHelp = `Ready checks that all nodes vote, or the one that --node names. Use it to pace a rolling restart,
 and as a readiness probe. Never use it as a liveness probe: each restart begins the wait anew.
 
@@ -26,7 +31,9 @@ The wait is stored on the nodes, and repeated short runs count it together. With
 is not: give a --wait above --guard and --failover together, such as 1m.
 
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
-redlock run. List all of them, also with --node.
+redlock run. List all of them, also with --node. For a cluster, --node names a slot or any of its
+servers, which is ready when it answers and the slots of its shard vote. For Sentinels, it names
+the master, by its name or address, or a connected replica.
 
 Exit codes: 0 if ready, 1 if not, 125 for wrong arguments, 130 if it was interrupted.`
 
@@ -61,7 +68,7 @@ func newReady(s cli.Streams) *cobra.Command {
 	}
 	f := cmd.Flags()
 	r.given = f.Changed
-	f.StringVar(&r.node, "node", "", "`ADDR` of the one node that must vote: host:port, a URL, or an unambiguous host (default: all nodes)")
+	f.StringVar(&r.node, "node", "", "`ADDR` of the one node that must vote: host:port, a URL, an unambiguous host, or a slot's number (default: all nodes)")
 	f.DurationVarP(&r.wait, "wait", "w", 0, "how long to wait, as 60 or 1m (default: check once)")
 	r.register(cmd)
 	f.DurationVar(&r.guard, "guard", cli.DefaultGuard, "your services' WithRestartGuard")
@@ -78,22 +85,16 @@ func (r *readyRun) run(ctx context.Context) error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	var settings []*redis.Options
-	var wanted []int
 	var patience time.Duration // for one check: to connect, and as long again for the nodes that did
-	for i := range r.nodes.Len() {
-		s := r.nodes.Options(i)
-		s.DialTimeout = cmp.Or(max(0, s.DialTimeout), readyDialTimeout)
-		settings, wanted, patience = append(settings, s), append(wanted, i), max(patience, 2*s.DialTimeout)
+	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration {
+		timeout := cmp.Or(max(0, given), readyDialTimeout)
+		patience = max(patience, 2*timeout)
+		return timeout
+	})
+	if err != nil {
+		return err
 	}
-	if r.given("node") {
-		i, err := cli.FindNode(settings, r.node)
-		if err != nil {
-			return err
-		}
-		wanted = []int{i}
-	}
-	pool, err := cli.NewPool(settings, r.options()...)
+	pool, err := r.nodes.NewPool(targets, r.options()...)
 	if err != nil {
 		return err
 	}
@@ -101,17 +102,56 @@ func (r *readyRun) run(ctx context.Context) error {
 
 	// 2. Ask.
 	r.Log.Detach()
-	switch err := r.await(ctx, pool, wanted, patience); {
+	wanted, err := r.wanted(ctx)
+	if err == nil && len(wanted) > 0 {
+		if err = r.await(ctx, pool, wanted, patience); err != nil {
+			err = cli.Exitf(cli.ExitFailed, "%s%s", cli.Explain(err), singleNodeAdvice(pool.Stats().Nodes, r.guard+r.failover))
+		}
+	}
+	switch {
 	case ctx.Err() != nil:
 		return errInterrupted
 	case err != nil:
-		return cli.Exitf(cli.ExitFailed, "%s%s", cli.Explain(err), singleNodeAdvice(pool.Stats().Nodes, r.guard+r.failover))
-	case len(wanted) == 1:
-		fmt.Fprintf(r.Out, "node %s votes\n", r.nodes.Addr(wanted[0]))
+		return err
+	case len(wanted) == 0:
+		fmt.Fprintln(r.Out, "the server answers, and its shard has no slot that votes")
+	case len(wanted) == 1 || r.given("node"):
+		for _, i := range wanted {
+			fmt.Fprintf(r.Out, "node %s votes\n", r.nodes.Addr(i))
+		}
 	default:
 		fmt.Fprintf(r.Out, "all %d nodes vote\n", len(wanted))
 	}
 	return nil
+}
+
+// wanted returns the nodes that must vote. A server of a group may still be starting, so it is looked for until --wait is over. That
+// time is taken from r.wait.
+func (r *readyRun) wanted(ctx context.Context) (nodes []int, err error) {
+	if !r.given("node") {
+		for i := range r.nodes.Len() {
+			nodes = append(nodes, i)
+		}
+		return nodes, nil
+	}
+	if i, err := r.nodes.Find(r.node); i >= 0 {
+		return []int{i}, err
+	}
+	end := time.Now().Add(r.wait)
+	for {
+		nodes, err = nodesOfServer(ctx, r.nodes, r.node)
+		r.wait = max(0, time.Until(end))
+		if _, isUsage := errors.AsType[*cli.ExitError](err); err == nil || isUsage {
+			return nodes, err
+		}
+		if r.wait == 0 || ctx.Err() != nil {
+			return nil, cli.Exitf(cli.ExitFailed, "not ready: %s", r.nodes.Redact(cli.Explain(err)))
+		}
+		select {
+		case <-time.After(min(r.wait, searchInterval)):
+		case <-ctx.Done():
+		}
+	}
 }
 
 func (r *readyRun) check() error {
@@ -130,7 +170,7 @@ func (r *readyRun) check() error {
 }
 
 func (r *readyRun) options() []redlock.Option {
-	opts := []redlock.Option{redlock.WithKeyPrefix(r.prefix), redlock.WithLogger(nil), redlock.WithRestartGuard(r.guard),
+	opts := []redlock.Option{redlock.WithLogger(nil), redlock.WithRestartGuard(r.guard),
 		redlock.WithFailover(r.failover), redlock.WithTTL(cmp.Or(r.ttl, r.guard, cli.DefaultTTL))}
 	if r.given("quorum") {
 		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(r.quorum)))
@@ -145,7 +185,12 @@ func (r *readyRun) options() []redlock.Option {
 // repeated probes would never get further.
 func (r *readyRun) await(ctx context.Context, pool *redlock.Pool, wanted []int, patience time.Duration) error {
 	r.Log.BeginWait(cli.Wait{For: "votes", Limit: r.wait, Detail: func() string {
-		nodes := pool.Stats().Nodes[wanted[0]:][:len(wanted)]
+		var nodes []redlock.NodeStats
+		for i, n := range pool.Stats().Nodes {
+			if slices.Contains(wanted, i) {
+				nodes = append(nodes, n)
+			}
+		}
 		return cmp.Or(cli.DescribeVotes(nodes), "no lock is granted yet")
 	}})
 	defer r.Log.EndWait()
@@ -175,8 +220,12 @@ func singleNodeAdvice(nodes []redlock.NodeStats, wait time.Duration) string {
 // completeNode offers the listed addresses to the shell.
 func (r *readyRun) completeNode(*cobra.Command, []string, string) (addrs []string, _ cobra.ShellCompDirective) {
 	_ = r.withNodes(func(context.Context) error { // without a list there is nothing to offer
-		for i := range r.nodes.Len() {
-			addrs = append(addrs, r.nodes.Addr(i))
+		for i, t := range r.nodes.Targets {
+			if t.Slot.InCluster() {
+				addrs = append(addrs, strconv.Itoa(t.Slot.Number))
+			} else {
+				addrs = append(addrs, r.nodes.Addr(i))
+			}
 		}
 		return nil
 	})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/spf13/cobra"
 )
@@ -132,12 +131,14 @@ func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who 
 
 // revoke returns on how many nodes at least the lock is revoked, and when they are free of it.
 func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redlock.Holder, left time.Duration) (int, time.Duration) {
-	keys := protocol.Keyspace(r.prefix)
-	done, lasts, errs := token.Revoke(ctx, r.nodes.Clients, keys.Lock(h.Resource), keys.Readers(h.Resource), r.id, left, r.longestTrust(ctx, who))
+	keys := func(i int) (string, string) {
+		return r.nodes.Keys(i).Lock(h.Resource), r.nodes.Keys(i).Readers(h.Resource)
+	}
+	done, lasts, errs := token.RevokeEach(ctx, r.nodes.Clients, keys, r.id, left, r.longestTrust(ctx, who))
 	for i, err := range errs {
 		if err != nil {
 			r.Log.Printf("node %s: %s", r.nodes.Addr(i), r.nodes.Redact(err.Error()))
-		} else if slices.ContainsFunc(h.Silent, func(n *redlock.NodeError) bool { return n.Node == r.nodes.Addr(i) }) {
+		} else if slices.ContainsFunc(h.Silent, func(n *redlock.NodeError) bool { return n.Node == r.nodes.Targets[i].Name }) {
 			done = max(0, done-1) // it may be a second name of a server that counts already
 		}
 	}
@@ -152,9 +153,8 @@ func (r *releaseRun) longestTrust(ctx context.Context, who *redlock.Holder) time
 	if r.group.Guard > 0 {
 		return r.group.Guard
 	}
-	done := token.DoneKey(protocol.Keyspace(r.prefix), who.ID, who.Since)
-	for _, c := range r.nodes.Clients {
-		if who.Left > cli.DefaultGuard && c.PTTL(ctx, done).Val() > 0 {
+	for i, c := range r.nodes.Clients {
+		if who.Left > cli.DefaultGuard && c.PTTL(ctx, token.DoneKey(r.nodes.Keys(i), who.ID, who.Since)).Val() > 0 {
 			return cli.DefaultGuard // it trusts nothing any more; this is time for its pool to find the mark
 		}
 	}

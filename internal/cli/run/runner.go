@@ -41,6 +41,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 	if err != nil {
 		return command{}, nil, err
 	}
+	nodes.Prefix = r.prefix
 	r.log.Detach()
 	if r.quiet {
 		r.log.Quiet()
