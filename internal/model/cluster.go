@@ -12,11 +12,13 @@ import (
 //  1. A server counts for F after the start of a census in which floor(n/2) witnesses named it as the slot's master.
 //  2. A server without a vote gets a nonce, and bridges renewals, only after ceil(n/2) witnesses have named it. There are n-1 witnesses,
 //     so too few are left to name its predecessor.
-//  3. The server's configuration epoch is part of its run, and a witness must name the server with that epoch.
-//  4. The witnesses are the masters that the server itself lists.
+//  3. The witnesses are the masters that the server itself lists.
 //
 // It is assumed that both servers list the same witnesses, and that a witness gives up a claim only for one with a higher epoch. It may hear
 // a claim at any time or never, and neither server hears of the other. That covers elections, TAKEOVER, partitions and freezes.
+//
+// It is also assumed that the old master does not win the slot back by raising its epoch. That would take the epoch as part of the run,
+// which costs a vote whenever a master imports any slot. To void the marker when the server's time runs out does not help.
 //
 // A server's own pong-recv is no evidence: a pong may have waited in a socket, gossip raises the time too, and the UPDATE that deposes the
 // server follows the pong on another link.
@@ -29,7 +31,6 @@ type clusterModel struct {
 	masters  int
 	guard    int8
 	failover int8 // F
-	winsBack bool // the old master may raise its epoch: by BUMPEPOCH, by importing a slot, or in a collision of epochs
 	restarts bool
 	flaw     clusterFlaw
 }
@@ -37,20 +38,19 @@ type clusterModel struct {
 type clusterFlaw int8
 
 const (
-	clusterSound         clusterFlaw = iota
-	clusterNoCensus                  // a server counts while it serves the slot
-	clusterOneCensus                 // a census counts for as long as the connection lasts
-	clusterByPongs                   // after the first census, F is counted from the server's pong-recv
-	clusterFewWitnesses              // one witness fewer lets a server count
-	clusterAnyWitness                // a replaced master of another shard is a witness
-	clusterWaitsAtOnce               // the wait begins before any witness has named the server
-	clusterWaitsEarly                // floor(n/2) witnesses begin the wait
-	clusterBridgesEarly              // floor(n/2) witnesses let it bridge
-	clusterNoEpoch                   // the epoch is not part of the run
-	clusterVoidsOnLapse              // nor here, but the marker is voided as soon as the server's time runs out
-	clusterAnyEpochNamed             // the epoch is part of the run, but not compared in a census
-	clusterForgets                   // an assumption: a witness returns to a claim with a lower epoch
-	clusterAlone                     // an assumption: there is no witness
+	clusterSound        clusterFlaw = iota
+	clusterNoCensus                 // a server counts while it serves the slot
+	clusterOneCensus                // a census counts for as long as the connection lasts
+	clusterByPongs                  // after the first census, F is counted from the server's pong-recv
+	clusterFewWitnesses             // one witness fewer lets a server count
+	clusterAnyWitness               // a replaced master of another shard is a witness
+	clusterWaitsAtOnce              // the wait begins before any witness has named the server
+	clusterWaitsEarly               // floor(n/2) witnesses begin the wait
+	clusterBridgesEarly             // floor(n/2) witnesses let it bridge
+	clusterWinsBack                 // an assumption: the old master raises its epoch, by BUMPEPOCH, an import or a collision
+	clusterVoidsOnLapse             // the same, but the marker is voided as soon as the server's time runs out
+	clusterForgets                  // an assumption: a witness returns to a claim with a lower epoch
+	clusterAlone                    // an assumption: there is no witness
 )
 
 // clusterClaim is a server's claim to the slot. A later constant has a higher epoch, but may be made earlier.
@@ -160,23 +160,12 @@ func (m clusterModel) asked(s clusterState) clusterState {
 	for i := range m.masters - 1 {
 		w := &s.witness[i]
 		for run := range clusterClaims {
-			if m.takesFor(w.names, run) && s.made[run] {
+			if run == w.names%2 && s.made[run] { // the epoch is not part of a run
 				w.counts[run], w.named[run] = m.failover+1, true // void when more than F has passed
 			}
 		}
 	}
 	return s
-}
-
-// takesFor returns whether clients take a witness of this claim for one of this run.
-func (m clusterModel) takesFor(claim, run clusterClaim) bool {
-	switch m.flaw {
-	case clusterNoEpoch, clusterVoidsOnLapse:
-		return run == claim%2
-	case clusterAnyEpochNamed:
-		return run%2 == claim%2
-	}
-	return run == claim
 }
 
 func (m clusterModel) next(s clusterState, step func(string, clusterState)) {
@@ -205,7 +194,8 @@ type clusterStep func(possible bool, what string, change func(*clusterState))
 // claims takes the steps of the cluster.
 func (m clusterModel) claims(s *clusterState, when clusterStep) {
 	when(!s.made[clusterPromoted], "the replica is promoted", func(s *clusterState) { s.made[clusterPromoted] = true })
-	when(m.winsBack && !s.made[clusterRaised], "the old master raises its epoch", func(s *clusterState) { s.made[clusterRaised] = true })
+	winsBack := m.flaw == clusterWinsBack || m.flaw == clusterVoidsOnLapse
+	when(winsBack && !s.made[clusterRaised], "the old master raises its epoch", func(s *clusterState) { s.made[clusterRaised] = true })
 	for i, w := range s.witness[:m.masters-1] {
 		for c := range clusterClaims {
 			if s.made[c] && (c > w.names || c < w.names && m.flaw == clusterForgets) {
@@ -271,15 +261,15 @@ func (m clusterModel) run(name string, flaw clusterFlaw, says string) run {
 
 func clusterRuns() []run {
 	failover := func(masters int) clusterModel { return clusterModel{masters: masters, guard: 3, failover: 1} }
-	all := func(masters int) clusterModel {
-		return clusterModel{masters: masters, guard: 3, failover: 1, winsBack: true, restarts: true}
+	restarts := func(masters int) clusterModel {
+		return clusterModel{masters: masters, guard: 3, failover: 1, restarts: true}
 	}
-	three, raised := failover(3), all(3)
+	three := failover(3)
 	return []run{
-		all(3).run("safe", clusterSound, "three masters; a promotion that each hears or not, a master that wins the slot back, restarts"),
-		all(2).run("safe/2", clusterSound, "the same with two masters"),
-		clusterModel{masters: 4, guard: 3, failover: 1, winsBack: true}.run("safe/4", clusterSound, "with four, and no restarts"),
-		failover(5).run("safe/5", clusterSound, "a promotion among five masters"),
+		restarts(3).run("safe", clusterSound, "three masters; a promotion that each hears or not, restarts"),
+		restarts(2).run("safe/2", clusterSound, "the same with two masters"),
+		restarts(4).run("safe/4", clusterSound, "with four"),
+		restarts(5).run("safe/5", clusterSound, "with five"),
 
 		three.run("no-census", clusterNoCensus, "a master that is cut off counts"),
 		three.run("one-census", clusterOneCensus, "a census counts for as long as the connection lasts"),
@@ -289,10 +279,9 @@ func clusterRuns() []run {
 		three.run("waits-at-once", clusterWaitsAtOnce, "the wait begins at a TAKEOVER on a replica that is cut off"),
 		three.run("waits-early", clusterWaitsEarly, "the wait begins at a TAKEOVER that reaches one other master"),
 		three.run("bridges-early", clusterBridgesEarly, "such a master bridges renewals"),
-		raised.run("no-epoch", clusterNoEpoch, "a master that wins the slot back keeps its vote"),
-		raised.run("voids-on-lapse", clusterVoidsOnLapse, "clients void the marker when its time runs out, instead of comparing epochs"),
-		raised.run("any-epoch-named", clusterAnyEpochNamed, "a witness that knows an earlier epoch of the server counts"),
 
+		three.run("limit/wins-back", clusterWinsBack, "the old master raises its epoch, and keeps its vote"),
+		three.run("limit/voids-on-lapse", clusterVoidsOnLapse, "the same, although clients void the marker when its time runs out"),
 		three.run("limit/forgets", clusterForgets, "a witness returns to the old master, or is replaced itself and goes on naming it"),
 		failover(1).run("limit/one-shard", clusterAlone, "the only shard has no witness, and no min-replicas-to-write"),
 	}
