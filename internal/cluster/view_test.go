@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const nodesReply = `aaa 10.0.0.1:6379@16379,host-a,tls-port=0 myself,master - 0 1700000000000 4 connected 0-99 150 [42->-bbb] [200-<-bbb]
+bbb 10.0.0.2:6379@16379 master,fail? - 1700000000000 1700000000000 2 disconnected 100-149 151-16383
+ccc 10.0.0.3:6379@16379 slave aaa 0 1700000000000 4 connected
+ddd :0@0 master,fail,noaddr - 0 0 1 disconnected
+`
+
+func TestAViewHasTheMastersThatOwnSlots(t *testing.T) {
+	v, err := ParseView(nodesReply)
+	require.NoError(t, err)
+	require.Equal(t, "aaa", v.Self)
+	require.Equal(t, []string{"aaa", "bbb"}, v.MasterIDs())
+	for slot, want := range map[int]string{0: "aaa", 42: "aaa", 99: "aaa", 100: "bbb", 150: "aaa", 200: "bbb", 16383: "bbb"} {
+		owner, _ := v.Owner(slot)
+		require.Equal(t, want, owner.ID, "slot %d", slot)
+	}
+	require.True(t, v.IsMigrating(42))
+	require.False(t, v.IsMigrating(200), "it imports that one")
+}
+
+func TestAddressesAreThoseThatTheClientCanUse(t *testing.T) {
+	for _, row := range []struct {
+		origin string
+		host   any
+		want   string
+	}{
+		{"seed:1", "10.0.0.2", "10.0.0.2:7000"},
+		{"seed:1", "", "seed:7000"},
+		{"seed:1", nil, "seed:7000"},
+		{"[fd00::1]:1", "127.0.0.1", "[fd00::1]:7000"},
+		{"localhost:1", "127.0.0.2", "127.0.0.2:7000"},
+	} {
+		reply := []any{[]any{int64(0), int64(16383), []any{row.host, int64(7000), "aaa"}}}
+		require.Equal(t, map[string]string{"aaa": row.want}, parseAddrs(reply, row.origin))
+	}
+}
+
+func FuzzParseView(f *testing.F) {
+	f.Add(nodesReply)
+	f.Fuzz(func(t *testing.T, text string) {
+		v, err := ParseView(text)
+		require.Equal(t, err == nil, v.Self != "")
+		if owner, ok := v.Owner(42); ok {
+			require.Contains(t, v.MasterIDs(), owner.ID)
+		}
+	})
+}
