@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/target"
 )
@@ -17,6 +18,9 @@ func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	nodes, warnings, err := nodeurl.ParseAll(urls)
 	if err != nil {
 		return nil, err
+	}
+	if i := slices.IndexFunc(urls, func(u string) bool { return !strings.Contains(u, ":") }); i >= 0 { // it may be a misplaced password
+		return nil, reason.Format("node %d of %d: it has neither a scheme nor a port: write host:port, or redis://host", i+1, len(urls))
 	}
 	for _, w := range warnings {
 		o.warnings = append(o.warnings, usageError("%w", w))

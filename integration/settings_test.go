@@ -95,7 +95,7 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 		p := r.guardedOf(append(good, bad[0].URL(), bad[1].URL(), bad[2].URL()))
 		eventually(t, patience, "each is refused for its own reason", func() error {
 			why := scenario.NodeReasons(t, refused(t, p))
-			for i, want := range []string{"set noeviction", "cluster-enabled no", "not a master"} {
+			for i, want := range []string{"set noeviction", "redis+cluster://", "not a master"} {
 				if got := why[bad[i].Addr()]; !strings.Contains(got, want) {
 					return fmt.Errorf("%q does not contain %q", got, want)
 				}

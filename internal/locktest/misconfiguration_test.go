@@ -78,7 +78,7 @@ func TestServersThatMustNotVoteAreRefused(t *testing.T) {
 		want string
 	}{
 		"a replica":           {map[string]string{"role": "slave"}, "not a master"},
-		"a cluster node":      {map[string]string{"cluster_enabled": "1"}, "cluster-enabled no"},
+		"a cluster node":      {map[string]string{"cluster_enabled": "1"}, "redis+cluster://"},
 		"one that evicts":     {map[string]string{"maxmemory": "1", "maxmemory_policy": "volatile-lru"}, "(maxmemory-policy volatile-lru): set noeviction"},
 		"one without run ids": {map[string]string{"run_id": ""}, "no run_id"},
 	} {
@@ -141,8 +141,8 @@ func TestAClusterNodeIsCalledOne(t *testing.T) {
 		}
 		p := guarded(t, ps)
 		_, err := p.TryLock(bg, "a")
-		require.ErrorContains(t, err, "cluster-enabled no")
+		require.ErrorContains(t, err, "redis+cluster://")
 		require.NotContains(t, err.Error(), "CLUSTERDOWN")
-		require.Contains(t, p.Stats().Nodes[0].NoVote, "cluster-enabled no")
+		require.Contains(t, p.Stats().Nodes[0].NoVote, "redis+cluster://")
 	})
 }

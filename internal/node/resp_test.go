@@ -34,7 +34,7 @@ func TestRepliesAreRead(t *testing.T) {
 }
 
 func TestWhatNoServerRepliesIsRefused(t *testing.T) {
-	for _, text := range []string{"\r\n", ":1\n", ":1x\r\n", ":9223372036854775808\r\n", "$-2\r\n", "$1\r\nab\r\n", "$1048577\r\n", "*4097\r\n",
+	for _, text := range []string{"\r\n", ":1\n", ":1x\r\n", ":9223372036854775808\r\n", "$-2\r\n", "$1\r\nab\r\n", "$1048577\r\n", "*16385\r\n",
 		"*1\r\n-ERR inside\r\n", "%0\r\n", ",1.5\r\n", strings.Repeat("*1\r\n", maxReplyDepth+1), "+" + strings.Repeat("x", bufferSize)} {
 		_, err := readReply(bufio.NewReaderSize(strings.NewReader(text), bufferSize))
 		require.ErrorIs(t, err, errReplyShape, "%.40q", text)
