@@ -45,17 +45,20 @@ type linkSettings struct {
 	changed chan struct{}
 }
 
-// NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port, or the path of a unix socket. The proxy
-// does not change the bytes, so any version of the protocol works. TLS works if the certificate is valid for 127.0.0.1. The caller closes
-// the proxy.
+// NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port, or the path of a unix socket. It may be
+// empty if only [Proxy.Intercept] is used. The proxy does not change the bytes, so any version of the protocol works. TLS works if the
+// certificate is valid for 127.0.0.1. The caller closes the proxy.
 func NewProxy(target string) (*Proxy, error) {
 	network := "tcp"
 	if strings.HasPrefix(target, "/") {
 		network = "unix"
 	}
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, target)
+	}
 	p, err := newProxy(func(l *link) {
 		// pump runs one goroutine; it ends with its link, and Close waits for it.
-		l.proxy.running.Go(func() { pump(l, network, target) })
+		l.proxy.running.Go(func() { pump(l, dial) })
 	})
 	if err != nil {
 		return nil, err
@@ -82,6 +85,32 @@ func newProxy(attach func(*link)) (*Proxy, error) {
 
 // Addr returns the proxy's address, 127.0.0.1:port. It never changes.
 func (p *Proxy) Addr() string { return p.addr }
+
+// Intercept returns a connection that leads to server through the proxy's faults. It is for the Dialer of a client that finds its server
+// itself, as through Sentinels. server may be a TLS connection: its plain text stays in this process. The proxy closes server, at once if it
+// refuses connections.
+func (p *Proxy) Intercept(server net.Conn) (net.Conn, error) {
+	client, ours := net.Pipe()
+	l := newLink(p, ours)
+	p.mu.Lock()
+	accepted := p.listener != nil && len(p.links) < maxConnections
+	if accepted {
+		// All three end with the link. They start under mu, so that Close waits for them.
+		p.links[l] = struct{}{}
+		p.running.Go(l.receive)
+		p.running.Go(l.deliver)
+		p.running.Go(func() {
+			pump(l, func(context.Context) (net.Conn, error) { return server, nil })
+			_ = server.Close() // even if no request has come
+		})
+	}
+	p.mu.Unlock()
+	if !accepted {
+		_ = server.Close()
+		return nil, errors.New("redlocktest: the proxy refuses the connection")
+	}
+	return client, nil
+}
 
 // Freeze stops all traffic, as if the server were stopped with SIGSTOP. Connections are accepted, but nothing is answered. After
 // [Proxy.Thaw], the server gets all requests that have arrived, even if their clients have closed the connection. Replies that were under
@@ -264,7 +293,7 @@ func (p *Proxy) dropReply(l *link) {
 }
 
 // pump connects l with a server. It dials when the first request comes, so that a frozen or black-holed client never reaches the server.
-func pump(l *link, network, target string) {
+func pump(l *link, dial func(context.Context) (net.Conn, error)) {
 	defer func() { _ = l.Close() }()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -286,8 +315,7 @@ func pump(l *link, network, target string) {
 		}
 	})
 	defer cancel() // before watch.Wait
-	dialer := net.Dialer{Timeout: 5 * time.Second}
-	server, err := dialer.DialContext(ctx, network, target)
+	server, err := dial(ctx)
 	if err != nil {
 		l.reset()
 		return

@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"errors"
+	"io"
 	"net"
 	"syscall"
 	"testing"
@@ -120,4 +121,43 @@ func TestAClosedProxyLeavesNoGoroutine(t *testing.T) {
 	n.Stop()
 	require.NoError(t, n.proxy.Close())
 	requireNoGoroutines(t)
+}
+
+func TestAnInterceptedConnectionHasTheProxysFaults(t *testing.T) {
+	ctx := testContext(t)
+	n := Start(t, 1).Node(0)
+	p, err := NewProxy("")
+	require.NoError(t, err)
+	defer p.Close()
+	server, err := net.Dial("tcp", n.Addr())
+	require.NoError(t, err)
+	c, err := p.Intercept(server)
+	require.NoError(t, err)
+
+	p.Freeze()
+	_, err = io.WriteString(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n")
+	require.NoError(t, err)
+	eventually(t, func() bool { return p.Pending() > 0 }, "bytes arrive")
+	require.Empty(t, n.Keys())
+	p.DropReplies(1)
+	p.Thaw()
+	reply, err := io.ReadAll(c)
+	require.NoError(t, err)
+	require.Empty(t, reply)
+	require.NoError(t, n.WaitRequests(ctx, "SET", 1))
+}
+
+func TestTheProxyClosesTheServersThatItIntercepts(t *testing.T) {
+	p, err := NewProxy("")
+	require.NoError(t, err)
+	unused, unusedEnd := net.Pipe()
+	_, err = p.Intercept(unused)
+	require.NoError(t, err)
+	require.NoError(t, p.Close())
+	refused, refusedEnd := net.Pipe()
+	_, err = p.Intercept(refused)
+	require.ErrorContains(t, err, "refuses")
+	for _, end := range []net.Conn{unusedEnd, refusedEnd} {
+		require.ErrorIs(t, end.SetDeadline(time.Now()), io.ErrClosedPipe)
+	}
 }
