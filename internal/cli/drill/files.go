@@ -77,7 +77,11 @@ func (o *drillOptions) write(outcomes []outcome) error {
 // writeReport writes one page with all scenarios.
 func (o *drillOptions) writeReport(outcomes []outcome) error {
 	var sections []report.Section
+	text := fmt.Sprintf("What a lock does while nodes fail. TTL %v. %s.", o.ttl, time.Now().Format("2 January 2006, 15:04"))
 	for _, out := range outcomes {
+		if out.skipped != "" {
+			text += fmt.Sprintf(" Skipped %s (%s).", out.name, out.skipped)
+		}
 		if out.history == nil {
 			continue
 		}
@@ -97,9 +101,7 @@ func (o *drillOptions) writeReport(outcomes []outcome) error {
 	if len(sections) == 1 && len(o.names) > 0 {
 		title += ": " + sections[0].Options.Title
 	}
-	return writeFile(o.report, func(w io.Writer) error {
-		return report.WriteAll(w, title, fmt.Sprintf("What a lock does while nodes fail. TTL %v. %s.", o.ttl, time.Now().Format("2 January 2006, 15:04")), sections)
-	})
+	return writeFile(o.report, func(w io.Writer) error { return report.WriteAll(w, title, text, sections) })
 }
 
 // writeFile creates a file with what write writes.

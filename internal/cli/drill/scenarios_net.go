@@ -57,21 +57,23 @@ func slowNodes(s *scenarioRun, a, b *client) error {
 func lostReply(s *scenarioRun, a, b *client) error {
 	// 1. Lose a minority's answers. The client gets the lock all the same.
 	few, many := s.lastNodes(s.minority()), s.lastNodes(s.majority())
-	s.step("lose", "the next answer of %d of %d nodes to client A", len(few), s.nodes.Len())
-	repair := s.breakLinks(nextReplyLost, few, a)
-	lock, err := s.acquire(a)
-	s.promise("acquire", "the lock is acquired although answers are lost", err == nil)
-	if err != nil {
-		return err
+	if len(few) > 0 {
+		s.step("lose", "the next answer of %d of %d nodes to client A", len(few), s.nodes.Len())
+		repair := s.breakLinks(nextReplyLost, few, a)
+		lock, err := s.acquire(a)
+		s.promise("acquire", "the lock is acquired although answers are lost", err == nil)
+		if err != nil {
+			return err
+		}
+		repair()
+		s.handOver(a, b, lock)
 	}
-	repair()
-	s.handOver(a, b, lock)
 
 	// 2. Lose a majority's answers. These nodes have the lock, but the client does not know.
 	s.step("lose", "all answers of %d of %d nodes to client A", len(many), s.nodes.Len())
-	repair = s.breakLinks(allRepliesLost, many, a)
+	repair := s.breakLinks(allRepliesLost, many, a)
 	s.step("client A tries", "once")
-	_, err = a.record.TryLock(s.ctx, a.pool, s.resource)
+	_, err := a.record.TryLock(s.ctx, a.pool, s.resource)
 	if err != nil {
 		s.timeline.event(time.Now(), plain, "not acquired", "%s", s.explain(err))
 	}

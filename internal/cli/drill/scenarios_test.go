@@ -190,6 +190,7 @@ func TestADrillThatWasNotFinishedIsNoSuccess(t *testing.T) {
 	text := clitest.ReadFile(t, page)
 	require.Contains(t, text, "not finished")
 	require.NotContains(t, text, `verdict good`)
+	require.Contains(t, text, "Skipped lost-reply (the scenario before it was not finished)")
 	text = clitest.ReadFile(t, js)
 	require.NotContains(t, text, `"verdict": "pass"`)
 	require.Contains(t, text, "lost-reply", "it was asked for, and not played")
