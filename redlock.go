@@ -116,7 +116,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	for i, t := range nodes {
 		n := node.New(i, t.Options, q.voters, q.events)
 		if t.Cluster != nil {
-			if t.Slot.Vote == 0 { // its further slots come next
+			if i == 0 || t.Cluster != nodes[i-1].Cluster { // a cluster's slots are neighbours
 				cluster = node.NewCluster(t.Cluster, c, o.nodeTimeout)
 			}
 			n.FollowSlot(cluster)

@@ -20,9 +20,25 @@ func (s *scenarioRun) keepsRenewing(c *client, lock interface{ Valid() bool }, n
 	return s.waitFor("a renewal", s.patience(), func() bool { return !lock.Valid() || c.hasEventSince(from, renewed) }) && lock.Valid()
 }
 
+// isEverywhere returns whether all nodes hold the scenario's lock.
+func (s *scenarioRun) isEverywhere(lock *redlocktest.RecordedLock) bool {
+	if lock.Margin() != fullMargin(s.nodes) {
+		return false
+	}
+	if s.nodes.servers() == s.nodes.Len() {
+		return true
+	}
+	for i := range s.nodes.Len() { // the margin does not tell slots on one master apart
+		if has, _ := s.nodes.hasKey(s.ctx, i, s.keyspace.keys().Lock(s.resource)); !has {
+			return false
+		}
+	}
+	return true
+}
+
 // rejoins returns whether node i gets its vote back for both clients, and the lock.
 func (s *scenarioRun) rejoins(i int, a, b *client, lock *redlocktest.RecordedLock) bool {
-	return s.waitFor("the node's restart guard", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && lock.Margin() == s.minority() })
+	return s.waitFor("the node's restart guard", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && s.isEverywhere(lock) })
 }
 
 // checkFast takes and releases another lock some times, and checks that half of the rounds take less than limit.

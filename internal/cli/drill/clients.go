@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -35,17 +33,14 @@ func nodeTimeout(ttl time.Duration) time.Duration { return min(250*time.Millisec
 func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 	c := &client{name: name, quiet: quiet, record: s.history.Client(name)}
 	s.clients = append(s.clients, c)
-	var nodes []*redis.Options
+	var nodes []target.Target
 	for i := range s.nodes.Len() {
-		link, err := redlocktest.NewProxy(s.nodes.Addr(i))
+		link, err := redlocktest.NewProxy("")
 		if err != nil {
 			return nil, err
 		}
 		c.links = append(c.links, link)
-		settings := s.nodes.Options(i)
-		dial := redis.NewDialer(&redis.Options{DialTimeout: s.nodeTimeout, TLSConfig: settings.TLSConfig})
-		settings.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "tcp", link.Addr()) }
-		nodes = append(nodes, settings)
+		nodes = append(nodes, behind(link, s.nodes.Target(i)))
 	}
 	var err error
 	s.keyspaces[s.keyspace] = true
@@ -56,7 +51,7 @@ func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 			default: // the scenario has ended, and nobody reads events
 			}
 		})))
-	if c.pool, err = cli.NewPool(nodes, append(opts, s.opts...)...); err != nil {
+	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), append(opts, s.opts...)...); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -150,7 +145,7 @@ func (s *scenarioRun) acquireFully(c *client) (*redlocktest.RecordedLock, error)
 		s.promise("acquire", "a free lock is acquired", false)
 		return nil, err
 	}
-	full := s.waitFor("all nodes to hold the lock", s.ttl, func() bool { return lock.Margin() == s.minority() })
+	full := s.waitFor("all nodes to hold the lock", s.ttl, func() bool { return s.isEverywhere(lock) })
 	s.promise("acquire", "a free lock is acquired on all nodes", full)
 	if !full {
 		return nil, errEnded

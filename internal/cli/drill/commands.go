@@ -24,8 +24,9 @@ type nodeCommands struct {
 }
 
 var (
-	placeholder = regexp.MustCompile(`\{(node|host|port|addr)\}`)
-	shellSafe   = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`) // the same in a shell without quotes
+	placeholder     = regexp.MustCompile(`\{(node|host|port|addr)\}`)
+	addrPlaceholder = regexp.MustCompile(`\{(host|port|addr)\}`)
+	shellSafe       = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`) // the same in a shell without quotes
 )
 
 func (c nodeCommands) isEmpty() bool { return c.stop+c.start+c.failover == "" }
@@ -43,7 +44,13 @@ func (c nodeCommands) check(o *userNodes) error {
 			return cli.Usagef("%s does not say which node: use {node} (its number in the list, from 1), "+
 				"{host}, {port} or {addr} (host:port, or the path of a socket)", flag)
 		}
+		if flag == "--failover-cmd" && o.Target(o.Len()-1).Slot.InCluster() && !addrPlaceholder.MatchString(text) {
+			return cli.Usagef("%s does not say which shard: use {host}, {port} or {addr}, which are those of the master of the drill's slot", flag)
+		}
 		for i := range o.Len() {
+			if o.follows(i) {
+				continue // it will be an IP address and a port
+			}
 			host, port, _ := net.SplitHostPort(o.Addr(i)) // both empty for a unix socket
 			if host+port == "" && (strings.Contains(text, "{host}") || strings.Contains(text, "{port}")) {
 				return cli.Usagef("%s: node %d has a socket, so it has no {host} and {port}: use {node} or {addr}", flag, i+1)
@@ -57,9 +64,9 @@ func (c nodeCommands) check(o *userNodes) error {
 }
 
 // expand replaces {node}, {host}, {port} and {addr}.
-func (c nodeCommands) expand(text string, o *userNodes, i int) string {
-	host, port, _ := net.SplitHostPort(o.Addr(i)) // both empty for a unix socket
-	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", o.Addr(i)).Replace(text)
+func expand(text string, i int, addr string) string {
+	host, port, _ := net.SplitHostPort(addr) // both empty for a unix socket
+	return strings.NewReplacer("{node}", strconv.Itoa(i+1), "{host}", host, "{port}", port, "{addr}", addr).Replace(text)
 }
 
 // run runs a command for node i. If it fails, the error has its output, without the passwords of the nodes' URLs. If the drill is
@@ -67,7 +74,11 @@ func (c nodeCommands) expand(text string, o *userNodes, i int) string {
 func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, i int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", c.expand(text, o, i))
+	addr, err := o.serverAddr(ctx, i)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "sh", "-c", expand(text, i, addr))
 
 	// Write the output to a file. A server that the command has started may never close a pipe, and Run would wait for that.
 	out, err := os.CreateTemp("", "redlock-drill")
@@ -87,7 +98,7 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("not done after %v (see --cmd-timeout)", c.timeout)
 	}
-	said := strings.Join(strings.FieldsFunc(o.Redact(lastOutput(out)), func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
+	said := strings.Join(strings.FieldsFunc(o.redact(lastOutput(out)), func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
 	if said == "" {
 		said = "no output"
 	}

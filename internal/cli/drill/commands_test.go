@@ -268,11 +268,11 @@ func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
 
 func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {
 	t.Parallel()
-	nodes, err := openUserNodes(cli.NodeList{URLs: redlocktest.Start(t, 1).URLs()}, nodeCommands{}, false)
+	nodes, err := openUserNodes(t.Context(), cli.NodeList{URLs: redlocktest.Start(t, 1).URLs()}, keyspace{}, nodeCommands{}, false)
 	require.NoError(t, err)
 	defer nodes.Close()
-	require.NoError(t, nodes.Clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
-	require.NoError(t, nodes.Clients[0].Set(t.Context(), "permanent", "token", 0).Err())
+	require.NoError(t, nodes.clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
+	require.NoError(t, nodes.clients[0].Set(t.Context(), "permanent", "token", 0).Err())
 	for key, want := range map[string]bool{"expiring": true, "permanent": true, "released": false} {
 		has, err := nodes.hasKey(t.Context(), 0, key)
 		require.NoError(t, err)

@@ -76,6 +76,8 @@ own connections to them. To stop and start nodes, it runs the commands that you 
   redlock drill one-node rolling --nodes-file nodes.txt \
     --stop-cmd 'ssh {host} sudo systemctl stop redis' --start-cmd 'ssh {host} sudo systemctl start redis'
 
+Nodes may also be a cluster or Sentinels. The drill stops none of their servers.
+
 The drill always starts what it has stopped. It skips what it cannot do, and says so.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be finished,
@@ -137,6 +139,9 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	}
 	if err := o.checkOutputs(nodes.TLS); err != nil {
 		return err
+	}
+	for _, w := range nodes.Warnings {
+		o.log.Warn(w)
 	}
 	logging.Disable() // go-redis would log every fault of the drill
 	if len(o.names) == 0 {

@@ -2,18 +2,20 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
 
 // nodeSet is the nodes of a drill, and what a scenario can do to them. Nodes are numbered from 0 here, and from 1 in messages.
 type nodeSet interface {
 	Len() int
-	Addr(i int) string
-	Options(i int) *redis.Options    // a copy that the caller may change
+	Addr(i int) string // as events name the node
+	Target(i int) target.Target
+	servers() int                    // how many different ones the nodes have: slots of a cluster may share a master
 	unsupported(p capability) string // why these nodes do not have it; "" if they do
 	stop(ctx context.Context, i int) error
 	start(ctx context.Context, i int) error
@@ -34,6 +36,11 @@ func addresses(nodes nodeSet) (all []string) {
 	return all
 }
 
+// fullMargin returns the margin of a lock that all nodes hold.
+func fullMargin(nodes nodeSet) int {
+	return max(0, nodes.servers()+majorityOf(nodes.Len())-nodes.Len()-1)
+}
+
 // capability is something that a scenario must be able to do to the nodes. Faults of the network need none, because each client has its own
 // proxies.
 type capability int
@@ -49,6 +56,7 @@ const (
 // embeddedNodes run inside this process.
 type embeddedNodes struct {
 	nodes    *redlocktest.Nodes
+	targets  []target.Target
 	replicas map[int]*redlocktest.Snapshot // by node: the data of a replica that gets no more writes
 }
 
@@ -57,7 +65,11 @@ func startEmbedded() (nodeSet, error) {
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
 	}
-	return &embeddedNodes{nodes, map[int]*redlocktest.Snapshot{}}, nil
+	_, targets, err := targetsOf(cli.NodeList{URLs: nodes.URLs()}, keyspace{})
+	if err != nil {
+		return nil, errors.Join(err, nodes.Close())
+	}
+	return &embeddedNodes{nodes, targets, map[int]*redlocktest.Snapshot{}}, nil
 }
 
 func (e *embeddedNodes) Len() int                      { return e.nodes.Len() }
@@ -65,7 +77,9 @@ func (e *embeddedNodes) Addr(i int) string             { return e.nodes.Node(i).
 func (e *embeddedNodes) unsupported(capability) string { return "" }
 func (e *embeddedNodes) Close()                        { _ = e.nodes.Close() }
 
-func (e *embeddedNodes) Options(i int) *redis.Options { return &redis.Options{Addr: e.Addr(i)} }
+func (e *embeddedNodes) servers() int { return e.Len() }
+
+func (e *embeddedNodes) Target(i int) target.Target { return e.targets[i] }
 
 func (e *embeddedNodes) stop(_ context.Context, i int) error {
 	e.nodes.Node(i).Stop()

@@ -22,7 +22,7 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 		return err
 	}
 	if len(nodes.URLs) > 0 {
-		probe, err := openUserNodes(nodes, o.commands, o.allowOutage)
+		probe, err := openUserNodes(ctx, nodes, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.allowOutage) // the slots of failover
 		if err != nil {
 			return err
 		}
@@ -87,8 +87,14 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 
 	// 1. Reach the nodes, or start them.
 	var f nodeSet
+	space := keyspace{Guard: o.ttl}
+	if slices.Contains(sc.needs, canFailOver) {
+		if space.Failover = o.failover; len(nodes.URLs) == 0 {
+			space.Failover = o.ttl / 3 // we demote the old master ourselves
+		}
+	}
 	if len(nodes.URLs) > 0 {
-		f, out.err = openUserNodes(nodes, o.commands, o.allowOutage)
+		f, out.err = openUserNodes(ctx, nodes, space, o.commands, o.allowOutage)
 	} else {
 		f, out.err = startEmbedded()
 	}
@@ -110,17 +116,12 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	}
 	defer func() { _ = history.Close() }()
 	s := newScenarioRun(ctx, line, f, o.ttl, o.settle, history, path)
-	s.opts = o.opts
+	s.opts, s.keyspace.Failover = o.opts, space.Failover
 	if o.nodeTimeout != 0 {
 		s.nodeTimeout = o.nodeTimeout
 	}
 	if sc.maxStopped != nil {
 		s.maxStopped = sc.maxStopped(f.Len())
-	}
-	if slices.Contains(sc.needs, canFailOver) {
-		if s.keyspace.Failover = o.failover; len(nodes.URLs) == 0 {
-			s.keyspace.Failover = o.ttl / 3 // we demote the old master ourselves
-		}
 	}
 	s.printIntro(sc)
 	if again && s.maxStopped > 0 && s.settle > 0 {
@@ -172,6 +173,7 @@ func (s *scenarioRun) printIntro(sc scenario) {
 		about = fmt.Sprintf("; takes about %d s", int(t.Seconds()))
 	}
 	s.timeline.text(dim, "%*s  %d nodes, %d of them decide; TTL %v%s", timeWidth, "", s.nodes.Len(), s.majority(), s.ttl, about)
+	printSharing(s.timeline, s.nodes)
 	s.timeline.header("seconds", "what", "what the lock says")
 }
 

@@ -134,6 +134,9 @@ func (sc scenario) skipReason(f nodeSet) string {
 		return "this system cannot stop a process and let it go on"
 	}
 	if f.Len() < 3 && !(sc.singleNode && f.Len() == 1) {
+		if f.Len() == 1 && f.Target(0).Slot.InCluster() {
+			return "it needs three nodes at least: a cluster has them with votes=3 in its URL"
+		}
 		return "it needs three nodes at least"
 	}
 	for _, p := range sc.needs {

@@ -10,7 +10,8 @@ import (
 // onlyNode is the first node of a set, as if there were no others.
 type onlyNode struct{ nodeSet }
 
-func (onlyNode) Len() int { return 1 }
+func (onlyNode) Len() int     { return 1 }
+func (onlyNode) servers() int { return 1 }
 
 // failover promotes a replica that does not know a held lock: first of one node among several, then of a lock's only node. Of the user's
 // nodes, it fails over just one: their own locks need a while before they can survive the next failover.

@@ -24,7 +24,7 @@ func stopNodes(how func(int) int) contestedScenario {
 		if err := s.start(s.lastNodes(n)...); err != nil {
 			return err
 		}
-		back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return lock.Margin() == s.minority() })
+		back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return s.isEverywhere(lock) })
 		s.promise("restored", "the nodes that come back get the lock, and it stays held", back && lock.Check())
 		s.checkShutOut(r, a)
 		s.handOver(a, b, lock)

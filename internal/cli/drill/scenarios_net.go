@@ -24,7 +24,7 @@ func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r 
 	s.checkFast(a, s.nodeTimeout/2, "other locks do not wait for the node that hangs")
 	s.step("thaw", "the node: it executes the requests that came meanwhile")
 	repair()
-	back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return lock.Margin() == s.minority() })
+	back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return s.isEverywhere(lock) })
 	s.promise("restored", "the node gets the lock again, and it stays held", back && lock.Check())
 	s.checkShutOut(r, a)
 	s.handOver(a, b, lock)

@@ -266,7 +266,7 @@ func TestADrillOnTheUsersNodesSkipsWhatItCannotDo(t *testing.T) {
 	}
 	require.NotContains(t, r.Stdout.String(), "hunter")
 
-	probe, err := openUserNodes(cli.NodeList{URLs: ns.URLs()}, nodeCommands{}, false)
+	probe, err := openUserNodes(t.Context(), cli.NodeList{URLs: ns.URLs()}, keyspace{}, nodeCommands{}, false)
 	require.NoError(t, err)
 	defer probe.Close()
 	left := map[string]bool{}

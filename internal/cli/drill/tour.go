@@ -20,6 +20,7 @@ type tour struct {
 	ttl            time.Duration
 	nodes          *redlocktest.Nodes // nil if the user has named nodes
 	list           cli.NodeList
+	set            *userNodes // of list
 	history        *redlocktest.History
 	holderRecorder *redlocktest.Recorder
 	rivalRecorder  *redlocktest.Recorder
@@ -69,12 +70,16 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 	d := &tour{ctx: ctx, ttl: ttl, list: list, events: make(chan redlock.Event, 1024), resource: "drill-" + rand.Text()[:8],
 		history: redlocktest.NewHistory()}
 	d.timeline = line
+	var err error
 	if len(list.URLs) == 0 {
-		var err error
 		if d.nodes, err = redlocktest.New(drillNodes); err != nil {
 			return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
 		}
 		d.list.URLs = d.nodes.URLs()
+	}
+	if d.set, err = openUserNodes(ctx, d.list, keyspace{Guard: ttl}, nodeCommands{}, false); err != nil {
+		d.close()
+		return nil, err
 	}
 	if err := d.open(); err != nil {
 		d.close()
@@ -87,17 +92,17 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 func (d *tour) open() (err error) {
 	d.holderRecorder, d.rivalRecorder = d.history.Client("client A"), d.history.Client("client B")
 	opts := func(r *redlocktest.Recorder, o redlock.Observer) []redlock.Option {
-		return append(d.space().options(), redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o))
+		return []redlock.Option{redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o)}
 	}
 	heard := withListener(d.holderRecorder.Observer(), func(ev redlock.Event) { d.events <- ev })
-	if d.holder, err = d.list.Open(opts(d.holderRecorder, heard)...); err != nil {
+	if d.holder, err = openPool(d.list, d.space(), opts(d.holderRecorder, heard)...); err != nil {
 		return err
 	}
-	d.rival, err = d.list.Open(opts(d.rivalRecorder, d.rivalRecorder.Observer())...)
+	d.rival, err = openPool(d.list, d.space(), opts(d.rivalRecorder, d.rivalRecorder.Observer())...)
 	return err
 }
 
-func (d *tour) space() keyspace { return keyspace{Nodes: len(d.list.URLs), Guard: d.ttl} }
+func (d *tour) space() keyspace { return keyspace{Nodes: d.set.Len(), Guard: d.ttl} }
 
 func (d *tour) close() {
 	if d.holder != nil {
@@ -105,6 +110,9 @@ func (d *tour) close() {
 	}
 	if d.rival != nil {
 		_ = d.rival.Close()
+	}
+	if d.set != nil {
+		d.set.Close()
 	}
 	if d.nodes != nil {
 		_ = d.nodes.Close()
@@ -120,6 +128,7 @@ func (d *tour) printIntro() {
 		d.timeline.text(dim, "  node %d = %s", i+1, n.Node)
 	}
 	d.names = shortNames(d.addresses)
+	printSharing(d.timeline, d.set)
 	if d.nodes == nil {
 		d.timeline.text(plain, "The drill does not stop these nodes, so it skips the steps in which nodes fail. Without --nodes")
 		d.timeline.text(plain, "it starts its own nodes and shows all steps.")

@@ -53,7 +53,7 @@ func (d *tour) acquire() bool {
 		ms(time.Until(lock.ValidUntil())))
 
 	// A majority is enough for the lock, so the other nodes' answers may still be on their way.
-	full := poll(d.ctx, tourInterval, time.Second, func() bool { return lock.Margin() == minorityOf(len(d.addresses)) })
+	full := poll(d.ctx, tourInterval, time.Second, func() bool { return lock.Margin() == fullMargin(d.set) })
 	d.timeline.event(time.Now(), plain, "margin", "%d: %s", lock.Margin(), marginText(lock.Margin()))
 	return d.promise("acquire", "a free lock is acquired, on all nodes", full)
 }
