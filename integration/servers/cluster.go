@@ -136,7 +136,7 @@ func (c *Cluster) reservePort() int {
 	return port
 }
 
-// form makes the first members masters and the others their replicas. All pairs meet, because gossip takes seconds.
+// form makes the first members masters and the others their replicas.
 func (c *Cluster) form() {
 	c.t.Helper()
 	n := c.spec.Shards
@@ -146,12 +146,7 @@ func (c *Cluster) form() {
 			m.do("CLUSTER", "ADDSLOTSRANGE", i*Slots/n, (i+1)*Slots/n-1)
 		}
 	}
-	for i, m := range c.members {
-		for _, other := range c.members[:i] {
-			m.do("CLUSTER", "MEET", "127.0.0.1", other.port, other.bus)
-		}
-	}
-	c.await("the members know each other", c.acquainted)
+	c.await("the members know each other", c.introduce)
 	for i, m := range c.members[n:] {
 		m.do("CLUSTER", "REPLICATE", c.members[i%n].id)
 	}

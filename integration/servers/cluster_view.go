@@ -122,15 +122,22 @@ func (m *Member) serving() error {
 	return err
 }
 
-// acquainted returns nil once each member has finished its handshake with every other.
-func (c *Cluster) acquainted() error {
+// introduce makes each member meet those that it does not know, and returns nil if there are none. Gossip would take seconds, and a
+// handshake that has timed out is not repeated.
+func (c *Cluster) introduce() (unmet error) {
 	for _, m := range c.members {
 		view, err := m.view()
-		if view = slices.DeleteFunc(view, func(e entry) bool { return c.member(e.id) == nil }); len(view) < len(c.members) {
-			return errors.Join(fmt.Errorf("%s knows %d", m.Addr(), len(view)), err)
+		if err != nil {
+			return err
+		}
+		for _, other := range c.members {
+			if !slices.ContainsFunc(view, func(e entry) bool { return e.id == other.id }) {
+				m.do("CLUSTER", "MEET", "127.0.0.1", other.port, other.bus)
+				unmet = fmt.Errorf("%s does not know %s", m.Addr(), other.Addr())
+			}
 		}
 	}
-	return nil
+	return unmet
 }
 
 func (c *Cluster) member(id string) *Member {
