@@ -2,7 +2,7 @@
 MODULES := . otel integration integration/recipes integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover soak soak-calm sim mutants
+.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -97,6 +97,12 @@ FAILOVERS := 20
 
 failover: ## fail replicated servers over under locks, one node and three; make failover FAILOVERS=20 PROVIDER=processes
 	cd integration/failover && REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) go test -run '^TestManyFailovers$$' -count=1 -timeout 1h
+
+FAULTS := 100
+VOTES := 1 3
+
+cluster: ## break real clusters under locks, five minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
+	cd integration/cluster && FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) go test -run '^TestManyFaults$$' -count=1 -timeout 2h
 
 DURATION := 2m
 SEED := 1

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of this package and of failovers on the servers of several Debian releases, one server after the other. It writes the table
+# Runs the tests of this package, of failovers and of clusters on the servers of several Debian releases, one server after the other. It writes the table
 # in docs/operations.md and takes half an hour. With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
 # ./runner says which failures get a second try.
 #
@@ -14,7 +14,7 @@ trap 'rm -rf "$bin"' EXIT
 for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
 go build -o "$bin/" ./runner
 go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" .
-go test -vet=off -c -o "$bin/" ./failover # failovers are timed
+go test -vet=off -c -o "$bin/" ./failover ./cluster # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 wait
 
@@ -25,10 +25,14 @@ plan() {
 		"$bin/integration.test" -test.list ^Test | xargs -n 10 | sed -E 's/ /|/g; s/.*/processes . ^(&)$/'
 		echo "stage 1"
 		echo "processes ./failover ."
+		echo "processes ./cluster ."
 		return
 	fi
 	if [[ $1 = *valkey* ]]; then
 		printf 'processes ./failover ^Test%s$\n' AnOldMasterThatWakesMakesNoSecondOwner ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked
+		echo 'processes ./cluster ^TestEveryCallWorksWithTLSAndTheLeastPermissions$'
+	else
+		echo 'processes ./cluster ^TestAClusterIsRefusedBeforeRedis7$'
 	fi
 	printf 'processes . ^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike AUserWithTheLeastRightsCanDoEverything WaitingEndsWithTheReleaseElsewhere
 }

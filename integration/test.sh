@@ -16,8 +16,8 @@ go build -o "$bin/" ./runner
 race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
 go test -vet=off "${race[@]}" -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
 (cd .. && go test -vet=off "${race[@]}" -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move       # failovers are timed
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                           # or each process takes a second to exit
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move ./cluster # failovers are timed
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                               # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
 at_once=3
@@ -38,6 +38,7 @@ case "$*" in any | *embedded*) at_once=1 ;; esac
 
 	# 2. Drills and tests of clocks need a machine that is less busy.
 	echo "stage 2"
+	echo "$1 ./cluster ."
 	for package in cli/drill cli/run cli/admin cli; do echo "any ../internal/$package ."; done
 	for provider; do echo "$provider . Clock"; done
 	# The checks of random histories only compute: make test runs them, without the race detector.

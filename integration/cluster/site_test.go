@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	user     = "redlock"
+	password = "a-long-random-password"
+
+	patience = 10 * time.Second // for what takes a moment
+)
+
+// calm are times for tests in which no server fails. The cluster has its default node timeout, so a busy machine causes no failover.
+var calm = times{ttl: 6 * time.Second, failover: 15 * time.Second}
+
+// startSecured starts three shards that speak TLS. Their user has the documented ACL rule for all prefixes that begin with the default one,
+// and SCAN for Holdings.
+func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration) *servers.Cluster {
+	page, err := os.ReadFile("../../docs/cluster.md")
+	require.NoError(t, err)
+	rule := regexp.MustCompile(`ACL SETUSER redlock reset on >PASSWORD (.*)`).FindSubmatch(page)
+	require.NotNil(t, rule, "docs/cluster.md has no ACL rule")
+	return servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: replicas, NodeTimeout: nodeTimeout, TLS: true},
+		servers.WithPassword("another-password"),
+		servers.WithUser(user, password, strings.ReplaceAll(string(rule[1]), "lock:redlock:", "lock:*redlock:")+" +scan"))
+}
+
+// site is an initialized keyspace on a cluster of startSecured.
+type site struct {
+	*servers.Cluster
+	times
+	t      *testing.T
+	ctx    context.Context
+	prefix string
+	votes  int
+	adjust func(*redis.ClusterOptions) // nil: nothing
+}
+
+var sites atomic.Int64
+
+// newSite makes a keyspace whose prefix ends with suffix, and whose votes are on different masters.
+func newSite(t *testing.T, c *servers.Cluster, d times, votes int, suffix string) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	s := &site{Cluster: c, times: d, t: t, ctx: ctx, votes: votes}
+	for s.prefix == "" || votes <= 3 && !spread(c, s.prefix, votes) {
+		s.prefix = fmt.Sprint("lock:", sites.Add(1), ":", suffix)
+	}
+	initialize(t, c, s.prefix, votes)
+	return s
+}
+
+// open returns a pool that has not connected yet. It is closed with the test.
+func (s *site) open(opts ...redlock.Option) *redlock.Pool {
+	o := s.Options()
+	o.Username, o.Password = user, password
+	if s.adjust != nil {
+		s.adjust(o)
+	}
+	client := redis.NewClusterClient(o)
+	s.t.Cleanup(func() { _ = client.Close() })
+	opts = append([]redlock.Option{redlock.WithKeyPrefix(s.prefix), redlock.WithClusterVotes(s.votes)}, opts...)
+	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, s.options(opts...)...)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = pool.Close() })
+	return pool
+}
+
+// pool returns a pool for which all nodes vote.
+func (s *site) pool(opts ...redlock.Option) *redlock.Pool {
+	s.t.Helper()
+	pool := s.open(opts...)
+	require.NoError(s.t, pool.Ready(s.ctx))
+	s.awaitVotes(pool)
+	return pool
+}
+
+func (s *site) awaitVotes(pool *redlock.Pool) {
+	s.t.Helper()
+	await(s.t, patience+s.wait(), func() error {
+		if voting(pool) < s.votes {
+			return fmt.Errorf("not all nodes vote: %+v", pool.Stats().Nodes)
+		}
+		return nil
+	})
+}
+
+func (s *site) slot(vote int) int { return slotOf(s.prefix, vote, s.votes) }
+
+// got returns the lock of a call that must succeed.
+func (s *site) got(l *redlock.Lock, err error) *redlock.Lock {
+	s.t.Helper()
+	require.NoError(s.t, err)
+	return l
+}
+
+// denied checks that a try failed, and because of a holder.
+func (s *site) denied(_ *redlock.Lock, err error) {
+	s.t.Helper()
+	require.Error(s.t, err, "two owners")
+	assert.ErrorIs(timing.Sensitive(s.t), err, redlock.ErrHeld)
+}
+
+func (s *site) unlock(l *redlock.Lock) {
+	s.t.Helper()
+	assert.NoError(timing.Sensitive(s.t), l.Unlock(s.ctx))
+}
+
+// queue starts a Lock, and returns once it has the given place in the queue, from 1.
+func (s *site) queue(pool *redlock.Pool, resource string, place int, opts ...redlock.LockOption) <-chan *redlock.Lock {
+	s.t.Helper()
+	result := make(chan *redlock.Lock, 1)
+	go func() { // ends with the pool
+		l, _ := pool.Lock(s.ctx, resource, opts...)
+		result <- l
+	}()
+	await(s.t, patience, func() error {
+		h, err := pool.Inspect(s.ctx, resource)
+		if err == nil && len(h.Waiting) < place {
+			err = fmt.Errorf("%d wait", len(h.Waiting))
+		}
+		return err
+	})
+	return result
+}
+
+// checkWakeUp checks that the waiter listens on each slot's present master, and that the holder's Unlock wakes it.
+func (s *site) checkWakeUp(l *redlock.Lock, waiter <-chan *redlock.Lock) {
+	s.t.Helper()
+	await(s.t, patience, func() error {
+		for vote := range s.votes {
+			channels, err := s.Master(s.slot(vote)).Client().PubSubShardChannels(s.ctx, "*").Result()
+			if !strings.Contains(strings.Join(channels, " "), "}"+s.prefix) {
+				return fmt.Errorf("nobody listens on the master of vote %d: %v, %v", vote, channels, err)
+			}
+		}
+		return nil
+	})
+	require.Empty(s.t, waiter, "two owners")
+	began := time.Now()
+	s.unlock(l)
+	next := <-waiter
+	require.NotNil(s.t, next, "the waiter got no lock")
+	assert.Less(timing.Sensitive(s.t), time.Since(began), 500*time.Millisecond, "the wake-up")
+	require.Greater(s.t, next.Fence(), l.Fence())
+	s.unlock(next)
+}
+
+// sleepy keeps a waiter from polling.
+var sleepy = redlock.WithRetry(time.Minute, time.Minute)
