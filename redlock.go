@@ -47,8 +47,9 @@ type Pool struct {
 }
 
 // New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
-// dialer, TLS, credentials and DialTimeout. Locks do not use the client's hooks, limiter and retries, and StreamingCredentialsProvider is
-// not supported. New sends nothing: if something is wrong with a node, each acquire returns an error that names it.
+// dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
+// and other timeouts; docs/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
+// error that names it.
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
@@ -115,6 +116,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	var cluster *node.Cluster
 	for i, t := range nodes {
 		n := node.New(i, t.Options, q.voters, q.events)
+		n.FollowFinder(t.Finder)
 		if t.Cluster != nil {
 			if i == 0 || t.Cluster != nodes[i-1].Cluster { // a cluster's slots are neighbours
 				cluster = node.NewCluster(t.Cluster, c, o.nodeTimeout)

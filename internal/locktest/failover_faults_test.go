@@ -202,13 +202,13 @@ func TestClientsWithOneAddressAreNodesOfTheirOwn(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		all := ClientOptions(ps)
 		for _, o := range all {
-			o.Addr = "FailoverClient"
+			o.Addr = "tunnel"
 		}
 		p := poolOf(t, all)
 		l := mustLock(t, p)
 		synctest.Wait()
 		require.Equal(t, 1, l.Margin(), "all three have it")
-		require.Equal(t, "FailoverClient (client 2)", p.Stats().Nodes[1].Node)
+		require.Equal(t, "tunnel (client 2)", p.Stats().Nodes[1].Node)
 	})
 }
 

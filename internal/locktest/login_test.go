@@ -327,3 +327,51 @@ func TestAServerOfTheWrongKindSaysWhatToGive(t *testing.T) {
 		require.Regexp(t, f.says, err)
 	})
 }
+
+func TestASessionSendsANewTokenBeforeItsCommands(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		s, nodes := &tokenStream{token: "token-1"}, ClientOptions(ps)
+		ps[0].Raw["auth"] = "+OK\r\n"
+		var armed atomic.Bool
+		nodes[0].StreamingCredentialsProvider = s
+		nodes[0].OnConnect = func(context.Context, *redis.Conn) error {
+			if armed.Swap(false) {
+				s.issue("token-2")
+			}
+			return nil
+		}
+		p := poolOf(t, nodes, WithLogger(nil))
+		warm(t, p)
+		armed.Store(true)
+		_, err := p.Inspect(bg, "a")
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, 2, ps[0].Count("auth"), "the session, and the connection for requests")
+	})
+}
+
+func TestACallbackOfAClusterClientThatHangsIsCalledAgain(t *testing.T) {
+	for _, kind := range []string{"cluster", "ClusterSlots"} {
+		for name, install := range map[string]func(hang func()) any{
+			"NewClient": func(hang func()) any {
+				return func(o *redis.Options) *redis.Client { hang(); return redis.NewClient(o) }
+			},
+			"OnConnect": func(hang func()) any {
+				return func(context.Context, *redis.Conn) error { hang(); return nil }
+			},
+			"StreamingCredentialsProvider": func(hang func()) any { return &tokenStream{token: "secret", subscribing: hang} },
+		} {
+			runInBubble(t, kind+"/"+name, func(t *testing.T) {
+				var calls atomic.Int32
+				release := make(chan struct{})
+				defer close(release)
+				toMaster, _ := clientKinds[kind].connect(t, fields{name: install(func() {
+					if calls.Add(1) <= 2 {
+						<-release
+					}
+				})})
+				require.Contains(t, toMaster, "hello")
+			})
+		}
+	}
+}

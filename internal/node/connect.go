@@ -185,7 +185,8 @@ func (d *dialing) deliver(r dialed) {
 	}
 }
 
-// try finds the server and gets credentials within one limit, calls dials, and makes a connection within the other. It returns even if a callback never does.
+// try finds the server and gets credentials within one limit, calls dials, and makes a connection within the other. It returns even if
+// a callback never does.
 func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func()) dialed {
 	ctx, cancel := context.WithTimeout(d.ctx, forCredentials)
 	defer cancel()
@@ -193,7 +194,11 @@ func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func
 	if err != nil {
 		return dialed{err: err}
 	}
-	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.ticketFor(ctx, at) })
+	opts, err := n.find(ctx, d)
+	if err != nil {
+		return dialed{err: err}
+	}
+	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.ticketFor(ctx, opts, at) })
 	if err != nil {
 		return dialed{err: err}
 	}

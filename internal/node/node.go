@@ -32,6 +32,7 @@ type Node struct {
 	opts        *redis.Options
 	slot        protocol.Slot
 	cluster     *Cluster      // nil for a standalone server; set by FollowSlot
+	finder      *Finder       // nil if the dialer alone leads to the server; set by FollowFinder
 	timeout     time.Duration // of every exchange, and between probes
 	clock       clock.Clock
 	maxClockAge time.Duration // how old a reading of the clock may grow

@@ -43,9 +43,9 @@ func (n *Node) locate(ctx context.Context, d *dialing) (cluster.Location, error)
 }
 
 // ticketFor returns what to connect with to the server that locate has found.
-func (n *Node) ticketFor(ctx context.Context, at cluster.Location) (ticket, error) {
+func (n *Node) ticketFor(ctx context.Context, opts *redis.Options, at cluster.Location) (ticket, error) {
 	if n.cluster == nil {
-		return credentials(ctx, n.opts, &n.strays)
+		return credentials(ctx, opts, &n.strays)
 	}
 	return n.cluster.ticketFor(ctx, at.Addr)
 }

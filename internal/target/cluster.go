@@ -15,6 +15,7 @@ import (
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/sentinel"
 )
 
 // A ClusterClient is only a description. Its own idea of the topology may be a minute old, and it follows redirections.
@@ -23,9 +24,9 @@ import (
 func ofCluster(o *redis.ClusterOptions) (Target, error) {
 	each := &serverOptions{cluster: o}
 	if o.ClusterSlots != nil {
-		shared := sharedOptions(o, "ClusterSlots")
-		shared.Dialer = dialFound(each.get, func(ctx context.Context) (string, error) { return soleMaster(ctx, o) })
-		return Target{Options: withDefaults(&shared)}, nil
+		shared, finder := sharedOptions(o, sentinel.FailoverAddr), &node.Finder{Addr: rescuedMaster(o), Options: each.get}
+		shared.Dialer = dialFound(finder.Options, finder.Addr)
+		return Target{Options: withDefaults(&shared), Finder: finder}, nil
 	}
 	if len(o.Addrs) == 0 {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
@@ -59,6 +60,18 @@ func dialFound(options func(addr string) *redis.Options, find func(context.Conte
 		}
 		o := options(addr)
 		return o.Dialer(ctx, o.Network, o.Addr)
+	}
+}
+
+// rescuedMaster returns soleMaster in a form that a frozen Sentinel does not block for good.
+func rescuedMaster(o *redis.ClusterOptions) func(context.Context) (string, error) {
+	rescue := sentinel.NewRescue(o.ReadTimeout)
+	return func(ctx context.Context) (addr string, err error) {
+		err = rescue.Call(ctx, func(ctx context.Context) (err error) {
+			addr, err = soleMaster(ctx, o)
+			return err
+		}, func(ctx context.Context) { _, _ = o.ClusterSlots(ctx) })
+		return addr, err
 	}
 }
 

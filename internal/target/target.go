@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -26,6 +27,9 @@ type Target struct {
 	// Of a hash slot. A pool connects by Cluster, not by Options.
 	Slot    protocol.Slot
 	Cluster *cluster.Description
+
+	// Of a standalone master that a callback names. A pool connects by it, not by Options.
+	Finder *node.Finder
 }
 
 // FromClients returns the nodes of a user's clients. votes is WithClusterVotes; 0 if it is not set.
@@ -40,15 +44,21 @@ func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all
 			all = append(all, c.Target)
 			continue
 		case interface{ Options() *redis.Options }:
-			t = Target{Options: c.Options(), Identity: fmt.Sprintf("%p", c)} // an address may mean anything to its dialer
+			t = Target{Options: c.Options(), Identity: fmt.Sprintf("%p", c.Options())} // an address may mean anything to its dialer
+			if t.Options.Addr == sentinel.FailoverAddr {
+				t.Options = sentinel.OfClient(t.Options)
+			}
 		case interface{ Options() *redis.ClusterOptions }:
 			t, err = ofCluster(c.Options())
-			t.Identity = fmt.Sprintf("%p", c)
+			t.Identity = fmt.Sprintf("%p", c.Options())
 		default:
 			err = reason.Format("a %T cannot be a node: give a *redis.Client for each server, a FailoverClient or a *redis.ClusterClient", c)
 		}
 		if err != nil {
 			return nil, reason.Format("client %d of %d: %v", i+1, len(clients), err)
+		}
+		if t.Options.Addr == sentinel.FailoverAddr { // go-redis hides the master's name
+			t.Options.Addr = "master-of-client-" + strconv.Itoa(i+1)
 		}
 		if j := slices.IndexFunc(all, func(other Target) bool { return other.Identity == t.Identity }); j >= 0 {
 			return nil, reason.Format("clients %d and %d are the same: one server must not vote twice", j+1, i+1)

@@ -55,7 +55,7 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	case f["role"] == "":
 		s.fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
 	case s.moved:
-		s.fault = reason.Text("it is a " + reason.Short(f["role"]) + ", not a master: give a name that leads to the master")
+		s.fault = reason.Text("it is a " + reason.Short(f["role"]) + ", not a master: give a name that leads to the master, and do not set ReplicaOnly")
 	case !slot.InCluster() && (f["cluster_enabled"] == "1" || mode == "cluster"):
 		s.fault = reason.Text("it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient")
 	case !evictionAllowed:

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Finder leads to a standalone master whose address a user's callback gives, and whose options may depend on that address.
+type Finder struct {
+	Addr    func(context.Context) (string, error)
+	Options func(addr string) *redis.Options // the result is read-only
+}
+
+// FollowFinder makes the node ask f before each connection, unless f is nil. Call it before Run.
+func (n *Node) FollowFinder(f *Finder) { n.finder = f }
+
+// find returns the options for the next connection, within the dial timeout.
+func (n *Node) find(ctx context.Context, d *dialing) (*redis.Options, error) {
+	if n.finder == nil {
+		return n.opts, nil
+	}
+	d.hasCredentials.Store(true) // a delay is no proof that they are missing
+	ctx, cancel := context.WithTimeout(ctx, n.opts.DialTimeout)
+	defer cancel()
+	found, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (_ ticket, err error) {
+		defer recoverReply(&err)
+		addr, err := n.finder.Addr(ctx)
+		if err != nil {
+			return ticket{}, defused(err)
+		}
+		return ticket{opts: ClientOptions(n.finder.Options(addr), n.timeout)}, nil
+	})
+	return found.opts, err
+}
