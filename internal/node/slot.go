@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -21,6 +22,7 @@ type Cluster struct {
 	description *cluster.Description
 	timeout     time.Duration
 	strays      strays
+	slowness    atomic.Int64 // how long credentials took last
 }
 
 // NewCluster makes a Cluster. It sends nothing yet.
@@ -82,7 +84,7 @@ func (c *Cluster) ticketFor(ctx context.Context, addr string) (_ ticket, err err
 
 // send implements cluster.Send. It returns even if a user's callback never does.
 func (c *Cluster) send(ctx context.Context, addr string, cmds ...redis.Cmder) error {
-	pass, err := outlast(ctx, &c.strays, c.timeout, func() (ticket, error) { return c.ticketFor(ctx, addr) })
+	pass, err := c.censusTicket(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -98,6 +100,21 @@ func (c *Cluster) send(ctx context.Context, addr string, cmds ...redis.Cmder) er
 		return reasonNoConnection(pass.opts.DialTimeout)
 	}
 	return withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
+}
+
+// censusTicket is ticketFor within a limit, since a census holds up all others. The limit grows for a provider that is merely slow.
+func (c *Cluster) censusTicket(ctx context.Context, addr string) (ticket, error) {
+	limit, start := min(defaultDialTimeout+time.Duration(c.slowness.Load()), slowestProvider), time.Now()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	pass, err := outlast(limited, &c.strays, c.timeout, func() (ticket, error) { return c.ticketFor(limited, addr) })
+	if ctx.Err() == nil {
+		c.slowness.Store(int64(time.Since(start)))
+	}
+	if err != nil && limited.Err() != nil {
+		err = reasonNoCredentials
+	}
+	return pass, err
 }
 
 // sendOnce connects, logs in, sends commands and hangs up. The error of a command that the server refuses stays with the command.
