@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // redisVersion is the version that INFO shows. The embedded server's HELLO shows the same.
@@ -34,6 +36,8 @@ func (e *engine) execute(c *server.Peer, s *session, cmd string, args []string) 
 		e.dispatch(c, s, cmd, args)
 	case cmd == "CLIENT" && sub == "SETINFO":
 		e.answerSelf(c, s, cmd, func() { c.WriteOK() })
+	case cmd == "CLUSTER" && sub == "SLOTS":
+		e.answerSelf(c, s, cmd, func() { e.writeSlots(c) })
 	case cmd == "CLIENT" && sub == "ID":
 		e.answerSelf(c, s, cmd, func() { c.WriteInt(int(s.id)) })
 	case cmd == "HELLO" && !slices.ContainsFunc(args, isAuth) && !s.multi && !e.isAuthenticated(c):
@@ -82,6 +86,18 @@ func (e *engine) answerSelf(c *server.Peer, s *session, cmd string, answer func(
 		return
 	}
 	answer()
+}
+
+// writeSlots answers CLUSTER SLOTS as the only master of a cluster. The embedded server does not know the node's address.
+func (e *engine) writeSlots(c *server.Peer) {
+	addr := netip.MustParseAddrPort(e.node.Addr())
+	c.WriteLen(1)
+	c.WriteLen(3)
+	c.WriteInt(0)
+	c.WriteInt(protocol.Slots - 1)
+	c.WriteLen(2)
+	c.WriteBulk(addr.Addr().String())
+	c.WriteInt(int(addr.Port()))
 }
 
 // isAuthenticated returns whether the connection has given its password, if it needs one.

@@ -7,7 +7,10 @@
 // [Proxy]. You can also put a proxy in front of a real Redis.
 //
 // New nodes grant locks at once. After a [Node.Restart], a [Node.FlushAll] or a [Node.Failover], a node may have forgotten a lock, so it
-// has no vote for a while, like a real server. For new servers of your own, call [Init].
+// has no vote for a while, like a real server. For new servers of your own, call [Init] or [InitUniversal], and for a miniredis
+// [InitMiniredis]. A mock gets its lock from [HeldLock].
+//
+// To a cluster client, a node is a cluster of one shard.
 //
 // Keys expire in real time, to the microsecond. TIME returns the same time, also inside scripts.
 //

@@ -64,6 +64,7 @@ func startEngine(n *Node, password string, group replication) (*engine, error) {
 	}
 	_ = conn.Close()
 	e.srv = e.mini.Server()
+	addShardChannels(e.srv)
 	e.srv.SetPreHook(e.hook)
 	e.mini.SetTime(n.clock.now())
 	e.mini.ClockTTL(true)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -19,23 +20,57 @@ const (
 )
 
 // Init lets new servers grant locks at once, for example the containers of an integration test. Without it, the first lock takes as long as
-// the restart guard and the failover time together, 45 s by default. It works for the default key prefix. For others, use `redlock init`.
+// the restart guard and the failover time together, 45 s by default. It works for the default key prefix. For others, use [InitUniversal].
 // Nodes of [Start] and [New] do not need it. A pool with fewer servers than Init was given is refused.
 //
 // Each test may call it, also in parallel and while locks are held: it changes nothing where a majority votes already. Otherwise it ends
 // the test if a server does not answer, has the key of a lock, or has restarted with its data.
 func Init(t testing.TB, clients ...*redis.Client) {
 	t.Helper()
-	if err := initUnlessInUse(clients, defaultPrefix); err != nil {
+	var all []redis.UniversalClient
+	for _, c := range clients {
+		all = append(all, c)
+	}
+	InitUniversal(t, defaultPrefix, 1, all...)
+}
+
+// InitUniversal is [Init] for the clients of redlock.NewUniversal, including clusters. prefix and votes are the pool's WithKeyPrefix and
+// WithClusterVotes, by default "lock:" and 1.
+func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.UniversalClient) {
+	t.Helper()
+	if !slices.Contains([]int{1, 3, 5}, votes) {
+		t.Fatal("redlocktest: votes must be 1, 3 or 5, as in WithClusterVotes")
+	}
+	nodes, err := target.FromClients(clients, prefix, votes)
+	if err != nil {
+		t.Fatal("redlocktest: ", err)
+	}
+	k := keyspace{prefix: prefix, slots: target.Slots(nodes)}
+	for i, n := range nodes {
+		client, plain := clients[min(i, len(clients)-1)].(*redis.Client)
+		if !plain {
+			client = redis.NewClient(n.Options)
+			defer client.Close()
+		}
+		k.clients = append(k.clients, client)
+	}
+	if err := k.initUnlessInUse(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// keyspace is a key prefix on some nodes. Each client leads to the master of its node.
+type keyspace struct {
+	prefix  string
+	clients []*redis.Client
+	slots   []protocol.Slot
 }
 
 // initializing makes the tests of one process take turns. Those of other processes show as markers that change.
 var initializing sync.Mutex
 
-// initUnlessInUse writes only through voters.Init, which refuses a keyspace in which a lock may be held.
-func initUnlessInUse(clients []*redis.Client, prefix string) error {
+// initUnlessInUse writes only through voters.InitSlots, which refuses a keyspace in which a lock may be held.
+func (k keyspace) initUnlessInUse() error {
 	initializing.Lock()
 	defer initializing.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
@@ -43,14 +78,14 @@ func initUnlessInUse(clients []*redis.Client, prefix string) error {
 	var err error
 	var before []protocol.State
 	for {
-		now := readStates(ctx, clients, prefix)
+		now := k.readStates(ctx)
 		switch {
 		case needsNoInit(now):
 			return nil
 		case err != nil && (slices.Equal(now, before) || ctx.Err() != nil):
 			return err
 		}
-		if before, err = now, voters.Init(ctx, clients, prefix); err == nil {
+		if before, err = now, voters.InitSlots(ctx, k.clients, k.slots, k.prefix); err == nil {
 			return nil
 		}
 		time.Sleep(rand.N(50 * time.Millisecond))
@@ -58,10 +93,10 @@ func initUnlessInUse(clients []*redis.Client, prefix string) error {
 }
 
 // readStates returns each node's marker and note. They are empty if they cannot be read, or date from an earlier run of the server.
-func readStates(ctx context.Context, clients []*redis.Client, prefix string) []protocol.State {
-	states := make([]protocol.State, len(clients))
-	for i, client := range clients {
-		info, replies := client.InfoMap(ctx), protocol.ReadState(protocol.Keyspace(prefix).State())
+func (k keyspace) readStates(ctx context.Context) []protocol.State {
+	states := make([]protocol.State, len(k.clients))
+	for i, client := range k.clients {
+		info, replies := client.InfoMap(ctx), protocol.ReadState(k.slots[i].Keys(protocol.Keyspace(k.prefix)).State())
 		if info.Err() != nil {
 			continue
 		}

@@ -24,6 +24,7 @@ func InitMiniredis(m *miniredis.Miniredis) {
 
 	m.ClockTTL(true)
 	srv := m.Server()
+	addShardChannels(srv)
 	srv.SetPreHook(func(c *server.Peer, cmd string, args ...string) bool {
 		switch {
 		case cmd == "INFO" && len(args) == 0:
@@ -41,4 +42,11 @@ func dispatchUnseen(srv *server.Server, c *server.Peer, args ...string) {
 	shadow := server.NewPeer(bufio.NewWriter(io.Discard))
 	shadow.Ctx = c.Ctx
 	srv.Dispatch(shadow, args)
+}
+
+// addShardChannels lets the channels of a cluster be ordinary ones. A server that has the commands keeps them.
+func addShardChannels(srv *server.Server) {
+	for _, plain := range []string{"PUBLISH", "SUBSCRIBE"} {
+		_ = srv.Register("S"+plain, func(c *server.Peer, _ string, args []string) { srv.Dispatch(c, append([]string{plain}, args...)) })
+	}
 }

@@ -15,17 +15,27 @@ import (
 
 // onMiniredis runs a test for each kind of client, with a miniredis of its own. open returns a new pool.
 func onMiniredis(t *testing.T, test func(t *testing.T, mr *miniredis.Miniredis, open func(...redlock.Option) *redlock.Pool)) {
-	t.Run("plain", func(t *testing.T) {
-		mr := miniredis.RunT(t)
-		test(t, mr, func(opts ...redlock.Option) *redlock.Pool {
-			client := redis.NewClient(&redis.Options{Addr: mr.Addr()})
+	for name, c := range map[string]struct {
+		cluster bool
+		votes   int
+	}{"plain": {false, 1}, "cluster": {true, 1}, "three votes": {true, 3}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			mr := miniredis.RunT(t)
+			client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{mr.Addr()}, IsClusterMode: c.cluster})
 			t.Cleanup(func() { _ = client.Close() })
-			pool, err := redlock.New([]*redis.Client{client}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
-			require.NoError(t, err)
-			t.Cleanup(func() { _ = pool.Close() })
-			return pool
+			test(t, mr, func(opts ...redlock.Option) *redlock.Pool {
+				return newPool(t, client, append(opts, redlock.WithClusterVotes(c.votes))...)
+			})
 		})
-	})
+	}
+}
+
+func newPool(t *testing.T, client redis.UniversalClient, opts ...redlock.Option) *redlock.Pool {
+	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	return pool
 }
 
 // soon ends well before the wait of a new server.
@@ -99,4 +109,36 @@ func TestWithoutInitMiniredisCallsSayWhatToDoAndDoNotWait(t *testing.T) {
 		}
 		require.NoError(timing.Sensitive(t), ctx.Err())
 	})
+}
+
+func TestMiniredisHasTheChannelsOfACluster(t *testing.T) {
+	mr := miniredis.RunT(t)
+	redlocktest.InitMiniredis(mr)
+	for _, addr := range []string{mr.Addr(), redlocktest.Start(t, 1).Node(0).Addr()} {
+		ctx, client := soon(t), redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}})
+		defer client.Close()
+		sub := client.SSubscribe(ctx, "turn")
+		defer sub.Close()
+		_, err := sub.Receive(ctx)
+		require.NoError(t, err)
+		listeners, err := client.Eval(ctx, "return redis.call('SPUBLISH', 'turn', 'yours')", []string{"turn"}).Int()
+		require.NoError(t, err)
+		require.Equal(t, 1, listeners)
+	}
+}
+
+func TestANodeServesAClusterClient(t *testing.T) {
+	ctx, node := soon(t), redlocktest.Start(t, 1).Node(0)
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{node.Addr()}})
+	defer client.Close()
+	require.NoError(t, client.Set(ctx, "data", 1, 0).Err())
+	_, err := newPool(t, client, redlock.WithClusterVotes(3)).TryLock(ctx, "k")
+	require.NoError(t, err)
+
+	node.FlushAll() // now it looks like a new cluster
+	for _, resource := range []string{"first", "second"} {
+		redlocktest.InitUniversal(t, "mine:", 3, client)
+		_, err = newPool(t, client, redlock.WithClusterVotes(3), redlock.WithKeyPrefix("mine:")).TryLock(ctx, resource)
+		require.NoError(t, err)
+	}
 }

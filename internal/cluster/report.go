@@ -32,7 +32,11 @@ func (l *Locator) ask(ctx context.Context, addr string) (report, error) {
 	if err == nil && len(view.Masters) == 0 {
 		err = reason.Text("it knows no master with slots: create the cluster first")
 	}
-	return report{view, parseAddrs(slots.Val(), addr)}, err
+	addrs := parseAddrs(slots.Val(), addr)
+	if len(view.Masters) == 1 && view.Masters[0].ID == view.Self && addrs[view.Self] == "" {
+		addrs[view.Self] = addr // miniredis has another ID in each reply
+	}
+	return report{view, addrs}, err
 }
 
 // Refusal returns what to do about a server's error in reply to CLUSTER.

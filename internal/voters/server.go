@@ -45,7 +45,7 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 
 	switch {
 	case isMiniredis(f):
-		s.fault = Miniredis
+		s.fault, s.moved = Miniredis, false
 	case slot.InCluster() && unfitForSlot(process, s) != nil:
 		s.fault = unfitForSlot(process, s)
 	case !s.run.IsValid():
