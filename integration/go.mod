@@ -28,7 +28,7 @@ require (
 )
 
 require (
-	github.com/alicebob/miniredis/v2 v2.40.0 // indirect
+	github.com/alicebob/miniredis/v2 v2.40.0
 	github.com/yuin/gopher-lua v1.1.1 // indirect
 )
 

@@ -26,6 +26,8 @@ func TestAMoveAndItsRollbackKeepOneOwnerAndRisingFences(t *testing.T) {
 		"one to three, clocks behind": {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second},
 		"one to three, sharing it":    {from: []int{0}, to: []int{0, 1, 2}},
 		"a new guard":                 {from: []int{0, 1, 2}, to: []int{0, 1, 2}, longerGuard: time.Minute},
+		"one to a cluster":            {from: []int{0}, cluster: true, skew: 10 * time.Second},
+		"script, to a cluster":        {from: []int{0}, cluster: true, skew: -300 * time.Millisecond, script: true},
 		"script, clocks ahead":        {from: []int{0}, to: []int{1, 2, 3}, skew: 300 * time.Millisecond, script: true},
 		"script, clocks behind":       {from: []int{0}, to: []int{1, 2, 3}, skew: -300 * time.Millisecond, script: true},
 	} {
@@ -151,6 +153,7 @@ func exitOn(err error) {
 // plan is a move between two lists of four servers.
 type plan struct {
 	from, to    []int
+	cluster     bool          // instead of to: three votes on three shards
 	skew        time.Duration // of the new servers' clocks
 	longerGuard time.Duration
 	script      bool
@@ -170,24 +173,31 @@ func newSite(t *testing.T, p plan) *site {
 		opts = append(opts, servers.WithClock())
 	}
 	set := servers.Start(t, 5, opts...)
-	if p.skew != 0 {
-		for _, i := range p.to {
-			set.Server(i).StepClock(p.skew)
+	urls := func(nodes []int) (all []string) {
+		for _, i := range nodes {
+			all = append(all, set.Server(i).URL())
+		}
+		return all
+	}
+	newURLs, stepped, step := urls(p.to), p.to, p.skew
+	if p.cluster {
+		newURLs, stepped, step = []string{servers.StartCluster(t, servers.ClusterSpec{Shards: 3}).URL(3)}, p.from, -p.skew
+	}
+	if step != 0 {
+		for _, i := range stepped {
+			set.Server(i).StepClock(step)
 		}
 	}
 	out, err := build()
 	require.NoError(t, err, "%s", out)
-	found := func(nodes []int, prefix string, guard time.Duration) keyspace {
-		k := keyspace{Prefix: prefix, Guard: guard}
-		for _, i := range nodes {
-			k.Nodes = append(k.Nodes, set.Server(i).URL())
-		}
+	found := func(nodes []string, prefix string, guard time.Duration) keyspace {
+		k := keyspace{Nodes: nodes, Prefix: prefix, Guard: guard}
 		out, err := exec.Command("redlock", "init", "--yes", "--nodes", strings.Join(k.Nodes, ","), "--prefix", prefix).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return k
 	}
 	const guard = 30 * time.Second
-	from, to, store := found(p.from, "lock:", guard), found(p.to, "lock2:", guard+p.longerGuard), set.Server(4)
+	from, to, store := found(urls(p.from), "lock:", guard), found(newURLs, "lock2:", guard+p.longerGuard), set.Server(4)
 	return &site{t, set.Server(p.from[0]), store, worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
 }
 
