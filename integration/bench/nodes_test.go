@@ -21,11 +21,11 @@ func startNodes(b testing.TB, opts ...servers.Option) *servers.Set {
 	return set
 }
 
-// startReplicatedNodes starts five masters that vote at once. Each has a replica on loopback, and the settings that
+// startReplicated starts n masters that vote at once. Each has a replica on loopback, and the settings that
 // docs/operations.md advises.
-func startReplicatedNodes(b testing.TB) *servers.Set {
+func startReplicated(b testing.TB, n int) *servers.Set {
 	opts := []servers.Option{servers.WithProvider(servers.Processes), servers.WithMinReplicas(1, 10*time.Second)}
-	masters, replicas := servers.Start(b, nodes, opts...), servers.Start(b, nodes, opts...)
+	masters, replicas := servers.Start(b, n, opts...), servers.Start(b, n, opts...)
 	for i, master := range masters.All() {
 		// Not Follow: its proxy would run in the process that is measured.
 		host, port, err := net.SplitHostPort(master.Addr())

@@ -70,7 +70,7 @@ func BenchmarkOpenLoop(b *testing.B) {
 func (d deployment) measure(b *testing.B) ([]locker, []latencies) {
 	var set *servers.Set
 	if d.replicated {
-		set = startReplicatedNodes(b)
+		set = startReplicated(b, nodes)
 	} else {
 		set = startNodes(b)
 	}
