@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -148,4 +149,33 @@ func TestParallelTestsMayEachCallInit(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
+}
+
+// meddler is a hook that calls a function once, before the first script is loaded.
+type meddler struct{ once func() }
+
+func (meddler) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (meddler) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (m meddler) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "script" {
+			m.once()
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func TestInitOutlastsThatOfAnotherProcess(t *testing.T) {
+	ns, clients := newServers(t, 1)
+	halfDone := protocol.Clearing(protocol.NewRun(ns.Node(0).RunID(), noID))
+	client := bare(t, ns.Node(0).Addr())
+	client.AddHook(meddler{sync.OnceFunc(func() {
+		require.NoError(t, clients[0].HSet(testContext(t), "lock:redlock:node", protocol.MarkerField, string(halfDone)).Err())
+	})})
+	Init(t, client)
+	require.True(t, locks(t, clients, redlock.WithNodeTimeout(2*time.Second)))
 }
