@@ -36,7 +36,7 @@ func BenchmarkClusterVotes(b *testing.B) {
 			ls := []locker{{"plain", ours(onPlain.Lock).lock}, {"cluster", ours(openOnCluster(b, cluster, "lock:", 3).Lock).lock}}
 			for _, callers := range []int{1, 8, 64, 256} {
 				b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {
-					all := sideBySide(b, ls, callers)
+					all := sideBySideIn(b, 5, ls, callers)
 					p, c := all[0], all[1]
 					r := ratio(c, p, perSec)
 					b.ReportMetric(r, "x_plain")
@@ -48,7 +48,8 @@ func BenchmarkClusterVotes(b *testing.B) {
 }
 
 // BenchmarkShards measures how much processor time a pair of Lock and Unlock takes on the busiest master of a cluster without replicas.
-// A master runs commands on one core, so that time limits the cluster. One caller shows the cost without batching.
+// A master runs commands on one core, so that time limits the cluster. One caller shows the cost without batching. Pools batch
+// separately, so several prefixes are also measured with 64 callers for each.
 func BenchmarkShards(b *testing.B) {
 	t := newTable("shards", "votes", "key prefixes", "callers", "busiest master, CPU per pair", "all masters",
 		"pairs/s at half a core", "measured pairs/s", "failed")
@@ -60,7 +61,7 @@ func BenchmarkShards(b *testing.B) {
 				b.Run(l.String(), func(b *testing.B) {
 					partitions := l.open(b, cluster)
 					measure(partitions, 64, 100*time.Millisecond) // warm up
-					for _, callers := range []int{1, 64} {
+					for _, callers := range slices.Compact([]int{1, 64, 64 * l.prefixes}) {
 						s, busiest, all := measureMasters(b, cluster, partitions, callers)
 						b.ReportMetric(busiest, fmt.Sprint("us/pair@", callers))
 						t.add(shards, l.votes, l.prefixes, callers, fmt.Sprintf("%.1f us", busiest), fmt.Sprintf("%.1f us", all),
