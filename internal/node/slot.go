@@ -28,7 +28,8 @@ type Cluster struct {
 // NewCluster makes a Cluster. It sends nothing yet.
 func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *Cluster {
 	to := &Cluster{description: d, timeout: timeout}
-	to.Locator = cluster.NewLocator(d.Seeds, to.send, c, timeout)
+	const mostPatience = 500 * time.Millisecond // a census beside a frozen master must fit into a dial timeout, however long the node timeout is
+	to.Locator = cluster.NewLocator(d.Seeds, to.send, c, min(timeout, mostPatience))
 	return to
 }
 
