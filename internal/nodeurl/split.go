@@ -38,7 +38,9 @@ func split(text string, inFile bool) (all []Entry, err error) {
 	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text) // invisible; the last ends a file of DOS
 	if list := []string(nil); json.Unmarshal([]byte(text), &list) == nil {
 		for _, entry := range list {
-			all = append(all, Entry{Text: strings.TrimSpace(entry)})
+			if entry = strings.TrimSpace(entry); entry != "" {
+				all = append(all, Entry{Text: entry})
+			}
 		}
 		return all, nil
 	}
@@ -54,7 +56,7 @@ func split(text string, inFile bool) (all []Entry, err error) {
 			continue
 		}
 		words := strings.Fields(line)
-		if at := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); at >= 0 {
+		if at := slices.IndexFunc(words, beginsComment); at >= 0 {
 			words = words[:at]
 		}
 		if len(words) > 0 && yamlKey.MatchString(words[0]) && (isYAML || len(words) > 1 && (inFile || words[1][0] == '[')) {
@@ -77,6 +79,11 @@ func split(text string, inFile bool) (all []Entry, err error) {
 		}
 	}
 	return all, nil
+}
+
+// beginsComment also knows the comments of JSON, and the fences of Markdown.
+func beginsComment(word string) bool {
+	return word[0] == '#' || word == "//" || strings.HasPrefix(word, "```")
 }
 
 // splitLine returns the entries of one line. It refuses what would silently become other nodes than the writer meant.

@@ -16,8 +16,8 @@ var layouts = []string{
 	"A,B,C", "A;B;C", "A, B, C", "A ; B ; C;", "A B\tC", "A\nB\nC\n", "A\r\nB\r\nC", "A\rB\rC\r", "A,\nB,\nC,\n", "A,,B,C,",
 	"\ufeffA\u00a0B\u200b C\n\x1a", "# nodes; all, really\nA # first\n\n  B\nC\n", "A, \\\n B, \\\n C",
 	`"A,B,C"`, `'A B C'`, `"A","B","C"`, `'A';'B';'C'`, "“A”\n“B”\n“C”",
-	`["A","B","C"]`, "[\n  \"A\",\n  \"B\",\n  \"C\",\n]", `['A', 'B', 'C']`, "[A, B, C]", "[A,B,C]",
-	"- A\n- B\n- C", "---\nnodes:\n  - \"A\"\n  - B\n  - C", "nodes: [A, B, C]",
+	`["A","B","C"]`, `["A ","","B","C"]`, "[\n  \"A\",\n  \"B\",\n  \"C\",\n]", `['A', 'B', 'C']`, "[A, B, C]", "[A,B,C]",
+	"```json\n// the nodes\n[\"A\", \"B\", \"C\"]\n```", "- A\n- B\n- C", "---\nnodes:\n  - \"A\"\n  - B\n  - C", "nodes: [A, B, C]",
 	"REDLOCK_NODES=A,B,C", "PORT=80\nexport REDLOCK_NODES=\"A B C\"\nDEBUG=1", "REDLOCK_NODES=old\nREDLOCK_NODES='A,B,C'",
 }
 
