@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/admin"
@@ -142,5 +144,24 @@ func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
 	requireLocks(t, pool, "a")
 	rotate()
 	n.Cut()
+	requireLocks(t, pool, "b")
+}
+
+func TestBothPasswordsOfASentinelURLAreReadAgain(t *testing.T) {
+	n, file := redlocktest.Start(t, 1).Node(0), clitest.TempFile(t)
+	sentinel := miniredis.RunT(t)
+	require.NoError(t, sentinel.Server().Register("SENTINEL", func(c *server.Peer, _ string, _ []string) {
+		c.WriteStrings(strings.Split(n.Addr(), ":"))
+	}))
+	rotate := func(password string) {
+		sentinel.RequireAuth("s" + password)
+		n.RequirePassword(password)
+		require.NoError(t, os.WriteFile(file, []byte("redis+sentinel://:s"+password+"@"+sentinel.Addr()+"?master_name=m&password="+password), 0o600))
+		n.Cut()
+	}
+	rotate("old")
+	pool, _ := openAsRun(t, "--nodes-file", file)
+	requireLocks(t, pool, "a")
+	rotate("new")
 	requireLocks(t, pool, "b")
 }

@@ -85,8 +85,19 @@ func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) erro
 		if err := o.checkGroup(ctx); err != nil {
 			return err
 		}
+		o.warnOfClusterServer(ctx)
 		return run(ctx, pool)
 	})
+}
+
+// warnOfClusterServer says so if the only node is a server of a cluster. It would seem to have no locks.
+func (o *operator) warnOfClusterServer(ctx context.Context) {
+	if o.used || o.nodes.Len() > 1 || o.nodes.Entry(0).Server == nil {
+		return
+	}
+	if strings.Contains(o.nodes.Clients[0].Info(ctx, "cluster").Val(), "cluster_enabled:1") {
+		o.Log.Notef("warning: %s is one server of a cluster: to see the cluster's locks, name it by a redis+cluster:// URL", o.nodes.Addr(0))
+	}
 }
 
 // newPool makes a pool that takes no part in locks. People wait longer for an answer than locks.

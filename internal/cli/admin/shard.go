@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // A readiness probe knows its own server, but a list has only the way to a cluster or to Sentinels. This file finds the nodes that such a
@@ -21,7 +22,7 @@ import (
 
 // member is a server of a cluster, or a master or replica under Sentinels.
 type member struct {
-	addrs []string // the last is the one to connect to
+	addrs []string // by IP address and, if it announces one, by name
 	node  int      // its Sentinels' node, or the first one of its cluster
 }
 
@@ -86,15 +87,10 @@ func matchMembers(ctx context.Context, members []member, name string) (fits []me
 	return fits
 }
 
-// clusterMembers asks the seeds of node i until one of them answers.
+// clusterMembers returns the servers that a seed of node i knows.
 func clusterMembers(ctx context.Context, nodes *cli.Nodes, i int) (all []member, err error) {
 	c := nodes.Targets[i].Cluster
-	var text string
-	for _, seed := range c.Seeds {
-		if text, err = askClusterNodes(ctx, c.Options(seed)); err == nil {
-			break
-		}
-	}
+	text, err := askAny(ctx, c, c.Seeds)
 	for _, r := range parseRows(text) {
 		all = append(all, member{r.addrs, i})
 	}
@@ -104,12 +100,7 @@ func clusterMembers(ctx context.Context, nodes *cli.Nodes, i int) (all []member,
 // slotsOfShard asks a server for its master's slots.
 func slotsOfShard(ctx context.Context, nodes *cli.Nodes, m member) (wanted []int, err error) {
 	c := nodes.Targets[m.node].Cluster
-	var text string
-	for _, addr := range slices.Backward(m.addrs) {
-		if text, err = askClusterNodes(ctx, c.Options(addr)); err == nil {
-			break
-		}
-	}
+	text, err := askAny(ctx, c, m.addrs)
 	if err != nil {
 		return nil, fmt.Errorf("server %s: %w", m.addrs[0], err)
 	}
@@ -132,14 +123,25 @@ func slotsOfShard(ctx context.Context, nodes *cli.Nodes, m member) (wanted []int
 	return wanted, nil
 }
 
-func askClusterNodes(ctx context.Context, o *redis.Options) (string, error) {
-	c := cli.PlainClient(*o)
-	defer c.Close()
-	text, err := c.ClusterNodes(ctx).Result()
-	if _, refused := errors.AsType[redis.Error](err); refused {
-		err = cluster.Refusal(err)
+// askAny returns the first reply to CLUSTER NODES, so that an address that hangs delays nothing.
+func askAny(ctx context.Context, c *cluster.Description, addrs []string) (text string, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	replies := make(chan *redis.StringCmd, len(addrs))
+	for _, addr := range addrs {
+		client := cli.PlainClient(*c.Options(addr))
+		defer client.Close()
+		go func() { replies <- client.ClusterNodes(ctx) }() // ends with the client
 	}
-	return text, err
+	for range addrs {
+		if text, err = (<-replies).Result(); err == nil {
+			return text, nil
+		}
+	}
+	if _, refused := errors.AsType[redis.Error](err); refused {
+		return "", cluster.Refusal(err)
+	}
+	return "", reason.Of(err)
 }
 
 // clusterRow is a row of CLUSTER NODES: <id> <ip>:<port>@<bus port>[,<hostname>[,...]] <flags> <master's id, or -> ...
