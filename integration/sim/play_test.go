@@ -25,13 +25,17 @@ func play(t *testing.T, seed uint64, tr *trace) outcome {
 		warmed = true
 		play(t, 0, nil)
 	}
-	p := newPlan(seed)
 	o := outcome{Seed: seed, Stats: NewStats()}
-	o.Stats.Classes[p.name()]++
+	schedule := func(*testing.T) { o.Found = runCluster(seed, o.Stats, tr) }
+	if seed < clusterSeeds {
+		p := newPlan(seed)
+		o.Stats.Classes[p.name()]++
+		schedule = func(*testing.T) { o.Found = run(p, o.Stats, tr) }
+	}
 	cryptotest.SetGlobalRandom(t, seed) // tokens and the names in queues: their order decides now and then
 	// A collection in the middle would be another source of chance.
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	synctest.Test(t, func(*testing.T) { o.Found = run(p, o.Stats, tr) })
+	synctest.Test(t, schedule)
 	return o
 }

@@ -49,3 +49,10 @@ func TestVariantsBreakNoPromise(t *testing.T) {
 		})
 	}
 }
+
+// integration/mutants removes rules for clusters, which these schedules must notice.
+func TestClusterSchedulesBreakNoPromise(t *testing.T) {
+	stats, found := playAll(t, settings{first: clusterSeeds + 1, count: 12}, func(*Stats, []Violation) {})
+	require.Empty(t, found)
+	require.Positive(t, stats.Acquired)
+}

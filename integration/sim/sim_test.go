@@ -54,6 +54,20 @@ func fromEnvironment(t *testing.T) settings {
 	return s
 }
 
+// withClusters adds a schedule on a cluster for every ten others, or gives them a tenth of the time.
+func (s settings) withClusters() []settings {
+	const share = 10
+	switch {
+	case s.class == clustered:
+		return []settings{{first: clusterSeeds + s.first%clusterSeeds, count: s.count, duration: s.duration}}
+	case s.class != "" || s.first >= clusterSeeds || s.count < share:
+		return []settings{s}
+	}
+	clusters := settings{first: clusterSeeds + s.first, count: s.count / share, duration: s.duration / share}
+	s.duration -= clusters.duration
+	return []settings{s, clusters}
+}
+
 // TestSimulation plays schedules on all processors. Each worker process uses one processor, because the steps of a goroutine must not
 // depend on another schedule.
 func TestSimulation(t *testing.T) {
@@ -72,9 +86,16 @@ func TestSimulation(t *testing.T) {
 		return
 	}
 	began := time.Now()
-	stats, found := playAll(t, fromEnvironment(t), func(s *Stats, found []Violation) {
-		fmt.Printf("%8v  %7d schedules  %9d acquisitions  %d violations\n", time.Since(began).Round(time.Second), s.Schedules, s.Acquired, len(found))
-	})
+	stats := NewStats()
+	var found []Violation
+	for _, part := range fromEnvironment(t).withClusters() {
+		more, broken := playAll(t, part, func(s *Stats, broken []Violation) {
+			fmt.Printf("%8v  %7d schedules  %9d acquisitions  %d violations\n", time.Since(began).Round(time.Second),
+				stats.Schedules+s.Schedules, stats.Acquired+s.Acquired, len(found)+len(broken))
+		})
+		stats.Add(more)
+		found = append(found, broken...)
+	}
 	fmt.Print(stats.Report(time.Since(began), found))
 	require.Empty(t, found)
 	require.Positive(t, stats.Schedules, "no seed in the range has that class")
