@@ -13,8 +13,8 @@ import (
 const checkout = "../.."
 
 var (
-	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants)
-	all   = slices.Concat(quick, simulatorMutants, commandMutants)
+	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants)
+	all   = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
 )
 
@@ -160,7 +161,9 @@ func (n *clusterNemesis) migrate(slot int, master *peer.ClusterNode) {
 	g := n.Migrate(slot, target)
 	withMarker := n.r.IntN(4) == 0
 	g.Move(func(key string) bool { return withMarker || !strings.Contains(key, "redlock:") && n.r.IntN(4) > 0 })
-	n.witness(n.NewSite(), n.upTo(pick(n.r, []time.Duration{time.Second, time.Minute})))
+	p := n.newPool("witness", n.NewSite())
+	witness(p, n.upTo(pick(n.r, []time.Duration{time.Second, time.Minute})))
+	_ = p.Close()
 	if n.r.IntN(3) == 0 {
 		n.logf("  ! cluster: the slot is on %s", target.Name)
 		g.Finish()
@@ -170,28 +173,31 @@ func (n *clusterNemesis) migrate(slot int, master *peer.ClusterNode) {
 	}
 }
 
-// comeBack has a master that was replaced in a partition win its slots back.
+// comeBack has a master that was replaced in a partition win its slots back. Only a client that has followed all of it can know, so the
+// others are kept away until that one has seen the end.
 func (n *clusterNemesis) comeBack(_ int, master *peer.ClusterNode) {
 	replica := master.Replica()
 	if replica == nil {
 		return
 	}
-	beside := n.NewSite()
-	beside.Block(n.allBut(master)...)
+	p := n.newPool("witness", n.NewSite())
+	defer p.Close()
+	witness(p, time.Second)
 	master.Isolate()
 	replica.TakeOver()
-	n.divide([]*peer.ClusterNode{master})
-	n.witness(beside, 20*time.Second+n.upTo(90*time.Second))
+	witness(p, n.upTo(2*time.Minute))
+	for _, site := range n.sites {
+		site.Block(n.Members...)
+	}
 	n.logf("  ! cluster: %s bumps its epoch and rejoins", master.Name)
 	master.BumpEpoch()
 	master.Rejoin()
+	witness(p, 10*time.Second)
 	n.unite()
 }
 
-// witness runs a process that wants a lock for d, and tries at least once.
-func (n *clusterNemesis) witness(site *peer.Site, d time.Duration) {
-	p := n.newPool("witness", site)
-	defer p.Close()
+// witness keeps a pool in use for d, and for one try at least.
+func witness(p *redlock.Pool, d time.Duration) {
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		if l, err := p.TryLock(context.Background(), "witness"); err == nil {
 			_ = l.Unlock(context.Background())

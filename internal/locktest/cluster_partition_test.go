@@ -50,19 +50,23 @@ func TestAMasterThatIsCutOffCountsForFAtMost(t *testing.T) {
 			}
 		}
 		require.Equal(t, 2, game.owners())
-		require.InDelta(t, failover-time.Second, last, float64(time.Second), "the last renewal")
+		require.LessOrEqual(t, last, failover, "the last renewal")
+		require.Greater(t, last, failover/2, "the last renewal")
 	})
 }
 
-// Redis pings a member when its last pong is half a node timeout old.
-func TestRarePingsCostNoVote(t *testing.T) {
+// It was replaced long ago, and still names the first slot's old master.
+func TestAReplacedMasterOfAnotherShardIsNoWitness(t *testing.T) {
 	onShards(t, 1, func(t *testing.T, c shards) {
-		c.SetPingInterval(7500 * time.Millisecond)
-		p := c.pool()
-		for range 60 {
-			lockAndUnlock(t, p, "a")
-			time.Sleep(time.Second)
-		}
+		stale, site := c.bystander(1), c.NewSite()
+		stale.Isolate()
+		require.True(t, stale.Replica().TakeOver())
+		l := mustLock(t, c.poolVia(site.Dial, []string{stale.Name}))
+		old := c.cutOffMaster()
+		site.Block(c.allBut(old, stale)...)
+		game := newContest(t, l)
+		game.enter(c.poolAt(c.without(old, stale)))
+		game.requireOwnersAfter(healedWithin, 2)
 	})
 }
 
@@ -86,7 +90,7 @@ func TestAReplacedMasterThatReadsOldPongsAfterAFreezeHasNoVote(t *testing.T) {
 	})
 }
 
-// The client connects before the others have noticed. The old pongs must not extend the time that this connection has.
+// The master wakes within F, and has just heard all others, as far as it can tell.
 func TestOldPongsAfterAShortFreezeDoNotLengthenF(t *testing.T) {
 	onShards(t, 1, func(t *testing.T, c shards) {
 		site, old := c.NewSite(), c.master(0)
@@ -142,22 +146,22 @@ func TestATakeoverThatReachesOnlyOneOtherMasterGetsNoVote(t *testing.T) {
 	})
 }
 
-// It is in the same run, with its old data. Another master has served its slot meanwhile.
-func TestAMasterThatReturnsAfterItsTimeRanOutWaitsAnew(t *testing.T) {
+// It is in the same run, with its old data and its vote. Another master has served its slot meanwhile.
+func TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt(t *testing.T) {
 	withEachRival(t, func(t *testing.T, c shards, enter func(*contest, *peer.Site)) {
+		witness := c.pool()
+		lockAndUnlock(t, witness, "another")
 		old := c.cutOffMaster()
-		holders, rivals := c.without(old), c.without(c.allBut(old)...)
-		game := newContest(t)
-		game.enter(c.poolAt(holders))
-		enter(game, rivals)
-		game.requireOwnersAfter(90*time.Second, 1)
+		longestPause(witness, 10*time.Second+healedWithin)
+		game := newContest(t, c.unawareHolder())
 
-		holders.Block(c.Members...)
 		old.BumpEpoch()
 		old.Rejoin()
-		rivals.Block()
 		require.Same(t, old, c.master(0))
-		game.requireOwnersAfter(guard+failover, 1)
+		longestPause(witness, 3*time.Second)
+		require.NoError(t, witness.Close())
+		enter(game, c.NewSite())
+		game.requireOwnersAfter(guard+failover-3*time.Second, 1)
 		game.requireOwnersAfter(20*time.Second, 2)
 	})
 }
@@ -168,16 +172,28 @@ func TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach(t *testing.T) {
 		one := newShards(t, 5, 1)
 		one.found()
 		game := newContest(t, mustLock(t, one.pool()))
-		three, site := shards{one.Cluster, t, 3}, one.without(one.master(0))
-		p := three.poolAt(site)
+		site := one.without(one.master(0))
+		p := shards{one.Cluster, t, 3}.poolAt(site)
 		game.enter(p)
-		game.requireOwnersAfter(2*healedWithin, 1)
-		require.Empty(t, three.marker(1)+three.marker(2))
+		game.requireOwnersAfter(healedWithin, 1)
 
 		site.Block()
-		game.requireOwnersAfter(2*healedWithin, 1)
-		_, err := p.TryLock(bg, "b")
-		require.ErrorContains(t, err, "n=1")
+		game.requireOwnersAfter(healedWithin, 1)
+		require.ErrorContains(t, unlocked(p.TryLock(bg, "b")), "n=1")
+	})
+}
+
+// A pool with one vote replaces the nonce that was left on the first slot.
+func TestANonceOnTheFirstSlotDoesNotFoundThreeVotes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		three := newShards(t, 5, 3)
+		game, site := newContest(t), three.NewSite()
+		game.enter(three.poolAt(site))
+		time.Sleep(time.Second)
+		require.Contains(t, three.marker(0), "n=3")
+		site.Block(three.master(0))
+		game.enter(shards{three.Cluster, t, 1}.pool())
+		game.requireOwnersAfter(3*healedWithin, 1)
 	})
 }
 

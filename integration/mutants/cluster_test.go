@@ -1,0 +1,66 @@
+package mutants
+
+const (
+	slotRules = "internal/voters/slot.go"
+	slotSteps = "internal/voters/slot_voter.go"
+)
+
+// The edits that the simulator must notice as well.
+var (
+	migrationKeepsTheVote = []edit{
+		{slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false"},
+		{slotSteps, "if why == reasonMigrating {", "if false {"}}
+	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
+	namedForGood       = one(slotSteps, " && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover", "")
+	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
+	returnKeepsTheVote = one(slotSteps, " || back && v.found.Marker.Run() == v.server.run", "")
+)
+
+// clusterMutants edit the rules for a hash slot's vote. Each gives a lock two owners.
+var clusterMutants = []mutant{
+	{"cluster: an inspection ignores a migration",
+		migrationKeepsTheVote[:1],
+		secondOwner("TestAnAbandonedMigrationThatAnInspectionSawCostsTheVote")},
+	{"cluster: TRYAGAIN is no sign of a migration",
+		migrationKeepsTheVote[1:],
+		secondOwner("TestAnAbandonedMigrationThatOnlyARequestSawCostsTheVote")},
+	{"cluster: the marker is not voided during a migration",
+		one(slotSteps, "if v.slot.mayVoid && ours", "if false && ours"),
+		secondOwner("TestAnAbandonedMigrationCostsTheVoteAfterItsOnlyWitnessHasExited")},
+	{"cluster: a master counts on its own word",
+		noWitnessesToCount,
+		secondOwner("TestAReplacedMasterThatReadsOldPongsAfterAFreezeHasNoVote")},
+	{"cluster: a census counts for longer than F",
+		namedForGood,
+		secondOwner("TestAMasterThatIsCutOffCountsForFAtMost")},
+	{"cluster: a replaced master is a witness",
+		one(slotRules, " && slices.Contains(s.masters, id)", ` && id != ""`),
+		secondOwner("TestAReplacedMasterOfAnotherShardIsNoWitness")},
+	{"cluster: a wait begins without witnesses",
+		one(slotRules, "need = s.toBegin()", "need = 0"),
+		secondOwner("TestAReplicaThatTookOverWhileCutOffBeginsItsWaitWhenItIsKnown/one process")},
+	{"cluster: a wait begins with half of the witnesses",
+		fewWitnessesToWait,
+		secondOwner("TestATakeoverThatReachesOnlyOneOtherMasterGetsNoVote/one process")},
+	{"cluster: a master that wins its slot back keeps its vote",
+		returnKeepsTheVote,
+		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
+	{"cluster: further slots vote without the first",
+		one(slotRules, "vs.claims.count(ownVote) > 0", "true"),
+		secondOwner("TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach")},
+	{"cluster: a nonce on the first slot lets further ones vote",
+		one(slotRules, "vs.claims.count(ownVote) > 0", "vs.claims.count(ownVote) > 0 || vs.claims[0].kind == ownNonce"),
+		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
+}
+
+func secondOwner(test string) check { return check{locktest, test, "two owners"} }
+
+var simulatedClusterMutants = []mutant{
+	{"simulated: cluster: a migration keeps the vote", migrationKeepsTheVote, simulatedOwner},
+	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner},
+	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner},
+	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner},
+	{"simulated: cluster: a master that wins its slot back keeps its vote", returnKeepsTheVote, simulatedOwner},
+}
+
+var simulatedOwner = check{"integration/sim", "TestClusterSchedulesBreakNoPromise", "two owners"}
