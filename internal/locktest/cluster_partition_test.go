@@ -28,7 +28,7 @@ func withEachRival(t *testing.T, f func(t *testing.T, c shards, enter func(*cont
 	t.Run("one-shots", func(t *testing.T) {
 		onShards(t, 1, func(t *testing.T, c shards) {
 			f(t, c, func(game *contest, site *peer.Site) {
-				game.enterOneShots(3*time.Second, func() *Pool { return c.poolAt(site) })
+				game.enterOneShots(5*time.Second, func() *Pool { return c.poolAt(site) })
 			})
 		})
 	})
