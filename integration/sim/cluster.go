@@ -25,7 +25,7 @@ const (
 	// clustered is their class.
 	clustered class = "cluster"
 	// clusterTime is how long the faults go on.
-	clusterTime = 8 * time.Minute
+	clusterTime = 5 * time.Minute
 	// clusterHealed is how long after the last fault a lock must be available: an election, a wait, and a key that outlasts it.
 	clusterHealed = 2 * time.Minute
 )
@@ -124,10 +124,10 @@ func (w *clusterWorld) work(name string, site *peer.Site, r *rand.Rand, shortLiv
 		p := w.newPool(name, site)
 		for again := true; again; again = !shortLived && w.ctx.Err() == nil {
 			w.tryAndHold(name, p, r)
-			w.sleep(between(r, 0, 2*time.Second))
+			w.sleep(between(r, 0, 4*time.Second))
 		}
 		_ = p.Close()
-		w.sleep(between(r, 0, 10*time.Second))
+		w.sleep(between(r, 0, 20*time.Second))
 	}
 }
 

@@ -45,7 +45,7 @@ var clusterFaults = []clusterFault{
 // run returns when the time is up, and all faults have ended.
 func (n *clusterNemesis) run() {
 	defer n.lasting.Wait()
-	for n.sleep(n.upTo(30 * time.Second)); n.ctx.Err() == nil; n.sleep(n.upTo(90 * time.Second)) {
+	for n.sleep(n.upTo(30 * time.Second)); n.ctx.Err() == nil; n.sleep(n.upTo(80 * time.Second)) {
 		f := pick(n.r, clusterFaults)
 		if f.witnessed {
 			n.lasting.Wait()

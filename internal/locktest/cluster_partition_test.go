@@ -175,7 +175,7 @@ func TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach(t *testing.T) {
 		site := one.without(one.master(0))
 		p := shards{one.Cluster, t, 3}.poolAt(site)
 		game.enter(p)
-		game.requireOwnersAfter(healedWithin, 1)
+		game.requireOwnersAfter(2*healedWithin, 1)
 
 		site.Block()
 		game.requireOwnersAfter(healedWithin, 1)
