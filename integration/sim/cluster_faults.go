@@ -49,7 +49,8 @@ func (n *clusterNemesis) run() {
 		f := pick(n.r, clusterFaults)
 		if f.witnessed {
 			n.lasting.Wait()
-			n.sleep(20 * time.Second) // for the views to agree
+			n.sleep(10 * time.Second) // for the views to agree
+			n.requireLock()
 		}
 		slot := (peer.SlotOf("lock:") + n.r.IntN(n.votes)*peer.Slots/n.votes) % peer.Slots
 		if master := n.Master(slot); master != nil && n.ctx.Err() == nil {
@@ -154,7 +155,7 @@ func (n *clusterNemesis) allBut(some ...*peer.ClusterNode) []*peer.ClusterNode {
 
 // migrate moves some of a slot's keys, and then the rest or none.
 func (n *clusterNemesis) migrate(slot int, master *peer.ClusterNode) {
-	target := n.Master(n.r.IntN(peer.Slots))
+	target := n.Master((slot + peer.Slots/3 + n.r.IntN(peer.Slots/3)) % peer.Slots)
 	if target == nil || target == master {
 		return
 	}
