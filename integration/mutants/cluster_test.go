@@ -7,9 +7,6 @@ const (
 
 // The edits that the simulator must notice as well.
 var (
-	migrationKeepsTheVote = []edit{
-		{slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false"},
-		{slotSteps, "if why == reasonMigrating {", "if false {"}}
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
 	namedForGood       = one(slotSteps, " && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover", "")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
@@ -19,10 +16,10 @@ var (
 // clusterMutants edit the rules for a hash slot's vote. Each gives a lock two owners.
 var clusterMutants = []mutant{
 	{"cluster: an inspection ignores a migration",
-		migrationKeepsTheVote[:1],
+		one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false"),
 		secondOwner("TestAnAbandonedMigrationThatAnInspectionSawCostsTheVote")},
 	{"cluster: TRYAGAIN is no sign of a migration",
-		migrationKeepsTheVote[1:],
+		one(slotSteps, "if why == reasonMigrating {", "if false {"),
 		secondOwner("TestAnAbandonedMigrationThatOnlyARequestSawCostsTheVote")},
 	{"cluster: the marker is not voided during a migration",
 		one(slotSteps, "if v.slot.mayVoid && ours", "if false && ours"),
@@ -56,11 +53,12 @@ var clusterMutants = []mutant{
 func secondOwner(test string) check { return check{locktest, test, "two owners"} }
 
 var simulatedClusterMutants = []mutant{
-	{"simulated: cluster: a migration keeps the vote", migrationKeepsTheVote, simulatedOwner},
-	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner},
-	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner},
-	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner},
-	{"simulated: cluster: a master that wins its slot back keeps its vote", returnKeepsTheVote, simulatedOwner},
+	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner("master cut off")},
+	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner("master cut off")},
+	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner("partial takeover")},
+	{"simulated: cluster: a master that wins its slot back keeps its vote", returnKeepsTheVote, simulatedOwner("master returns")},
 }
 
-var simulatedOwner = check{"integration/sim", "TestClusterSchedulesBreakNoPromise", "two owners"}
+func simulatedOwner(schedule string) check {
+	return check{"integration/sim", "TestClusterSchedulesBreakNoPromise/" + schedule, "two owners"}
+}

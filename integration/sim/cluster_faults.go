@@ -153,12 +153,15 @@ func (n *clusterNemesis) allBut(some ...*peer.ClusterNode) []*peer.ClusterNode {
 	return slices.DeleteFunc(slices.Clone(n.Members), func(m *peer.ClusterNode) bool { return slices.Contains(some, m) })
 }
 
-// migrate moves some of a slot's keys, and then the rest or none.
+// migrate moves some of a slot's keys, and then the rest or none. Two clients miss it.
 func (n *clusterNemesis) migrate(slot int, master *peer.ClusterNode) {
 	target := n.Master((slot + peer.Slots/3 + n.r.IntN(peer.Slots/3)) % peer.Slots)
 	if target == nil || target == master {
 		return
 	}
+	n.sites[0].Block(n.Members...)
+	n.sites[1].Block(n.Members...)
+	defer n.lasting.Go(func() { n.sleep(10 * time.Second); n.unite() })
 	g := n.Migrate(slot, target)
 	withMarker := n.r.IntN(4) == 0
 	g.Move(func(key string) bool { return withMarker || !strings.Contains(key, "redlock:") && n.r.IntN(4) > 0 })

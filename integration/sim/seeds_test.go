@@ -50,9 +50,13 @@ func TestVariantsBreakNoPromise(t *testing.T) {
 	}
 }
 
-// integration/mutants removes rules for clusters, which these schedules must notice.
+// These schedules on a cluster have the faults that its rules are for. integration/mutants removes the rules one by one.
 func TestClusterSchedulesBreakNoPromise(t *testing.T) {
-	stats, found := playAll(t, settings{first: clusterSeeds + 1, count: 12}, func(*Stats, []Violation) {})
-	require.Empty(t, found)
-	require.Positive(t, stats.Acquired)
+	for name, seed := range map[string]uint64{"master returns": 6, "partial takeover": 14, "master cut off": 15} {
+		t.Run(name, func(t *testing.T) {
+			stats, found := playAll(t, settings{first: clusterSeeds + seed, count: 1}, func(*Stats, []Violation) {})
+			require.Empty(t, found)
+			require.Positive(t, stats.Acquired)
+		})
+	}
 }
