@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // kind is a kind of fault. play inflicts and repairs it.
@@ -18,7 +20,7 @@ type kind struct {
 	atomic  bool // it needs atomic slot migration
 }
 
-// kinds are in the order of their duration, so that clusters that take turns end together.
+// kinds are roughly in the order of their duration, so that clusters that take turns end together.
 var kinds = []kind{
 	{name: "master killed", play: func(f *fault) {
 		f.master.Kill()
@@ -42,19 +44,17 @@ var kinds = []kind{
 		f.master.Rejoin()
 	}},
 	{name: "TAKEOVER, replica cut off", play: func(f *fault) {
-		f.replica.CutOff()
+		defer f.cutOffUnaware(f.replica)()
 		f.replica.Failover(servers.Takeover)
 		f.linger()
-		f.replica.Rejoin()
 	}},
 	{name: "migration abandoned", play: func(f *fault) { f.abandon(func(key string) bool { return !strings.Contains(key, "redlock:") }) }},
 	{name: "migration abandoned at random", play: func(f *fault) { f.abandon(func(string) bool { return f.random.IntN(2) == 0 }) }},
 	{name: "slot resharded and back", play: func(f *fault) { f.moveAndBack(f.Reshard) }},
 	{name: "TAKEOVER, master cut off", play: func(f *fault) {
-		f.master.CutOff()
+		defer f.cutOffUnaware(f.master)()
 		f.replica.Failover(servers.Takeover)
-		f.awaitPromotion()
-		f.master.Rejoin()
+		time.Sleep(f.wait() + f.ttl/2) // until both masters would grant locks
 	}},
 	{name: "master restarted empty", play: func(f *fault) { f.master.Restart() }},
 	{name: "FAILOVER", play: func(f *fault) { f.failOver(servers.Orderly) }},
@@ -103,6 +103,19 @@ func (f *fault) linger() { time.Sleep(time.Duration(f.random.Int64N(int64(f.long
 func (f *fault) awaitPromotion() {
 	f.AwaitMaster(f.keyspaces[0].slot, f.master)
 	f.linger()
+}
+
+// cutOffUnaware cuts a member off from the bus, and keeps it from noticing: it serves clients until rejoin.
+func (f *fault) cutOffUnaware(m *servers.Member) (rejoin func()) {
+	setTimeout := func(d time.Duration) {
+		require.NoError(f.t, m.Client().ConfigSet(f.t.Context(), "cluster-node-timeout", fmt.Sprint(d.Milliseconds())).Err())
+	}
+	setTimeout(time.Hour)
+	m.CutOff()
+	return func() {
+		setTimeout(f.nodeTimeout)
+		m.Rejoin()
+	}
 }
 
 func (f *fault) failOver(mode servers.FailoverMode) {
