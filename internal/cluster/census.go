@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"time"
@@ -11,201 +10,179 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// census is what the servers have said at one time.
+// census is the last word of each server. It sends nothing and reads no clock. Its times count suspensions.
+//
+// An address may pass to a server of another cluster. So ours is the one to which most seeds lead, as for a new process, and a report
+// counts only if it names one of that cluster's servers.
 type census struct {
-	asked   clock.Instant
-	reports []report // one for each server that has answered
-	err     error    // why there are none
+	seeds   []string
+	servers map[string]*server // by address: the seeds, and those that a report has named
+	members map[string]string  // of our cluster: addresses by ID. Empty until a seed has answered
 }
 
-// locate returns the owner that most other masters name. Between equals the cluster's own rule decides: the higher epoch.
-func (c census) locate(slot int) (Location, error) {
-	if len(c.reports) == 0 {
-		return Location{}, c.err
+// server is what is known of one address.
+type server struct {
+	addr    string
+	busy    bool          // its answer is outstanding
+	askedAt time.Duration // last
+	report  *report       // nil: none yet, or err
+	err     error
+}
+
+func newCensus(seeds []string) census {
+	return census{seeds: slices.Compact(slices.Sorted(slices.Values(seeds))), servers: map[string]*server{}}
+}
+
+func (c *census) server(addr string) *server {
+	if c.servers[addr] == nil {
+		c.servers[addr] = &server{addr: addr, askedAt: -clock.Forever}
 	}
-	best, epoch := Location{}, int64(-1)
-	for _, r := range c.reports {
-		owner, ok := r.Owner(slot)
-		if !ok || r.addrs[owner.ID] == "" {
-			continue
+	return c.servers[addr]
+}
+
+// wanted returns whom to ask: the seeds and the masters. If widely is set, or there is only one master, also the replicas.
+func (c *census) wanted(since time.Duration, widely bool) (all []*server) {
+	addrs := slices.Clone(c.seeds)
+	reports := c.reports(since)
+	if len(reports) == 0 {
+		reports = c.reports(-clock.Forever)
+	}
+	for _, r := range reports {
+		for _, m := range r.Masters {
+			addrs = append(addrs, r.addrs[m.ID])
 		}
-		if ids := c.witnesses(slot, owner.ID); cmp.Or(cmp.Compare(len(ids), len(best.Witnesses)), cmp.Compare(owner.epoch, epoch)) > 0 {
-			best, epoch = Location{Addr: r.addrs[owner.ID], ID: owner.ID, Witnesses: ids, Asked: c.asked}, owner.epoch
+		widely = widely || len(r.Masters) == 1
+	}
+	if widely {
+		addrs = slices.AppendSeq(addrs, maps.Values(c.members))
+	}
+	slices.Sort(addrs)
+	for _, addr := range slices.Compact(addrs) {
+		if addr != "" {
+			all = append(all, c.server(addr))
 		}
-	}
-	if best.ID == "" {
-		return Location{}, reason.Format("no master serves slot %d: check the cluster with redis-cli --cluster check", slot)
-	}
-	return best, nil
-}
-
-// witnesses returns the other masters that name a server as the owner of a slot.
-func (c census) witnesses(slot int, id string) (ids []string) {
-	for _, r := range c.reports {
-		if owner, _ := r.Owner(slot); owner.ID == id && r.Self != id && r.isMaster() {
-			ids = append(ids, r.Self)
-		}
-	}
-	return ids
-}
-
-// has returns whether the server with this ID has answered.
-func (c census) has(id string) bool {
-	return slices.ContainsFunc(c.reports, func(r report) bool { return r.Self == id })
-}
-
-// hasMajority returns whether most masters have answered.
-func (c census) hasMajority() bool {
-	answered, masters := 0, 0
-	for _, r := range c.reports {
-		if masters = max(masters, len(r.Masters)); r.isMaster() {
-			answered++
-		}
-	}
-	return answered > masters/2
-}
-
-func (c census) addrs() map[string]string {
-	all := map[string]string{}
-	for _, r := range c.reports {
-		maps.Copy(all, r.addrs)
 	}
 	return all
 }
 
-// visit is one question to a server, and its result.
-type visit struct {
-	addr string
-	id   string // whom we expect there, for an address may pass to a server of another cluster. Empty for a seed
-	report
-	err error
+// add takes a server's answer.
+func (c *census) add(s *server, r report, err error) {
+	if s.busy, s.report, s.err = false, &r, err; err != nil {
+		s.report = nil
+	}
+	if ours, others := c.countSeeds(); len(others) > ours {
+		c.members = others[0].addrs
+	}
+	if s.report == nil || !c.isOurs(s.report) {
+		return
+	}
+
+	// Remember the servers that the reports name, and forget the rest.
+	members := map[string]string{}
+	for _, r := range c.reports(-clock.Forever) {
+		maps.Copy(members, r.addrs)
+	}
+	maps.Copy(members, r.addrs)
+	c.members = members
+	named := slices.Collect(maps.Values(members))
+	maps.DeleteFunc(c.servers, func(addr string, s *server) bool {
+		return !s.busy && !slices.Contains(named, addr) && !slices.Contains(c.seeds, addr)
+	})
 }
 
-// crawl is a census under way.
-type crawl struct {
-	census
-	l     *Locator
-	ctx   context.Context
-	done  chan visit
-	open  map[string]bool // by address: true while its answer is outstanding
-	count int             // of those
-}
-
-// take takes a census. l.turn must be held.
-func (l *Locator) take(ctx context.Context) census {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	c := &crawl{census: census{asked: l.clock.Now()}, l: l, ctx: ctx, done: make(chan visit), open: map[string]bool{}}
-	if c.findAny() {
-		c.hearMasters()
-	}
-	return c.census
-}
-
-// findAny asks the seeds and then the known servers, each when the last has failed or is slow, until one answers.
-func (c *crawl) findAny() bool {
-	l := c.l
-	var queue []visit
-	for i := range l.seeds {
-		queue = append(queue, visit{addr: l.seeds[(l.first+i)%len(l.seeds)]})
-	}
-	for _, id := range slices.Sorted(maps.Keys(l.known)) {
-		queue = append(queue, visit{addr: l.known[id], id: id})
-	}
-	timer := time.NewTimer(l.patience)
-	defer timer.Stop()
-	for {
-		for started := false; len(queue) > 0 && !started; queue = queue[1:] {
-			started = c.start(queue[0])
+func (c *census) isOurs(r *report) bool {
+	for id := range r.addrs {
+		if c.members[id] != "" {
+			return true
 		}
-		if c.count == 0 {
-			return false
-		}
-		timer.Reset(l.patience)
-		select {
-		case v := <-c.done:
-			if c.add(v) {
-				l.first = max(0, slices.Index(l.seeds, v.addr))
-				return true
-			}
-		case <-timer.C:
-		case <-c.ctx.Done():
-			return false
-		}
-	}
-}
-
-// hearMasters waits for the masters that any report names. Each gets as long as the first answer took, and some patience. Once most
-// have answered, the others hold it up for little longer.
-func (c *crawl) hearMasters() {
-	const patiences = 4
-	timer := time.NewTimer(c.l.clock.Mono() - c.asked.Mono + patiences*c.l.patience)
-	defer timer.Stop()
-	for most := false; c.awaitsMaster(); {
-		if !most && c.hasMajority() {
-			most = true
-			timer.Reset(c.l.patience)
-		}
-		select {
-		case v := <-c.done:
-			c.add(v)
-		case <-timer.C:
-			return
-		case <-c.ctx.Done():
-			return
-		}
-	}
-}
-
-// awaitsMaster asks the masters that have not been asked, and returns whether the answer of any is outstanding.
-func (c *crawl) awaitsMaster() (some bool) {
-	for _, r := range c.reports {
-		for _, m := range r.Masters {
-			if addr := r.addrs[m.ID]; addr != "" && !c.has(m.ID) {
-				c.start(visit{addr: addr, id: m.ID})
-				some = some || c.open[addr]
-			}
-		}
-	}
-	return some
-}
-
-// start asks a server, unless that was done. Its goroutine ends with the census, or with a dialer that ignores this.
-func (c *crawl) start(v visit) bool {
-	if _, asked := c.open[v.addr]; asked {
-		return false
-	}
-	if _, busy := c.l.asking.LoadOrStore(v.addr, true); busy {
-		c.open[v.addr] = false
-		c.err = cmp.Or(c.err, error(reason.Text(v.addr+": an earlier attempt to connect has not ended")))
-		return false
-	}
-	c.open[v.addr] = true
-	c.count++
-	go func() {
-		v.report, v.err = c.l.ask(c.ctx, v.addr)
-		c.l.asking.Delete(v.addr)
-		select {
-		case c.done <- v:
-		case <-c.ctx.Done():
-		}
-	}()
-	return true
-}
-
-// add takes the result of a visit, and returns whether that is a new report.
-func (c *crawl) add(v visit) bool {
-	c.open[v.addr] = false
-	c.count--
-	if v.err == nil && v.id != "" && v.Self != v.id {
-		v.err = reason.Text("another server has its address now")
-	}
-	switch {
-	case v.err != nil:
-		c.err = cmp.Or(c.err, error(reason.Format("the cluster's servers cannot be asked for its master: %s: %v", v.addr, v.err)))
-	case !c.has(v.Self):
-		c.reports = append(c.reports, v.report)
-		return true
 	}
 	return false
+}
+
+// countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to others.
+func (c *census) countSeeds() (ours int, others []*report) {
+	for _, addr := range c.seeds {
+		switch r := c.server(addr).report; {
+		case r == nil:
+		case c.isOurs(r):
+			ours++
+		default:
+			others = append(others, r)
+		}
+	}
+	return ours, others
+}
+
+// seedsAgree returns whether most seeds lead to our cluster, whatever those say that were first asked after a time.
+func (c *census) seedsAgree(after time.Duration) bool {
+	ours, others := c.countSeeds()
+	for _, addr := range c.seeds {
+		if s := c.server(addr); s.busy && s.report == nil && s.err == nil && s.askedAt > after {
+			ours--
+		}
+	}
+	return ours > len(others)
+}
+
+// reports returns those of our cluster that have arrived since then, the oldest first.
+func (c *census) reports(since time.Duration) (all []*report) {
+	for _, s := range c.servers {
+		if r := s.report; r != nil && r.arrived >= since && c.isOurs(r) {
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b *report) int {
+		return cmp.Or(cmp.Compare(a.asked.Boot, b.asked.Boot), cmp.Compare(a.Self, b.Self))
+	})
+	return all
+}
+
+func (c *census) hasReport(since time.Duration) bool { return len(c.reports(since)) > 0 }
+
+// locate returns the owner that most other masters have named since then, and whether those are half of all. Between equals the
+// cluster's own rule decides: the higher epoch.
+func (c *census) locate(slot int, since time.Duration) (at Location, enough bool, _ error) {
+	if ours, others := c.countSeeds(); len(others) > 0 && len(others) >= ours {
+		return Location{}, false, reason.Text("its seeds lead to different clusters: list the servers of one")
+	}
+	fresh := c.reports(since)
+	most, epoch := -1, int64(0)
+	for _, r := range fresh {
+		owner, ok := r.Owner(slot)
+		if !ok || r.addrs[owner.ID] == "" {
+			continue
+		}
+		if n := len(witnesses(fresh, slot, owner.ID)); cmp.Or(cmp.Compare(n, most), cmp.Compare(owner.epoch, epoch)) > 0 {
+			at, most, epoch, enough = Location{Addr: r.addrs[owner.ID], ID: owner.ID}, n, owner.epoch, n >= len(r.Masters)/2
+		}
+	}
+	switch {
+	case len(fresh) == 0:
+		return Location{}, false, c.silence()
+	case at.ID == "":
+		return Location{}, false, reason.Format("no master serves slot %d: check the cluster with redis-cli --cluster check", slot)
+	}
+	at.Witnesses = witnesses(c.reports(-clock.Forever), slot, at.ID)
+	return at, enough, nil
+}
+
+// witnesses returns the other masters that name a server as the owner of a slot. reports has the oldest first.
+func witnesses(reports []*report, slot int, id string) map[string]clock.Instant {
+	all := map[string]clock.Instant{}
+	for _, r := range reports {
+		if owner, _ := r.Owner(slot); owner.ID == id && r.Self != id && r.isMaster() {
+			all[r.Self] = r.asked
+		}
+	}
+	return all
+}
+
+// silence returns why there is no report.
+func (c *census) silence() error {
+	for _, addr := range c.seeds {
+		if err := c.server(addr).err; err != nil {
+			return reason.Format("the cluster's servers cannot be asked for its master: %s: %v", addr, err)
+		}
+	}
+	return reason.Text("the cluster's servers cannot be asked for its master")
 }

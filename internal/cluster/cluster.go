@@ -1,10 +1,10 @@
 // Package cluster finds the master of a hash slot in a Redis Cluster.
 //
 // No single server can be believed: a master that was replaced while it was frozen or cut off still claims its slots, and a replica
-// that is cut off claims them after a TAKEOVER. So a Locator takes a census of all masters, and says how many of them agree. Whether
+// that is cut off claims them after a TAKEOVER. So a Locator takes a census of all masters, and says which of them agree. Whether
 // those are enough is for package voters to decide.
 //
-// Requests are never redirected. On the target of a migration, a key that has not arrived yet looks absent.
+// Each server is asked by itself, and its last report is kept. So a slow one holds up nobody, and is still heard.
 package cluster
 
 import (
@@ -22,57 +22,113 @@ type Description struct {
 	Options func(addr string) *redis.Options // how to connect to one of its servers; the result is read-only
 }
 
-// Send sends commands on a connection of their own. It should return when ctx ends. A server's error stays with its command.
+// Send sends commands on a connection of their own. It returns in bounded time, and soon after ctx ends. A server's error stays with its
+// command.
 type Send func(ctx context.Context, addr string, cmds ...redis.Cmder) error
+
+// Query says how good a census has to be.
+type Query struct {
+	MaxAge time.Duration // of the reports
+	All    bool          // wait a while for every master, not only for half of them
+}
 
 // Location is who owns a slot, by a census.
 type Location struct {
 	Addr, ID  string
-	Witnesses []string      // the IDs of the other masters that say so
-	Asked     clock.Instant // read before any of them was asked
+	Witnesses map[string]clock.Instant // the other masters that say so: by ID, when they were asked
 }
 
 // Locator finds masters in one cluster. Its methods are safe for concurrent use.
 type Locator struct {
-	seeds    []string // set by NewLocator, then read-only, like the next three
-	send     Send
+	send     Send // set by NewLocator, then read-only, like the others of this group
 	clock    clock.Clock
-	patience time.Duration // for one answer, before another server is asked
+	patience time.Duration // for an answer, before we look elsewhere
+	ctx      context.Context
+	cancel   context.CancelFunc
+	asking   sync.WaitGroup // a goroutine for each server whose answer is outstanding
 
-	turn  chan struct{} // holds one while a census is read or taken, and guards the fields below
-	last  census
-	ended time.Duration     // when it ended, on the clock that counts suspension
-	known map[string]string // the servers of the last one that had an answer: addresses by ID
-	first int               // the seed to begin with
-
-	asking sync.Map // addresses whose answer is outstanding. A dialer may ignore its ctx; then the next one must not pile up
+	mu      sync.Mutex // guards the fields below
+	census  census
+	changed chan struct{} // closed and replaced with each answer
 }
 
-// censusLasts is how long a census is used at least. It bounds the connections that a pool makes while a master is down.
-const censusLasts = 500 * time.Millisecond
+const (
+	// minAge is how long a report is used at least. It bounds the connections that a pool makes while a master is down.
+	minAge = 500 * time.Millisecond
+	// patiences is how many of them the masters get, after as long as the first report took.
+	patiences = 4
+)
 
 // NewLocator makes a locator. It sends nothing yet.
 func NewLocator(seeds []string, send Send, c clock.Clock, patience time.Duration) *Locator {
-	return &Locator{seeds: seeds, send: send, clock: c, patience: patience, turn: make(chan struct{}, 1), ended: -censusLasts}
+	l := &Locator{send: send, clock: c, patience: patience, census: newCensus(seeds), changed: make(chan struct{})}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	return l
 }
 
-// Locate returns the master of a slot. Unless the last census is younger than maxAge, it blocks until the masters have answered, or ctx
-// ends.
-func (l *Locator) Locate(ctx context.Context, slot int, maxAge time.Duration) (Location, error) {
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-	case <-ctx.Done():
-		return Location{}, ctx.Err()
-	}
-	if now := l.clock.Now(); now.Boot-l.ended >= censusLasts && (l.known == nil || clock.Elapsed(l.last.asked, now) >= maxAge) {
-		c := l.take(ctx)
-		if ctx.Err() != nil {
+// Close ends all questions, and waits for that.
+func (l *Locator) Close() {
+	l.mu.Lock()
+	l.cancel()
+	l.mu.Unlock()
+	l.asking.Wait()
+}
+
+// Locate returns the master of a slot. It blocks until enough masters have answered, no more will soon, or ctx ends.
+func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, error) {
+	began := l.clock.Now().Boot
+	since, giveUp := began-max(q.MaxAge, minAge), clock.Forever
+	for {
+		// 1. Ask those whose reports are too old.
+		l.mu.Lock()
+		now := l.clock.Now().Boot
+		impatient := now-began >= l.patience
+		pending := l.askLocked(l.census.wanted(since, false), since)
+		if !l.census.hasReport(since) && (impatient || !pending) {
+			pending = l.askLocked(l.census.wanted(since, true), since)
+		}
+		at, enough, err := l.census.locate(slot, since)
+		enough = enough && !q.All && (impatient || l.census.seedsAgree(now-l.patience))
+		changed := l.changed
+		l.mu.Unlock()
+
+		// 2. Wait for the next answer.
+		if at.ID != "" {
+			giveUp = min(giveUp, now+(now-began)+patiences*l.patience)
+		}
+		if enough || !pending || now >= giveUp {
+			return at, err
+		}
+		timer := time.NewTimer(min(l.patience, giveUp-now))
+		select {
+		case <-changed:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		if timer.Stop(); ctx.Err() != nil {
 			return Location{}, ctx.Err()
 		}
-		if l.last, l.ended = c, l.clock.Now().Boot; len(c.reports) > 0 {
-			l.known = c.addrs()
-		}
 	}
-	return l.last.locate(slot)
+}
+
+// askLocked asks those of the servers that were last asked before since. It returns whether the answer of any is outstanding. l.mu must
+// be held.
+func (l *Locator) askLocked(servers []*server, since time.Duration) (pending bool) {
+	for _, s := range servers {
+		if !s.busy && s.askedAt < since && l.ctx.Err() == nil {
+			asked := l.clock.Now()
+			s.busy, s.askedAt = true, asked.Boot
+			l.asking.Go(func() {
+				r, err := l.ask(l.ctx, s.addr)
+				r.asked, r.arrived = asked, l.clock.Now().Boot
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.census.add(s, r, err)
+				close(l.changed)
+				l.changed = make(chan struct{})
+			})
+		}
+		pending = pending || s.busy
+	}
+	return pending
 }

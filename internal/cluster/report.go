@@ -6,8 +6,10 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -15,6 +17,9 @@ import (
 type report struct {
 	View
 	addrs map[string]string // of masters and replicas, by ID
+
+	asked   clock.Instant // read before the question left
+	arrived time.Duration // on the clock that counts suspension
 }
 
 // ask gets the report of a server. CLUSTER NODES has the view, but only CLUSTER SLOTS has the addresses that clients are meant to use.
@@ -36,7 +41,7 @@ func (l *Locator) ask(ctx context.Context, addr string) (report, error) {
 	if len(view.Masters) == 1 && view.Masters[0].ID == view.Self && addrs[view.Self] == "" {
 		addrs[view.Self] = addr // miniredis has another ID in each reply
 	}
-	return report{view, addrs}, err
+	return report{View: view, addrs: addrs}, err
 }
 
 // Refusal returns what to do about a server's error in reply to CLUSTER.

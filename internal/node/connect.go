@@ -215,7 +215,7 @@ func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func
 		return dialed{err: err}
 	}
 	n.strays.inARow.Store(0)
-	made.conn.login, made.at = pass.login, at
+	made.conn.login, made.at = pass.login, n.witnessed(d.ctx, at, made.found.inspection)
 	return made
 }
 
@@ -321,6 +321,7 @@ func (n *Node) finish() {
 	if n.dialing != nil {
 		n.dialing.cancel()
 	}
+	defer n.cluster.leave()
 	n.mu.Lock()
 	left := n.closeBy - n.clock.Mono()
 	n.mu.Unlock()

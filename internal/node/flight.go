@@ -210,7 +210,7 @@ func (n *Node) deliver(answers []answer, e evidence, asked time.Duration) {
 	server := n.Server()
 	for i := range answers {
 		a := &answers[i]
-		if a.NoQueues && n.refusesQueues() {
+		if a.NoQueues = a.NoQueues && n.refusesQueues(); a.NoQueues {
 			n.events.NoMessages(n.name, reasonNoQueues)
 		}
 		if a.to.Op.Releases() {

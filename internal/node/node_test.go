@@ -342,7 +342,7 @@ func TestReplyShape(t *testing.T) {
 		"|1\r\n+k\r\n+v\r\n:1\r\n=5\r\ntxt:a\r\n":                             true,
 		"$1048577\r\n": false,
 		"$12a\r\n":     false,
-		"*16385\r\n":    false,
+		"*16385\r\n":   false,
 		"*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n": false,
 	} {
 		var s replyShape

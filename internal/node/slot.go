@@ -22,6 +22,7 @@ type Cluster struct {
 	description *cluster.Description
 	timeout     time.Duration
 	strays      strays
+	nodes       atomic.Int32 // that follow a slot
 	slowness    atomic.Int64 // how long credentials took last
 }
 
@@ -34,7 +35,17 @@ func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *C
 }
 
 // FollowSlot makes the node connect to its slot's master. Call it before Run.
-func (n *Node) FollowSlot(c *Cluster) { n.cluster = c }
+func (n *Node) FollowSlot(c *Cluster) {
+	n.cluster = c
+	c.nodes.Add(1)
+}
+
+// leave says that a node has ended. The last one ends the census. c may be nil.
+func (c *Cluster) leave() {
+	if c != nil && c.nodes.Add(-1) == 0 {
+		c.Close()
+	}
+}
 
 // locate returns the master of the node's slot; the zero value for a standalone server.
 func (n *Node) locate(ctx context.Context, d *dialing) (cluster.Location, error) {
@@ -42,7 +53,19 @@ func (n *Node) locate(ctx context.Context, d *dialing) (cluster.Location, error)
 		return cluster.Location{}, nil
 	}
 	d.hasCredentials.Store(true) // if it lacks them, the census says so
-	return n.cluster.Locate(ctx, n.slot.Number, 0)
+	return n.cluster.Locate(ctx, n.slot.Number, cluster.Query{})
+}
+
+// witnessed returns who has named the server of a new connection. One without a vote needs more witnesses than locate waits for, and a
+// short-lived process would never hear them.
+func (n *Node) witnessed(ctx context.Context, at cluster.Location, inspection []redis.Cmder) cluster.Location {
+	if n.cluster == nil || n.voters.IsWitnessed(n.index, inspection, at) {
+		return at
+	}
+	if all, err := n.cluster.Locate(ctx, n.slot.Number, cluster.Query{MaxAge: n.timeout * connectTrips, All: true}); err == nil && all.ID == at.ID {
+		return all
+	}
+	return at
 }
 
 // ticketFor returns what to connect with to the server that locate has found.
@@ -52,6 +75,9 @@ func (n *Node) ticketFor(ctx context.Context, opts *redis.Options, at cluster.Lo
 	}
 	return n.cluster.ticketFor(ctx, at.Addr)
 }
+
+// censusPause is the least time between two looks at the census.
+const censusPause = 100 * time.Millisecond
 
 // followSlot starts a census if the voter wants one, or gives it the result. Like followName it never waits, and needs no timer: a slot
 // is inspected often enough.
@@ -65,14 +91,12 @@ func (n *Node) followSlot() {
 			}
 		default:
 		}
-	} else if maxAge, ok := n.voter.WantsCensus(); ok {
+	} else if q, ok := n.voter.WantsCensus(); ok && n.clock.Mono()-l.last >= censusPause {
 		ctx, cancel := context.WithCancel(context.Background())
 		d := &dialing{ctx: ctx, cancel: cancel, slots: n.dialers, done: make(chan dialed)}
-		l.dialing = d
+		l.dialing, l.last = d, n.clock.Mono()
 		go d.dialer(func() { // ends as a dialer does
-			ctx, cancel := context.WithTimeout(ctx, max(n.opts.DialTimeout, slowestProvider))
-			defer cancel()
-			at, err := n.cluster.Locate(ctx, n.slot.Number, maxAge)
+			at, err := n.cluster.Locate(ctx, n.slot.Number, q)
 			d.deliver(dialed{at: at, err: err})
 		})
 	}
@@ -103,7 +127,7 @@ func (c *Cluster) send(ctx context.Context, addr string, cmds ...redis.Cmder) er
 	return withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
 }
 
-// censusTicket is ticketFor within a limit, since a census holds up all others. The limit grows for a provider that is merely slow.
+// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
 func (c *Cluster) censusTicket(ctx context.Context, addr string) (ticket, error) {
 	limit, start := min(defaultDialTimeout+time.Duration(c.slowness.Load()), slowestProvider), time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)

@@ -43,7 +43,7 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
 		o.Addr += " slot " + strconv.Itoa(slot.Number)
 		o.Dialer = dialFound(t.Cluster.Options, func(ctx context.Context) (string, error) {
-			at, err := masters.Locate(ctx, slot.Number, 0)
+			at, err := masters.Locate(ctx, slot.Number, cluster.Query{})
 			return at.Addr, err
 		})
 		all = append(all, Target{Identity: t.Identity, Options: &o, Slot: slot, Cluster: t.Cluster})

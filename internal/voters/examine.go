@@ -38,7 +38,7 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 		inspection = append(slices.Clip(inspection), marker)
 	}
 	f := &Finding{view: vs.read(i, inspection)}
-	f.fault = cmp.Or(f.fault, vs.unwitnessed(f.shard, f.shard.witnesses(at), vs.standingOf(f.stored.Marker, f.server.run)))
+	f.fault = cmp.Or(f.fault, vs.unwitnessedBy(f.view, at))
 	if vs.needsMandate(f.server) {
 		vs.examineReplicas(i, c, f)
 	}

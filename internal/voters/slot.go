@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -99,14 +100,16 @@ func unfitForSlot(runID string, s server) error {
 	return nil
 }
 
-// witnesses returns how many other masters have named this one. Only those count that it knows as masters: another may be a replaced one.
-func (s shard) witnesses(at cluster.Location) (n int) {
-	for _, id := range at.Witnesses {
+// witnesses returns when the other masters were asked that have named this one, the latest first. Only those count that it knows as
+// masters: another may be a replaced one.
+func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
+	for id, when := range at.Witnesses {
 		if at.ID == s.id && slices.Contains(s.masters, id) {
-			n++
+			asked = append(asked, when)
 		}
 	}
-	return n
+	slices.SortFunc(asked, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
+	return asked
 }
 
 // toCount and toBegin return how many witnesses rules 2 and 3 take.
@@ -129,14 +132,30 @@ func (r *rules) unwitnessed(s shard, have int, st standing) error {
 		need, len(s.masters)-1, r.Failover)
 }
 
+// IsWitnessed returns whether a census is enough for the server that has answered node i's Inspection.
+func (vs *Voters) IsWitnessed(i int, inspection []redis.Cmder, at cluster.Location) bool {
+	return vs.unwitnessedBy(vs.read(i, inspection), at) == nil
+}
+
+// unwitnessedBy is unwitnessed for a single census.
+func (vs *Voters) unwitnessedBy(got view, at cluster.Location) error {
+	now := vs.Clock.Now()
+	recent := slices.DeleteFunc(got.shard.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= vs.Failover })
+	return vs.unwitnessed(got.shard, len(recent), vs.standingOf(got.stored.Marker, got.server.run))
+}
+
 // firstSlotLocked applies rule 4 to a ruling. Pools with different numbers of votes share only the first slot, so that is where they meet,
 // and its timeout is no reason to go on without it. vs.mu must be held.
 func (vs *Voters) firstSlotLocked(i int, r ruling) ruling {
 	if r.action != proceed || vs.Slot(i).Vote == 0 || vs.claims.count(ownVote) > 0 {
 		return r
 	}
-	if r.action = nonceOnly; vs.nodes[0].state == away || vs.nodes[0].state == unfit {
-		r.why = reasonFirstSlot
+	r.action = nonceOnly
+	switch first := &vs.nodes[0]; {
+	case first.state == away, first.state == unfit:
+		r.why, r.until = reasonFirstSlot, max(r.until, vs.Clock.Mono()+vs.watch)
+	case vs.claims[0].kind == ownNonce && vs.claims[i].kind == clearedForUs:
+		r.why, r.until = reasonFirstSlot, max(r.until, first.until)
 	}
 	return r
 }

@@ -19,11 +19,13 @@ const (
 
 // slotState is a voter's progress with the rules of slot.go.
 type slotState struct {
-	shard  shard            // as last seen
-	census cluster.Location // the last one
-	fresh  bool             // it has led to this connection, which is not inspected yet
-	reign  reign
-	former []protocol.Run // in which the slot had witnesses before
+	shard    shard            // as last seen
+	census   cluster.Location // the last one
+	censusAt clock.Instant    // when it came
+	fresh    bool             // it has led to this connection, which is not inspected yet
+	reign    reign
+	former   []protocol.Run // in which the slot had witnesses before
+	seenAt   time.Duration  // the last inspection; monotonic
 
 	// paused is why the node's answers are none. Unlike a denial that erases no confirmation, so holders can bridge their locks afterwards.
 	paused  error
@@ -34,23 +36,27 @@ type slotState struct {
 // reign is what the other masters have said of one run.
 type reign struct {
 	run       protocol.Run
-	notBefore time.Duration // an earlier census is about another run of this server; monotonic
+	notBefore time.Duration // an earlier witness may speak of another run of this server; monotonic
 	named     bool          // n/2 have named it
-	from      clock.Instant // when the last such census began
+	from      clock.Instant // the last time by which they have
 	confirmed bool          // (n+1)/2 have
 	unbegun   bool          // its wait cannot begin for want of that
 }
 
 // Reached takes the census that has led to a new connection. Call it before Connected.
-func (v *Voter) Reached(at cluster.Location) { v.slot.census, v.slot.fresh = at, true }
+func (v *Voter) Reached(at cluster.Location) {
+	v.slot.census, v.slot.censusAt, v.slot.fresh = at, v.vs.Clock.Now(), true
+}
 
-// WantsCensus returns whether it is time to call Located again, and how old that census may be.
-func (v *Voter) WantsCensus() (maxAge time.Duration, ok bool) {
-	s, every := &v.slot, v.vs.censusEvery()
-	if v.vs.needsWitnesses(s.shard) && (s.reign.unbegun || !s.reign.named || s.reign.from != s.census.Asked) {
-		return 0, true
+// WantsCensus returns whether it is time to call Located again, and with which census.
+func (v *Voter) WantsCensus() (_ cluster.Query, ok bool) {
+	s, every, last := &v.slot, v.vs.censusEvery(), v.slot.censusAt
+	if v.vs.needsWitnesses(s.shard) {
+		if last = s.reign.from; s.reign.unbegun || !v.isNamed() {
+			return cluster.Query{}, true
+		}
 	}
-	return every / 2, clock.Elapsed(s.census.Asked, v.vs.Clock.Now()) >= every
+	return cluster.Query{MaxAge: every / 2}, clock.Elapsed(last, v.vs.Clock.Now()) >= every
 }
 
 func (r *rules) censusEvery() time.Duration {
@@ -60,7 +66,7 @@ func (r *rules) censusEvery() time.Duration {
 // Located takes a census while the connection lasts.
 func (v *Voter) Located(at cluster.Location) {
 	s := &v.slot
-	s.census = at
+	s.census, s.censusAt = at, v.vs.Clock.Now()
 	s.weigh()
 	if at.ID != s.shard.id && len(at.Witnesses) >= s.shard.toCount() {
 		v.pause(reasonSlotMoved)
@@ -74,11 +80,18 @@ func (v *Voter) Located(at cluster.Location) {
 
 // weigh enters the last census in the reign.
 func (s *slotState) weigh() {
-	n := s.shard.witnesses(s.census)
-	if s.census.Asked.Mono >= s.reign.notBefore && s.census.ID == s.shard.id && n >= s.shard.toCount() {
-		s.reign.named, s.reign.from = true, s.census.Asked
-		s.reign.confirmed = s.reign.confirmed || n >= s.shard.toBegin()
+	r := &s.reign
+	asked := slices.DeleteFunc(s.shard.witnesses(s.census), func(at clock.Instant) bool { return at.Mono < r.notBefore })
+	from, need := s.censusAt, s.shard.toCount()
+	if len(asked) < need {
+		return
+	} else if need > 0 {
+		from = asked[need-1]
 	}
+	if !r.named || from.Mono > r.from.Mono {
+		r.named, r.from = true, from
+	}
+	r.confirmed = r.confirmed || len(asked) >= s.shard.toBegin()
 }
 
 // setSlot stores what an inspection has shown of a slot. It runs between setServer and setMarker.
@@ -88,10 +101,14 @@ func (v *Voter) setSlot(got view) {
 		if s.reign.named {
 			s.former = append(s.former[max(0, len(s.former)-maxFormerRuns+1):], s.reign.run)
 		}
-		if s.reign = (reign{run: v.server.run}); !s.fresh {
-			s.reign.notBefore = now
+		if s.reign = (reign{run: v.server.run, notBefore: now}); s.fresh {
+			s.reign.notBefore -= v.vs.Failover
 		}
 	}
+	if now-s.seenAt > v.vs.watch { // the slot may have moved back, and waited, while this pool was idle
+		s.former = nil
+	}
+	s.seenAt = now
 	s.shard, s.fresh = got.shard, false
 	if s.weigh(); s.reign.unbegun {
 		v.since, v.dating, s.reign.unbegun = now, dating{}, false
