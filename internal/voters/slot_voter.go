@@ -14,7 +14,7 @@ const (
 	inspectSlot   = time.Second      // between inspections of a slot, unless F is short
 	longestCensus = 30 * time.Second // between censuses
 	censusesPerF  = 3
-	maxFormerRuns = 8
+	maxReplaced   = 8
 )
 
 // slotState is a voter's progress with the rules of slot.go.
@@ -24,7 +24,8 @@ type slotState struct {
 	censusAt clock.Instant    // when it came
 	fresh    bool             // it has led to this connection, which is not inspected yet
 	reign    reign
-	former   []protocol.Run // in which the slot had witnesses before
+	left     protocol.Run   // the first with witnesses that we have left, until one is confirmed
+	replaced []protocol.Run // those after which another was
 	seenAt   time.Duration  // the last inspection; monotonic
 
 	// paused is why the node's answers are none. Unlike a denial that erases no confirmation, so holders can bridge their locks afterwards.
@@ -92,6 +93,12 @@ func (s *slotState) weigh() {
 		r.named, r.from = true, from
 	}
 	r.confirmed = r.confirmed || len(asked) >= s.shard.toBegin()
+	if r.confirmed && s.left != "" && s.left != r.run {
+		s.replaced = append(s.replaced[max(0, len(s.replaced)-maxReplaced+1):], s.left)
+	}
+	if r.confirmed {
+		s.left = ""
+	}
 }
 
 // setSlot stores what an inspection has shown of a slot. It runs between setServer and setMarker.
@@ -99,14 +106,14 @@ func (v *Voter) setSlot(got view) {
 	s, now := &v.slot, v.vs.Clock.Mono()
 	if s.reign.run != v.server.run {
 		if s.reign.named {
-			s.former = append(s.former[max(0, len(s.former)-maxFormerRuns+1):], s.reign.run)
+			s.left = cmp.Or(s.left, s.reign.run)
 		}
 		if s.reign = (reign{run: v.server.run, notBefore: now}); s.fresh {
 			s.reign.notBefore -= v.vs.Failover
 		}
 	}
 	if now-s.seenAt > v.vs.watch { // the slot may have moved back, and waited, while this pool was idle
-		s.former = nil
+		s.left, s.replaced = "", nil
 	}
 	s.seenAt = now
 	s.shard, s.fresh = got.shard, false
@@ -120,12 +127,12 @@ func (v *Voter) setSlot(got view) {
 	}
 }
 
-// checkSlot makes a slot wait anew that migrates, or is back in a run that it had left. It runs after setMarker.
+// checkSlot makes a slot wait anew that migrates, or is back in a run that another had replaced. It runs after setMarker.
 func (v *Voter) checkSlot() {
 	s := &v.slot
-	back := v.fault == nil && slices.Contains(s.former, v.server.run)
+	back := v.fault == nil && slices.Contains(s.replaced, v.server.run)
 	if back {
-		s.former = slices.DeleteFunc(s.former, func(r protocol.Run) bool { return r == v.server.run })
+		s.replaced = slices.DeleteFunc(s.replaced, func(r protocol.Run) bool { return r == v.server.run })
 	}
 	if s.shard.migrating || back && v.found.Marker.Run() == v.server.run {
 		v.revoke()
