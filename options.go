@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/target"
 )
 
 // Defaults and limits of the options.
@@ -326,9 +327,12 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 }
 
 // advice returns what works, but promises less or costs more than it seems.
-func (o *poolOptions) advice(n, need int) (all []error) {
+func (o *poolOptions) advice(nodes []target.Target, need int) (all []error) {
 	all = append(all, o.warnings...)
-	switch {
+	switch n := len(nodes); {
+	case n == 1 && nodes[0].Slot.InCluster():
+		all = append(all, usageError("a cluster with one vote grants no lock for a while after its shard fails over: with three or more shards, "+
+			"use WithClusterVotes(3), or votes=3 in its URL"))
 	case n == 1:
 		all = append(all, usageError("a pool of one node has no majority to fall back on: no lock can be had while it is away; use 3 or 5"))
 	case n%2 == 0:

@@ -141,7 +141,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	if q.events != nil {
 		go q.events.run() // events.close ends it
 	}
-	for _, advice := range o.advice(len(nodes), need) {
+	for _, advice := range o.advice(nodes, need) {
 		q.events.emit(evWarning, Event{Nodes: len(nodes), Need: need, Err: advice})
 	}
 	return p

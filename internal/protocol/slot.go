@@ -18,10 +18,11 @@ type Slot struct {
 // SlotOf returns the slot of one of a cluster's votes. It must not depend on the topology, or clients would disagree. Slots that are
 // evenly apart are on different masters if those own equal ranges.
 func SlotOf(prefix Keyspace, vote, votes int) Slot {
-	number := (int(crc16(string(prefix))) + vote*Slots/votes) % Slots
-	for n := 0; ; n++ { // every slot has a tag below 110 000
-		if tag := strconv.Itoa(n); int(crc16(tag))%Slots == number {
-			return Slot{Number: number, Tag: "{" + tag + "}", Vote: vote}
+	number := (int(crc16(prefix)) + vote*Slots/votes) % Slots
+	var digits [8]byte
+	for n := int64(0); ; n++ { // every slot has a tag below 110 000
+		if tag := strconv.AppendInt(digits[:0], n, 10); int(crc16(tag))%Slots == number {
+			return Slot{Number: number, Tag: "{" + string(tag) + "}", Vote: vote}
 		}
 	}
 }
@@ -56,12 +57,11 @@ func (s Slot) Untag(wakeUp string) string {
 }
 
 // crc16 is CRC-16/XMODEM, by which a cluster assigns keys to slots.
-func crc16(text string) (sum uint16) {
+func crc16[T ~string | ~[]byte](text T) (sum uint16) {
 	for i := range len(text) {
-		sum ^= uint16(text[i]) << 8
-		for range 8 {
-			sum = sum<<1 ^ sum>>15*0x1021
-		}
+		top := sum>>8 ^ uint16(text[i])
+		top ^= top >> 4
+		sum = sum<<8 ^ top<<12 ^ top<<5 ^ top // the polynomial x^16 + x^12 + x^5 + 1, a byte at a time
 	}
 	return sum
 }
