@@ -213,6 +213,7 @@ func TestAClusterThatCannotKeepThePromiseIsRefusedWithTheReason(t *testing.T) {
 	inBubbles(t, map[string]info{
 		"Redis 6":           {"redis_version", "6.2.14", "Redis 7"},
 		"no real run id":    {"run_id", strings.Repeat("0", 40), "proxy"},
+		"no role":           {"role", "", "proxy"},
 		"no master_replid2": {"master_replid2", "", "proxy"},
 	}, func(t *testing.T, _ string, shows info) {
 		c := newShards(t, 3, 1)

@@ -16,6 +16,7 @@ type server struct {
 	process    string // run_id, and for a slot its tag: two slots of one master are two nodes
 	promoted   string // master_replid2
 	moved      bool   // it is no master: the node's name may lead to another server by now
+	demoted    bool   // that is its fault
 	fault      error  // why it must not vote
 	replicated bool   // it has replicas, was one, should have some, or does not say
 	replicas   replicas
@@ -55,6 +56,7 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	case f["role"] == "":
 		s.fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
 	case s.moved:
+		s.demoted = true
 		s.fault = reason.Text("it is a " + reason.Short(f["role"]) + ", not a master: give a name that leads to the master, and do not set ReplicaOnly")
 	case !slot.InCluster() && (f["cluster_enabled"] == "1" || mode == "cluster"):
 		s.fault = reason.Text("it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient")

@@ -61,7 +61,7 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 		got.server.sharded, got.server.replicas.required = true, false
 	}
 	switch owner, _ := seen.Owner(slot.Number); {
-	case got.server.moved, owner.ID != seen.Self:
+	case got.server.demoted, got.fault == nil && owner.ID != seen.Self:
 		got.fault, got.pause, got.shard.migrating = nil, reasonSlotMoved, false
 	case got.shard.migrating:
 		got.pause = reasonMigrating
