@@ -44,9 +44,14 @@ var kinds = []kind{
 		f.master.Rejoin()
 	}},
 	{name: "TAKEOVER, replica cut off", play: func(f *fault) {
-		defer f.cutOffUnaware(f.replica)()
+		// Other masters may take it for failed until two node timeouts after it was flagged. Full coverage would stop them, too.
+		f.configure("cluster-require-full-coverage", "no", f.All()...)
+		rejoin := f.cutOffUnaware(f.replica)
 		f.replica.Failover(servers.Takeover)
 		f.linger()
+		rejoin()
+		f.AwaitWhole()
+		f.configure("cluster-require-full-coverage", "yes", f.All()...)
 	}},
 	{name: "migration abandoned", play: func(f *fault) { f.abandon(func(key string) bool { return !strings.Contains(key, "redlock:") }) }},
 	{name: "migration abandoned at random", play: func(f *fault) { f.abandon(func(string) bool { return f.random.IntN(2) == 0 }) }},
@@ -107,14 +112,17 @@ func (f *fault) awaitPromotion() {
 
 // cutOffUnaware cuts a member off from the bus, and keeps it from noticing: it serves clients until rejoin.
 func (f *fault) cutOffUnaware(m *servers.Member) (rejoin func()) {
-	setTimeout := func(d time.Duration) {
-		require.NoError(f.t, m.Client().ConfigSet(f.t.Context(), "cluster-node-timeout", fmt.Sprint(d.Milliseconds())).Err())
-	}
-	setTimeout(time.Hour)
+	f.configure("cluster-node-timeout", time.Hour.Milliseconds(), m)
 	m.CutOff()
 	return func() {
-		setTimeout(f.nodeTimeout)
+		f.configure("cluster-node-timeout", f.nodeTimeout.Milliseconds(), m)
 		m.Rejoin()
+	}
+}
+
+func (f *fault) configure(setting string, value any, members ...*servers.Member) {
+	for _, m := range members {
+		require.NoError(f.t, m.Client().ConfigSet(f.t.Context(), setting, fmt.Sprint(value)).Err())
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "16") // the tests mostly wait; the command line overrides it
-	logging.Disable()                  // unreachable servers are expected here
+	logging.Disable()                   // unreachable servers are expected here
 	os.Exit(m.Run())
 }
 

@@ -92,8 +92,8 @@ func (k *keyspace) start(ctx context.Context, working *sync.WaitGroup) {
 		for i := range heldLocks {
 			repeat(tick, func() { k.hold(ctx, i) })
 		}
-		repeat(ttl/16, func() { k.take(ctx) })
-		repeat(ttl/3, func() { k.comeAndGo(ctx, &loops) })
+		repeat(3*tick, func() { k.take(ctx) }) // so often that it meets each pause
+		repeat(min(ttl/3, 3*time.Second), func() { k.comeAndGo(ctx, &loops) })
 		for _, c := range []*client{k.holder, k.taker} {
 			repeat(ttl/5, func() { k.steal(ctx, c) })
 			repeat(ttl/10, func() { k.contend(ctx, c) })
