@@ -101,7 +101,7 @@ failover: ## fail replicated servers over under locks, one node and three; make 
 FAULTS := 100
 VOTES := 1 3
 
-cluster: ## break real clusters under locks, five minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
+cluster: ## break real clusters under locks, four minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
 	cd integration/cluster && FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) go test -run '^TestManyFaults$$' -count=1 -timeout 2h
 
 DURATION := 2m

@@ -39,9 +39,13 @@ func TestAWaiterIsWokenAfterItsSlotHasMoved(t *testing.T) {
 			waiter := s.queue(other, "a", 1, sleepy)
 			checks = append(checks, func() {
 				s.awaitNewVotes(holder, other)
-				if !l.Valid() && s.votes == 1 { // the short TTL does not bridge the wait
-					l = <-waiter
-					waiter = s.queue(holder, "a", 1, sleepy)
+				if s.votes == 1 { // without a quorum the waiter has left the queue, until its next poll
+					_ = l.Unlock(s.ctx) // it may be lost: the TTL is short
+					next := <-waiter
+					require.NotNil(t, next, "the waiter got no lock")
+					s.unlock(next)
+					l = s.got(holder.Lock(s.ctx, "a"))
+					waiter = s.queue(other, "a", 1, sleepy)
 				}
 				s.checkWakeUp(l, waiter)
 			})
