@@ -15,9 +15,9 @@ var errTooMany = reason.Format("too many nodes: give at most %d; three or five a
 
 // ParseAll reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
 //
-// The caller must show the warnings. They are about a server without a host, with an impossible address, or listed twice. These are
-// mistakes, but such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a server that is listed twice
-// gets one vote. An empty list is no error here.
+// The caller must show the warnings. They are about a server without a host, with an impossible address or query, or listed twice.
+// These are mistakes, but such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a server that
+// is listed twice gets one vote. An empty list is no error here.
 func ParseAll(entries []string) (nodes []Node, warnings []error, err error) {
 	return ParseNamed(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
 }

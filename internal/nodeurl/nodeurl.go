@@ -118,7 +118,7 @@ func parseSocket(u *url.URL) (Node, error) {
 	if err != nil {
 		return Node{}, errSocket
 	}
-	return Node{Server: o}, nil
+	return Node{Server: o, doubt: checkQuery(u)}, nil
 }
 
 func parseServer(u *url.URL) (Node, error) {
@@ -135,6 +135,7 @@ func parseServer(u *url.URL) (Node, error) {
 	n := Node{Server: o}
 	switch err := checkAddress(u); err {
 	case nil:
+		n.doubt = checkQuery(u)
 	case errNoHost:
 		n.doubt = errNoHost + ", so it means this machine: if that is right, write localhost"
 	default:
@@ -149,6 +150,14 @@ func whyRefused(u *url.URL) error {
 		return errDatabase
 	}
 	return errParameter
+}
+
+// checkQuery finds parameters that go-redis drops in silence.
+func checkQuery(u *url.URL) error {
+	if _, err := url.ParseQuery(u.RawQuery); err != nil {
+		return reason.Text("a part of its query is ignored: join parameters with &, and put redis:// before a node that follows")
+	}
+	return nil
 }
 
 func checkAddress(u *url.URL) error {

@@ -101,6 +101,8 @@ func TestAGroupAtIPAddressesNeedsACertificateForEach(t *testing.T) {
 func TestAListThatCanLockIsWarnedOf(t *testing.T) {
 	for list, want := range map[string]string{
 		"a b redis://:hunter2@:": "node 3 of 3: its URL has no host",
+		"a?db=1;d;e b c":         "node 1 of 3: a part of its query is ignored",
+		"a b unix:///s?db=1;d":   "node 3 of 3: a part of its query is ignored",
 		"a b:251030 c":           "node 2 of 3: it can never vote: its port",
 		"redis://$HOST b c":      "node 1 of 3: it can never vote: its host",
 		"a:6379 redis://A/1 b":   "node 2 of 3 has the same address as node 1 of 3",

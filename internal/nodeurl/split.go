@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -30,8 +31,17 @@ var (
 	anySetting = regexp.MustCompile(`^\s*(export\s+|set\s+|\$env:)?\w+\s*=`)
 	yamlItem   = regexp.MustCompile(`^\s*[-*]\s`)
 	yamlKey    = regexp.MustCompile(`^[A-Za-z_][\w-]*:$`)
+	iniSection = regexp.MustCompile(`^\s*\[[\w-]+\]\s*$`)
+	fence      = regexp.MustCompile("^```\\w*$")
 	hasPort    = regexp.MustCompile(`:\d+([/?].*)?$`)
 	groupURL   = regexp.MustCompile(`(?i)^\w+\+(cluster|sentinel)://`)
+)
+
+const (
+	errUnclosed = reason.Text("a quote or a bracket is not closed, so a part of the list may be missing: write it without them and without blanks, as in A,B,C")
+	errSetTwice = reason.Text("it sets REDLOCK_NODES after other nodes: give the list only once")
+	errSettings = reason.Text("it seems to have other settings than one list of nodes: give only the nodes, each as host:port or a URL")
+	errComment  = reason.Text("an address follows a # and would be ignored: remove either")
 )
 
 func split(text string, inFile bool) (all []Entry, err error) {
@@ -46,21 +56,39 @@ func split(text string, inFile bool) (all []Entry, err error) {
 	}
 	lines := lineEnd.Split(text, -1)
 	isEnv, isYAML := slices.ContainsFunc(lines, ourSetting.MatchString), slices.ContainsFunc(lines, yamlItem.MatchString)
+	if len(lines) > 1 && slices.ContainsFunc(lines, iniSection.MatchString) && slices.ContainsFunc(lines, hasAddress) {
+		return nil, errSettings
+	}
+	var open wrapping
 	separators := 0
 	for i, line := range lines {
+		refuse := func(err error) ([]Entry, error) {
+			if inFile {
+				err = reason.Format("line %d: %v", i+1, err)
+			}
+			return nil, err
+		}
 		switch {
 		case !isEnv:
+		case ourSetting.MatchString(line) && len(all) > 0:
+			return refuse(errSetTwice)
 		case ourSetting.MatchString(line):
-			all, line = nil, ourSetting.ReplaceAllString(line, "") // the last one counts, as in a shell
+			line = ourSetting.ReplaceAllString(line, "")
 		case anySetting.MatchString(line):
 			continue
 		}
 		words := strings.Fields(line)
 		if at := slices.IndexFunc(words, beginsComment); at >= 0 {
+			if !inFile && len(lines) == 1 && slices.ContainsFunc(words[at:], hasAddress) { // a shell may have joined the lines of a file
+				return refuse(errComment)
+			}
 			words = words[:at]
 		}
 		if len(words) > 0 && yamlKey.MatchString(words[0]) && (isYAML || len(words) > 1 && (inFile || words[1][0] == '[')) {
-			words = words[1:]
+			// The value of another key may be a password, which must not become a host name.
+			if words = words[1:]; len(all) > 0 || len(words) > 0 && words[0][0] != '[' && !slices.ContainsFunc(words, hasAddress) {
+				return refuse(errSettings)
+			}
 		}
 		for _, w := range words {
 			separators += strings.Count(w, ",") + strings.Count(w, ";")
@@ -68,29 +96,30 @@ func split(text string, inFile bool) (all []Entry, err error) {
 		if separators > 2*MaxNodes || len(all) > MaxNodes { // before splitWord, whose time grows with their square
 			return nil, errTooMany
 		}
-		entries, err := splitLine(words, inFile)
-		if err != nil && inFile {
-			return nil, reason.Format("line %d: %v", i+1, err)
-		} else if err != nil {
-			return nil, err
+		entries, err := splitLine(words, inFile, &open)
+		if err != nil {
+			return refuse(err)
 		}
 		for _, entry := range entries {
 			all = append(all, Entry{entry, i + 1})
 		}
+	}
+	if open != "" {
+		return nil, errUnclosed
 	}
 	return all, nil
 }
 
 // beginsComment also knows the comments of JSON, and the fences of Markdown.
 func beginsComment(word string) bool {
-	return word[0] == '#' || word == "//" || strings.HasPrefix(word, "```")
+	return word[0] == '#' || word == "//" || fence.MatchString(word)
 }
 
 // splitLine returns the entries of one line. It refuses what would silently become other nodes than the writer meant.
-func splitLine(words []string, inFile bool) (entries []string, err error) {
+func splitLine(words []string, inFile bool, open *wrapping) (entries []string, err error) {
 	for _, word := range words {
 		for _, piece := range splitWord(word, inFile) {
-			if entry := unwrap(piece); strings.Trim(entry, `-*\`) != "" {
+			if entry := open.unwrap(piece); strings.Trim(entry, `-*\`) != "" {
 				entries = append(entries, entry)
 			}
 		}
@@ -112,9 +141,12 @@ func splitLine(words []string, inFile bool) (entries []string, err error) {
 // isAddress returns whether text cannot be a mere word.
 func isAddress(text string) bool { return hasScheme.MatchString(text) || hasPort.MatchString(text) }
 
+// hasAddress is isAddress for text that may have quotes or separators around it.
+func hasAddress(text string) bool { return isAddress(strings.TrimRight(text, "\"'`’”],; \t")) }
+
 var (
 	nextURL     = regexp.MustCompile(`^[,;]*(["'\[]*[A-Za-z][A-Za-z0-9+.-]*://|["'\]]*$)`)
-	nextAddress = regexp.MustCompile(`^[,;]*["']?[\w.:\[\]-]+:\d+([,;/?"'\]]|$)`)
+	nextAddress = regexp.MustCompile(`^[,;]*["']?([^/?]*@)?[\w.:\[\]-]+:\d+([,;/?"'\]]|$)`)
 	endsInPort  = regexp.MustCompile(`@[\w.:\[\]-]+:\d+(/\d*)?["']?$`)
 	laterURL    = regexp.MustCompile(`[,;]["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
 )
@@ -136,25 +168,41 @@ func separates(left, right string) bool {
 	if left == "" || nextURL.MatchString(right) || endsInPort.MatchString(left) || strings.HasSuffix(left, `"`) {
 		return true
 	}
-	if at := strings.IndexByte(right, '@'); at >= 0 && !laterURL.MatchString(right[:at]) {
+	inQuery := strings.Contains(left, "?")
+	if at := strings.IndexByte(right, '@'); at >= 0 && !inQuery && !laterURL.MatchString(right[:at]) {
 		return false
 	}
-	inTail := strings.Contains(left, "?") || strings.Contains(left, "unix:/")
+	inTail := inQuery || strings.Contains(left, "unix:/")
 	return !inTail || nextAddress.MatchString(right)
 }
 
 var ipv6 = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:].]*:[[:xdigit:]:.]*(%[^\]]*)?\]`)
 
-// unwrap removes quotes, and the brackets of a list. Those of an IPv6 address stay.
-func unwrap(text string) string {
-	const quotes = "\"'`‘’“”"
-	if text = strings.Trim(text, quotes); !ipv6.MatchString(text) {
-		text = strings.TrimPrefix(text, "[")
+// wrapping has the quotes and brackets that must still come to close those of a list, the innermost first.
+type wrapping string
+
+var closerOf = map[rune]wrapping{'"': `"`, '\'': "'", '`': "`", '‘': "’", '“': "”", '[': "]"}
+
+// maxWrapping bounds the time that a file of nothing but brackets takes.
+const maxWrapping = 16
+
+// unwrap removes quotes, and the brackets of a list. Those of an IPv6 address stay, and so do those that close nothing: they may end a
+// password.
+func (w *wrapping) unwrap(text string) string {
+	for len(*w) < maxWrapping && !strings.HasPrefix(string(*w), text) && !ipv6.MatchString(text) {
+		first, size := utf8.DecodeRuneInString(text)
+		if closerOf[first] == "" {
+			break
+		}
+		*w, text = closerOf[first]+*w, text[size:]
 	}
-	if strings.Count(text, "]") > strings.Count(text, "[") {
-		text = strings.TrimSuffix(text, "]")
+	for n := len(*w); n > 0; n-- {
+		if rest, closes := strings.CutSuffix(text, string((*w)[:n])); closes && strings.Count(rest, "[") <= strings.Count(rest, "]") {
+			*w = (*w)[n:]
+			return rest
+		}
 	}
-	return strings.Trim(text, quotes)
+	return text
 }
 
 // decode returns a file's text. UTF-16 shows in its byte order mark, or in the zero byte of its first character.

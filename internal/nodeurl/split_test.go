@@ -18,7 +18,8 @@ var layouts = []string{
 	`"A,B,C"`, `'A B C'`, `"A","B","C"`, `'A';'B';'C'`, "“A”\n“B”\n“C”",
 	`["A","B","C"]`, `["A ","","B","C"]`, "[\n  \"A\",\n  \"B\",\n  \"C\",\n]", `['A', 'B', 'C']`, "[A, B, C]", "[A,B,C]",
 	"```json\n// the nodes\n[\"A\", \"B\", \"C\"]\n```", "- A\n- B\n- C", "---\nnodes:\n  - \"A\"\n  - B\n  - C", "nodes: [A, B, C]",
-	"REDLOCK_NODES=A,B,C", "PORT=80\nexport REDLOCK_NODES=\"A B C\"\nDEBUG=1", "REDLOCK_NODES=old\nREDLOCK_NODES='A,B,C'",
+	"REDLOCK_NODES=A,B,C", "PORT=80\nexport REDLOCK_NODES=\"A B C\"\nDEBUG=1", "#REDLOCK_NODES=old\nREDLOCK_NODES='\nA\nB\nC\n'",
+	`[ 'A', '', 'B', 'C', ]`, "redis:\n  nodes:\n  - A\n  - B\n  - C", "A\n# old:1\nB # since 12 May\nC",
 }
 
 func texts(entries []Entry) (all []string) {
@@ -87,6 +88,54 @@ func TestWhatMayMeanOtherNodesIsRefused(t *testing.T) {
 		_, err := SplitFile([]byte(text))
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "hunter2")
+	}
+}
+
+func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
+	for text, want := range map[string]string{
+		"[a:1,":                                "not closed", // as the shell leaves --nodes [a:1, b:2]
+		`"a:1`:                                 "not closed",
+		"[\n\"a:1\",\n\"b:2\"":                 "not closed",
+		"REDLOCK_NODES=a:1\nREDLOCK_NODES=b:2": "only once",
+		"a:1\nb:2\nREDLOCK_NODES=c:3":          "only once",
+		"nodes:\n- a:1\nreplicas:\n- b:2":      "other settings",
+		"nodes:\n- a:1\npassword: hunter2":     "other settings",
+		"[redis]\na:1\nb:2":                    "other settings",
+		"```a:1\nb:2":                          "not closed",
+	} {
+		t.Run(text, func(t *testing.T) {
+			_, err := Split(text)
+			require.ErrorContains(t, err, want)
+			_, err = SplitFile([]byte(text))
+			require.ErrorContains(t, err, want)
+		})
+	}
+	for _, text := range []string{"password: hunter2", "host: 127.0.0.1\nport: 6379\npassword: hunter2"} {
+		t.Run(text, func(t *testing.T) {
+			_, err := SplitFile([]byte(text))
+			require.ErrorContains(t, err, "other settings")
+		})
+	}
+	for _, text := range []string{"a:1, #b:2, c:3", "a:1 # first b:2 # second c:3"} { // the second has lost its line ends
+		t.Run(text, func(t *testing.T) {
+			_, err := Split(text)
+			require.ErrorContains(t, err, "follows a #")
+		})
+	}
+}
+
+func TestAQueryEndsWhereItWasMeantTo(t *testing.T) {
+	for text, want := range map[string][]string{
+		":p@a:1?db=1;:p@b:2?db=1;u:p@c:3": {":p@a:1?db=1", ":p@b:2?db=1", "u:p@c:3"},
+		"redis+sentinel://a?password=p'":  {"redis+sentinel://a?password=p'"},
+		"redis+sentinel://a?password=p]":  {"redis+sentinel://a?password=p]"},
+		`"unix:///run/s'"`:                {"unix:///run/s'"},
+	} {
+		t.Run(text, func(t *testing.T) {
+			got, err := SplitFile([]byte(text))
+			require.NoError(t, err)
+			require.Equal(t, want, texts(got))
+		})
 	}
 }
 
