@@ -121,6 +121,18 @@ func TestANewPasswordIsReadFromTheFile(t *testing.T) {
 	require.ErrorContains(t, clitest.Await(t, "a warning", warnings), "going on with what was read before")
 }
 
+func TestAPasswordForTLSIsNotSentWithout(t *testing.T) {
+	n, file := redlocktest.Start(t, 1).Node(0), clitest.TempFile(t)
+	n.RequirePassword("old")
+	require.NoError(t, os.WriteFile(file, []byte("redis://:old@"+n.Addr()), 0o600))
+	pool, warnings := openAsRun(t, "--nodes-file", file)
+	requireLocks(t, pool, "a")
+	require.NoError(t, os.WriteFile(file, []byte("rediss://:new@"+n.Addr()), 0o600))
+	n.Cut()
+	requireLocks(t, pool, "b")
+	require.ErrorContains(t, clitest.Await(t, "a warning", warnings), "only a restart")
+}
+
 func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
 	n, hour := redlocktest.Start(t, 1).Node(0), time.Now().Add(time.Hour)
 	files := issue(t, hour)

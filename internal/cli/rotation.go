@@ -99,13 +99,17 @@ func (r *rotation) readNode(i int) (*nodeurl.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i < len(nodes) && r.first[i].Is(nodes[i]) {
-		return &nodes[i], nil
+	at := i
+	if i >= len(nodes) || !r.first[i].Is(nodes[i]) {
+		at = slices.IndexFunc(nodes, r.first[i].Is)
 	}
-	if at := slices.IndexFunc(nodes, r.first[i].Is); at >= 0 {
-		return &nodes[at], nil
+	switch {
+	case at < 0:
+		return nil, fmt.Errorf("%s no longer lists node %d, and only a restart changes the nodes", r.list.file, i+1)
+	case tlsOf(nodes[at]) != nil && tlsOf(r.first[i]) == nil: // its password would be sent in clear text
+		return nil, fmt.Errorf("%s now has TLS for node %d, and only a restart turns that on", r.list.file, i+1)
 	}
-	return nil, fmt.Errorf("%s no longer lists node %d, and only a restart changes the nodes", r.list.file, i+1)
+	return &nodes[at], nil
 }
 
 // dialer returns one that uses today's certificates; nil if there are no files to read again.
