@@ -68,8 +68,11 @@ func (d driller) refuses(why string, urls []string, args ...string) {
 }
 
 func TestADrillRunsOnAClusterWithTLSAndTheLeastRule(t *testing.T) {
-	c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, TLS: true},
-		servers.WithUser("redlock", leastPassword, "~{*}lock:* &{*}lock:* +cluster|slots +cluster|nodes +spublish +ssubscribe "+leastCommands))
+	manual, err := os.ReadFile("../docs/cluster.md")
+	require.NoError(t, err)
+	rule := regexp.MustCompile(`ACL SETUSER redlock reset on >PASSWORD (.*)`).FindSubmatch(manual)
+	require.NotNil(t, rule)
+	c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, TLS: true}, servers.WithUser("redlock", leastPassword, string(rule[1])))
 	url := func(votes int) []string {
 		return []string{strings.Replace(c.URL(votes), "://", "://redlock:"+leastPassword+"@", 1)}
 	}

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -58,6 +61,27 @@ func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 	c.stop = stop
 	c.measuring.Go(func() { c.record.MeasureDelay(ctx) })
 	return c, nil
+}
+
+// behind returns t with its connections behind a link. A slot also looks for its master through its own link, so a fault stays with one
+// node, even if slots share a master or move.
+func behind(l *link, t target.Target) target.Target {
+	through := func(direct *redis.Options) *redis.Options {
+		o := *direct
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			server, err := direct.Dialer(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return l.Intercept(server)
+		}
+		return &o
+	}
+	t.Options = through(t.Options)
+	if direct := t.Cluster; direct != nil {
+		t.Cluster = &cluster.Description{Seeds: direct.Seeds, Options: func(addr string) *redis.Options { return through(direct.Options(addr)) }}
+	}
+	return t
 }
 
 func label(name string) string { return "drill " + name }

@@ -51,11 +51,11 @@ func (c nodeCommands) check(o *userNodes) error {
 			if o.follows(i) {
 				continue // it will be an IP address and a port
 			}
-			host, port, _ := net.SplitHostPort(o.Addr(i)) // both empty for a unix socket
+			host, port, _ := net.SplitHostPort(o.Nodes.Addr(i)) // both empty for a unix socket
 			if host+port == "" && (strings.Contains(text, "{host}") || strings.Contains(text, "{port}")) {
 				return cli.Usagef("%s: node %d has a socket, so it has no {host} and {port}: use {node} or {addr}", flag, i+1)
 			}
-			if !shellSafe.MatchString(o.Addr(i)) {
+			if !shellSafe.MatchString(o.Nodes.Addr(i)) {
 				return cli.Usagef("%s: the address of node %d has a character with a meaning in a shell: use another address", flag, i+1)
 			}
 		}
@@ -98,7 +98,7 @@ func (c nodeCommands) run(ctx context.Context, flag, text string, o *userNodes, 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("not done after %v (see --cmd-timeout)", c.timeout)
 	}
-	said := strings.Join(strings.FieldsFunc(o.redact(lastOutput(out)), func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
+	said := strings.Join(strings.FieldsFunc(o.Redact(lastOutput(out)), func(r rune) bool { return r == '\n' || r == '\r' }), " | ")
 	if said == "" {
 		said = "no output"
 	}

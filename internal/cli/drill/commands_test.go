@@ -258,6 +258,22 @@ func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
 	}
 }
 
+// A master that Sentinels have replaced may serve for longer than a TTL. The loss at its end has a cause.
+func TestAFailoverExplainsALateLoss(t *testing.T) {
+	needsQuiet(t)
+	t.Parallel()
+	ns := redlocktest.Start(t, 1)
+	r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "1s", "--nodes", clitest.List(ns), "--failover", "4s",
+		"--failover-cmd", failsOver(t, ns, 3500*time.Millisecond)})
+	drillPasses(t, r)
+}
+
+func TestADrillRunsOnAnEvenNumberOfNodes(t *testing.T) {
+	needsQuiet(t)
+	t.Parallel()
+	drillPasses(t, clitest.Launch(t, nil, []string{"drill", "--ttl", "1s", "--nodes", clitest.List(redlocktest.Start(t, 4))}))
+}
+
 func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 1)
@@ -271,8 +287,8 @@ func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {
 	nodes, err := openUserNodes(t.Context(), cli.NodeList{URLs: redlocktest.Start(t, 1).URLs()}, keyspace{}, nodeCommands{}, false)
 	require.NoError(t, err)
 	defer nodes.Close()
-	require.NoError(t, nodes.clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
-	require.NoError(t, nodes.clients[0].Set(t.Context(), "permanent", "token", 0).Err())
+	require.NoError(t, nodes.Clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
+	require.NoError(t, nodes.Clients[0].Set(t.Context(), "permanent", "token", 0).Err())
 	for key, want := range map[string]bool{"expiring": true, "permanent": true, "released": false} {
 		has, err := nodes.hasKey(t.Context(), 0, key)
 		require.NoError(t, err)

@@ -51,7 +51,7 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 			continue
 		}
 		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.redact(err.Error()))
+			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(err.Error()))
 		}
 	}
 	return nil

@@ -86,8 +86,8 @@ func (h *holder) run() (err error) {
 	var measuring sync.WaitGroup
 	measuring.Go(func() { record.MeasureDelay(ctx) })
 	defer func() { stop(); measuring.Wait() }()
-	pool, err := openPool(o.Nodes, o.Space, redlock.WithTTL(o.TTL), redlock.WithNodeTimeout(o.Timeout), redlock.WithLabel(label(pausedName)),
-		redlock.WithObserver(record.Observer()))
+	pool, err := o.Nodes.Open(append(o.Space.options(), redlock.WithTTL(o.TTL), redlock.WithNodeTimeout(o.Timeout), redlock.WithLabel(label(pausedName)),
+		redlock.WithObserver(record.Observer()))...)
 	if err != nil {
 		return err
 	}

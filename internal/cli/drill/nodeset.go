@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -65,7 +67,11 @@ func startEmbedded() (nodeSet, error) {
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
 	}
-	_, targets, err := targetsOf(cli.NodeList{URLs: nodes.URLs()}, keyspace{})
+	var entries []nodeurl.Node
+	for _, n := range nodes.All() {
+		entries = append(entries, nodeurl.Node{Server: &redis.Options{Addr: n.Addr()}})
+	}
+	targets, err := target.FromURLs(entries, "", 0)
 	if err != nil {
 		return nil, errors.Join(err, nodes.Close())
 	}

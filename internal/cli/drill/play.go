@@ -172,9 +172,22 @@ func (s *scenarioRun) printIntro(sc scenario) {
 	if t := sc.estimate(s.nodes.Len(), s.ttl, s.settle) + s.keyspace.Failover; t > 0 {
 		about = fmt.Sprintf("; takes about %d s", int(t.Seconds()))
 	}
-	s.timeline.text(dim, "%*s  %d nodes, %d of them decide; TTL %v%s", timeWidth, "", s.nodes.Len(), s.majority(), s.ttl, about)
+	nodes := fmt.Sprintf("%d nodes, %d of them decide", s.nodes.Len(), s.majority())
+	if s.nodes.Len() == 1 {
+		nodes = "one node"
+	}
+	s.timeline.text(dim, "%*s  %s; TTL %v%s", timeWidth, "", nodes, s.ttl, about)
 	printSharing(s.timeline, s.nodes)
 	s.timeline.header("seconds", "what", "what the lock says")
+}
+
+// printSharing says so if slots share a master, because the drill's faults of one node are then milder than real ones.
+func printSharing(line *timeline, nodes nodeSet) {
+	if nodes.servers() < nodes.Len() {
+		line.text(plain, "The drill's %d slots are on only %d of the masters, so one real failure can take several votes. Your own locks have",
+			nodes.Len(), nodes.servers())
+		line.text(plain, "other slots: redlock doctor checks those.")
+	}
 }
 
 // reportBusyMachine says so if this machine was too busy for the drill.

@@ -133,16 +133,19 @@ func (sc scenario) skipReason(f nodeSet) string {
 	if sc.pausesProcess && !canPause {
 		return "this system cannot stop a process and let it go on"
 	}
-	if f.Len() < 3 && !(sc.singleNode && f.Len() == 1) {
-		if f.Len() == 1 && f.Target(0).Slot.InCluster() {
-			return "it needs three nodes at least: a cluster has them with votes=3 in its URL"
-		}
-		return "it needs three nodes at least"
-	}
+	var reasons []string
 	for _, p := range sc.needs {
 		if why := f.unsupported(p); why != "" {
-			return why
+			reasons = append(reasons, why)
+			break
 		}
 	}
-	return ""
+	switch {
+	case f.Len() >= 3, f.Len() == 1 && sc.singleNode:
+	case f.Len() == 1 && f.Target(0).Slot.InCluster() && reasons == nil:
+		return "it needs three nodes at least: a cluster has them with votes=3 in its URL"
+	default:
+		reasons = slices.Insert(reasons, 0, "it needs three nodes at least")
+	}
+	return strings.Join(reasons, ", and ")
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
+// failedOver is a fault that lasts until the new master votes: a lock may live on the old master for a while, and be lost only then.
+const failedOver = "failed over"
+
 // onlyNode is the first node of a set, as if there were no others.
 type onlyNode struct{ nodeSet }
 
@@ -35,6 +38,7 @@ func failOverOne(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r
 	}
 	s.promise("held", "when one node fails over, the lock is held and renewed for more than a TTL", s.keepsRenewing(a, lock, n))
 	back := s.rejoins(i, a, b, lock)
+	s.record(redlocktest.Healed, failedOver, i, nil)
 	s.promise("restored", "the new master gets its vote and the lock, and the lock stays held", back && lock.Check())
 	if back && lock.Valid() {
 		s.explainResult("one of %d nodes failed over: no lock was lost and nobody had to wait", n)
@@ -59,6 +63,7 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 		at, _ := r.firstSuccess()
 		return !at.IsZero() || lock.Valid() && a.hasEventSince(from, hasName("vote_back"))
 	})
+	s.record(redlocktest.Healed, failedOver, 0, nil)
 	at, _ := r.firstSuccess()
 	early := !at.IsZero() && !at.After(deadline)
 	switch {
@@ -104,8 +109,7 @@ func (s *scenarioRun) withStaleReplica(play contestedScenario) error {
 // shortly before the failover time ends.
 func (s *scenarioRun) failOver(i int, b *client) (began time.Time, err error) {
 	s.step("fail over", "node %d: a replica becomes the master; it may not know client A's lock", i+1)
-	s.record(redlocktest.Fault, "failed over", i, nil)
-	defer s.record(redlocktest.Healed, "failed over", i, nil)
+	s.record(redlocktest.Fault, failedOver, i, nil)
 	began = time.Now()
 	var demote func() error
 	err = s.showWhile("the node to fail over", func() (err error) { demote, err = s.nodes.failOver(s.ctx, i); return err })

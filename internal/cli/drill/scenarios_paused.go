@@ -109,7 +109,7 @@ func (s *scenarioRun) lateWrite(p *holderProcess, store *redlocktest.MemoryStore
 // list returns the nodes, with their passwords.
 func (s *scenarioRun) list() (all cli.NodeList) {
 	if o, real := s.nodes.(*userNodes); real {
-		return o.list
+		return o.List
 	}
 	for i := range s.nodes.Len() {
 		all.URLs = append(all.URLs, "redis://"+s.nodes.Addr(i))

@@ -19,8 +19,7 @@ type tour struct {
 	ctx            context.Context
 	ttl            time.Duration
 	nodes          *redlocktest.Nodes // nil if the user has named nodes
-	list           cli.NodeList
-	set            *userNodes // of list
+	set            *userNodes         // the user's nodes, or these as if they were
 	history        *redlocktest.History
 	holderRecorder *redlocktest.Recorder
 	rivalRecorder  *redlocktest.Recorder
@@ -67,7 +66,7 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, nodes cli.NodeL
 
 // newTour starts nodes if the user has named none, and opens the clients. The caller closes it.
 func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Duration) (*tour, error) {
-	d := &tour{ctx: ctx, ttl: ttl, list: list, events: make(chan redlock.Event, 1024), resource: "drill-" + rand.Text()[:8],
+	d := &tour{ctx: ctx, ttl: ttl, events: make(chan redlock.Event, 1024), resource: "drill-" + rand.Text()[:8],
 		history: redlocktest.NewHistory()}
 	d.timeline = line
 	var err error
@@ -75,9 +74,9 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 		if d.nodes, err = redlocktest.New(drillNodes); err != nil {
 			return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
 		}
-		d.list.URLs = d.nodes.URLs()
+		list.URLs = d.nodes.URLs()
 	}
-	if d.set, err = openUserNodes(ctx, d.list, keyspace{Guard: ttl}, nodeCommands{}, false); err != nil {
+	if d.set, err = openUserNodes(ctx, list, keyspace{Guard: ttl}, nodeCommands{}, false); err != nil {
 		d.close()
 		return nil, err
 	}
@@ -92,13 +91,13 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 func (d *tour) open() (err error) {
 	d.holderRecorder, d.rivalRecorder = d.history.Client("client A"), d.history.Client("client B")
 	opts := func(r *redlocktest.Recorder, o redlock.Observer) []redlock.Option {
-		return []redlock.Option{redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o)}
+		return append(d.space().options(), redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o))
 	}
 	heard := withListener(d.holderRecorder.Observer(), func(ev redlock.Event) { d.events <- ev })
-	if d.holder, err = openPool(d.list, d.space(), opts(d.holderRecorder, heard)...); err != nil {
+	if d.holder, err = d.set.List.Open(opts(d.holderRecorder, heard)...); err != nil {
 		return err
 	}
-	d.rival, err = openPool(d.list, d.space(), opts(d.rivalRecorder, d.rivalRecorder.Observer())...)
+	d.rival, err = d.set.List.Open(opts(d.rivalRecorder, d.rivalRecorder.Observer())...)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,61 +9,49 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/node"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/target"
 )
 
 // userNodes belong to the user. Only the user's commands stop and start them. The drill reads and deletes no keys but its own.
 type userNodes struct {
-	list        cli.NodeList
-	entries     []nodeurl.Node
-	targets     []target.Target
-	clients     []*redis.Client
-	masters     []string // the run ID of each slot's master, if a cluster has several votes; "" if it has not answered
+	*cli.Nodes
+	forPools    []target.Target // with the dial timeouts of the URLs
+	masters     []string        // the run ID of each slot's master, if a cluster has several votes; "" if it has not answered
 	commands    nodeCommands
 	allowOutage bool // a scenario may stop a majority
 }
 
-// openUserNodes makes a client for each node of a keyspace. It sends nothing, except that it asks a cluster with
-// several votes for their masters.
+// openUserNodes makes a client for each node. It sends nothing, except that it asks a cluster with several votes for their masters.
 func openUserNodes(ctx context.Context, list cli.NodeList, space keyspace, c nodeCommands, outage bool) (*userNodes, error) {
-	entries, targets, err := targetsOf(list, space)
+	// 1. A cluster's slots depend on the key prefix, and that on the number of nodes.
+	entries, err := list.Parse()
 	if err != nil {
 		return nil, err
 	}
-	o := &userNodes{list: list, entries: entries, targets: targets, commands: c, allowOutage: outage}
-	if err := c.check(o); err != nil {
+	space.Nodes = max(len(entries), entries[0].Votes)
+	list.Prefix = string(space.keys())
+
+	// 2. Make the clients.
+	o := &userNodes{commands: c, allowOutage: outage}
+	if o.Nodes, err = cli.NewNodes(list); err != nil {
 		return nil, err
 	}
-	hasSlots := targets[o.Len()-1].Slot.Vote > 0
-	for i := range targets {
-		o.clients = append(o.clients, o.newClient(i))
-		if hasSlots {
-			id, _ := masterRunID(ctx, o.clients[i]) // the drill says why when it begins
+	o.forPools, err = o.TargetsWith(func(given time.Duration, _ bool) time.Duration { return given })
+	if err = cmp.Or(err, c.check(o)); err != nil {
+		o.Close()
+		return nil, err
+	}
+	if entries[0].Votes > 1 {
+		for _, client := range o.Clients {
+			id, _ := masterRunID(ctx, client) // the drill says why when it begins
 			o.masters = append(o.masters, id)
 		}
 	}
 	return o, nil
 }
 
-// newClient returns a client of node i's present master. It does not retry.
-func (o *userNodes) newClient(i int) *redis.Client {
-	settings := node.ClientOptions(o.targets[i].Options, time.Second)
-	settings.DialTimeout = min(settings.DialTimeout, 2*time.Second)
-	return redis.NewClient(settings)
-}
-
-func (o *userNodes) Len() int                   { return len(o.targets) }
-func (o *userNodes) Addr(i int) string          { return o.targets[i].Name }
-func (o *userNodes) Target(i int) target.Target { return o.targets[i] }
-func (o *userNodes) redact(text string) string  { return (&cli.Nodes{List: o.list}).Redact(text) }
-
-func (o *userNodes) Close() {
-	for _, c := range o.clients {
-		_ = c.Close()
-	}
-}
+func (o *userNodes) Addr(i int) string          { return o.Targets[i].Name }
+func (o *userNodes) Target(i int) target.Target { return o.forPools[i] }
 
 func (o *userNodes) servers() int {
 	n := 0
@@ -80,19 +69,27 @@ func (o *userNodes) sharesMaster(i int) bool {
 }
 
 // follows returns whether node i is whichever server a cluster or Sentinels name.
-func (o *userNodes) follows(i int) bool { return o.entries[min(i, len(o.entries)-1)].Server == nil } // a cluster with several votes is alone
+func (o *userNodes) follows(i int) bool { return o.Entry(i).Server == nil }
+
+func (o *userNodes) anyFollows() bool {
+	for i := range o.Len() {
+		if o.follows(i) {
+			return true
+		}
+	}
+	return false
+}
 
 // serverAddr returns the address of node i's server, which for a cluster or Sentinels is that of the present master.
 func (o *userNodes) serverAddr(ctx context.Context, i int) (string, error) {
-	settings := o.targets[i].Options
 	if !o.follows(i) {
-		return settings.Addr, nil
+		return o.Nodes.Addr(i), nil
 	}
-	conn, err := settings.Dialer(ctx, settings.Network, settings.Addr)
+	addr, err := o.Master(ctx, i)
 	if err != nil {
-		return "", fmt.Errorf("cannot find the master of node %d: %s", i+1, o.redact(err.Error()))
+		return "", fmt.Errorf("cannot find the master of node %d: %s", i+1, o.Redact(err.Error()))
 	}
-	return conn.RemoteAddr().String(), conn.Close()
+	return addr, nil
 }
 
 func (o *userNodes) unsupported(p capability) string {
@@ -107,7 +104,7 @@ func (o *userNodes) unsupported(p capability) string {
 		return "the drill's last slot shares its master with another one, so a failover would take both: give the cluster more shards, or fewer votes"
 	case p == canFailOver:
 		return ""
-	case slices.ContainsFunc(o.entries, func(n nodeurl.Node) bool { return n.Server == nil }):
+	case o.anyFollows():
 		return "the drill stops no master of a cluster or of Sentinels, because they would replace it: for that, use the scenario failover"
 	case o.commands.stop == "":
 		return "the drill cannot stop your nodes by itself: give it --stop-cmd and --start-cmd"
@@ -150,7 +147,7 @@ func (o *userNodes) start(ctx context.Context, i int) error {
 func (o *userNodes) ping(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := o.clients[i].Time(ctx).Err(); !redis.HasErrorPrefix(err, "NOPERM") {
+	if err := o.Clients[i].Time(ctx).Err(); !redis.HasErrorPrefix(err, "NOPERM") {
 		return err
 	}
 	return nil
@@ -169,15 +166,15 @@ func poll(ctx context.Context, interval, within time.Duration, done func() bool)
 func (o *userNodes) deleteKeys(ctx context.Context, i int, keys ...string) error {
 	var tagged []string
 	for _, key := range keys {
-		tagged = append(tagged, o.targets[i].Slot.Tag+key)
+		tagged = append(tagged, o.Targets[i].Slot.Tag+key)
 	}
-	return o.clients[i].Del(ctx, tagged...).Err()
+	return o.Clients[i].Del(ctx, tagged...).Err()
 }
 
 // hasKey uses PTTL, because the library's ACL rule grants neither GET nor EXISTS.
 func (o *userNodes) hasKey(ctx context.Context, i int, key string) (bool, error) {
 	const missing = -2
-	left, err := o.clients[i].PTTL(ctx, o.targets[i].Slot.Tag+key).Result()
+	left, err := o.Clients[i].PTTL(ctx, o.Targets[i].Slot.Tag+key).Result()
 	return err == nil && left != missing, err
 }
 
@@ -187,7 +184,7 @@ func (o *userNodes) stopReplication(int) error { return nil }
 
 // failOver returns once the node's address leads to another master.
 func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, err error) {
-	before, err := masterRunID(ctx, o.clients[i])
+	before, err := masterRunID(ctx, o.Clients[i])
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the run id of node %d: %w", i+1, err)
 	}
@@ -195,14 +192,14 @@ func (o *userNodes) failOver(ctx context.Context, i int) (demote func() error, e
 		return nil, err
 	}
 	ok := poll(ctx, stateInterval, o.commands.timeout, func() bool {
-		fresh := o.newClient(i) // the old client stays connected to the old master
+		fresh := o.NewClient(i) // the old client stays connected to the old master
 		now, err := masterRunID(ctx, fresh)
 		if err != nil || now == before {
 			_ = fresh.Close()
 			return false
 		}
-		_ = o.clients[i].Close()
-		o.clients[i] = fresh
+		_ = o.Clients[i].Close()
+		o.Clients[i] = fresh
 		return true
 	})
 	if ok || ctx.Err() != nil {
