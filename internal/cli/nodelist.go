@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/nodeurl"
@@ -70,17 +69,6 @@ func (l NodeList) targets(entries []nodeurl.Node) ([]target.Target, error) {
 		return nil, ExitWith(ExitUsage, err)
 	}
 	return targets, nil
-}
-
-// NewPool makes a pool for nodes with these settings.
-func NewPool(settings []*redis.Options, opts ...redlock.Option) (*redlock.Pool, error) {
-	var clients []*redis.Client
-	for _, s := range settings {
-		c := redis.NewClient(s)
-		defer c.Close() // the pool makes its own connections
-		clients = append(clients, c)
-	}
-	return redlock.New(clients, opts...)
 }
 
 // Parse returns the entries of the list, with the certificates. Its errors never quote a URL.

@@ -97,15 +97,6 @@ func (n *Nodes) Keys(i int) protocol.Keyspace {
 	return n.Targets[i].Slot.Keys(protocol.Keyspace(n.List.Prefix))
 }
 
-// Options returns a copy of the settings of node i: those of its URL, or else settings whose dialer finds the master.
-func (n *Nodes) Options(i int) *redis.Options {
-	if e := n.Entry(i); e.Server != nil {
-		return e.Clone().Server
-	}
-	settings := *n.Targets[i].Options
-	return &settings
-}
-
 // Master returns the IP address and port of the server that node i is on now.
 func (n *Nodes) Master(ctx context.Context, i int) (string, error) {
 	o := n.Targets[i].Options

@@ -52,8 +52,9 @@ func (d *tour) acquire() bool {
 	d.timeline.event(time.Now(), green, "acquired", "after %.1f ms, valid for %s", milliseconds(time.Since(began)),
 		ms(time.Until(lock.ValidUntil())))
 
-	// A majority is enough for the lock, so the other nodes' answers may still be on their way.
-	full := poll(d.ctx, tourInterval, time.Second, func() bool { return lock.Margin() == fullMargin(d.set) })
+	// A majority is enough for the lock, so the other nodes' answers may still be on their way. One that has restarted or failed over
+	// since the last drill must get its vote first.
+	full := poll(d.ctx, tourInterval, d.patience(), func() bool { return lock.Margin() == fullMargin(d.set) })
 	d.timeline.event(time.Now(), plain, "margin", "%d: %s", lock.Margin(), marginText(lock.Margin()))
 	return d.promise("acquire", "a free lock is acquired, on all nodes", full)
 }

@@ -72,6 +72,17 @@ func TestADrillSkipsStepsThatStopTheUsersNodes(t *testing.T) {
 	}
 }
 
+func TestTheTourWaitsForANodeThatHasChangedSinceTheLastOne(t *testing.T) {
+	needsQuiet(t)
+	t.Parallel()
+	ns := redlocktest.Start(t, 3)
+	args := []string{"drill", "--ttl", "1500ms", "--nodes", clitest.List(ns)}
+	if drillPasses(t, clitest.Launch(t, nil, args)) {
+		ns.Node(2).FlushAll()
+		drillPasses(t, clitest.Launch(t, nil, args))
+	}
+}
+
 func TestADrillThatCannotLockFails(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).Stop()
