@@ -56,6 +56,7 @@ var brokenSafety = regexp.MustCompile(`FAILED +(exclusive|exclude|fences|shut-ou
 func (d driller) passes(wait func() (int, string)) string {
 	code, out := wait()
 	require.NotRegexp(d.t, brokenSafety, out)
+	require.NotRegexp(d.t, `--failover 0|cannot tell waiting`, out, "a warning about the drill's own settings")
 	require.Zero(timing.Sensitive(d.t), code, out)
 	return out
 }

@@ -75,8 +75,17 @@ func (t *reporter) show(ev redlock.Event) {
 	case "clock_stepped":
 		say(red, t.names.Replace(ev.Node)+" clock", "%s", t.names.Replace(cli.Reason(ev.Err)))
 	case "warning":
-		say(red, "warning", "%s", cli.Reason(ev.Err))
+		if !isAboutTheDrill(ev.Err) {
+			say(red, "warning", "%s", cli.Reason(ev.Err))
+		}
 	}
+}
+
+// isAboutTheDrill returns whether a warning is due to the drill's own settings: it has a failover time only where it fails over, and the
+// least ACL rule has no channels for its prefix. The user's locks are not concerned.
+func isAboutTheDrill(warning error) bool {
+	text := warning.Error()
+	return strings.Contains(text, "WithFailover(0)") || strings.Contains(text, "cannot tell waiting calls")
 }
 
 // unlock releases a lock, prints the result, and returns whether it worked.

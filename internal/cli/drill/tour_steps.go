@@ -55,6 +55,7 @@ func (d *tour) acquire() bool {
 	// A majority is enough for the lock, so the other nodes' answers may still be on their way. One that has restarted or failed over
 	// since the last drill must get its vote first.
 	full := poll(d.ctx, tourInterval, d.patience(), func() bool { return lock.Margin() == fullMargin(d.set) })
+	d.showPending()
 	d.timeline.event(time.Now(), plain, "margin", "%d: %s", lock.Margin(), marginText(lock.Margin()))
 	return d.promise("acquire", "a free lock is acquired, on all nodes", full)
 }
