@@ -1,5 +1,7 @@
 package mutants
 
+import "slices"
+
 const (
 	slotRules = "internal/voters/slot.go"
 	slotSteps = "internal/voters/slot_voter.go"
@@ -7,6 +9,8 @@ const (
 
 // The edits that the simulator must notice as well.
 var (
+	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
+	tryAgainIgnored    = one(slotSteps, "if why == reasonMigrating {", "if false {")
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
 	namedForGood       = one(slotSteps, " && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover", "")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
@@ -16,10 +20,10 @@ var (
 // clusterMutants edit the rules for a hash slot's vote. Each gives a lock two owners.
 var clusterMutants = []mutant{
 	{"cluster: an inspection ignores a migration",
-		one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false"),
+		migrationUnseen,
 		secondOwner("TestAnAbandonedMigrationThatAnInspectionSawCostsTheVote")},
 	{"cluster: TRYAGAIN is no sign of a migration",
-		one(slotSteps, "if why == reasonMigrating {", "if false {"),
+		tryAgainIgnored,
 		secondOwner("TestAnAbandonedMigrationThatOnlyARequestSawCostsTheVote")},
 	{"cluster: the marker is not voided during a migration",
 		one(slotSteps, "if v.slot.mayVoid && ours", "if false && ours"),
@@ -53,6 +57,7 @@ var clusterMutants = []mutant{
 func secondOwner(test string) check { return check{locktest, test, "two owners"} }
 
 var simulatedClusterMutants = []mutant{
+	{"simulated: cluster: a migration keeps the vote", slices.Concat(migrationUnseen, tryAgainIgnored), simulatedOwner("abandoned migration")},
 	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner("master cut off")},
 	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner("master cut off")},
 	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner("partial takeover")},
