@@ -44,6 +44,7 @@ func TestEachVoteHasItsKeysInItsOwnSlot(t *testing.T) {
 		l, err := c.pool().MultiLock(bg, []string{"a", "{b}c"})
 		require.NoError(t, err)
 		requireHeld(t, c.pool(), "{b}c")
+		synctest.Wait()
 		for vote := range c.votes {
 			var slots []int
 			keys, _ := c.master(vote).Snapshot()
