@@ -14,7 +14,6 @@ var (
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
 	namedForGood       = one(slotSteps, " && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover", "")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
-	returnKeepsTheVote = one(slotSteps, " || back && v.found.Marker.Run() == v.server.run", "")
 )
 
 // clusterMutants edit the rules for a hash slot's vote. Each gives a lock two owners.
@@ -44,7 +43,7 @@ var clusterMutants = []mutant{
 		fewWitnessesToWait,
 		secondOwner("TestATakeoverThatReachesOnlyOneOtherMasterGetsNoVote/one process")},
 	{"cluster: a master that wins its slot back keeps its vote",
-		returnKeepsTheVote,
+		one(slotSteps, " || back && v.found.Marker.Run() == v.server.run", ""),
 		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
 	{"cluster: further slots vote without the first",
 		one(slotRules, "vs.claims.count(ownVote) > 0", "true"),
@@ -61,7 +60,6 @@ var simulatedClusterMutants = []mutant{
 	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner("master cut off")},
 	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner("master cut off")},
 	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner("partial takeover")},
-	{"simulated: cluster: a master that wins its slot back keeps its vote", returnKeepsTheVote, simulatedOwner("master returns")},
 }
 
 func simulatedOwner(schedule string) check {

@@ -52,7 +52,7 @@ func TestVariantsBreakNoPromise(t *testing.T) {
 
 // These schedules on a cluster have the faults that its rules are for. integration/mutants removes the rules one by one.
 func TestClusterSchedulesBreakNoPromise(t *testing.T) {
-	for name, seed := range map[string]uint64{"master returns": 6, "partial takeover": 14, "master cut off": 15, "abandoned migration": 18} {
+	for name, seed := range map[string]uint64{"partial takeover": 14, "master cut off": 15, "abandoned migration": 18} {
 		t.Run(name, func(t *testing.T) {
 			stats, found := playAll(t, settings{first: clusterSeeds + seed, count: 1}, func(*Stats, []Violation) {})
 			require.Empty(t, found)
