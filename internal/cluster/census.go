@@ -13,11 +13,12 @@ import (
 // census is the last word of each server. It sends nothing and reads no clock. Its times count suspensions.
 //
 // An address may pass to a server of another cluster. So ours is the one to which most seeds lead, as for a new process, and a report
-// counts only if it names one of that cluster's servers.
+// counts only if it is about that cluster.
 type census struct {
 	seeds   []string
 	servers map[string]*server // by address: the seeds, and those that a report has named
 	members map[string]string  // of our cluster: addresses by ID. Empty until a seed has answered
+	inUse   bool               // a location was returned: from then on a tie of the seeds changes nothing
 }
 
 // server is what is known of one address.
@@ -90,13 +91,15 @@ func (c *census) add(s *server, r report, err error) {
 	})
 }
 
+// isOurs returns whether most of a report's masters are members. One is too few: a server keeps its ID when it joins another cluster.
 func (c *census) isOurs(r *report) bool {
-	for id := range r.addrs {
-		if c.members[id] != "" {
-			return true
+	known := 0
+	for _, m := range r.Masters {
+		if c.members[m.ID] != "" || r.addrs[m.ID] == "" {
+			known++
 		}
 	}
-	return false
+	return known > len(r.Masters)/2
 }
 
 // countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to others.
@@ -113,15 +116,15 @@ func (c *census) countSeeds() (ours int, others []*report) {
 	return ours, others
 }
 
-// seedsAgree returns whether most seeds lead to our cluster, whatever those say that were first asked after a time.
-func (c *census) seedsAgree(after time.Duration) bool {
+// lead returns by how many seeds our cluster is ahead, if all that are asked for the first time lead to another.
+func (c *census) lead() int {
 	ours, others := c.countSeeds()
 	for _, addr := range c.seeds {
-		if s := c.server(addr); s.busy && s.report == nil && s.err == nil && s.askedAt > after {
+		if s := c.server(addr); s.busy && s.report == nil && s.err == nil {
 			ours--
 		}
 	}
-	return ours > len(others)
+	return ours - len(others)
 }
 
 // reports returns those of our cluster that have arrived since then, the oldest first.
@@ -142,10 +145,14 @@ func (c *census) hasReport(since time.Duration) bool { return len(c.reports(sinc
 // locate returns the owner that most other masters have named since then, and whether those are half of all. Between equals the
 // cluster's own rule decides: the higher epoch.
 func (c *census) locate(slot int, since time.Duration) (at Location, enough bool, _ error) {
-	if ours, others := c.countSeeds(); len(others) > 0 && len(others) >= ours {
+	if ours, others := c.countSeeds(); len(others) > 0 && len(others) >= ours && !c.inUse {
 		return Location{}, false, reason.Text("its seeds lead to different clusters: list the servers of one")
 	}
 	fresh := c.reports(since)
+	all, masters := c.reports(-clock.Forever), 0
+	for _, r := range all {
+		masters = max(masters, len(r.Masters))
+	}
 	most, epoch := -1, int64(0)
 	for _, r := range fresh {
 		owner, ok := r.Owner(slot)
@@ -153,7 +160,7 @@ func (c *census) locate(slot int, since time.Duration) (at Location, enough bool
 			continue
 		}
 		if n := len(witnesses(fresh, slot, owner.ID)); cmp.Or(cmp.Compare(n, most), cmp.Compare(owner.epoch, epoch)) > 0 {
-			at, most, epoch, enough = Location{Addr: r.addrs[owner.ID], ID: owner.ID}, n, owner.epoch, n >= len(r.Masters)/2
+			at, most, epoch, enough = Location{Addr: r.addrs[owner.ID], ID: owner.ID}, n, owner.epoch, n >= masters/2
 		}
 	}
 	switch {
@@ -162,7 +169,7 @@ func (c *census) locate(slot int, since time.Duration) (at Location, enough bool
 	case at.ID == "":
 		return Location{}, false, reason.Format("no master serves slot %d: check the cluster with redis-cli --cluster check", slot)
 	}
-	at.Witnesses = witnesses(c.reports(-clock.Forever), slot, at.ID)
+	at.Witnesses = witnesses(all, slot, at.ID)
 	return at, enough, nil
 }
 

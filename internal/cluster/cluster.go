@@ -45,10 +45,10 @@ type Locator struct {
 	patience time.Duration // for an answer, before we look elsewhere
 	ctx      context.Context
 	cancel   context.CancelFunc
-	asking   sync.WaitGroup // a goroutine for each server whose answer is outstanding
 
 	mu      sync.Mutex // guards the fields below
 	census  census
+	asking  int           // goroutines: one for each server whose answer is outstanding
 	changed chan struct{} // closed and replaced with each answer
 }
 
@@ -66,12 +66,24 @@ func NewLocator(seeds []string, send Send, c clock.Clock, patience time.Duration
 	return l
 }
 
-// Close ends all questions, and waits for that.
-func (l *Locator) Close() {
-	l.mu.Lock()
-	l.cancel()
-	l.mu.Unlock()
-	l.asking.Wait()
+// Close ends all questions, and waits for that. If a user's dialer hangs, it gives up after limit.
+func (l *Locator) Close(limit time.Duration) {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	for {
+		l.mu.Lock()
+		l.cancel()
+		asking, changed := l.asking, l.changed
+		l.mu.Unlock()
+		if asking == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-timer.C:
+			return
+		}
+	}
 }
 
 // Locate returns the master of a slot. It blocks until enough masters have answered, no more will soon, or ctx ends.
@@ -88,17 +100,21 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 			pending = l.askLocked(l.census.wanted(since, true), since)
 		}
 		at, enough, err := l.census.locate(slot, since)
-		enough = enough && !q.All && (impatient || l.census.seedsAgree(now-l.patience))
-		changed := l.changed
-		l.mu.Unlock()
+		changed, lead := l.changed, l.census.lead()
 
-		// 2. Wait for the next answer.
-		if at.ID != "" {
+		// 2. Return if that is enough. Seeds that could make it a tie get some patience, and those that could outvote ours all their time.
+		settled := l.census.inUse || lead > 0 || lead == 0 && impatient
+		if at.ID != "" && settled {
 			giveUp = min(giveUp, now+(now-began)+patiences*l.patience)
 		}
-		if enough || !pending || now >= giveUp {
+		if enough && settled && !q.All || !pending || now >= giveUp {
+			l.census.inUse = l.census.inUse || err == nil
+			l.mu.Unlock()
 			return at, err
 		}
+		l.mu.Unlock()
+
+		// 3. Wait for the next answer.
 		timer := time.NewTimer(min(l.patience, giveUp-now))
 		select {
 		case <-changed:
@@ -118,15 +134,17 @@ func (l *Locator) askLocked(servers []*server, since time.Duration) (pending boo
 		if !s.busy && s.askedAt < since && l.ctx.Err() == nil {
 			asked := l.clock.Now()
 			s.busy, s.askedAt = true, asked.Boot
-			l.asking.Go(func() {
+			l.asking++
+			go func() {
 				r, err := l.ask(l.ctx, s.addr)
 				r.asked, r.arrived = asked, l.clock.Now().Boot
 				l.mu.Lock()
 				defer l.mu.Unlock()
+				l.asking--
 				l.census.add(s, r, err)
 				close(l.changed)
 				l.changed = make(chan struct{})
-			})
+			}()
 		}
 		pending = pending || s.busy
 	}

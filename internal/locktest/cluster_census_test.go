@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"regexp"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -31,21 +32,16 @@ func (c shards) slowly(delay func(addr string) time.Duration) func(context.Conte
 
 func TestOneSeedThatLeadsToAnotherClusterMovesNoVote(t *testing.T) {
 	onShards(t, 3, func(t *testing.T, c shards) {
-		foreign := shards{peer.NewCluster(2, 3, 1), t, 3}
-		t.Cleanup(foreign.Stop)
-		foreign.found()
+		both, foreign := c.withForeign(10 * time.Millisecond)
 		var reused atomic.Bool
 		seeds := []string{"a:1", c.master(1).Name, c.master(2).Name}
 		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr == seeds[0] && reused.Load() {
-				return foreign.Dial(ctx, network, foreign.Addrs()[0])
+				addr = foreign
 			} else if addr == seeds[0] {
 				addr = c.master(0).Name
 			}
-			if conn, err := foreign.Dial(ctx, network, addr); err == nil {
-				return conn, nil
-			}
-			return c.slowly(func(string) time.Duration { return 10 * time.Millisecond })(ctx, network, addr)
+			return both(ctx, network, addr)
 		}
 		earlier := c.poolVia(dial, seeds)
 		warm(t, earlier)
@@ -151,5 +147,63 @@ func TestAClusterWithOneVoteIsAdvisedToTakeThree(t *testing.T) {
 		newShards(t, 3, 1).pool(WithObserver(events.Observer()))
 		synctest.Wait()
 		require.ErrorContains(t, events.Of("warning")[0].Err, "WithClusterVotes(3)")
+	})
+}
+
+// withForeign returns a dialer that also reaches another cluster, whose slots vote, and an address there.
+func (c shards) withForeign(delay time.Duration) (dial func(context.Context, string, string) (net.Conn, error), addr string) {
+	foreign := shards{peer.NewCluster(2, 3, 1), c.t, c.votes}
+	c.t.Cleanup(foreign.Stop)
+	foreign.found()
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if slices.Contains(foreign.Addrs(), addr) {
+			return foreign.Dial(ctx, network, addr)
+		}
+		return c.slowly(func(string) time.Duration { return delay })(ctx, network, addr)
+	}, foreign.Addrs()[0]
+}
+
+func TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthers(t *testing.T) {
+	onShards(t, 3, func(t *testing.T, c shards) {
+		dial, foreign := c.withForeign(time.Second)
+		game := newContest(t, mustLock(t, c.pool()))
+		game.enter(c.poolVia(dial, []string{foreign, c.master(1).Name, c.master(2).Name}))
+		game.requireOwnersAfter(failover, 1)
+	})
+}
+
+func TestOneReusedSeedOfTwoCostsNoHeldLock(t *testing.T) {
+	onShards(t, 3, func(t *testing.T, c shards) {
+		both, foreign := c.withForeign(0)
+		var leadsTo atomic.Value
+		leadsTo.Store(c.master(0).Name)
+		l := mustLock(t, c.poolVia(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == "a:1" {
+				addr = leadsTo.Load().(string)
+			}
+			return both(ctx, network, addr)
+		}, []string{"a:1", c.master(1).Name}))
+		leadsTo.Store(foreign)
+		time.Sleep(2 * guard)
+		require.True(t, l.Valid())
+	})
+}
+
+func TestCloseDoesNotWaitForACensusWhoseDialerHangs(t *testing.T) {
+	onShards(t, 3, func(t *testing.T, c shards) {
+		var hangs atomic.Bool
+		p := c.poolVia(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if hangs.Load() {
+				<-t.Context().Done()
+			}
+			return c.Dial(ctx, network, addr)
+		}, c.Addrs())
+		warm(t, p)
+		hangs.Store(true)
+		time.Sleep(50 * time.Second)
+		began := time.Now()
+		_ = p.Close()
+		require.Less(t, time.Since(began), time.Second)
+		t.Cleanup(synctest.Wait)
 	})
 }

@@ -321,12 +321,12 @@ func (n *Node) finish() {
 	if n.dialing != nil {
 		n.dialing.cancel()
 	}
-	defer n.cluster.leave()
 	n.mu.Lock()
 	left := n.closeBy - n.clock.Mono()
 	n.mu.Unlock()
 	timer := time.NewTimer(left)
 	defer timer.Stop()
+	n.cluster.leave(left)
 	for _, slots := range []dialers{n.dialers, n.subscribers, n.visitors} {
 		for range maxDialers {
 			select {

@@ -41,9 +41,9 @@ func (n *Node) FollowSlot(c *Cluster) {
 }
 
 // leave says that a node has ended. The last one ends the census. c may be nil.
-func (c *Cluster) leave() {
+func (c *Cluster) leave(limit time.Duration) {
 	if c != nil && c.nodes.Add(-1) == 0 {
-		c.Close()
+		c.Close(limit)
 	}
 }
 

@@ -31,7 +31,7 @@ const (
 
 // OfClient returns the options of a user's failover client, with a dialer that a frozen Sentinel does not block for good.
 func OfClient(client *redis.Options) *redis.Options {
-	o, r := *client, NewRescue(client.ReadTimeout)
+	o, r := *client, NewRescue(client.DialTimeout, client.ReadTimeout)
 	o.Dialer = func(ctx context.Context, network, addr string) (nc net.Conn, err error) {
 		err = r.Call(ctx, func(ctx context.Context) (err error) {
 			nc, err = client.Dialer(ctx, network, addr)
@@ -48,10 +48,12 @@ func OfClient(client *redis.Options) *redis.Options {
 
 // Rescue watches the calls by which one failover client asks its Sentinel. It is safe for concurrent use.
 type Rescue struct {
-	pause time.Duration // between drops, and how long a probe that hangs keeps other calls out
+	slowest time.Duration // so long a healthy call may take
+	pause   time.Duration // between drops, and how long a probe that hangs keeps other calls out
 
 	mu        sync.Mutex     // guards the fields below
 	suspect   bool           // a call has timed out, and no Sentinel has answered since
+	since     time.Time      // when the first such call began
 	calls     map[*call]bool // under way
 	probe     *call          // nil if none is
 	droppedAt time.Time
@@ -64,9 +66,9 @@ type call struct {
 	done   chan struct{} // closed when it has returned
 }
 
-// NewRescue returns a Rescue for a client with that ReadTimeout.
-func NewRescue(readTimeout time.Duration) *Rescue {
-	return &Rescue{pause: 3 * cmp.Or(max(readTimeout, 0), defaultReadTimeout), calls: map[*call]bool{}}
+// NewRescue returns a Rescue for a client with these timeouts.
+func NewRescue(dialTimeout, readTimeout time.Duration) *Rescue {
+	return &Rescue{slowest: dialTimeout, pause: 3 * cmp.Or(max(readTimeout, 0), defaultReadTimeout), calls: map[*call]bool{}}
 }
 
 // Call calls ask. If that is slow after a call that timed out, it calls again beside it, with a ctx that makes the client drop its Sentinel.
@@ -96,8 +98,8 @@ func (r *Rescue) Call(ctx context.Context, ask func(context.Context) error, agai
 	switch {
 	case err == nil, isProbe && (answered || limited.Err() == nil):
 		r.suspect = false
-	case !answered && limited.Err() != nil:
-		r.suspect = true
+	case !answered && limited.Err() != nil && !r.suspect:
+		r.suspect, r.since = true, c.began
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil { // ended by prepareDrop
 		return context.DeadlineExceeded
@@ -152,7 +154,7 @@ func (r *Rescue) dropIfSlow(ctx context.Context, probe *call, again func(context
 func (r *Rescue) prepareDrop(probe *call) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.suspect || time.Since(r.droppedAt) < r.pause {
+	if !r.suspect || time.Since(r.since) < r.slowest || time.Since(r.droppedAt) < r.pause {
 		return false
 	}
 	r.droppedAt = time.Now()

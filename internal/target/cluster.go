@@ -65,7 +65,7 @@ func dialFound(options func(addr string) *redis.Options, find func(context.Conte
 
 // rescuedMaster returns soleMaster in a form that a frozen Sentinel does not block for good.
 func rescuedMaster(o *redis.ClusterOptions) func(context.Context) (string, error) {
-	rescue := sentinel.NewRescue(o.ReadTimeout)
+	rescue := sentinel.NewRescue(o.DialTimeout, o.ReadTimeout)
 	return func(ctx context.Context) (addr string, err error) {
 		err = rescue.Call(ctx, func(ctx context.Context) (err error) {
 			addr, err = soleMaster(ctx, o)
@@ -113,13 +113,12 @@ type serverOptions struct {
 }
 
 func (s *serverOptions) get(addr string) *redis.Options {
-	o, ok := s.byAddr.Load(addr)
-	if !ok {
+	get, _ := s.byAddr.LoadOrStore(addr, sync.OnceValue(func() *redis.Options {
 		newClient := s.cluster.NewClient
 		if newClient == nil {
 			newClient = redis.NewClient
 		}
-		o, _ = s.byAddr.LoadOrStore(addr, optionsOf(newClient, sharedOptions(s.cluster, addr)))
-	}
-	return o.(*redis.Options)
+		return optionsOf(newClient, sharedOptions(s.cluster, addr))
+	}))
+	return get.(func() *redis.Options)()
 }

@@ -131,7 +131,8 @@ func withDefaults(o *redis.Options) *redis.Options {
 
 // optionsOf returns the options of a client that never connects.
 func optionsOf(newClient func(*redis.Options) *redis.Client, o redis.Options) *redis.Options {
-	o.MinIdleConns, o.ClientSideCacheConfig, o.ClientSideCache = 0, nil, nil
+	o.PoolSize, o.MinIdleConns, o.MaxIdleConns, o.MaxActiveConns = 0, 0, 0, 0 // go-redis panics at some values
+	o.DialTimeout, o.ClientSideCacheConfig, o.ClientSideCache = max(0, o.DialTimeout), nil, nil
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
 	c := newClient(&o)
 	defer c.Close()
