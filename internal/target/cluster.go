@@ -106,19 +106,36 @@ func sharedOptions(o *redis.ClusterOptions, addr string) redis.Options {
 }
 
 // serverOptions has the options for each server of a cluster. The user's NewClient may change them. It is called once for an address,
-// as by go-redis: it may register metrics.
+// as by go-redis, unless it hangs or panics: it may register metrics.
 type serverOptions struct {
 	cluster *redis.ClusterOptions
 	byAddr  sync.Map
 }
 
+// serverEntry is one call of NewClient. opts is set before done is closed, unless the call has panicked.
+type serverEntry struct {
+	done chan struct{}
+	opts *redis.Options
+}
+
 func (s *serverOptions) get(addr string) *redis.Options {
-	get, _ := s.byAddr.LoadOrStore(addr, sync.OnceValue(func() *redis.Options {
-		newClient := s.cluster.NewClient
-		if newClient == nil {
-			newClient = redis.NewClient
+	const hangsAfter = time.Second
+	mine := &serverEntry{done: make(chan struct{})}
+	defer close(mine.done)
+	if earlier, ok := s.byAddr.LoadOrStore(addr, mine); ok {
+		select {
+		case <-earlier.(*serverEntry).done:
+			if opts := earlier.(*serverEntry).opts; opts != nil {
+				return opts
+			}
+		case <-time.After(hangsAfter):
 		}
-		return optionsOf(newClient, sharedOptions(s.cluster, addr))
-	}))
-	return get.(func() *redis.Options)()
+		s.byAddr.Store(addr, mine)
+	}
+	newClient := s.cluster.NewClient
+	if newClient == nil {
+		newClient = redis.NewClient
+	}
+	mine.opts = optionsOf(newClient, sharedOptions(s.cluster, addr))
+	return mine.opts
 }

@@ -75,6 +75,9 @@ func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (
 			return got, reason.Text("it has the key " + reason.Quote(scan.Val()) + ", which may be a lock: wait until it has run out")
 		}
 	}
+	if reason.IsForbidden(scan.Err()) {
+		return got, reason.Format("it cannot be searched for locks (%v): grant its user +scan, and run this again", scan.Err())
+	}
 	return got, scan.Err()
 }
 

@@ -125,13 +125,15 @@ func TestALockThatIsRevokedOnTooFewNodesIsStillHeld(t *testing.T) {
 	require.Contains(t, out, "k is held by host-7")
 }
 
-func TestListSaysWhichRightIsMissing(t *testing.T) {
+func TestListAndInitSayWhichRightIsMissing(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	for _, n := range ns.All() {
 		n.Fail("NOPERM this user has no permissions to run the 'scan' command", "scan")
 	}
 	_, errs := look(t, ns, nil, cli.ExitIncomplete, "list")
 	require.Contains(t, errs, "grant its user +scan, or inspect a single key")
+	_, errs = look(t, ns, nil, cli.ExitIncomplete, "init", "--yes", "--prefix", "new:")
+	require.Contains(t, errs, "grant its user +scan, and run this again")
 }
 
 func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {

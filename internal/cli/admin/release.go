@@ -143,7 +143,7 @@ func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redloc
 		}
 	}
 	if left > lasts+time.Second && errors.Join(errs...) != nil {
-		r.Log.Printf("a node that did not answer may keep the key for %s: run this again when it is back", age(left))
+		r.Log.Printf("a node that did not answer may keep the key for %s: run this again with --id %s when it is back", age(left), r.id)
 	}
 	return done, lasts
 }
