@@ -41,8 +41,8 @@ test-recipes:
 test-manifest:
 	cd integration/kubernetes && go test -count=1 .
 
-test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both)
-	integration/test.sh
+test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both); SERVERS=containers runs all of them there
+	integration/test.sh $(SERVERS)
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh

@@ -28,6 +28,7 @@ jobs:
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
           - test-race LARGE=
+          - test-servers SERVERS=containers
     steps:
       - uses: actions/checkout@v5
         with:

@@ -64,7 +64,7 @@ func TestNeitherARefusedClientNorAnOperatorMigrates(t *testing.T) {
 		before := k.state()
 		shorter := (k.guard * 2 / 3).String()
 		refusal := k.requireRefused(checkout, exitUsage, "--guard", shorter, "--ttl", shorter)
-		assert.Contains(t, refusal, fmt.Sprintf("WithRestartGuard(%v)", k.guard))
+		assert.Contains(t, refusal, fmt.Sprintf("set --guard %v or more", k.guard))
 
 		k.redlock(checkout, "doctor").expect(exitIncomplete)
 		k.redlock(checkout, "list").expect(0)
