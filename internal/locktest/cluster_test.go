@@ -44,6 +44,7 @@ func TestEachVoteHasItsKeysInItsOwnSlot(t *testing.T) {
 		l, err := c.pool().MultiLock(bg, []string{"a", "{b}c"})
 		require.NoError(t, err)
 		requireHeld(t, c.pool(), "{b}c")
+		time.Sleep(guard / 2) // a round ends at its quorum; the first renewal reaches every slot
 		synctest.Wait()
 		for vote := range c.votes {
 			var slots []int
