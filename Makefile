@@ -124,5 +124,5 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 	cd integration && SEED=$(or $(SEED),1) SCHEDULES=$(or $(SCHEDULES),400) DURATION=$(if $(findstring command,$(origin DURATION)),$(DURATION)) TRACE=$(TRACE) \
 		go test -overlay "$(EXACT)" -run '^TestSimulation$$' -count=1 -timeout 0 -v ./sim
 
-mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, SHORT=1 for CI's share
-	cd integration && MUTANT="$${MUTANT:-.}" go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=1 -timeout 30m -v ./mutants
+mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, SHORT=1 for CI's share, COUNT=100 to repeat
+	cd integration && MUTANT="$${MUTANT:-.}" go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants

@@ -3,7 +3,8 @@
 // All mutants are compiled into one test binary for each package, and an environment variable switches one of them on (mutant schemata).
 // So a mutant costs two runs of one test, with its edits and without, and no build of its own. The checkout is never written to.
 //
-// To add a mutant, add a row to the table for its part of the code, and run make mutants MUTANT='its name'.
+// To add a mutant, add a row to the table for its part of the code, and run make mutants MUTANT='its name' COUNT=100: its test must kill it in
+// every interleaving.
 package mutants
 
 import (

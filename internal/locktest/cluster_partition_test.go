@@ -140,8 +140,9 @@ func TestATakeoverThatReachesOnlyOneOtherMasterGetsNoVote(t *testing.T) {
 		require.True(t, replica.TakeOver())
 		game := newContest(t, l)
 		enter(game, c.without(old, untold))
-		enter(game, c.NewSite())
-		game.requireOwnersAfter(90*time.Second, 1)
+		game.requireOwnersAfter(healedWithin, 1)
+		enter(game, c.NewSite()) // not before: it sees both masters, and could spoil the first rival's wait
+		game.requireOwnersAfter(healedWithin, 1)
 		require.True(t, l.Valid())
 	})
 }
