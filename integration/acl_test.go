@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -271,10 +272,10 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 	var l *redlock.Lock
 	for _, step := range []func() error{
-		func() (err error) { l, err = p.TryLock(bg, "a"); return err },
+		func() (err error) { l, err = p.TryLock(bg, rand.Text()); return err }, // without +del an earlier try leaves its keys
 		func() error { return l.Extend(bg) },
 		func() error { // another's key
-			_, err := p.TryLock(bg, "a")
+			_, err := p.TryLock(bg, l.Resources()[0])
 			if errors.Is(err, redlock.ErrHeld) {
 				return nil
 			}
