@@ -32,6 +32,17 @@ func TestAfterInitTheFirstLockTakesNoWait(t *testing.T) {
 	tryOnce(t, ns, "--prefix mine:").RequireExit(cli.ExitOK)
 }
 
+func TestNodesThatInitHasMarkedAreNotDoubted(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 3)
+	look(t, ns, nil, cli.ExitOK, "init", "--yes")
+	for _, args := range [][]string{{"list"}, {"inspect", "k"}} {
+		_, errs := look(t, ns, nil, cli.ExitOK, args...)
+		require.Empty(t, errs)
+		_, errs = look(t, ns, nil, cli.ExitOK, append(args, "--prefix", "other:")...)
+		require.Contains(t, errs, "are they the right ones?")
+	}
+}
+
 func TestInitThatRefusesChangesNothing(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil func(*redlocktest.Node)

@@ -145,7 +145,7 @@ func (r *listRun) list(ctx context.Context, p *redlock.Pool, pattern string) err
 	r.reportSilent(silent)
 	if count == 0 && r.format == "text" {
 		fmt.Fprintln(r.Out, "no locks")
-		r.hint("")
+		r.hint(ctx, "")
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (r *listRun) inspect(ctx context.Context, p *redlock.Pool, key string) erro
 			r.wrapped(line)
 		}
 		if err == nil && len(h.Holders) == 0 {
-			r.hint(key)
+			r.hint(ctx, key)
 		}
 	}
 	if err != nil {

@@ -120,15 +120,31 @@ func (o *operator) checkGroup(ctx context.Context) error {
 }
 
 // hint says what the user may have meant if there is no lock.
-func (o *operator) hint(key string) {
+func (o *operator) hint(ctx context.Context, key string) {
 	switch {
-	case !o.used:
+	case !o.used && !o.hasMarker(ctx):
 		o.Log.Printf("nothing shows that a service has ever taken a lock on these nodes: are they the right ones?")
 	case strings.ContainsAny(key, "*?["):
 		o.Log.Printf("this is the lock of exactly %q: for patterns use redlock list", key)
 	case o.prefix != "" && strings.HasPrefix(key, o.prefix):
 		o.Log.Printf("leave out %q: it is added to every key", o.prefix)
 	}
+}
+
+// hasMarker returns whether a node has a marker of the keyspace. That of redlock init has no agreement.
+func (o *operator) hasMarker(ctx context.Context) bool {
+	found := make(chan bool, o.nodes.Len())
+	for i, c := range o.nodes.Clients {
+		go func() { // ends with the client's timeouts, or when it is closed
+			found <- protocol.Marker(c.HGet(ctx, o.nodes.Keys(i).State(), protocol.MarkerField).Val()).HasFormat()
+		}()
+	}
+	for range o.nodes.Clients {
+		if <-found {
+			return true
+		}
+	}
+	return false
 }
 
 // errInterrupted is returned instead of a verdict, because a look that was cut short knows nothing.

@@ -83,7 +83,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	i := slices.IndexFunc(h.Holders, named)
 	switch {
 	case len(h.Holders) == 0: // that is said above
-		r.hint(key)
+		r.hint(ctx, key)
 		return nil
 	case i < 0:
 		return cli.Exitf(cli.ExitIncomplete, "no holder has the ID %s: look who has the lock now; nothing was changed", r.id)
