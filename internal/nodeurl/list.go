@@ -2,6 +2,7 @@ package nodeurl
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,11 +14,18 @@ const MaxNodes = 1000
 
 var errTooMany = reason.Format("too many nodes: give at most %d; three or five are usual", MaxNodes)
 
+// nodeInLogin matches a:1;u:p@b:2 and u:p@a;u:p@b. Either is also one URL with a ; in its password, and cutting that would show a part of
+// the password as an address.
+var nodeInLogin = regexp.MustCompile(`^[^/]*//([\w.-]+[,;]|([^/?]*@)?[\w.-]+(:\d+)?[,;][^/?]*:)[^/?]*@`)
+
+const errNodeInLogin = reason.Text("what is before its @ counts as user name and password, but seems to hold another node, so the list may be " +
+	"a node short: give each node its own redis://, or in credentials write ; as %3B and a comma as %2C")
+
 // ParseAll reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
 //
-// The caller must show the warnings. They are about a server without a host, with an impossible address or query, or listed twice.
-// These are mistakes, but such a list can lock, and refusing it would stop a service at its next upgrade. It is safe: a server that
-// is listed twice gets one vote. An empty list is no error here.
+// The caller must show the warnings. They are about a server without a host, with an impossible address or query, with another node in
+// its credentials, or listed twice. These are mistakes, but such a list can lock, and refusing it would stop a service at its next
+// upgrade. It is safe: a server that is listed twice gets one vote. An empty list is no error here.
 func ParseAll(entries []string) (nodes []Node, warnings []error, err error) {
 	return ParseNamed(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
 }
@@ -35,6 +43,9 @@ func ParseNamed(entries []string, name func(i int) string) (nodes []Node, warnin
 		}
 		if n.doubt != nil {
 			warnings = append(warnings, fmt.Errorf("%s: %w", name(i), n.doubt))
+		}
+		if nodeInLogin.MatchString(WithScheme(entry)) {
+			warnings = append(warnings, fmt.Errorf("%s: %w", name(i), errNodeInLogin))
 		}
 		for _, id := range n.identities() {
 			switch j, seen := first[id]; {

@@ -147,7 +147,9 @@ func hasAddress(text string) bool { return isAddress(strings.TrimRight(text, "\"
 var (
 	nextURL     = regexp.MustCompile(`^[,;]*(["'\[]*[A-Za-z][A-Za-z0-9+.-]*://|["'\]]*$)`)
 	nextAddress = regexp.MustCompile(`^[,;]*["']?([^/?]*@)?[\w.:\[\]-]+:\d+([,;/?"'\]]|$)`)
-	endsInPort  = regexp.MustCompile(`@[\w.:\[\]-]+:\d+(/\d*)?["']?$`)
+	endsInPort  = regexp.MustCompile(`(@[\w.:\[\]-]+:\d+/?|:\d+/\d+)["']?$`)
+	socketPath  = regexp.MustCompile(`unix:(//([^/]*@)?)?/[^/]`)
+	nextLogin   = regexp.MustCompile(`^[^/]*:[^/]*@`)
 	laterURL    = regexp.MustCompile(`[,;]["'\[]*[A-Za-z][A-Za-z0-9+.-]*://`)
 )
 
@@ -168,12 +170,14 @@ func separates(left, right string) bool {
 	if left == "" || nextURL.MatchString(right) || endsInPort.MatchString(left) || strings.HasSuffix(left, `"`) {
 		return true
 	}
-	inQuery := strings.Contains(left, "?")
-	if at := strings.IndexByte(right, '@'); at >= 0 && !inQuery && !laterURL.MatchString(right[:at]) {
-		return false
+	switch {
+	case socketPath.MatchString(left): // messages show a path, so no password may get into it
+		return nextAddress.MatchString(right) || nextLogin.MatchString(right)
+	case strings.Contains(left, "?"):
+		return nextAddress.MatchString(right)
 	}
-	inTail := inQuery || strings.Contains(left, "unix:/")
-	return !inTail || nextAddress.MatchString(right)
+	at := strings.IndexByte(right, '@')
+	return at < 0 || laterURL.MatchString(right[:at])
 }
 
 var ipv6 = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:].]*:[[:xdigit:]:.]*(%[^\]]*)?\]`)

@@ -124,6 +124,50 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 	}
 }
 
+// The same text may be one URL with a ; in its password, so it stays one node.
+func TestANodeThatEndsUpInCredentialsIsWarnedOf(t *testing.T) {
+	for text, warns := range map[string]bool{
+		"a:1;u:hunter2@b:2":               true,
+		"redis://10.0.0.1:1,:hunter2@b:2": true,
+		"a:1;b:2;u:hunter2@c:3":           true,
+		"a;u:hunter2@b":                   true,
+		"a;u@b":                           true,
+		"u:hunter2@a;u:hunter2@b":         true,
+		"redis+cluster://a:1;:hunter2@b":  true,
+		"a:1%3Bu:hunter2@b:2":             false,
+		"u:1;hunter2@b:2":                 false,
+		":1;u:hunter2@b:2":                false,
+		"u:p;w:hunter2@b:2":               false,
+		"u:p@ss;hunter2@b:2":              false,
+		"cn=u,dc=x:hunter2@b:2":           false,
+	} {
+		t.Run(text, func(t *testing.T) {
+			entries, err := SplitFile([]byte(text))
+			require.NoError(t, err)
+			require.Equal(t, []string{text}, texts(entries))
+			_, warnings, err := ParseAll(texts(entries))
+			require.NoError(t, err)
+			if !warns {
+				require.Empty(t, warnings)
+				return
+			}
+			require.Len(t, warnings, 1)
+			require.ErrorContains(t, warnings[0], "a node short")
+			require.NotContains(t, warnings[0].Error(), "hunter2")
+		})
+	}
+}
+
+// Messages show the path of a socket.
+func TestAPasswordIsNoPartOfTheSocketBeforeIt(t *testing.T) {
+	for _, nodes := range []string{"unix:///run/s u:p@b:2 u:p@c:3", "unix://u:p;w:d@/run/s b:2/0 :p@c:3"} {
+		requireSameInEveryLayout(t, strings.Fields(nodes))
+	}
+	got, err := Split("unix:/run/s;:p@b")
+	require.NoError(t, err)
+	require.Equal(t, []string{"unix:/run/s", ":p@b"}, texts(got))
+}
+
 func TestAQueryEndsWhereItWasMeantTo(t *testing.T) {
 	for text, want := range map[string][]string{
 		":p@a:1?db=1;:p@b:2?db=1;u:p@c:3": {":p@a:1?db=1", ":p@b:2?db=1", "u:p@c:3"},
