@@ -65,6 +65,8 @@ func parseSentinel(u *url.URL) (Node, error) {
 		return Node{}, whyRefused(u)
 	case o.MasterName == "":
 		return Node{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
+	case strings.Contains(o.MasterName, "password="): // messages show the name
+		return Node{}, reason.Text("its master_name runs into the password: join parameters with &")
 	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
 		return Node{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
 	}

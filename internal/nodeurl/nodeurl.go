@@ -56,12 +56,16 @@ const (
 	errParameter = reason.Text("its URL has a query parameter that go-redis does not know or cannot read")
 	errNoHost    = reason.Text("its URL has no host (is a variable unset?)")
 	errHost      = reason.Text("its host has a character that no host name has; give each node as an entry of its own, without quotes")
+	errSetting   = reason.Text("it sets a password, which belongs into each node's URL, as in redis://:password@host:port")
 	errPort      = reason.Text("its port is not between 1 and 65535")
 )
 
 var (
 	hasScheme = regexp.MustCompile(`(?i)://|^(unix|rediss?):/`)
 	schemes   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
+
+	// passwordAsHost matches the rest of host:port,password=x, as other clients write it. Messages would show it as a host name.
+	passwordAsHost = regexp.MustCompile(`(?i)^[^/]*//[^/?:@]*password=`)
 )
 
 // Parse reads one node, with or without blanks around it:
@@ -89,6 +93,8 @@ func Parse(text string) (Node, error) {
 		return Node{}, errFragment
 	case u.Scheme == "unix":
 		return parseSocket(u)
+	case passwordAsHost.MatchString(WithScheme(text)):
+		return Node{}, errSetting
 	case !hasScheme.MatchString(text) && checkHost(u.Hostname()) == errHost:
 		return Node{}, errHost
 	}

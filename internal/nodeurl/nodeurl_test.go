@@ -76,6 +76,7 @@ var refused = map[string]string{
 	"redis+cluster://a?password=hunter2":                "query parameter",
 	"redis+sentinel://a?password=hunter2":               "master_name",
 	"redis+sentinel://a:0?master_name=m":                "65535",
+	"redis+sentinel://a?master_name=m&replica_only=1":   "only a master",
 	"redis+sentinel://a/m":                              "database number",
 	"redis+sentinel://a?master_name=m&votes=3":          "query parameter",
 	"redis+sentinel://a?master_name=m&route_randomly=1": "only a master",
@@ -89,12 +90,42 @@ func TestARefusalSaysWhyWithoutThePassword(t *testing.T) {
 	}
 }
 
+// Messages show hosts and master names.
+func TestAMisplacedPasswordIsRefused(t *testing.T) {
+	for _, text := range []string{
+		"a:6380,password=hunter2,ssl=True", // as StackExchange.Redis and Azure write it
+		"a:1,Password=x@hunter2",
+		"a:1\nREDIS_PASSWORD=hunter2",
+		"redis+sentinel://a?master_name=m?password=hunter2",
+	} {
+		t.Run(text, func(t *testing.T) {
+			entries, err := Split(text)
+			require.NoError(t, err)
+			_, _, err = ParseAll(texts(entries))
+			require.ErrorContains(t, err, "password")
+			require.NotContains(t, err.Error(), "hunter2")
+		})
+	}
+	_, err := Parse("u:password=x@a:1")
+	require.NoError(t, err)
+}
+
 func TestAGroupAtIPAddressesNeedsACertificateForEach(t *testing.T) {
 	for host, want := range map[string]string{"10.0.0.1": "", "redis.example": "redis.example"} {
 		n, err := Parse("rediss+cluster://" + host)
 		require.NoError(t, err)
 		require.Equal(t, want, n.Cluster.TLSConfig.ServerName)
-		require.False(t, n.Cluster.TLSConfig.InsecureSkipVerify)
+		n, err = Parse("rediss+sentinel://" + host + "?master_name=m")
+		require.NoError(t, err)
+		require.Equal(t, want, n.Sentinel.TLSConfig.ServerName)
+	}
+}
+
+func TestAClusterIsVerifiedUnlessItsURLSaysOtherwise(t *testing.T) {
+	for query, skips := range map[string]bool{"": false, "?skip_verify=false": false, "?skip_verify=true": true} {
+		n, err := Parse("rediss+cluster://a" + query)
+		require.NoError(t, err)
+		require.Equal(t, skips, n.Cluster.TLSConfig.InsecureSkipVerify, query)
 	}
 }
 
@@ -113,7 +144,8 @@ func TestAListThatCanLockIsWarnedOf(t *testing.T) {
 		require.Len(t, warnings, 1)
 		require.ErrorContains(t, warnings[0], want)
 	}
-	_, warnings, err := ParseAll(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n"))
+	_, warnings, err := ParseAll(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n " +
+		"redis+cluster://c:1?addr=c:1"))
 	require.NoError(t, err)
 	require.Empty(t, warnings)
 }

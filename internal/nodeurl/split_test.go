@@ -44,7 +44,7 @@ func requireSameInEveryLayout(t *testing.T, nodes []string) {
 		require.NoError(t, err, text)
 		require.Equal(t, nodes, texts(got), text)
 		for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
-			inUTF16("\n"+text, binary.LittleEndian)} {
+			inUTF16("\n"+text, binary.LittleEndian), inUTF16("\n"+text, binary.BigEndian)} {
 			got, err := SplitFile(content)
 			require.NoError(t, err, text)
 			require.Equal(t, nodes, texts(got), text)
@@ -59,6 +59,7 @@ func TestEveryLayoutGivesTheSameNodes(t *testing.T) {
 		"u:p@a:1 u:p@b:2/0 u:p@c:3",
 		"redis://u:p;w'd@a:1 valkeys://:1;2@b unix:///run/s?db=1",
 		"redis://a:1?protocol=2 b:2 c:3",
+		"a:1 b:2 redis://u:p@c:3",
 		"redis+cluster://a:1?addr=b:2&votes=3 redis://c:3 redis+sentinel://d:4?master_name=m&password=p",
 	} {
 		requireSameInEveryLayout(t, strings.Fields(nodes))
@@ -71,6 +72,12 @@ func TestAFileMayHaveCommasInsideAURL(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []Entry{{text, 2}}, got)
 	}
+}
+
+func TestOutsideAFileEveryCommaSeparates(t *testing.T) {
+	got, err := Split("a:1,u:p@b:2,unix:///s,c")
+	require.NoError(t, err)
+	require.Equal(t, []string{"a:1", "u:p@b:2", "unix:///s", "c"}, texts(got))
 }
 
 func TestWhatMayMeanOtherNodesIsRefused(t *testing.T) {
