@@ -33,24 +33,24 @@ const blank = " \t\r\n\x00\ufeff"
 // lines, and lines whose writer was killed in the middle, which [History.Torn] counts. Any other line that is no record is an error.
 func ReadHistory(paths ...string) (*History, error) {
 	h := NewHistory()
-	if err := h.readFiles(paths); err != nil {
+	if err := h.readFiles(paths, maxHistorySize); err != nil {
 		return nil, fmt.Errorf("redlocktest: reading a history: %w", err)
 	}
 	return h, nil
 }
 
-// readFiles adds the records of files to h. No other goroutine may use h yet.
-func (h *History) readFiles(paths []string) error {
+// readFiles adds the records of files to h, up to limit bytes. No other goroutine may use h yet.
+func (h *History) readFiles(paths []string, limit int64) error {
 	var size int64
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil { // otherwise Open says why
 			size += info.Size()
 		}
-		if size > maxHistorySize {
+		if size > limit {
 			return fmt.Errorf("%s: %w", path, errHistorySize)
 		}
 	}
-	all := &limitedHistory{left: maxHistorySize}
+	all := &limitedHistory{left: limit}
 	for _, path := range paths {
 		f, err := os.Open(path)
 		if err != nil {

@@ -183,22 +183,24 @@ func TestOnlyHistoriesAreRead(t *testing.T) {
 		records int
 		says    string
 	}{
-		"an empty file":           {file: ""},
-		"a blank last line":       {file: record + "\n\n", records: 1},
-		"blank lines":             {file: "\n \t\n" + record + "\n\r\n" + record + "\n ", records: 2},
-		"a byte order mark":       {file: "\ufeff" + record + "\r\n", records: 1},
-		"CR line ends":            {file: record + "\r" + record + "\r", records: 2},
-		"one line":                {file: record + record + " " + record + "\n", records: 3},
-		"zeros after a crash":     {file: record + "\n\x00\x00\x00", records: 1},
-		"another order of fields": {file: `{"kind": "fault", "at": 1}`, records: 1},
-		"an array":                {file: "[" + record + "," + record + "]", says: "line 1: it is a JSON array"},
-		"an array and a newline":  {file: "[" + record + "]\n", says: "line 1: it is a JSON array"},
-		"an empty array":          {file: "[]", says: "line 1: it is a JSON array"},
-		"an array in an object":   {file: `{"records":[` + record + "]}", says: "line 1: it is not a record"},
-		"another object":          {file: `{"scenarios":[]}`, says: "line 1: it is not a record"},
-		"null":                    {file: "null\n", says: "line 1: it is not a record"},
-		"a word":                  {file: record + "\n\nhello", says: "line 3: it is not a record"},
-		"indented JSON":           {file: "{\n \"at\": 1\n}\n", says: "line 1: it is not a record"},
+		"an empty file":             {file: ""},
+		"a blank last line":         {file: record + "\n\n", records: 1},
+		"blank lines":               {file: "\n \t\n" + record + "\n\r\n" + record + "\n ", records: 2},
+		"a byte order mark":         {file: "\ufeff" + record + "\r\n", records: 1},
+		"CR line ends":              {file: record + "\r" + record + "\r", records: 2},
+		"one line":                  {file: record + record + " " + record + "\n", records: 3},
+		"zeros after a crash":       {file: record + "\n\x00\x00\x00", records: 1},
+		"another order of fields":   {file: `{"kind": "fault", "at": 1}`, records: 1},
+		"a record without a kind":   {file: `{"at":1}` + "\n", records: 1},
+		"a line of several buffers": {file: strings.Repeat(record, 6000) + "\n", records: 6000},
+		"an array":                  {file: "[" + record + "," + record + "]", says: "line 1: it is a JSON array"},
+		"an array and a newline":    {file: "[" + record + "]\n", says: "line 1: it is a JSON array"},
+		"an empty array":            {file: "[]", says: "line 1: it is a JSON array"},
+		"an array in an object":     {file: `{"records":[` + record + "]}", says: "line 1: it is not a record"},
+		"another object":            {file: `{"scenarios":[]}`, says: "line 1: it is not a record"},
+		"null":                      {file: "null\n", says: "line 1: it is not a record"},
+		"a word":                    {file: record + "\n\nhello", says: "line 3: it is not a record"},
+		"indented JSON":             {file: "{\n \"at\": 1\n}\n", says: "line 1: it is not a record"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "history")
@@ -245,6 +247,9 @@ func TestAHugeHistoryIsRefusedUnread(t *testing.T) {
 }
 
 func TestAStreamEndsAtTheLimit(t *testing.T) {
-	stream := &limitedHistory{in: strings.NewReader(strings.Repeat(`{"at":1,"kind":"fault"}`+"\n", 10)), left: 100}
-	require.ErrorIs(t, NewHistory().readLines(stream), errHistorySize)
+	const endless = "/dev/zero" // like a pipe, it has no size
+	if _, err := os.Stat(endless); err != nil {
+		t.Skip(err)
+	}
+	require.ErrorIs(t, NewHistory().readFiles([]string{endless}, 100), errHistorySize)
 }

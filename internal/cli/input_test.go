@@ -157,6 +157,11 @@ func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
 	rotate()
 	n.Cut()
 	requireLocks(t, pool, "b")
+
+	// A key that is half written takes no certificate away.
+	require.NoError(t, os.Truncate(files.Key, 10))
+	n.Cut()
+	requireLocks(t, pool, "c")
 }
 
 func TestBothPasswordsOfASentinelURLAreReadAgain(t *testing.T) {

@@ -211,6 +211,7 @@ func (k clientKind) connect(t *testing.T, fs fields) (toMaster, toSentinel strin
 
 func TestEveryHonouredOptionShowsOnTheWire(t *testing.T) {
 	const word = "shibboleth"
+	const login = "joe\r\n$10\r\n" + word
 	type proof struct {
 		fields
 		master, sentinel string // what they get
@@ -227,11 +228,11 @@ func TestEveryHonouredOptionShowsOnTheWire(t *testing.T) {
 		"OnConnect": {master: word, fields: fields{"OnConnect": func(ctx context.Context, c *redis.Conn) error {
 			return c.ClientSetName(ctx, word).Err()
 		}}},
-		"CredentialsProvider": {master: word, fields: fields{"CredentialsProvider": func() (string, string) { return "u", word }}},
-		"CredentialsProviderContext": {master: word, fields: fields{"CredentialsProviderContext": func(context.Context) (string, string, error) {
-			return "u", word, nil
+		"CredentialsProvider": {master: login, fields: fields{"CredentialsProvider": func() (string, string) { return "joe", word }}},
+		"CredentialsProviderContext": {master: login, fields: fields{"CredentialsProviderContext": func(context.Context) (string, string, error) {
+			return "joe", word, nil
 		}}},
-		"StreamingCredentialsProvider": {master: word, fields: fields{"StreamingCredentialsProvider": &tokenStream{token: word}}},
+		"StreamingCredentialsProvider": {master: login, fields: fields{"StreamingCredentialsProvider": &tokenStream{token: word}}},
 		"NewClient": {master: word, fields: fields{"NewClient": func(o *redis.Options) *redis.Client {
 			o.Password = word
 			return redis.NewClient(o)
