@@ -286,8 +286,8 @@ func (e *events) UndoPending(name string, pending int, why error) {
 }
 
 func (e *events) NoMessages(name string, why error) {
-	e.warnOnce("waiting "+name, Event{Node: name, Err: usageError("node %s: it cannot tell waiting calls when it is their turn, so they "+
-		"have to ask again and again: %w; allow its user the channels and the commands of queues, see docs/operations.md", name, why)})
+	e.warnOnce("waiting "+name, Event{Node: name, Err: usageError("node %s: %w: %w; allow its user the channels and the commands of "+
+		"queues, see docs/operations.md", name, reason.NoWakeUps, why)})
 }
 
 const (

@@ -21,7 +21,7 @@ var noSuchCommand = regexp.MustCompile(`(?i)(unknown|unsupported|invalid|disable
 func misfit(helloReply string, opts *redis.Options, err error) error {
 	switch {
 	case strings.Contains(helloReply, "\r\nmode\r\n$8\r\nsentinel\r\n"):
-		return reason.Text("it is a Sentinel, not a master: give redis+sentinel://host:port?master_name=NAME, or a client from redis.NewFailoverClient")
+		return reason.Sentinel
 	case errors.As(err, new(scriptRefused)) && noSuchCommand.MatchString(err.Error()) && !strings.HasPrefix(err.Error(), "NOPERM"):
 		return reason.Format("it has no SCRIPT LOAD, so it is a proxy or has scripts disabled: %s (%v)", giveRedisItself, reason.WithoutSecrets(err))
 	case !isHangUp(err):

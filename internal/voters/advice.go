@@ -25,8 +25,7 @@ func (s server) adviceOn(failover time.Duration) (advice []error) {
 	case s.fault != nil, !s.replicated, failover == 0 && r.connected <= 0, failover > 0 && s.sharded:
 		return nil
 	case failover == 0:
-		return []error{reason.Text("it has replicas, but WithFailover(0) says that there are none, so a failover could let two owners in: " +
-			`remove the replicas, or change that option as docs/operations.md says under "Changes"`)}
+		return []error{reason.UnexpectedReplicas}
 	case r.required && s.major < 7:
 		advice = append(advice, reason.Text("its scripts may ignore min-replicas-to-write, so an old master goes on granting locks to clients "+
 			"of earlier versions of this library: use Redis 7 or later"))

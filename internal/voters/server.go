@@ -52,7 +52,7 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	case !s.run.IsValid():
 		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
 	case mode == "sentinel":
-		s.fault = reason.Text("it is a Sentinel, not a master: give a name that leads to the master")
+		s.fault = reason.Sentinel
 	case f["role"] == "":
 		s.fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
 	case s.moved:

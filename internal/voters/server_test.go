@@ -61,7 +61,7 @@ func TestRealMastersAreReadInFull(t *testing.T) {
 
 func TestRealServersInOtherRolesAreRefused(t *testing.T) {
 	onRecordedServers(t, func(t *testing.T, info map[string]string) {
-		for role, want := range map[string]string{"replica": "it is a slave", "sentinel": "it is a Sentinel", "cluster": "it is a cluster node"} {
+		for role, want := range map[string]string{"replica": "it is a slave", "sentinel": "give redis+sentinel://", "cluster": "it is a cluster node"} {
 			require.ErrorContains(t, parseInfo(info[role], false).fault, want)
 		}
 	})

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -84,8 +86,7 @@ func (t *reporter) show(ev redlock.Event) {
 // isAboutTheDrill returns whether a warning is due to the drill's own settings: it has a failover time only where it fails over, and the
 // least ACL rule has no channels for its prefix. The user's locks are not concerned.
 func isAboutTheDrill(warning error) bool {
-	text := warning.Error()
-	return strings.Contains(text, "WithFailover(0)") || strings.Contains(text, "cannot tell waiting calls")
+	return errors.Is(warning, reason.UnexpectedReplicas) || errors.Is(warning, reason.NoWakeUps)
 }
 
 // unlock releases a lock, prints the result, and returns whether it worked.
