@@ -1,6 +1,8 @@
 package locktest
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -139,4 +141,49 @@ func TestAMigrationIsNotTakenForAServerThatRefusesQueues(t *testing.T) {
 			require.NotContains(t, e.Err.Error(), "queue")
 		}
 	})
+}
+
+func TestAMasterThatKeepsRefusingQueuesIsBelieved(t *testing.T) {
+	onShards(t, 1, func(t *testing.T, c shards) {
+		var events scenario.Recorder
+		p := c.pool(WithObserver(events.Observer()))
+		mustLock(t, c.pool())
+		refusedFor := func(d time.Duration) (believed bool) {
+			c.peers().fail("zadd", "NOPERM this user has no permissions")
+			for began := time.Now(); time.Since(began) < d; {
+				_, err := lockWithin(p, 300*time.Millisecond)
+				require.Error(t, err)
+			}
+			return warnsOfQueues(&events)
+		}
+		require.False(t, refusedFor(time.Second), "it may be a migration that no inspection has seen")
+		time.Sleep(15 * time.Second)
+		require.False(t, refusedFor(time.Second), "it may be another one")
+		require.True(t, refusedFor(2*time.Second))
+	})
+}
+
+// Releases are still sent to a slot that has no vote.
+func TestRefusalsThroughoutALongMigrationDoNotTurnQueuesOff(t *testing.T) {
+	onShards(t, 1, func(t *testing.T, c shards) {
+		var events scenario.Recorder
+		p := c.pool(WithObserver(events.Observer()))
+		var held []*Lock
+		for _, name := range strings.Split("abcde", "") {
+			l, err := p.TryLock(bg, name)
+			require.NoError(t, err)
+			held = append(held, l)
+		}
+		c.migrate()
+		for _, l := range held {
+			_ = l.Unlock(bg)
+			time.Sleep(time.Second)
+		}
+		require.GreaterOrEqual(t, c.master(0).Count("non local key"), len(held))
+		require.False(t, warnsOfQueues(&events))
+	})
+}
+
+func warnsOfQueues(events *scenario.Recorder) bool {
+	return slices.ContainsFunc(events.Of("warning"), func(e Event) bool { return strings.Contains(e.Err.Error(), "queues") })
 }
