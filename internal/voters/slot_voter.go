@@ -37,7 +37,8 @@ type slotState struct {
 // reign is what the other masters have said of one run.
 type reign struct {
 	run       protocol.Run
-	notBefore time.Duration // an earlier witness may speak of another run of this server; monotonic
+	seen      clock.Instant // first
+	slack     time.Duration // a witness that was asked longer before that may speak of another run of this server
 	named     bool          // n/2 have named it
 	from      clock.Instant // the last time by which they have
 	confirmed bool          // (n+1)/2 have
@@ -82,7 +83,9 @@ func (v *Voter) Located(at cluster.Location) {
 // weigh enters the last census in the reign.
 func (s *slotState) weigh() {
 	r := &s.reign
-	asked := slices.DeleteFunc(s.shard.witnesses(s.census), func(at clock.Instant) bool { return at.Mono < r.notBefore })
+	asked := slices.DeleteFunc(s.shard.witnesses(s.census), func(at clock.Instant) bool {
+		return at.Mono <= r.seen.Mono && clock.Elapsed(at, r.seen) > r.slack
+	})
 	from, need := s.censusAt, s.shard.toCount()
 	if len(asked) < need {
 		return
@@ -108,8 +111,8 @@ func (v *Voter) setSlot(got view) {
 		if s.reign.named {
 			s.left = cmp.Or(s.left, s.reign.run)
 		}
-		if s.reign = (reign{run: v.server.run, notBefore: now}); s.fresh {
-			s.reign.notBefore -= v.vs.Failover
+		if s.reign = (reign{run: v.server.run, seen: v.vs.Clock.Now()}); s.fresh {
+			s.reign.slack = v.vs.Failover
 		}
 	}
 	if now-s.seenAt > v.vs.watch { // the slot may have moved back, and waited, while this pool was idle
