@@ -10,7 +10,10 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// census is the last word of each server. It sends nothing and reads no clock. Its times count suspensions.
+// memory is how long a report is kept. A pool in use takes a census at least twice in that time.
+const memory = time.Minute
+
+// census is the last word of each server. It sends nothing and reads no clock. Its times are those of Locator.nowLocked.
 //
 // An address may pass to a server of another cluster. So ours is the one to which most seeds lead, as for a new process, and a report
 // counts only if it is about that cluster.
@@ -18,7 +21,7 @@ type census struct {
 	seeds   []string
 	servers map[string]*server // by address: the seeds, and those that a report has named
 	members map[string]string  // of our cluster: addresses by ID. Empty until a seed has answered
-	inUse   bool               // a location was returned: from then on a tie of the seeds changes nothing
+	inUse   bool               // a location in that cluster was returned: from then on a tie of the seeds changes nothing
 }
 
 // server is what is known of one address.
@@ -39,6 +42,19 @@ func (c *census) server(addr string) *server {
 		c.servers[addr] = &server{addr: addr, askedAt: -clock.Forever}
 	}
 	return c.servers[addr]
+}
+
+// forget drops old reports. If that leaves none, the seeds decide again: known masters may have left and formed a cluster of their own.
+func (c *census) forget(before time.Duration) {
+	dropped := false
+	for _, s := range c.servers {
+		if s.report != nil && s.report.arrived < before {
+			s.report, dropped = nil, true
+		}
+	}
+	if dropped && !c.hasReport(before) {
+		c.inUse = false
+	}
 }
 
 // wanted returns whom to ask: the seeds and the masters. If widely is set, or there is only one master, also the replicas.
@@ -72,34 +88,44 @@ func (c *census) add(s *server, r report, err error) {
 		s.report = nil
 	}
 	if ours, others := c.countSeeds(); len(others) > ours {
-		c.members = others[0].addrs
+		c.members, c.inUse = others[0].addrs, false
 	}
 	if s.report == nil || !c.isOurs(s.report) {
 		return
 	}
 
-	// Remember the servers that the reports name, and forget the rest.
-	members := map[string]string{}
-	for _, r := range c.reports(-clock.Forever) {
-		maps.Copy(members, r.addrs)
+	// Remember the servers that the reports name, and forget the rest. An ID may have several addresses: one that is forgotten while a
+	// report names it would be asked again at once.
+	members, named := map[string]string{}, map[string]bool{}
+	for _, r := range append(c.reports(-clock.Forever), &r) {
+		for id, addr := range r.addrs {
+			members[id], named[addr] = addr, true
+		}
 	}
-	maps.Copy(members, r.addrs)
 	c.members = members
-	named := slices.Collect(maps.Values(members))
 	maps.DeleteFunc(c.servers, func(addr string, s *server) bool {
-		return !s.busy && !slices.Contains(named, addr) && !slices.Contains(c.seeds, addr)
+		return !s.busy && !named[addr] && !slices.Contains(c.seeds, addr)
 	})
 }
 
-// isOurs returns whether most of a report's masters are members. One is too few: a server keeps its ID when it joins another cluster.
+// isOurs returns whether most of a report's masters are members, or it names most members, as after the cluster has grown. One is too
+// few: a server keeps its ID when it joins another cluster.
 func (c *census) isOurs(r *report) bool {
-	known := 0
+	known, kept := 0, 0
 	for _, m := range r.Masters {
 		if c.members[m.ID] != "" || r.addrs[m.ID] == "" {
 			known++
 		}
 	}
-	return known > len(r.Masters)/2
+	if known > len(r.Masters)/2 {
+		return true
+	}
+	for id := range c.members {
+		if r.addrs[id] != "" {
+			kept++
+		}
+	}
+	return kept > len(c.members)/2
 }
 
 // countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to others.
@@ -116,11 +142,15 @@ func (c *census) countSeeds() (ours int, others []*report) {
 	return ours, others
 }
 
-// lead returns by how many seeds our cluster is ahead, if all that are asked for the first time lead to another.
+// lead returns by how many seeds our cluster is ahead, if all that have no report and are being asked lead to another. While no
+// seed has a report it is a tie.
 func (c *census) lead() int {
 	ours, others := c.countSeeds()
+	if ours+len(others) == 0 {
+		return 0
+	}
 	for _, addr := range c.seeds {
-		if s := c.server(addr); s.busy && s.report == nil && s.err == nil {
+		if s := c.server(addr); s.busy && s.report == nil {
 			ours--
 		}
 	}
@@ -135,7 +165,7 @@ func (c *census) reports(since time.Duration) (all []*report) {
 		}
 	}
 	slices.SortFunc(all, func(a, b *report) int {
-		return cmp.Or(cmp.Compare(a.asked.Boot, b.asked.Boot), cmp.Compare(a.Self, b.Self))
+		return cmp.Or(cmp.Compare(a.asked.Mono, b.asked.Mono), cmp.Compare(a.Self, b.Self))
 	})
 	return all
 }

@@ -10,7 +10,7 @@ import (
 // reportOf returns what a server says at a time, if the masters have 100 slots each. A server's address is its ID.
 func reportOf(self string, at time.Duration, masters ...string) report {
 	r := report{View: View{Self: self}, addrs: map[string]string{}, arrived: at}
-	r.asked.Boot = at
+	r.asked.Mono = at
 	for i, id := range masters {
 		r.addrs[id], r.Masters = id, append(r.Masters, Master{ID: id, ranges: [][2]int{{100 * i, 100*i + 99}}})
 	}

@@ -50,6 +50,8 @@ type Locator struct {
 	census  census
 	asking  int           // goroutines: one for each server whose answer is outstanding
 	changed chan struct{} // closed and replaced with each answer
+	read    clock.Instant // the clock's last reading
+	elapsed time.Duration // until then
 }
 
 const (
@@ -88,12 +90,15 @@ func (l *Locator) Close(limit time.Duration) {
 
 // Locate returns the master of a slot. It blocks until enough masters have answered, no more will soon, or ctx ends.
 func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, error) {
-	began := l.clock.Now().Boot
-	since, giveUp := began-max(q.MaxAge, minAge), clock.Forever
+	l.mu.Lock()
+	began := l.nowLocked()
+	l.census.forget(began - memory)
+	l.mu.Unlock()
+	since, giveUp := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever
 	for {
 		// 1. Ask those whose reports are too old.
 		l.mu.Lock()
-		now := l.clock.Now().Boot
+		now := l.nowLocked()
 		impatient := now-began >= l.patience
 		pending := l.askLocked(l.census.wanted(since, false), since)
 		if !l.census.hasReport(since) && (impatient || !pending) {
@@ -127,19 +132,26 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	}
 }
 
+// nowLocked returns a time that counts suspensions and never falls, even if the wall clock is set back. l.mu must be held.
+func (l *Locator) nowLocked() time.Duration {
+	now := l.clock.Now()
+	l.read, l.elapsed = now, l.elapsed+max(0, clock.Elapsed(l.read, now))
+	return l.elapsed
+}
+
 // askLocked asks those of the servers that were last asked before since. It returns whether the answer of any is outstanding. l.mu must
 // be held.
 func (l *Locator) askLocked(servers []*server, since time.Duration) (pending bool) {
 	for _, s := range servers {
 		if !s.busy && s.askedAt < since && l.ctx.Err() == nil {
-			asked := l.clock.Now()
-			s.busy, s.askedAt = true, asked.Boot
+			s.busy, s.askedAt = true, l.nowLocked()
+			asked := l.read
 			l.asking++
 			go func() {
 				r, err := l.ask(l.ctx, s.addr)
-				r.asked, r.arrived = asked, l.clock.Now().Boot
 				l.mu.Lock()
 				defer l.mu.Unlock()
+				r.asked, r.arrived = asked, l.nowLocked()
 				l.asking--
 				l.census.add(s, r, err)
 				close(l.changed)

@@ -19,7 +19,7 @@ type report struct {
 	addrs map[string]string // of masters and replicas, by ID
 
 	asked   clock.Instant // read before the question left
-	arrived time.Duration // on the clock that counts suspension
+	arrived time.Duration // see Locator.nowLocked
 }
 
 // ask gets the report of a server. CLUSTER NODES has the view, but only CLUSTER SLOTS has the addresses that clients are meant to use.
