@@ -3,8 +3,9 @@ package mutants
 import "slices"
 
 const (
-	slotRules = "internal/voters/slot.go"
-	slotSteps = "internal/voters/slot_voter.go"
+	slotRules  = "internal/voters/slot.go"
+	slotSteps  = "internal/voters/slot_voter.go"
+	slotCensus = "internal/cluster/census.go"
 )
 
 // The edits that the simulator must notice as well.
@@ -16,7 +17,7 @@ var (
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
 )
 
-// clusterMutants edit the rules for a hash slot's vote. Each gives a lock two owners.
+// clusterMutants edit the rules for a hash slot's vote. Each lets a lock have two owners.
 var clusterMutants = []mutant{
 	{"cluster: an inspection ignores a migration",
 		migrationUnseen,
@@ -51,6 +52,21 @@ var clusterMutants = []mutant{
 	{"cluster: a nonce on the first slot lets further ones vote",
 		one(slotRules, "vs.claims.count(ownVote) > 0", "vs.claims.count(ownVote) > 0 || vs.claims[0].kind == ownNonce"),
 		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
+	{"cluster: a pool in use follows the first seed that answers after an outage",
+		one(slotCensus, "c.members, c.inUse = others[0].addrs, false", "c.members = others[0].addrs"),
+		secondOwner("TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthersAfterAnOutage/in use")},
+	{"cluster: a seed that has failed once is not awaited",
+		one(slotCensus, "s.busy && s.report == nil", "s.busy && s.report == nil && s.err == nil"),
+		secondOwner("TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthersAfterAnOutage/new")},
+	{"cluster: an idle pool believes the masters that it knew",
+		one(slotCensus, "s.report.arrived < before", "false"),
+		secondOwner("TestMastersThatHaveLeftAndFormedAClusterDoNotLeadAnIdlePoolThere/no seed")},
+	{"cluster: an idle pool follows the first seed that answers",
+		one(slotCensus, "dropped && !c.hasReport(before)", "dropped && false"),
+		secondOwner("TestMastersThatHaveLeftAndFormedAClusterDoNotLeadAnIdlePoolThere/one seed of three")},
+	{"cluster: a witness does not age during a suspension",
+		one(slotSteps, "clock.Elapsed(at, r.seen) > r.slack", "r.seen.Mono-at.Mono > r.slack"),
+		check{locktest, "TestAWitnessFromBeforeASuspensionBeginsNoWait", "may still count"}},
 }
 
 func secondOwner(test string) check { return check{locktest, test, "two owners"} }
