@@ -18,8 +18,9 @@ import (
 
 // Description is what the user says about a cluster.
 type Description struct {
-	Seeds   []string
-	Options func(addr string) *redis.Options // how to connect to one of its servers; the result is read-only
+	Seeds       []string
+	Options     func(addr string) *redis.Options // how to connect to one of its servers; the result is read-only
+	DialTimeout time.Duration                    // to find a master and connect to it
 }
 
 // Send sends commands on a connection of their own. It returns in bounded time, and soon after ctx ends. A server's error stays with its
@@ -43,6 +44,7 @@ type Locator struct {
 	send     Send // set by NewLocator, then read-only, like the others of this group
 	clock    clock.Clock
 	patience time.Duration // for an answer, before we look elsewhere
+	forSeeds time.Duration // how long after the first report silent seeds are waited for, if they could outvote it
 	ctx      context.Context
 	cancel   context.CancelFunc
 
@@ -62,8 +64,8 @@ const (
 )
 
 // NewLocator makes a locator. It sends nothing yet.
-func NewLocator(seeds []string, send Send, c clock.Clock, patience time.Duration) *Locator {
-	l := &Locator{send: send, clock: c, patience: patience, census: newCensus(seeds), changed: make(chan struct{})}
+func NewLocator(d *Description, send Send, c clock.Clock, patience time.Duration) *Locator {
+	l := &Locator{send: send, clock: c, patience: patience, forSeeds: d.DialTimeout / 2, census: newCensus(d.Seeds), changed: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -94,7 +96,7 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	began := l.nowLocked()
 	l.census.forget(began - memory)
 	l.mu.Unlock()
-	since, giveUp := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever
+	since, seedsDue, giveUp := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever, clock.Forever
 	for {
 		// 1. Ask those whose reports are too old.
 		l.mu.Lock()
@@ -107,8 +109,11 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 		at, enough, err := l.census.locate(slot, since)
 		changed, lead := l.changed, l.census.lead()
 
-		// 2. Return if that is enough. Seeds that could make it a tie get some patience, and those that could outvote ours all their time.
-		settled := l.census.inUse || lead > 0 || lead == 0 && impatient
+		// 2. Return if that is enough. Seeds that could make it a tie get some patience, and those that could outvote ours more.
+		if at.ID != "" {
+			seedsDue = min(seedsDue, now+l.forSeeds)
+		}
+		settled := l.census.inUse || lead > 0 || lead == 0 && impatient || now >= seedsDue
 		if at.ID != "" && settled {
 			giveUp = min(giveUp, now+(now-began)+patiences*l.patience)
 		}

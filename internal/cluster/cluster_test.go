@@ -28,7 +28,7 @@ type sketch struct {
 func (s *sketch) locator(t *testing.T, seeds ...string) *Locator {
 	s.asked = map[string]int{}
 	epoch := time.Now()
-	l := NewLocator(seeds, s.send, clock.From(clock.Source{Boot: func() time.Duration { return time.Since(epoch) }, Missed: new(atomic.Int64)}), 250*time.Millisecond)
+	l := NewLocator(&Description{Seeds: seeds, DialTimeout: 5 * time.Second}, s.send, clock.From(clock.Source{Boot: func() time.Duration { return time.Since(epoch) }, Missed: new(atomic.Int64)}), 250*time.Millisecond)
 	t.Cleanup(func() { l.Close(time.Second) })
 	return l
 }

@@ -279,3 +279,24 @@ func TestAPoolFollowsItsClusterThroughNewAddressesServersAndSizes(t *testing.T) 
 		follows("one shard")
 	})
 }
+
+// They might lead to another cluster, so the pool waits for them. But it must leave time to connect.
+func TestMostSeedsSilentDelayTheFirstCallAndFailNone(t *testing.T) {
+	for name, wasIdle := range map[string]bool{"new": false, "idle": true} {
+		t.Run(name, func(t *testing.T) {
+			withEachVotes(t, func(t *testing.T, c shards) {
+				site, silent := c.NewSite(), []*peer.ClusterNode{c.bystander(1).Replica(), c.bystander(2).Replica()}
+				p := c.poolVia(site.Dial, []string{silent[0].Name, silent[1].Name, c.master(0).Name})
+				if wasIdle {
+					warm(t, p)
+					time.Sleep(untilIdle)
+				}
+				site.Block(silent...)
+				began := time.Now()
+				require.NoError(t, unlocked(p.TryLock(bg, "a")))
+				require.Less(t, time.Since(began), 3*time.Second)
+				require.Less(t, longestPause(p, failover), time.Second)
+			})
+		})
+	}
+}

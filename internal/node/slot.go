@@ -30,7 +30,7 @@ type Cluster struct {
 func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *Cluster {
 	to := &Cluster{description: d, timeout: timeout}
 	const mostPatience = 500 * time.Millisecond // a census beside a frozen master must fit into a dial timeout, however long the node timeout is
-	to.Locator = cluster.NewLocator(d.Seeds, to.send, c, min(timeout, mostPatience))
+	to.Locator = cluster.NewLocator(d, to.send, c, min(timeout, mostPatience))
 	return to
 }
 

@@ -32,7 +32,9 @@ func ofCluster(o *redis.ClusterOptions) (Target, error) {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
 	}
 	shared := sharedOptions(o, o.Addrs[0])
-	return Target{Options: withDefaults(&shared), Cluster: &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get}}, nil
+	t := Target{Options: withDefaults(&shared)}
+	t.Cluster = &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get, DialTimeout: t.Options.DialTimeout}
+	return t, nil
 }
 
 // slotsOf returns the nodes of a cluster.
