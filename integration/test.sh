@@ -30,7 +30,7 @@ runs_all() { [ "$1" != containers ] || [ $# -eq 2 ]; }
 {
 	# 1. Side by side, the longest first.
 	echo "stage $at_once"
-	for provider; do
+	for provider in $(printf '%s\n' "$@" | sort); do # containers come first
 		packages="./soak ./nemesis ./servers ./fenced" tests=^Test
 		if ! runs_all "$provider" "$@"; then packages=./servers tests='^Test.*(Restart|Forg[eo]t|Hung|Dead|Frozen|ComeBack)'; fi
 		for package in $packages; do echo "$provider $package ."; done
