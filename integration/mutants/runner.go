@@ -28,7 +28,7 @@ var (
 type runner struct {
 	root     string // of the source code; absolute
 	scratch  string
-	timeout  time.Duration                     // for one run of one test
+	timeout  time.Duration                     // for one run of one test; it is to end a hang, also on a busy machine
 	binaries map[string]func() (string, error) // by package directory; each is built at its first use
 	building sync.Mutex                        // simultaneous builds would each compile the packages that they share
 }
@@ -43,7 +43,7 @@ func newRunner(root, scratch string, mutants []mutant) (*runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runner{root: root, scratch: scratch, timeout: time.Minute, binaries: map[string]func() (string, error){}}
+	r := &runner{root: root, scratch: scratch, timeout: 5 * time.Minute, binaries: map[string]func() (string, error){}}
 	for _, m := range mutants {
 		r.binaries[m.killer.dir] = sync.OnceValues(func() (string, error) { return r.build(m.killer.dir, overlay) })
 	}
