@@ -87,6 +87,7 @@ func (p *pacer) done(work int) { p.inFlight -= work }
 
 // measure takes the round trip of a pipeline that left with the given load.
 func (p *pacer) measure(now time.Duration, load int, took time.Duration) {
+	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)

@@ -82,6 +82,17 @@ func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {
 	}
 }
 
+func TestAClockThatStepsBackDoesNotCloseTheWindow(t *testing.T) {
+	p := pacerAt(ms)
+	p.measure(0, 1, -time.Second)
+	require.Positive(t, p.room())
+	for range 4 {
+		p.measure(0, p.limit, ms)
+		p.measure(0, 1, ms)
+	}
+	require.GreaterOrEqual(t, p.limit, firstWork, "it opens again")
+}
+
 func (n *Node) askKeys(v *voter, o protocol.Op, name string, keys int) {
 	q := question(o, name, name)
 	for i := 1; i < keys; i++ {
