@@ -1,0 +1,169 @@
+// Package databases gives tests and benchmarks real SQL databases: PostgreSQL, PgBouncer in transaction mode, and MariaDB. The servers are
+// processes on 127.0.0.1, from Debian's packages. They die with the test binary, however it ends.
+//
+//	db := databases.Start(t).Postgres(t).Open(t)
+//
+// A test is skipped if a server is not installed. With CI=true it fails. The package registers the drivers "pgx", "postgres" and "mysql".
+package databases
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
+)
+
+// Set is one server of each kind, started at its first use. Parallel tests may share it: each call gives a new, empty database. To share the
+// servers in a package, make a Set a variable, and Close it in TestMain.
+type Set struct {
+	// NoSync makes commits quick and not durable. Leave it off in a benchmark.
+	NoSync bool
+
+	postgres, pgBouncer, mariaDB lazy
+	created                      atomic.Int64 // numbers the databases
+}
+
+// Start returns a Set with durable commits that ends with the test.
+func Start(t testing.TB) *Set {
+	s := new(Set)
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Errorf("databases: %v", err)
+		}
+	})
+	return s
+}
+
+// Postgres returns a new database on PostgreSQL, which takes 500 connections.
+func (s *Set) Postgres(t testing.TB) Database {
+	t.Helper()
+	addr := s.postgres.addr(t, func() (*server, error) { return startPostgres(s.NoSync) })
+	return s.create(t, Database{Driver: PGX, Addr: addr, Name: "postgres"}, " WITH (FORCE)")
+}
+
+// PgBouncer returns a new database on PostgreSQL, behind PgBouncer in transaction mode with 20 server connections.
+func (s *Set) PgBouncer(t testing.TB) Database {
+	t.Helper()
+	d := s.Postgres(t)
+	d.Addr, d.pooled = s.pgBouncer.addr(t, func() (*server, error) { return startPgBouncer(d.Addr) }), true
+	return d
+}
+
+// MariaDB returns a new database on MariaDB, which takes 500 connections.
+func (s *Set) MariaDB(t testing.TB) Database {
+	t.Helper()
+	addr := s.mariaDB.addr(t, func() (*server, error) { return startMariaDB(s.NoSync) })
+	return s.create(t, Database{Driver: MySQL, Addr: addr}, "")
+}
+
+// Close ends the servers and removes their data.
+func (s *Set) Close() error {
+	return errors.Join(s.pgBouncer.close(), s.postgres.close(), s.mariaDB.close())
+}
+
+// create makes a database beside admin, and drops it with the test.
+func (s *Set) create(t testing.TB, admin Database, dropOptions string) Database {
+	t.Helper()
+	d := admin
+	d.Name = fmt.Sprint("test", s.created.Add(1))
+	if err := admin.exec("CREATE DATABASE " + d.Name); err != nil {
+		t.Fatalf("databases: %v", err)
+	}
+	t.Cleanup(func() {
+		if err := admin.exec("DROP DATABASE " + d.Name + dropOptions); err != nil {
+			t.Errorf("databases: %v", err)
+		}
+	})
+	return d
+}
+
+// Driver is the name of a driver of database/sql.
+type Driver string
+
+// The drivers.
+const (
+	PGX   Driver = "pgx"
+	PQ    Driver = "postgres"
+	MySQL Driver = "mysql"
+)
+
+// Database says how to reach a database. Change Driver in a copy for lib/pq, or Addr for a proxy.
+type Database struct {
+	Driver Driver
+	Addr   string // host:port
+	Name   string
+
+	pooled bool
+}
+
+// DSN returns the data source name for the driver. It has a query part, so further parameters follow an &.
+func (d Database) DSN() string {
+	if d.Driver == MySQL {
+		return fmt.Sprintf("root@tcp(%s)/%s?parseTime=true", d.Addr, d.Name)
+	}
+	dsn := fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", d.Addr, d.Name)
+	switch { // before 1.21, PgBouncer cannot keep a prepared statement between transactions
+	case d.pooled && d.Driver == PGX:
+		dsn += "&default_query_exec_mode=exec"
+	case d.pooled:
+		dsn += "&binary_parameters=yes"
+	}
+	return dsn
+}
+
+// Open returns a pool of connections that is closed with the test.
+func (d Database) Open(t testing.TB) *sql.DB {
+	t.Helper()
+	db, err := sql.Open(string(d.Driver), d.DSN())
+	if err != nil {
+		t.Fatalf("databases: %v", err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func (d Database) exec(statement string) error {
+	db, err := sql.Open(string(d.Driver), d.DSN())
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	_, err = db.Exec(statement)
+	return err
+}
+
+// lazy is a server that is started at its first use.
+type lazy struct {
+	once   sync.Once // sets the fields below
+	server *server
+	err    error
+}
+
+// addr returns the server's address, or ends the test.
+func (l *lazy) addr(t testing.TB, start func() (*server, error)) string {
+	t.Helper()
+	l.once.Do(func() { l.server, l.err = start() })
+	if errors.Is(l.err, exec.ErrNotFound) && os.Getenv("CI") != "true" {
+		t.Skipf("databases: %v", l.err)
+	}
+	if l.err != nil {
+		t.Fatalf("databases: %v", l.err)
+	}
+	return l.server.addr
+}
+
+func (l *lazy) close() error {
+	l.once.Do(func() { l.err = errors.New("the set is closed") })
+	if l.server == nil {
+		return nil
+	}
+	return l.server.close()
+}

@@ -1,0 +1,137 @@
+package databases
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+const (
+	host         = "127.0.0.1"
+	startTimeout = 2 * time.Minute
+)
+
+var errPortTaken = errors.New("the port is taken")
+
+// program says how to run a kind of server. Its commands run in the server's directory.
+type program struct {
+	setup   []string // run once before; may be nil
+	command func(dir, port string) ([]string, error)
+	ready   string // it logs this once it listens
+	stop    syscall.Signal
+}
+
+// server is a running program.
+type server struct {
+	program
+	dir, addr string
+	process   *os.Process   // nil if it has never started
+	exited    chan struct{} // closed once the process has ended and was waited for
+}
+
+// start returns once the server listens. If it returns an error, there is nothing to close.
+func start(p program) (*server, error) {
+	dir, err := os.MkdirTemp("", "redlock-database") // not in the test's directory, which only its owner may enter
+	if err != nil {
+		return nil, err
+	}
+	s := &server{program: p, dir: dir}
+	if err := s.prepare(); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	for range 5 { // another process may take the port that we have found free
+		if err = s.run(); !errors.Is(err, errPortTaken) {
+			break
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+func (s *server) prepare() error {
+	if err := handOver(s.dir); err != nil || s.setup == nil {
+		return err
+	}
+	if out, err := s.cmd(s.setup).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", s.setup[0], err, out)
+	}
+	return nil
+}
+
+// run starts the server on a free port. It watches the log: whoever answers on the port may be another process.
+func (s *server) run() error {
+	l, err := net.Listen("tcp", host+":0")
+	if err != nil {
+		return err
+	}
+	s.addr = l.Addr().String()
+	args, err := s.command(s.dir, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
+	if err := errors.Join(err, l.Close()); err != nil {
+		return err
+	}
+	log, err := os.Create(filepath.Join(s.dir, "log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := s.cmd(args)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := s.spawn(cmd); err != nil {
+		return err
+	}
+	for ended, timeout := false, time.After(startTimeout); !ended; {
+		select {
+		case <-s.exited:
+			ended = true
+		case <-timeout:
+			ended = true
+		case <-time.After(10 * time.Millisecond):
+			if text, _ := os.ReadFile(log.Name()); bytes.Contains(text, []byte(s.ready)) {
+				return nil
+			}
+		}
+	}
+	text, _ := os.ReadFile(log.Name())
+	if bytes.Contains(text, []byte("already in use")) {
+		return errPortTaken
+	}
+	return fmt.Errorf("%s did not start; its log:\n%s", args[0], text)
+}
+
+func (s *server) cmd(args []string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = s.dir, append(os.Environ(), "LC_ALL=C"), attributes(s.stop)
+	return cmd
+}
+
+// spawn starts the process from a thread that lives as long as the process: the kernel signals it when that thread ends.
+func (s *server) spawn(cmd *exec.Cmd) error {
+	started, exited := make(chan error, 1), make(chan struct{})
+	go func() {
+		runtime.LockOSThread()
+		started <- cmd.Start()
+		_ = cmd.Wait() // we end it by a signal
+		close(exited)
+	}()
+	err := <-started
+	s.process, s.exited = cmd.Process, exited
+	return err
+}
+
+func (s *server) close() error {
+	if s.process != nil {
+		_ = s.process.Signal(s.stop) // it may have ended
+		<-s.exited
+	}
+	return os.RemoveAll(s.dir)
+}
