@@ -21,7 +21,10 @@ type policy struct {
 	nested      bool // the call shares a lock that its ctx already holds
 	fair        bool // served in the order in which calls came, over all processes
 	nodeTimeout time.Duration
+	leads       bool          // it is a term of Lead
+	once        bool          // the minimum hold is stored before the work, see once.go
 	minHold     time.Duration // others are kept out for so long, however early Unlock comes
+	grace       time.Duration // the work's ctx ends so long before the deadline
 	label       string
 }
 
@@ -84,6 +87,7 @@ type acquisition struct {
 	strays   *strays    // nil until another server answers for one of its nodes
 
 	failedRenewal *QuorumError // the last renewal, if it failed
+	graceCause    *LostError   // nil until its grace begins, see grace.go
 
 	watch watch // the watchdog's
 }

@@ -28,6 +28,9 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 	if err != nil {
 		return nil, err
 	}
+	if t.once {
+		return nil, errOnceAndHandoff
+	}
 	if q.voters.Guard == 0 {
 		return nil, errUnguardedHandoff
 	}

@@ -40,6 +40,12 @@ func smallestTTL(d clock.Drift) time.Duration {
 	return ttl
 }
 
+// longestGrace returns the most that WithGrace may be for a lock that is renewed after a third of its TTL. That renewal must have time to succeed
+// before the grace begins, also if the drift allowance is large.
+func longestGrace(ttl, validity time.Duration) time.Duration {
+	return max(0, min(ttl/2, (validity-ttl/3)/5*4))
+}
+
 // millis returns d in milliseconds as the nodes count them, rounded up. A key may live longer than we think, but never shorter.
 func millis(d time.Duration) int64 {
 	ms := d / time.Millisecond
@@ -109,13 +115,13 @@ func (l *lease) moveDeadline(majority int, now func() clock.Instant) {
 	}
 }
 
-// expiryError returns why a lock whose deadline has passed is lost. a.mu must be held.
+// expiryError returns why a lock is lost at its deadline, which may be ahead. a.mu must be held.
 func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
 	byMaxHold := a.maxHold > 0 && remaining(a.maxHold, a.began, now) <= remaining(a.validity, a.confirmedAt, now)
 	switch {
 	case byMaxHold:
 		return a.lostError(LossMaxHold, nil, c)
-	case a.fixed, a.term().isSet() && a.term().left(now) <= 0:
+	case a.fixed, a.term().isSet() && a.term().left(now) <= max(0, a.remaining(now)):
 		return a.lostError(LossLease, nil, c)
 	}
 	return a.lostError(LossSilence, a.notRenewedBy(), c)

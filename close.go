@@ -168,7 +168,7 @@ func (q *quorum) leaveBehind(staying []lastRound) {
 		a.mu.Lock()
 		ended := a.end(ErrUnlocked)
 		a.mu.Unlock()
-		if ended && a.kind != inTransit {
+		if ended && a.reportsItsEnd() {
 			q.reportReleased(e.ev)
 		}
 	}

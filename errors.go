@@ -310,7 +310,7 @@ const (
 	LossLease LossReason = "its lease is over"
 )
 
-// LostError says why a lock was lost. It matches ErrLost.
+// LostError says why a lock was lost, or why it is about to be: it is also the cause of a ctx that WithGrace has ended. It matches ErrLost.
 type LostError struct {
 	Reason LossReason
 	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps the keys that it still has until then, or until
@@ -319,6 +319,7 @@ type LostError struct {
 
 	resources []string
 	nodes     []*NodeError
+	ahead     bool // it begins a grace
 }
 
 // Nodes returns the nodes that did not confirm the last renewal, and why; none if it did not fail.
@@ -326,7 +327,11 @@ func (e *LostError) Nodes() []*NodeError { return slices.Clone(e.nodes) }
 
 // Error names the resources, the reason and what each node said.
 func (e *LostError) Error() string {
-	return "redlock: lock on " + reason.Names(e.resources) + " lost: " + string(e.Reason) + listNodes(e.nodes)
+	state := " lost: "
+	if e.ahead {
+		state = " is about to be lost: "
+	}
+	return "redlock: lock on " + reason.Names(e.resources) + state + string(e.Reason) + listNodes(e.nodes)
 }
 
 // Unwrap returns ErrLost and the nodes' errors.

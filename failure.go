@@ -21,7 +21,7 @@ func (r *round) failure() *QuorumError {
 		e.verdict = ErrNotExtended
 	case o == protocol.Release:
 		e.verdict = ErrNotReleased
-	case r.verdict == refused:
+	case r.verdict == refused && r.kind != storingOnce:
 		e.verdict = ErrHeld
 	}
 	asked, pending, queued := make([]bool, len(r.votes)), make([]error, len(r.votes)), 0
@@ -57,6 +57,8 @@ func (r *round) failure() *QuorumError {
 	e.key, e.Holder, e.at = obstacle(r.votes, r.firstKey, r.acq.fair), mostNamed(e.Nodes), time.Now()
 	switch {
 	case o != protocol.Acquire:
+	case r.kind == storingOnce:
+		e.outvoted, e.note = false, onceNotStored
 	case r.verdict == refused:
 		e.expiry = r.nextExpiry(r.tally.nodes)
 	default:

@@ -96,7 +96,7 @@ func (q *quorum) releaseUnkept(a *acquisition) bool {
 	if ended {
 		q.startRelease(a, nil)
 	}
-	if wasHeld && a.kind != inTransit {
+	if wasHeld && a.reportsItsEnd() {
 		q.reportReleased(ev)
 	}
 	return true

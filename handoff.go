@@ -28,8 +28,9 @@ import (
 // Only voting nodes take part. While the lock rests on nodes that have restarted, Handoff keeps it and waits for their votes (45 s by
 // default), unless ctx or the lock ends sooner.
 //
-// Handoff refuses read locks, locks with other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a mistake in the
-// arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches ErrLost.
+// Handoff refuses read locks, locks with WithOnce or other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a
+// mistake in the arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches
+// ErrLost.
 func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error) {
 	if l.isZero() {
 		return "", errZeroLock
@@ -42,6 +43,8 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 		return "", usageError("Handoff(%v): say for how long the other process may take the lock, at most a year", limit)
 	case a.kind == shared:
 		return "", usageError("a read lock cannot be handed over: the other process can read by itself")
+	case a.once:
+		return "", errOnceAndHandoff
 	case q.voters.Guard == 0:
 		return "", errUnguardedHandoff
 	}

@@ -14,18 +14,20 @@ import (
 )
 
 // A key may outlive what its holder believes. The restart guard bounds how long a lock is trusted without a confirmation, not how long its
-// keys stay. Two features rest on that, and internal/model/outlive.go checks both:
+// keys stay. Three features rest on that, and internal/model/outlive.go checks the rules:
 //
 //	                        expiry of the keys             deadline
 //	any acquire             TTL                            by the TTL
 //	lease above the guard   max(TTL, rest of the lease)    by the TTL, and the end of the lease at the latest
+//	WithOnce                max(TTL, rest of the hold)     by the TTL
 //	hold after Unlock       rest of the hold               none: no work relies on it, so silent nodes do not end it
 
-// tenure is the state of these two features, and of a lock in transit. Other locks have none, and the methods below return zero for them.
+// tenure is the state of these features, and of a lock in transit. Other locks have none, and the methods below return zero for them.
 type tenure struct {
 	term      span // of a long lease that is held, or of a minimum hold that has begun
 	keep      span // the lock is held for so long, even without users
 	hold      holdState
+	workLost  bool   // the hold has begun with a loss, see loseHandles
 	firstHold *round // the round of the Unlock that has begun the minimum hold, while that call lasts
 }
 
@@ -71,10 +73,10 @@ func (r *round) isSuperseded() bool { return r.acq.hold() != holdNotBegun && r.O
 
 // longestExpiry returns for how long a node may keep the keys if it misses their release. a.mu must be held.
 func (a *acquisition) longestExpiry(d clock.Drift) time.Duration {
-	if !a.term().isSet() {
+	if !a.term().isSet() && !a.once {
 		return a.ttl
 	}
-	most := max(a.ttl, a.longLease, a.term().length)
+	most := max(a.ttl, a.longLease, a.minHold)
 	return most + d.Allowance(most)
 }
 
@@ -88,6 +90,27 @@ func (a *acquisition) beginHold(now clock.Instant) bool {
 		a.tenure.hold, a.tenure.term = holdUnconfirmed, a.tenure.keep
 	}
 	return a.hold() == holdUnconfirmed
+}
+
+// isHoldStored returns whether a majority has the expiry of the minimum hold. a.mu must be held.
+func (a *acquisition) isHoldStored() bool { return a.once || a.hold() == holdStored }
+
+// holdOutlasts returns whether the minimum hold goes on although the work's deadline has passed for this reason. a.mu must be held.
+func (a *acquisition) holdOutlasts(why *LostError, now clock.Instant) bool {
+	return (a.once || why.Reason == LossMaxHold) && a.users != nil && a.seenLoss == nil && a.keep().left(now) > 0
+}
+
+// loseHandles ends the handles of a lock with a loss, and begins the rest of its minimum hold in place of a release. It returns the event to
+// report. a.mu must be held.
+func (q *quorum) loseHandles(a *acquisition, why *LostError, now clock.Instant) Event {
+	ev := q.newEvent(evLost, a)
+	for a.users != nil {
+		a.users.loss = why
+		a.leave(a.users, why)
+	}
+	a.beginHold(now)
+	a.tenure.workLost, ev.Err = true, why
+	return ev
 }
 
 // newHoldRound makes a round that gives the keys the rest of the minimum hold. a.mu must be held.
@@ -141,13 +164,13 @@ func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hold() == holdStored || a.term().left(q.clock.Now()) <= 0 {
+	if a.isHoldStored() || a.term().left(q.clock.Now()) <= 0 {
 		return nil
 	}
 	return r.notStored()
 }
 
-// recordDone tells "redlock release" that no work relies on a lock for the rest of its hold. Without a restart guard, nothing else shows
+// recordDone tells "redlock release" that no work relies on a lock for longer than the default TTL. Without a restart guard, nothing else shows
 // that its keys may be cut short. Like Ready, it uses no lock's fence counter.
 func (q *quorum) recordDone(a *acquisition, rest time.Duration) {
 	owner, _ := token.Read(a.token)
@@ -184,7 +207,7 @@ func (q *quorum) awaitEarlyHolds(rounds []*round, enough <-chan struct{}) (unsto
 	for _, r := range rounds {
 		_, _ = q.awaitRenewal(context.Background(), r, enough)
 		r.acq.mu.Lock()
-		if unstored == nil && r.verdict != won && r.acq.hold() != holdStored {
+		if unstored == nil && r.verdict != won && !r.acq.isHoldStored() {
 			unstored = r.notStored()
 		}
 		r.acq.mu.Unlock()
@@ -201,7 +224,7 @@ func (r *round) notStored() error {
 
 // abandonedHold returns an error if the lock has ended within a minimum hold that was never stored. a.mu must be held.
 func (a *acquisition) abandonedHold(now clock.Instant) error {
-	if a.hold() == holdUnconfirmed && a.term().left(now) > 0 {
+	if a.hold() == holdUnconfirmed && !a.once && a.term().left(now) > 0 {
 		return holdNotStoredError{}
 	}
 	return nil

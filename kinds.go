@@ -31,6 +31,7 @@ const (
 	adopting                        // takes them from that token
 	raising                         // completes an acquire whose nodes answered different fences
 	raisingAdopted                  // the same for an adoption, which must not set a missing key
+	storingOnce                     // completes an acquire with WithOnce: gives the keys their minimum hold
 	toppingUp                       // gives a fixed lease to the nodes that lack it
 	renewing                        // moves the deadline, and sets missing keys again; its answers may show a loss
 	prolonging                      // renews a lock in transit, whose missing keys were adopted and released
@@ -49,6 +50,7 @@ var roundKinds = [...]struct {
 	adopting:       {protocol.Adopt, protocol.Acquire, byMajority},
 	raising:        {protocol.Renew, protocol.Acquire, byQuorum},
 	raisingAdopted: {protocol.Prolong, protocol.Acquire, byMajority},
+	storingOnce:    {protocol.Renew, protocol.Acquire, byMajority},
 	toppingUp:      {protocol.Acquire, protocol.Acquire, byQuorum},
 	renewing:       {protocol.Renew, protocol.Renew, byMajority},
 	prolonging:     {protocol.Prolong, protocol.Renew, byMajority},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -14,9 +15,13 @@ const firstPause = time.Second
 // work until its ctx ends. If fn returns while the lock is held, even with an error, Lead releases the lock and returns fn's result. To
 // campaign again, call Lead again.
 //
-// If the lock was lost before fn returned, another process may lead by now. Then Lead campaigns again after a pause, and calls fn once more. The
-// pause is about a second. It doubles after each short term, up to a TTL. Lead never calls fn twice at once. If the caller's ctx has ended, it
-// returns fn's result, joined with a *LostError if the lock was lost. Shutdown ends fn's ctx in the same way.
+// If the lock cannot be renewed, or reaches WithMaxHold, fn's ctx ends a grace before the deadline, so that fn can stop before another process
+// leads. By default that is a third of the TTL or of WithMaxHold, and 5 s at most; a lease has none. See WithGrace.
+//
+// After such a term, or if the lock was lost before fn returned, Lead campaigns again after a pause, and calls fn once more. The pause is about
+// a second. It doubles after each short term, up to a TTL. Lead never calls fn twice at once. If the caller's ctx has ended, it returns fn's
+// result, joined with a *LostError if the lock was lost. Shutdown ends fn's ctx in the same way. Lead ignores WithMaxWait and
+// WithRunToCompletion.
 //
 // Each term has a higher number than those before: FromContext(ctx).Fence(). Send it with each write, see Lock.Fence. Lead returns the same
 // errors as Do.
@@ -27,6 +32,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	term, resign := context.WithCancel(ctx)
 	defer resign()
 	defer context.AfterFunc(p.leading, resign)()
+	opts = append(slices.Clip(opts), forLeading)
 	var result error // of the last term; once there was one, no error may say that the work was not begun
 	for pause := firstPause; ; {
 		l, err := p.Lock(ctx, name, opts...)
@@ -39,7 +45,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return cmp.Or(result, err)
 		}
 		result = err
-		if l.knownLoss() == nil || ctx.Err() != nil {
+		if l.knownLoss() == nil && l.graceError() == nil || ctx.Err() != nil {
 			return result
 		}
 		longest := max(firstPause, l.acq.ttl)

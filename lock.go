@@ -35,11 +35,7 @@ func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Loc
 	a.mu.Lock()
 	l := newLock(ctx, q, a, req.at)
 	if a.minHold > 0 {
-		keep := span{q.clock.Now(), a.minHold}
-		if a.maxHold > 0 {
-			keep.length = min(keep.length, remaining(a.maxHold, a.began, keep.from))
-		}
-		a.tenure.keep = keep
+		a.tenure.keep = span{q.clock.Now(), a.minHold}
 	}
 	if a.longLease > 0 {
 		a.tenure.term = span{a.began, a.longLease}
@@ -74,6 +70,17 @@ func (l *Lock) Resources() []string {
 	return append([]string(nil), l.acq.resources()...)
 }
 
+// Reads returns whether it is a read lock, which other readers may hold at the same time.
+func (l *Lock) Reads() bool { return !l.isZero() && l.acq.kind == shared }
+
+// TTL returns for how long the lock is trusted without a renewal, before the drift allowance: its WithTTL, or a lease that is not renewed.
+func (l *Lock) TTL() time.Duration {
+	if l.isZero() {
+		return 0
+	}
+	return l.acq.ttl
+}
+
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
 // nodes' clocks) and the label, separated by spaces. The token of a read lock begins with &.
 func (l *Lock) Token() string {
@@ -94,7 +101,7 @@ func (l *Lock) Fence() uint64 {
 }
 
 // Context returns a ctx with the values of the ctx that Lock got, but not its cancellation. It ends when the lock is lost or unlocked.
-// context.Cause says which, as Err does. FromContext finds the lock in it.
+// context.Cause says which, as Err does. With WithGrace it ends before the deadline, while Err is still nil. FromContext finds the lock in it.
 func (l *Lock) Context() context.Context {
 	if l.isZero() {
 		ctx, cancel := context.WithCancelCause(context.Background())
@@ -107,7 +114,9 @@ func (l *Lock) Context() context.Context {
 		var ctx context.Context
 		ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(l.ctx))
 		l.live = l.in(ctx)
-		if l.err != nil {
+		if l.acq.graceCause != nil {
+			l.cancel(l.acq.graceCause)
+		} else if l.err != nil {
 			l.cancel(l.err)
 		}
 	}

@@ -119,7 +119,7 @@ func (q *quorum) lose(a *acquisition, why *LostError) {
 	if ended {
 		q.startRelease(a, nil)
 	}
-	if a.kind == inTransit {
+	if !a.reportsItsEnd() {
 		return
 	}
 	count.Add(1)
@@ -129,15 +129,28 @@ func (q *quorum) lose(a *acquisition, why *LostError) {
 	q.events.emit(kind, ev)
 }
 
-// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held.
+// checkDeadline ends a lock whose deadline has passed, and begins its grace when that is due. It returns whether the lock is held,
+// if only for its minimum hold.
 func (q *quorum) checkDeadline(a *acquisition) bool {
 	a.mu.Lock()
 	now := q.clock.Now()
 	if a.phase != held || a.remaining(now) > 0 || a.isJudging() {
 		defer a.mu.Unlock()
+		if a.graceIn(now) <= 0 {
+			a.beginGrace(now, q.clock)
+		}
 		return a.phase == held
 	}
 	err := a.expiryError(now, q.clock)
+	if a.holdOutlasts(err, now) {
+		ev := q.loseHandles(a, err, now)
+		a.mu.Unlock()
+		q.counters.lost.Add(1)
+		q.events.emit(evLost, ev)
+		q.watchdog.plan(a, now.Mono) // to store the hold
+		q.watchdog.schedule(a)
+		return true
+	}
 	a.mu.Unlock()
 	q.lose(a, err)
 	return false

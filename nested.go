@@ -23,14 +23,23 @@ func FromContext(ctx context.Context) *Lock {
 	return l
 }
 
+// AllFromContext returns all locks under which the caller runs, of all pools, the innermost one first. A store that checks fencing tokens needs
+// each of them. They may have ended, and a reentrant lock is there once for each of its handles.
+func AllFromContext(ctx context.Context) (all []*Lock) {
+	for l := FromContext(ctx); l != nil; l = FromContext(l.ctx) {
+		all = append(all, l)
+	}
+	return all
+}
+
 // Outside returns ctx without its locks, for background work that must wait for its own turn. It ends when ctx does. Do not wait for such work
 // while you hold the lock that it wants.
 func Outside(ctx context.Context) context.Context { return (*Lock)(nil).in(ctx) }
 
 // WithNested gives a call whose ctx already holds the resource another handle of the same lock, with the same token, fence and deadline. It
-// asks no node. Other options of this call are ignored. The last Unlock releases the lock, and a loss ends all handles. Without WithNested such
-// a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a sync.Mutex, or a lock on another resource.
-// Default off.
+// asks no node. Other options of this call are ignored, except WithRunToCompletion. The last Unlock releases the lock, and a loss ends all
+// handles. Without WithNested such a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a
+// sync.Mutex, or a lock on another resource. Default off.
 //
 // With or without it, a call whose ctx has a lost lock on one of its resources returns ErrLost, and takes no new lock. See Outside.
 func WithNested() LockOption {

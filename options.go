@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"log/slog"
 	"math"
 	"os"
@@ -61,12 +60,22 @@ func (f lockOption) configurePool(o *poolOptions) { f(&o.lock) }
 type lockOptions struct {
 	ttl, lease         time.Duration
 	maxHold, minHold   time.Duration
+	once               bool // minHold is from WithOnce
+	grace, maxWait     optional
 	retryMin, retryMax time.Duration
 	label              string
 	labelled           bool
 	fair, nested       bool
+	toCompletion       bool
 	kind               lockKind // set by RLock
+	leads              bool     // set by Lead
 	err                error
+}
+
+// optional is a duration for which 0 is a value.
+type optional struct {
+	d   time.Duration
+	set bool
 }
 
 type poolOptions struct {
@@ -123,7 +132,8 @@ func WithLease(d time.Duration) LockOption {
 	})
 }
 
-// WithMaxHold ends the lock d after the acquire began, with LossMaxHold as the reason. Extend cannot prolong it further. Default off.
+// WithMaxHold ends the lock d after the acquire began, with LossMaxHold as the reason. Extend cannot prolong it further. It limits the work
+// alone: a longer WithMinHold or WithOnce still keeps others out. Default off.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -135,20 +145,20 @@ func WithMaxHold(d time.Duration) LockOption {
 
 // WithMinHold keeps the lock until d after it was acquired, however early Unlock comes. So a short job that several hosts start at about the
 // same time runs once. Choose d longer than the time that a call waits plus the difference between the hosts' clocks. Default off. d is at
-// most a year, and cannot be longer than WithLease or WithMaxHold.
+// most a year, and cannot be longer than WithLease.
 //
 // The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it gives
 // them back to nodes that lose them, except under a lease that is not renewed. Otherwise the hold ends early if a quorum of servers loses
 // them, as in restarts without persistence.
 //
-// If the job fails, no other host runs it within d. If the lock is lost, or the process crashes before Unlock, there is no hold, and another
-// host may run the job. "redlock release" ends a hold.
+// If the job fails or reaches WithMaxHold, no other host runs it within d. If the lock is lost in another way, or the process crashes before
+// Unlock, there is no hold, and another host may run the job: where that must not happen, use WithOnce. "redlock release" ends a hold.
 func WithMinHold(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
 			o.fail("WithMinHold(%v): a minimum must be positive, and at most a year; leave the option out for none", d)
 		}
-		o.minHold = d
+		o.minHold, o.once = d, false
 	})
 }
 
@@ -345,110 +355,10 @@ func (o *poolOptions) advice(nodes []target.Target, need int) (all []error) {
 	return all
 }
 
-// life returns the TTL or lease.
-func (o *lockOptions) life() time.Duration {
-	switch {
-	case o.lease > 0:
-		return o.lease
-	case o.ttl > 0:
-		return o.ttl
-	}
-	return defaultTTL
-}
-
-// who returns the label.
-func (o *lockOptions) who() string {
-	if o.labelled {
-		return o.label
-	}
-	return defaultLabel
-}
-
-// settings returns the settings of one call: the pool's defaults, overridden by the call's options. WithTTL overrides a default WithLease
-// and the other way round. WithLease overrides a default WithMaxHold.
-func (o *poolOptions) settings(opts []LockOption) (settings, retry, error) {
-	l := o.lock
-	if len(opts) > 0 {
-		var call lockOptions
-		for _, opt := range opts {
-			if opt != nil {
-				opt.configureLock(&call)
-			}
-		}
-		if call.err != nil {
-			return settings{}, retry{}, call.err
-		}
-		if call.lease > 0 && call.maxHold > 0 {
-			return settings{}, retry{}, errLeaseAndMaxHold
-		}
-		l.override(&call)
-	}
-	if l.lease > 0 && l.maxHold > 0 {
-		return settings{}, retry{}, errLeaseAndMaxHold
-	}
-
-	t := settings{
-		terms{ttl: wholeMillis(l.life()), fixed: l.lease > 0, maxHold: l.maxHold},
-		policy{kind: l.kind, minHold: l.minHold, fair: l.fair, nested: l.nested},
-	}
-	if o.guard > 0 && l.lease > o.guard {
-		t.terms = terms{ttl: min(wholeMillis(cmp.Or(l.ttl, defaultTTL)), o.guard), longLease: l.lease}
-	}
-	if o.guard > 0 && t.ttl > o.guard {
-		return settings{}, retry{}, usageError("a TTL of %v is more than the restart guard of %v: a node that forgot such a lock would vote again "+
-			"while it is held. A shorter TTL does, for a lock is renewed while it is held; or set WithRestartGuard(%v), which all clients of the "+
-			"keyspace must change together", t.ttl, o.guard, t.ttl)
-	}
-	if t.validity = validity(o.drift, t.ttl); t.validity < time.Millisecond {
-		return settings{}, retry{}, usageError("a TTL of %v leaves nothing after the drift allowance of %v; the smallest that works is %v",
-			t.ttl, o.drift.Allowance(t.ttl), smallestTTL(o.drift))
-	}
-	limit := cmp.Or(t.maxHold, t.longLease)
-	if t.fixed {
-		limit = t.validity
-	}
-	if limit > 0 && t.minHold > limit {
-		return settings{}, retry{}, usageError("WithMinHold(%v) is longer than the lock can last, which is %v by WithLease or WithMaxHold", t.minHold, limit)
-	}
-	t.nodeTimeout = t.ttl / timeoutShare
-	if o.nodeTimeout > 0 {
-		t.nodeTimeout = min(t.nodeTimeout, o.nodeTimeout)
-	}
-	t.label = l.who()
-	pause := retry{l.retryMin, l.retryMax}
-	if pause.max == 0 {
-		pause = retry{defaultRetryMin, defaultRetryMax}
-	}
-	return t, pause, nil
-}
-
-var errLeaseAndMaxHold = usageError("WithLease and WithMaxHold exclude each other: a lease is its own limit")
-
-// override takes what a call has set.
-func (o *lockOptions) override(call *lockOptions) {
-	if call.ttl > 0 {
-		o.ttl, o.lease = call.ttl, 0
-	}
-	if call.lease > 0 {
-		o.lease, o.maxHold = call.lease, 0
-	}
-	if call.maxHold > 0 {
-		o.maxHold = call.maxHold
-		if call.lease == 0 {
-			o.lease = 0
-		}
-	}
-	if call.retryMax > 0 {
-		o.retryMin, o.retryMax = call.retryMin, call.retryMax
-	}
-	o.fair, o.nested, o.kind = o.fair || call.fair, o.nested || call.nested, call.kind
-	o.minHold = cmp.Or(call.minHold, o.minHold)
-	if call.labelled {
-		o.label, o.labelled = call.label, true
-	}
-}
-
-var forReading = lockOption(func(o *lockOptions) { o.kind = shared })
+var (
+	forReading = lockOption(func(o *lockOptions) { o.kind = shared })
+	forLeading = lockOption(func(o *lockOptions) { o.leads = true })
+)
 
 // defaultLabel is host:pid, cut to the length of a label.
 var defaultLabel = func() string {

@@ -23,7 +23,7 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 		d, pause, err := o.settings(nil)
 		require.NoError(t, err)
 		require.True(t, d.validity > 0 && d.validity <= d.ttl && d.ttl <= longest && d.nodeTimeout > 0 && d.nodeTimeout <= d.ttl/4, "%+v", d)
-		require.True(t, pause.min > 0 && pause.min <= pause.max && pause.max <= longest, "%+v", pause)
+		require.True(t, pause.retry.min > 0 && pause.retry.min <= pause.retry.max && pause.retry.max <= longest, "%+v", pause)
 		require.True(t, d.maxHold >= 0 && d.maxHold <= longest && o.guard >= 0 && o.guard <= longest && o.failover >= 0 && o.failover <= longest)
 	}
 	for _, a := range durations {
@@ -47,7 +47,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, terms{ttl: time.Minute, validity: 59398 * time.Millisecond, fixed: true}, d.terms)
 	require.Equal(t, policy{nodeTimeout: 250 * time.Millisecond, label: "pool"}, d.policy)
-	require.Equal(t, retry{1, 2}, pause)
+	require.Equal(t, retry{1, 2}, pause.retry)
 
 	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestTheDefaults(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, d.ttl)
 	require.Equal(t, 250*time.Millisecond, d.nodeTimeout)
-	require.Equal(t, retry{20 * time.Millisecond, time.Second}, pause)
+	require.Equal(t, retry{20 * time.Millisecond, time.Second}, pause.retry)
 	require.Equal(t, "lock:", o.prefix)
 	require.Equal(t, defaultLabel, d.label)
 	require.Contains(t, d.label, ":")

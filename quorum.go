@@ -143,7 +143,13 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 		why = r.await(ctx, stop)
 	}
 
-	// 3. Count: enough grants, and time left after the last of them.
+	// 3. Store the hold of WithOnce.
+	if a.once && why == nil && r.verdict == won {
+		r = q.startStoringOnce(a)
+		why = r.await(ctx, stop)
+	}
+
+	// 4. Count: enough grants, and time left after the last of them.
 	a.mu.Lock()
 	now := q.clock.Now()
 	left := a.remaining(now)
@@ -165,7 +171,7 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	}
 	a.mu.Unlock()
 
-	// 4. Give back what we cannot keep.
+	// 5. Give back what we cannot keep.
 	q.startRelease(a, nil)
 	if why == ErrClosed {
 		return nil, ErrClosed
@@ -173,15 +179,16 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	return nil, err
 }
 
-// newRenewal makes a renewal round for all nodes. The keys get ttl, or the rest of a long lease if that is more. Once a minimum hold has
-// begun, they get its rest.
+// newRenewal makes a renewal round for all nodes. The keys get ttl, or the rest of a long lease or of WithOnce if that is more. Once a
+// minimum hold has begun, they get its rest.
 func (q *quorum) newRenewal(a *acquisition, ttl time.Duration) *round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.hold() != holdNotBegun {
 		return q.newHoldRound(a)
 	}
-	return q.newRound(lockKinds[a.kind].renew, a, max(ttl, a.term().left(q.clock.Now())))
+	now := q.clock.Now()
+	return q.newRound(lockKinds[a.kind].renew, a, max(ttl, a.term().left(now), a.onceLeft(now)))
 }
 
 // startRenewal sends a renewal that the caller waits for.

@@ -149,7 +149,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 
 // Lock waits until it has the resource, ctx ends, or the pool closes. Calls of one pool are served in the order in which they came; for the
 // order between processes see WithFair. If ctx ends first, Lock returns a *QuorumError. It matches ctx's error, and says who holds the
-// resource, or why that is unknown. Other errors are ErrTooManyWaiters, ErrClosed, and errors about the arguments.
+// resource, or why that is unknown. WithMaxWait limits the wait without a ctx. Other errors are ErrTooManyWaiters, ErrClosed, and errors about
+// the arguments.
 func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, true, opts)
 }
@@ -198,9 +199,14 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 	return p.acquire(ctx, resources, false, opts)
 }
 
-// Do waits for the resource and runs fn under its lock. fn's ctx ends when the caller's ctx ends, or when the lock is lost. Do unlocks when
-// fn returns or panics. Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and
-// it is a loss if fn returns later.
+// Do waits for the resource and runs fn under its lock. It unlocks when fn returns or panics.
+//
+// fn's ctx ends when the lock is lost, and by default also when the caller's ctx ends. A write that is cancelled may still land, and then
+// does so after the unlock. So for work that moves money, use WithRunToCompletion, or package fencesql; best both. WithMaxWait limits the
+// wait alone.
+//
+// Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and it is a loss if fn returns
+// later. If fn goes on for a TTL after its ctx has ended, the pool sends a warning.
 //
 // If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
 // errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned. If fn's
@@ -210,11 +216,19 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 // A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
 // Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := p.Lock(ctx, resource, opts...)
+	return p.MultiDo(ctx, []string{resource}, fn, opts...)
+}
+
+// MultiDo is Do for all of the resources, which it takes together as MultiLock does.
+func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx context.Context) error, opts ...LockOption) error {
+	l, err := p.MultiLock(ctx, resources, opts...)
 	if err != nil {
 		return err
 	}
-	return l.run(ctx, fn)
+	if p.opts.runsToCompletion(opts) {
+		return l.runToCompletion(ctx, fn)
+	}
+	return l.runForCaller(ctx, fn)
 }
 
 // acquire checks the arguments. Then it tries to get the lock, or waits for it.
@@ -222,7 +236,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	t, pause, err := p.opts.settings(opts)
+	t, patience, err := p.opts.settings(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +261,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
-	if !wait {
+	if !wait || patience.isOver(0) {
 		a, err := q.try(ctx, &req)
 		if err != nil {
 			q.reportDenied(err, &req)
@@ -255,22 +269,30 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		}
 		l := p.newHandle(ctx, a, &req)
 		if (t.longLease > 0 || req.attempt > 1) && l.discardIfLost() {
-			return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
-				verdict: ErrNoQuorum, note: "the lock was granted, but lost before the call could return it"}
+			return nil, q.lostAtOnce(&req)
 		}
 		return l, nil
 	}
 	for {
-		if l, err := p.awaitLock(ctx, &req, pause); err != nil || t.longLease == 0 || !l.discardIfLost() {
+		if l, err := p.awaitLock(ctx, &req, patience); err != nil || t.longLease == 0 || !l.discardIfLost() {
 			return l, err
+		}
+		if patience.isOver(q.clock.Mono() - req.since) {
+			return nil, q.lostAtOnce(&req)
 		}
 	}
 }
 
+// lostAtOnce returns the error of a call that has discarded its lock.
+func (q *quorum) lostAtOnce(req *request) error {
+	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
+		verdict: ErrNoQuorum, note: "the lock was granted, but lost before the call could return it"}
+}
+
 // awaitLock waits for the call's turn, and returns its handle.
-func (p *Pool) awaitLock(ctx context.Context, t *request, pause retry) (*Lock, error) {
+func (p *Pool) awaitLock(ctx context.Context, t *request, patience patience) (*Lock, error) {
 	q := p.quorum
-	caller := &waiter{request: *t, q: q, ctx: ctx, retry: pause}
+	caller := &waiter{request: *t, q: q, ctx: ctx, patience: patience}
 	q.counters.waiting.Add(1)
 	a, err := q.wait(ctx, caller)
 	q.counters.waiting.Add(-1)

@@ -117,7 +117,7 @@ func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 }
 
 func TestPausesGrowToTheirLimit(t *testing.T) {
-	w := waiter{retry: retry{20 * time.Millisecond, time.Second}}
+	w := waiter{patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
 	var longest [8]time.Duration
 	for range 2000 {
 		w.limit = 0

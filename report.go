@@ -42,6 +42,9 @@ func (q *quorum) reportGaveUp(ctx context.Context, req *request, err error) {
 	}
 }
 
+// reportsItsEnd returns whether an acquisition that is no longer held has an event "released" or "lost" for that. Each lock has one of them.
+func (a *acquisition) reportsItsEnd() bool { return a.kind != inTransit && !a.tenure.orZero().workLost }
+
 func (q *quorum) reportReleased(ev Event) {
 	q.counters.released.Add(1)
 	q.events.emit(evReleased, ev)

@@ -3,6 +3,8 @@ package redlock
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // Stats returns the pool's counters. It never waits for a node.
@@ -18,6 +20,7 @@ func (p *Pool) Stats() Stats {
 		if p.quorum.isDegraded(a) {
 			s.Degraded++
 		}
+		s.OldestHold = max(s.OldestHold, a.workingFor(p.quorum.clock.Now()))
 	}
 	for i := range p.quorum.nodes {
 		n := p.quorum.nodeStats(i)
@@ -42,6 +45,7 @@ type Stats struct {
 
 	Held        int           // locks held now
 	Degraded    int           // those that a node lacks: one more that loses them could let somebody else in
+	OldestHold  time.Duration // age of the oldest lock that is not unlocked yet, except terms of Lead; it keeps rising while work hangs
 	Waiting     int           // Lock and MultiLock calls under way
 	MaxLateness time.Duration // how much later than planned a renewal began, at worst
 	Nodes       []NodeStats   // in the pool's order
@@ -92,6 +96,16 @@ func (q *quorum) isDegraded(a *acquisition) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.phase == held && a.coverage.complete && a.kind != inTransit && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
+}
+
+// workingFor returns the age of a held lock that has a handle; 0 for others, and for a leader, who is meant to keep its lock.
+func (a *acquisition) workingFor(now clock.Instant) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.phase != held || a.users == nil || a.leads {
+		return 0
+	}
+	return clock.Elapsed(a.began, now)
 }
 
 // nodeStats returns what Stats shows of node i.

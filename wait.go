@@ -18,11 +18,12 @@ import (
 type waiter struct {
 	waiting.Call
 	request
+	patience
 	q       *quorum
 	ctx     context.Context
-	retry   retry
 	limit   time.Duration // the next pause is drawn from 0 to this
 	awaited int           // index of the key that was in the way in the last round
+	split   bool          // under WithMaxWait: the last round was a split vote
 	round   *round        // begun by Ask
 	shared  *Lock         // set by Share
 }
@@ -36,8 +37,8 @@ func (w *waiter) Ask(place protocol.Place) {
 	}
 }
 
-// wait returns when the call has its lock, ctx has ended, or the pool is closed. A reader that shares another call's lock gets no acquisition.
-// One that has its own must call Won.
+// wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
+// no acquisition. One that has its own must call Won.
 func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 	want := waiting.Want{Keys: w.keys(), Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
@@ -46,8 +47,10 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 	}
 	q.ensureConnected(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
 	endedEarly := ctx.Err() != nil
-	for {
-		switch err := w.Turn(ctx); {
+	limited, cancel := w.limitWait(ctx, q.clock.Mono()-w.since)
+	defer cancel()
+	for roundCtx := ctx; ; roundCtx = limited { // WithMaxWait never cuts the first round short
+		switch err := w.Turn(limited); {
 		case err == waiting.ErrClosed:
 			w.Leave()
 			return nil, ErrClosed
@@ -56,21 +59,23 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			a, err := q.acquire(ctx, &w.request) // its error says what is wrong with the nodes
 			w.reportDenied(err)
 			return a, err
+		case err != nil && ctx.Err() == nil && !w.hasVerdict():
+			return w.tryOnce(ctx)
 		case err != nil:
-			return nil, w.giveUp(err, nil)
+			return nil, w.giveUp(ctx.Err(), nil)
 		}
 		if w.shared != nil {
 			return nil, nil
 		}
 		r, err := w.round, error(nil)
 		if w.round = nil; r == nil {
-			if r, err = q.begin(ctx, &w.request); err == nil {
+			if r, err = q.begin(roundCtx, &w.request); err == nil {
 				r.ask(nil)
 			}
 		}
 		var a *acquisition
 		if err == nil {
-			a, err = q.finishAcquire(ctx, r)
+			a, err = q.finishAcquire(roundCtx, r)
 		}
 		failed, ok := err.(*QuorumError)
 		switch {
@@ -82,10 +87,13 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		case !ok, failed.isOnMiniredis(): // the pool is closed, or no wait would help
 			w.Leave()
 			return nil, err
-		case ctx.Err() != nil:
+		case roundCtx.Err() != nil && w.split && ctx.Err() == nil:
+			return w.tryOnce(ctx)
+		case roundCtx.Err() != nil:
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
+		w.split = w.maxWait.set && r != nil && r.contest().outcome() == voteSplit
 		w.awaited = failed.key
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
@@ -105,8 +113,9 @@ func (w *waiter) pause() time.Duration {
 	return rand.N(w.limit + 1)
 }
 
-// giveUp ends a call whose ctx has ended. The error says what is known about the resource: from the last finished round, or from the call
-// of this process that got the lock. cut is the round that ctx cut short. It knows less, so it comes last.
+// giveUp ends a call whose ctx has ended, or, if ctxErr is nil, whose WithMaxWait is over. The error says what is known about the resource:
+// from the last finished round, or from the call of this process that got the lock. cut is the round that was cut short. It knows less, so it
+// comes last.
 func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	last, ends, behind := w.Last()
 	w.Leave()
@@ -205,9 +214,6 @@ func (r *pollRequest) Answered(v protocol.Answer) {
 		r.done(v.TTLs)
 	}
 }
-
-// retry is the range of a waiter's pauses.
-type retry struct{ min, max time.Duration }
 
 // Group returns what readers must have in common to share a lock. A call shares none if its lock ends at a time of its own, or if it is
 // fair: a writer may have come just before it.

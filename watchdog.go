@@ -110,13 +110,13 @@ func (w *watchdog) remove(a *acquisition) {
 	}
 }
 
-// schedule puts a lock into the heap by what comes first: its next renewal, the end of the round under way, its deadline, or the end of its
-// minimum hold if nobody uses it.
+// schedule puts a lock into the heap by what comes first: its next renewal, the end of the round under way, its grace, its deadline, or the
+// end of its minimum hold if nobody uses it.
 func (w *watchdog) schedule(a *acquisition) {
 	a.mu.Lock()
 	defer a.mu.Unlock() // not sooner, or an outdated end could replace that of a later call
 	now := w.q.clock.Now()
-	end := now.Mono + min(a.keptFor(now), clock.Forever)
+	end := now.Mono + min(a.keptFor(now), a.graceIn(now))
 	if a.users == nil {
 		end = min(end, now.Mono+a.keep().left(now))
 	}

@@ -3,7 +3,26 @@ package redlock
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
 )
+
+// WithRunToCompletion makes the ctx of Do and MultiDo limit only the wait. fn's ctx has its values, but neither its deadline nor its
+// cancellation: it ends only with the lock, or if an enclosing lock of ctx is lost. So a caller who hangs up cannot cut a commit short, and
+// one who has waited until shortly before its deadline still gets its work done.
+//
+// Give the work a limit of its own, with WithMaxHold or a timeout in the store. Default off. Lead ignores the option.
+func WithRunToCompletion() LockOption {
+	return lockOption(func(o *lockOptions) { o.toCompletion = true })
+}
+
+// runsToCompletion returns whether a call with these valid options has WithRunToCompletion.
+func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
+	l, _ := o.merge(opts)
+	return l.toCompletion
+}
 
 // Do runs fn with Context, and returns its error as Pool.Do does. So fn's ctx does not end with the ctx that Lock or Adopt got. Do does not
 // unlock, and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns Err and does not run fn.
@@ -11,11 +30,44 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {
 		return err
 	}
-	defer func() { err = afterWork(err, l.endWork()) }()
-	return fn(l.Context())
+	defer func() { err = afterWork(err, l.endWork(err)) }()
+	return l.watchWork(l.Context(), fn)
 }
 
-// run is the part of Pool.Do that comes after Lock.
+// runForCaller is run for work that the caller's ctx can cut short.
+func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
+	return l.run(ctx, func(work context.Context) error {
+		err := fn(work)
+		if err != nil && ctx.Err() != nil && !errors.Is(context.Cause(work), ErrLost) {
+			l.warnOfCut()
+		}
+		return err
+	})
+}
+
+// runToCompletion is run for work that the caller's ctx cannot cut short. The loss of an enclosing lock still does, but not its grace, which is
+// the time for such work to end.
+func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
+	work, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	for _, outer := range AllFromContext(ctx) {
+		if err := outer.Err(); errors.Is(err, ErrLost) {
+			cancel(err)
+		}
+		defer context.AfterFunc(outer.Context(), func() {
+			select {
+			case <-outer.Lost():
+				cancel(outer.Err())
+			case <-outer.q.closing:
+				cancel(ErrUnlocked)
+			case <-work.Done():
+			}
+		})()
+	}
+	return l.run(work, fn)
+}
+
+// run runs fn with a ctx that ends with the given one or with the lock. Then it unlocks.
 func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
 	if l.beginWork() != nil { // nobody else has the handle yet, so only a loss or Close can have ended it
 		return cmp.Or(l.Unlock(ctx), ErrClosed)
@@ -25,13 +77,43 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		l.acq.mu.Lock()
 		l.retire()
 		l.acq.mu.Unlock()
-		err = afterWork(err, l.endWork())
+		err = afterWork(err, l.endWork(err))
 	}()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
 	held := l.Context()
+	if held.Err() != nil { // AfterFunc would tell fn too late
+		cancel(context.Cause(held))
+	}
 	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
-	return fn(inner)
+	return l.watchWork(inner, fn)
+}
+
+// watchWork calls fn, and sends a warning if it has not returned a TTL after ctx has ended. Nothing can stop such work, so its lock is still
+// renewed.
+func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error) error {
+	returned := make(chan struct{})
+	defer close(returned)
+	defer context.AfterFunc(ctx, func() {
+		select {
+		case <-returned:
+		case <-time.After(l.acq.ttl):
+			l.q.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
+				"pass that ctx to everything that can block", reason.Names(l.acq.resources()), l.acq.ttl, context.Cause(ctx))))
+		}
+	})()
+	return fn(ctx)
+}
+
+// warnOfCut warns, once for a pool, that a lock is released while a write of its work may be under way.
+func (l *Lock) warnOfCut() {
+	l.q.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
+		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
+		"unless the work does so already", reason.Names(l.acq.resources()))))
+}
+
+func (l *Lock) warning(err error) Event {
+	return Event{Resources: l.acq.resources(), Label: l.acq.label, Fence: l.acq.fence, Err: err}
 }
 
 // beginWork notes that a function runs under the handle, unless that has ended: then it returns Err.
@@ -48,16 +130,22 @@ func (l *Lock) beginWork() error {
 	return l.err
 }
 
-// endWork notes that the function has returned. The last one of a retired handle unlocks it. The error matches ErrLost if the lock was lost.
-func (l *Lock) endWork() error {
+// endWork notes that the function has returned a result. The last one of a retired handle unlocks it. The error matches ErrLost if the lock was
+// lost, or if the work has failed after a grace had ended its ctx.
+func (l *Lock) endWork(result error) (ended error) {
 	l.acq.mu.Lock()
 	l.running--
 	last := l.retired && l.running == 0
 	l.acq.mu.Unlock()
 	if last {
-		return l.Unlock(l.ctx)
+		ended = l.Unlock(l.ctx)
+	} else {
+		ended = l.knownLoss()
 	}
-	return l.knownLoss()
+	if result != nil && !errors.Is(ended, ErrLost) {
+		return l.graceError()
+	}
+	return ended
 }
 
 // knownLoss returns why the lock was lost before this handle was unlocked; nil if it was not.

@@ -22,7 +22,7 @@ var rootMutants = []mutant{
 		one("round.go", "	if !req.sent {\n", "	if r.Op.Acquires() && a.phase == asking {\n		a.began, a.confirmedAt = now, now\n	}\n	if !req.sent {\n"),
 		check{locktest, "TestValidityCountsFromTheFirstRequest", "l.ValidUntil()"}},
 	{"drift not subtracted",
-		one("options.go", "t.validity = validity(o.drift, t.ttl); t.validity", "t.validity = t.ttl; t.validity"),
+		one("settings.go", "t.validity = validity(o.drift, t.ttl); t.validity", "t.validity = t.ttl; t.validity"),
 		check{locktest, "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"time suspended not counted",
 		one("internal/clock/clock.go", "return max(b.Mono-a.Mono, b.Boot-a.Boot)", "return b.Mono - a.Mono"),

@@ -443,7 +443,7 @@ func TestALostLockHasNoMinimumAndItsOperatorIsTold(t *testing.T) {
 
 func TestAMinimumBeyondTheEndIsRefused(t *testing.T) {
 	p := testPool(t, NewPeers(t, 5))
-	for _, opts := range [][]LockOption{{WithMinHold(0)}, {WithMinHold(-1)}, {WithMinHold(time.Minute), WithMaxHold(time.Second)},
+	for _, opts := range [][]LockOption{{WithMinHold(0)}, {WithMinHold(-1)},
 		{WithMinHold(time.Minute), WithLease(time.Second)}, {WithMinHold(dailyHold), WithLease(time.Hour)}, {WithMinHold(longest + 1)}} {
 		_, err := p.TryLock(bg, "a", opts...)
 		require.ErrorContains(t, err, "WithMinHold")

@@ -59,8 +59,8 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 	return nodes, call.Least, errs
 }
 
-// DoneKey returns the name of a key that exists only once the work under a token is over, and a minimum hold is all that is left. Pools
-// without a restart guard write it.
+// DoneKey returns the name of a key that exists only if no work trusts a token's keys for longer than the default TTL: the rest of their expiry
+// is a minimum hold. Pools without a restart guard write it.
 func DoneKey(keys protocol.Keyspace, id string, since time.Time) string {
 	return keys.Own(fmt.Sprintf("done:%s:%d", id, since.UnixMilli()))
 }
