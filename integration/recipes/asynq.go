@@ -19,7 +19,7 @@ func RunAsynqScheduler(ctx context.Context, pool *redlock.Pool, name string, cre
 			return err
 		}
 		defer scheduler.Shutdown()
-		<-ctx.Done() // the lock is lost, or we are asked to stop
+		<-ctx.Done() // we are asked to stop, or the lock is about to end: Shutdown has the grace of Lead
 		return nil
 	})
 	if ctx.Err() != nil {

@@ -11,15 +11,16 @@ import (
 
 // claimRun locks one run of a job that all hosts start once per interval. ErrHeld means that another host has this run.
 //
-// The lock stays for nine tenths of the interval, also if the process exits. The last tenth allows for a late start.
+// The lock stays for nine tenths of the interval, also if the process exits or crashes, so nobody repeats a run that may be half done. The
+// last tenth allows for a late start.
 func claimRun(ctx context.Context, pool *redlock.Pool, name string, interval time.Duration) (*redlock.Lock, error) {
 	if interval <= 0 {
 		return nil, fmt.Errorf("the interval is %v: give the time between two runs", interval)
 	}
 	patience := min(interval/20, time.Minute) // a minute outlasts the restart guard
 	for began := time.Now(); ; {
-		// Never wait for a holder: that would repeat its run, and delay the jobs behind this one.
-		lock, err := pool.TryLock(ctx, name, redlock.WithMinHold(interval-interval/10))
+		// Not WithMaxWait, which also waits for a holder: that would repeat its run, and delay the jobs behind this one.
+		lock, err := pool.TryLock(ctx, name, redlock.WithOnce(interval-interval/10))
 		if !errors.Is(err, redlock.ErrNoQuorum) || time.Since(began) >= patience {
 			return lock, err
 		}

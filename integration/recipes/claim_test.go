@@ -109,6 +109,24 @@ func TestAJobRunsOnceThoughAllNodesHaveRestarted(t *testing.T) {
 	})
 }
 
+func TestARunThatWasCutOffIsNotRepeated(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		lock, err := claimRun(t.Context(), f.newHost(), "billing", time.Hour)
+		require.NoError(t, err)
+		for _, n := range f.nodes {
+			n.Refuse()
+		}
+		<-lock.Lost()
+		require.ErrorIs(t, lock.Unlock(t.Context()), redlock.ErrLost)
+		time.Sleep(time.Minute)
+		for _, n := range f.nodes {
+			n.Accept()
+		}
+		_, err = claimRun(t.Context(), f.newHost(), "billing", time.Hour)
+		require.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
+
 func TestGocronRunsQueuedJobsOnce(t *testing.T) {
 	const jobs, ticks, interval = 5, 3, time.Minute
 	inFleet(t, func(t *testing.T, f *fleet) {

@@ -61,10 +61,7 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 		err := pool.Lead(ctx, name, func(term context.Context) error {
 			lock := redlock.FromContext(term)
 			e.lock.Store(lock)
-			select { // not term, which also ends when the pool shuts down: jobs may still run then
-			case <-ctx.Done():
-			case <-lock.Lost():
-			}
+			keepForJobs(ctx, lock) // not term, which also ends when the pool shuts down: jobs may still run then
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {
@@ -74,8 +71,25 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 	return e
 }
 
+// keepForJobs returns when ctx ends, or when the lock's grace is over. gocron does not say whether jobs run, so they get all of it.
+func keepForJobs(ctx context.Context, lock *redlock.Lock) {
+	select {
+	case <-ctx.Done():
+	case <-lock.Context().Done():
+	}
+	var graceOver <-chan time.Time // never, if the pool was closed: the keys then stay until they expire
+	if errors.Is(context.Cause(lock.Context()), redlock.ErrLost) {
+		graceOver = time.After(time.Until(lock.ValidUntil()))
+	}
+	select {
+	case <-ctx.Done():
+	case <-graceOver:
+	}
+}
+
+// IsLeader lets no job start during the grace of Lead, so each has that long to end before another scheduler can lead.
 func (e *GocronElector) IsLeader(context.Context) error {
-	if lock := e.lock.Load(); lock == nil || !lock.Valid() { // Valid asks no server
+	if lock := e.lock.Load(); lock == nil || !lock.Valid() || lock.Context().Err() != nil { // neither asks a server
 		return errors.New("another scheduler leads")
 	}
 	return nil

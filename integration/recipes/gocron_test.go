@@ -77,12 +77,39 @@ func TestOneGocronSchedulerAtATimeRunsAllJobs(t *testing.T) {
 }
 
 func TestAGocronElectorDoesNotLeadOnceItsLockIsLost(t *testing.T) {
-	t.Parallel()
-	lost := make(chan bool, 100)
-	pool := newHosts(t, redlock.WithMaxHold(time.Second), redlock.WithObserver(redlock.Observer{Lost: func(redlock.Event) { lost <- true }}))[0]
-	elector := NewGocronElector(pool, "gocron")
-	defer elector.Close()
-	require.Eventually(t, func() bool { return elector.IsLeader(t.Context()) == nil }, 10*time.Second, time.Millisecond)
-	<-lost
-	require.Error(t, elector.IsLeader(t.Context())) // it campaigns again after half a second at least
+	inFleet(t, func(t *testing.T, f *fleet) {
+		elector := NewGocronElector(f.newHost(), "gocron")
+		defer elector.Close()
+		time.Sleep(time.Second)
+		require.NoError(t, elector.IsLeader(t.Context()))
+		for _, n := range f.nodes {
+			n.Refuse()
+		}
+		<-elector.lock.Load().Lost()
+		require.Error(t, elector.IsLeader(t.Context()))
+	})
+}
+
+// The nodes return during the grace, so the lock could be renewed for ever, with no scheduler that runs jobs.
+func TestAGocronElectorStartsNoJobDuringItsGraceAndThenCampaignsAgain(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		elector := NewGocronElector(f.newHost(), "gocron")
+		defer elector.Close()
+		time.Sleep(time.Second)
+		first := elector.lock.Load()
+		for _, n := range f.nodes {
+			n.Refuse()
+		}
+		<-first.Context().Done()
+		for _, n := range f.nodes {
+			n.Accept()
+		}
+		time.Sleep(4 * time.Second)
+		require.True(t, first.Valid(), "running jobs have lost their grace")
+		require.Error(t, elector.IsLeader(t.Context()))
+
+		time.Sleep(time.Minute)
+		require.NoError(t, elector.IsLeader(t.Context()))
+		require.Greater(t, elector.lock.Load().Fence(), first.Fence())
+	})
 }

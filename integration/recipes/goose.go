@@ -7,10 +7,11 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// GooseUp brings a database up to date. If several processes call it, the first one does the work, and the others find it done.
+// GooseUp brings a database up to date. If several processes call it, the first one does the work, and the others find it done. ctx
+// limits only the wait: a deploy that cancels it must not cut a migration in half.
 func GooseUp(ctx context.Context, pool *redlock.Pool, name string, provider *goose.Provider) error {
 	return pool.Do(ctx, name, func(ctx context.Context) error {
 		_, err := provider.Up(ctx) // if the lock is lost, ctx ends, and the open transaction is rolled back
 		return err
-	})
+	}, redlock.WithRunToCompletion())
 }

@@ -58,3 +58,17 @@ func TestGooseRollsBackWhenItsLockIsLost(t *testing.T) {
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE accounts (id INTEGER)") // it fails if there is one
 	require.NoError(t, err)
 }
+
+func TestGooseFinishesItsMigrationWhenTheCallerCancels(t *testing.T) {
+	t.Parallel()
+	db := openDB(t, filepath.Join(t.TempDir(), "db"))
+	deploy, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	require.NoError(t, GooseUp(deploy, newHosts(t)[0], "migrations", newGoose(t, db, func(ctx context.Context, tx *sql.Tx) error {
+		cancel()
+		_, err := tx.ExecContext(ctx, "CREATE TABLE accounts (id INTEGER)")
+		return err
+	})))
+	_, err := db.ExecContext(t.Context(), "INSERT INTO accounts VALUES (1)")
+	require.NoError(t, err)
+}
