@@ -1,0 +1,130 @@
+package fencesql
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// claim is what the locks of a ctx write into the table.
+type claim struct {
+	locks     []*redlock.Lock // read locks, too
+	resources []string        // of the write locks
+	rows      []row           // sorted, so that two claims cannot deadlock
+	idleLimit time.Duration   // 0: none
+}
+
+// row is a stored format.
+type row struct {
+	resource digest
+	fence    uint64
+	owner    digest
+}
+
+const columns = "resource, fence, owner, claimed_at"
+
+// digest stands for a text of any length and encoding, so no name or label reaches the database.
+type digest [16]byte
+
+func digestOf(text string) digest {
+	sum := sha256.Sum256([]byte(text))
+	return digest(sum[:])
+}
+
+// newClaim returns the claim of ctx's locks.
+func (s *Store) newClaim(ctx context.Context) (*claim, error) {
+	if ctx == nil {
+		return nil, errNilContext
+	}
+	c := &claim{locks: redlock.AllFromContext(ctx), idleLimit: longestIdle}
+	if outer, ok := ctx.Value(txKey{}).(*redlock.Lock); ok && slices.Contains(c.locks, outer) {
+		return nil, errNested
+	}
+	holders := map[string][]*redlock.Lock{}
+	for _, l := range c.locks {
+		if l.Reads() {
+			continue
+		}
+		c.idleLimit = min(c.idleLimit, l.TTL())
+		for _, name := range l.Resources() {
+			if holders[name] == nil {
+				c.resources = append(c.resources, name)
+			}
+			holders[name] = append(holders[name], l)
+		}
+	}
+	if len(holders) == 0 {
+		return nil, errNoLock
+	}
+	if s.idleLimit != lockTTL {
+		c.idleLimit = s.idleLimit
+	}
+	for _, name := range c.resources {
+		l, err := highest(ctx, holders[name])
+		if err != nil {
+			return nil, c.failed(ctx, err)
+		}
+		c.rows = append(c.rows, row{digestOf(name), l.Fence(), digestOf(l.Token())})
+	}
+	slices.SortFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) })
+	return c, nil
+}
+
+// highest returns the lock whose token counts for a resource. During a move, two keyspaces hold it. Then the higher token is reserved in the
+// other keyspace, whose next owner would otherwise be refused.
+func highest(ctx context.Context, holders []*redlock.Lock) (*redlock.Lock, error) {
+	top := holders[0]
+	for _, l := range holders {
+		if l.Fence() >= top.Fence() {
+			top = l
+		}
+	}
+	for _, l := range holders {
+		if l.Fence() < top.Fence() {
+			if err := l.ReserveFence(ctx, top.Fence()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return top, nil
+}
+
+// raise writes the claim in a transaction. If it returns nil, no other owner has written since these locks were acquired, or can before the
+// transaction ends.
+func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
+	ours, err := s.dialect.raise(ctx, query, s.table, c)
+	if err != nil {
+		return c.failed(ctx, s.explain(err))
+	}
+	if ours != len(c.rows) {
+		return fmt.Errorf("%w: a later owner has claimed %s, so this transaction wrote nothing; if new locks are refused too, "+
+			"table %s has tokens of another keyspace: see docs/fencing.md", ErrStale, reason.Names(c.resources), s.table)
+	}
+	// The row of a later owner may have been pruned. Only a check after the rows are locked is early enough for the next owner to wait for us,
+	// and late enough to know of every earlier one.
+	for _, l := range c.locks {
+		if err := l.Err(); errors.Is(err, redlock.ErrUnlocked) {
+			return c.failed(ctx, fmt.Errorf("%w; to leave an old lock behind, take the new one with redlock.Outside(ctx)", err))
+		} else if err != nil {
+			return c.failed(ctx, err)
+		}
+	}
+	return nil
+}
+
+// failed returns the error of a claim. If ctx has ended, it also matches ctx's error and cause, whatever the driver has made of these.
+func (c *claim) failed(ctx context.Context, err error) error {
+	for _, ended := range []error{ctx.Err(), context.Cause(ctx)} {
+		if ended != nil && !errors.Is(err, ended) {
+			err = fmt.Errorf("%w: %w", err, ended)
+		}
+	}
+	return fmt.Errorf("fencesql: claim %s: %w", reason.Names(c.resources), err)
+}

@@ -1,0 +1,35 @@
+package fencesql
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/redlock/redlock"
+)
+
+var (
+	// ErrStale says that a later owner has claimed one of the resources. The transaction has written nothing, and no other under this lock
+	// will: unlock, and begin anew. It also matches redlock.ErrLost.
+	ErrStale = fmt.Errorf("fencesql: stale fencing token: %w", redlock.ErrLost)
+	// ErrCommitUnknown says that the transaction may or may not be committed. Look for its idempotency key in the next Tx on the same
+	// resources, which waits until the database has decided.
+	ErrCommitUnknown = errors.New("fencesql: the outcome of the commit is unknown")
+)
+
+var (
+	errNilContext = errors.New("fencesql: the ctx is nil")
+	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
+		"(a read lock does not count)")
+	errNested = errors.New("fencesql: the ctx belongs to a Tx, and a second transaction would wait for it; use its *sql.Tx")
+)
+
+// IsConflict returns whether the database has rolled a transaction back because of a concurrent one: a serialization failure or a deadlock.
+// Call Tx again then, under the same lock.
+func IsConflict(err error) bool {
+	return !errors.Is(err, ErrCommitUnknown) && (isPostgresConflict(err) || isMySQLConflict(err))
+}
+
+// commitUnknown takes the cause as text: as an error it might invite a blind retry, such as driver.ErrBadConn.
+func commitUnknown(cause string) error {
+	return fmt.Errorf("%w: %s; look for the idempotency key in the next Tx", ErrCommitUnknown, cause)
+}

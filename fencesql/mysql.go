@@ -1,0 +1,109 @@
+package fencesql
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+)
+
+type mysql struct{}
+
+// Error numbers of MySQL.
+const (
+	mysqlRecordChanged = "1020" // MariaDB's serialization failure
+	mysqlNoSuchTable   = "1146"
+	mysqlDeadlock      = "1213"
+	mysqlNoSavepoint   = "1305"
+)
+
+func (mysql) quote(identifier string) string { return enclose(identifier, "`") }
+
+func (mysql) createTable(table string) string {
+	return "CREATE TABLE IF NOT EXISTS " + table + ` (
+	resource   BINARY(16) PRIMARY KEY,
+	fence      BIGINT NOT NULL,
+	owner      BINARY(16) NOT NULL,
+	claimed_at DATETIME(6) NOT NULL
+) ENGINE = InnoDB`
+}
+
+// session guards against a function that goes on after a deadlock. InnoDB has rolled back by then, the claim included, and would commit each
+// further statement at once. Without autocommit these stay pending, and the missing savepoint shows that they must not be committed.
+func (mysql) session(idleLimit time.Duration) session {
+	s := session{
+		enter: "SET @fencesql_autocommit = @@autocommit, autocommit = 0",
+		leave: "SET autocommit = @fencesql_autocommit",
+		mark:  "SAVEPOINT fencesql", verify: "RELEASE SAVEPOINT fencesql",
+		lacksMark: func(err error) bool { return isMySQLError(err, mysqlNoSavepoint) },
+	}
+	if idleLimit == 0 {
+		return s
+	}
+	seconds := roundUp(idleLimit, time.Second)
+	for _, limit := range []struct{ variable, format string }{
+		{"wait_timeout", "%s"},
+		{"net_write_timeout", "%s"},                       // for a client that freezes while it receives a large result
+		{"idle_write_transaction_timeout", " /*M! %s */"}, // only MariaDB has it and reads this comment; it overrides wait_timeout
+	} {
+		s.enter += fmt.Sprintf(limit.format, fmt.Sprintf(", @fencesql_%[1]s = @@%[1]s, %[1]s = %[2]d", limit.variable, seconds))
+		s.leave += fmt.Sprintf(limit.format, fmt.Sprintf(", %[1]s = @fencesql_%[1]s", limit.variable))
+	}
+	s.checkForeign = func(ctx context.Context, query queryRow) error { return checkMySQLIdleLimit(ctx, query, seconds) }
+	return s
+}
+
+func checkMySQLIdleLimit(ctx context.Context, query queryRow, most int64) error {
+	const inForce = "SELECT COALESCE(/*M! NULLIF(@@idle_write_transaction_timeout, 0), NULLIF(@@idle_transaction_timeout, 0), */ @@wait_timeout)"
+	var seconds int64
+	if err := query(ctx, inForce).Scan(&seconds); err != nil || seconds <= most {
+		return err
+	}
+	return fmt.Errorf("a frozen owner would block later ones for %d s; use Store.Tx, add idle_write_transaction_timeout=%d to the DSN "+
+		"(on MySQL wait_timeout), or accept that with WithIdleLimit(0)", seconds, most)
+}
+
+// raise sets owner first, because later assignments see earlier ones. claimed_at always changes: InnoDB would not write an equal row, and the
+// count could then read an old snapshot of it. Under SERIALIZABLE, a scan would wait for the rows of other resources.
+func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
+	return upsert{
+		now: "UTC_TIMESTAMP(6)",
+		onConflict: `ON DUPLICATE KEY UPDATE owner = IF(fence < VALUES(fence), VALUES(owner), owner), fence = GREATEST(fence, VALUES(fence)),
+			claimed_at = GREATEST(VALUES(claimed_at), claimed_at + INTERVAL 1 MICROSECOND)`,
+		byKey: "FORCE INDEX (PRIMARY)",
+	}.raise(ctx, query, table, c)
+}
+
+func (mysql) olderThan(seconds int64) string {
+	return fmt.Sprintf("claimed_at < UTC_TIMESTAMP(6) - INTERVAL %d SECOND", seconds)
+}
+
+func (mysql) deleteWhere(table, condition string) string {
+	return "DELETE FROM " + table + " WHERE " + condition
+}
+
+func (mysql) literal(d digest) string { return fmt.Sprintf("X'%x'", d) }
+
+func (mysql) lacksTable(err error) bool { return isMySQLError(err, mysqlNoSuchTable) }
+
+// refusesCommit knows one refusal, that of a Galera cluster. InnoDB defers no check to the commit.
+func (mysql) refusesCommit(err error) bool { return isMySQLConflict(err) }
+
+func isMySQLConflict(err error) bool { return isMySQLError(err, mysqlDeadlock, mysqlRecordChanged) }
+
+var mysqlErrorText = regexp.MustCompile(`^Error (\d+)(?: \(\w{5}\))?: `)
+
+// isMySQLError returns whether err is or wraps an error of the server with one of the numbers. The driver has no method for that.
+func isMySQLError(err error, numbers ...string) bool {
+	switch e := err.(type) {
+	case nil:
+		return false
+	case interface{ Unwrap() error }:
+		return isMySQLError(e.Unwrap(), numbers...)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), func(err error) bool { return isMySQLError(err, numbers...) })
+	}
+	match := mysqlErrorText.FindStringSubmatch(err.Error())
+	return match != nil && slices.Contains(numbers, match[1])
+}

@@ -1,0 +1,68 @@
+package fencesql
+
+import (
+	"database/sql"
+	"fmt"
+	"time"
+)
+
+// Option configures a Store.
+type Option func(*options) error
+
+type options struct {
+	name          string
+	isolation     sql.IsolationLevel
+	idleLimit     time.Duration // or lockTTL
+	commitTimeout time.Duration
+}
+
+const (
+	lockTTL     time.Duration = -1
+	longestIdle               = 24 * 24 * time.Hour // the databases keep milliseconds in 32 bits
+)
+
+// WithTable names the table: "fences", or with a schema "billing.fences". Both parts are quoted, so their case counts, and each may have 63
+// bytes. Tokens of different keyspaces are not comparable: give each keyspace its own table. Default "redlock_fence".
+func WithTable(name string) Option {
+	return func(o *options) error {
+		o.name = name
+		return nil
+	}
+}
+
+// WithIsolation sets the isolation level of Tx. Fencing is safe at each of the four standard levels. Default: that of the database.
+func WithIsolation(level sql.IsolationLevel) Option {
+	return func(o *options) error {
+		switch level {
+		case sql.LevelDefault, sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable:
+			o.isolation = level
+			return nil
+		}
+		return fmt.Errorf("fencesql: WithIsolation(%v): choose one of the four standard levels, such as sql.LevelReadCommitted", level)
+	}
+}
+
+// WithIdleLimit sets how long the database waits for the client during a transaction. Then it rolls back and closes the connection, so that a
+// frozen owner does not block later ones. d is at most 24 days, and MySQL rounds it up to the second. With 0 the server's own settings apply.
+// SQLite has no such limit. Default: the shortest TTL of the write locks.
+func WithIdleLimit(d time.Duration) Option {
+	return func(o *options) error {
+		if d < 0 || d > longestIdle {
+			return fmt.Errorf("fencesql: WithIdleLimit(%v): give up to 24 days, or 0 for the server's own settings", d)
+		}
+		o.idleLimit = d
+		return nil
+	}
+}
+
+// WithCommitTimeout sets how long Tx waits for the answer to COMMIT or ROLLBACK, which no ctx interrupts. A COMMIT that takes longer gives
+// ErrCommitUnknown. Default 30 s.
+func WithCommitTimeout(d time.Duration) Option {
+	return func(o *options) error {
+		if d <= 0 {
+			return fmt.Errorf("fencesql: WithCommitTimeout(%v): the timeout must be positive", d)
+		}
+		o.commitTimeout = d
+		return nil
+	}
+}

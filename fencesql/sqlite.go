@@ -1,0 +1,51 @@
+package fencesql
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// sqlite recognises errors by SQLite's own texts, which all drivers pass on.
+type sqlite struct{}
+
+func (sqlite) quote(identifier string) string { return enclose(identifier, `"`) }
+
+func (sqlite) createTable(table string) string {
+	return "CREATE TABLE IF NOT EXISTS " + table + ` (
+	resource   BLOB PRIMARY KEY,
+	fence      INTEGER NOT NULL,
+	owner      BLOB NOT NULL,
+	claimed_at INTEGER NOT NULL
+) WITHOUT ROWID`
+}
+
+// session is empty. SQLite has no idle limit, and its COMMIT fails if the transaction has ended before.
+func (sqlite) session(time.Duration) session { return session{} }
+
+const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"
+
+func (sqlite) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
+	return upsert{
+		now: sqliteNow,
+		onConflict: `ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence, owner = excluded.owner, claimed_at = excluded.claimed_at
+			WHERE fence < excluded.fence OR fence = excluded.fence AND owner = excluded.owner`,
+	}.raise(ctx, query, table, c)
+}
+
+func (sqlite) olderThan(seconds int64) string {
+	return fmt.Sprintf("claimed_at < %s - %d", sqliteNow, seconds)
+}
+
+func (sqlite) deleteWhere(table, condition string) string {
+	return "DELETE FROM " + table + " WHERE " + condition
+}
+
+func (sqlite) literal(d digest) string { return fmt.Sprintf("X'%x'", d) }
+
+func (sqlite) lacksTable(err error) bool { return strings.Contains(err.Error(), "no such table") }
+
+func (sqlite) refusesCommit(err error) bool {
+	return strings.Contains(err.Error(), "database is locked") || strings.Contains(err.Error(), "constraint failed")
+}

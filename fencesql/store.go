@@ -1,0 +1,87 @@
+// Package fencesql runs SQL transactions under a redlock lock, and has the database refuse those of an owner whose lock has passed to another.
+// It works with PostgreSQL, MariaDB or MySQL, and SQLite, through database/sql. Your tables stay as they are.
+//
+//	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
+//		return store.Tx(ctx, withdraw)
+//	})
+//
+// One table has a row for each resource, with the highest fencing token that the database has seen. Each transaction first claims the rows
+// of its locks, and the database keeps these locked until the transaction has ended. So the transactions of a resource run one after another,
+// in the order of their tokens, at any isolation level. That also holds if a process is paused, or if it unlocks while its COMMIT is on the way.
+//
+// Every writer of the protected data must go through this package, with the same resource names and table. docs/fencing.md has complete
+// examples, and says when row locks are the better choice.
+package fencesql
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Store is a database with a table of fencing tokens. It is safe for concurrent use.
+type Store struct {
+	db      *sql.DB
+	dialect dialect
+	table   string // quoted
+	options
+}
+
+// New returns a Store on db. It does not connect, and db stays yours to close. The table must exist before the first Tx: see CreateTable.
+func New(db *sql.DB, d Dialect, opts ...Option) (*Store, error) {
+	if db == nil {
+		return nil, errors.New("fencesql: db is nil; pass one from sql.Open")
+	}
+	s := &Store{db: db, dialect: dialects[d], options: options{name: "redlock_fence", idleLimit: lockTTL, commitTimeout: 30 * time.Second}}
+	if s.dialect == nil {
+		return nil, fmt.Errorf("fencesql: %d is no Dialect; pass Postgres, MySQL or SQLite", d)
+	}
+	for _, opt := range opts {
+		if opt == nil {
+			return nil, errors.New("fencesql: an option is nil; leave it out")
+		}
+		if err := opt(&s.options); err != nil {
+			return nil, err
+		}
+	}
+	if d == SQLite && s.idleLimit > 0 {
+		return nil, errors.New("fencesql: SQLite cannot end an idle transaction; leave WithIdleLimit out")
+	}
+	var err error
+	if s.table, err = quoteTable(s.name, s.dialect); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// CreateTable creates the table unless it exists, and checks its columns. Any number of processes may call it at once. If the table exists,
+// it needs no permission to create one.
+func (s *Store) CreateTable(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	// The result decides: on PostgreSQL, IF NOT EXISTS fails if another process is quicker.
+	_, created := s.db.ExecContext(ctx, s.CreateTableSQL())
+	_, found := s.db.ExecContext(ctx, "SELECT "+columns+" FROM "+s.table+" WHERE 1 = 0")
+	if found == nil {
+		return nil
+	}
+	if created == nil && ctx.Err() == nil {
+		return fmt.Errorf("fencesql: cannot read table %s; if it has another purpose, choose a name with WithTable: %w", s.table, found)
+	}
+	return fmt.Errorf("fencesql: create table %s: %w", s.table, cmp.Or(created, found))
+}
+
+// CreateTableSQL returns the statement of CreateTable, for a migration tool.
+func (s *Store) CreateTableSQL() string { return s.dialect.createTable(s.table) }
+
+// explain adds advice to an error of one of our statements.
+func (s *Store) explain(err error) error {
+	if s.dialect.lacksTable(err) {
+		return fmt.Errorf("table %s is missing; call Store.CreateTable, or add Store.CreateTableSQL to your migrations: %w", s.table, err)
+	}
+	return err
+}

@@ -1,0 +1,131 @@
+package fencesql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"time"
+)
+
+const endedByFunction = "the function of Tx has ended the transaction itself"
+
+// transaction is a sql.Tx that its caller's ctx does not end, with the connection that it runs on.
+type transaction struct {
+	store   *Store
+	conn    *sql.Conn
+	session session
+	life    context.Context // database/sql rolls back when it ends, and a driver may abandon a COMMIT
+	abort   context.CancelFunc
+
+	tx    *sql.Tx // nil until begin has succeeded
+	ended bool
+}
+
+func newTransaction(ctx context.Context, s *Store, conn *sql.Conn, idleLimit time.Duration) *transaction {
+	t := &transaction{store: s, conn: conn, session: s.dialect.session(idleLimit)}
+	t.life, t.abort = context.WithCancel(context.WithoutCancel(ctx))
+	return t
+}
+
+// begin sends BEGIN. ctx can interrupt that, and nothing later.
+func (t *transaction) begin(ctx context.Context) (err error) {
+	if err := execIfAny(ctx, t.conn, t.session.enter); err != nil {
+		return err
+	}
+	stop := context.AfterFunc(ctx, t.abort)
+	t.tx, err = t.conn.BeginTx(t.life, &sql.TxOptions{Isolation: t.store.isolation})
+	if !stop() {
+		return ctx.Err()
+	}
+	return err
+}
+
+// commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain that it is not.
+func (t *transaction) commit() error {
+	err := t.end(func() error {
+		if err := execIfAny(t.life, t.tx, t.session.verify); err != nil {
+			_ = t.tx.Rollback()
+			return t.commitError(err, false)
+		}
+		return t.commitError(t.tx.Commit(), true)
+	})
+	if errors.Is(err, errNoAnswer) {
+		return commitUnknown(fmt.Sprint("no answer within ", t.store.commitTimeout))
+	}
+	return err
+}
+
+// commitError interprets the driver's error. sent says whether it is that of COMMIT.
+func (t *transaction) commitError(err error, sent bool) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, sql.ErrTxDone):
+		return commitUnknown(endedByFunction)
+	case !sent && t.session.lacksMark(err):
+		return commitUnknown("the transaction ended while the function of Tx ran, by DDL or by an error that it did not return")
+	case sent && !t.store.dialect.refusesCommit(err):
+		return commitUnknown(err.Error())
+	}
+	return fmt.Errorf("fencesql: not committed: %w", err)
+}
+
+// rollback does nothing after commit or rollback. If it fails, the database rolls back when the connection closes.
+func (t *transaction) rollback() error {
+	if t.ended {
+		return nil
+	}
+	return t.end(func() error {
+		if t.tx == nil {
+			return nil
+		}
+		return t.tx.Rollback()
+	})
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// end runs finish, and gives the connection back. Not every driver lets a ctx interrupt that, so it has a goroutine, which end leaves behind
+// with errNoAnswer after the commit timeout. The goroutine then keeps its connection until the driver gives up.
+func (t *transaction) end(finish func() error) error {
+	t.ended = true
+	defer t.abort()
+	outcome, released := make(chan error, 1), make(chan struct{})
+	go func() {
+		defer close(released)
+		outcome <- finish()
+		t.release()
+	}()
+	select {
+	case <-released:
+	case <-time.After(t.store.commitTimeout):
+	}
+	select {
+	case err := <-outcome:
+		return err
+	default:
+		return errNoAnswer
+	}
+}
+
+// release returns the connection to the pool with the settings that it had, or else closes it.
+func (t *transaction) release() {
+	if execIfAny(t.life, t.conn, t.session.leave) != nil {
+		_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
+	}
+	_ = t.conn.Close()
+}
+
+type execer interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
+func execIfAny(ctx context.Context, on execer, statement string) error {
+	if statement == "" {
+		return nil
+	}
+	_, err := on.ExecContext(ctx, statement)
+	return err
+}

@@ -1,0 +1,88 @@
+package fencesql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"math/rand/v2"
+	"time"
+)
+
+// txKey marks the ctx of Tx's function. Its value is the innermost lock, so redlock.Outside leaves the Tx behind, too.
+type txKey struct{}
+
+// Tx runs fn in a transaction, under all write locks that ctx has: pass the ctx that Pool.Do, Pool.MultiDo or Pool.Lead gives its function, or
+// Lock.Context. It returns nil if and only if it knows that the transaction is committed.
+//
+//  1. It begins a transaction.
+//  2. It claims the resources, and waits for an earlier owner's transaction to end. If a later owner was here, it returns ErrStale.
+//  3. It checks that all locks of ctx are still held.
+//  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even if ctx has ended or the lock is lost by
+//     then: later owners wait for the outcome.
+//
+// After ErrCommitUnknown the transaction may be committed. After any other error it is not. See IsConflict for when to call Tx again.
+//
+// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. fn must not end the
+// transaction, as DDL does on MySQL, and must not call Tx.
+func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
+	if fn == nil {
+		return errors.New("fencesql: the function of Tx is nil")
+	}
+	c, err := s.newClaim(ctx)
+	if err != nil {
+		return err
+	}
+	t, err := s.begin(ctx, c)
+	if err != nil {
+		return err
+	}
+	defer t.rollback() // after a panic
+	if err := fn(context.WithValue(ctx, txKey{}, c.locks[0]), t.tx); err != nil {
+		if errors.Is(t.rollback(), sql.ErrTxDone) {
+			return errors.Join(err, commitUnknown(endedByFunction))
+		}
+		return err
+	}
+	return t.commit()
+}
+
+const claimAttempts = 100
+
+// begin returns a transaction that has made the claim. Above READ COMMITTED, a claim that has waited for another transaction fails, because its
+// snapshot lacks what that one wrote. Nothing has run yet, so begin tries again. So it does if a pooled connection was dead.
+func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
+	for attempt := 1; ; attempt++ {
+		t, err := s.tryBegin(ctx, c)
+		if again := IsConflict(err) || errors.Is(err, driver.ErrBadConn); !again || attempt == claimAttempts {
+			return t, err
+		}
+		select {
+		case <-time.After(rand.N(time.Millisecond << min(attempt-1, 7))):
+		case <-ctx.Done(): // the next attempt says so
+		}
+	}
+}
+
+func (s *Store) tryBegin(ctx context.Context, c *claim) (_ *transaction, err error) {
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return nil, c.failed(ctx, err)
+	}
+	t := newTransaction(ctx, s, conn, c.idleLimit)
+	defer func() {
+		if err != nil {
+			_ = t.rollback()
+		}
+	}()
+	if err := t.begin(ctx); err != nil {
+		return nil, c.failed(ctx, err)
+	}
+	if err := s.raise(ctx, c, queryRowOf(t.tx)); err != nil {
+		return nil, err
+	}
+	if err := execIfAny(ctx, t.tx, t.session.mark); err != nil {
+		return nil, c.failed(ctx, err)
+	}
+	return t, nil
+}
