@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -33,18 +32,25 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	defer resign()
 	defer context.AfterFunc(p.leading, resign)()
 	opts = append(slices.Clip(opts), forLeading)
-	var result error // of the last term; once there was one, no error may say that the work was not begun
+	var result error // of the last term
+	hasLed := false  // then no error may say that the work was not begun
+	unlessLed := func(err error) error {
+		if hasLed {
+			return result
+		}
+		return err
+	}
 	for pause := firstPause; ; {
 		l, err := p.Lock(ctx, name, opts...)
 		if err != nil {
-			return cmp.Or(result, err)
+			return unlessLed(err)
 		}
 		began := p.quorum.clock.Mono()
 		err = l.run(term, fn)
 		if err == ErrClosed { // fn did not run
-			return cmp.Or(result, err)
+			return unlessLed(err)
 		}
-		result = err
+		result, hasLed = err, true
 		if l.knownLoss() == nil && l.graceError() == nil || ctx.Err() != nil {
 			return result
 		}

@@ -236,7 +236,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	t, patience, err := p.opts.settings(opts)
+	t, waits, err := p.opts.settings(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
-	if !wait || patience.isOver(0) {
+	if !wait || waits.isOver(0) {
 		a, err := q.try(ctx, &req)
 		if err != nil {
 			q.reportDenied(err, &req)
@@ -274,10 +274,10 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return l, nil
 	}
 	for {
-		if l, err := p.awaitLock(ctx, &req, patience); err != nil || t.longLease == 0 || !l.discardIfLost() {
+		if l, err := p.awaitLock(ctx, &req, waits); err != nil || t.longLease == 0 || !l.discardIfLost() {
 			return l, err
 		}
-		if patience.isOver(q.clock.Mono() - req.since) {
+		if waits.isOver(q.clock.Mono() - req.since) {
 			return nil, q.lostAtOnce(&req)
 		}
 	}
@@ -290,9 +290,9 @@ func (q *quorum) lostAtOnce(req *request) error {
 }
 
 // awaitLock waits for the call's turn, and returns its handle.
-func (p *Pool) awaitLock(ctx context.Context, t *request, patience patience) (*Lock, error) {
+func (p *Pool) awaitLock(ctx context.Context, t *request, waits patience) (*Lock, error) {
 	q := p.quorum
-	caller := &waiter{request: *t, q: q, ctx: ctx, patience: patience}
+	caller := &waiter{request: *t, q: q, ctx: ctx, patience: waits}
 	q.counters.waiting.Add(1)
 	a, err := q.wait(ctx, caller)
 	q.counters.waiting.Add(-1)
