@@ -24,6 +24,17 @@ var simulatorMutants = []mutant{
 	simulated("a server's confirmation under its old name still counts", "moving-name", simUnvouched),
 	simulated("long: a lease is trusted for its whole term", "moving-name", simUnvouched),
 	simulated("long: a handoff keeps the expiry", "long-lease-ends-early", "refused without a cause"),
+	simulated("once: the job begins before its hold is stored", "min-hold", "keys end before their owner"),
+	simulatedAtRandom("grace: the watchdog does not wake for it", "no time to stop"),
+	simulatedAtRandom("work: the caller's ctx cuts work that runs to completion", "work is cut short"),
+	simulatedAtRandom("work: a call gives up without an attempt", "WithMaxWait is not kept"),
+}
+
+// simulatedAtRandom is simulated with the kept seeds as the killer.
+func simulatedAtRandom(name, rule string) mutant {
+	m := simulated(name, "", rule)
+	m.killer.test = simSeeds
+	return m
 }
 
 // simulated returns another mutant's edits, with a scenario of the simulator as their killer.

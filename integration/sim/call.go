@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,8 +37,12 @@ const (
 // terms are the options of a call. Zero leaves an option out.
 type terms struct {
 	ttl, lease, maxHold, minHold, retry time.Duration
-	fair, nested                        bool
+	grace, maxWait                      time.Duration // a maxWait of noWait stands for WithMaxWait(0)
+	fair, nested, toCompletion          bool
+	once                                bool // minHold is given as WithOnce, where that fits the call
 }
+
+const noWait = time.Duration(-1)
 
 // drawCall returns any call for these resources that the API can express.
 func (p plan) drawCall(r *rand.Rand, names []string) call {
@@ -45,6 +50,9 @@ func (p plan) drawCall(r *rand.Rand, names []string) call {
 	k.works, k.insists = r.IntN(3) == 0, r.IntN(10) == 0
 	switch {
 	case len(names) > 1:
+		if r.IntN(4) == 0 {
+			k.method = byDo
+		}
 	case p.Reads && r.IntN(2) == 0:
 		k.reads = true
 	case r.IntN(3) == 0:
@@ -68,18 +76,30 @@ func (p plan) drawTerms(r *rand.Rand) terms {
 		longest = t.lease * 9 / 10
 	case 1:
 		t.maxHold = between(r, p.TTL/2, 2*p.TTL)
-		longest = t.maxHold
 	}
 	if r.IntN(12) == 0 {
-		t.minHold = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8}))
+		t.minHold, t.once = between(r, 1, longest/pick(r, []time.Duration{1, 8, 8})), r.IntN(2) == 0
 	}
+	if r.IntN(6) == 0 {
+		t.grace = between(r, 1, min(life/3, cmp.Or(t.maxHold, t.lease, life)/2, leaderGrace))
+	}
+	if r.IntN(6) == 0 {
+		t.maxWait = pick(r, []time.Duration{noWait, between(r, 1, 4*p.Delay), between(r, 1, p.TTL)})
+	}
+	t.toCompletion = r.IntN(3) == 0
 	if r.IntN(8) == 0 {
 		t.retry = between(r, p.Retry, 2*p.Retry)
 	}
 	return t
 }
 
-func (t terms) options() (all []redlock.LockOption) {
+// runsOnce returns whether the call has WithOnce.
+func (k call) runsOnce() bool {
+	return k.once && k.minHold > 0 && k.lease == 0 && !k.reads && k.method != byAdopt
+}
+
+func (k call) options() (all []redlock.LockOption) {
+	t := k.terms
 	add := func(given bool, o redlock.LockOption) {
 		if given {
 			all = append(all, o)
@@ -89,6 +109,10 @@ func (t terms) options() (all []redlock.LockOption) {
 	add(t.lease > 0, redlock.WithLease(t.lease))
 	add(t.maxHold > 0, redlock.WithMaxHold(t.maxHold))
 	add(t.minHold > 0, redlock.WithMinHold(t.minHold))
+	add(k.runsOnce(), redlock.WithOnce(t.minHold))
+	add(t.grace > 0, redlock.WithGrace(t.grace))
+	add(t.maxWait != 0, redlock.WithMaxWait(max(0, t.maxWait)))
+	add(t.toCompletion, redlock.WithRunToCompletion())
 	add(t.retry > 0, redlock.WithRetry(t.retry, 5*t.retry))
 	add(t.fair, redlock.WithFair())
 	add(t.nested, redlock.WithNested())
@@ -96,7 +120,7 @@ func (t terms) options() (all []redlock.LockOption) {
 }
 
 func (t terms) String() string {
-	return fmt.Sprintf("ttl %v lease %v max %v min %v fair %v", t.ttl, t.lease, t.maxHold, t.minHold, t.fair)
+	return fmt.Sprintf("ttl %v lease %v max %v min %v once %v grace %v wait %v fair %v", t.ttl, t.lease, t.maxHold, t.minHold, t.once, t.grace, t.maxWait, t.fair)
 }
 
 // limited returns whether the lock ends by itself.
@@ -128,13 +152,17 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		check.gave(h)
 		began = c.w.now()
 	}
-	fn := func(ctx context.Context) error { under(redlock.FromContext(ctx)); return nil }
+	fn := func(ctx context.Context) error {
+		under(redlock.FromContext(ctx))
+		check.completed(ctx, h)
+		return nil
+	}
 
 	// 2. The call.
 	var err error
 	switch k.method {
 	case byDo:
-		err = pool.Do(ctx, k.names[0], fn, k.options()...)
+		err = pool.MultiDo(ctx, k.names, fn, k.options()...)
 	case byLead:
 		defer check.campaigns(k.names[0])()
 		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
@@ -164,6 +192,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	}
 	answered(false)
 	c.w.stats.failed()
+	check.gaveUp(ctx, c, k, began, err)
 	c.w.logf("%s did not get %v by %s, asked at %v: %v", c.name, k.names, k.method, began, err)
 	if outerLost && !errors.Is(err, redlock.ErrLost) && !errors.Is(err, redlock.ErrClosed) {
 		check.report(ruleNested, "%s asked for %v within %v: %v", c.name, k.names, k.outer, err)

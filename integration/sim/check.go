@@ -52,6 +52,9 @@ const (
 	ruleReady    = "ready without a vote"
 	ruleWinner   = "simultaneous calls have no winner"
 	ruleLease    = "a lease does not end on time"
+	ruleGrace    = "no time to stop"
+	ruleCut      = "work is cut short"
+	ruleMaxWait  = "WithMaxWait is not kept"
 )
 
 // checker checks the promises. Unlike a client it sees all handles at one moment.
@@ -110,7 +113,7 @@ func (k *checker) took(h *hold) bool {
 		return true
 	}
 	if h.minHold > 0 {
-		h.keepUntil = k.holdEnd(h)
+		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
 		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
 	}
 	if h.reads {
@@ -207,6 +210,7 @@ func (k *checker) look() {
 		k.overlaps(h)
 		k.covered(h)
 		k.told(h, now)
+		k.warned(h, now)
 		k.back(h, now)
 		k.leased(h, now)
 		k.vouched(h, now)

@@ -29,6 +29,7 @@ type hold struct {
 	// Guarded by the checker's mutex.
 	deadline  time.Duration // the latest that the handle has shown, by its machine's clock
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
+	onceUntil time.Duration // the end of its WithOnce, by the same clock
 	ended     bool          // its caller is done with it, or its process is gone
 	abandoned bool          // its pool was closed under its work
 	late      bool          // its lateness was reported
@@ -59,12 +60,15 @@ func (h *hold) leaseLeft() time.Duration {
 }
 
 // isOpen returns whether the handle still has a part in its lock. It may after its caller is done, while Handoff is under way.
-func (h *hold) isOpen() bool { return h.Context().Err() == nil }
+func (h *hold) isOpen() bool { return h.Context().Err() == nil || h.inGrace() }
 
-// isLost returns whether the pool has reported a loss, or the deadline has passed. Unlike Err, it does not end the lock.
+// inGrace returns whether the handle's ctx has ended, and the handle has not.
+func (h *hold) inGrace() bool { return h.Context().Err() != nil && h.ValidUntil().After(time.Now()) }
+
+// isLost returns whether the pool has reported a loss, or the deadline has passed. It ends no lock whose ctx is alive.
 func (h *hold) isLost() bool {
 	if cause := context.Cause(h.Context()); cause != nil {
-		return errors.Is(cause, redlock.ErrLost)
+		return errors.Is(cause, redlock.ErrLost) && !h.inGrace() && errors.Is(h.Err(), redlock.ErrLost) // it may be unlocked after a grace
 	}
 	return !h.ValidUntil().After(time.Now())
 }

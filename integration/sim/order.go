@@ -62,7 +62,9 @@ func (w *waiting) meets(other *waiting) bool {
 func (w *waiting) excludes(other *waiting) bool { return w.meets(other) && (!w.reads || !other.reads) }
 
 // leaves returns whether the call has been told to give up.
-func (w *waiting) leaves() bool { return w.ctx.Err() != nil || w.c.gone() }
+func (w *waiting) leaves() bool {
+	return w.ctx.Err() != nil || w.c.gone() || w.limit > 0 && w.c.w.now()-w.began >= w.limit
+}
 
 // multiInsists is how long a fair call for several resources keeps later calls from the free ones, before it first lets them pass.
 const multiInsists = time.Second

@@ -10,7 +10,18 @@ import (
 
 // owns returns for how long h counts as an owner if nothing renews it; 0 or less: it is none. An owner is a valid handle, work that the
 // library has started and whose deadline has not passed, or a minimum hold. k.mu must be held.
-func (k *checker) owns(h *hold) time.Duration {
+func (k *checker) owns(h *hold) time.Duration { return max(k.ownsWhileAlive(h), k.onceLeft(h)) }
+
+// onceLeft returns the rest of a WithOnce. It lasts whatever becomes of the process, but is measured by its clock. k.mu must be held.
+func (k *checker) onceLeft(h *hold) time.Duration {
+	if h.onceUntil == 0 || !k.w.plan.durable() || k.tampered[h.Token()] != untouched || h.corrected() || h.clouded() {
+		return 0
+	}
+	return h.onceUntil - h.c.machine.now()
+}
+
+// ownsWhileAlive is the part of owns that ends with the process.
+func (k *checker) ownsWhileAlive(h *hold) time.Duration {
 	if h.clouded() || h.c.gone() || k.tampered[h.Token()] >= shaken {
 		return 0
 	}
@@ -34,14 +45,29 @@ func (k *checker) owns(h *hold) time.Duration {
 func (k *checker) holdEnd(h *hold) time.Duration {
 	granted := h.got
 	if h.lease > h.c.guard { // a second round has followed the grant
-		for _, n := range k.w.nodes {
-			granted = min(granted, cmp.Or(n.votes.said(h.Token()).first, granted))
-		}
+		granted = k.firstGrant(h)
 		if k.since(h) >= granted { // the clock may have jumped since
 			return 0
 		}
 	}
 	return h.c.machine.now() - (h.got - granted) + h.minHold*99/100 - time.Millisecond // the nodes' clocks measure it
+}
+
+// onceEnd returns until when the WithOnce of a new lock must last, by its machine's clock; 0 if it has none.
+func (k *checker) onceEnd(h *hold) time.Duration {
+	if !h.runsOnce() {
+		return 0
+	}
+	return h.c.machine.now() - (h.got - k.firstGrant(h)) + h.minHold*99/100 - time.Millisecond
+}
+
+// firstGrant returns when the first node granted a lock.
+func (k *checker) firstGrant(h *hold) time.Duration {
+	granted := h.got
+	for _, n := range k.w.nodes {
+		granted = min(granted, cmp.Or(n.votes.said(h.Token()).first, granted))
+	}
+	return granted
 }
 
 // overlaps checks that nobody else owns one of h's resources. k.mu must be held.

@@ -9,14 +9,18 @@ var holdScenarios = []*scenario{
 	{"long-lease-ends-early", operator, anySize, longLeaseEndsEarly},
 }
 
-// minHold ends a process after its work, long before its minimum hold is over.
+// minHold ends a process long before its minimum hold is over: after its work, which WithMaxHold may end, or with WithOnce in the middle of it.
 func minHold(s *stage) {
 	k := s.anyKind()
 	k.minHold = pick(s.r, []time.Duration{500 * time.Millisecond, between(s.r, s.plan.TTL, 8*s.plan.TTL)})
+	k.once, k.maxHold = s.r.IntN(2) == 0, pick(s.r, []time.Duration{0, max(k.minHold/8, 2*s.plan.NodeTimeout)})
 	var got time.Duration
 	s.hold(s.holder, k, func(h *hold) {
 		got = h.got
 		s.holder.stay(h, between(s.r, 0, pick(s.r, []time.Duration{0, k.minHold / 2})))
+		if k.runsOnce() && s.r.IntN(2) == 0 {
+			s.holder.kill()
+		}
 	})
 	s.holder.pool.Load().end(pick(s.r, []time.Duration{0, time.Second}))
 	s.freeAfter(got, k.minHold)

@@ -41,7 +41,7 @@ func TestEveryScenarioBreaksNoPromise(t *testing.T) {
 // Each of these scenarios has variants for several safety rules. integration/mutants removes the rules one by one.
 func TestVariantsBreakNoPromise(t *testing.T) {
 	for _, name := range []class{"wrong-wall-clock", "clocks-corrected", "bad-stamp", "moving-name", "stale-confirmation", "step-in-wait",
-		"long-lease-ends-early"} {
+		"long-lease-ends-early", "min-hold"} {
 		t.Run(string(name), func(t *testing.T) {
 			stats, found := playAll(t, settings{first: 1, count: 8 * twoPlays, class: name}, func(*Stats, []Violation) {})
 			require.Empty(t, found)

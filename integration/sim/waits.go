@@ -18,6 +18,7 @@ type waiting struct {
 	fair      bool
 	reads     bool
 	began     time.Duration
+	limit     time.Duration // of the wait; 0: none
 	free      time.Duration // since when nothing is in its way on any node; 0: something is
 	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
@@ -33,12 +34,13 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.calls.Add(1)
-	w := &waiting{ctx: ctx, c: c, resources: slices.Compact(slices.Sorted(slices.Values(what.names))), fair: what.fair, reads: what.reads, began: k.w.now()}
+	w := &waiting{ctx: ctx, c: c, resources: slices.Compact(slices.Sorted(slices.Values(what.names))), fair: what.fair, reads: what.reads,
+		began: k.w.now(), limit: what.waitLimit()}
 	if w.fair && k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
 	shares := what.outer != nil && what.outer.valid(time.Now())
-	if what.method != byTry && what.method != byAdopt && !shares && !c.isStranger() {
+	if what.method != byTry && what.method != byAdopt && w.limit != noWait && !shares && !c.isStranger() {
 		k.calls[w] = true
 	}
 	var once sync.Once

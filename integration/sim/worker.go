@@ -71,7 +71,7 @@ func (c *client) useFully(r *rand.Rand, h *hold) {
 	if r.IntN(16) == 0 || h.isLost() && r.IntN(4) == 0 {
 		c.nest(r, h)
 	}
-	if c.w.plan.HandsOver && !h.reads && r.IntN(4) == 0 {
+	if c.w.plan.HandsOver && !h.reads && !h.root.runsOnce() && r.IntN(4) == 0 {
 		c.passOn(r, h)
 	}
 }
