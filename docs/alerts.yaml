@@ -1,6 +1,6 @@
 # Prometheus alerts for the rows of "What to watch" in operations.md. telemetry.md says how to get the metrics.
 # They need a scrape interval of 30 s or less. Two numbers follow the library's defaults: 3 s is a tenth of the TTL, and
-# 0.0025 a quarter of the drift factor.
+# 0.0025 a quarter of the drift factor. 900 s stands for the longest work that you expect under a lock.
 groups:
   - name: redlock
     rules:
@@ -64,6 +64,12 @@ groups:
         annotations:
           summary: "{{ $value }} locks of {{ $labels.instance }} are missing on a server"
           action: One more lost key could let somebody else in. Repair the server without a vote.
+      - alert: RedlockLockHeldLong
+        expr: redlock_hold_oldest_seconds > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has held a lock for {{ $value | humanizeDuration }}, so its work may hang"
+          action: '"redlock list" names the resource. Restart the process or release the lock, and limit such work with WithMaxHold.'
       - alert: RedlockEventsDropped
         expr: increase(redlock_events_dropped_total[15m]) > 0
         labels: {severity: ticket}

@@ -197,6 +197,20 @@ func TestALossIsCounted(t *testing.T) {
 	require.EqualValues(t, 1, r.collect(t)["redlock.lost"].Data.(metricdata.Sum[float64]).DataPoints[0].Value)
 }
 
+func TestTheAgeOfTheOldestLockIsExported(t *testing.T) {
+	r := newRig(t)
+	oldest := func() float64 {
+		return r.collect(t)["redlock.hold.oldest"].Data.(metricdata.Gauge[float64]).DataPoints[0].Value
+	}
+	began := time.Now()
+	lock, err := r.Lock(bg, "a")
+	require.NoError(t, err)
+	require.Positive(t, oldest())
+	require.LessOrEqual(t, oldest(), time.Since(began).Seconds())
+	require.NoError(t, lock.Unlock(bg))
+	require.Zero(t, oldest())
+}
+
 func TestAPoolThatWasNeverUsedHasNoDeadNodes(t *testing.T) {
 	r := newRig(t)
 	all := r.collect(t)

@@ -104,6 +104,15 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="RedlockLocksDegraded"}', value: 1}]}
 
+  - name: work hangs
+    interval: 30s
+    input_series:
+      - {series: 'redlock_hold_oldest_seconds{instance="a"}', values: '0+30x40'}
+      - {series: 'redlock_hold_oldest_seconds{instance="b"}', values: '600x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 16m, exp_samples: [{labels: '{alertname="RedlockLockHeldLong"}', value: 1}]}
+
   - name: events are dropped
     interval: 30s
     input_series: [{series: 'redlock_events_dropped_total{instance="a"}', values: '0x10 100x30'}]
