@@ -16,7 +16,7 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	r.observer.onRefusal(cancel)
-	stop := endOnSignal(signals, cancel)
+	stop := endOnSignal(signals, endsWait, cancel)
 	r.showWait(pool)
 	lock, err := r.lockKeys(ctx, pool, keys)
 	r.log.EndWait()
@@ -39,6 +39,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 	case errors.Is(err, redlock.ErrSettings):
 		return cli.Usagef("not acquired: %s", cli.Explain(err))
 	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
+		r.warnIfOverdue(holderOf(err))
 		return &cli.ExitError{} // no message, or cron would send a mail
 	case errors.Is(err, redlock.ErrHeld):
 		return cli.Exitf(r.heldExit, "not acquired: %s", cli.Explain(err))
@@ -46,6 +47,30 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 		return cli.Exitf(cli.ExitNoQuorum, "not acquired: %s", cli.Explain(err))
 	}
 	return cli.ExitWith(cli.ExitUsage, err)
+}
+
+// holderOf returns who was in the way of an acquire; nil if that is not known.
+func holderOf(err error) *redlock.Holder {
+	if denial, ok := errors.AsType[*redlock.QuorumError](err); ok {
+		return denial.Holder
+	}
+	if found, ok := errors.AsType[foundHold](err); ok {
+		return found.Holder
+	}
+	return nil
+}
+
+// warnIfOverdue breaks the silence of -E 0 if an earlier run of the same line should have given the lock up by now. Without a hold or
+// --max-hold, any age may be right.
+func (r *runner) warnIfOverdue(holder *redlock.Holder) {
+	flag, limit := "--min-hold", r.minHold
+	if limit == 0 {
+		flag, limit = "--max-hold", r.maxHold
+	}
+	if holder != nil && limit > 0 && holder.Held > limit {
+		r.log.Notef("warning: the job was skipped, because an earlier run has outlasted the %s of %v and may hang: %q is %v",
+			flag, limit, holder.Resource, holder)
+	}
 }
 
 // lockKeys calls the pool as --shared, --wait and --min-hold say.

@@ -2,6 +2,7 @@ package run
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -47,6 +48,13 @@ func startError(name string, err error) error {
 type status struct {
 	Code   int // its exit code, if Signal is 0
 	Signal syscall.Signal
+}
+
+func (s status) String() string {
+	if s.Signal != 0 {
+		return fmt.Sprintf("signal %v ended it", s.Signal)
+	}
+	return fmt.Sprintf("it exited with %d", s.Code)
 }
 
 // exitCode returns the status as a shell shows it.

@@ -96,10 +96,26 @@ func (ch *child) receive(w *watcherProcess) {
 func (ch *child) signal(s os.Signal) error { return ch.job.signalGroup(s.(unix.Signal)) }
 func (ch *child) resume() error            { return ch.signal(unix.SIGCONT) }
 
+// signalCommand and terminateCommand reach the command alone. Do not call them once it has exited, for its PID may be reused.
+func (ch *child) signalCommand(s os.Signal) error { return ch.job.signalLeader(s.(unix.Signal)) }
+func (ch *child) terminateCommand() error         { return ch.signalCommand(unix.SIGTERM) }
+
 // terminate, wake and kill reach the whole job.
 func (ch *child) terminate() error { return ch.job.signal(unix.SIGTERM) }
 func (ch *child) wake() error      { return ch.job.signal(unix.SIGCONT) }
 func (ch *child) kill() error      { return ch.job.signal(unix.SIGKILL) }
+
+func (ch *child) pid() int { return ch.job.group }
+
+// findStopped returns a process of the job that a signal has stopped; 0 if none is known.
+func (ch *child) findStopped() (pid int) {
+	for _, p := range ch.job.root.descendants() {
+		if p.isStopped() {
+			return p.pid
+		}
+	}
+	return 0
+}
 
 // checkGroup notices the end of the command's group, see job.hasGroup.
 func (ch *child) checkGroup() { ch.job.hasGroup() }

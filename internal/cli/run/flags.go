@@ -19,6 +19,7 @@ const (
 // flags are those of run and lead.
 type flags struct {
 	sources  cli.NodeFlags
+	routing  routing
 	wait     time.Duration // 0: try once
 	ttl      time.Duration
 	grace    time.Duration
@@ -45,6 +46,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	f.sources.Register(set)
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long nodes keep the lock if nobody renews it; it is renewed every third of that time")
 	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
+	set.BoolVar(&f.routing.singleChild, "single-child", false, "send signals, and the TERM before a deadline, to the command alone, so that it can stop its workers in order; KILL still ends the whole job")
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; 0 turns it off")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, the same for all clients; 0: the nodes have no replicas")
 	set.IntVar(&f.quorum, "quorum", 0, "how many nodes must grant the lock, the same for all clients (default: a majority)")

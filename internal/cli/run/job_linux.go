@@ -77,11 +77,17 @@ func (p process) signal(s unix.Signal) error {
 	return nil
 }
 
+func (p process) isStopped() bool {
+	now, _ := readStat(p.pid)
+	return now.process == p && now.stopped
+}
+
 // procStat is a part of /proc/PID/stat.
 type procStat struct {
 	process
 	parent, session int
 	zombie          bool // all its threads have exited
+	stopped         bool // by a signal
 }
 
 func readStat(pid int) (procStat, bool) {
@@ -91,7 +97,7 @@ func readStat(pid int) (procStat, bool) {
 	if err != nil || len(fields) <= starttime || fields[threads] == "0" { // without threads: it is being collected
 		return procStat{}, false
 	}
-	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1"}
+	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}
 	stat.parent, _ = strconv.Atoi(fields[ppid])
 	stat.session, _ = strconv.Atoi(fields[session])
 	stat.started, _ = strconv.ParseUint(fields[starttime], 10, 64)

@@ -48,6 +48,14 @@ func (j *job) signalGroup(s unix.Signal) error {
 	return err
 }
 
+// signalLeader sends a signal to the command. It is no error if the command has just ended.
+func (j *job) signalLeader(s unix.Signal) error {
+	if err := unix.Kill(j.group, s); !errors.Is(err, unix.ESRCH) {
+		return err
+	}
+	return nil
+}
+
 // hasGroup returns whether a process of the command's group is left. Once the command has exited, call it often enough to notice the
 // group's end before its number is reused.
 func (j *job) hasGroup() bool {

@@ -3,10 +3,7 @@ package run
 import (
 	"context"
 	"errors"
-	"os"
-	"os/signal"
 
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/spf13/cobra"
 )
@@ -23,7 +20,7 @@ Nodes, environment, signals and exit codes are those of run, see redlock run --h
 exit with 117 or 118, because it goes on waiting.`
 
 func newLead(log *cli.Logger) *cobra.Command {
-	r := &runner{log: log, flags: flags{heldExit: cli.ExitHeld}}
+	r := &runner{log: log, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}}}
 	cmd := &cobra.Command{
 		Use:                   "lead NAME -- COMMAND [ARG...]",
 		Short:                 "Run a command on one host of several at a time",
@@ -45,79 +42,27 @@ func newLead(log *cli.Logger) *cobra.Command {
 	return cmd
 }
 
-// errTermEnded is the result of a term whose command was ended before the deadline. The lock may still be held.
-var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
-
 func (r *runner) lead(name string, args []string) error {
-	// 1. Check the arguments.
-	cmd, pool, err := r.prepare([]string{name}, args)
-	if err != nil {
+	// 1. Check the arguments. Until then, only the signals that must not end us are caught.
+	c := &campaign{runner: r, name: name, terminal: openTerminal(), signals: catchSignals(reloadSignals)}
+	r.states = &stateLog{name: name, notef: r.log.Notef}
+	defer r.states.close()
+	var err error
+	if c.cmd, c.pool, err = r.prepare([]string{name}, args); err != nil {
 		return err
 	}
-	defer pool.Close()
+	defer c.pool.Close()
+	notifyUnlessIgnored(c.signals, endingSignals)
 
-	// 2. Campaign and lead in turns. A signal ends the campaign; while the command runs, the command gets it.
-	ctx, cancel := context.WithCancelCause(context.Background())
-	defer cancel(nil)
-	signals := catchSignals(endingSignals)
-	r.observer.onRefusal(cancel)
-	stop := endOnSignal(signals, cancel)
-	for err = errTermEnded; errors.Is(err, errTermEnded) && ctx.Err() == nil; {
-		r.showWait(pool)
-		err = pool.Lead(ctx, name, func(term context.Context) error {
-			r.log.EndWait()
-			defer r.showWait(pool) // Lead campaigns again after a loss
-			stop()
-			r.observer.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
-			defer func() { stop = endOnSignal(signals, cancel) }()
-			if ctx.Err() != nil {
-				return ctx.Err() // a signal came just before
-			}
-			return r.term(redlock.FromContext(term), cmd, signals, cancel)
-		})
-	}
-	r.log.EndWait()
-	stop()
+	// 2. Stand by and lead in turns.
+	c.ctx, c.end = context.WithCancelCause(context.Background())
+	defer c.end(nil)
+	r.observer.onRefusal(c.end)
+	err = c.run()
 
 	// 3. The exit code is the command's, or says what ended the campaign.
 	if exit, ok := errors.AsType[*cli.ExitError](err); ok {
 		return exit
 	}
-	return r.notAcquired(ctx, err)
-}
-
-// term runs the command under the lock. If it was told to stop, it ends the campaign, too.
-func (r *runner) term(lock *redlock.Lock, cmd command, signals chan os.Signal, cancel context.CancelCauseFunc) error {
-	// 1. Nothing of the last term is left.
-	for _, sig := range whileAttached {
-		signal.Reset(sig) // or the command would ignore it
-	}
-	r.observer.noteRenewal(nil)
-	notifyUnlessIgnored(signals, otherSignals)
-	defer func() {
-		for _, sig := range otherSignals {
-			signal.Reset(sig) // it has its usual effect on a process that waits
-		}
-	}()
-
-	// 2. Run the command until the whole job has ended.
-	s, err := r.supervise(lock, cmd, signals)
-	if errors.Is(err, errStartedLate) {
-		return errTermEnded
-	}
-	if err != nil {
-		return err
-	}
-
-	// 3. Release the lock. Campaign again only after a loss.
-	lost := r.release(lock)
-	switch {
-	case s.toldToStop, s.stage != jobEnded: // the latter: KILL has not ended it, so no second one must run beside it
-		cancel(nil)
-	case lost != nil:
-		r.log.Printf("%s; campaigning again", cli.Reason(lost))
-	case s.endedByUs:
-		return errTermEnded
-	}
-	return exitFor(s, lost)
+	return r.notAcquired(c.ctx, err)
 }

@@ -86,10 +86,18 @@ func findHold(ctx context.Context, pool *redlock.Pool, key string, need int) err
 	defer cancel()
 	h, err := pool.Inspect(ctx, key)
 	if err == nil && len(h.Holders) > 0 && h.Holders[0].Nodes >= need {
-		return fmt.Errorf("%w: %q is %v", redlock.ErrHeld, key, h.Holders[0])
+		return foundHold{h.Holders[0]}
 	}
 	return err
 }
+
+// foundHold is the ErrHeld of findHold.
+type foundHold struct{ *redlock.Holder }
+
+func (f foundHold) Error() string {
+	return fmt.Sprintf("%v: %q is %v", redlock.ErrHeld, f.Resource, f.Holder)
+}
+func (f foundHold) Unwrap() error { return redlock.ErrHeld }
 
 // storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so the nodes are asked until a majority has
 // stored the hold. A failure is a warning: the job has run, and another exit code could make a scheduler repeat it.
@@ -99,7 +107,7 @@ func (r *runner) storeHold(lock *redlock.Lock, until time.Time, signals <-chan o
 	defer r.log.EndWait()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	defer endOnSignal(signals, func(error) { cancel() })()
+	defer endOnSignal(signals, endsWait, func(error) { cancel() })()
 
 	err := lock.Unlock(context.Background())
 	if errors.Is(err, redlock.ErrLost) {

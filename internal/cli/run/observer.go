@@ -14,8 +14,9 @@ import (
 
 // observer turns the pool's events into messages, and remembers why the lock is not renewed.
 type observer struct {
-	log   *cli.Logger // read-only, like the others of this group
-	waits bool        // the user wants to wait for the lock
+	log    *cli.Logger // read-only, like the others of this group
+	waits  bool        // the user wants to wait for the lock
+	states *stateLog   // of lead, which reports its wait there; nil for run
 
 	mu          sync.Mutex              // guards the fields below
 	giveUp      context.CancelCauseFunc // see onRefusal
@@ -48,8 +49,10 @@ func (o *observer) denied(ev redlock.Event) {
 	switch {
 	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
 		o.giveUp(ev.Err)
-	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal():
 	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
+	case o.states != nil:
+		o.states.denied(ev.Err)
+	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal():
 	case o.lastMessage.IsZero(), time.Since(o.lastMessage) >= time.Minute:
 		o.lastMessage = time.Now()
 		o.log.Notef("waiting: %s", cli.Explain(ev.Err))

@@ -26,6 +26,7 @@ type runner struct {
 	flags
 	log      *cli.Logger
 	observer *observer // set by prepare
+	states   *stateLog // of lead; nil for run
 }
 
 // prepare checks the arguments, and makes the pool. Nothing is locked yet.
@@ -49,7 +50,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 	for _, w := range nodes.Warnings {
 		r.log.Warn(w)
 	}
-	r.observer = &observer{log: r.log, waits: !r.triesOnce()}
+	r.observer = &observer{log: r.log, waits: !r.triesOnce(), states: r.states}
 	pool, err := nodes.OpenRotating(r.log.Warn, r.options(r.observer.callbacks())...)
 	if err != nil {
 		return command{}, nil, err
@@ -77,11 +78,13 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 	if err := lock.Err(); err != nil {
 		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
 	}
-	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, grace: r.grace, reason: r.reason, log: r.log}
+	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, reason: r.reason, log: r.log}
 	var err error
 	if s.child, err = start(cmd, func() time.Time { return s.killTime(lock.ValidUntil()) }); err != nil {
 		return nil, err
 	}
+	s.stalls = watchStalls(r.log.Notef, r.ttl, s.child.findStopped)
+	defer s.stalls.close()
 	s.watch()
 	return s, nil
 }
@@ -110,10 +113,7 @@ func (r *runner) release(lock *redlock.Lock) (lost error) {
 
 // exitFor returns the error with redlock's exit code. lost is the lock's loss, if there was one.
 func exitFor(s *supervisor, lost error) error {
-	ending := fmt.Sprintf("it exited with %d", s.status.Code)
-	if s.status.Signal != 0 {
-		ending = fmt.Sprintf("signal %v ended it", s.status.Signal)
-	}
+	ending := s.status.String()
 	switch {
 	case s.stage == commandRuns:
 		return cli.Exitf(cli.ExitLost, "%s; the command still runs", cli.Reason(lost))

@@ -26,20 +26,35 @@ func notifyUnlessIgnored(signals chan os.Signal, which []os.Signal) {
 	}
 }
 
+// routing says which signals go to the command alone, and not to the processes that it has started.
+type routing struct {
+	singleChild bool // all of them: the command passes them on as it sees fit
+	reloads     bool // reloadSignals, which would end a child that does not expect them
+}
+
+// isDirect returns whether a signal is for the command alone. Job control never is: Ctrl-Z stops the whole group, so all of it must
+// be continued.
+func (r routing) isDirect(sig os.Signal) bool {
+	return r.singleChild && !isJobControl(sig) || r.reloads && slices.Contains(reloadSignals, sig)
+}
+
 // signalError is the cause of a wait that a signal ended.
 type signalError struct{ os.Signal }
 
 func (i signalError) Error() string { return i.String() }
 
-// endOnSignal has the first signal end a wait, until stop is called.
-func endOnSignal(signals <-chan os.Signal, cancel context.CancelCauseFunc) (stop func()) {
+// endsWait returns whether a signal ends a wait of redlock run.
+func endsWait(sig os.Signal) bool { return slices.Contains(endingSignals, sig) }
+
+// endOnSignal has the first signal for which ends is true end a wait, until stop is called. It drops the others.
+func endOnSignal(signals <-chan os.Signal, ends func(os.Signal) bool, cancel context.CancelCauseFunc) (stop func()) {
 	done := make(chan struct{})
 	var listener sync.WaitGroup
 	listener.Go(func() {
 		for {
 			select {
 			case sig := <-signals:
-				if slices.Contains(endingSignals, sig) {
+				if ends(sig) {
 					cancel(signalError{sig})
 					return
 				}

@@ -23,19 +23,21 @@ type supervisor struct {
 	child   *child
 	term    *terminal
 	signals <-chan os.Signal
+	routing routing
+	stalls  *stallWatch
 	grace   time.Duration
 	reason  func() string // why the lock is not renewed
 	log     *cli.Logger
 
-	stage             stage
-	exitedAt          time.Time
-	status            status
-	toldToStop        bool      // it was sent TERM or INT from outside
-	endedByUs         bool      // we ended it, because its lock had expired or was about to
-	termSent          bool      // TERM was sent, and the lock was not renewed since
-	revokedAt         time.Time // when we learned of a revocation
-	killedAt          time.Time // when KILL was first sent
-	leftoversTermSent bool      // TERM was sent to processes that the command left behind
+	stage       stage
+	exitedAt    time.Time
+	status      status
+	toldToStop  bool      // it was sent TERM or INT from outside, or its terminal has hung up
+	endedByUs   bool      // we ended it, because its lock had expired or was about to
+	termSent    bool      // TERM was sent, and the lock was not renewed since
+	revokedAt   time.Time // when we learned of a revocation
+	killedAt    time.Time // when KILL was first sent
+	jobTermSent bool      // we have sent TERM to the whole job
 }
 
 // watch returns once the whole job has ended. After a loss, it also returns if KILL does not end the job.
@@ -118,7 +120,7 @@ func (s *supervisor) enforce() time.Duration {
 	if s.stage == commandExited {
 		s.child.checkGroup()
 		wait = min(wait, jobInterval)
-		if next == actNone {
+		if next != actKill {
 			s.endLeftovers()
 			return wait
 		}
@@ -161,19 +163,24 @@ func (s *supervisor) loss() *redlock.LostError {
 // killTime returns when actKill begins.
 func (s *supervisor) killTime(deadline time.Time) time.Time { return deadline.Add(-s.grace / 3) }
 
-// terminate sends TERM to the job, once for each deadline.
+// terminate sends TERM to the job while the command runs, once for each deadline.
 func (s *supervisor) terminate(left time.Duration) {
 	if s.termSent {
 		return
 	}
-	s.termSent = true
-	s.endedByUs = s.endedByUs || s.stage == commandRuns
+	s.termSent, s.endedByUs = true, true
 	if lost := s.loss(); lost != nil {
 		s.log.Printf("TERM to the command, and KILL in %v: %s", (left - s.grace/3).Round(time.Millisecond), cli.Reason(lost))
 	} else {
 		s.log.Printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
 	}
-	s.reportSignalError(s.child.terminate())
+	if s.routing.isDirect(syscall.SIGTERM) {
+		s.reportSignalError(s.child.terminateCommand())
+	} else {
+		s.jobTermSent = true
+		s.reportSignalError(s.child.terminate())
+	}
+	s.stalls.noteTerm()
 	_ = s.child.wake() // a stopped process does not handle TERM
 }
 
@@ -181,7 +188,7 @@ func (s *supervisor) terminate(left time.Duration) {
 func (s *supervisor) kill() {
 	if !s.termSent {
 		s.termSent = true
-		_ = s.child.signal(syscall.SIGTERM) // only to the group: a search would delay KILL
+		_ = s.send(syscall.SIGTERM) // not to the whole job: a search would delay KILL
 	}
 	if err := s.child.kill(); s.noteKill() {
 		s.reportSignalError(err)
@@ -205,8 +212,8 @@ func (s *supervisor) noteKill() bool {
 
 // endLeftovers ends what is left of the job after the command has exited.
 func (s *supervisor) endLeftovers() {
-	if !s.leftoversTermSent {
-		s.leftoversTermSent = true
+	if !s.jobTermSent {
+		s.jobTermSent = true
 		s.log.Printf("the command has exited and left processes behind: TERM to them now, KILL in %v", s.grace)
 		s.reportSignalError(s.child.terminate())
 		_ = s.child.wake()
@@ -257,14 +264,30 @@ func (s *supervisor) handleStop(by syscall.Signal) {
 	}
 	if proceed {
 		_ = s.child.resume()
+	} else if !suspend {
+		s.stalls.noteStop(s.child.pid())
 	}
 }
 
-// forward sends a signal to the command's group. The terminal sends Ctrl-C to that group only, so the command never gets it twice.
+// forward passes a signal from outside on. The terminal sends Ctrl-C to the command's group only, so the command never gets it twice.
 func (s *supervisor) forward(sig os.Signal) {
 	if isContinue(sig) && s.lock.Err() != nil {
 		return // the command must not run without its lock
 	}
-	s.toldToStop = s.toldToStop || sig == os.Interrupt || sig == syscall.SIGTERM
-	s.reportSignalError(s.child.signal(sig))
+	if sig == syscall.SIGTERM {
+		s.stalls.noteTerm()
+	}
+	s.toldToStop = s.toldToStop || sig == os.Interrupt || sig == syscall.SIGTERM || s.term.isHangUp(sig)
+	s.reportSignalError(s.send(sig))
+}
+
+// send sends a signal to the command's group, or to the command alone.
+func (s *supervisor) send(sig os.Signal) error {
+	switch {
+	case !s.routing.isDirect(sig):
+		return s.child.signal(sig)
+	case s.stage == commandRuns:
+		return s.child.signalCommand(sig)
+	}
+	return nil
 }

@@ -42,12 +42,18 @@ func (ch *child) wait() {
 
 func runsAsAnother(string) bool { return false }
 
-// signal does nothing: a console sends an interrupt to all its processes by itself.
-func (ch *child) signal(os.Signal) error { return nil }
-func (ch *child) terminate() error       { return ch.process.Kill() }
-func (ch *child) kill() error            { return ch.process.Kill() }
-func (ch *child) resume() error          { return nil }
-func (ch *child) wake() error            { return nil }
+// signal and signalCommand do nothing: a console sends an interrupt to all its processes by itself.
+func (ch *child) signal(os.Signal) error        { return nil }
+func (ch *child) signalCommand(os.Signal) error { return nil }
+
+func (ch *child) terminateCommand() error { return ch.process.Kill() }
+func (ch *child) terminate() error        { return ch.process.Kill() }
+func (ch *child) kill() error             { return ch.process.Kill() }
+func (ch *child) resume() error           { return nil }
+func (ch *child) wake() error             { return nil }
+
+func (ch *child) pid() int               { return ch.process.Pid }
+func (ch *child) findStopped() (pid int) { return 0 }
 
 // setKillTime does nothing: there is no watcher.
 func (ch *child) setKillTime(time.Time) {}
@@ -62,14 +68,17 @@ func (t *terminal) attach(*child)                                    {}
 func (t *terminal) give(*child) bool                                 { return false }
 func (t *terminal) takeBack(*child)                                  {}
 func (t *terminal) onStop(*child, os.Signal) (suspend, proceed bool) { return false, false }
+func (t *terminal) isHangUp(os.Signal) bool                          { return false }
 func (t *terminal) suspend(*child)                                   {}
 
 var (
 	endingSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
+	reloadSignals []os.Signal
 	otherSignals  []os.Signal
 	whileAttached []os.Signal
 )
 
 const brokenPipe = syscall.SIGPIPE
 
-func isContinue(os.Signal) bool { return false }
+func isContinue(os.Signal) bool   { return false }
+func isJobControl(os.Signal) bool { return false }

@@ -87,6 +87,11 @@ func (t *terminal) hasShell() bool {
 	return t != nil && err == nil && sid != t.ownGroup
 }
 
+// isHangUp returns whether a signal says that the terminal is gone. While the terminal is there, HUP is somebody's request to reload.
+func (t *terminal) isHangUp(sig os.Signal) bool {
+	return t != nil && sig == unix.SIGHUP && !cli.IsTerminal(t.tty)
+}
+
 // suspend stops redlock's whole job, so that its shell sees the stop. It returns once the shell has continued the job.
 func (t *terminal) suspend(ch *child) {
 	continued := make(chan os.Signal, 1)

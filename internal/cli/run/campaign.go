@@ -1,0 +1,124 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+// minLookInterval bounds how often a standby asks who leads, because it connects anew each time.
+const minLookInterval = time.Second
+
+// campaign is one run of redlock lead, which stands by and leads in turns. Its fields are set by runner.lead, then read-only.
+type campaign struct {
+	*runner
+	name     string
+	cmd      command
+	pool     *redlock.Pool
+	terminal *terminal // on which redlock was started
+	signals  chan os.Signal
+	ctx      context.Context
+	end      context.CancelCauseFunc // of ctx
+}
+
+// errTermEnded is the result of a term whose command was ended before the deadline. The lock may still be held.
+var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
+
+// run returns the result of the last term, or why there was none.
+func (c *campaign) run() (err error) {
+	stop := c.standBy()
+	defer func() { stop() }()
+	for err = errTermEnded; errors.Is(err, errTermEnded) && c.ctx.Err() == nil; {
+		err = c.pool.Lead(c.ctx, c.name, func(term context.Context) error {
+			stop()
+			defer func() { stop = c.standBy() }()
+			c.observer.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
+			if c.ctx.Err() != nil {
+				return c.ctx.Err() // a signal came just before
+			}
+			return c.term(redlock.FromContext(term))
+		})
+	}
+	return err
+}
+
+// standBy handles signals, and reports who leads, until stop is called. stop returns once its goroutines have ended.
+func (c *campaign) standBy() (stop func()) {
+	c.showWait(c.pool)
+	stopSignals := endOnSignal(c.signals, c.endsStandby, c.end)
+	ctx, cancel := context.WithCancel(c.ctx)
+	var looking sync.WaitGroup
+	looking.Go(func() { c.followLeader(ctx) })
+	return func() {
+		c.log.EndWait()
+		cancel()
+		looking.Wait()
+		stopSignals()
+	}
+}
+
+// endsStandby returns whether a signal ends the campaign. Operators send a reload signal to all hosts alike, and a standby has nothing to
+// reload.
+func (c *campaign) endsStandby(sig os.Signal) bool {
+	return endsWait(sig) && !slices.Contains(reloadSignals, sig) || c.terminal.isHangUp(sig)
+}
+
+// followLeader asks who leads as often as the leader renews its lock, until ctx ends. The wait alone would not tell: behind another standby
+// in the queue, it makes only one attempt a minute.
+func (c *campaign) followLeader(ctx context.Context) {
+	for sleep(ctx, max(c.ttl/3, minLookInterval)) {
+		if !c.states.isQueued() {
+			continue
+		}
+		if h, err := c.pool.Inspect(ctx, c.name); ctx.Err() == nil {
+			c.states.inspected(h, err)
+		}
+	}
+}
+
+// term runs the command under the lock. If it was told to stop, it ends the campaign, too.
+func (c *campaign) term(lock *redlock.Lock) (err error) {
+	// 1. Nothing of the last term is left.
+	for _, sig := range whileAttached {
+		signal.Reset(sig) // or the command would ignore it
+	}
+	c.observer.noteRenewal(nil)
+	notifyUnlessIgnored(c.signals, otherSignals)
+	defer func() {
+		for _, sig := range otherSignals {
+			signal.Reset(sig) // it has its usual effect on a process that waits
+		}
+	}()
+
+	// 2. Run the command until the whole job has ended.
+	c.states.leading(lock)
+	s, err := c.supervise(lock, c.cmd, c.signals)
+	if errors.Is(err, errStartedLate) {
+		c.states.ended(err.Error())
+		return errTermEnded
+	}
+	if err != nil {
+		c.states.ended("the command was not started")
+		return err
+	}
+
+	// 3. Release the lock. Campaign again only after a loss.
+	lost := c.release(lock)
+	c.states.ended(s.status.String())
+	switch {
+	case s.toldToStop, s.stage != jobEnded: // the latter: KILL has not ended it, so no second one must run beside it
+		c.end(nil)
+	case lost != nil:
+		c.log.Printf("%s; campaigning again", cli.Reason(lost))
+	case s.endedByUs:
+		return errTermEnded
+	}
+	return exitFor(s, lost)
+}
