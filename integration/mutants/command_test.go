@@ -14,6 +14,6 @@ var commandMutants = append([]mutant{
 		one("internal/cli/run/runner.go", "r.log.Detach()", ""),
 		check{"internal/cli/run", "TestAFullStderrDelaysNoSignal/run", `expected: "terminated"`}},
 	{"a job that never started leaves its minimum hold",
-		one("internal/cli/run/minhold.go", "lock == nil || r.minHold <= r.ttl", "true"),
+		one("internal/cli/run/abandon.go", "lock != nil && r.minHold > r.ttl", "false"),
 		check{"internal/cli/run", "TestAJobThatCannotStartLeavesNoLongHold", "Should be zero"}},
 }, readyMutants...)

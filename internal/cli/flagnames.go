@@ -10,6 +10,8 @@ var flagOf = map[string]string{
 	"WithTTL":             "--ttl",
 	"WithMaxHold":         "--max-hold",
 	"WithMinHold":         "--min-hold",
+	"WithOnce":            "--once",
+	"WithGrace":           "--grace",
 	"WithLabel":           "--label",
 	"WithQuorum":          "--quorum",
 	"WithRestartGuard":    "--guard",

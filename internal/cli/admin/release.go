@@ -32,8 +32,9 @@ The holder cannot renew the lock any more. It learns that at its next renewal, a
 Nobody else gets the lock before its holder's deadline: it is free after one TTL at most. So two
 processes do not work at once, unless the holder is frozen or ignores the loss.
 
-A minimum hold or a long lease is free within the restart guard (30 s by default), and so is what
-it has left on a minority of the nodes. If its process has ended, release each of its keys.
+The hold of --once or --min-hold, or a long lease, is free within the restart guard (30 s by
+default), and so is what it has left on a minority of the nodes. If its process has ended, release
+each of its keys.
 Without a guard, the hold of a writer is free within 30 s, and all else when it expires.
 
 Never delete lock:* keys in Redis instead: two processes would work at once, or all locks would

@@ -67,6 +67,12 @@ func (c *Console) Foreground(pid int) {
 	}
 }
 
+// HangUp closes the terminal, as when its window is closed.
+func (c *Console) HangUp() {
+	c.t.Helper()
+	require.NoError(c.t, c.master.Close())
+}
+
 func (c *Console) Types(s string) {
 	c.t.Helper()
 	_, err := c.master.WriteString(s)

@@ -63,8 +63,8 @@ func holderOf(err error) *redlock.Holder {
 // warnIfOverdue breaks the silence of -E 0 if an earlier run of the same line should have given the lock up by now. Without a hold or
 // --max-hold, any age may be right.
 func (r *runner) warnIfOverdue(holder *redlock.Holder) {
-	flag, limit := "--min-hold", r.minHold
-	if limit == 0 {
+	flag, limit := r.hold()
+	if flag == "" {
 		flag, limit = "--max-hold", r.maxHold
 	}
 	if holder != nil && limit > 0 && holder.Held > limit {
@@ -73,7 +73,7 @@ func (r *runner) warnIfOverdue(holder *redlock.Holder) {
 	}
 }
 
-// lockKeys calls the pool as --shared, --wait and --min-hold say.
+// lockKeys calls the pool as --shared, --wait, --once and --min-hold say.
 func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
 	lock := func(ctx context.Context) (*redlock.Lock, error) { return pool.MultiLock(ctx, keys) }
 	tryLock := func() (*redlock.Lock, error) { return pool.TryMultiLock(ctx, keys) }
@@ -81,15 +81,15 @@ func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string
 		lock = func(ctx context.Context) (*redlock.Lock, error) { return pool.RLock(ctx, keys[0]) }
 		tryLock = func() (*redlock.Lock, error) { return pool.TryRLock(ctx, keys[0]) }
 	}
-	switch {
+	switch _, hold := r.hold(); {
 	case r.triesOnce():
 		return tryLock()
 	case r.waitGiven:
 		ctx, cancel := context.WithTimeout(ctx, r.wait)
 		defer cancel()
 		return lock(ctx)
-	case r.minHoldGiven:
-		return r.tryUntilDecided(ctx, pool, keys)
+	case hold > 0:
+		return r.tryUntilDecided(ctx, pool, keys, hold)
 	}
 	return lock(ctx)
 }

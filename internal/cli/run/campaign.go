@@ -31,7 +31,8 @@ type campaign struct {
 // errTermEnded is the result of a term whose command was ended before the deadline. The lock may still be held.
 var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
 
-// run returns the result of the last term, or why there was none.
+// run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that
+// had neither: if redlock is stopped just after a renewal, the watcher kills the job by the deadline before.
 func (c *campaign) run() (err error) {
 	stop := c.standBy()
 	defer func() { stop() }()
@@ -83,8 +84,8 @@ func (c *campaign) followLeader(ctx context.Context) {
 	}
 }
 
-// term runs the command under the lock. If it was told to stop, it ends the campaign, too.
-func (c *campaign) term(lock *redlock.Lock) (err error) {
+// term runs the command under the lock. If the command exits by itself or was told to stop, it ends the campaign, too.
+func (c *campaign) term(lock *redlock.Lock) error {
 	// 1. Nothing of the last term is left.
 	for _, sig := range whileAttached {
 		signal.Reset(sig) // or the command would ignore it
@@ -109,16 +110,27 @@ func (c *campaign) term(lock *redlock.Lock) (err error) {
 		return err
 	}
 
-	// 3. Release the lock. Campaign again only after a loss.
+	// 3. Release the lock. Campaign again only if the lock has ended the term.
 	lost := c.release(lock)
-	c.states.ended(s.status.String())
+	byLock := lost != nil || s.endedByUs
+	c.states.ended(whyEnded(s, lost))
 	switch {
-	case s.toldToStop, s.stage != jobEnded: // the latter: KILL has not ended it, so no second one must run beside it
+	case !byLock, s.toldToStop, s.stage != jobEnded: // the last: KILL has not ended it, so no second one must run beside it
 		c.end(nil)
-	case lost != nil:
-		c.log.Printf("%s; campaigning again", cli.Reason(lost))
-	case s.endedByUs:
+	case lost == nil:
 		return errTermEnded
+	default:
+		c.log.Printf("%s; campaigning again", cli.Reason(lost))
 	}
 	return exitFor(s, lost)
+}
+
+func whyEnded(s *supervisor, lost error) string {
+	switch {
+	case lost != nil:
+		return "the lock was lost"
+	case s.endedByUs:
+		return errTermEnded.Error()
+	}
+	return "the command has ended (" + s.status.String() + ")"
 }

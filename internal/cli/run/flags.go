@@ -25,6 +25,7 @@ type flags struct {
 	grace    time.Duration
 	maxHold  time.Duration // 0: no limit
 	minHold  time.Duration // 0: none
+	once     time.Duration // 0: none
 	guard    time.Duration // 0: off
 	failover time.Duration // how long an old master may go on; 0: no replicas
 	label    string
@@ -35,7 +36,7 @@ type flags struct {
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
-	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, quorumGiven bool // which flags were given
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven bool // which flags were given
 }
 
 // register adds the flags that run and lead share.
@@ -57,6 +58,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	cmd.PreRun = func(*cobra.Command, []string) {
 		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
 		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
+		f.onceGiven = set.Changed("once")
 	}
 }
 
@@ -91,32 +93,54 @@ func (f *flags) check() error {
 		return cli.Usagef("-n tries once, and -w waits: give one of them")
 	case f.heldExit < 0 || f.heldExit > 255:
 		return cli.Usagef("-E %d is no exit code: give one from 0 to 255", f.heldExit)
-	case f.shared && f.minHoldGiven:
-		return cli.Usagef("-s and --min-hold do not fit together: several hosts can read at the same time, so the job would run on each of them")
 	case f.waitGiven && f.wait < 0:
 		return cli.Usagef("--wait %v is negative: give 0 to try once, or leave it out to wait for ever", f.wait)
 	case f.ttl < minTTL:
 		return cli.Usagef("--ttl %v is too short: give at least %v, because ending the command takes time", f.ttl, minTTL)
 	case f.maxHoldGiven && f.maxHold < minTTL:
 		return cli.Usagef("--max-hold %v is too short: give at least %v, because ending the command takes time", f.maxHold, minTTL)
-	case f.minHoldGiven && f.minHold <= 0:
-		return cli.Usagef("--min-hold %v: give a time that is longer than the hosts' clocks may differ", f.minHold)
-	case f.minHold > longestHold:
-		return cli.Usagef("--min-hold %v is too long: give at most a year (%dh)", f.minHold, longestHold/time.Hour)
 	case f.maxHold > longestHold:
 		return cli.Usagef("--max-hold %v is too long: give at most a year (%dh), or leave it out", f.maxHold, longestHold/time.Hour)
-	case f.maxHoldGiven && f.minHold > f.maxHold:
-		return cli.Usagef("--min-hold %v is longer than the --max-hold of %v", f.minHold, f.maxHold)
 	case f.grace < minGrace:
 		return cli.Usagef("--grace %v is too short: give at least %v, because ending the command takes time", f.grace, minGrace)
 	case f.grace > f.ttl/2:
 		// A renewal begins after a third of the TTL, and may take a while.
 		return cli.Usagef("--grace %v is too long: give at most half of the TTL of %v, or the command ends before the lock is renewed",
 			f.grace, f.ttl)
-	case f.maxHoldGiven && f.grace >= f.maxHold:
-		return cli.Usagef("--grace %v is too long: it must be less than the --max-hold of %v", f.grace, f.maxHold)
+	case f.maxHoldGiven && f.grace > f.maxHold-minGrace: // starting the command takes time, too
+		return cli.Usagef("--grace %v leaves no time to work within the --max-hold of %v: shorten the grace, or raise --max-hold", f.grace, f.maxHold)
+	}
+	return f.checkHold()
+}
+
+// checkHold is the part of check for --once and --min-hold.
+func (f *flags) checkHold() error {
+	switch flag, hold := f.hold(); {
+	case flag == "":
+	case f.onceGiven && f.minHoldGiven:
+		return cli.Usagef("--once is a --min-hold that also survives a crash: leave out --min-hold")
+	case f.onceGiven && f.wait > 0:
+		return cli.Usagef("--once and --wait do not fit together, because a host could outwait the hold and run the job again: leave out --wait; " +
+			"--once waits for the nodes by itself")
+	case f.shared:
+		return cli.Usagef("-s and %s do not fit together: several hosts can read at the same time, so the job would run on each of them; leave out -s", flag)
+	case hold <= 0:
+		return cli.Usagef("%s %v: give a time that is longer than the hosts' clocks may differ", flag, hold)
+	case hold > longestHold:
+		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
 	}
 	return nil
+}
+
+// hold returns the flag that keeps other hosts out after the job, and for how long; "" and 0 if none was given.
+func (f *flags) hold() (flag string, d time.Duration) {
+	switch {
+	case f.onceGiven:
+		return "--once", f.once
+	case f.minHoldGiven:
+		return "--min-hold", f.minHold
+	}
+	return "", 0
 }
 
 // triesOnce returns whether the user does not want to wait.
@@ -125,6 +149,7 @@ func (f *flags) triesOnce() bool { return f.nonblock || f.waitGiven && f.wait ==
 func (f *flags) options(observer redlock.Observer) []redlock.Option {
 	opts := []redlock.Option{
 		redlock.WithTTL(f.ttl),
+		redlock.WithGrace(f.grace),
 		redlock.WithRestartGuard(f.guard),
 		redlock.WithFailover(f.failover),
 		redlock.WithLogger(nil), // the observer writes our own messages
@@ -145,6 +170,9 @@ func (f *flags) options(observer redlock.Observer) []redlock.Option {
 	}
 	if f.minHoldGiven {
 		opts = append(opts, redlock.WithMinHold(f.minHold))
+	}
+	if f.onceGiven {
+		opts = append(opts, redlock.WithOnce(f.once))
 	}
 	return opts
 }

@@ -16,8 +16,16 @@ If the lock cannot be renewed, lead ends the command before the deadline, as run
 campaigns again, and starts the command once more when it leads. Each term has a higher
 REDLOCK_FENCE.
 
-Nodes, environment, signals and exit codes are those of run, see redlock run --help. lead does not
-exit with 117 or 118, because it goes on waiting.`
+HUP, USR1 and USR2 go to the command alone, and a standby ignores them, so you can send a reload
+signal to all hosts. A standby does end if the terminal on which it was started hangs up. Give
+--single-child if the command has workers of its own, or TERM cuts their tasks short.
+
+Lead logs each change of state to stderr: who leads while it stands by, the lack of a quorum, and
+the beginning and end of each term. It warns if a process of the job is stopped, or if the job
+still runs a TTL after TERM. --quiet turns all of that off.
+
+Nodes, environment, other signals and exit codes are those of run, see redlock run --help. lead
+does not exit with 117 or 118, because it goes on waiting.`
 
 func newLead(log *cli.Logger) *cobra.Command {
 	r := &runner{log: log, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}}}
@@ -25,7 +33,7 @@ func newLead(log *cli.Logger) *cobra.Command {
 		Use:                   "lead NAME -- COMMAND [ARG...]",
 		Short:                 "Run a command on one host of several at a time",
 		Long:                  leadHelp,
-		Example:               `  redlock lead scheduler -- ./scheduler`,
+		Example:               `  redlock lead --single-child scheduler -- ./scheduler`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := r.checkArgs(cmd.ArgsLenAtDash(), args); err != nil {
@@ -43,7 +51,7 @@ func newLead(log *cli.Logger) *cobra.Command {
 }
 
 func (r *runner) lead(name string, args []string) error {
-	// 1. Check the arguments. Until then, only the signals that must not end us are caught.
+	// 1. Check the arguments. That may block, so it is too early to catch the signals that should end us.
 	c := &campaign{runner: r, name: name, terminal: openTerminal(), signals: catchSignals(reloadSignals)}
 	r.states = &stateLog{name: name, notef: r.log.Notef}
 	defer r.states.close()

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 )
 
-// --min-hold runs a job once although several hosts start it: neither twice nor never.
+// --min-hold and --once run a job once although several hosts start it: neither twice nor never. They differ in when the nodes get the
+// hold: --min-hold stores it after the job, and --once before it.
 
 const (
 	maxSilence  = 10 * time.Second       // how long nodes that do not answer are asked again
@@ -55,8 +56,8 @@ func (p *patience) spend(d time.Duration, nodes []redlock.NodeStats) bool {
 }
 
 // tryUntilDecided waits for the nodes, but never for a holder.
-func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
-	left, looked := newPatience(r.minHold, r.guard+r.failover), false
+func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys []string, hold time.Duration) (*redlock.Lock, error) {
+	left, looked := newPatience(hold, r.guard+r.failover), false
 	for {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, max(left.exposed, time.Second))
@@ -73,7 +74,7 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 			}
 			looked = held == nil
 		}
-		if !sleep(ctx, min(retryPause, r.minHold/10)) || !left.spend(time.Since(began), nodes) {
+		if !sleep(ctx, min(retryPause, hold/10)) || !left.spend(time.Since(began), nodes) {
 			return nil, err
 		}
 	}
@@ -101,7 +102,7 @@ func (f foundHold) Unwrap() error { return redlock.ErrHeld }
 
 // storeHold is release for a lock whose minimum hold ends at until. Nobody renews it after us, so the nodes are asked until a majority has
 // stored the hold. A failure is a warning: the job has run, and another exit code could make a scheduler repeat it.
-func (r *runner) storeHold(lock *redlock.Lock, until time.Time, signals <-chan os.Signal) (lost error) {
+func (r *runner) storeHold(pool *redlock.Pool, lock *redlock.Lock, until time.Time, signals <-chan os.Signal) (lost error) {
 	limit := min(maxSilence, r.ttl, time.Until(until))
 	r.log.BeginWait(cli.Wait{For: "the nodes to store the --min-hold", Limit: limit})
 	defer r.log.EndWait()
@@ -110,24 +111,19 @@ func (r *runner) storeHold(lock *redlock.Lock, until time.Time, signals <-chan o
 	defer endOnSignal(signals, endsWait, func(error) { cancel() })()
 
 	err := lock.Unlock(context.Background())
-	if errors.Is(err, redlock.ErrLost) {
-		return err
-	}
 	for errors.Is(err, redlock.ErrNotReleased) && sleep(ctx, retryPause) {
 		err = lock.Unlock(context.Background())
 	}
-	if err != nil {
+	switch {
+	case isMaxHold(err): // that has ended the work alone, and the pool has taken the hold over
+		lost, err = err, pool.Close()
+	case errors.Is(err, redlock.ErrLost):
+		return err
+	}
+	if errors.Is(err, redlock.ErrNotReleased) {
 		r.log.Printf("warning: too few nodes have stored the --min-hold, so another host may run the job again: %s", cli.Reason(err))
 	}
-	return nil
-}
-
-// abandon gives up a lock whose job was never started, and closes the pool. Unlock and Close would store the minimum hold, and the job
-// would run on no host. So a lock with a long hold is left to expire after its TTL, as if redlock had crashed.
-func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock) {
-	if lock == nil || r.minHold <= r.ttl {
-		_ = pool.Close()
-	}
+	return lost
 }
 
 // sleep returns false if ctx ends first.

@@ -59,8 +59,13 @@ func TestAMinimumHoldSitsOutTheRestartGuard(t *testing.T) {
 	t.Parallel()
 	ns := clitest.EmptyNodes(t, 3)
 	clitest.Launch(t, ns, clitest.RunTrue("-n --min-hold 1h --prefix other: k")).RequireExit(cli.ExitNoQuorum)
-	r := clitest.Launch(t, ns, clitest.RunTrue("--min-hold 12s --ttl 5s --guard 5s --failover 0 k")) // silent nodes would get 4 s
-	require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
+	const flags = " 12s --ttl 5s --guard 5s --failover 0 " // silent nodes would get 4 s
+	for _, r := range []*clitest.Process{
+		clitest.Launch(t, ns, clitest.RunTrue("--min-hold"+flags+"k")),
+		clitest.Launch(t, ns, clitest.RunTrue("--once"+flags+"l")),
+	} {
+		require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
+	}
 }
 
 // The nodes restart between the starts of two hosts, and the second one's wait outlasts the hold.
@@ -79,7 +84,7 @@ func TestAHostDoesNotOutwaitAHoldOnRestartedNodes(t *testing.T) {
 				runJob := func() error {
 					pool := locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), new(locktest.Clock), opts...)
 					defer pool.Close()
-					_, err := r.tryUntilDecided(t.Context(), pool, []string{"k"})
+					_, err := r.tryUntilDecided(t.Context(), pool, []string{"k"}, r.minHold)
 					return err
 				}
 				require.NoError(t, runJob())

@@ -30,7 +30,15 @@ func (o *observer) callbacks() redlock.Observer {
 		Denied:        o.denied,
 		Renewed:       func(redlock.Event) { o.noteRenewal(nil) },
 		RenewalFailed: func(ev redlock.Event) { o.noteRenewal(ev.Err) },
-		Warning:       func(ev redlock.Event) { o.log.Warn(ev.Err) },
+		Warning:       o.warning,
+	}
+}
+
+// warning passes on what concerns the nodes and the settings. A warning about one lock is advice for the Go code that holds it, and that
+// code is ours: stallWatch says the same in terms of the job.
+func (o *observer) warning(ev redlock.Event) {
+	if len(ev.Resources) == 0 {
+		o.log.Warn(ev.Err)
 	}
 }
 

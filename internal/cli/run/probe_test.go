@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -204,6 +206,27 @@ func moreRounds(t *testing.T, n *redlocktest.Node, k int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), clitest.Patience)
 	defer cancel()
 	require.NoError(t, n.WaitRequests(ctx, "evalsha", n.Requests("evalsha")+k))
+}
+
+// logFile is redlock's stderr in a file, which a test can read while redlock runs.
+type logFile struct {
+	t    *testing.T
+	path string
+}
+
+func toLogFile(t *testing.T) (*logFile, clitest.Setup) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = f.Close() })
+	return &logFile{t, f.Name()}, func(c *exec.Cmd) { c.Stderr = f }
+}
+
+func (l *logFile) text() string { return clitest.ReadFile(l.t, l.path) }
+
+// await waits until the log matches a pattern.
+func (l *logFile) await(pattern string) {
+	l.t.Helper()
+	require.EventuallyWithT(l.t, func(c *assert.CollectT) { assert.Regexp(c, pattern, l.text()) }, clitest.Patience, 5*time.Millisecond)
 }
 
 func notCalled(t *testing.T, ws *probes) {

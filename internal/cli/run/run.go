@@ -14,8 +14,8 @@ func newRun(log *cli.Logger) *cobra.Command {
 		Short: "Run a command under the lock of all KEYs",
 		Long:  runHelp,
 		Example: `  redlock run nightly-report -- ./report.sh
-  redlock run -n account:1 account:2 -- transfer 1 2 100
-  redlock run -E 0 --min-hold 1m nightly-report -- ./report.sh   # on several hosts: runs once`,
+  redlock run -n db:orders db:ledger -- ./backup.sh
+  redlock run -E 0 --once 20h --max-hold 1h billing -- ./billing   # on several hosts: at most once`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -30,6 +30,7 @@ func newRun(log *cli.Logger) *cobra.Command {
 	f.BoolVarP(&r.shared, "shared", "s", false, "the command only reads: others with -s may run at the same time, but nobody without it; for one KEY")
 	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command after this time at most (default: no limit)")
 	f.DurationVar(&r.minHold, "min-hold", 0, "keep the lock for this time at least, so that hosts that start the same job a little apart run it once (longer than the hosts' clocks differ, for example 5m); run then waits for no holder, and the hold stays after it has exited")
+	f.DurationVar(&r.once, "once", 0, "run the command at most once in this time, on all hosts together: a --min-hold that is stored before the command starts, and so also stays if redlock is killed or cut off")
 	r.register(cmd)
 	return cmd
 }
@@ -47,7 +48,8 @@ nodes. Passwords and certificates in files are read again for each new connectio
 
 -n, -w, -s and -E mean the same as for flock. With -s, other commands with -s may run at the same
 time. -E 0 makes "another client holds the lock" a success without a message, for cron and
-Kubernetes. --quiet also drops warnings.
+Kubernetes. It still warns if the holder is older than --once or --min-hold (without these, than
+--max-hold), for that run may hang. --quiet drops all warnings.
 
 The command has redlock's stdin, stdout and stderr. Its environment has
   REDLOCK_KEYS      the keys, sorted, one on each line
@@ -65,13 +67,18 @@ nodes no longer have the lock, or redlock is killed, it gets KILL at once; if re
 before the deadline. When the command exits, run ends the rest of the job before it unlocks.
 Run may be unable to end a program that changes its user, so put sudo in front of redlock.
 
-With --min-hold, run exits when the job has ended, and the nodes keep the lock for the rest of that
-time, also if the job failed; redlock release frees it. On the other hosts run gives up at once.
-It does wait for the restart guard of new or restarted nodes, and up to ten seconds for nodes that
-do not answer. Do not add --wait: a host could outwait the hold, and run the job again.
+With --once or --min-hold, run exits when the job has ended, and the nodes keep the lock for the
+rest of that time, also if the job failed or --max-hold ended it; redlock release frees it. --once
+stores this hold before the job starts, so use it for a job that must not run twice. --min-hold
+stores it afterwards: if redlock is killed or cut off, another host may run the job again.
+On the other hosts run gives up at once. It does wait for the restart guard of new or restarted
+nodes, and up to ten seconds for nodes that do not answer. With --wait a host could outwait the
+hold, so --once refuses it.
 
 The command's group gets redlock's TERM, INT, HUP, QUIT, USR1, USR2, WINCH, TSTP and CONT. The
-first six also end the wait for the lock.
+first six also end the wait for the lock. Give --single-child for a program that stops its own
+workers, as celery and gunicorn do: then the first seven, and the TERM before a deadline, go to the
+command alone. A script in front of such a program must exec it.
 
 Exit codes: the command's own, 128 + n if signal n ended it, or
   117  not acquired: another client holds the lock (-E sets another code)
@@ -96,8 +103,7 @@ func (r *runner) run(keys, args []string) error {
 	signals := catchSignals(endingSignals)
 	lock, err := r.acquire(pool, keys, signals)
 	if err != nil {
-		r.abandon(pool, lock)
-		return err
+		return r.abandon(pool, lock, err)
 	}
 	holdEnds := time.Now().Add(r.minHold)
 
@@ -105,14 +111,13 @@ func (r *runner) run(keys, args []string) error {
 	notifyUnlessIgnored(signals, otherSignals)
 	s, err := r.supervise(lock, cmd, signals)
 	if err != nil {
-		r.abandon(pool, lock)
-		return err
+		return r.abandon(pool, lock, err)
 	}
 
-	// 4. Release the lock. A minimum hold stays however the job has ended, for it may have done a part of its work.
+	// 4. Release the lock. A hold stays however the job has ended, for it may have done a part of its work. That of --once is stored already.
 	defer pool.Close()
 	if time.Now().Before(holdEnds) {
-		return exitFor(s, r.storeHold(lock, holdEnds, signals))
+		return exitFor(s, r.storeHold(pool, lock, holdEnds, signals))
 	}
 	return exitFor(s, r.release(lock))
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
@@ -80,7 +79,7 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 	}
 	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, reason: r.reason, log: r.log}
 	var err error
-	if s.child, err = start(cmd, func() time.Time { return s.killTime(lock.ValidUntil()) }); err != nil {
+	if s.child, err = start(cmd, s.firstKillTime); err != nil {
 		return nil, err
 	}
 	s.stalls = watchStalls(r.log.Notef, r.ttl, s.child.findStopped)
@@ -90,14 +89,20 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 }
 
 // reason returns why the lock is about to end.
-func (r *runner) reason() string {
-	switch err := r.observer.renewalError(); {
-	case err != nil:
-		return cli.Reason(err)
-	case r.maxHoldGiven:
+func (r *runner) reason(lock *redlock.Lock) string {
+	if isMaxHold(context.Cause(lock.Context())) {
 		return fmt.Sprintf("--max-hold %v is over", r.maxHold)
 	}
+	if err := r.observer.renewalError(); err != nil {
+		return cli.Reason(err)
+	}
 	return "it was not renewed"
+}
+
+// isMaxHold returns whether err says that --max-hold is over.
+func isMaxHold(err error) bool {
+	lost, ok := errors.AsType[*redlock.LostError](err)
+	return ok && lost.Reason == redlock.LossMaxHold
 }
 
 // release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.

@@ -26,7 +26,7 @@ type supervisor struct {
 	routing routing
 	stalls  *stallWatch
 	grace   time.Duration
-	reason  func() string // why the lock is not renewed
+	reason  func(*redlock.Lock) string // why its grace has begun
 	log     *cli.Logger
 
 	stage       stage
@@ -34,7 +34,7 @@ type supervisor struct {
 	status      status
 	toldToStop  bool      // it was sent TERM or INT from outside, or its terminal has hung up
 	endedByUs   bool      // we ended it, because its lock had expired or was about to
-	termSent    bool      // TERM was sent, and the lock was not renewed since
+	termSent    bool      // we have sent TERM because of the lock
 	revokedAt   time.Time // when we learned of a revocation
 	killedAt    time.Time // when KILL was first sent
 	jobTermSent bool      // we have sent TERM to the whole job
@@ -44,7 +44,7 @@ type supervisor struct {
 func (s *supervisor) watch() {
 	s.term.attach(s.child)
 	defer s.term.takeBack(s.child)
-	lost := s.lock.Lost()
+	ending, lost := s.lock.Context().Done(), s.lock.Lost()
 	timer := time.NewTimer(deadlineInterval)
 	defer timer.Stop()
 	for !s.isDone() {
@@ -54,6 +54,8 @@ func (s *supervisor) watch() {
 			s.handleEvent(ev)
 		case sig := <-s.signals:
 			s.forward(sig)
+		case <-ending:
+			ending = nil
 		case <-lost:
 			lost = nil
 		case <-timer.C:
@@ -83,30 +85,33 @@ const (
 	actKill
 )
 
-// nextAction returns what to do if the lock ends in left, and when to check again. A renewal moves the deadline, so the answer can go back
-// to actNone.
+// nextAction returns what to do if the lock ends in left, and when to check again. ending says that the lock's ctx has ended, which
+// WithGrace times. A renewal during the grace takes no TERM back, but it puts the KILL off.
 //
 //	------ actNone ------|----- actTerm -----|--- actKill ---|
 //	                   grace              grace/3        deadline
-func nextAction(left, grace time.Duration) (action, time.Duration) {
-	switch last := grace / 3; {
-	case left > grace:
-		return actNone, min(left-grace, deadlineInterval)
-	case left > last:
-		return actTerm, min(left-last, deadlineInterval)
+func nextAction(ending bool, left, grace time.Duration) (action, time.Duration) {
+	untilKill := left - grace/3
+	switch {
+	case untilKill <= 0:
+		return actKill, killInterval
+	case ending:
+		return actTerm, min(untilKill, deadlineInterval)
 	}
-	return actKill, killInterval
+	return actNone, min(untilKill, deadlineInterval)
 }
+
+// isEnding returns whether the work under a lock must stop. The timer of its grace stands still while the machine is suspended, but Err reads
+// the clocks, and begins a grace that is due.
+func isEnding(lock *redlock.Lock) bool { return lock.Err() != nil || lock.Context().Err() != nil }
 
 // enforce does what is due now, and returns how long to wait before the next call.
 func (s *supervisor) enforce() time.Duration {
 	// 1. How long is the lock still held?
+	ending := isEnding(s.lock) // first, or a loss between the two readings would look like a grace
 	deadline := s.deadline()
 	left := time.Until(deadline)
-	next, wait := nextAction(left, s.grace)
-	if !s.revokedAt.IsZero() {
-		next = max(next, actTerm)
-	}
+	next, wait := nextAction(ending, left, s.grace)
 	if !s.killedAt.IsZero() {
 		next, wait = actKill, killInterval // a late renewal does not save the rest of a job
 	}
@@ -128,8 +133,6 @@ func (s *supervisor) enforce() time.Duration {
 
 	// 3. End the job before the deadline.
 	switch next {
-	case actNone:
-		s.termSent = false
 	case actTerm:
 		s.terminate(left)
 	case actKill:
@@ -163,7 +166,15 @@ func (s *supervisor) loss() *redlock.LostError {
 // killTime returns when actKill begins.
 func (s *supervisor) killTime(deadline time.Time) time.Time { return deadline.Add(-s.grace / 3) }
 
-// terminate sends TERM to the job while the command runs, once for each deadline.
+// firstKillTime is killTime for a command that has yet to start. In a grace that time has come: it would get TERM at once.
+func (s *supervisor) firstKillTime() time.Time {
+	if isEnding(s.lock) {
+		return time.Now()
+	}
+	return s.killTime(s.lock.ValidUntil())
+}
+
+// terminate sends TERM to the job while the command runs, once.
 func (s *supervisor) terminate(left time.Duration) {
 	if s.termSent {
 		return
@@ -172,7 +183,7 @@ func (s *supervisor) terminate(left time.Duration) {
 	if lost := s.loss(); lost != nil {
 		s.log.Printf("TERM to the command, and KILL in %v: %s", (left - s.grace/3).Round(time.Millisecond), cli.Reason(lost))
 	} else {
-		s.log.Printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason())
+		s.log.Printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason(s.lock))
 	}
 	if s.routing.isDirect(syscall.SIGTERM) {
 		s.reportSignalError(s.child.terminateCommand())

@@ -1,0 +1,44 @@
+package run
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/token"
+)
+
+// abandon gives up a job that was never started because of err, and closes the pool. lock may be nil. A hold that stays would have the job
+// run on no host. That of --once is stored already, so the returned error says how to end it.
+func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) error {
+	if lock != nil && r.minHold > r.ttl {
+		return err // Close would store the --min-hold, so the lock is left to expire after its TTL, as if redlock had crashed
+	}
+	unreleased := pool.Close()
+	switch exit, ok := errors.AsType[*cli.ExitError](err); {
+	case !ok, !r.onceGiven:
+	case lock != nil:
+		return cli.Exitf(exit.Code, "%v; the job has not run, but its --once hold keeps all hosts out for %v. To run it sooner, end the hold, "+
+			"with the same nodes: %s", exit, r.once, r.releaseCommand(lock))
+	case unreleased != nil && exit.Code != r.heldExit:
+		return cli.Exitf(exit.Code, "%v; the job has not run here, but nodes that do not answer may have stored its --once hold. If redlock inspect "+
+			"names this process as the holder, end the hold with redlock release", exit)
+	}
+	return err
+}
+
+// releaseCommand returns the shell command that ends the hold of a lock.
+func (r *runner) releaseCommand(lock *redlock.Lock) string {
+	command := "redlock release --id " + token.ID(lock.Token())
+	if r.prefix != cli.DefaultPrefix {
+		command += " --prefix " + shellQuote(r.prefix)
+	}
+	var all []string
+	for _, key := range lock.Resources() {
+		all = append(all, command+" -- "+shellQuote(key))
+	}
+	return strings.Join(all, "; ")
+}
+
+func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

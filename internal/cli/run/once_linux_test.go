@@ -1,0 +1,155 @@
+package run
+
+import (
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// requireHoldStays fails unless a majority keeps other hosts from k for most of a day.
+func requireHoldStays(t *testing.T, ns *redlocktest.Nodes) {
+	t.Helper()
+	require.Greater(t, holdingLong(t, ns, "k"), ns.Len()/2, "another host could run the job again")
+}
+
+func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {
+	t.Parallel()
+	type run struct {
+		*clitest.Process
+		ns  *redlocktest.Nodes
+		job *probe
+	}
+	for name, end := range map[string]func(r run){
+		"the job fails": func(r run) { r.job.exit(3); r.RequireExit(3) },
+		"killed":        func(r run) { r.Signal(syscall.SIGKILL); r.RequireExit(-int(syscall.SIGKILL)) },
+		"cut off": func(r run) {
+			for _, n := range r.ns.All() {
+				n.BlackHole(true)
+				defer n.BlackHole(false)
+			}
+			r.RequireExit(cli.ExitLost)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns, ws, r := launchProbed(t, 3, underLock("--once 23h --ttl 2s k", "probe", "billing"))
+			end(run{r, ns, ws.next()})
+			require.NotContains(t, r.Stderr.String(), "again")
+			requireHoldStays(t, ns)
+			replaced := clitest.Launch(t, ns, underLock("--once 23h k", "args", "charged"))
+			replaced.RequireExit(cli.ExitHeld)
+			require.Empty(t, replaced.Stdout.String())
+		})
+	}
+}
+
+func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"--once", "--min-hold"} {
+		for _, late := range []bool{false, true} {
+			t.Run(flag+map[bool]string{true: " and a late release"}[late], func(t *testing.T) {
+				t.Parallel()
+				ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 1500ms --grace 150ms k", "probe", "job", "stubborn"))
+				if w := ws.next(); late {
+					over := time.After(1500 * time.Millisecond)
+					r.Signal(syscall.SIGSTOP)
+					clitest.Await(t, "the job's end", w.death)
+					<-over
+					r.Signal(syscall.SIGCONT)
+				}
+				r.RequireExit(cli.ExitLost)
+				requireHoldStays(t, ns)
+			})
+		}
+	}
+}
+
+// requireFreeSoon fails unless a majority frees these keys within the default restart guard.
+func requireFreeSoon(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
+	t.Helper()
+	for _, key := range keys {
+		long := 0
+		for _, n := range ns.All() {
+			if n.TTL(key) > cli.DefaultGuard {
+				long++
+			}
+		}
+		require.Zero(t, long, key)
+	}
+}
+
+func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
+	t.Parallel()
+	for prefix, guard := range map[string]string{"lock:": "30s", "unguarded:": "0"} {
+		ns, ws, r := launchProbed(t, 1, underLock("--once 23h --guard "+guard+" --prefix "+prefix+" k", "probe", "billing"))
+		ws.next()
+		r.Signal(syscall.SIGKILL)
+		r.Code()
+		value, _ := ns.Node(0).Get(prefix + "k")
+		require.Greater(t, ns.Node(0).TTL(prefix+"k"), time.Hour)
+		clitest.Execute(t, cli.ExitOK, "release", "k", "--yes", "--id", token.ID(value), "--prefix", prefix, "--nodes", clitest.List(ns))
+		requireFreeSoon(t, ns, prefix+"k")
+	}
+}
+
+func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "unused", "")
+	script := filepath.Join(s.dir, "job")
+	clitest.WriteScript(t, script, "#!/no/such/interpreter\n")
+	r := clitest.Launch(t, s.ns, []string{"run", "--once", "23h", "k", "it's $a key", "--", script})
+	r.RequireExit(cli.ExitNotFound, "the job has not run")
+	requireHoldStays(t, s.ns)
+
+	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")
+	clitest.WriteScript(t, script, "#!/bin/sh -e\n"+strings.ReplaceAll(advice, "release", "release --yes"))
+	s.host(script).RequireExit(0)
+	requireFreeSoon(t, s.ns, "lock:k", "lock:it's $a key")
+}
+
+func TestACommandIsNotStartedInItsGrace(t *testing.T) {
+	t.Parallel()
+	r := clitest.Launch(t, redlocktest.Start(t, 3), shellJob("run k --once 1h --max-hold 15s --grace 14s", "echo ran"), clitest.Env(envWatcherDelay+"=1s"))
+	r.RequireExit(cli.ExitLost, "not started", "redlock release")
+	require.Empty(t, r.Stdout.String())
+}
+
+func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
+	t.Parallel()
+	ns := redlocktest.Start(t, 3)
+	pool := rivalPool(t, ns)
+	_, err := pool.Lock(t.Context(), "k", redlock.WithLabel("hangs"))
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		h, err := pool.Inspect(t.Context(), "k")
+		return err == nil && h.Holders[0].Held > 1100*time.Millisecond
+	}, clitest.Patience, 100*time.Millisecond)
+	for flags, warns := range map[string]bool{
+		"--once 1s":               true,
+		"--min-hold 1s":           true,
+		"-n --once 1s":            true,
+		"-n --max-hold 1s":        true,
+		"--once 1h":               false,
+		"--once 1h --max-hold 1s": false, // the hold of a job that has ended
+		"-n":                      false,
+		"-q --once 1s":            false,
+	} {
+		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
+		require.Zero(timing.Sensitive(t), r.Code(), flags)
+		if warns {
+			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, r.Stderr.String(), flags)
+		} else {
+			require.Empty(t, r.Stderr.String(), flags)
+		}
+	}
+}

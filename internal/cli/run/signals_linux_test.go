@@ -1,0 +1,132 @@
+package run
+
+import (
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// requireSpared fails if a child of the command got a signal. It hears WINCH after those that are pending, which have lower numbers.
+func requireSpared(t *testing.T, child *probe) {
+	t.Helper()
+	require.NoError(t, syscall.Kill(child.pid, syscall.SIGWINCH))
+	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", child.said), "the command's child was signalled")
+}
+
+// The command stands for a worker, which on TERM waits for the task that its child runs.
+func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws, r := launchProbed(t, 3, shellJob(verb+" k --single-child", "exec $P worker stubborn task"))
+		worker, task := ws.pair("worker")
+		for _, s := range append([]os.Signal{syscall.SIGWINCH}, endingSignals...) {
+			r.Signal(s)
+			require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
+		}
+		requireSpared(t, task)
+		task.exit(0)
+		clitest.Await(t, "the task's end", task.death)
+		require.Empty(t, <-task.said, "the command's child was signalled")
+		worker.exit(5)
+		r.RequireExit(5)
+		requireFree(t, ns, "lock:k")
+	})
+}
+
+func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child --ttl 2s --grace 1s", "timeout 60 $P far stubborn & exec $P worker stubborn task"))
+		all := ws.byRole(3)
+		deadline := freezeMajority(ns)
+		for role, w := range all {
+			requireEndedBy(t, deadline, w)
+			require.Equal(t, role == "worker", <-w.said == "terminated", "TERM to %s", role)
+		}
+	})
+}
+
+func TestWithSingleChildLeftoversGetTermBeforeTheRelease(t *testing.T) {
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 12s --grace 10s", "probe", "worker", "stubborn", "task"))
+	worker, task := ws.pair("worker")
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", worker.said))
+	requireSpared(t, task)
+	worker.exit(0)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", task.said))
+	require.NotZero(t, clitest.Launch(t, ns, clitest.RunTrue("-n k")).Code(), "a rival ran beside the job")
+	task.exit(0)
+	r.RequireExit(cli.ExitLost, "left processes behind")
+	requireFree(t, ns, "lock:k")
+}
+
+func TestWithSingleChildTheWholeGroupIsContinued(t *testing.T) {
+	t.Parallel()
+	_, ws, r := launchProbed(t, 3, underLock("k --single-child", "probe", "worker", "stubborn", "task"))
+	worker, task := ws.pair("worker")
+	require.NoError(t, syscall.Kill(-worker.pid, syscall.SIGSTOP))
+	require.Eventually(t, findProcess(task.pid).isStopped, clitest.Patience, time.Millisecond)
+	r.Signal(syscall.SIGCONT)
+	requireSpared(t, task)
+}
+
+func TestAReloadSignalOnAllHostsHarmsNothing(t *testing.T) {
+	t.Parallel()
+	ns, ws, leader := launchProbed(t, 3, asLeader("k", "probe", "worker", "stubborn", "task"))
+	worker, task := ws.pair("worker")
+	log, toLog := toLogFile(t)
+	standby := clitest.Launch(t, ns, asLeader("k", "probe", "successor"), withProbes(ws), toLog)
+	log.await("standby")
+	for _, s := range reloadSignals {
+		standby.Signal(s)
+		leader.Signal(s)
+		require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
+	}
+	requireSpared(t, task)
+
+	// Other signals still go to the group.
+	leader.Signal(syscall.SIGTERM)
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", task.said))
+	task.exit(0)
+	worker.exit(0)
+	select {
+	case successor := <-ws.new:
+		requireSpared(t, successor)
+	case code := <-standby.Ended:
+		require.Fail(t, "the standby has exited", "with %d", code)
+	}
+}
+
+func TestAStandbyEndsWithItsTerminalAndNotBefore(t *testing.T) {
+	t.Parallel()
+	ns, ws := redlocktest.Start(t, 3), startProbes(t)
+	lock, err := rivalPool(t, ns).Lock(t.Context(), "k")
+	require.NoError(t, err)
+	closed, onClosed := clitest.OnConsole(t)
+	open, onOpen := clitest.OnConsole(t)
+	ending := clitest.Launch(t, ns, asLeader("k", "probe", "orphan"), withProbes(ws), onClosed)
+	staying := clitest.Launch(t, ns, asLeader("k", "probe", "successor"), withProbes(ws), onOpen)
+	closed.Shows("standby")
+	open.Shows("standby")
+	staying.Signal(syscall.SIGHUP)
+	closed.HangUp()
+	ending.RequireExit(cli.ExitSignal + int(syscall.SIGHUP))
+	require.NoError(t, lock.Unlock(t.Context()))
+	require.Equal(t, "successor", ws.next().role)
+}
+
+func TestALeaderWhoseTerminalHasHungUpCampaignsNoMore(t *testing.T) {
+	t.Parallel()
+	c, console := clitest.OnConsole(t)
+	ns, ws, r := launchProbed(t, 3, asLeader("k", "probe", "leader"), console)
+	w := ws.next()
+	c.HangUp()
+	require.Equal(t, "hangup", clitest.Await(t, "HUP", w.said))
+	clitest.SetAll(ns, "lock:k", "a rival", time.Hour)
+	w.exit(0)
+	r.RequireExit(cli.ExitLost)
+}
