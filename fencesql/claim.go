@@ -96,8 +96,8 @@ func highest(ctx context.Context, holders []*redlock.Lock) (*redlock.Lock, error
 	return top, nil
 }
 
-// raise writes the claim in a transaction. If it returns nil, no other owner has written since these locks were acquired, or can before the
-// transaction ends.
+// raise writes the claim in a transaction. If it returns nil, no other owner has committed since this owner's last transaction, and none can
+// before this one ends.
 func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	ours, err := s.dialect.raise(ctx, query, s.table, c)
 	if err != nil {

@@ -95,8 +95,9 @@ func (t *transaction) end(finish func() error) error {
 	outcome, released := make(chan error, 1), make(chan struct{})
 	go func() {
 		defer close(released)
-		outcome <- finish()
-		t.release()
+		err := finish()
+		outcome <- err
+		t.release(err == nil)
 	}()
 	select {
 	case <-released:
@@ -110,9 +111,10 @@ func (t *transaction) end(finish func() error) error {
 	}
 }
 
-// release returns the connection to the pool with the settings that it had, or else closes it.
-func (t *transaction) release() {
-	if execIfAny(t.life, t.conn, t.session.leave) != nil {
+// release returns the connection to the pool with the settings that it had, or else closes it. After a failure a transaction may still be
+// open, and MySQL would commit it when autocommit is restored.
+func (t *transaction) release(finished bool) {
+	if t.session.leave != "" && (!finished || execIfAny(t.life, t.conn, t.session.leave) != nil) {
 		_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = t.conn.Close()

@@ -1,0 +1,68 @@
+package fencesql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log"
+	"os"
+	"strings"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+)
+
+// A withdrawal that is booked at most once, and never overdraws. The program also imports a driver, such as github.com/jackc/pgx/v5/stdlib.
+func Example() {
+	ctx := context.Background()
+	pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	store, err := fencesql.New(db, fencesql.Postgres)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := store.CreateTable(ctx); err != nil {
+		log.Fatal(err)
+	}
+
+	const key, account, cents = "order-1001", "42", 1500
+	errRefused := errors.New("no such account, or insufficient funds")
+	withdraw := func(ctx context.Context, tx *sql.Tx) error {
+		var booked bool
+		err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM withdrawal WHERE key = $1 AND account = $2 AND cents = $3)`,
+			key, account, cents).Scan(&booked)
+		if err != nil || booked {
+			return err
+		}
+		var balance int64
+		err = tx.QueryRowContext(ctx, `UPDATE account SET cents = cents - $2 WHERE id = $1 RETURNING cents`, account, cents).Scan(&balance)
+		if errors.Is(err, sql.ErrNoRows) || err == nil && balance < 0 {
+			return errRefused
+		} else if err != nil {
+			return err
+		}
+		// key is the primary key, so another withdrawal cannot use it again.
+		_, err = tx.ExecContext(ctx, `INSERT INTO withdrawal (key, account, cents) VALUES ($1, $2, $3)`, key, account, cents)
+		return err
+	}
+
+	err = pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, withdraw) })
+	switch {
+	case err == nil:
+		log.Print("booked")
+	case errors.Is(err, errRefused):
+		log.Print(err)
+	case errors.Is(err, fencesql.ErrStale):
+		log.Print("a later owner was here, and nothing was written: try again")
+	default: // such as fencesql.ErrCommitUnknown, or a lock that was lost after the commit
+		log.Print("it may be booked: try again with the same key: ", err)
+	}
+}

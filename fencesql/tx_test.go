@@ -1,0 +1,239 @@
+package fencesql
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTxRefusesAContextWithoutAWriteLock(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	reader, err := newPool(t).RLock(t.Context(), "a")
+	require.NoError(t, err)
+	for _, ctx := range []context.Context{t.Context(), reader.Context(), redlock.Outside(locked(t.Context(), t, "a"))} {
+		require.ErrorContains(t, s.Tx(ctx, nothing), "pass the ctx that Pool.Do gives")
+	}
+	var none context.Context
+	require.ErrorIs(t, s.Tx(none, nothing), errNilContext)
+	require.ErrorContains(t, s.Tx(locked(t.Context(), t, "a"), nil), "is nil")
+	require.Empty(t, f.sent)
+}
+
+func TestTxRefusesATxInsideATx(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	_, other := newFake(t, Postgres)
+	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, _ *sql.Tx) error {
+		require.ErrorIs(t, s.Tx(ctx, nothing), errNested)
+		require.ErrorIs(t, other.Tx(locked(ctx, t, "b"), nothing), errNested)
+		return other.Tx(locked(redlock.Outside(ctx), t, "b"), nothing)
+	}))
+}
+
+func TestTxChecksEveryLockAfterTheClaim(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	reader, err := newPool(t).RLock(t.Context(), "rate")
+	require.NoError(t, err)
+	ctx := locked(reader.Context(), t, "a")
+	require.NoError(t, s.Tx(ctx, nothing))
+
+	f.sent, f.fail = nil, func(ctx context.Context, statement string) error {
+		if statement == "BEGIN" || statement == "ROLLBACK" {
+			return nil
+		}
+		return reader.Unlock(ctx)
+	}
+	err = s.Tx(ctx, forbidden(t))
+	require.ErrorIs(t, err, redlock.ErrUnlocked)
+	require.ErrorContains(t, err, "redlock.Outside")
+	require.Equal(t, []string{"BEGIN", "WITH", "ROLLBACK"}, f.sent)
+}
+
+func TestTxUnderALostLockSaysSo(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	l, lose := redlocktest.HeldLock(t, "a")
+	lose()
+	for _, ctx := range []context.Context{l.Context(), context.WithoutCancel(l.Context())} {
+		require.ErrorIs(t, s.Tx(ctx, forbidden(t)), redlock.ErrLost)
+	}
+}
+
+func TestAClaimHasEachResourceOnceAndInOrder(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	outer := locked(t.Context(), t, "a", "b", "c", "d")
+	c, err := s.newClaim(locked(outer, t, "d", "e", "f"))
+	require.NoError(t, err)
+	require.Len(t, c.rows, 6)
+	require.True(t, slices.IsSortedFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) }), "claims can deadlock")
+}
+
+func TestTwoKeyspacesClaimTheHigherTokenAndReserveItInBoth(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	for ahead := range 2 {
+		nodes := redlocktest.Start(t, 2)
+		nodes.Node(ahead).StepClock(10 * time.Second)
+		var pools []*redlock.Pool
+		ctx := t.Context()
+		for _, url := range nodes.URLs() {
+			pool, err := redlock.Open([]string{url}, redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(nil))
+			require.NoError(t, err)
+			defer pool.Close()
+			l, err := pool.Lock(ctx, "a")
+			require.NoError(t, err)
+			pools, ctx = append(pools, pool), l.Context()
+		}
+		c, err := s.newClaim(ctx)
+		require.NoError(t, err)
+		require.Equal(t, max(c.locks[0].Fence(), c.locks[1].Fence()), c.rows[0].fence)
+		for i, pool := range pools {
+			require.NoError(t, c.locks[1-i].Unlock(t.Context()))
+			next, err := pool.Lock(t.Context(), "a")
+			require.NoError(t, err)
+			require.Greater(t, next.Fence(), c.rows[0].fence, "the next owner would be refused")
+		}
+	}
+}
+
+func TestOnlyACommitWithoutAClearAnswerIsUnknown(t *testing.T) {
+	ctx := locked(t.Context(), t, "a")
+	for _, c := range []struct {
+		Dialect
+		refused, unknown []error
+	}{
+		{Postgres,
+			[]error{postgresError("40001"), postgresError("23503"), postgresError("P0001"), postgresError("25P03")},
+			[]error{postgresError("08P01"), postgresError("57P01"), postgresError("53100"), postgresError("40003"), io.EOF, driver.ErrBadConn}},
+		{MySQL,
+			[]error{errors.New("Error 1213 (40001): Deadlock found")},
+			[]error{errors.New("Error 1180 (HY000): Got error 5 during COMMIT"), errors.New("invalid connection")}},
+		{SQLite,
+			[]error{errors.New("database is locked (5) (SQLITE_BUSY)"), errors.New("FOREIGN KEY constraint failed")},
+			[]error{errors.New("disk I/O error"), errors.New("cannot commit - no transaction is active")}},
+	} {
+		f, s := newFake(t, c.Dialect)
+		for _, cause := range slices.Concat(c.refused, c.unknown) {
+			f.failAt("COMMIT", cause)
+			err, unknown := s.Tx(ctx, nothing), slices.Contains(c.unknown, cause)
+			require.ErrorContains(t, err, cause.Error())
+			require.Equal(t, unknown, errors.Is(err, ErrCommitUnknown), cause)
+			require.Equal(t, !unknown, errors.Is(err, cause), "only a refusal matches its cause: %v", cause)
+		}
+	}
+}
+
+func TestIsConflictReadsOnlyTheDriversOwnError(t *testing.T) {
+	deadlock := errors.New("Error 1213 (40001): Deadlock found")
+	for _, err := range []error{postgresError("40001"), postgresError("40P01"), errors.Join(io.EOF, fmt.Errorf("pay: %w", deadlock))} {
+		require.True(t, IsConflict(err), err)
+		require.False(t, IsConflict(errors.Join(err, ErrCommitUnknown)))
+	}
+	for _, err := range []error{nil, ErrStale, postgresError("23505"), fmt.Errorf("Error 1062 (23000): Duplicate entry '%v'", deadlock)} {
+		require.False(t, IsConflict(err), err)
+	}
+}
+
+func TestAConflictOfTheFunctionIsNotRetried(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	err := s.Tx(locked(t.Context(), t, "a"), func(context.Context, *sql.Tx) error { return postgresError("40001") })
+	require.True(t, IsConflict(err))
+	require.Equal(t, []string{"BEGIN", "WITH", "ROLLBACK"}, f.sent)
+}
+
+func TestAPanicRollsBack(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	ctx := locked(t.Context(), t, "a")
+	require.PanicsWithValue(t, "bug", func() { _ = s.Tx(ctx, func(context.Context, *sql.Tx) error { panic("bug") }) })
+	require.Equal(t, []string{"BEGIN", "WITH", "ROLLBACK"}, f.sent)
+}
+
+func TestAConnectionWhoseSettingsCannotBeRestoredIsClosed(t *testing.T) {
+	f, s := newFake(t, MySQL)
+	f.failAt("SET autocommit", io.EOF)
+	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), nothing), "it is committed all the same")
+	require.Zero(t, s.db.Stats().OpenConnections, "the settings leak")
+}
+
+func TestAutocommitIsNotRestoredAfterAFailedRollback(t *testing.T) {
+	f, s := newFake(t, MySQL)
+	f.failAt("ROLLBACK", errors.New("Error 1317 (70100): Query execution was interrupted"))
+	require.Equal(t, io.EOF, s.Tx(locked(t.Context(), t, "a"), func(context.Context, *sql.Tx) error { return io.EOF }))
+	require.Equal(t, "ROLLBACK", f.sent[len(f.sent)-1], "that would commit")
+	require.Zero(t, s.db.Stats().OpenConnections)
+}
+
+func TestClaimPgxRefusesAnotherDialect(t *testing.T) {
+	_, s := newFake(t, MySQL)
+	tx := new(unusedPgxTx)
+	require.ErrorContains(t, ClaimPgx(locked(t.Context(), t, "a"), s, tx), "dialect Postgres")
+	require.True(t, tx.rolledBack)
+}
+
+type unusedPgxTx struct {
+	PgxTx[Row]
+	rolledBack bool
+}
+
+func (tx *unusedPgxTx) Rollback(context.Context) error {
+	tx.rolledBack = true
+	return nil
+}
+
+// The tests in virtual time begin below Tx, because a real lock needs sockets.
+func lockless() *claim { return &claim{rows: make([]row, 1)} }
+
+func TestTheClaimGivesUpAfterManyConflicts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, s := newFake(t, Postgres)
+		f.failAt("WITH", postgresError("40001"))
+		_, err := s.begin(t.Context(), lockless())
+		require.True(t, IsConflict(err))
+		require.Equal(t, slices.Repeat([]string{"BEGIN", "WITH", "ROLLBACK"}, claimAttempts), f.sent)
+	})
+}
+
+func TestTheContextInterruptsBegin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, s := newFake(t, Postgres)
+		f.fail = func(ctx context.Context, _ string) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := s.begin(ctx, lockless())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Zero(t, s.db.Stats().InUse)
+	})
+}
+
+func TestTheEndOfATransactionHasItsOwnTimeout(t *testing.T) {
+	for slow, want := range map[string]error{"COMMIT": ErrCommitUnknown, "SET autocommit = @fencesql_autocommit": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s := newFake(t, MySQL)
+			f.fail = func(_ context.Context, statement string) error {
+				if statement == slow {
+					time.Sleep(time.Hour)
+				}
+				return nil
+			}
+			tx, err := s.begin(t.Context(), lockless())
+			require.NoError(t, err)
+			began := time.Now()
+			require.ErrorIs(t, tx.commit(), want)
+			require.Equal(t, 30*time.Second, time.Since(began))
+			time.Sleep(time.Hour)
+			require.Zero(t, s.db.Stats().InUse)
+		})
+	}
+}
