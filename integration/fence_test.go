@@ -2,12 +2,10 @@ package integration_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,10 +16,9 @@ import (
 	"github.com/redlock/redlock/integration/fenced"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 )
 
-// book is a store that checks the fence: a Redis URL or, on disk, an SQLite file.
+// book is a store that checks the fence: a Redis server. integration/fencesqltest has SQL databases.
 type book struct {
 	claim func(fence uint64) (string, error)
 	write func(fence uint64, value int64) error
@@ -29,33 +26,17 @@ type book struct {
 }
 
 func openBook(at string) (book, error) {
-	if strings.HasPrefix(at, "redis://") {
-		opts, err := redis.ParseURL(at)
-		if err != nil {
-			return book{}, err
-		}
-		c := redis.NewClient(opts)
-		records := fenced.Records{Client: c}
-		return book{
-			claim: func(fence uint64) (string, error) { return records.Claim(bg, "a", fence) },
-			write: func(fence uint64, value int64) error { return records.Write(bg, "a", fence, fmt.Sprint(value)) },
-			close: func() { _ = c.Close() },
-		}, nil
-	}
-	db, err := sql.Open("sqlite", "file:"+at+"?_pragma=busy_timeout(10000)")
+	opts, err := redis.ParseURL(at)
 	if err != nil {
 		return book{}, err
 	}
-	accounts := fenced.Accounts{DB: db}
-	_, err = db.Exec(fenced.Schema)
+	c := redis.NewClient(opts)
+	records := fenced.Records{Client: c}
 	return book{
-		claim: func(fence uint64) (string, error) {
-			cents, err := accounts.Claim(bg, "a", fence)
-			return fmt.Sprint(cents), err
-		},
-		write: func(fence uint64, value int64) error { return accounts.SetBalance(bg, "a", fence, value) },
-		close: func() { _ = db.Close() },
-	}, err
+		claim: func(fence uint64) (string, error) { return records.Claim(bg, "a", fence) },
+		write: func(fence uint64, value int64) error { return records.Write(bg, "a", fence, fmt.Sprint(value)) },
+		close: func() { _ = c.Close() },
+	}, nil
 }
 
 // write writes value with the fence of the holder's lock, whatever has happened to the lock.
@@ -75,48 +56,46 @@ func (w *watch) write(at, value string) {
 func TestAStoreThatChecksTheFenceRefusesTheOldHolder(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
 		const ttl = time.Second
-		store := servers.Start(t, 1, servers.WithProvider(r.Provider())).Server(0)
-		for _, at := range []string{store.URL(), filepath.Join(t.TempDir(), "book.db")} {
-			old, rival := r.holder(r.URLs(), ttl), r.pool(redlock.WithTTL(ttl))
-			b, err := openBook(at)
-			require.NoError(t, err)
-			t.Cleanup(b.close)
+		at := servers.Start(t, 1, servers.WithProvider(r.Provider())).Server(0).URL()
+		old, rival := r.holder(r.URLs(), ttl), r.pool(redlock.WithTTL(ttl))
+		b, err := openBook(at)
+		require.NoError(t, err)
+		t.Cleanup(b.close)
 
-			// 1. The old holder finds its lock valid, and is paused before its second write.
-			held := old.ask("try")
-			require.True(t, held.Held, held.Err)
-			require.True(t, old.ask("write "+at+" 1").Wrote)
-			require.True(t, old.ask("report").Valid)
-			old.freeze()
+		// 1. The old holder finds its lock valid, and is paused before its second write.
+		held := old.ask("try")
+		require.True(t, held.Held, held.Err)
+		require.True(t, old.ask("write "+at+" 1").Wrote)
+		require.True(t, old.ask("report").Valid)
+		old.freeze()
 
-			// 2. Another takes over.
-			l := mustLock(t, rival)
-			require.Greater(t, l.Fence(), held.Fence)
-			read, err := b.claim(l.Fence())
-			require.NoError(t, err)
-			require.Equal(t, "1", read)
+		// 2. Another takes over.
+		l := mustLock(t, rival)
+		require.Greater(t, l.Fence(), held.Fence)
+		read, err := b.claim(l.Fence())
+		require.NoError(t, err)
+		require.Equal(t, "1", read)
 
-			// 3. The old holder continues with a write that it had already begun. The write comes too late, even though
-			// the new holder has not written yet.
-			old.tell("write " + at + " 666")
-			old.thaw()
-			late := old.hear()
-			require.True(t, late.Stale)
-			require.False(t, late.Wrote)
-			require.NoError(t, b.write(l.Fence(), 2))
-			require.NoError(t, b.write(l.Fence(), 3), "the same owner writes as often as it likes")
-			require.True(t, old.ask("write "+at+" 667").Stale)
-			now, err := b.claim(l.Fence())
-			require.NoError(t, err)
-			require.Equal(t, "3", now)
-			require.NoError(t, l.Unlock(bg))
-		}
+		// 3. The old holder continues with a write that it had already begun. The write comes too late, even though
+		// the new holder has not written yet.
+		old.tell("write " + at + " 666")
+		old.thaw()
+		late := old.hear()
+		require.True(t, late.Stale)
+		require.False(t, late.Wrote)
+		require.NoError(t, b.write(l.Fence(), 2))
+		require.NoError(t, b.write(l.Fence(), 3), "the same owner writes as often as it likes")
+		require.True(t, old.ask("write "+at+" 667").Stale)
+		now, err := b.claim(l.Fence())
+		require.NoError(t, err)
+		require.Equal(t, "3", now)
+		require.NoError(t, l.Unlock(bg))
 	})
 }
 
 func TestAStoreThatChecksTheFenceRefusesAfterALease(t *testing.T) {
 	onEvery(t, func(t *testing.T, r *rig) {
-		b, err := openBook(filepath.Join(t.TempDir(), "book.db"))
+		b, err := openBook(servers.Start(t, 1, servers.WithProvider(r.Provider())).Server(0).URL())
 		require.NoError(t, err)
 		t.Cleanup(b.close)
 		old := mustLock(t, r.pool(), redlock.WithLease(300*time.Millisecond))

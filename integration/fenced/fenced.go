@@ -1,5 +1,6 @@
 // Package fenced shows the other half of a lock: a store that refuses writes from an owner whose lock is over. Copy
-// what you need. The code depends on the lock only through its number, redlock.Lock.Fence.
+// what you need. The store is Redis, and the code depends on the lock only through its number, redlock.Lock.Fence.
+// For an SQL database, import fencesql.
 //
 // Each owner keeps to this order:
 //
@@ -12,7 +13,7 @@
 //
 // No such check can take back something that has left the store (a payment, a mail), tie two stores together, or detect
 // a caller who makes up a number. Nor does it prevent doing a thing twice: an owner may write any number of times with
-// its one fence. So a write that is repeated after a lost reply needs its own key, as entries have here.
+// its one fence. So a write that is repeated after a lost reply needs its own key.
 package fenced
 
 import (

@@ -2,10 +2,7 @@ package fenced_test
 
 import (
 	"context"
-	"database/sql"
-	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"testing"
@@ -18,12 +15,7 @@ import (
 
 var bg = context.Background()
 
-// store has the methods that both recipes share, with a number as the value.
-type store interface {
-	claim(fence uint64) (int64, error)
-	write(fence uint64, value int64) error
-}
-
+// records has a number as the value.
 type records struct{ fenced.Records }
 
 func (r records) claim(fence uint64) (int64, error) {
@@ -36,35 +28,17 @@ func (r records) write(fence uint64, value int64) error {
 	return r.Write(bg, "k", fence, strconv.FormatInt(value, 10))
 }
 
-type accounts struct{ fenced.Accounts }
-
-func (a accounts) claim(fence uint64) (int64, error)     { return a.Claim(bg, "k", fence) }
-func (a accounts) write(fence uint64, value int64) error { return a.SetBalance(bg, "k", fence, value) }
-
-// stores runs a claim on each recipe, empty at first.
-func stores(t *testing.T, claim func(t *testing.T, s store)) {
+// stores runs a claim on an empty store of each provider.
+func stores(t *testing.T, claim func(t *testing.T, s records)) {
 	t.Helper()
 	for _, p := range servers.Providers(t) {
 		t.Run(string(p), func(t *testing.T) {
 			claim(t, records{fenced.Records{Client: servers.Start(t, 1, servers.WithProvider(p)).Server(0).Client()}})
 		})
 	}
-	t.Run("sqlite", func(t *testing.T) { claim(t, accounts{ledger(t)}) })
 }
 
-// ledger returns accounts on disk with several connections, as if several processes used them.
-func ledger(t *testing.T) fenced.Accounts {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "ledger.db")
-	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(10000)&_txlock=immediate")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	_, err = db.ExecContext(bg, fenced.Schema)
-	require.NoError(t, err)
-	return fenced.Accounts{DB: db}
-}
-
-func mustClaim(t *testing.T, s store, fence uint64) int64 {
+func mustClaim(t *testing.T, s records, fence uint64) int64 {
 	t.Helper()
 	value, err := s.claim(fence)
 	require.NoError(t, err)
@@ -74,7 +48,7 @@ func mustClaim(t *testing.T, s store, fence uint64) int64 {
 const small, large = uint64(1_700_000_000_000_000), uint64(9e15)
 
 func TestEqualAndHigherFencesMayWrite(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		for i, fence := range []uint64{1, 1, 9, 10, small, small, small + 1, large - 1, large, large} {
 			require.Equal(t, int64(i), mustClaim(t, s, fence))
 			require.NoError(t, s.write(fence, int64(i+1)))
@@ -83,7 +57,7 @@ func TestEqualAndHigherFencesMayWrite(t *testing.T) {
 }
 
 func TestLowerFencesAreRefusedAndChangeNothing(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		for i, fence := range []uint64{10, small, large} {
 			mustClaim(t, s, fence)
 			require.NoError(t, s.write(fence, int64(i)))
@@ -99,7 +73,7 @@ func TestLowerFencesAreRefusedAndChangeNothing(t *testing.T) {
 
 // This is the gap that the claim closes: the new owner has read, but not written yet.
 func TestAnOldOwnerIsRefusedAsSoonAsTheNewOneHasClaimed(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		mustClaim(t, s, small)
 		require.NoError(t, s.write(small, 100))
 		read := mustClaim(t, s, small+1)
@@ -110,7 +84,7 @@ func TestAnOldOwnerIsRefusedAsSoonAsTheNewOneHasClaimed(t *testing.T) {
 }
 
 func TestNumbersThatAreNoFencesAreRefused(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		for _, fence := range []uint64{0, large + 1, 1 << 63, 1<<64 - 1} {
 			_, err := s.claim(fence)
 			require.ErrorContains(t, err, "not the fence of a lock")
@@ -122,7 +96,7 @@ func TestNumbersThatAreNoFencesAreRefused(t *testing.T) {
 }
 
 func TestAWriteWithoutAClaimWritesNothing(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		require.Error(t, s.write(small, 1))
 		require.Zero(t, mustClaim(t, s, 1))
 	})
@@ -131,7 +105,7 @@ func TestAWriteWithoutAClaimWritesNothing(t *testing.T) {
 // Old owners keep writing while later ones claim and write. A value that a claim has read must still be there at the
 // write.
 func TestNoWriteIsLostBehindAClaim(t *testing.T) {
-	stores(t, func(t *testing.T, s store) {
+	stores(t, func(t *testing.T, s records) {
 		var mu sync.Mutex // stands for the lock: one owner at a time, as far as the owners know
 		fence := small
 		var owners sync.WaitGroup
@@ -158,35 +132,6 @@ func TestNoWriteIsLostBehindAClaim(t *testing.T) {
 		owners.Wait()
 		require.Equal(t, int64(100), mustClaim(t, s, fence))
 	})
-}
-
-func TestARefusedPaymentLeavesNothing(t *testing.T) {
-	a := ledger(t)
-	_, err := a.Claim(bg, "42", 7)
-	require.NoError(t, err)
-	require.NoError(t, a.Post(bg, "42", 7, "p1", 100))
-	require.ErrorIs(t, a.Post(bg, "42", 6, "p2", 100), fenced.ErrStale)
-	require.ErrorIs(t, a.Post(bg, "no such account", 7, "p3", 100), fenced.ErrStale)
-	require.Error(t, a.Post(bg, "42", 7, "p1", 100), "the payment's key, not the fence, stops a repetition")
-	require.Equal(t, "[p1 42 100]", entries(t, a))
-	balance, err := a.Claim(bg, "42", 7)
-	require.NoError(t, err)
-	require.Equal(t, int64(100), balance)
-}
-
-func entries(t *testing.T, a fenced.Accounts) (all string) {
-	t.Helper()
-	rows, err := a.DB.QueryContext(bg, `SELECT id, account, cents FROM entry ORDER BY id`)
-	require.NoError(t, err)
-	defer func() { _ = rows.Close() }()
-	for rows.Next() {
-		var id, account string
-		var cents int64
-		require.NoError(t, rows.Scan(&id, &account, &cents))
-		all += fmt.Sprint([]any{id, account, cents})
-	}
-	require.NoError(t, rows.Err())
-	return all
 }
 
 func TestForeignDataUnderARecordStays(t *testing.T) {

@@ -1,0 +1,213 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/stretchr/testify/require"
+)
+
+var errRefused = errors.New("refused by the application")
+
+// Two callers withdraw 100 from 100. The first hangs up while its COMMIT is on the way.
+func TestACallerWhoHangsUpDuringCommitOverdrawsOnlyWithoutACure(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		fenced bool
+		opts   []redlock.LockOption
+		delay  time.Duration // of the COMMIT, unless the second caller reads before
+		want   int64
+	}{
+		"fencesql":            {true, nil, 500 * time.Millisecond, 0},
+		"WithRunToCompletion": {false, []redlock.LockOption{redlock.WithRunToCompletion()}, 500 * time.Millisecond, 0},
+		"neither":             {false, nil, patience, -100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, onPgx)
+			withdraw := func(ctx context.Context, db *sql.DB, hasRead func()) error {
+				fn := func(ctx context.Context, tx *sql.Tx) error {
+					var balance int64
+					err := tx.QueryRowContext(ctx, readBalance).Scan(&balance)
+					if hasRead(); err != nil || balance < 100 {
+						return errors.Join(err, errRefused)
+					}
+					_, err = tx.ExecContext(ctx, "UPDATE wallet SET cents = cents - 100")
+					return err
+				}
+				return s.pool.Do(ctx, resource, func(ctx context.Context) error {
+					if c.fenced {
+						return s.newStore(db).Tx(ctx, fn)
+					}
+					return unfenced(ctx, db, fn)
+				}, c.opts...)
+			}
+			g, read := s.newGate(), make(chan struct{})
+			request, hangUp := context.WithCancel(t.Context())
+			commit, first := g.hold(func() error { return withdraw(request, g.db, func() {}) })
+			g.shut.Store(true)
+			hangUp()
+			second := background(func() error { return withdraw(s.patient(t.Context()), s.db, func() { close(read) }) })
+			select {
+			case <-read:
+			case <-time.After(c.delay):
+			}
+			commit.deliver()
+
+			firstErr, secondErr := first(), second()
+			require.Equal(t, c.want, s.balance())
+			if c.want == 0 {
+				require.NoError(t, firstErr, "the commit was cut short")
+				require.ErrorIs(t, secondErr, errRefused)
+			}
+		})
+	}
+}
+
+func TestTheNextTxSettlesAnUnknownCommit(t *testing.T) {
+	on(t, append([]backend{onPgx.at(sql.LevelRepeatableRead)}, networked...), func(t *testing.T, s *site) {
+		g, ctx := s.newGate(), s.own(resource)
+		for _, c := range []struct {
+			name   string
+			fault  func(heldCommit)
+			settle func(heldCommit)
+			added  int64
+			opts   []fencesql.Option
+		}{
+			{"the answer is lost", heldCommit.cutClient, heldCommit.deliver, 1, nil},
+			{"the request is lost", heldCommit.cutClient, heldCommit.cutServer, 0, nil},
+			{"the answer is late", func(heldCommit) {}, heldCommit.deliver, 1, []fencesql.Option{fencesql.WithCommitTimeout(200 * time.Millisecond)}},
+		} {
+			before := s.balance()
+			g.shut.Store(false)
+			commit, first := g.hold(func() error { return s.newStore(g.db, c.opts...).Tx(ctx, add(1)) })
+			g.shut.Store(true)
+			c.fault(commit)
+			err := first()
+			require.ErrorIs(t, err, fencesql.ErrCommitUnknown, c.name)
+			require.NotErrorIs(t, err, driver.ErrBadConn, "that says that it is safe to repeat")
+
+			var seen int64
+			next := background(func() error {
+				return s.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { return tx.QueryRowContext(ctx, readBalance).Scan(&seen) })
+			})
+			s.awaitWaiters(1)
+			c.settle(commit)
+			require.NoError(t, next())
+			require.Equal(t, before+c.added, seen, c.name)
+		}
+	})
+}
+
+func TestWorkThatHasEndedIsCommittedAfterAHangUpAndALoss(t *testing.T) {
+	on(t, drivers, func(t *testing.T, s *site) {
+		ctx, hangUp := context.WithCancel(s.own(resource))
+		require.NoError(t, s.store.Tx(ctx, then(add(1), hangUp)), "the caller has cancelled the commit")
+		held := redlock.FromContext(s.own(resource)).Context()
+		require.NoError(t, s.store.Tx(held, then(add(1), func() { s.lose(held) })))
+		require.EqualValues(t, 102, s.balance())
+	})
+}
+
+func TestAnErrorOrAPanicRollsBackAndFreesTheConnection(t *testing.T) {
+	on(t, drivers, func(t *testing.T, s *site) {
+		ctx := s.own(resource)
+		err := s.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, add(1)(ctx, tx))
+			return errRefused
+		})
+		require.Same(t, errRefused, err)
+		require.PanicsWithValue(t, "bug", func() { _ = s.store.Tx(ctx, then(add(1), func() { panic("bug") })) })
+		require.Zero(t, s.db.Stats().InUse, "the transaction is still open")
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+func TestACommitThatTheDatabaseRefusesIsAnOrdinaryError(t *testing.T) {
+	on(t, append([]backend{onSQLite.with("keys", "&_pragma=foreign_keys(1)")}, postgreses...), func(t *testing.T, s *site) {
+		s.exec("CREATE TABLE entry (wallet INT REFERENCES wallet DEFERRABLE INITIALLY DEFERRED)")
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO entry VALUES (2)")
+			return errors.Join(err, add(1)(ctx, tx))
+		})
+		require.ErrorContains(t, err, "not committed")
+		require.Equal(t, rolledBack, outcomeOf(err))
+		require.False(t, fencesql.IsConflict(err))
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
+	on(t, []backend{onPgx.at(sql.LevelSerializable), onPq.at(sql.LevelSerializable)}, func(t *testing.T, s *site) {
+		skew := func(id int) work {
+			return func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, "INSERT INTO wallet SELECT $1, sum(cents) FROM wallet", id)
+				return err
+			}
+		}
+		err := s.store.Tx(s.own("a"), then(skew(2), func() { require.NoError(t, s.store.Tx(s.own("b"), skew(3))) }))
+		require.ErrorContains(t, err, "not committed")
+		require.True(t, fencesql.IsConflict(err), err)
+	})
+}
+
+func TestASwallowedErrorOnPostgresIsNoCommit(t *testing.T) {
+	on(t, postgreses, func(t *testing.T, s *site) {
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, add(1)(ctx, tx))
+			_, _ = tx.ExecContext(ctx, "SELECT 1 / 0")
+			return nil
+		})
+		require.Equal(t, rolledBack, outcomeOf(err), err)
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+func TestASwallowedDeadlockOnMariaDBCommitsNothing(t *testing.T) {
+	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
+		s.exec("INSERT INTO wallet SELECT seq, 0 FROM seq_2_to_50")
+		rival, err := s.db.Begin()
+		require.NoError(t, err)
+		_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1") // InnoDB rolls back the transaction that has written less
+		require.NoError(t, err)
+
+		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, add(1)(ctx, tx))
+			crossed := background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
+			_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
+			require.True(t, fencesql.IsConflict(fmt.Errorf("wrapped: %w", err)), err)
+			require.NoError(t, crossed())
+			return add(10)(ctx, tx)
+		})
+		require.EqualValues(t, 100, s.balance(), "half a transaction was committed")
+		require.ErrorContains(t, err, "an error that it did not return")
+	})
+}
+
+func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
+	on(t, drivers, func(t *testing.T, s *site) {
+		for _, result := range []error{nil, errRefused} {
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+				return errors.Join(add(1)(ctx, tx), tx.Commit(), result)
+			})
+			require.ErrorIs(t, err, fencesql.ErrCommitUnknown)
+		}
+		require.EqualValues(t, 102, s.balance())
+	})
+}
+
+func TestDeadConnectionsInThePoolFailNoTx(t *testing.T) {
+	on(t, []backend{onPq}, func(t *testing.T, s *site) {
+		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
+		_, err := s.open(s.dsn).Exec("SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+		require.NoError(t, err)
+		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
+	})
+}

@@ -1,0 +1,148 @@
+// Package ledger moves money between accounts in PostgreSQL.
+package ledger
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+)
+
+// Schema belongs in your migrations. Fencing needs no column in these tables.
+const Schema = `
+CREATE TABLE account (id TEXT PRIMARY KEY, cents BIGINT NOT NULL CHECK (cents >= 0));
+CREATE TABLE transfer (
+	key    TEXT PRIMARY KEY,
+	source TEXT NOT NULL REFERENCES account,
+	target TEXT NOT NULL REFERENCES account,
+	cents  BIGINT NOT NULL,
+	sent   BOOLEAN NOT NULL DEFAULT false
+);
+CREATE INDEX unsent ON transfer (key) WHERE target = 'bank' AND NOT sent;
+INSERT INTO account VALUES ('bank', 0);`
+
+type Ledger struct {
+	pool  *redlock.Pool
+	store *fencesql.Store
+}
+
+func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
+	store, err := fencesql.New(db, fencesql.Postgres)
+	if err != nil {
+		return nil, err
+	}
+	if err := store.CreateTable(ctx); err != nil {
+		return nil, err
+	}
+	return &Ledger{pool, store}, nil
+}
+
+// Transfer is one payment. The client chooses Key, and sends the same one when it retries.
+type Transfer struct {
+	Key, From, To string
+	Cents         int64
+}
+
+// These errors refuse a transfer. After any other it may be booked: repeat it with the same key.
+var (
+	ErrInvalid   = errors.New("a transfer needs a key, two different accounts and a positive amount")
+	ErrKeyReused = errors.New("the key belongs to another transfer")
+	ErrNoAccount = errors.New("no such account")
+	ErrNoFunds   = errors.New("insufficient funds")
+)
+
+// Transfer books t once, however often it is called.
+func (l *Ledger) Transfer(ctx context.Context, t Transfer) error {
+	if t.Key == "" || t.From == t.To || t.Cents <= 0 {
+		return ErrInvalid
+	}
+	return l.pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
+		return l.retry(ctx, t.book)
+	}, redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+}
+
+func (t Transfer) book(ctx context.Context, tx *sql.Tx) error {
+	booked := Transfer{Key: t.Key}
+	err := tx.QueryRowContext(ctx, `SELECT source, target, cents FROM transfer WHERE key = $1`, t.Key).
+		Scan(&booked.From, &booked.To, &booked.Cents)
+	switch {
+	case err == nil && booked == t:
+		return nil
+	case err == nil:
+		return ErrKeyReused
+	case !errors.Is(err, sql.ErrNoRows):
+		return err
+	}
+
+	var balance int64
+	err = tx.QueryRowContext(ctx, `SELECT s.cents FROM account s, account t WHERE s.id = $1 AND t.id = $2`, t.From, t.To).Scan(&balance)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return ErrNoAccount
+	case err != nil:
+		return err
+	case balance < t.Cents:
+		return ErrNoFunds
+	}
+
+	if _, err := tx.ExecContext(ctx, `UPDATE account SET cents = cents - $2 WHERE id = $1`, t.From, t.Cents); err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, `UPDATE account SET cents = cents + $2 WHERE id = $1`, t.To, t.Cents); err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO transfer (key, source, target, cents) VALUES ($1, $2, $3, $4)`, t.Key, t.From, t.To, t.Cents)
+	return err
+}
+
+// retry repeats a transaction after a conflict or an unknown outcome. fn must be idempotent.
+func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
+	var unknown error // a later error must not hide that an earlier attempt may have been committed
+	for attempt := 1; ; attempt++ {
+		err := l.store.Tx(ctx, fn)
+		switch {
+		case err == nil:
+			return nil
+		case attempt == 20:
+			return errors.Join(err, unknown)
+		case errors.Is(err, fencesql.ErrCommitUnknown):
+			unknown = err
+		case !fencesql.IsConflict(err):
+			return errors.Join(err, unknown)
+		}
+		time.Sleep(rand.N(time.Millisecond << min(attempt, 8)))
+	}
+}
+
+// SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key that it has seen. Call it regularly.
+func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
+	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
+		for {
+			var t Transfer
+			err := l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
+				return tx.QueryRowContext(ctx, `SELECT key, source, target, cents FROM transfer WHERE target = 'bank' AND NOT sent LIMIT 1`).
+					Scan(&t.Key, &t.From, &t.To, &t.Cents)
+			})
+			if errors.Is(err, sql.ErrNoRows) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if err := send(ctx, t); err != nil {
+				return err
+			}
+			err = l.retry(ctx, func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, `UPDATE transfer SET sent = true WHERE key = $1`, t.Key)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+	})
+}

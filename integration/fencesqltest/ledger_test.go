@@ -1,0 +1,139 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/fencesqltest/ledger"
+	"github.com/stretchr/testify/require"
+)
+
+func TestDocsShowTheWholeLedger(t *testing.T) {
+	page, err := os.ReadFile("../../docs/fencing.md")
+	require.NoError(t, err)
+	code, err := os.ReadFile("ledger/ledger.go")
+	require.NoError(t, err)
+	var blocks []string
+	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		blocks = append(blocks, block[1])
+	}
+	require.Equal(t, string(code), strings.Join(blocks, "\n"))
+}
+
+// onLedger runs a test with the accounts a0 to a11, of 100 cents each.
+func onLedger(t *testing.T, backends []backend, test func(t *testing.T, s *site)) {
+	on(t, backends, func(t *testing.T, s *site) {
+		s.exec(ledger.Schema)
+		s.exec("INSERT INTO account SELECT 'a' || i, 100 FROM generate_series(0, 11) i")
+		test(t, s)
+	})
+}
+
+func (s *site) newLedger(db *sql.DB) *ledger.Ledger {
+	l, err := ledger.New(s.t.Context(), s.newPool(), db)
+	require.NoError(s.t, err)
+	return l
+}
+
+func (s *site) cents(account string) int64 {
+	return s.number("SELECT cents FROM account WHERE id = '" + account + "'")
+}
+
+func transfer(key, from, to string, cents int64) ledger.Transfer {
+	return ledger.Transfer{Key: key, From: from, To: to, Cents: cents}
+}
+
+func TestTheLedgerBooksATransferOnceAndRefusesWrongOnes(t *testing.T) {
+	onLedger(t, postgreses, func(t *testing.T, s *site) {
+		l := s.newLedger(s.db)
+		for _, c := range []struct {
+			ledger.Transfer
+			want error
+		}{
+			{transfer("k", "a0", "a1", 60), nil},
+			{transfer("k", "a0", "a1", 60), nil},
+			{transfer("k", "a0", "a1", 1), ledger.ErrKeyReused},
+			{transfer("x", "a0", "a1", 41), ledger.ErrNoFunds},
+			{transfer("x", "a0", "mistyped", 1), ledger.ErrNoAccount},
+			{transfer("x", "mistyped", "a1", 1), ledger.ErrNoAccount},
+			{transfer("x", "a0", "a0", 1), ledger.ErrInvalid},
+			{transfer("x", "a0", "a1", -1), ledger.ErrInvalid},
+			{transfer("", "a0", "a1", 1), ledger.ErrInvalid},
+		} {
+			require.ErrorIs(t, l.Transfer(t.Context(), c.Transfer), c.want, c.Transfer)
+			require.Equal(t, []int64{40, 160, 13}, []int64{s.cents("a0"), s.cents("a1"), s.number("SELECT count(*) FROM account")})
+		}
+	})
+}
+
+func TestTheLedgerSettlesAnUnknownCommit(t *testing.T) {
+	onLedger(t, []backend{onPgx, onPq}, func(t *testing.T, s *site) {
+		g := s.newGate()
+		l := s.newLedger(g.db)
+		for i, settle := range []func(heldCommit){heldCommit.deliver, heldCommit.cutServer} {
+			commit, result := g.hold(func() error { return l.Transfer(t.Context(), transfer(fmt.Sprint(i), "a0", "a1", 10)) })
+			commit.cutClient()
+			s.awaitWaiters(1)
+			settle(commit)
+			require.NoError(t, result())
+			require.EqualValues(t, 90-10*i, s.cents("a0"))
+		}
+
+		commit, result := g.hold(func() error { return l.Transfer(t.Context(), transfer("down", "a0", "a1", 10)) })
+		require.NoError(t, g.db.Close())
+		commit.cutClient()
+		require.ErrorIs(t, result(), fencesql.ErrCommitUnknown, "the failure of the retry hides the first attempt")
+	})
+}
+
+// The workers have accounts of their own, but PostgreSQL tracks reads by page.
+func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
+	const serializable = "&default_transaction_isolation=serializable"
+	onLedger(t, []backend{onPgx.with("serializable", serializable), onPq.with("serializable", serializable)}, func(t *testing.T, s *site) {
+		s.db.SetMaxIdleConns(6)
+		var workers []func() error
+		for w := range 6 {
+			l := s.newLedger(s.db)
+			workers = append(workers, background(func() (err error) {
+				for i := 0; i < 50 && err == nil; i++ {
+					err = l.Transfer(t.Context(), transfer(fmt.Sprint(i, "/", w), fmt.Sprint("a", w), fmt.Sprint("a", w+6), 1))
+				}
+				return err
+			}))
+		}
+		for w, result := range workers {
+			require.NoError(t, result())
+			require.Equal(t, []int64{50, 150}, []int64{s.cents(fmt.Sprint("a", w)), s.cents(fmt.Sprint("a", w+6))})
+		}
+	})
+}
+
+func TestATakeoverBetweenTransactionsNeitherLosesNorRepeatsAPayout(t *testing.T) {
+	onLedger(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		former, later := s.newLedger(s.db), s.newLedger(s.db)
+		paid := map[string]int64{} // by the bank, which ignores a key that it has seen
+		send := func(_ context.Context, t ledger.Transfer) error {
+			paid[t.Key] = t.Cents
+			return nil
+		}
+		for _, key := range []string{"one", "two"} {
+			require.NoError(t, former.Transfer(t.Context(), transfer(key, "a0", "bank", 30)))
+		}
+		require.ErrorIs(t, former.SendPayouts(t.Context(), func(context.Context, ledger.Transfer) error { return errRefused }), errRefused)
+
+		err := former.SendPayouts(t.Context(), func(ctx context.Context, payout ledger.Transfer) error {
+			require.NoError(t, s.node.Client().Del(ctx, "lock:payouts").Err())
+			require.NoError(t, later.SendPayouts(t.Context(), send))
+			return send(ctx, payout)
+		})
+		require.ErrorIs(t, err, fencesql.ErrStale)
+		require.Equal(t, map[string]int64{"one": 30, "two": 30}, paid)
+		require.Equal(t, []int64{40, 60, 2}, []int64{s.cents("a0"), s.cents("bank"), s.number("SELECT count(*) FROM transfer WHERE sent")})
+	})
+}

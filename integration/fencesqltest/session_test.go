@@ -1,0 +1,111 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheIdleLimitAppliesToItsTransactionAlone(t *testing.T) {
+	on(t, []backend{onPgx, onPq, onPooled, onMariaDB.with("own settings", "&wait_timeout=777&idle_write_transaction_timeout=888")}, func(t *testing.T, s *site) {
+		s.db.SetMaxOpenConns(1)
+		query := "SELECT current_setting('idle_in_transaction_session_timeout') || ' ' || current_setting('tcp_user_timeout')"
+		want := []string{"25s 25000", "1500ms 1500", "0 0"}
+		if s.dialect == fencesql.MySQL {
+			query = "SELECT concat_ws(' ', @@wait_timeout, @@idle_write_transaction_timeout, @@net_write_timeout, @@autocommit + 0)"
+			want = []string{"25 25 25 0", "2 2 2 0", "777 888 60 0"}
+		}
+		settings := func(row *sql.Row) (text string) {
+			require.NoError(t, row.Scan(&text))
+			return text
+		}
+		before := settings(s.db.QueryRow(query))
+		shorter, err := s.pool.Lock(s.own(resource), "other", redlock.WithTTL(25*time.Second))
+		require.NoError(t, err)
+		for i, opts := range [][]fencesql.Option{nil, {fencesql.WithIdleLimit(1500 * time.Millisecond)}, {fencesql.WithIdleLimit(0)}} {
+			for _, result := range []error{nil, errRefused} {
+				require.Equal(t, result, s.newStore(s.db, opts...).Tx(shorter.Context(), func(ctx context.Context, tx *sql.Tx) error {
+					require.Equal(t, want[i], settings(tx.QueryRow(query)))
+					return result
+				}))
+				require.Equal(t, before, settings(s.db.QueryRow(query)), "a setting has leaked")
+			}
+		}
+		require.NoError(t, s.store.Tx(s.own(resource), nothing))
+		require.ErrorIs(t, s.store.Tx(shorter.Context(), forbidden(t)), fencesql.ErrStale)
+		require.Equal(t, before, settings(s.db.QueryRow(query)), "a setting has leaked")
+	})
+}
+
+func TestClaimFencesATransactionThatOthersHaveBegun(t *testing.T) {
+	on(t, []backend{onPgx, onPq, onMariaDB.with("limited", "&idle_write_transaction_timeout=30"), onSQLite}, func(t *testing.T, s *site) {
+		former := s.own(resource)
+		claimAndAdd := func(ctx context.Context, tx *sql.Tx) error {
+			return errors.Join(s.store.Claim(ctx, tx), add(1)(ctx, tx))
+		}
+		require.NoError(t, unfenced(former, s.db, claimAndAdd))
+		require.NoError(t, unfenced(s.own(resource), s.db, claimAndAdd))
+		require.ErrorIs(t, unfenced(former, s.db, claimAndAdd), fencesql.ErrStale)
+
+		require.Error(t, unfenced(former, s.db, func(ctx context.Context, tx *sql.Tx) error {
+			_ = claimAndAdd(ctx, tx)
+			return nil
+		}), "an ignored refusal was committed")
+		require.EqualValues(t, 102, s.balance())
+	})
+}
+
+func TestClaimOnMariaDBSeesALaterOwnerDespiteAnOldSnapshot(t *testing.T) {
+	on(t, []backend{onMariaDB.with("limited", "&wait_timeout=30")}, func(t *testing.T, s *site) {
+		former := s.own(resource)
+		require.NoError(t, s.store.Tx(former, nothing))
+		require.ErrorIs(t, unfenced(former, s.db, func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, tx.QueryRow(readBalance).Scan(new(int64)))
+			require.NoError(t, s.store.Tx(s.own(resource), nothing))
+			return s.store.Claim(ctx, tx)
+		}), fencesql.ErrStale)
+	})
+}
+
+func TestClaimOnMariaDBRefusesASessionWithoutAnIdleLimit(t *testing.T) {
+	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
+		claim := func(store *fencesql.Store) error {
+			return unfenced(s.own(resource), s.db, func(ctx context.Context, tx *sql.Tx) error { return store.Claim(ctx, tx) })
+		}
+		require.ErrorContains(t, claim(s.store), "idle_write_transaction_timeout=30")
+		require.NoError(t, claim(s.newStore(s.db, fencesql.WithIdleLimit(0))))
+	})
+}
+
+func TestClaimPgxFencesANativeTransaction(t *testing.T) {
+	on(t, []backend{onPgx, onPooled}, func(t *testing.T, s *site) {
+		native, err := pgxpool.New(t.Context(), s.dsn)
+		require.NoError(t, err)
+		defer native.Close()
+		store := s.newStore(stdlib.OpenDBFromPool(native))
+		deposit := func(ctx context.Context) (claimed, ended error) {
+			ended = pgx.BeginFunc(ctx, native, func(tx pgx.Tx) error {
+				claimed = fencesql.ClaimPgx(ctx, store, tx)
+				_, err := tx.Exec(ctx, "UPDATE wallet SET cents = cents + 1")
+				return err
+			})
+			return claimed, ended
+		}
+		former := s.own(resource)
+		require.NoError(t, errors.Join(deposit(former)))
+		require.NoError(t, errors.Join(deposit(s.own(resource))))
+		claimed, ended := deposit(former)
+		require.ErrorIs(t, claimed, fencesql.ErrStale)
+		require.Error(t, ended, "an ignored refusal was committed")
+		require.EqualValues(t, 102, s.balance())
+	})
+}

@@ -1,0 +1,92 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+)
+
+// spy is a driver that reports each statement before it is sent, and rowsRead after the result of a count.
+type spy struct {
+	inner  driver.Driver
+	dsn    string
+	report func(statement string)
+}
+
+const rowsRead = "(the claim is made)"
+
+func openSpy(driverName, dsn string, report func(statement string)) (*sql.DB, error) {
+	db, err := sql.Open(driverName, dsn)
+	if err != nil {
+		return nil, err
+	}
+	return sql.OpenDB(spy{db.Driver(), dsn, report}), db.Close()
+}
+
+func (s spy) Driver() driver.Driver { return s.inner }
+
+func (s spy) Connect(context.Context) (driver.Conn, error) {
+	c, err := s.inner.Open(s.dsn)
+	if err != nil {
+		return nil, err
+	}
+	return spyConn{c.(fullConn), s.report}, nil
+}
+
+type fullConn interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.SessionResetter
+}
+
+type spyConn struct {
+	fullConn
+	report func(string)
+}
+
+func (c spyConn) Prepare(query string) (driver.Stmt, error) {
+	c.report(query)
+	return c.fullConn.Prepare(query)
+}
+
+func (c spyConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
+	c.report("BEGIN")
+	tx, err := c.fullConn.BeginTx(ctx, opts)
+	return spyTx{tx, c.report}, err
+}
+
+func (c spyConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	c.report(query)
+	return c.fullConn.ExecContext(ctx, query, args)
+}
+
+func (c spyConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	c.report(query)
+	rows, err := c.fullConn.QueryContext(ctx, query, args)
+	if err == nil && len(rows.Columns()) > 0 && (rows.Columns()[0] == "count" || rows.Columns()[0] == "count(*)") {
+		return spyRows{rows, c.report}, nil
+	}
+	return rows, err
+}
+
+type spyTx struct {
+	driver.Tx
+	report func(string)
+}
+
+func (tx spyTx) Commit() error {
+	tx.report("COMMIT")
+	return tx.Tx.Commit()
+}
+
+type spyRows struct {
+	driver.Rows
+	report func(string)
+}
+
+func (r spyRows) Close() error {
+	defer r.report(rowsRead)
+	return r.Rows.Close()
+}
