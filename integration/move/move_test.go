@@ -2,11 +2,13 @@ package move
 
 import (
 	"bytes"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fenced"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/fence"
@@ -27,6 +30,8 @@ func TestAMoveAndItsRollbackKeepOneOwnerAndRisingFences(t *testing.T) {
 		"one to three, sharing it":    {from: []int{0}, to: []int{0, 1, 2}},
 		"a new guard":                 {from: []int{0, 1, 2}, to: []int{0, 1, 2}, longerGuard: time.Minute},
 		"one to a cluster":            {from: []int{0}, cluster: true, skew: 10 * time.Second},
+		"fencesql, clocks ahead":      {from: []int{0}, to: []int{1, 2, 3}, skew: 10 * time.Second, sql: true},
+		"fencesql, clocks behind":     {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second, sql: true},
 		"script, to a cluster":        {from: []int{0}, cluster: true, skew: -300 * time.Millisecond, script: true},
 		"script, clocks ahead":        {from: []int{0}, to: []int{1, 2, 3}, skew: 300 * time.Millisecond, script: true},
 		"script, clocks behind":       {from: []int{0}, to: []int{1, 2, 3}, skew: -300 * time.Millisecond, script: true},
@@ -157,6 +162,7 @@ type plan struct {
 	skew        time.Duration // of the new servers' clocks
 	longerGuard time.Duration
 	script      bool
+	sql         bool // the store is SQLite, through fencesql
 }
 
 // site is both keyspaces and the store.
@@ -164,6 +170,7 @@ type site struct {
 	t      *testing.T
 	old    *servers.Server // the first of the old keyspace
 	store  *servers.Server
+	db     *sql.DB // if not nil, it is the store
 	worker worker
 }
 
@@ -198,10 +205,32 @@ func newSite(t *testing.T, p plan) *site {
 	}
 	const guard = 30 * time.Second
 	from, to, store := found(urls(p.from), "lock:", guard), found(newURLs, "lock2:", guard+p.longerGuard), set.Server(4)
-	return &site{t, set.Server(p.from[0]), store, worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
+	s := &site{t: t, old: set.Server(p.from[0]), store: store, worker: worker{From: from, To: to, Store: store.Addr(), Script: p.script}}
+	if p.sql {
+		s.createDatabase()
+	}
+	return s
 }
 
-func (s *site) count() string { return s.store.Client().HGet(s.t.Context(), resource, "value").Val() }
+func (s *site) createDatabase() {
+	s.worker.SQLite = "file:" + filepath.Join(s.t.TempDir(), "store.db") + "?_pragma=busy_timeout(20000)&_pragma=synchronous(off)"
+	var err error
+	s.db, err = sql.Open("sqlite", s.worker.SQLite)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = s.db.Close() })
+	store, err := fencesql.New(s.db, fencesql.SQLite)
+	require.NoError(s.t, err)
+	_, err = s.db.Exec(store.CreateTableSQL() + "; CREATE TABLE counter AS SELECT 0 AS n")
+	require.NoError(s.t, err)
+}
+
+func (s *site) count() (n string) {
+	if s.db == nil {
+		return s.store.Client().HGet(s.t.Context(), resource, "value").Val()
+	}
+	require.NoError(s.t, s.db.QueryRow("SELECT n FROM counter").Scan(&n))
+	return n
+}
 
 // process is a running worker. It ends by itself after patience.
 type process struct {

@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fenced"
+	_ "modernc.org/sqlite"
 )
 
 const (
@@ -50,6 +53,7 @@ const (
 type worker struct {
 	From, To keyspace
 	Store    string
+	SQLite   string // if set, the DSN of a database that is the store
 	Step     step
 	Script   bool // step 2 is both.sh
 }
@@ -89,17 +93,47 @@ func runWorker(config string) error {
 
 func (w worker) turn(ctx context.Context, from, to *redlock.Pool, store fenced.Records) error {
 	plain := func(ctx context.Context) error { return increment(ctx, store, redlock.FromContext(ctx).Fence()) }
+	if w.SQLite != "" {
+		plain = w.incrementRow
+	}
 	switch {
 	case w.Step == oldOnly:
 		return from.Do(ctx, resource, plain)
 	case w.Step == newOnly:
 		return to.Do(ctx, resource, plain)
+	case w.SQLite != "":
+		return from.Do(ctx, resource, func(ctx context.Context) error { return to.Do(ctx, resource, plain) })
 	case w.Script:
 		cmd := exec.CommandContext(ctx, "./both.sh", resource, "--", os.Args[0])
 		cmd.Env, cmd.Stderr = append(os.Environ(), "FROM="+w.From.flags(), "TO="+w.To.flags()), os.Stderr
 		return cmd.Run()
 	}
 	return Both(ctx, from, to, resource, func(ctx context.Context, fence uint64) error { return increment(ctx, store, fence) })
+}
+
+// incrementRow is increment with fencesql. It reads and writes in two transactions, so that a second owner could come between them.
+func (w worker) incrementRow(ctx context.Context) error {
+	db, err := sql.Open("sqlite", w.SQLite)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	store, err := fencesql.New(db, fencesql.SQLite)
+	if err != nil {
+		return err
+	}
+	var count int
+	err = store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "SELECT n FROM counter").Scan(&count)
+	})
+	if err != nil {
+		return err
+	}
+	time.Sleep(10 * time.Millisecond)
+	return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "UPDATE counter SET n = ?", count+1)
+		return err
+	})
 }
 
 // increment fails with ErrStale if two owners overlap, or if a fence is below an earlier one.
