@@ -1,17 +1,25 @@
 // Package redlock provides distributed locks on a quorum of independent Redis servers (the Redlock algorithm), with automatic renewal and
 // fencing tokens. Locks survive the failure of a minority of these nodes.
 //
-//	pool, err := redlock.Open([]string{"redis://10.0.0.1:6379", "redis://10.0.0.2:6379", "redis://10.0.0.3:6379"})
-//	...
-//	err = pool.Do(ctx, "account:42", func(ctx context.Context) error {
-//		return transfer(ctx) // ctx is cancelled if the lock is lost
-//	})
+//	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
+//		fmt.Println("rebuilding") // pass ctx to all that the lock protects: it ends if the lock is lost
+//		return nil
+//	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 //
 // Create one [Pool] per process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close].
 //
 // [Pool.Do] runs a function under a lock; [Pool.Lock] and [Pool.TryLock] return a [Lock] that you unlock yourself. There are also multi-key
-// locks ([Pool.MultiLock]), read-write locks ([Pool.RLock]), reentrant locks ([WithNested]), fair locks ([WithFair]), leader election
-// ([Pool.Lead]) and handoff between processes ([Lock.Handoff]).
+// locks ([Pool.MultiDo]), read-write locks ([Pool.RLock]), reentrant locks ([WithNested]), fair locks ([WithFair]), leader election
+// ([Pool.Lead]), jobs that run once ([WithOnce]) and handoff between processes ([Lock.Handoff]).
+//
+// # Payments
+//
+// A lock alone does not make a payment safe. The README's example, and the service in examples/payments, add these:
+//
+//   - [WithRunToCompletion], so that a caller who hangs up does not cut a commit short, and [WithMaxHold] to limit the work instead.
+//   - [WithMaxWait], so that a busy account is refused in time.
+//   - Package [github.com/redlock/redlock/fencesql], so that the database rejects a process that was paused and has lost its lock.
+//   - An idempotency key, stored with the payment, so that it can be retried after any error.
 //
 // # New servers
 //
@@ -22,7 +30,7 @@
 //
 // A lock is a lease that the pool renews in the background. If no majority confirms it in time, it ends at [Lock.ValidUntil], before another
 // client can own the resource. [Lock.Valid] is false from then on. [Lock.Context] and [Lock.Lost] fire at that moment, or when a paused
-// process resumes.
+// process resumes. [WithGrace] ends the context earlier, to give the work time to stop.
 //
 // No lock can stop a process that is paused between its last check and its write. Have the store check the fencing token, [Lock.Fence].
 //

@@ -108,16 +108,41 @@ func TestDocsNameDeclarationsThatExist(t *testing.T) {
 	}
 }
 
-// Code that a reader copies must compile.
-func TestDocsShowTheCodeOfTheExamples(t *testing.T) {
-	examples := mentions(t, `^example\w*_test\.go$`, `(?s)\nfunc Example(.*?\n)}`)
-	for _, page := range []string{"README.md", "docs/patterns.md", "docs/operations.md"} {
-		for _, block := range mentions(t, "^"+page, "(?s)```go\n(.*?)```") {
-			indented := regexp.MustCompile("(?m)^(.)").ReplaceAllString(block.text, "\t$1")
-			shown := slices.ContainsFunc(examples, func(e mention) bool { return strings.Contains(e.text, indented) })
-			assert.True(t, shown, "%s: no example has\n%s", page, block.text)
+// Code that a reader copies must compile. Its source is an example, a test, or a package that has tests or that a test imports.
+func TestDocsShowOnlyCodeThatTestsCompile(t *testing.T) {
+	var sources []string
+	tested := map[string]bool{}
+	for file := range filesMatching(t, `_test\.go$`) {
+		tested[path.Dir(file)] = true
+	}
+	for _, imported := range mentions(t, `_test\.go$`, `"github.com/redlock/redlock/(.+)"`) {
+		tested[imported.text] = true
+	}
+	for file, text := range filesMatching(t, `\.go$`) {
+		if tested[path.Dir(file)] {
+			sources = append(sources, codeOf(text))
 		}
 	}
+	blocks := mentions(t, pages, "(?s)```go\n(.*?)```")
+	for _, block := range mentions(t, `^doc\.go$`, `((?m:^//\t.*\n)+)`) {
+		blocks = append(blocks, mention{block.file, strings.ReplaceAll(block.text, "//\t", "")})
+	}
+	for _, block := range blocks {
+		code := codeOf(block.text)
+		compiled := slices.ContainsFunc(sources, func(source string) bool { return strings.Contains(source, code) })
+		assert.True(t, compiled, "%s: no Go file has\n%s", block.file, block.text)
+	}
+}
+
+// codeOf returns Go source without indentation, empty lines and lines that are comments. Each line is between two newlines.
+func codeOf(source string) string {
+	var code strings.Builder
+	for line := range strings.Lines(source) {
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "//") {
+			code.WriteString("\n" + line + "\n")
+		}
+	}
+	return code.String()
 }
 
 func TestDocsNameATestForEachFault(t *testing.T) {

@@ -2,135 +2,37 @@ package redlock_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"log"
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/redlocktest"
 )
 
-func ExampleLock_Context() {
-	pool := openPool()
-	defer pool.Close()
-
-	lock, err := pool.Lock(context.Background(), "export", redlock.WithMaxHold(100*time.Millisecond))
+// Prefer Pool.Do. With a handle, it is up to you to stop at a loss, and to check the error of Unlock.
+func ExamplePool_Lock() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	defer lock.Unlock(context.Background())
-
-	ctx := lock.Context() // pass it to everything that the lock protects
-	<-ctx.Done()
-	fmt.Println(context.Cause(ctx))
-	// Output: redlock: lock on "export" lost: held for as long as WithMaxHold allows
-}
-
-func ExampleLock_Lost() {
-	pool := openPool()
-	defer pool.Close()
-
-	lock, err := pool.Lock(context.Background(), "import", redlock.WithMaxHold(100*time.Millisecond))
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	defer lock.Unlock(context.Background())
-
-	for {
-		select {
-		case <-lock.Lost():
-			fmt.Println("stop:", errors.Is(lock.Err(), redlock.ErrLost))
-			return
-		case <-time.After(10 * time.Millisecond):
-			// import one row
-		}
-	}
-	// Output: stop: true
-}
-
-func ExampleLock_Valid() {
-	pool := openPool()
-	defer pool.Close()
-
-	lock, err := pool.Lock(context.Background(), "prices")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer lock.Unlock(context.Background())
-
-	for _, price := range []int{10, 20, 30} {
-		if !lock.Valid() { // it asks no server, so check right before each write
-			log.Fatal(lock.Err())
-		}
-		fmt.Println("write", price)
-	}
-	// Output:
-	// write 10
-	// write 20
-	// write 30
-}
-
-// A process can be paused right before it writes. The lock cannot prevent that, but the store can refuse the late write: it compares the
-// fence in the same statement.
-func ExampleLock_Fence() {
-	pool := openPool()
-	defer pool.Close()
-	var db *sql.DB // yours
-
-	lock, err := pool.Lock(context.Background(), "account:42")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer lock.Unlock(context.Background())
-
-	result, err := db.ExecContext(lock.Context(),
-		"UPDATE accounts SET balance = balance - 100, fence = ? WHERE id = 42 AND fence <= ?", lock.Fence(), lock.Fence())
-	if err != nil {
-		log.Fatal(err)
-	}
-	if rows, _ := result.RowsAffected(); rows == 0 {
-		log.Fatal("a later owner has written: stop")
-	}
-}
-
-// A lease ends by itself unless you extend it. Other locks are renewed in the background and need no Extend.
-func ExampleLock_Extend() {
-	pool := openPool()
 	defer pool.Close()
 	ctx := context.Background()
 
-	lock, err := pool.Lock(ctx, "upload", redlock.WithLease(5*time.Second))
+	lock, err := pool.Lock(ctx, "import", redlock.WithMaxWait(10*time.Second))
 	if err != nil {
-		log.Fatal(err)
+		fmt.Println(err) // it says who holds the lock, or why each node did not grant it
+		return
 	}
-	defer lock.Unlock(ctx)
+	defer lock.Unlock(ctx) // for an early return or a panic; it works even if ctx has ended
 
-	before := lock.ValidUntil()
-	switch err := lock.Extend(ctx); {
-	case errors.Is(err, redlock.ErrNotExtended):
-		fmt.Println("still held, but not for longer: finish, or retry")
-	case err != nil:
-		fmt.Println("stop:", err)
-	default:
-		fmt.Println("held for longer:", lock.ValidUntil().After(before))
-	}
-	// Output: held for longer: true
-}
-
-// Here the servers stop answering when the work is done.
-func ExampleLock_Unlock() {
-	pool := openPool()
-	defer pool.Close()
-	ctx := context.Background()
-
-	lock, err := pool.Lock(ctx, "account:42")
-	if err != nil {
-		log.Fatal(err)
-	}
-	for _, n := range nodes().All() {
-		n.Freeze()
-		defer n.Thaw()
+	for row := 1; row <= 2 && lock.Valid(); row++ { // Valid asks no server. Give calls that block lock.Context()
+		fmt.Println("row", row)
 	}
 
 	switch err := lock.Unlock(ctx); {
@@ -138,8 +40,163 @@ func ExampleLock_Unlock() {
 		fmt.Println("done")
 	case errors.Is(err, redlock.ErrNotReleased):
 		fmt.Println("done, but others may have to wait until the lock has expired")
-	case errors.Is(err, redlock.ErrLost):
-		fmt.Println("the lock was lost before: check what was done")
+	default: // ErrLost, which Unlock may be the first to see
+		fmt.Println("check what was done:", err)
 	}
-	// Output: done, but others may have to wait until the lock has expired
+	// Output:
+	// row 1
+	// row 2
+	// done
+}
+
+func ExamplePool_TryLock() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	ctx := context.Background()
+
+	for _, worker := range []string{"worker-1", "worker-2"} {
+		lock, err := pool.TryLock(ctx, "report", redlock.WithLabel(worker))
+		var failed *redlock.QuorumError
+		switch {
+		case err == nil:
+			defer lock.Unlock(ctx) // see Pool.Lock for the work in between
+			fmt.Println(worker, "has the lock")
+		case errors.Is(err, redlock.ErrHeld) && errors.As(err, &failed) && failed.Holder != nil:
+			fmt.Println(worker, "finds it held by", failed.Holder.Label)
+		default: // after ErrNoQuorum, nobody can know who holds it
+			fmt.Println(err)
+		}
+	}
+	// Output:
+	// worker-1 has the lock
+	// worker-2 finds it held by worker-1
+}
+
+// A lease ends by itself unless you extend it. Other locks are renewed in the background and need no Extend.
+func ExampleLock_Extend() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+
+	err = pool.Do(context.Background(), "upload", func(ctx context.Context) error {
+		for part := 1; part <= 2; part++ {
+			if err := redlock.FromContext(ctx).Extend(ctx); err != nil {
+				return err // after ErrNotExtended the lock is still held, but perhaps not for another part
+			}
+			fmt.Println("part", part)
+		}
+		return nil
+	}, redlock.WithLease(20*time.Second), redlock.WithMaxWait(10*time.Second))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// part 1
+	// part 2
+}
+
+// A read-write lock: readers share the resource, and exclude writers.
+func ExamplePool_RLock() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	render := func(ctx context.Context) error {
+		_, err := pool.TryLock(redlock.Outside(ctx), "catalogue")
+		fmt.Println("a writer is kept out:", errors.Is(err, redlock.ErrHeld))
+		return nil
+	}
+
+	read := func(ctx context.Context) error {
+		lock, err := pool.RLock(ctx, "catalogue", redlock.WithMaxWait(10*time.Second))
+		if err != nil {
+			return err
+		}
+		defer lock.Unlock(ctx)                                // if render panics
+		return errors.Join(lock.Do(render), lock.Unlock(ctx)) // after ErrLost, discard what was read
+	}
+	fmt.Println("error:", read(context.Background()))
+	// Output:
+	// a writer is kept out: true
+	// error: <nil>
+}
+
+// An API passes a lock to a worker. Each would be a process with a pool of its own.
+func ExampleLock_Handoff() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	messages := make(chan string, 1)
+	send := func(_ context.Context, handoff string) error {
+		messages <- handoff
+		return nil
+	}
+	encodeUnlessDone := func(ctx context.Context) error {
+		fmt.Println("the worker has", redlock.FromContext(ctx).Resources())
+		return nil
+	}
+
+	// In the API: take the lock, and send it along with the message.
+	submit := func(ctx context.Context) error {
+		lock, err := pool.Lock(ctx, "video:17", redlock.WithMaxWait(10*time.Second))
+		if err != nil {
+			return err
+		}
+		defer lock.Unlock(ctx)                         // does nothing after a handoff
+		handoff, err := lock.Handoff(ctx, time.Minute) // if the message is lost, others wait this long
+		if err != nil {
+			return err
+		}
+		return send(ctx, handoff)
+	}
+
+	// In the worker: continue under the same lock. After an error, have the message delivered again.
+	receive := func(ctx context.Context, handoff string) error {
+		lock, err := pool.Adopt(ctx, handoff)
+		if errors.Is(err, redlock.ErrHandoffSpent) { // a duplicate or late message
+			lock, err = pool.Lock(ctx, "video:17", redlock.WithMaxWait(10*time.Second))
+		}
+		if err != nil {
+			return err
+		}
+		defer lock.Unlock(ctx) // if the work panics
+		return errors.Join(lock.Do(encodeUnlessDone), lock.Unlock(ctx))
+	}
+
+	if err := submit(context.Background()); err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println("error:", receive(context.Background(), <-messages))
+	// Output:
+	// the worker has [video:17]
+	// error: <nil>
 }

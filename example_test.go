@@ -5,9 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -15,21 +13,31 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-func transfer(ctx context.Context) error { return ctx.Err() }
-
+// An error says whether the work began.
 func Example() {
-	pool, err := redlock.Open([]string{"redis://10.0.0.1:6379", "redis://10.0.0.2:6379", "redis://10.0.0.3:6379"})
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
 	}
 	defer pool.Close()
+	ctx := context.Background()
 
-	err = pool.Do(context.Background(), "account:42", func(ctx context.Context) error {
-		return transfer(ctx) // ctx is cancelled if the lock is lost
-	})
-	if err != nil {
-		log.Print(err) // errors.Is(err, redlock.ErrLost): check what was done before you retry
+	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
+		fmt.Println("rebuilding") // pass ctx to all that the lock protects: it ends if the lock is lost
+		return nil
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+	switch {
+	case errors.Is(err, redlock.ErrHeld), errors.Is(err, redlock.ErrNoQuorum):
+		fmt.Println("not begun:", err)
+	case err != nil: // ErrLost, for example
+		fmt.Println("check what was done before you retry:", err)
 	}
+	// Output: rebuilding
 }
 
 func ExampleOpen() {
@@ -39,20 +47,17 @@ func ExampleOpen() {
 		"unix://locks:password@/run/redis/locks.sock",
 	}, redlock.WithTTL(10*time.Second), redlock.WithKeyPrefix("billing:"))
 	if err != nil {
-		log.Fatal(err) // an argument is wrong; no server has been asked yet
+		panic(err) // an argument is wrong; no server has been asked yet
 	}
 	defer pool.Close()
 }
 
-// iamToken returns a user and a token that is valid now.
-func iamToken(context.Context) (user, token string, err error) { return "locks", "a token", nil }
-
-// sshClient is what golang.org/x/crypto/ssh.Dial returns.
-var sshClient interface {
-	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
-} = &net.Dialer{}
-
 func ExampleNew() {
+	iamToken := func(context.Context) (user, token string, err error) {
+		return "locks", "a token that is valid now", nil
+	}
+	sshClient := &net.Dialer{} // stands for the result of ssh.Dial
+
 	// Managed, for example ElastiCache: its primary endpoint, TLS, and an IAM token or a password.
 	managed := redis.NewClient(&redis.Options{Addr: "primary.locks.example.com:6379",
 		TLSConfig: &tls.Config{}, CredentialsProviderContext: iamToken})
@@ -66,73 +71,88 @@ func ExampleNew() {
 
 	pool, err := redlock.New([]*redis.Client{managed, sentinel, tunnel})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer pool.Close()
 }
 
-// nodes are three small Redis servers inside this process.
-var nodes = sync.OnceValue(func() *redlocktest.Nodes {
-	nodes, err := redlocktest.New(3)
+func ExamplePool_Ready() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	return nodes
-})
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
 
-// openPool makes a pool of them. See Open and New for how to reach your own servers.
-func openPool(opts ...redlock.Option) *redlock.Pool {
-	busy := redlock.WithNodeTimeout(500 * time.Millisecond) // this machine may run other tests
-	pool, err := redlock.Open(nodes().URLs(), append([]redlock.Option{busy, redlock.WithLogger(nil)}, opts...)...)
-	if err != nil {
-		log.Fatal(err)
+	// New or restarted servers take about 45 s. In the handler of a readiness probe, allow a second instead.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := pool.Ready(ctx); err != nil {
+		fmt.Println(err) // what each node waits for, and how long
+		return
 	}
-	return pool
+	fmt.Println("accepting work")
+	// Output: accepting work
 }
 
 func ExampleWithObserver() {
-	pool := openPool(redlock.WithObserver(redlock.Observer{
-		Acquired: func(e redlock.Event) { fmt.Println("locked", e.Resources) },
-		Released: func(e redlock.Event) { fmt.Println("unlocked", e.Resources) },
-		Lost:     func(e redlock.Event) { fmt.Println("lost", e.Resources, e.Err) },
-	}))
-	defer pool.Close() // it waits until all events are delivered
-
-	err := pool.Do(context.Background(), "account:42", transfer)
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	// Output:
-	// locked [account:42]
-	// unlocked [account:42]
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithObserver(redlock.Observer{
+		Acquired: func(e redlock.Event) { fmt.Println("locked", e.Resources) },
+		Lost:     func(e redlock.Event) { fmt.Println("lost", e.Resources, e.Err) },
+	}), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close() // it waits for the events to be delivered
+
+	err = pool.Do(context.Background(), "report", func(context.Context) error { return nil }, redlock.WithMaxWait(10*time.Second))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: locked [report]
 }
 
 // On SIGTERM, a service lets the work under its locks finish.
 func ExamplePool_Shutdown() {
-	pool := openPool()
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
 
-	working := make(chan struct{})
+	progress := make(chan string, 2)
 	go func() {
-		err := pool.Do(context.Background(), "account:42", func(context.Context) error {
-			close(working)
-			time.Sleep(10 * time.Millisecond)
-			fmt.Println("the transfer is done")
-			return nil
-		})
-		if err != nil {
-			log.Fatal(err)
-		}
+		err := pool.Do(context.Background(), "export", func(ctx context.Context) error {
+			progress <- "begun"
+			time.Sleep(10 * time.Millisecond) // the work
+			return ctx.Err()
+		}, redlock.WithMaxWait(10*time.Second))
+		progress <- fmt.Sprint("ended, with the error ", err)
 	}()
-	<-working
+	fmt.Println(<-progress)
 
+	// Not the ctx that the signal has ended: with that, Shutdown would not wait.
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	if err := pool.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
 		fmt.Println("work still runs: its locks are left to expire")
 	}
-	_, err := pool.TryLock(ctx, "account:42")
-	fmt.Println(err)
+	fmt.Println(<-progress)
 	// Output:
-	// the transfer is done
-	// redlock: pool closed
+	// begun
+	// ended, with the error <nil>
 }

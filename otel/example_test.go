@@ -2,19 +2,23 @@ package redlockotel_test
 
 import (
 	"context"
+	"fmt"
 	"log"
-	"os"
-	"regexp"
 	"strings"
-	"testing"
+	"time"
 
 	"github.com/redlock/redlock"
 	redlockotel "github.com/redlock/redlock/otel"
-	"github.com/stretchr/testify/require"
+	"github.com/redlock/redlock/redlocktest"
 )
 
 func Example() {
-	urls := []string{"redis://10.0.0.1:6379", "redis://10.0.0.2:6379", "redis://10.0.0.3:6379"}
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer nodes.Close()
+	urls := nodes.URLs()
 
 	telemetry := redlockotel.New()
 	pool, err := redlock.Open(urls, redlock.WithObserver(telemetry.Observer()))
@@ -24,7 +28,10 @@ func Example() {
 	defer pool.Close()
 	defer telemetry.Watch(pool)() // ends before the pool is closed
 
-	_ = pool.Do(context.Background(), "account:42", func(context.Context) error { return nil })
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	fmt.Println("error:", pool.Do(ctx, "report", func(context.Context) error { return nil }))
+	// Output: error: <nil>
 }
 
 func ExampleWithClass() {
@@ -37,17 +44,6 @@ func ExampleWithClass() {
 		}),
 		redlockotel.WithObserver(redlock.Observer{Lost: func(ev redlock.Event) { log.Print(ev.Err) }}), // your own observer
 	)
-	_ = telemetry
-}
-
-func TestTheDocsShowTheCodeOfTheExamples(t *testing.T) {
-	doc, err := os.ReadFile("../docs/telemetry.md")
-	require.NoError(t, err)
-	examples, err := os.ReadFile("example_test.go")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(doc), -1)
-	require.Len(t, blocks, 2)
-	for _, block := range blocks {
-		require.Contains(t, string(examples), regexp.MustCompile("(?m)^(.)").ReplaceAllString(block[1], "\t$1"))
-	}
+	_ = redlock.WithObserver(telemetry.Observer()) // an option for Open
+	// Output:
 }

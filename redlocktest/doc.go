@@ -32,16 +32,7 @@
 // # Recording
 //
 // A [History] records what happens. Give each client (each pool) its own [Recorder]. Take locks through the recorder, and write to your
-// store through [RecordedLock.Write]:
-//
-//	h := redlocktest.NewHistory()
-//	r := h.Client("worker-1")
-//	pool, err := redlock.New(clients, redlock.WithObserver(r.Observer()))
-//	...
-//	lock, err := r.Lock(ctx, pool, "account:42")
-//	...
-//	err = lock.Write(ctx, store)
-//	err = lock.Unlock(ctx)
+// store through [RecordedLock.Write]. The example of [History] is a whole program.
 //
 // The recorder records renewals and losses by itself. Your test must record each fault, as [Fault] and [Healed], and the death of a
 // process, as [ClientEnded].

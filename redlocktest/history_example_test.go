@@ -10,9 +10,10 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// Two workers use one account while a node restarts and forgets everything. The history shows whether both ever had the lock.
+// Two workers increment one counter while a node restarts and forgets everything. The history shows whether both ever had the lock.
 func ExampleHistory() {
-	ctx := context.Background()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
 	nodes, err := redlocktest.New(3) // in a test: redlocktest.Start(t, 3)
 	if err != nil {
 		fmt.Println(err)
@@ -20,7 +21,7 @@ func ExampleHistory() {
 	}
 	defer func() { _ = nodes.Close() }()
 	h := redlocktest.NewHistory()
-	account := redlocktest.NewStore()
+	store := redlocktest.NewStore()
 
 	// Record the fault, too, because a loss needs a cause.
 	restart := func(n *redlocktest.Node) error {
@@ -30,13 +31,14 @@ func ExampleHistory() {
 	}
 	worker := func(name string) error {
 		r := h.Client(name)
-		pool, err := redlock.New(nodes.Clients(), redlock.WithTTL(4*time.Second), redlock.WithObserver(r.Observer()),
-			redlock.WithNodeTimeout(time.Second)) // so that a busy machine does not matter
+		pool, err := redlock.New(nodes.Clients(), redlock.WithObserver(r.Observer()),
+			redlock.WithNodeTimeout(2*time.Second)) // so that a busy machine does not matter
 		if err != nil {
 			return err
 		}
+		defer r.Close(pool) // an error here only says that the restarted node has not confirmed a release yet
 		for i := range 25 {
-			lock, err := r.Lock(ctx, pool, "account:42")
+			lock, err := r.Lock(ctx, pool, "counter")
 			if err != nil {
 				return err
 			}
@@ -45,14 +47,13 @@ func ExampleHistory() {
 					return err
 				}
 			}
-			if err := lock.Write(ctx, account); err != nil {
+			if err := lock.Write(ctx, store); err != nil {
 				return err
 			}
 			if err := lock.Unlock(ctx); err != nil {
 				return err
 			}
 		}
-		_ = r.Close(pool) // an error here only says that the restarted node has not confirmed a release yet
 		return nil
 	}
 	var workers sync.WaitGroup
@@ -68,7 +69,7 @@ func ExampleHistory() {
 	if _, err := h.FindLeftovers(ctx, "lock:", nodes.Clients()...); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println("check:", h.Check(redlocktest.WithFinal("account:42", account.Value("account:42"))))
+	fmt.Println("check:", h.Check(redlocktest.WithFinal("counter", store.Value("counter"))))
 	s := h.Summary()
 	fmt.Println("acquired:", s.Acquired, "written:", s.Wrote, "lost:", s.Lost)
 
@@ -113,29 +114,4 @@ func ExampleHistory_Add() {
 	//   +0s   mailer-1  acquired   "invoice:7", since +0s
 	//   +11s  mailer-2  acquired   "invoice:7", since +11s
 	//   +12s  mailer-1  releasing
-}
-
-// You can test your own store. Its Increment must compare the fence in the same step. This one does not.
-func ExampleStore() {
-	h := redlocktest.NewHistory()
-	store := &forgetful{}
-	for i, fence := range []uint64{41, 42, 41} { // the first owner was paused and writes late
-		value, _ := store.Increment(context.Background(), "account:42", fence)
-		h.Add(redlocktest.Record{At: time.Duration(i+1) * time.Second, Kind: redlocktest.Wrote,
-			Client: fmt.Sprintf("worker-%d", fence), Resources: []string{"account:42"}, Fence: fence, Value: value})
-	}
-	fmt.Print(h.CheckStore())
-
-	// Output:
-	// redlocktest: store: the store of "account:42" accepted a write with fence 41 after one with fence 42
-	//   +0s  worker-42  wrote  "account:42", fence 42, value 2
-	//   +1s  worker-41  wrote  "account:42", fence 41, value 3
-}
-
-// forgetful is a store that takes every fence.
-type forgetful struct{ value int64 }
-
-func (f *forgetful) Increment(context.Context, string, uint64) (int64, error) {
-	f.value++
-	return f.value, nil
 }

@@ -1,0 +1,188 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// The caller hangs up halfway. The work goes on, and the lock is released only after it.
+func ExampleWithRunToCompletion() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	request, hangUp := context.WithCancel(context.Background())
+	defer hangUp()
+
+	err = pool.Do(request, "document:17", func(ctx context.Context) error {
+		hangUp()
+		fmt.Println("the request:", request.Err())
+		fmt.Println("the work:", ctx.Err())
+		return nil
+	}, redlock.WithRunToCompletion(), redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// the request: context canceled
+	// the work: <nil>
+}
+
+// Both folders are locked, or neither. Their order does not matter, so two moves cannot deadlock.
+func ExamplePool_MultiDo() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+
+	err = pool.MultiDo(context.Background(), []string{"folder:inbox", "folder:archive"}, func(ctx context.Context) error {
+		fmt.Println("moving a file under", redlock.FromContext(ctx).Resources())
+		return nil
+	}, redlock.WithRunToCompletion(), redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(time.Minute))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: moving a file under [folder:archive folder:inbox]
+}
+
+// An import may hold its lock for ten seconds, and is told to stop early enough to save its position.
+func ExampleWithGrace() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+
+	err = pool.Do(context.Background(), "import", func(ctx context.Context) error {
+		<-ctx.Done() // import rows until then
+		fmt.Println("told to stop:", errors.Is(context.Cause(ctx), redlock.ErrLost))
+		if err := redlock.FromContext(ctx).Err(); err != nil {
+			return err // the lock has ended, and somebody else may import by now
+		}
+		fmt.Println("saving the position")
+		return nil
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithMaxHold(10*time.Second), redlock.WithGrace(9*time.Second))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// told to stop: true
+	// saving the position
+}
+
+// Leader election. After a loss, Lead campaigns again.
+func ExamplePool_Lead() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	ctx, stop := context.WithCancel(context.Background()) // in a service: signal.NotifyContext
+	defer stop()
+	schedule := func(ctx context.Context, term uint64) error {
+		fmt.Println("leading, with a fencing token:", term > 0)
+		stop()
+		<-ctx.Done()
+		return nil
+	}
+
+	err = pool.Lead(ctx, "scheduler", func(ctx context.Context) error {
+		term := redlock.FromContext(ctx).Fence() // increases with each term: send it with each write
+		return schedule(ctx, term)               // returns once ctx has ended and all its work has stopped
+	})
+	if err != nil && ctx.Err() == nil {
+		log.Print("this process no longer campaigns: ", err)
+	}
+	// Output: leading, with a fencing token: true
+}
+
+// Several hosts start the same job at midnight. One of them runs it, even if it is done or has crashed before the others ask.
+func ExampleWithOnce() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	ctx := context.Background()
+	sendNewsletter := func(context.Context) error {
+		fmt.Println("sending")
+		return nil
+	}
+
+	for range 2 {
+		err := pool.Do(ctx, "newsletter", sendNewsletter,
+			redlock.WithOnce(22*time.Hour), redlock.WithMaxHold(time.Hour),
+			redlock.WithMaxWait(0), redlock.WithRunToCompletion())
+		switch {
+		case errors.Is(err, redlock.ErrHeld):
+			fmt.Println("another host has today's run")
+		case err != nil:
+			log.Print("today's run may be missing or incomplete: ", err)
+		}
+	}
+	// Output:
+	// sending
+	// another host has today's run
+}
+
+// A reentrant lock: both functions lock the document, and one calls the other.
+func ExampleWithNested() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs())
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	ctx := context.Background()
+
+	save := func(ctx context.Context) error {
+		return pool.Do(ctx, "document:17", func(ctx context.Context) error {
+			fmt.Println("saving")
+			return nil
+		}, redlock.WithNested(), redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+	}
+	err = pool.Do(ctx, "document:17", func(ctx context.Context) error {
+		return save(ctx) // ctx carries the lock
+	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion())
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: saving
+}

@@ -1,0 +1,57 @@
+// Package docexamples has the code that the README and the pages under docs/ show, where a godoc example cannot: it needs a SQL driver, or is
+// a test. go test -run Docs, in the root, fails if a page differs from its source.
+package docexamples
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+)
+
+var ErrRefused = errors.New("invalid amount or insufficient funds")
+
+// Withdraw books a payment at most once, in the table entries (id TEXT PRIMARY KEY, account TEXT, cents BIGINT).
+// After any error but ErrRefused it may have been booked: call again with the same idempotency key.
+func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, key, account string, cents int64) error {
+	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error {
+		return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { // fails if a later owner has been here
+			var balance, booked int64
+			err := tx.QueryRowContext(ctx, `SELECT COALESCE(SUM(cents), 0), COUNT(*) FILTER (WHERE id = $1 AND cents = $3)
+				FROM entries WHERE account = $2`, key, account, -cents).Scan(&balance, &booked)
+			if err != nil || booked > 0 {
+				return err
+			}
+			if cents <= 0 || cents > balance {
+				return ErrRefused
+			}
+			_, err = tx.ExecContext(ctx, `INSERT INTO entries (id, account, cents) VALUES ($1, $2, $3)`, key, account, -cents)
+			return err
+		})
+	},
+		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
+		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
+		redlock.WithMaxHold(10*time.Second), // a database that hangs does not block the account for ever
+	)
+}
+
+var ErrUnknown = errors.New("the payment may have been booked: repeat it with the same key")
+
+// Retry calls pay up to three times. pay must use the same idempotency key each time.
+func Retry(ctx context.Context, pay func(context.Context) error) error {
+	for attempt := 1; ; attempt++ {
+		err := pay(ctx)
+		if err == nil || errors.Is(err, ErrRefused) {
+			return err
+		}
+		if attempt == 3 || ctx.Err() != nil {
+			return fmt.Errorf("%w: %v", ErrUnknown, err) // not %w for err: after ErrHeld, an earlier attempt may have paid
+		}
+		time.Sleep(rand.N(100 * time.Millisecond << attempt))
+	}
+}

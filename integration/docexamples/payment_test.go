@@ -1,0 +1,168 @@
+package docexamples
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/databases"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
+)
+
+// bank has one account, "ann", with 100 cents.
+type bank struct {
+	t     *testing.T
+	nodes *redlocktest.Nodes
+	db    *sql.DB
+	store *fencesql.Store
+}
+
+func newBank(t *testing.T, db *sql.DB, dialect fencesql.Dialect) *bank {
+	store, err := fencesql.New(db, dialect)
+	require.NoError(t, err)
+	require.NoError(t, store.CreateTable(t.Context()))
+	b := &bank{t, redlocktest.Start(t, 3), db, store}
+	b.exec(`CREATE TABLE entries (id TEXT PRIMARY KEY, account TEXT, cents BIGINT)`)
+	b.exec(`INSERT INTO entries VALUES ('deposit', 'ann', 100)`)
+	return b
+}
+
+func (b *bank) exec(statement string) {
+	_, err := b.db.ExecContext(b.t.Context(), statement)
+	require.NoError(b.t, err)
+}
+
+func (b *bank) number(query string) (n int64) {
+	require.NoError(b.t, b.db.QueryRowContext(b.t.Context(), query).Scan(&n))
+	return n
+}
+
+func (b *bank) balance() int64 { return b.number(`SELECT SUM(cents) FROM entries`) }
+
+// withdraw starts a withdrawal on a pool of its own, as another process would.
+func (b *bank) withdraw(ctx context.Context, key, account string, cents int64) <-chan error {
+	pool, err := redlock.Open(b.nodes.URLs(), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(nil))
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() { _ = pool.Close() })
+	result := make(chan error, 1)
+	go func() { result <- Withdraw(ctx, pool, b.store, key, account, cents) }()
+	return result
+}
+
+func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
+	check := func(t *testing.T, b *bank) {
+		ctx := t.Context()
+		require.NoError(t, <-b.withdraw(ctx, "first", "ann", 60))
+		require.NoError(t, <-b.withdraw(ctx, "first", "ann", 60), "a retry")
+		require.Error(t, <-b.withdraw(ctx, "first", "ann", 10), "the same key for another payment")
+		require.ErrorIs(t, <-b.withdraw(ctx, "too much", "ann", 41), ErrRefused)
+		require.ErrorIs(t, <-b.withdraw(ctx, "negative", "ann", -1), ErrRefused)
+		require.ErrorIs(t, <-b.withdraw(ctx, "mistyped", "an", 1), ErrRefused)
+		require.Equal(t, int64(40), b.balance())
+	}
+	t.Run("SQLite", func(t *testing.T) {
+		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "db"))
+		require.NoError(t, err)
+		defer db.Close()
+		check(t, newBank(t, db, fencesql.SQLite))
+	})
+	servers := databases.Start(t)
+	for _, driver := range []databases.Driver{databases.PGX, databases.PQ} {
+		t.Run(string(driver), func(t *testing.T) {
+			database := servers.Postgres(t)
+			database.Driver = driver
+			check(t, newBank(t, database.Open(t), fencesql.Postgres))
+		})
+	}
+}
+
+// stall makes PostgreSQL stop the payment "first" until resume is called. timing is that of a constraint trigger.
+func (b *bank) stall(timing string) (resume func()) {
+	b.exec(`CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'`)
+	b.exec(`CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON entries ` + timing + ` FOR EACH ROW WHEN (NEW.id = 'first') EXECUTE FUNCTION stall()`)
+	tx, err := b.db.BeginTx(b.t.Context(), nil)
+	require.NoError(b.t, err)
+	_, err = tx.ExecContext(b.t.Context(), `SELECT pg_advisory_xact_lock(1)`)
+	require.NoError(b.t, err)
+	return func() { require.NoError(b.t, tx.Rollback()) }
+}
+
+// awaitBlocked waits until n transactions wait in PostgreSQL, or the payment has ended.
+func (b *bank) awaitBlocked(n int64, payment <-chan error) {
+	require.Eventually(b.t, func() bool {
+		return len(payment) > 0 || b.number(`SELECT COUNT(*) FROM pg_locks WHERE NOT granted`) == n
+	}, time.Minute, 5*time.Millisecond)
+}
+
+const duringInsert, duringCommit = "NOT DEFERRABLE", "INITIALLY DEFERRED"
+
+func TestWithdrawFinishesThoughItsCallerHangsUp(t *testing.T) {
+	servers := databases.Start(t)
+	for name, timing := range map[string]string{"during INSERT": duringInsert, "during COMMIT": duringCommit} {
+		t.Run(name, func(t *testing.T) {
+			b := newBank(t, servers.Postgres(t).Open(t), fencesql.Postgres)
+			resume := b.stall(timing)
+			request, hangUp := context.WithCancel(t.Context())
+			first := b.withdraw(request, "first", "ann", 100)
+			b.awaitBlocked(1, first)
+			hangUp()
+			require.ErrorIs(t, <-b.withdraw(t.Context(), "second", "ann", 100), redlock.ErrHeld)
+			resume()
+			require.NoError(t, <-first)
+			require.Zero(t, b.balance())
+		})
+	}
+}
+
+func TestWithdrawDoesNotOverdrawThoughItsLockIsLostDuringCommit(t *testing.T) {
+	b := newBank(t, databases.Start(t).Postgres(t).Open(t), fencesql.Postgres)
+	resume := b.stall(duringCommit)
+	first := b.withdraw(t.Context(), "first", "ann", 100)
+	b.awaitBlocked(1, first)
+	for _, client := range b.nodes.Clients() {
+		require.NoError(t, client.Del(t.Context(), "lock:account:ann").Err())
+	}
+	second := b.withdraw(t.Context(), "second", "ann", 100)
+	b.awaitBlocked(2, second)
+	resume()
+	require.ErrorIs(t, <-second, ErrRefused)
+	<-first
+	require.NoError(t, <-b.withdraw(t.Context(), "first", "ann", 100), "the retry finds the payment")
+	require.Zero(t, b.balance())
+}
+
+func TestRetryEndsAndNeverHidesAnAttemptThatMayHavePaid(t *testing.T) {
+	for name, c := range map[string]struct {
+		results   []error // of all attempts
+		cancelled bool
+		want      error
+	}{
+		"paid at last":       {results: []error{fencesql.ErrStale, fencesql.ErrCommitUnknown, nil}},
+		"refused":            {results: []error{redlock.ErrHeld, ErrRefused}, want: ErrRefused},
+		"unknown, then busy": {results: []error{fencesql.ErrCommitUnknown, redlock.ErrHeld, redlock.ErrHeld}, want: ErrUnknown},
+		"the caller is gone": {results: []error{errors.New("connection reset")}, cancelled: true, want: ErrUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if c.cancelled {
+					cancel()
+				}
+				attempts := 0
+				err := Retry(ctx, func(context.Context) error { attempts++; return c.results[attempts-1] })
+				require.ErrorIs(t, err, c.want)
+				require.NotErrorIs(t, err, redlock.ErrHeld)
+				require.Len(t, c.results, attempts)
+			})
+		})
+	}
+}

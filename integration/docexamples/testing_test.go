@@ -1,0 +1,104 @@
+package docexamples
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// These are the tests that docs/testing.md shows.
+
+func TestTheImportStopsWhenItsLockIsLost(t *testing.T) {
+	nodes := redlocktest.Start(t, 3)
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithTTL(time.Second))
+	require.NoError(t, err)
+	defer pool.Close()
+
+	err = pool.Do(t.Context(), "import", func(ctx context.Context) error {
+		for _, n := range nodes.All() {
+			n.Freeze()
+		}
+		<-ctx.Done() // your import: it has to stop here
+		return nil
+	}, redlock.WithMaxWait(time.Minute))
+	require.ErrorIs(t, err, redlock.ErrLost)
+}
+
+var _ Locker = (*redlock.Pool)(nil)
+
+type Locker interface { // *redlock.Pool implements it
+	Do(ctx context.Context, resource string, fn func(context.Context) error, opts ...redlock.LockOption) error
+}
+
+// export is the code under test.
+func export(ctx context.Context, locks Locker, write func(context.Context) error) error {
+	return locks.Do(ctx, "export", write, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion())
+}
+
+type mockLocker struct{ lock *redlock.Lock }
+
+func (m mockLocker) Do(_ context.Context, _ string, fn func(context.Context) error, _ ...redlock.LockOption) error {
+	return m.lock.Do(fn)
+}
+
+func TestAnExportStopsWhenItsLockIsLost(t *testing.T) {
+	lock, lose := redlocktest.HeldLock(t, "export")
+	err := export(t.Context(), mockLocker{lock}, func(ctx context.Context) error {
+		lose()
+		return ctx.Err()
+	})
+	require.ErrorIs(t, err, redlock.ErrLost)
+}
+
+func TestAPromotedReplicaDoesNotGrantAHeldLock(t *testing.T) {
+	nodes := redlocktest.Start(t, 1)
+	open := func() *redlock.Pool {
+		pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = pool.Close() })
+		return pool
+	}
+	pool, rival := open(), open()
+
+	n := nodes.Node(0)
+	n.SetReplicas(2, 1)          // INFO shows two replicas; writes need one (min-replicas-to-write)
+	replica, err := n.Snapshot() // from now on the replica receives nothing
+	require.NoError(t, err)
+	_, err = pool.Lock(t.Context(), "import", redlock.WithMaxWait(time.Minute))
+	require.NoError(t, err)
+
+	old, err := n.Failover(replica) // new connections reach the replica, open ones the old master
+	require.NoError(t, err)
+	_, err = rival.TryLock(t.Context(), "import") // another pool
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	require.NoError(t, old.Demote()) // it answers READONLY; or old.Stop(), and its connections break
+}
+
+func TestAHistoryWithAFrozenNodePassesItsChecks(t *testing.T) {
+	nodes := redlocktest.Start(t, 3)
+	h, store := redlocktest.NewHistory(), redlocktest.NewStore()
+	r := h.Client("worker-1") // one for each pool
+	pool, err := redlock.New(nodes.Clients(), redlock.WithObserver(r.Observer()), redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, err)
+
+	n := nodes.Node(0)
+	h.Add(redlocktest.Record{Kind: redlocktest.Fault, Node: n.Addr(), Text: "freeze"})
+	n.Freeze()
+
+	lock, err := r.Lock(t.Context(), pool, "counter", redlock.WithMaxWait(time.Minute)) // as pool.Lock, but recorded
+	require.NoError(t, err)
+	require.NoError(t, lock.Write(t.Context(), store)) // with the lock's fence
+	require.NoError(t, lock.Unlock(t.Context()))
+
+	n.Thaw()
+	h.Add(redlocktest.Record{Kind: redlocktest.Healed, Node: n.Addr(), Text: "freeze"})
+
+	_ = r.Close(pool) // an error here only says that a node has not confirmed a release yet
+	_, err = h.FindLeftovers(t.Context(), "lock:", nodes.Clients()...)
+	require.NoError(t, err)
+	require.NoError(t, h.Check())
+}
