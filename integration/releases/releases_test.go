@@ -16,6 +16,7 @@ var releases = []release{
 	{revision: "63a28fa", format: 2},
 	{revision: "ff7b908", format: 2},
 	{revision: "8c7341e", format: 2},
+	{revision: "0249fba", format: 2},
 }
 
 // currentFormat is the stored format of this checkout. Releases with the same one run beside it; an older one is migrated.
