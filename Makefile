@@ -74,7 +74,7 @@ bench: ## the figures of docs/performance.md, on redis-server processes, and its
 
 TURNS := 10
 
-bench-release: ## throughput and p50 as ratios to a release, 8 s a turn; make bench-release RELEASE=675668d TURNS=10
+bench-release: ## throughput and p50 as ratios to a release, 11 s a turn; make bench-release RELEASE=675668d TURNS=10
 	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
 fuzz: ## each fuzz test for a while; make fuzz FUZZTIME=10m

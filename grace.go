@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"cmp"
-	"context"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -59,7 +58,7 @@ func (a *acquisition) beginGrace(now clock.Instant, c clock.Clock) {
 	a.graceCause = a.expiryError(now, c)
 	a.graceCause.ahead = true
 	for u := a.users; u != nil; u = u.next {
-		if u.cancel != nil {
+		if u.graced = u.err == nil; u.cancel != nil {
 			u.cancel(a.graceCause)
 		}
 	}
@@ -67,8 +66,10 @@ func (a *acquisition) beginGrace(now clock.Instant, c clock.Clock) {
 
 // graceError returns the cause of the handle's ctx if a grace has ended that, and otherwise nil.
 func (l *Lock) graceError() error {
-	if lost, ok := context.Cause(l.Context()).(*LostError); ok && lost.ahead {
-		return lost
+	l.acq.mu.Lock()
+	defer l.acq.mu.Unlock()
+	if !l.graced {
+		return nil
 	}
-	return nil
+	return l.acq.graceCause
 }

@@ -20,19 +20,20 @@ type user struct {
 	handle *Lock                   // until the first renewal: short locks need no weak pointer
 	weak   weak.Pointer[Lock]      // the handle from then on
 	err    error                   // why the handle ended; nil while it holds the lock
-	cancel context.CancelCauseFunc // of Context; nil until that is called
+	cancel context.CancelCauseFunc // ends Context, and the ctx of Pool.Do's function; nil while there is neither
 	lost   chan struct{}           // nil until Lost is called
 
 	// A handle that has ended keeps the keys until it leaves.
 	running int32 // functions of Do and Lead under way
 	retired bool  // the last of them unlocks
 	left    bool
+	graced  bool  // the lock's grace began before the handle ended
 	loss    error // why the lock was lost before the handle left. Unlike err, it may be found after the handle has ended
 }
 
 // newLock adds a handle to an acquisition. at is the line of code that takes it. a.mu must be held.
 func newLock(ctx context.Context, q *quorum, a *acquisition, at site.Line) *Lock {
-	l := &Lock{acq: a, ctx: ctx, user: &user{q: q, next: a.users, at: at}}
+	l := &Lock{acq: a, ctx: ctx, user: &user{q: q, next: a.users, at: at, graced: a.graceCause != nil}}
 	q.inUse.add()
 	l.handle, a.users = l, l.user
 	return l
@@ -50,6 +51,20 @@ func (u *user) end(err error) {
 	}
 	if u.lost != nil && errors.Is(err, ErrLost) {
 		close(u.lost)
+	}
+}
+
+// bind has a ctx end when the handle does, or its grace begins. The acquisition's mu must be held.
+func (l *Lock) bind(cancel context.CancelCauseFunc) {
+	switch other := l.cancel; {
+	case l.graced:
+		cancel(l.acq.graceCause)
+	case l.err != nil:
+		cancel(l.err)
+	case other == nil:
+		l.cancel = cancel
+	default:
+		l.cancel = func(cause error) { other(cause); cancel(cause) }
 	}
 }
 

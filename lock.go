@@ -111,14 +111,9 @@ func (l *Lock) Context() context.Context {
 	l.acq.mu.Lock()
 	defer l.acq.mu.Unlock()
 	if l.live == nil {
-		var ctx context.Context
-		ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(l.ctx))
+		ctx, cancel := context.WithCancelCause(context.WithoutCancel(l.ctx))
 		l.live = l.in(ctx)
-		if l.acq.graceCause != nil {
-			l.cancel(l.acq.graceCause)
-		} else if l.err != nil {
-			l.cancel(l.err)
-		}
+		l.bind(cancel)
 	}
 	return l.live
 }

@@ -81,11 +81,9 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 	}()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
-	held := l.Context()
-	if held.Err() != nil { // AfterFunc would tell fn too late
-		cancel(context.Cause(held))
-	}
-	defer context.AfterFunc(held, func() { cancel(context.Cause(held)) })()
+	l.acq.mu.Lock()
+	l.bind(cancel)
+	l.acq.mu.Unlock()
 	return l.watchWork(inner, fn)
 }
 

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkAgainstRelease compares uncontended Lock and Unlock of this checkout and of $RELEASE, by default the latest, on the same
+// BenchmarkAgainstRelease compares uncontended Lock and Unlock, and Do, of this checkout and of $RELEASE, by default the latest, on the same
 // five servers. An iteration is one turn for each. With RELEASE=checkout it shows the machine's noise.
 func BenchmarkAgainstRelease(b *testing.B) {
 	old := release{revision: cmp.Or(os.Getenv("RELEASE"), releases[len(releases)-1].revision)}
@@ -26,23 +25,26 @@ func BenchmarkAgainstRelease(b *testing.B) {
 	}
 
 	order := []int{0, 1}
-	measure := func(callers int) (perSecond, p50 [2]float64) {
+	measure := func(flags ...string) (perSecond, p50 [2]float64) {
 		for _, i := range order {
-			out := start(b, nodes, programs[i], "-prefix", prefix(i), "-callers", strconv.Itoa(callers)).expect(0)
+			out := start(b, nodes, programs[i], append(flags, "-prefix", prefix(i))...).expect(0)
 			_, err := fmt.Sscan(out, &perSecond[i], &p50[i])
 			require.NoError(b, err)
 		}
 		return perSecond, p50
 	}
-	var throughput, latency []float64
+	var throughput, ofDo, latency []float64
 	for b.Loop() {
-		perSecond, _ := measure(64)
-		_, p50 := measure(1)
+		perSecond, _ := measure("-callers", "64")
+		calls, _ := measure("-callers", "64", "-do")
+		ofDo = append(ofDo, calls[1]/calls[0])
+		_, p50 := measure("-callers", "1")
 		fmt.Printf("checkout / %s: 64 callers %.0f / %.0f pairs/s, one caller's p50 %.0f / %.0f µs\n", old.revision, perSecond[1], perSecond[0], p50[1], p50[0])
 		throughput, latency = append(throughput, perSecond[1]/perSecond[0]), append(latency, p50[1]/p50[0])
 		slices.Reverse(order)
 	}
 	printRatios("throughput (higher is better)", throughput)
+	printRatios("throughput of Do", ofDo)
 	printRatios("p50 (lower is better)", latency)
 	b.ReportMetric(0, "ns/op")
 }

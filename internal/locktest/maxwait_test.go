@@ -135,8 +135,7 @@ func TestACallWhoseWaitIsOverPassesNobody(t *testing.T) {
 		first := resultOf(t, func() error { return unlocked(p.Lock(bg, "a")) })
 		synctest.Wait()
 		ps.del("lock:a") // free, but nobody is told
-		_, err := p.Lock(bg, "a", WithMaxWait(time.Millisecond))
-		assertGaveUp(t, err, ErrHeld)
+		assertGaveUp(t, unlocked(p.Lock(bg, "a", WithMaxWait(time.Millisecond))), ErrHeld)
 		require.NoError(t, <-first)
 	})
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/redlock/redlock"
 )
 
+var byDo = flag.Bool("do", false, "call Do in place of Lock and Unlock")
+
 func main() {
 	prefix := flag.String("prefix", "lock:", "the key prefix")
 	callers := flag.Int("callers", 1, "how many goroutines lock")
@@ -40,15 +42,24 @@ func load(pool *redlock.Pool, callers int, d time.Duration) []time.Duration {
 		wg.Go(func() {
 			resource := fmt.Sprint("account:", i)
 			for began := time.Now(); began.Before(end); began = time.Now() {
-				lock, err := pool.Lock(ctx, resource)
-				check(err)
-				check(lock.Unlock(ctx))
+				check(pair(ctx, pool, resource))
 				times[i] = append(times[i], time.Since(began))
 			}
 		})
 	}
 	wg.Wait()
 	return slices.Concat(times...)
+}
+
+func pair(ctx context.Context, pool *redlock.Pool, resource string) error {
+	if *byDo {
+		return pool.Do(ctx, resource, func(context.Context) error { return nil })
+	}
+	lock, err := pool.Lock(ctx, resource)
+	if err != nil {
+		return err
+	}
+	return lock.Unlock(ctx)
 }
 
 func check(err error) {
