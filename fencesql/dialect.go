@@ -2,8 +2,6 @@ package fencesql
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -33,6 +31,8 @@ type dialect interface {
 	// raise locks the claim's rows in their order, and returns how many of them now have its token and owner. It writes a row even if that has
 	// them already: a row that was only locked would let the next claim keep a snapshot from before our commit.
 	raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error)
+	// checkForeign comes before raise in a transaction that we have not begun.
+	checkForeign(ctx context.Context, query queryRow, table string, c *claim) error
 
 	// olderThan is the condition for rows that were not claimed within so many seconds. deleteWhere deletes the rows that meet a condition.
 	olderThan(seconds int64) string
@@ -46,11 +46,9 @@ type dialect interface {
 
 // session is what a dialect needs around the transaction of Tx. The zero value is nothing.
 type session struct {
-	enter, leave string // before BEGIN, and after the end
-	mark, verify string // before and after the caller's function; verify fails if the transaction is no longer the same
-
-	lacksMark    func(err error) bool                            // recognises that failure
-	checkForeign func(ctx context.Context, query queryRow) error // stands in for enter in a transaction that we have not begun
+	enter, leave string               // before BEGIN, and after the end
+	mark, verify string               // before and after the caller's function; verify fails if the transaction is no longer the same
+	lacksMark    func(err error) bool // recognises that failure
 }
 
 // queryRow runs a query in a transaction, whichever library has begun that.
@@ -60,32 +58,6 @@ func queryRowOf(tx SQLTx) queryRow {
 	return func(ctx context.Context, query string, args ...any) Row {
 		return tx.QueryRowContext(ctx, query, args...)
 	}
-}
-
-// upsert is raise for a database whose upsert cannot count, and needs a second statement for that. The statements have only digests and numbers
-// as literals, so there is no limit on parameters, and no round trip to prepare them.
-type upsert struct {
-	now        string // the value of claimed_at
-	onConflict string
-	byKey      string // a hint that keeps the count from scanning the table
-}
-
-func (u upsert) raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error) {
-	var values, keys, tuples []string
-	for _, r := range c.rows {
-		tuple := fmt.Sprintf("X'%x', %d, X'%x'", r.resource, r.fence, r.owner)
-		values = append(values, "("+tuple+", "+u.now+")")
-		keys = append(keys, fmt.Sprintf("X'%x'", r.resource))
-		tuples = append(tuples, "("+tuple+")")
-	}
-	write := fmt.Sprintf("INSERT INTO %s (%s) VALUES %s %s", table, columns, strings.Join(values, ", "), u.onConflict)
-	if err := query(ctx, write).Scan(); !errors.Is(err, sql.ErrNoRows) {
-		return 0, err
-	}
-	count := fmt.Sprintf("SELECT count(*) FROM %s %s WHERE resource IN (%s) AND (resource, fence, owner) IN (%s)",
-		table, u.byKey, strings.Join(keys, ", "), strings.Join(tuples, ", "))
-	err = query(ctx, count).Scan(&ours)
-	return ours, err
 }
 
 const longestIdentifier = 63 // PostgreSQL cuts a longer one silently

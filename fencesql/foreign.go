@@ -62,10 +62,8 @@ func (s *Store) claimIn(ctx context.Context, query queryRow) error {
 	if err != nil {
 		return err
 	}
-	if check := s.dialect.session(c.idleLimit).checkForeign; check != nil {
-		if err := check(ctx, query); err != nil {
-			return c.failed(ctx, err)
-		}
+	if err := s.dialect.checkForeign(ctx, query, s.table, c); err != nil {
+		return c.failed(ctx, s.explain(err))
 	}
 	return s.raise(ctx, c, query)
 }

@@ -2,6 +2,7 @@ package fencesql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -50,11 +51,35 @@ func (mysql) session(idleLimit time.Duration) session {
 		s.enter += fmt.Sprintf(limit.format, fmt.Sprintf(", @fencesql_%[1]s = @@%[1]s, %[1]s = %[2]d", limit.variable, seconds))
 		s.leave += fmt.Sprintf(limit.format, fmt.Sprintf(", %[1]s = @fencesql_%[1]s", limit.variable))
 	}
-	s.checkForeign = func(ctx context.Context, query queryRow) error { return checkMySQLIdleLimit(ctx, query, seconds) }
 	return s
 }
 
+const (
+	mysqlNow   = "UTC_TIMESTAMP(6)"
+	mysqlByKey = " FORCE INDEX (PRIMARY)" // a scan that locks, as under SERIALIZABLE, would wait for the rows of other resources
+)
+
+// raise sets owner first, because later assignments see earlier ones. claimed_at always rises: checkMySQLSnapshot relies on that.
+func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
+	const onConflict = `ON DUPLICATE KEY UPDATE owner = IF(fence < VALUES(fence), VALUES(owner), owner), fence = GREATEST(fence, VALUES(fence)),
+		claimed_at = GREATEST(VALUES(claimed_at), claimed_at + INTERVAL 1 MICROSECOND)`
+	if err := literals(c.rows).upsert(ctx, query, table, mysqlNow, onConflict); err != nil {
+		return 0, err
+	}
+	return literals(c.rows).countOurs(ctx, query, table+mysqlByKey)
+}
+
+func (mysql) checkForeign(ctx context.Context, query queryRow, table string, c *claim) error {
+	if err := checkMySQLIdleLimit(ctx, query, roundUp(c.idleLimit, time.Second)); err != nil {
+		return err
+	}
+	return checkMySQLSnapshot(ctx, query, table, c.rows)
+}
+
 func checkMySQLIdleLimit(ctx context.Context, query queryRow, most int64) error {
+	if most == 0 {
+		return nil
+	}
 	const inForce = "SELECT COALESCE(/*M! NULLIF(@@idle_write_transaction_timeout, 0), NULLIF(@@idle_transaction_timeout, 0), */ @@wait_timeout)"
 	var seconds int64
 	if err := query(ctx, inForce).Scan(&seconds); err != nil || seconds <= most {
@@ -64,15 +89,23 @@ func checkMySQLIdleLimit(ctx context.Context, query queryRow, most int64) error 
 		"(on MySQL wait_timeout), or accept that with WithIdleLimit(0)", seconds, most)
 }
 
-// raise sets owner first, because later assignments see earlier ones. claimed_at always changes: InnoDB would not write an equal row, and the
-// count could then read an old snapshot of it. Under SERIALIZABLE, a scan would wait for the rows of other resources.
-func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
-	return upsert{
-		now: "UTC_TIMESTAMP(6)",
-		onConflict: `ON DUPLICATE KEY UPDATE owner = IF(fence < VALUES(fence), VALUES(owner), owner), fence = GREATEST(fence, VALUES(fence)),
-			claimed_at = GREATEST(VALUES(claimed_at), claimed_at + INTERVAL 1 MICROSECOND)`,
-		byKey: "FORCE INDEX (PRIMARY)",
-	}.raise(ctx, query, table, c)
+var errOldSnapshot = errors.New("an earlier statement has fixed a snapshot that lacks another transaction's writes; make Claim the first")
+
+// checkMySQLSnapshot does what PostgreSQL does by itself. Under REPEATABLE READ the first read of any table fixes the snapshot, and InnoDB
+// would let the claim pass all the same. So it locks the rows without a change, and compares the snapshot's version with the latest.
+func checkMySQLSnapshot(ctx context.Context, query queryRow, table string, rows literals) error {
+	if err := rows.upsert(ctx, query, table, mysqlNow, "ON DUPLICATE KEY UPDATE fence = fence"); err != nil {
+		return err
+	}
+	version := "SELECT COALESCE(SUM(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', claimed_at)), 0) FROM " + table + mysqlByKey + " WHERE " + rows.byKey()
+	var seen, latest string
+	if err := query(ctx, version).Scan(&seen); err != nil {
+		return err
+	}
+	if err := query(ctx, version+" FOR UPDATE").Scan(&latest); err != nil || seen == latest {
+		return err
+	}
+	return errOldSnapshot
 }
 
 func (mysql) olderThan(seconds int64) string {
@@ -83,14 +116,16 @@ func (mysql) deleteWhere(table, condition string) string {
 	return "DELETE FROM " + table + " WHERE " + condition
 }
 
-func (mysql) literal(d digest) string { return fmt.Sprintf("X'%x'", d) }
+func (mysql) literal(d digest) string { return hexLiteral(d) }
 
 func (mysql) lacksTable(err error) bool { return isMySQLError(err, mysqlNoSuchTable) }
 
 // refusesCommit knows one refusal, that of a Galera cluster. InnoDB defers no check to the commit.
 func (mysql) refusesCommit(err error) bool { return isMySQLConflict(err) }
 
-func isMySQLConflict(err error) bool { return isMySQLError(err, mysqlDeadlock, mysqlRecordChanged) }
+func isMySQLConflict(err error) bool {
+	return isMySQLError(err, mysqlDeadlock, mysqlRecordChanged) || errors.Is(err, errOldSnapshot)
+}
 
 var mysqlErrorText = regexp.MustCompile(`^Error (\d+)(?: \(\w{5}\))?: `)
 

@@ -54,6 +54,9 @@ func (postgres) raise(ctx context.Context, query queryRow, table string, c *clai
 	return ours, err
 }
 
+// checkForeign has nothing to do: the claim fails in a snapshot that lacks an earlier claim.
+func (postgres) checkForeign(context.Context, queryRow, string, *claim) error { return nil }
+
 func (postgres) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < now() - interval '%d seconds'", seconds)
 }

@@ -27,12 +27,16 @@ func (sqlite) session(time.Duration) session { return session{} }
 const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"
 
 func (sqlite) raise(ctx context.Context, query queryRow, table string, c *claim) (int, error) {
-	return upsert{
-		now: sqliteNow,
-		onConflict: `ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence, owner = excluded.owner, claimed_at = excluded.claimed_at
-			WHERE fence < excluded.fence OR fence = excluded.fence AND owner = excluded.owner`,
-	}.raise(ctx, query, table, c)
+	const onConflict = `ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence, owner = excluded.owner, claimed_at = excluded.claimed_at
+		WHERE fence < excluded.fence OR fence = excluded.fence AND owner = excluded.owner`
+	if err := literals(c.rows).upsert(ctx, query, table, sqliteNow, onConflict); err != nil {
+		return 0, err
+	}
+	return literals(c.rows).countOurs(ctx, query, table)
 }
+
+// checkForeign has nothing to do: a transaction with an old snapshot cannot write.
+func (sqlite) checkForeign(context.Context, queryRow, string, *claim) error { return nil }
 
 func (sqlite) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < %s - %d", sqliteNow, seconds)
@@ -42,7 +46,7 @@ func (sqlite) deleteWhere(table, condition string) string {
 	return "DELETE FROM " + table + " WHERE " + condition
 }
 
-func (sqlite) literal(d digest) string { return fmt.Sprintf("X'%x'", d) }
+func (sqlite) literal(d digest) string { return hexLiteral(d) }
 
 func (sqlite) lacksTable(err error) bool { return strings.Contains(err.Error(), "no such table") }
 

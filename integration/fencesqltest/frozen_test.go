@@ -195,7 +195,9 @@ func (o owner) run() error {
 		}
 		return add(1)(ctx, tx)
 	})
-	reach(afterTx)
+	if err == nil {
+		reach(afterTx)
+	}
 	log.Print(err)
 	fmt.Println(outcomeOf(err))
 	return nil

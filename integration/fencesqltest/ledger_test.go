@@ -7,10 +7,12 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fencesqltest/ledger"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -96,10 +98,18 @@ func TestTheLedgerSettlesAnUnknownCommit(t *testing.T) {
 func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
 	const serializable = "&default_transaction_isolation=serializable"
 	onLedger(t, []backend{onPgx.with("serializable", serializable), onPq.with("serializable", serializable)}, func(t *testing.T, s *site) {
-		s.db.SetMaxIdleConns(6)
+		var begun atomic.Int64
+		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
+			if statement == "BEGIN" {
+				begun.Add(1)
+			}
+		})
+		require.NoError(t, err)
+		defer db.Close()
+		db.SetMaxIdleConns(6)
 		var workers []func() error
 		for w := range 6 {
-			l := s.newLedger(s.db)
+			l := s.newLedger(db)
 			workers = append(workers, background(func() (err error) {
 				for i := 0; i < 50 && err == nil; i++ {
 					err = l.Transfer(t.Context(), transfer(fmt.Sprint(i, "/", w), fmt.Sprint("a", w), fmt.Sprint("a", w+6), 1))
@@ -111,6 +121,7 @@ func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
 			require.NoError(t, result())
 			require.Equal(t, []int64{50, 150}, []int64{s.cents(fmt.Sprint("a", w)), s.cents(fmt.Sprint("a", w+6))})
 		}
+		require.Greater(timing.Sensitive(t), begun.Load(), int64(300), "there was no conflict to retry")
 	})
 }
 

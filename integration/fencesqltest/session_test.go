@@ -64,16 +64,35 @@ func TestClaimFencesATransactionThatOthersHaveBegun(t *testing.T) {
 	})
 }
 
-func TestClaimOnMariaDBSeesALaterOwnerDespiteAnOldSnapshot(t *testing.T) {
-	on(t, []backend{onMariaDB.with("limited", "&wait_timeout=30")}, func(t *testing.T, s *site) {
-		former := s.own(resource)
-		require.NoError(t, s.store.Tx(former, nothing))
-		require.ErrorIs(t, unfenced(former, s.db, func(ctx context.Context, tx *sql.Tx) error {
-			require.NoError(t, tx.QueryRow(readBalance).Scan(new(int64)))
-			require.NoError(t, s.store.Tx(s.own(resource), nothing))
-			return s.store.Claim(ctx, tx)
-		}), fencesql.ErrStale)
-	})
+func TestClaimRefusesASnapshotThatLacksAnEarlierTransaction(t *testing.T) {
+	on(t, []backend{onPgx.with("repeatable", "&default_transaction_isolation=repeatable%20read"), onMariaDB.with("limited", "&wait_timeout=30")},
+		func(t *testing.T, s *site) {
+			ctx := s.own(resource, "another")
+			for range 2 { // the rows are new, and then they have the same token
+				err := unfenced(ctx, s.db, func(ctx context.Context, tx *sql.Tx) error {
+					require.NoError(t, tx.QueryRow("SELECT count(*) FROM wallet").Scan(new(int64)))
+					require.NoError(t, s.store.Tx(ctx, add(1)))
+					return errors.Join(s.store.Claim(ctx, tx), add(10)(ctx, tx))
+				})
+				require.True(t, fencesql.IsConflict(err), "an update was lost: %v", err)
+			}
+
+			var waiter func() error
+			require.NoError(t, s.store.Tx(ctx, then(add(1), func() {
+				waiter = background(func() error {
+					return unfenced(ctx, s.db, func(ctx context.Context, tx *sql.Tx) error {
+						return errors.Join(s.store.Claim(ctx, tx), add(10)(ctx, tx))
+					})
+				})
+				s.awaitWaiters(1)
+			})))
+			if err := waiter(); s.dialect == fencesql.MySQL { // its snapshot begins after the wait
+				require.NoError(t, err)
+				require.EqualValues(t, 113, s.balance())
+			} else {
+				require.True(t, fencesql.IsConflict(err), err)
+			}
+		})
 }
 
 func TestClaimOnMariaDBRefusesASessionWithoutAnIdleLimit(t *testing.T) {
