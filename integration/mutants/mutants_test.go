@@ -13,8 +13,8 @@ import (
 const checkout = "../.."
 
 var (
-	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants)
-	all   = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants)
+	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants)
+	all   = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
@@ -44,7 +44,7 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 }
 
-// candidates returns the mutants that can run here. -short leaves out those of the simulator and the command.
+// candidates returns the mutants that can run here. -short leaves out those of the simulator, the command and the databases.
 func candidates() []mutant {
 	if testing.Short() || runtime.GOOS != "linux" {
 		return slices.Clone(quick)
