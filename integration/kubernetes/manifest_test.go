@@ -1,4 +1,5 @@
-// Package kubernetes checks docs/deploy/kubernetes.yaml with Kubernetes' own types. It is a module of its own, to keep these out of all others.
+// Package kubernetes checks docs/deploy/kubernetes.yaml and the manifests of docs/recipes.md with Kubernetes' own types. It is a module of its
+// own, to keep these out of all others.
 package kubernetes
 
 import (
@@ -22,23 +23,27 @@ type manifest struct {
 	set     apps.StatefulSet
 }
 
-// decode refuses unknown and duplicate fields, and heeds case, as the API server does with strict field validation.
 func decode(text string) (m manifest, _ error) {
 	objects, documents := []any{&m.service, &m.budget, &m.set}, strings.Split(text, "\n---\n")
 	if len(documents) != len(objects) {
 		return m, fmt.Errorf("%d documents instead of %d", len(documents), len(objects))
 	}
 	for i, document := range documents {
-		data, err := yaml.YAMLToJSONStrict([]byte(document))
-		if err != nil {
-			return m, err
-		}
-		violations, err := json.UnmarshalStrict(data, objects[i])
-		if err := errors.Join(append(violations, err)...); err != nil {
+		if err := decodeStrictly(document, objects[i]); err != nil {
 			return m, err
 		}
 	}
 	return m, nil
+}
+
+// decodeStrictly refuses unknown and duplicate fields, and heeds case, as the API server does with strict field validation.
+func decodeStrictly(document string, object any) error {
+	data, err := yaml.YAMLToJSONStrict([]byte(document))
+	if err != nil {
+		return err
+	}
+	violations, err := json.UnmarshalStrict(data, object)
+	return errors.Join(append(violations, err)...)
 }
 
 func load(t *testing.T) (string, manifest) {

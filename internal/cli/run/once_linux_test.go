@@ -120,7 +120,9 @@ func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
 func TestACommandIsNotStartedInItsGrace(t *testing.T) {
 	t.Parallel()
 	r := clitest.Launch(t, redlocktest.Start(t, 3), shellJob("run k --once 1h --max-hold 15s --grace 14s", "echo ran"), clitest.Env(envWatcherDelay+"=1s"))
-	r.RequireExit(cli.ExitLost, "not started", "redlock release")
+	code := r.Code()
+	require.Regexp(t, "not started.*redlock release", r.Stderr.String())
+	require.Equal(t, cli.ExitLost, code)
 	require.Empty(t, r.Stdout.String())
 }
 

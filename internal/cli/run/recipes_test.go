@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
@@ -74,38 +75,115 @@ func (s *site) requireOnce(line string) {
 	require.Equal(s.t, "ran\n", s.log())
 }
 
-func TestTheRecipeForCronRunsAJobOnce(t *testing.T) {
-	t.Parallel()
-	lines := strings.Split(recipe(t, "cron", "cron"), "\n")
-	command := strings.SplitN(lines[len(lines)-1], " ", 6)[5] // after the five fields for the time
-	newSite(t, "backup.sh", "echo ran >> log").requireOnce(command)
+// requireOnceAfterACrash kills redlock during its job, and starts it again.
+func (s *site) requireOnceAfterACrash(line string) {
+	s.t.Helper()
+	crashing := s.host(line)
+	s.waitForLog("ran\n")
+	crashing.Signal(syscall.SIGKILL)
+	crashing.Code()
+	long := 0
+	for _, n := range s.ns.All() {
+		if n.TTL("lock:daily-billing") > 12*time.Hour {
+			long++
+		}
+	}
+	require.GreaterOrEqual(s.t, long, 2, "the job would run again after a TTL")
+	s.host(line).RequireExit(0)
+	require.Equal(s.t, "ran\n", s.log())
 }
 
-func TestTheRecipeForKubernetesRunsAJobOnce(t *testing.T) {
+// container is what the tests run of a pod. integration/kubernetes checks the rest.
+type container struct {
+	Command, Args []string
+	Readiness     execProbe `yaml:"readinessProbe"`
+	Liveness      execProbe `yaml:"livenessProbe"`
+}
+
+type execProbe struct{ Exec struct{ Command []string } }
+
+type podTemplate struct {
+	Spec struct{ Containers []container }
+}
+
+func (c container) line() string { return shellLine(append(c.Command, c.Args...)) }
+
+func shellLine(words []string) (line string) {
+	for _, word := range words {
+		line += shellQuote(word) + " "
+	}
+	return line
+}
+
+func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 	t.Parallel()
+	crontab := strings.Split(recipe(t, "cron", "cron"), "\n")
 	var job struct {
 		Spec struct {
 			JobTemplate struct {
-				Spec struct {
-					Template struct {
-						Spec struct {
-							Containers []struct{ Command, Args []string }
-						}
-					}
-				}
+				Spec struct{ Template podTemplate }
 			} `yaml:"jobTemplate"`
 		}
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(recipe(t, "Kubernetes CronJob", "yaml")), &job))
-	containers := job.Spec.JobTemplate.Spec.Template.Spec.Containers
-	require.Len(t, containers, 1)
-	command := append(containers[0].Command, containers[0].Args...)
-	newSite(t, "report.sh", "echo ran >> log").requireOnce(strings.Join(command, " "))
+	for name, line := range map[string]string{
+		"cron":       strings.SplitN(crontab[len(crontab)-1], " ", 6)[5], // after the five fields for the time
+		"Kubernetes": job.Spec.JobTemplate.Spec.Template.Spec.Containers[0].line(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			newSite(t, "billing", "echo ran >> log").requireOnce(line)
+			newSite(t, "billing", "echo ran >> log; exec sleep 60").requireOnceAfterACrash(line)
+		})
+	}
+}
+
+// The test does what the kubelet does in a rollout. The worker's task, a child, lasts until the worker has got TERM.
+func TestTheRecipeForADeploymentRollsOutAndCutsNoTask(t *testing.T) {
+	t.Parallel()
+	var deployment struct {
+		Spec struct{ Template podTemplate }
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(recipe(t, "Kubernetes Deployment", "yaml")), &deployment))
+	c := deployment.Spec.Template.Spec.Containers[0]
+	s := newSite(t, "worker", `exec 2>/dev/null; trap 'touch $$; wait; exit 0' TERM
+(echo debited >> log; until [ -e $$ ]; do sleep 0.05; done; echo credited >> log) & wait`)
+	clitest.WriteScript(t, filepath.Join(s.dir, "check-worker"), "#!/bin/sh\n[ ! -e hangs ]")
+	start := func(pod string) *clitest.Process { return s.host(strings.ReplaceAll(c.line(), "$(POD)", pod)) }
+	passes := func(pod string, p execProbe) bool {
+		return s.host("env POD="+pod+" "+shellLine(p.Exec.Command)).Code() == 0
+	}
+
+	// 1. The new pod becomes ready beside the old leader. Only the leader's health counts.
+	old := start("pod-10")
+	s.waitForLog("debited\n")
+	next := start("pod-1")
+	require.True(timing.Sensitive(t), passes("pod-1", c.Readiness))
+	require.True(t, passes("pod-10", c.Liveness))
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "hangs"), nil, 0o600))
+	require.False(timing.Sensitive(t), passes("pod-10", c.Liveness))
+	require.True(t, passes("pod-1", c.Liveness))
+
+	// 2. The old pod finishes its task, and the new one takes over.
+	old.Signal(syscall.SIGTERM)
+	old.RequireExit(0)
+	require.Contains(t, s.log(), "credited")
+	s.waitForLog("debited\ncredited\ndebited\n")
+	next.Signal(syscall.SIGTERM)
+	next.RequireExit(0)
+
+	// 3. Without nodes a pod is not ready, but it is not restarted.
+	for _, n := range s.ns.All() {
+		n.Stop()
+	}
+	require.False(t, passes("pod-1", c.Readiness))
+	require.True(t, passes("pod-1", c.Liveness))
 }
 
 func TestTheRecipeForALeaderSurvivesItsHost(t *testing.T) {
 	t.Parallel()
-	_, command, _ := strings.Cut(recipe(t, "systemd", "ini"), "\nExecStart=")
+	unit := recipe(t, "systemd", "ini")
+	require.Contains(t, unit, "\nKillMode=mixed\n", "systemd would signal the workers itself")
+	_, command, _ := strings.Cut(unit, "\nExecStart=")
 	command, _, _ = strings.Cut(command, "\n")
 	s := newSite(t, "scheduler", "exec 2>/dev/null; echo began >> log; trap 'echo ended >> log; exit 0' TERM; while :; do sleep 0.1; done")
 	first := s.host(command)
