@@ -21,7 +21,7 @@ var commandMutants = append([]mutant{
 		check{"internal/cli/run", "TestOnceSurvivesEveryEndOfRedlock/killed", "could run the job again"}},
 	{"--once may wait for a holder",
 		one("internal/cli/run/flags.go", "f.onceGiven && f.wait > 0", "false"),
-		check{"internal/cli/run", "TestExitCodes/once,_after_a_wait", "expected: 125"}},
+		check{"internal/cli/run", "TestImpossibleDurationsAreRefused", "An error is expected"}},
 	{"--single-child forwards signals to the group",
 		one("internal/cli/run/signals.go", "r.singleChild && !isJobControl(sig)", "false"),
 		check{"internal/cli/run", "TestWithSingleChildATaskOutlastsTerm/run", "child was signalled"}},

@@ -25,7 +25,8 @@ func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 	a := host("a", `leading "k" as "a", with fencing token [1-9]`)
 	logs := map[string]*logFile{"b": host("b", `standby for "k": the leader is "a"`), "c": host("c", `the leader is "a"`)}
 
-	// 1. The leader changes. The standby that stays in the queue makes no attempt.
+	// 1. The leader changes. A standby makes another attempt once it has subscribed, and then none while it stays in the queue.
+	moreRounds(t, ns.Node(0), 8)
 	ws.next().exit(3)
 	a.await(`no longer leading "k": the command has ended \(it exited with 3\)`)
 	second := ws.next().role

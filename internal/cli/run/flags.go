@@ -128,6 +128,9 @@ func (f *flags) checkHold() error {
 		return cli.Usagef("%s %v: give a time that is longer than the hosts' clocks may differ", flag, hold)
 	case hold > longestHold:
 		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
+	case f.onceGiven && f.guard == 0 && f.ttl > cli.DefaultTTL:
+		return cli.Usagef("with --guard 0 and --ttl %v, redlock release could not end the hold of --once after a crash: give a --ttl of at most %v",
+			f.ttl, cli.DefaultTTL)
 	}
 	return nil
 }

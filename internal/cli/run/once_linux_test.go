@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
@@ -59,9 +58,10 @@ func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 		for _, late := range []bool{false, true} {
 			t.Run(flag+map[bool]string{true: " and a late release"}[late], func(t *testing.T) {
 				t.Parallel()
-				ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 1500ms --grace 150ms k", "probe", "job", "stubborn"))
+				ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 2s --grace 150ms k", "probe", "job", "stubborn"))
+				ws.awaitStart(1)
 				if w := ws.next(); late {
-					over := time.After(1500 * time.Millisecond)
+					over := time.After(2 * time.Second)
 					r.Signal(syscall.SIGSTOP)
 					clitest.Await(t, "the job's end", w.death)
 					<-over
@@ -74,17 +74,13 @@ func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 	}
 }
 
-// requireFreeSoon fails unless a majority frees these keys within the default restart guard.
+// requireFreeSoon fails unless all nodes free these keys within the default restart guard.
 func requireFreeSoon(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
 	for _, key := range keys {
-		long := 0
 		for _, n := range ns.All() {
-			if n.TTL(key) > cli.DefaultGuard {
-				long++
-			}
+			require.LessOrEqual(t, n.TTL(key), cli.DefaultGuard, key)
 		}
-		require.Zero(t, long, key)
 	}
 }
 
@@ -129,22 +125,16 @@ func TestACommandIsNotStartedInItsGrace(t *testing.T) {
 func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 3)
-	pool := rivalPool(t, ns)
-	_, err := pool.Lock(t.Context(), "k", redlock.WithLabel("hangs"))
-	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		h, err := pool.Inspect(t.Context(), "k")
-		return err == nil && h.Holders[0].Held > 1100*time.Millisecond
-	}, clitest.Patience, 100*time.Millisecond)
+	clitest.SetAll(ns, "lock:k", token.New(time.Now().Add(-24*time.Hour), "hangs"), time.Hour)
 	for flags, warns := range map[string]bool{
-		"--once 1s":               true,
-		"--min-hold 1s":           true,
-		"-n --once 1s":            true,
-		"-n --max-hold 1s":        true,
-		"--once 1h":               false,
-		"--once 1h --max-hold 1s": false, // the hold of a job that has ended
-		"-n":                      false,
-		"-q --once 1s":            false,
+		"--once 22h":               true,
+		"--min-hold 22h":           true,
+		"-n --once 22h":            true,
+		"-n --max-hold 1h":         true,
+		"--once 25h":               false,
+		"--once 25h --max-hold 1h": false, // the hold of a job that has ended
+		"-n":                       false,
+		"-q --once 22h":            false,
 	} {
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
 		require.Zero(timing.Sensitive(t), r.Code(), flags)

@@ -161,6 +161,13 @@ func (ws *probes) serve(conn net.Conn) {
 // next returns the next process that reports, by whatever role.
 func (ws *probes) next() *probe { ws.t.Helper(); return clitest.Await(ws.t, "a probe", ws.new) }
 
+// awaitStart waits until so many processes of a job with a short --max-hold have reported. A busy machine may take longer than that to
+// start them.
+func (ws *probes) awaitStart(count int) {
+	ws.t.Helper()
+	require.Eventually(timing.Sensitive(ws.t), func() bool { return len(ws.new) >= count }, clitest.Patience, time.Millisecond, "the job has not started")
+}
+
 // pair returns a command and its child, in this order.
 func (ws *probes) pair(first string) (a, b *probe) {
 	ws.t.Helper()

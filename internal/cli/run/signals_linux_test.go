@@ -52,7 +52,8 @@ func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
 
 func TestWithSingleChildLeftoversGetTermBeforeTheRelease(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 12s --grace 10s", "probe", "worker", "stubborn", "task"))
+	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 18s --grace 15s", "probe", "worker", "stubborn", "task"))
+	ws.awaitStart(2)
 	worker, task := ws.pair("worker")
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", worker.said))
 	requireSpared(t, task)

@@ -5,8 +5,10 @@ import (
 	"time"
 )
 
-// stallPause is the least time between two warnings about stopped processes: a CPU limiter stops and continues them all the time.
-const stallPause = time.Minute
+const (
+	stallPause = time.Minute            // between two warnings about stopped processes: a CPU limiter stops and continues them all the time
+	lookAgain  = 250 * time.Millisecond // after a search has found one: redlock may just have been continued, ahead of its job
+)
 
 // stallWatch warns of a job that keeps others from the lock, and is known to make no progress: one of its processes is stopped, or it does
 // not end after TERM. A program that hangs in another way looks like one that works.
@@ -65,7 +67,7 @@ func (w *stallWatch) run() {
 		case <-search.C:
 			if pid := w.findStopped(); pid == 0 {
 				w.stopped = 0
-			} else if pid != w.stopped {
+			} else if pid != w.stopped && w.staysStopped(pid) {
 				w.warnOfStop(pid)
 			}
 		case <-terms:
@@ -75,6 +77,15 @@ func (w *stallWatch) run() {
 		case <-w.closed:
 			return
 		}
+	}
+}
+
+func (w *stallWatch) staysStopped(pid int) bool {
+	select {
+	case <-time.After(lookAgain):
+		return w.findStopped() == pid
+	case <-w.closed:
+		return false
 	}
 }
 

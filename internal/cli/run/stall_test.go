@@ -42,3 +42,15 @@ func TestAStopIsWarnedOfOnceAndAtMostEachMinute(t *testing.T) {
 		require.Len(t, log.after(time.Minute), 2)
 	})
 }
+
+func TestAJobThatIsAboutToBeContinuedIsNotWarnedOf(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log notes
+		var stopped atomic.Int32
+		stopped.Store(7)
+		w := watchStalls(log.notef, 30*time.Second, func() int { return int(stopped.Swap(0)) })
+		defer w.close()
+		require.Empty(t, log.after(time.Hour))
+		require.Zero(t, stopped.Load(), "there was no search")
+	})
+}
