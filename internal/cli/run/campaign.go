@@ -32,7 +32,7 @@ type campaign struct {
 var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
 
 // run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that
-// had neither: if redlock is stopped just after a renewal, the watcher kills the job by the deadline before.
+// had neither: if redlock is stopped just after a renewal, the watcher still has the earlier deadline, and kills the job by that.
 func (c *campaign) run() (err error) {
 	stop := c.standBy()
 	defer func() { stop() }()
