@@ -3,6 +3,7 @@ package run
 import (
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -54,24 +55,26 @@ func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {
 
 func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 	t.Parallel()
+	test := func(t *testing.T, flag string, late bool) {
+		ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 3s --grace 150ms k", "probe", "job", "stubborn"))
+		ws.awaitStart(1)
+		if w := ws.next(); late {
+			over := time.After(3 * time.Second)
+			r.Signal(syscall.SIGSTOP)
+			clitest.Await(t, "the job's end", w.death)
+			<-over
+			r.Signal(syscall.SIGCONT)
+		}
+		r.RequireExit(cli.ExitLost)
+		requireHoldStays(t, ns)
+	}
+	var cases sync.WaitGroup // they only wait, so all run at once, whatever -parallel allows
 	for _, flag := range []string{"--once", "--min-hold"} {
-		for _, late := range []bool{false, true} {
-			t.Run(flag+map[bool]string{true: " and a late release"}[late], func(t *testing.T) {
-				t.Parallel()
-				ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 2s --grace 150ms k", "probe", "job", "stubborn"))
-				ws.awaitStart(1)
-				if w := ws.next(); late {
-					over := time.After(2 * time.Second)
-					r.Signal(syscall.SIGSTOP)
-					clitest.Await(t, "the job's end", w.death)
-					<-over
-					r.Signal(syscall.SIGCONT)
-				}
-				r.RequireExit(cli.ExitLost)
-				requireHoldStays(t, ns)
-			})
+		for when, late := range map[string]bool{" released in time": false, " released late": true} {
+			cases.Go(func() { t.Run(flag+when, func(t *testing.T) { test(t, flag, late) }) })
 		}
 	}
+	cases.Wait()
 }
 
 // requireFreeSoon fails unless all nodes free these keys within the default restart guard.
