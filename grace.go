@@ -40,7 +40,7 @@ func (o *lockOptions) graceFor(t *terms) (time.Duration, error) {
 			"that limit", grace, limit)
 	case grace > most:
 		return 0, usageError("WithGrace(%v) is too long for a TTL of %v, because the work would be stopped before the lock is renewed: set at most %v, "+
-			"or raise WithTTL", grace, t.ttl, most)
+			"or raise WithTTL, which WithRestartGuard limits", grace, t.ttl, most)
 	}
 	return o.grace.d, nil
 }
@@ -58,7 +58,8 @@ func (a *acquisition) beginGrace(now clock.Instant, c clock.Clock) {
 	a.graceCause = a.expiryError(now, c)
 	a.graceCause.ahead = true
 	for u := a.users; u != nil; u = u.next {
-		if u.graced = u.err == nil; u.cancel != nil {
+		u.graced = u.err == nil
+		if u.cancel != nil {
 			u.cancel(a.graceCause)
 		}
 	}

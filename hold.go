@@ -100,17 +100,23 @@ func (a *acquisition) holdOutlasts(why *LostError, now clock.Instant) bool {
 	return (a.once || why.Reason == LossMaxHold) && a.users != nil && a.seenLoss == nil && a.keep().left(now) > 0
 }
 
-// loseHandles ends the handles of a lock with a loss, and begins the rest of its minimum hold in place of a release. It returns the event to
-// report. a.mu must be held.
-func (q *quorum) loseHandles(a *acquisition, why *LostError, now clock.Instant) Event {
-	ev := q.newEvent(evLost, a)
+// loseHandles ends the handles of a lock with a loss, and begins the rest of its minimum hold in place of a release. a.mu must be held. Call the
+// result without it, to store the hold and report the loss.
+func (q *quorum) loseHandles(a *acquisition, why *LostError, now clock.Instant) (finish func()) {
+	ev, rest := q.newEvent(evLost, a), a.keep().left(now)
 	for a.users != nil {
 		a.users.loss = why
 		a.leave(a.users, why)
 	}
 	a.beginHold(now)
 	a.tenure.workLost, ev.Err = true, why
-	return ev
+	return func() {
+		q.counters.lost.Add(1)
+		q.events.emit(evLost, ev)
+		q.recordDone(a, rest)
+		q.watchdog.plan(a, now.Mono)
+		q.watchdog.schedule(a)
+	}
 }
 
 // newHoldRound makes a round that gives the keys the rest of the minimum hold. a.mu must be held.
@@ -154,9 +160,7 @@ func (l *Lock) storeHold(r *round) error {
 // awaitHold waits for a round of a minimum hold, until enough is closed. It returns nil if the hold is stored, or over.
 func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 	a := r.acq
-	if q.voters.Guard == 0 && a.kind == exclusive && r.TTL > defaultTTL {
-		q.recordDone(a, r.TTL)
-	}
+	q.recordDone(a, r.TTL)
 	_, _ = q.awaitRenewal(context.Background(), r, enough)
 	if r.verdict == unknown && r.tally.denied > 0 && r.gaveUp == nil { // a node that was refilled counts from the next round
 		r = q.startRenewal(a, a.ttl)
@@ -173,6 +177,9 @@ func (q *quorum) awaitHold(r *round, enough <-chan struct{}) error {
 // recordDone tells "redlock release" that no work relies on a lock for longer than the default TTL. Without a restart guard, nothing else shows
 // that its keys may be cut short. Like Ready, it uses no lock's fence counter.
 func (q *quorum) recordDone(a *acquisition, rest time.Duration) {
+	if q.voters.Guard > 0 || a.kind != exclusive || rest <= defaultTTL {
+		return
+	}
 	owner, _ := token.Read(a.token)
 	question := &protocol.Question{Op: protocol.Renew, Keys: []string{token.DoneKey(q.voters.Keys, token.ID(a.token), owner.Since)},
 		Token: "done", Stripes: []string{readyName}, Fence: fence.Text(0), TTL: rest, Millis: millis(rest), Timeout: q.timeout}

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -35,10 +36,13 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	var result error // of the last term
 	hasLed := false  // then no error may say that the work was not begun
 	unlessLed := func(err error) error {
-		if hasLed {
+		switch {
+		case !hasLed:
+			return err
+		case ctx.Err() != nil || err == ErrClosed:
 			return result
 		}
-		return err
+		return cmp.Or[error](result, &workError{err})
 	}
 	for pause := firstPause; ; {
 		l, err := p.Lock(ctx, name, opts...)

@@ -163,6 +163,9 @@ func (l *Lock) ValidUntil() time.Time {
 	if l.err != nil {
 		left = min(left, 0)
 	}
+	if lost, ok := l.err.(*LostError); ok { // a minimum hold may go on
+		left = min(left, lost.Deadline.Sub(at))
+	}
 	return at.Add(min(left, clock.Forever))
 }
 

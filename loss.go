@@ -143,12 +143,9 @@ func (q *quorum) checkDeadline(a *acquisition) bool {
 	}
 	err := a.expiryError(now, q.clock)
 	if a.holdOutlasts(err, now) {
-		ev := q.loseHandles(a, err, now)
+		finish := q.loseHandles(a, err, now)
 		a.mu.Unlock()
-		q.counters.lost.Add(1)
-		q.events.emit(evLost, ev)
-		q.watchdog.plan(a, now.Mono) // to store the hold
-		q.watchdog.schedule(a)
+		finish()
 		return true
 	}
 	a.mu.Unlock()

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"context"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -29,18 +30,19 @@ var errOnceAndHandoff = usageError("a lock with WithOnce cannot be handed over o
 const onceNotStored = "the lock was granted, but its hold could not be stored, so it is given back. Nodes that do not answer may keep it " +
 	`until the hold is over, or until "redlock release"`
 
-// startStoringOnce gives the keys of an acquire that was won the expiry of the whole hold. The acquire itself does not: most of those that
-// fail would leave long keys on the nodes that miss their release.
-func (q *quorum) startStoringOnce(a *acquisition) *round {
+// storeOnce gives the keys of an acquire that was won the expiry of the whole hold. The acquire itself does not: most of those that fail would
+// leave long keys on the nodes that miss their release. It returns the decided round, and what round.await does.
+func (q *quorum) storeOnce(ctx context.Context, a *acquisition) (*round, error) {
 	a.mu.Lock()
 	r := q.newRound(storingOnce, a, max(a.ttl, a.minHold))
 	a.mu.Unlock()
-	if q.voters.Guard == 0 && a.ttl <= defaultTTL && r.TTL > defaultTTL {
-		q.recordDone(a, r.TTL)
-	}
 	r.done = make(chan struct{})
 	r.ask(nil)
-	return r
+	why := r.await(ctx, q.stopping)
+	if r.verdict == won && a.ttl <= defaultTTL {
+		q.recordDone(a, r.TTL)
+	}
+	return r, why
 }
 
 // onceLeft returns the rest of the hold of WithOnce; 0 for other locks. a.mu must be held.

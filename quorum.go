@@ -144,16 +144,17 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*acquisition, err
 	}
 
 	// 3. Store the hold of WithOnce.
+	complete := !a.once
 	if a.once && why == nil && r.verdict == won {
-		r = q.startStoringOnce(a)
-		why = r.await(ctx, stop)
+		r, why = q.storeOnce(ctx, a)
+		complete = true
 	}
 
 	// 4. Count: enough grants, and time left after the last of them.
 	a.mu.Lock()
 	now := q.clock.Now()
 	left := a.remaining(now)
-	if r.verdict == won && left > 0 && why != ErrClosed && !q.isQuarantined(a.bid.predecessor) {
+	if r.verdict == won && left > 0 && complete && why != ErrClosed && !q.isQuarantined(a.bid.predecessor) {
 		a.phase, a.bid.served, a.bid.predecessor = held, a.kind != inTransit, ""
 		a.mu.Unlock()
 		return a, nil

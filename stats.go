@@ -45,7 +45,7 @@ type Stats struct {
 
 	Held        int           // locks held now
 	Degraded    int           // those that a node lacks: one more that loses them could let somebody else in
-	OldestHold  time.Duration // age of the oldest lock that is not unlocked yet, except terms of Lead; it keeps rising while work hangs
+	OldestHold  time.Duration // age of the oldest lock that is neither unlocked nor lost, except terms of Lead: work that hangs shows here
 	Waiting     int           // Lock and MultiLock calls under way
 	MaxLateness time.Duration // how much later than planned a renewal began, at worst
 	Nodes       []NodeStats   // in the pool's order

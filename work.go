@@ -55,16 +55,33 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 			cancel(err)
 		}
 		defer context.AfterFunc(outer.Context(), func() {
-			select {
-			case <-outer.Lost():
-				cancel(outer.Err())
-			case <-outer.q.closing:
-				cancel(ErrUnlocked)
-			case <-work.Done():
+			if err := outer.awaitLoss(work.Done()); err != nil {
+				cancel(err)
 			}
 		})()
 	}
 	return l.run(work, fn)
+}
+
+// awaitLoss is for a handle whose ctx has ended. It waits out a grace, and returns an error once the lock is lost or its pool is closed. It
+// returns nil if the lock's caller has unlocked it, or enough is closed.
+func (l *Lock) awaitLoss(enough <-chan struct{}) error {
+	select {
+	case <-l.q.closing:
+		return cmp.Or(l.Err(), ErrUnlocked)
+	default:
+	}
+	if errors.Is(l.Err(), ErrUnlocked) {
+		return nil
+	}
+	select {
+	case <-l.Lost():
+		return l.Err()
+	case <-l.q.closing:
+		return ErrUnlocked
+	case <-enough:
+		return nil
+	}
 }
 
 // run runs fn with a ctx that ends with the given one or with the lock. Then it unlocks.
@@ -79,6 +96,8 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		l.acq.mu.Unlock()
 		err = afterWork(err, l.endWork(err))
 	}()
+	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the acquisition's mu
+	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
 	l.acq.mu.Lock()

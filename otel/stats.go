@@ -17,7 +17,7 @@ type measure[S any] struct {
 
 var poolGauges = []measure[redlock.Stats]{
 	{"redlock.held", "{lock}", "Locks held now", func(s redlock.Stats) float64 { return float64(s.Held) }},
-	{"redlock.hold.oldest", "s", "Age of the oldest lock that is not unlocked yet, except leaders' terms", func(s redlock.Stats) float64 { return s.OldestHold.Seconds() }},
+	{"redlock.hold.oldest", "s", "Age of the oldest lock that is neither unlocked nor lost, except leaders' terms", func(s redlock.Stats) float64 { return s.OldestHold.Seconds() }},
 	{"redlock.degraded", "{lock}", "Held locks that a node lacks", func(s redlock.Stats) float64 { return float64(s.Degraded) }},
 	{"redlock.waiting", "{call}", "Calls that wait for a lock", func(s redlock.Stats) float64 { return float64(s.Waiting) }},
 	{"redlock.renewal.lateness.max", "s", "How late a renewal began, at worst, since the pool was made", func(s redlock.Stats) float64 { return s.MaxLateness.Seconds() }},

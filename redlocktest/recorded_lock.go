@@ -165,6 +165,10 @@ func (l *RecordedLock) watch(lost, dead <-chan struct{}) {
 			return
 		case <-lost:
 		case <-dead:
+			if l.Valid() { // its grace has begun
+				dead = nil
+				continue
+			}
 			if !errors.Is(l.Err(), redlock.ErrLost) {
 				return // the pool was closed
 			}
@@ -172,6 +176,8 @@ func (l *RecordedLock) watch(lost, dead <-chan struct{}) {
 			l.recordDeadline()
 			if wait := l.nextCheck(); wait > 0 {
 				timer.Reset(wait)
+			} else if errors.Is(l.Err(), redlock.ErrUnlocked) {
+				return // the pool was closed during a grace
 			}
 			continue
 		}

@@ -125,10 +125,12 @@ func TestWorkThatRunsToCompletionEndsOnlyWithTheLossOfAnEnclosingLock(t *testing
 		cause  error // nil: the work goes on
 	}
 	inBubbles(t, map[string]event{
-		"lost":        {func(ps Peers, _ *Pool, _ *Lock) { ps.del("lock:a") }, ErrLost},
-		"pool closed": {func(_ Peers, p *Pool, _ *Lock) { _ = p.Close() }, ErrUnlocked},
-		"unlocked":    {func(_ Peers, _ *Pool, l *Lock) { _ = l.Unlock(bg) }, nil},
-		"in grace":    {func(Peers, *Pool, *Lock) {}, nil},
+		"lost":                          {func(ps Peers, _ *Pool, _ *Lock) { ps.del("lock:a") }, ErrLost},
+		"pool closed":                   {func(_ Peers, p *Pool, _ *Lock) { _ = p.Close() }, ErrUnlocked},
+		"unlocked":                      {func(_ Peers, _ *Pool, l *Lock) { _ = l.Unlock(bg) }, nil},
+		"unlocked, and its pool closed": {func(_ Peers, p *Pool, l *Lock) { _ = l.Unlock(bg); time.Sleep(time.Second); _ = p.Close() }, nil},
+		"closed in its grace":           {func(_ Peers, p *Pool, _ *Lock) { time.AfterFunc(16*time.Second, func() { _ = p.Close() }) }, ErrUnlocked},
+		"in grace":                      {func(Peers, *Pool, *Lock) {}, nil},
 	}, func(t *testing.T, _ string, e event) {
 		ps := NewPeers(t, 3)
 		outerPool := testPool(t, ps, WithLogger(nil))
@@ -162,6 +164,22 @@ func TestANestedCallRunsToCompletionUnderTheOuterLock(t *testing.T) {
 		require.NoError(t, p.Do(timeout(t, time.Second), "a", func(ctx context.Context) error {
 			return p.Do(ctx, "a", lasts(time.Minute), WithNested(), WithRunToCompletion())
 		}))
+	})
+}
+
+// viaLock is a ctx that calls a lock's method for each value.
+type viaLock struct {
+	context.Context
+	l *Lock
+}
+
+func (c viaLock) Value(key any) any { return c.l.Context().Value(key) }
+
+func TestALossCallsNoMethodOfTheCallersCtxUnderAMutex(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := testPool(t, ps, WithLogger(nil))
+		outer := mustLock(t, p, WithMaxHold(time.Second))
+		require.ErrorIs(t, p.Do(viaLock{timeout(t, time.Minute), outer}, "a", lasts(time.Hour), WithNested()), ErrLost)
 	})
 }
 

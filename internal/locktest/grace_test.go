@@ -8,6 +8,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -196,6 +197,51 @@ func TestALeaderThatStoppedInTimeIsNotToldThatItNeverLed(t *testing.T) {
 	})
 }
 
+func TestALeaderThatCannotCampaignAgainSaysSo(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil), WithMaxWaiters(1))
+		err := p.Lead(bg, "a", func(ctx context.Context) error {
+			go func() { _, _ = p.Lock(bg, "a") }()
+			<-ctx.Done()
+			time.AfterFunc(100*time.Millisecond, func() { _, _ = p.Lock(bg, "a") })
+			return nil
+		}, WithMaxHold(3*time.Second))
+		require.ErrorContains(t, err, "too many waiters")
+		scenario.RequireBegun(t, err)
+	})
+}
+
+func TestAHistoryFollowsALockThroughItsGrace(t *testing.T) {
+	type row struct {
+		limit  time.Duration
+		then   func(Peers, *Pool)
+		valid  bool
+		closed bool
+	}
+	heal := func(ps Peers, _ *Pool) { ps.accept() }
+	inBubbles(t, map[string]row{
+		"lost":    {limit: 40 * time.Second, then: heal},
+		"renewed": {limit: time.Hour, then: heal, valid: true},
+		"closed":  {limit: time.Hour, then: func(_ Peers, p *Pool) { _ = p.Close() }, closed: true},
+	}, func(t *testing.T, _ string, r row) {
+		ps, zero := NewPeers(t, 3), time.Now().Add(-time.Second)
+		history := redlocktest.NewHistory(redlocktest.WithClock(func() time.Duration { return time.Since(zero) }))
+		client := history.Client("c")
+		p := warmPool(t, ps, WithLogger(nil), WithObserver(client.Observer()))
+		l, err := client.Lock(bg, p, "a", WithGrace(grace), WithMaxHold(r.limit))
+		require.NoError(t, err)
+		ps.refuse()
+		<-l.Context().Done()
+		r.then(ps, p)
+		time.Sleep(time.Minute)
+		require.Equal(t, r.valid, l.Check())
+		if !r.closed { // its watch has to end without Unlock
+			_ = l.Unlock(bg)
+			require.NoError(t, history.CheckHonest(100*time.Millisecond))
+		}
+	})
+}
+
 func TestAGraceThatLeavesNoTimeToWorkIsRefused(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
@@ -204,7 +250,7 @@ func TestAGraceThatLeavesNoTimeToWorkIsRefused(t *testing.T) {
 			advice string
 		}{
 			{[]LockOption{WithGrace(-1)}, "from 0"},
-			{[]LockOption{WithGrace(16 * time.Second)}, "set at most 15s, or raise WithTTL"},
+			{[]LockOption{WithGrace(16 * time.Second)}, "set at most 15s"},
 			{[]LockOption{WithGrace(16 * time.Second), WithLease(time.Hour)}, "set at most 15s"},
 			{[]LockOption{WithGrace(time.Second), WithMaxHold(time.Second)}, "shorten the grace"},
 			{[]LockOption{WithGrace(time.Second), WithLease(time.Second)}, "shorten the grace"},

@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,6 +85,7 @@ func TestWithMaxHoldEndsTheWorkButNotALongerHold(t *testing.T) {
 		requireExpiry(t, ps, over)
 		scenario.RequireLost(t, l.Unlock(bg), LossMaxHold)
 		time.Sleep(period)
+		require.Equal(t, period, time.Since(l.ValidUntil()))
 		require.Zero(t, leftovers(ps)+p.Stats().Held)
 		require.Len(t, r.Of("lost"), 1)
 		require.Empty(t, r.Of("released"), "a lock ends once")
@@ -155,5 +157,57 @@ func TestWithOnceRefusesWhatWouldRunAJobTwice(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, unlocked(p.Adopt(bg, handoff, once)), "cannot be handed over or adopted")
 		require.NoError(t, unlocked(p.Adopt(bg, handoff)))
+	})
+}
+
+// descheduled is the ctx of a goroutine that is held up each time it is about to wait.
+type descheduled struct{ context.Context }
+
+func (c descheduled) Done() <-chan struct{} {
+	time.Sleep(11 * time.Millisecond)
+	return c.Context.Done()
+}
+
+// The call finds both the vote won and its ctx ended, and picks one of them at random.
+func TestACtxThatEndsWithTheVoteDoesNotSkipTheHold(t *testing.T) {
+	for range 30 {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithLogger(nil))
+			ps.delay(10 * time.Millisecond)
+			_, err := p.TryLock(descheduled{timeout(t, 10500*time.Microsecond)}, "a", WithOnce(period))
+			time.Sleep(100 * time.Millisecond)
+			if err == nil {
+				requireExpiry(t, ps, time.Now().Add(period-100*time.Millisecond))
+			} else {
+				require.Zero(t, leftovers(ps))
+			}
+		})
+	}
+}
+
+// Without a guard, "redlock release" shortens a hold only if it finds that record.
+func TestEachHoldAndNoFailedAttemptIsRecordedForOperators(t *testing.T) {
+	type row struct {
+		call    func(*testing.T, *Pool)
+		records int
+	}
+	inBubbles(t, map[string]row{
+		"WithOnce": {func(t *testing.T, p *Pool) { mustLock(t, p, WithOnce(period)) }, 3},
+		"too slow": {func(t *testing.T, p *Pool) { mustLock(t, p, WithMinHold(period), WithMaxHold(time.Second)) }, 3},
+		"not stored": {func(t *testing.T, p *Pool) {
+			require.Error(t, unlocked(p.TryLock(timeout(t, 15*time.Millisecond), "a", WithOnce(period))))
+		}, 0},
+	}, func(t *testing.T, _ string, r row) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, WithLogger(nil), WithRestartGuard(0))
+		ps.delay(10 * time.Millisecond)
+		r.call(t, p)
+		time.Sleep(5 * time.Second)
+		require.Equal(t, r.records, ps.sum(func(x *peer.Faulty) (n int) {
+			for key := range x.Keys {
+				n += strings.Count(key, ":done:")
+			}
+			return n
+		}))
 	})
 }
