@@ -1,0 +1,167 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+const (
+	maxBatch      = 256    // transfers under one lock and in one transaction
+	maxPerAccount = 1024   // transfers under way for one account
+	maxPending    = 10_000 // transfers under way in the process
+	maxAttempts   = 3      // batches that may fail with a transfer in them, before its caller gets the error
+)
+
+var errClosed = errors.New("the ledger is closed")
+
+// busyError names the account whose lock a batch could not get. It matches ErrBusy.
+type busyError struct{ account string }
+
+func (e *busyError) Error() string { return fmt.Sprintf("account %s is locked", e.account) }
+func (e *busyError) Unwrap() error { return ErrBusy }
+
+// batcher is a group commit for each account. A transfer queues at the busier of its two accounts, which suits a hot payer and a hot payee
+// alike. Each queue has a goroutine that settles whatever has arrived during its previous batch, so a lone transfer waits for no timer.
+//
+// Queues only form batches. Two of them may have an account in common, and then take turns by its lock, as two processes do.
+type batcher struct {
+	settle  func([]Transfer) (map[string]Receipt, error) // set by newBatcher, then read-only
+	running sync.WaitGroup                               // the queues' goroutines
+
+	mu      sync.Mutex            // guards the fields below
+	queues  map[string][]*request // by account; an entry exists, even if empty, as long as its goroutine runs
+	load    map[string]int        // unanswered requests by account
+	pending int                   // all unanswered requests
+	closed  bool
+}
+
+// request is a transfer whose caller waits. It is in one queue or one batch until it is answered.
+type request struct {
+	Transfer
+	ctx      context.Context
+	attempts int
+
+	done    chan struct{} // closed when the fields below are set
+	receipt Receipt
+	err     error
+}
+
+func newBatcher(settle func([]Transfer) (map[string]Receipt, error)) *batcher {
+	return &batcher{settle: settle, queues: map[string][]*request{}, load: map[string]int{}}
+}
+
+// submit returns the receipt for t's key. If ctx ends first, t is dropped from its queue, but a batch that has begun goes on with it.
+func (b *batcher) submit(ctx context.Context, t Transfer) (Receipt, error) {
+	r := &request{Transfer: t, ctx: ctx, done: make(chan struct{})}
+	if err := b.admit(r); err != nil {
+		return Receipt{}, err
+	}
+	select {
+	case <-r.done:
+		return r.receipt, r.err
+	case <-ctx.Done():
+		return Receipt{}, ctx.Err()
+	}
+}
+
+// close refuses new transfers, and returns once the others are answered.
+func (b *batcher) close() {
+	b.mu.Lock()
+	b.closed = true
+	b.mu.Unlock()
+	b.running.Wait()
+}
+
+func (b *batcher) admit(r *request) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	busier := r.From
+	if b.load[r.To] > b.load[r.From] {
+		busier = r.To
+	}
+	switch {
+	case b.closed:
+		return errClosed
+	case b.load[busier] >= maxPerAccount || b.pending >= maxPending:
+		return fmt.Errorf("%w: too many transfers are waiting", ErrBusy)
+	}
+	b.countLocked(r, +1)
+	b.startLocked(busier)
+	b.queues[busier] = append(b.queues[busier], r)
+	return nil
+}
+
+// startLocked gives an account a queue, unless it has one. Its goroutine ends when the queue is empty.
+func (b *batcher) startLocked(account string) {
+	if _, ok := b.queues[account]; ok {
+		return
+	}
+	b.queues[account] = nil
+	b.running.Go(func() {
+		for batch := b.next(account); len(batch) > 0; batch = b.next(account) {
+			transfers := make([]Transfer, len(batch))
+			for i, r := range batch {
+				transfers[i] = r.Transfer
+			}
+			receipts, err := b.settle(transfers)
+			b.finish(account, batch, receipts, err)
+		}
+	})
+}
+
+// next takes a batch from the front of a queue. If there is none, it removes the queue.
+func (b *batcher) next(account string) (batch []*request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	queue := b.queues[account]
+	for ; len(queue) > 0 && len(batch) < maxBatch; queue = queue[1:] {
+		if r := queue[0]; r.ctx.Err() != nil {
+			b.answerLocked(r, Receipt{}, r.ctx.Err())
+		} else {
+			batch = append(batch, r)
+		}
+	}
+	if b.queues[account] = queue; len(batch) == 0 {
+		delete(b.queues, account)
+	}
+	return batch
+}
+
+// finish answers the requests of a batch, or returns them to the front of their queue. Those of an account that was locked move to the
+// queue of that account, so that the others can go on without it.
+func (b *batcher) finish(account string, batch []*request, receipts map[string]Receipt, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var busy *busyError
+	errors.As(err, &busy)
+	for _, r := range slices.Backward(batch) {
+		if r.attempts++; err == nil || r.attempts == maxAttempts {
+			b.answerLocked(r, receipts[r.Key], err)
+			continue
+		}
+		at := account
+		if busy != nil && (r.From == busy.account || r.To == busy.account) {
+			at = busy.account
+		}
+		b.startLocked(at)
+		b.queues[at] = slices.Insert(b.queues[at], 0, r)
+	}
+}
+
+func (b *batcher) answerLocked(r *request, receipt Receipt, err error) {
+	b.countLocked(r, -1)
+	r.receipt, r.err = receipt, err
+	close(r.done)
+}
+
+func (b *batcher) countLocked(r *request, n int) {
+	b.pending += n
+	for _, account := range []string{r.From, r.To} {
+		if b.load[account] += n; b.load[account] == 0 {
+			delete(b.load, account)
+		}
+	}
+}
