@@ -16,6 +16,7 @@ require (
 	github.com/redis/rueidis v1.0.80
 	github.com/redis/rueidis/rueidiscompat v1.0.79
 	github.com/redlock/redlock v0.0.0
+	github.com/redlock/redlock/examples/payments v0.0.0
 	github.com/redlock/redlock/otel v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/testcontainers/testcontainers-go v0.45.0
@@ -119,5 +120,6 @@ require (
 
 replace (
 	github.com/redlock/redlock => ../
+	github.com/redlock/redlock/examples/payments => ../examples/payments
 	github.com/redlock/redlock/otel => ../otel
 )
