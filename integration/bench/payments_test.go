@@ -1,0 +1,254 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-redsync/redsync/v4"
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/examples/payments/ledger"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/databases"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	bankAccounts = 10_000
+	bankOpening  = 1_000_000
+	hotAccount   = "shop" // sorts after the others, which are numbers: who locks in order holds it for the shortest time
+
+	bankInstances = 4 // of each variant, as of a service; each has its own Redis clients
+	bankCallers   = 512
+	bankConns     = 16 * bankInstances
+
+	batchedName = "redlock, batched"
+)
+
+// payFunc books one transfer.
+type payFunc func(ctx context.Context, t ledger.Transfer) error
+
+// bank is the servers of BenchmarkPayments, at a distance, and its books.
+type bank struct {
+	urls   []string
+	db     *sql.DB
+	keys   atomic.Int64 // numbers the transfers
+	booked int          // how many have been acknowledged
+}
+
+// BenchmarkPayments measures payments a second, with Redis and PostgreSQL 2 ms away. Every variant checks the idempotency key and the
+// funds, and writes two balances, two entries, the transfer and an outbox event.
+func BenchmarkPayments(b *testing.B) {
+	bank := openBank(b)
+	var ls []locker
+	instances := map[string][]payFunc{}
+	for _, v := range []struct {
+		name string
+		open func(testing.TB) payFunc
+	}{
+		{"row locks", bank.byRowLocks}, {redsyncName, bank.byRedsync}, {redlockName, bank.byRedlock}, {batchedName, bank.byLedger},
+	} {
+		if selected(b, v.name) {
+			ls = append(ls, locker{name: v.name})
+			instances[v.name] = several(b, bankInstances, func() payFunc { return v.open(b) })
+			bank.measure(b, instances[v.name], time.Second, betweenAny) // opens connections, and prepares statements
+		}
+	}
+
+	t := newTable("accounts", "variant", "payments/s", "vs redsync", "p50", "p99")
+	for _, load := range []struct {
+		name string
+		draw func() (from, to string)
+	}{{"1 hot", toHot}, {"10 000", betweenAny}} {
+		all := alternate(ls, roundsOr(b, 3), func(l locker, _ int) sample { return bank.measure(b, instances[l.name], time.Second, load.draw) })
+		for i, s := range all {
+			var vsRedsync any
+			if peer := indexOf(ls, redsyncName); peer >= 0 {
+				vsRedsync = times(ratio(s, all[peer], perSec))
+			}
+			t.add(load.name, ls[i].name, median(s, perSec), vsRedsync, median(s, p50), median(s, p99))
+		}
+	}
+	t.print()
+}
+
+func toHot() (from, to string) { return fmt.Sprint(rand.IntN(bankAccounts)), hotAccount }
+
+func betweenAny() (from, to string) {
+	i := rand.IntN(bankAccounts)
+	return fmt.Sprint(i), fmt.Sprint((i + 1 + rand.IntN(bankAccounts-1)) % bankAccounts)
+}
+
+func openBank(b testing.TB) *bank {
+	database := databases.Start(b).Postgres(b)
+	there := far(b, append(startNodes(b).URLs(), "postgres://"+database.Addr), distance{2})
+	database.Addr = hostPort(b, there[nodes])
+	k := &bank{urls: there[:nodes], db: database.Open(b)}
+	k.db.SetMaxOpenConns(bankConns)
+	k.db.SetMaxIdleConns(bankConns)
+	k.openLedger(b).Close() // creates the tables
+	_, err := k.db.Exec(`INSERT INTO accounts SELECT id, $1, $1 FROM (SELECT generate_series(0, $2 - 1)::text UNION SELECT $3) AS ids(id)`,
+		bankOpening, bankAccounts, hotAccount)
+	require.NoError(b, err)
+	return k
+}
+
+// measure has the callers pay without a pause for d, waits for the payments under way, and checks the books.
+func (k *bank) measure(b testing.TB, instances []payFunc, d time.Duration, draw func() (from, to string)) sample {
+	ctx, cancel := context.WithTimeout(context.Background(), d+2*time.Minute)
+	defer cancel()
+	var callers sync.WaitGroup
+	var mu sync.Mutex // guards took
+	var took []time.Duration
+	start := time.Now()
+	for i := range bankCallers {
+		callers.Go(func() {
+			for began := time.Now(); began.Sub(start) < d; began = time.Now() {
+				t := ledger.Transfer{Key: fmt.Sprint("payment-", k.keys.Add(1)), Amount: 1}
+				t.From, t.To = draw()
+				if !assert.NoError(b, instances[i%len(instances)](ctx, t)) {
+					return
+				}
+				mu.Lock()
+				took = append(took, time.Since(began))
+				mu.Unlock()
+			}
+		})
+	}
+	callers.Wait()
+	s := sample{perSec: float64(len(took)) / time.Since(start).Seconds(), p50: quantile(took, 0.5), p99: quantile(took, 0.99)}
+	k.booked += len(took)
+	k.audit(b)
+	return s
+}
+
+// audit checks that the acknowledged payments, and no others, are in all tables, and that each balance equals its entries.
+func (k *bank) audit(b testing.TB) {
+	type totals struct{ transfers, entries, events, money, wrongBalances int }
+	var got totals
+	require.NoError(b, k.db.QueryRow(`
+		SELECT (SELECT count(*) FROM transfers WHERE status = 'booked'), (SELECT count(*) FROM entries), (SELECT count(*) FROM outbox),
+			sum(balance), count(*) FILTER (WHERE balance <> opening + coalesce(moved, 0))
+		FROM accounts LEFT JOIN (SELECT account, sum(amount) AS moved FROM entries GROUP BY account) AS e ON account = id`,
+	).Scan(&got.transfers, &got.entries, &got.events, &got.money, &got.wrongBalances))
+	require.Equal(b, totals{k.booked, 2 * k.booked, k.booked, bankOpening * (bankAccounts + 1), 0}, got)
+}
+
+func (k *bank) byRowLocks(testing.TB) payFunc {
+	return func(ctx context.Context, t ledger.Transfer) error {
+		return k.unfenced(ctx, t, readForPayment+" FOR UPDATE")
+	}
+}
+
+// byRedsync uses the faster driver. An instance's callers queue in front of it, so that only one of them polls Redis for an account, and
+// can do so every few milliseconds. FailFast gains nothing at equal distances. Its transaction has no fence, and so one statement less.
+func (k *bank) byRedsync(b testing.TB) payFunc {
+	l := redsyncLocker(onRueidis(b, k.urls), redsync.WithExpiry(defaultTTL), redsync.WithTries(1<<30),
+		redsync.WithRetryDelayFunc(func(int) time.Duration { return rand.N(10 * time.Millisecond) }))
+	var queues sync.Map // a *sync.Mutex for each account
+	return func(ctx context.Context, t ledger.Transfer) (err error) {
+		for _, account := range []string{min(t.From, t.To), max(t.From, t.To)} {
+			queue, _ := queues.LoadOrStore(account, new(sync.Mutex))
+			queue.(*sync.Mutex).Lock()
+			defer queue.(*sync.Mutex).Unlock()
+			unlock, err := l.lock(ctx, "redsync:"+account)
+			if err != nil {
+				return err
+			}
+			defer unlock() // after a failure the key expires, and the delay counts
+		}
+		return k.unfenced(ctx, t, readForPayment)
+	}
+}
+
+func (k *bank) byRedlock(b testing.TB) payFunc {
+	pool := k.openPool(b)
+	store, err := fencesql.New(k.db, fencesql.Postgres)
+	require.NoError(b, err)
+	return func(ctx context.Context, t ledger.Transfer) error {
+		return pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
+			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { return pay(ctx, tx, t, readForPayment) })
+		})
+	}
+}
+
+// byLedger is the code of examples/payments, without HTTP.
+func (k *bank) byLedger(b testing.TB) payFunc {
+	books := k.openLedger(b)
+	return func(ctx context.Context, t ledger.Transfer) error {
+		_, err := books.Transfer(ctx, t)
+		return err
+	}
+}
+
+func (k *bank) openPool(b testing.TB) *redlock.Pool {
+	p := openPool(b, k.urls)
+	awaitAllNodes(b, p)
+	return p
+}
+
+// openLedger returns a ledger that waits for an account as long as the other variants do.
+func (k *bank) openLedger(b testing.TB) *ledger.Ledger {
+	cfg := ledger.Config{Locks: k.openPool(b), LockWait: time.Minute, DB: k.db, Dialect: fencesql.Postgres, Log: slog.Default()}
+	books, err := ledger.Open(b.Context(), cfg)
+	require.NoError(b, err)
+	b.Cleanup(books.Close)
+	return books
+}
+
+func (k *bank) unfenced(ctx context.Context, t ledger.Transfer, read string) error {
+	tx, err := k.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := pay(ctx, tx, t, read); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+const (
+	readForPayment = `SELECT id, balance, EXISTS (SELECT FROM transfers WHERE key = $1) FROM accounts WHERE id IN ($2, $3) ORDER BY id`
+	writePayment   = `
+		WITH balances AS (
+			UPDATE accounts SET balance = CASE id WHEN $2 THEN $5::bigint ELSE $6::bigint END WHERE id IN ($2, $3)
+		), entries AS (
+			INSERT INTO entries (key, account, amount) VALUES ($1, $2, -$4::bigint), ($1, $3, $4)
+		), events AS (
+			INSERT INTO outbox (event) VALUES (json_build_object('key', $1, 'from', $2, 'to', $3, 'amount', $4, 'status', 'booked'))
+		)
+		INSERT INTO transfers (key, payer, payee, amount, status) VALUES ($1, $2, $3, $4, 'booked')`
+)
+
+// pay does for one transfer what the ledger does for a batch, also with two statements.
+func pay(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) error {
+	rows, err := tx.QueryContext(ctx, read, t.Key, t.From, t.To)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	balances, repeated := map[string]int64{}, false
+	for rows.Next() {
+		var id string
+		var balance int64
+		if err := rows.Scan(&id, &balance, &repeated); err != nil {
+			return err
+		}
+		balances[id] = balance
+	}
+	if repeated || len(balances) < 2 || balances[t.From] < t.Amount {
+		return cmp.Or(rows.Err(), errors.New("refused"))
+	}
+	_, err = tx.ExecContext(ctx, writePayment, t.Key, t.From, t.To, t.Amount, balances[t.From]-t.Amount, balances[t.To]+t.Amount)
+	return err
+}
