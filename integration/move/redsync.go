@@ -33,7 +33,7 @@ func (l *OldLocks) Do(ctx context.Context, name string, work func(context.Contex
 // Locks is step 3.
 type Locks struct{ pool *redlock.Pool }
 
-// NewLocks uses the service's client. Call it once, and Close at shutdown.
+// NewLocks uses the service's client. Call it once, and Shutdown at the end.
 func NewLocks(client redis.UniversalClient) (*Locks, error) {
 	var opts []redlock.Option
 	if _, ok := client.(*redis.ClusterClient); ok {
@@ -46,13 +46,14 @@ func NewLocks(client redis.UniversalClient) (*Locks, error) {
 	return &Locks{pool}, nil
 }
 
-// Do runs work under a lease of five minutes. Its ctx ends if the lock is lost.
+// Do runs work under a lease of five minutes. ctx limits only the wait; that of work ends if the lock is lost.
 func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) error) error {
-	return l.pool.Do(ctx, name, work, redlock.WithLease(5*time.Minute))
+	return l.pool.Do(ctx, name, work,
+		redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second), redlock.WithRunToCompletion())
 }
 
-// Close releases the locks and closes the pool's connections, but not the client.
-func (l *Locks) Close() error { return l.pool.Close() }
+// Shutdown lets running work finish, until ctx ends. It closes the pool's connections, but not the client.
+func (l *Locks) Shutdown(ctx context.Context) error { return l.pool.Shutdown(ctx) }
 
 // BothLocks is step 2.
 type BothLocks struct {

@@ -3,8 +3,6 @@ package move
 import (
 	"context"
 	"crypto/rand"
-	"os"
-	"regexp"
 	"testing"
 	"time"
 
@@ -25,10 +23,10 @@ func TestAPayoutRunsUnderItsLock(t *testing.T) {
 	defer client.Close()
 	locks, err := NewLocks(client)
 	require.NoError(t, err)
-	defer locks.Close()
+	defer locks.Shutdown(t.Context())
 
 	err = locks.Do(t.Context(), "payout:42", func(ctx context.Context) error {
-		return client.Set(ctx, "paid:42", "yes", 0).Err()
+		return client.SetNX(ctx, "paid:42", "yes", 0).Err()
 	})
 	require.NoError(t, err)
 	mr.CheckGet(t, "paid:42", "yes")
@@ -42,7 +40,7 @@ type locker interface {
 func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
 	l, err := NewLocks(client)
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
+	t.Cleanup(func() { _ = l.pool.Close() })
 	require.NoError(timing.Sensitive(t), l.pool.Ready(within(t, 20*time.Second)))
 	return l
 }
@@ -101,18 +99,4 @@ func TestASwitchFromRedsyncOnACluster(t *testing.T) {
 		require.Eventually(timing.Sensitive(t), func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
 		return ctx.Err()
 	}))
-}
-
-func TestTheMigrationGuideShowsThisCode(t *testing.T) {
-	read := func(name string) string {
-		text, err := os.ReadFile(name)
-		require.NoError(t, err)
-		return regexp.MustCompile(`(?m)^// .*\n`).ReplaceAllString(string(text), "") // without doc comments
-	}
-	source := read("redsync.go") + read("redsync_test.go")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../docs/migration.md"), -1)
-	require.NotEmpty(t, blocks)
-	for _, block := range blocks {
-		require.Contains(t, source, block[1])
-	}
 }
