@@ -17,7 +17,7 @@ go build -o "$bin/" ./runner
 race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
 go test -vet=off "${race[@]}" -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
 (cd .. && go test -vet=off "${race[@]}" -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move ./cluster # failovers are timed
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move ./cluster ./databases ./fencesqltest ./docexamples # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                               # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
@@ -44,7 +44,7 @@ runs_all() { [ "$1" != containers ] || [ $# -eq 2 ]; }
 	for provider; do if runs_all "$provider" "$@"; then echo "$provider . Clock"; fi; done
 	# The checks of random histories only compute: make test runs them, without the race detector.
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
-	for package in ./acceptance ./deploy ./move; do echo "$1 $package ."; done
+	for package in ./acceptance ./deploy ./move ./databases ./fencesqltest ./docexamples; do echo "$1 $package ."; done
 
 	# 3. One at a time: failovers run dozens of servers, and the tests beside earlier releases compile these.
 	echo "stage 1"
