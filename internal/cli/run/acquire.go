@@ -39,7 +39,7 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 	case errors.Is(err, redlock.ErrSettings):
 		return cli.Usagef("not acquired: %s", cli.Explain(err))
 	case errors.Is(err, redlock.ErrHeld) && r.heldExit == cli.ExitOK:
-		r.warnIfOverdue(holderOf(err))
+		r.warnOfSkip(holderOf(err))
 		return &cli.ExitError{} // no message, or cron would send a mail
 	case errors.Is(err, redlock.ErrHeld):
 		return cli.Exitf(r.heldExit, "not acquired: %s", cli.Explain(err))
@@ -60,14 +60,19 @@ func holderOf(err error) *redlock.Holder {
 	return nil
 }
 
-// warnIfOverdue breaks the silence of -E 0 if an earlier run of the same line should have given the lock up by now. Without a hold or
-// --max-hold, any age may be right.
-func (r *runner) warnIfOverdue(holder *redlock.Holder) {
+// warnOfSkip breaks the silence of -E 0 if the holder is no sign that the job is taken care of: an operator has ended its hold, or it should
+// have given the lock up by now. Without a hold or --max-hold, any age may be right.
+func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	flag, limit := r.hold()
 	if flag == "" {
 		flag, limit = "--max-hold", r.maxHold
 	}
-	if holder != nil && limit > 0 && holder.Held > limit {
+	switch {
+	case holder == nil, limit == 0:
+	case holder.Revoked:
+		r.log.Notef("warning: the job was skipped, because the lock of an earlier run is not free yet; run it again once it is: %q is %v",
+			holder.Resource, holder)
+	case holder.Held > limit:
 		r.log.Notef("warning: the job was skipped, because an earlier run has outlasted the %s of %v and may hang: %q is %v",
 			flag, limit, holder.Resource, holder)
 	}

@@ -87,6 +87,14 @@ func requireFreeSoon(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	}
 }
 
+// releaseHold runs redlock release for k.
+func releaseHold(t *testing.T, ns *redlocktest.Nodes, prefix string) {
+	t.Helper()
+	value, _ := ns.Node(0).Get(prefix + "k")
+	r := clitest.Launch(t, ns, []string{"release", "k", "--yes", "--id", token.ID(value), "--prefix", prefix})
+	require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
+}
+
 func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
 	t.Parallel()
 	for prefix, guard := range map[string]string{"lock:": "30s", "unguarded:": "0"} {
@@ -94,11 +102,19 @@ func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
 		ws.next()
 		r.Signal(syscall.SIGKILL)
 		r.Code()
-		value, _ := ns.Node(0).Get(prefix + "k")
 		require.Greater(t, ns.Node(0).TTL(prefix+"k"), time.Hour)
-		clitest.Execute(t, cli.ExitOK, "release", "k", "--yes", "--id", token.ID(value), "--prefix", prefix, "--nodes", clitest.List(ns))
+		releaseHold(t, ns, prefix)
 		requireFreeSoon(t, ns, prefix+"k")
 	}
+}
+
+// An operator ends the hold, and repeats the line of the crontab before the nodes have freed the lock.
+func TestARunThatComesTooSoonAfterAReleaseSaysSo(t *testing.T) {
+	t.Parallel()
+	ns, line := redlocktest.Start(t, 1), clitest.RunTrue("-E 0 --once 23h k")
+	clitest.Launch(t, ns, line).RequireExit(0)
+	releaseHold(t, ns, cli.DefaultPrefix)
+	clitest.Launch(t, ns, line).RequireExit(0, "the job was skipped", "run it again")
 }
 
 func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {

@@ -49,7 +49,8 @@ nodes. Passwords and certificates in files are read again for each new connectio
 -n, -w, -s and -E mean the same as for flock. With -s, other commands with -s may run at the same
 time. -E 0 makes "another client holds the lock" a success without a message, for cron and
 Kubernetes. It still warns if the holder is older than --once or --min-hold (without these, than
---max-hold), for that run may hang. --quiet drops all warnings.
+--max-hold), for that run may hang, or if such a run's lock was revoked and is not free yet.
+--quiet drops all warnings.
 
 The command has redlock's stdin, stdout and stderr. Its environment has
   REDLOCK_KEYS      the keys, sorted, one on each line
