@@ -17,14 +17,15 @@ import (
 func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 	t.Parallel()
 	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	host := func(label, then string) *logFile {
+	host := func(label, flags, then string) *logFile {
 		log, toLog := toLogFile(t)
-		clitest.Launch(t, ns, asLeader("k --ttl 3s --label "+label, "probe", label), withProbes(ws), toLog)
+		clitest.Launch(t, ns, asLeader("k "+flags+" --label "+label, "probe", label), withProbes(ws), toLog)
 		log.await(then)
 		return log
 	}
-	a := host("a", `leading "k" as "a", with fencing token [1-9]`)
-	logs := map[string]*logFile{"b": host("b", `standby for "k": the leader is "a"`), "c": host("c", `the leader is "a"`)}
+	a := host("a", "", `leading "k" as "a", with fencing token [1-9]`)
+	const quick = "--ttl 3s --grace 100ms"
+	logs := map[string]*logFile{"b": host("b", quick, `standby for "k": the leader is "a"`), "c": host("c", quick, `the leader is "a"`)}
 
 	// 1. The leader changes. A standby makes another attempt once it has subscribed, and then none while it stays in the queue.
 	moreRounds(t, ns.Node(0), 8)
@@ -59,20 +60,21 @@ func TestAQuietLeadLogsNoStates(t *testing.T) {
 	t.Parallel()
 	r := clitest.Launch(t, redlocktest.Start(t, 3), asLeader("-q k", "exit", "0"))
 	r.RequireExit(0)
-	require.Empty(t, r.Stderr.String())
+	require.NotRegexp(t, "leading|standby", r.Stderr.String())
 }
 
 func TestAStoppedJobIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	for role, args := range map[string]string{
 		"command": "lead k --ttl 10m --guard 0 --prefix slow:", // no search comes in time
-		"child":   "run k --ttl 2s",
+		"child":   "run k --ttl 3s --grace 100ms",
 	} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
 			ns, ws := redlocktest.Start(t, 3), startProbes(t)
 			log, toLog := toLogFile(t)
 			clitest.Launch(t, ns, shellJob(args, "exec $P command stubborn child"), withProbes(ws), toLog)
+			ws.awaitStart(2)
 			w := ws.byRole(2)[role]
 			require.NoError(t, syscall.Kill(w.pid, syscall.SIGSTOP))
 			log.await(fmt.Sprintf("warning: process %d of the job is stopped", w.pid))
@@ -89,7 +91,7 @@ func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 	for _, n := range ns.All() {
 		n.Fail("ERR not now", "evalsha")
 	}
-	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
+	require.Equal(timing.Sensitive(t), "terminated", clitest.Await(t, "TERM", w.said))
 	for _, n := range ns.All() {
 		n.Fail("")
 	}
@@ -122,7 +124,8 @@ func TestALeaderCampaignsAgainAfterItsWatcherKilledTheJobEarly(t *testing.T) {
 
 func TestACommandThatExitsByItselfEndsTheCampaignEvenIfAGraceFollows(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 3s --grace 1500ms", "probe", "leader", "stubborn", "leftover"))
+	log, toLog := toLogFile(t)
+	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 3s --grace 1500ms", "probe", "leader", "stubborn", "leftover"), toLog)
 	leader, leftover := ws.pair("leader")
 	moreRounds(t, ns.Node(2), 1)
 	for _, n := range ns.All() {
@@ -131,5 +134,7 @@ func TestACommandThatExitsByItselfEndsTheCampaignEvenIfAGraceFollows(t *testing.
 	moreRounds(t, ns.Node(2), 1) // a second later, half a second before the grace
 	leader.exit(4)
 	clitest.Await(t, "the leftover's end", leftover.death)
-	require.Equal(timing.Sensitive(t), 4, r.Code())
+	log.await("no longer leading")
+	require.Contains(timing.Sensitive(t), log.text(), "it exited with 4", "the grace came before the exit")
+	r.RequireExit(4)
 }

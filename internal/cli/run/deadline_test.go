@@ -23,11 +23,14 @@ import (
 const guardTTL = 2 * time.Second
 
 // freezeMajority freezes three of five nodes and returns a time at which no lock of guardTTL on them can still be valid.
-func freezeMajority(ns *redlocktest.Nodes) time.Time {
+func freezeMajority(ns *redlocktest.Nodes) time.Time { return freezeMajorityUnder(ns, guardTTL) }
+
+// freezeMajorityUnder is freezeMajority for another TTL.
+func freezeMajorityUnder(ns *redlocktest.Nodes, ttl time.Duration) time.Time {
 	for i := range 3 {
 		ns.Node(i).Freeze()
 	}
-	return time.Now().Add(guardTTL * 99 / 100)
+	return time.Now().Add(ttl * 99 / 100)
 }
 
 func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {

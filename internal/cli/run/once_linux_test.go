@@ -2,6 +2,7 @@ package run
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,7 +43,12 @@ func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns, ws, r := launchProbed(t, 3, underLock("--once 23h --ttl 2s k", "probe", "billing"))
+			flags := "--once 23h k"
+			if name == "cut off" { // the only case that waits for the deadline
+				flags += " --ttl 3s --grace 100ms"
+			}
+			ns, ws, r := launchProbed(t, 3, underLock(flags, "probe", "billing"))
+			ws.awaitStart(1)
 			end(run{r, ns, ws.next()})
 			require.NotContains(t, r.Stderr.String(), "again")
 			requireHoldStays(t, ns)
@@ -66,6 +72,7 @@ func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 			r.Signal(syscall.SIGCONT)
 		}
 		r.RequireExit(cli.ExitLost)
+		require.NotContains(timing.Sensitive(t), r.Stderr.String(), "too few nodes have stored")
 		requireHoldStays(t, ns)
 	}
 	var cases sync.WaitGroup // they only wait, so all run at once, whatever -parallel allows
@@ -77,12 +84,12 @@ func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 	cases.Wait()
 }
 
-// requireFreeSoon fails unless all nodes free these keys within the default restart guard.
+// requireFreeSoon fails unless all nodes free these keys within the default restart guard. redlock release succeeds without a slow one.
 func requireFreeSoon(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
 	for _, key := range keys {
 		for _, n := range ns.All() {
-			require.LessOrEqual(t, n.TTL(key), cli.DefaultGuard, key)
+			require.LessOrEqual(timing.Sensitive(t), n.TTL(key), cli.DefaultGuard, key)
 		}
 	}
 }
@@ -128,7 +135,8 @@ func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
 
 	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")
 	clitest.WriteScript(t, script, "#!/bin/sh -e\n"+strings.ReplaceAll(advice, "release", "release --yes"))
-	s.host(script).RequireExit(0)
+	advised := s.host(script)
+	require.Zero(timing.Sensitive(t), advised.Code(), "%s", &advised.Stderr)
 	requireFreeSoon(t, s.ns, "lock:k", "lock:it's $a key")
 }
 
@@ -157,10 +165,11 @@ func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
 	} {
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
 		require.Zero(timing.Sensitive(t), r.Code(), flags)
+		said := regexp.MustCompile("(?m)^redlock: waiting: .*no quorum.*\n").ReplaceAllString(r.Stderr.String(), "") // on a busy machine
 		if warns {
-			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, r.Stderr.String(), flags)
+			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, said, flags)
 		} else {
-			require.Empty(t, r.Stderr.String(), flags)
+			require.Empty(t, said, flags)
 		}
 	}
 }

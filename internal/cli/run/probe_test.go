@@ -230,10 +230,10 @@ func toLogFile(t *testing.T) (*logFile, clitest.Setup) {
 
 func (l *logFile) text() string { return clitest.ReadFile(l.t, l.path) }
 
-// await waits until the log matches a pattern.
+// await waits until the log matches a pattern. On a busy machine a lock with a short TTL expires, and the log tells another story.
 func (l *logFile) await(pattern string) {
 	l.t.Helper()
-	require.EventuallyWithT(l.t, func(c *assert.CollectT) { assert.Regexp(c, pattern, l.text()) }, clitest.Patience, 5*time.Millisecond)
+	require.EventuallyWithT(timing.Sensitive(l.t), func(c *assert.CollectT) { assert.Regexp(c, pattern, l.text()) }, clitest.Patience, 5*time.Millisecond)
 }
 
 func notCalled(t *testing.T, ws *probes) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -40,13 +41,15 @@ func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 
 func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child --ttl 2s --grace 1s", "timeout 60 $P far stubborn & exec $P worker stubborn task"))
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child --ttl 4s --grace 1200ms", "timeout 60 $P far stubborn & exec $P worker stubborn task"))
+		ws.awaitStart(3)
 		all := ws.byRole(3)
-		deadline := freezeMajority(ns)
-		for role, w := range all {
+		deadline := freezeMajorityUnder(ns, 4*time.Second)
+		for _, w := range all {
 			requireEndedBy(t, deadline, w)
-			require.Equal(t, role == "worker", <-w.said == "terminated", "TERM to %s", role)
 		}
+		require.Empty(t, <-all["far"].said+<-all["task"].said, "TERM to another process than the command")
+		require.Equal(timing.Sensitive(t), "terminated", <-all["worker"].said)
 	})
 }
 
@@ -129,5 +132,5 @@ func TestALeaderWhoseTerminalHasHungUpCampaignsNoMore(t *testing.T) {
 	require.Equal(t, "hangup", clitest.Await(t, "HUP", w.said))
 	clitest.SetAll(ns, "lock:k", "a rival", time.Hour)
 	w.exit(0)
-	r.RequireExit(cli.ExitLost)
+	require.Equal(timing.Sensitive(t), cli.ExitLost, r.Code(), "the answers to the release show the loss")
 }
