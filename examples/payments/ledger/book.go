@@ -9,7 +9,7 @@ import (
 )
 
 // errKeyTaken says that a transfer between other accounts, and so under other locks, has stored one of the batch's keys since they were
-// read. The next attempt finds that key, and books the rest.
+// read. The next transaction finds that key, and books the rest.
 var errKeyTaken = errors.New("an idempotency key was used for two transfers at once")
 
 // snapshot is the part of the books that a batch needs.

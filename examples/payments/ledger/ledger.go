@@ -129,17 +129,21 @@ func (l *Ledger) settle(batch []Transfer) (receipts map[string]Receipt, err erro
 	err = l.cfg.Locks.MultiDo(context.Background(), accounts, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, txTimeout)
 		defer cancel()
-		return l.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
-			receipts, err = l.book(ctx, tx, batch)
-			return err
-		})
+		for { // each repetition knows one more of the batch's keys
+			err := l.store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
+				receipts, err = l.book(ctx, tx, batch)
+				return err
+			})
+			if !errors.Is(err, errKeyTaken) {
+				return err
+			}
+		}
 	}, redlock.WithMaxWait(l.cfg.LockWait), redlock.WithFair())
-
-	var denied *redlock.QuorumError
-	switch {
-	case err == nil:
+	if err == nil {
 		return receipts, nil
-	case errors.Is(err, redlock.ErrHeld) && errors.As(err, &denied) && denied.Holder != nil:
+	}
+	if denied, ok := errors.AsType[*redlock.QuorumError](err); ok && errors.Is(err, redlock.ErrHeld) && denied.Holder != nil {
+		l.cfg.Log.Info("account is busy", "transfers", len(batch), "holder", denied.Holder)
 		return nil, &busyError{account: strings.TrimPrefix(denied.Holder.Resource, accountPrefix)}
 	}
 	l.cfg.Log.Warn("batch failed", "transfers", len(batch), "error", err)

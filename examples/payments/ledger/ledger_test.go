@@ -221,3 +221,17 @@ func TestTheOutboxKeepsBookedTransfersUntilTheyAreDelivered(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, n)
 }
+
+// SQLite has one writer at a time, so the transaction itself stands in for the other one.
+func TestAKeyThatIsTakenAfterTheReadFailsTheWrite(t *testing.T) {
+	l := newSite(t).open(map[string]int64{"a": 1, "b": 0})
+	tx, err := l.cfg.DB.Begin()
+	require.NoError(t, err)
+	defer tx.Rollback()
+	batch := []Transfer{{"key", "a", "b", 1}}
+	s, err := l.read(t.Context(), tx, batch)
+	require.NoError(t, err)
+	_, err = tx.Exec(`INSERT INTO transfers (key, payer, payee, amount, status) VALUES ('key', 'c', 'd', 1, 'booked')`)
+	require.NoError(t, err)
+	require.ErrorIs(t, l.write(t.Context(), tx, s.apply(batch)), errKeyTaken)
+}
