@@ -68,8 +68,9 @@ func (r *run) faults() iter.Seq[int] {
 			for _, i := range r.random.Perm(len(plan)) {
 				p, keys := r.catch(plan[i].at)
 				plan[i].do(r, p, keys)
-				r.progress(r.transfers/(minPasses*len(plan)) + 1)
-				if done++; !yield(done) {
+				done++
+				r.progress(max(r.transfers*done/(minPasses*len(plan)), r.load.settled()+100))
+				if !yield(done) {
 					return
 				}
 			}
@@ -143,9 +144,9 @@ func (r *run) awaitNextOwner(paused *process) {
 	await(r.t, r.ttl, "the next owner", func() bool { return r.site.exists(next, last, hotAccount, paused.name) })
 }
 
-// progress waits until n more transfers have an outcome. Each hundred of them, it deletes the hot account's key under whoever runs with it.
-func (r *run) progress(n int) {
-	for goal := r.load.settled() + n; r.load.settled() < goal; {
+// progress waits until that many transfers have an outcome. After each hundred it deletes the hot account's key, while its owner runs.
+func (r *run) progress(goal int) {
+	for r.load.settled() < goal {
 		next := min(goal, r.load.settled()+100)
 		await(r.t, r.ttl, "more transfers", func() bool { return r.load.settled() >= next })
 		if r.delete(hotKey) {
