@@ -7,6 +7,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
@@ -35,6 +36,7 @@ func Example() {
 
 	const key, account, cents = "order-1001", "42", 1500
 	errRefused := errors.New("no such account, or insufficient funds")
+	// The tables are account (id TEXT PRIMARY KEY, cents BIGINT) and withdrawal (key TEXT PRIMARY KEY, account TEXT, cents BIGINT).
 	withdraw := func(ctx context.Context, tx *sql.Tx) error {
 		var booked bool
 		err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM withdrawal WHERE key = $1 AND account = $2 AND cents = $3)`,
@@ -54,14 +56,18 @@ func Example() {
 		return err
 	}
 
-	err = pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, withdraw) })
+	err = pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, withdraw) },
+		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
+		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
+		redlock.WithMaxHold(10*time.Second), // a database that hangs does not block the account for ever
+	)
 	switch {
 	case err == nil:
 		log.Print("booked")
 	case errors.Is(err, errRefused):
 		log.Print(err)
-	case errors.Is(err, fencesql.ErrStale):
-		log.Print("a later owner was here, and nothing was written: try again")
+	case errors.Is(err, redlock.ErrHeld), errors.Is(err, fencesql.ErrStale):
+		log.Print("another owner has the account, and this attempt wrote nothing: try again with the same key")
 	default: // such as fencesql.ErrCommitUnknown, or a lock that was lost after the commit
 		log.Print("it may be booked: try again with the same key: ", err)
 	}

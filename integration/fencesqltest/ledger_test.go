@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fencesqltest/ledger"
 	"github.com/redlock/redlock/internal/timing"
@@ -71,6 +72,16 @@ func TestTheLedgerBooksATransferOnceAndRefusesWrongOnes(t *testing.T) {
 			require.ErrorIs(t, l.Transfer(t.Context(), c.Transfer), c.want, c.Transfer)
 			require.Equal(t, []int64{40, 160, 13}, []int64{s.cents("a0"), s.cents("a1"), s.number("SELECT count(*) FROM account")})
 		}
+	})
+}
+
+func TestTheLedgerDoesNotWaitForEver(t *testing.T) {
+	onLedger(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		l, ctx := s.newLedger(s.db), s.patient(t.Context())
+		s.own("account:a1", "payouts")
+		require.ErrorIs(t, l.Transfer(ctx, transfer("k", "a0", "a1", 1)), redlock.ErrHeld)
+		require.ErrorIs(t, l.SendPayouts(ctx, nil), redlock.ErrHeld)
+		require.NoError(t, ctx.Err(), "only the ctx has ended the wait")
 	})
 }
 

@@ -62,7 +62,7 @@ func (l *Ledger) Transfer(ctx context.Context, t Transfer) error {
 	}
 	return l.pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
 		return l.retry(ctx, t.book)
-	}, redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
+	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 }
 
 func (t Transfer) book(ctx context.Context, tx *sql.Tx) error {
@@ -119,6 +119,7 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 }
 
 // SendPayouts passes the transfers to the account "bank" on to the bank, which must ignore a key that it has seen. Call it regularly.
+// It returns redlock.ErrHeld while another process sends. After a minute it stops, and leaves the rest to the next call.
 func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Transfer) error) error {
 	return l.pool.Do(ctx, "payouts", func(ctx context.Context) error {
 		for {
@@ -144,5 +145,5 @@ func (l *Ledger) SendPayouts(ctx context.Context, send func(context.Context, Tra
 				return err
 			}
 		}
-	})
+	}, redlock.WithMaxWait(0), redlock.WithMaxHold(time.Minute))
 }
