@@ -43,10 +43,10 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	c := &claim{locks: redlock.AllFromContext(ctx), idleLimit: longestIdle}
-	if outer, ok := ctx.Value(txKey{}).(*redlock.Lock); ok && slices.Contains(c.locks, outer) {
+	if isInside(ctx) {
 		return nil, errNested
 	}
+	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle}
 	holders := map[string][]*redlock.Lock{}
 	for _, l := range c.locks {
 		if l.Reads() {
@@ -75,6 +75,16 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	}
 	slices.SortFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) })
 	return c, nil
+}
+
+// locksOf returns each lock of ctx once. Of a reentrant lock's handles the innermost one counts: it keeps the lock after the others are unlocked.
+func locksOf(ctx context.Context) (locks []*redlock.Lock) {
+	for _, l := range redlock.AllFromContext(ctx) {
+		if !slices.ContainsFunc(locks, func(inner *redlock.Lock) bool { return inner.Token() == l.Token() }) {
+			locks = append(locks, l)
+		}
+	}
+	return locks
 }
 
 // highest returns the lock whose token counts for a resource. During a move, two keyspaces hold it. Then the higher token is reserved in the

@@ -40,15 +40,16 @@ type dialect interface {
 	literal(d digest) string
 
 	lacksTable(err error) bool
+	// lacksTransaction returns whether an error of session.verify, COMMIT or ROLLBACK says that the transaction had ended before.
+	lacksTransaction(err error) bool
 	// refusesCommit returns whether an error of COMMIT proves that the transaction was rolled back.
 	refusesCommit(err error) bool
 }
 
 // session is what a dialect needs around the transaction of Tx. The zero value is nothing.
 type session struct {
-	enter, leave string               // before BEGIN, and after the end
-	mark, verify string               // before and after the caller's function; verify fails if the transaction is no longer the same
-	lacksMark    func(err error) bool // recognises that failure
+	enter, leave string // before BEGIN, and after the end
+	mark, verify string // before and after the caller's function; verify fails if the transaction is no longer the same
 }
 
 // queryRow runs a query in a transaction, whichever library has begun that.

@@ -3,6 +3,8 @@ package fencesql
 import (
 	"errors"
 	"fmt"
+	"net/url"
+	"strings"
 
 	"github.com/redlock/redlock"
 )
@@ -20,7 +22,7 @@ var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
 		"(a read lock does not count)")
-	errNested = errors.New("fencesql: the ctx belongs to a Tx, and a second transaction would wait for it; use its *sql.Tx")
+	errNested = errors.New("fencesql: this call is inside the function of a Tx, and a second transaction could wait for the first; use its *sql.Tx")
 )
 
 // IsConflict returns whether the database has rolled a transaction back because of a concurrent one: a serialization failure or a deadlock.
@@ -32,4 +34,12 @@ func IsConflict(err error) bool {
 // commitUnknown takes the cause as text: as an error it might invite a blind retry, such as driver.ErrBadConn.
 func commitUnknown(cause string) error {
 	return fmt.Errorf("%w: %s; look for the idempotency key in the next Tx", ErrCommitUnknown, cause)
+}
+
+// withoutDSN replaces the errors in which lib/pq quotes a malformed DSN, password included.
+func withoutDSN(err error) error {
+	if u, ok := errors.AsType[*url.Error](err); ok && u.Op == "parse" || strings.Contains(err.Error(), "in connection info string") {
+		return errors.New("the DSN of sql.Open is malformed; check its form, and escape special characters in the password")
+	}
+	return err
 }

@@ -113,3 +113,10 @@ func forbidden(t *testing.T) func(context.Context, *sql.Tx) error {
 		return nil
 	}
 }
+
+// inGoroutine runs an empty Tx in another goroutine, and waits for it.
+func inGoroutine(ctx context.Context, s *Store) error {
+	result := make(chan error)
+	go func() { result <- s.Tx(ctx, nothing) }()
+	return <-result
+}

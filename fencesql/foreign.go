@@ -18,7 +18,7 @@ type SQLTx interface {
 //
 // On MySQL the idle limit is a setting of the session, which Claim could not restore. So it refuses a session whose own limit is longer.
 func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
-	if tx == nil {
+	if tx == nil || tx == (*sql.Tx)(nil) {
 		return errNilTx
 	}
 	err := s.claimIn(ctx, queryRowOf(tx))

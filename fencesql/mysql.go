@@ -37,7 +37,6 @@ func (mysql) session(idleLimit time.Duration) session {
 		enter: "SET @fencesql_autocommit = @@autocommit, autocommit = 0",
 		leave: "SET autocommit = @fencesql_autocommit",
 		mark:  "SAVEPOINT fencesql", verify: "RELEASE SAVEPOINT fencesql",
-		lacksMark: func(err error) bool { return isMySQLError(err, mysqlNoSavepoint) },
 	}
 	if idleLimit == 0 {
 		return s
@@ -119,6 +118,8 @@ func (mysql) deleteWhere(table, condition string) string {
 func (mysql) literal(d digest) string { return hexLiteral(d) }
 
 func (mysql) lacksTable(err error) bool { return isMySQLError(err, mysqlNoSuchTable) }
+
+func (mysql) lacksTransaction(err error) bool { return isMySQLError(err, mysqlNoSavepoint) }
 
 // refusesCommit knows one refusal, that of a Galera cluster. InnoDB defers no check to the commit.
 func (mysql) refusesCommit(err error) bool { return isMySQLConflict(err) }

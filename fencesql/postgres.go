@@ -2,9 +2,11 @@ package fencesql
 
 import (
 	"context"
+	"database/sql"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,6 +71,31 @@ func (postgres) deleteWhere(table, condition string) string {
 func (postgres) literal(d digest) string { return fmt.Sprintf("decode('%x', 'hex')", d) }
 
 func (postgres) lacksTable(err error) bool { return sqlState(err) == "42P01" }
+
+// lacksTransaction knows the error of lib/pq. The server only warns, and pgx ignores that: see pgxIsIdle.
+func (postgres) lacksTransaction(err error) bool {
+	return strings.Contains(err.Error(), "pq: unexpected transaction status idle")
+}
+
+// pgxIsIdle returns whether conn belongs to pgx and is outside a transaction, which costs no statement. It calls Conn().PgConn().TxStatus() by
+// reflection, because we cannot import the types in between.
+func pgxIsIdle(conn *sql.Conn) (idle bool) {
+	_ = conn.Raw(func(driverConn any) error {
+		native := resultOf(reflect.ValueOf(driverConn).MethodByName("Conn"))
+		wire, ok := resultOf(native.MethodByName("PgConn")).Interface().(interface{ TxStatus() byte })
+		idle = ok && wire.TxStatus() == 'I'
+		return nil
+	})
+	return idle
+}
+
+// resultOf calls a getter. If it is none, the result is a value without methods.
+func resultOf(method reflect.Value) reflect.Value {
+	if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 || method.Type().Out(0).Kind() != reflect.Pointer {
+		return reflect.ValueOf(struct{}{})
+	}
+	return method.Call(nil)[0]
+}
 
 func (postgres) refusesCommit(err error) bool {
 	if state := sqlState(err); state != "" {

@@ -21,7 +21,8 @@ func (sqlite) createTable(table string) string {
 ) WITHOUT ROWID`
 }
 
-// session is empty. SQLite has no idle limit, and its COMMIT fails if the transaction has ended before.
+// session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction has ended before. Unlike MySQL it cannot turn
+// autocommit off. Only a commit hook could refuse the statements that follow its own rollback, and that would replace the application's hook.
 func (sqlite) session(time.Duration) session { return session{} }
 
 const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"
@@ -49,6 +50,10 @@ func (sqlite) deleteWhere(table, condition string) string {
 func (sqlite) literal(d digest) string { return hexLiteral(d) }
 
 func (sqlite) lacksTable(err error) bool { return strings.Contains(err.Error(), "no such table") }
+
+func (sqlite) lacksTransaction(err error) bool {
+	return strings.Contains(err.Error(), "no transaction is active")
+}
 
 func (sqlite) refusesCommit(err error) bool {
 	return strings.Contains(err.Error(), "database is locked") || strings.Contains(err.Error(), "constraint failed")

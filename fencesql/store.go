@@ -3,7 +3,7 @@
 //
 //	err := pool.Do(ctx, "account:42", func(ctx context.Context) error {
 //		return store.Tx(ctx, withdraw)
-//	})
+//	}, redlock.WithMaxWait(2*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(10*time.Second))
 //
 // One table has a row for each resource, with the highest fencing token that the database has seen. Each transaction first claims the rows
 // of its locks, and the database keeps these locked until the transaction has ended. So the transactions of a resource run one after another,
@@ -72,7 +72,7 @@ func (s *Store) CreateTable(ctx context.Context) error {
 	if created == nil && ctx.Err() == nil {
 		return fmt.Errorf("fencesql: cannot read table %s; if it has another purpose, choose a name with WithTable: %w", s.table, found)
 	}
-	return fmt.Errorf("fencesql: create table %s: %w", s.table, cmp.Or(created, found))
+	return fmt.Errorf("fencesql: create table %s: %w", s.table, withoutDSN(cmp.Or(created, found)))
 }
 
 // CreateTableSQL returns the statement of CreateTable, for a migration tool.
@@ -83,5 +83,5 @@ func (s *Store) explain(err error) error {
 	if s.dialect.lacksTable(err) {
 		return fmt.Errorf("table %s is missing; call Store.CreateTable, or add Store.CreateTableSQL to your migrations: %w", s.table, err)
 	}
-	return err
+	return withoutDSN(err)
 }

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-const endedByFunction = "the function of Tx has ended the transaction itself"
+var errEndedEarly = commitUnknown("the transaction ended while the function of Tx ran: by its own COMMIT or ROLLBACK, by DDL, " +
+	"or by an error that it did not return")
 
 // transaction is a sql.Tx that its caller's ctx does not end, with the connection that it runs on.
 type transaction struct {
@@ -45,7 +46,7 @@ func (t *transaction) begin(ctx context.Context) (err error) {
 // commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain that it is not.
 func (t *transaction) commit() error {
 	err := t.end(func() error {
-		if err := execIfAny(t.life, t.tx, t.session.verify); err != nil {
+		if err := t.verify(); err != nil {
 			_ = t.tx.Rollback()
 			return t.commitError(err, false)
 		}
@@ -57,22 +58,48 @@ func (t *transaction) commit() error {
 	return err
 }
 
+// verify fails if the transaction has ended, where COMMIT and ROLLBACK would not say so.
+func (t *transaction) verify() error {
+	if pgxIsIdle(t.conn) {
+		return sql.ErrTxDone
+	}
+	return execIfAny(t.life, t.tx, t.session.verify)
+}
+
 // commitError interprets the driver's error. sent says whether it is that of COMMIT.
 func (t *transaction) commitError(err error, sent bool) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, sql.ErrTxDone):
-		return commitUnknown(endedByFunction)
-	case !sent && t.session.lacksMark(err):
-		return commitUnknown("the transaction ended while the function of Tx ran, by DDL or by an error that it did not return")
+	case t.endedEarly(err):
+		return errEndedEarly
 	case sent && !t.store.dialect.refusesCommit(err):
 		return commitUnknown(err.Error())
 	}
 	return fmt.Errorf("fencesql: not committed: %w", err)
 }
 
-// rollback does nothing after commit or rollback. If it fails, the database rolls back when the connection closes.
+// fail rolls back after an error of the caller's function. It adds ErrCommitUnknown if the transaction had ended before, because a part of the
+// work may be committed then.
+func (t *transaction) fail(cause error) error {
+	err := t.end(func() error {
+		if IsConflict(cause) { // on MySQL that has ended it, with a rollback
+			return t.tx.Rollback()
+		}
+		return errors.Join(t.verify(), t.tx.Rollback())
+	})
+	if t.endedEarly(err) {
+		return errors.Join(cause, errEndedEarly)
+	}
+	return cause
+}
+
+// endedEarly returns whether an error of our last statements says that the transaction was over before them.
+func (t *transaction) endedEarly(err error) bool {
+	return err != nil && (errors.Is(err, sql.ErrTxDone) || t.store.dialect.lacksTransaction(err))
+}
+
+// rollback does nothing after commit, fail or rollback. If it fails, the database rolls back when the connection closes.
 func (t *transaction) rollback() error {
 	if t.ended {
 		return nil

@@ -9,9 +9,6 @@ import (
 	"time"
 )
 
-// txKey marks the ctx of Tx's function. Its value is the innermost lock, so redlock.Outside leaves the Tx behind, too.
-type txKey struct{}
-
 // Tx runs fn in a transaction, under all write locks that ctx has: pass the ctx that Pool.Do, Pool.MultiDo or Pool.Lead gives its function, or
 // Lock.Context. It returns nil if and only if it knows that the transaction is committed.
 //
@@ -23,8 +20,9 @@ type txKey struct{}
 //
 // After ErrCommitUnknown the transaction may be committed. After any other error it is not. See IsConflict for when to call Tx again.
 //
-// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. fn must not end the
-// transaction, as DDL does on MySQL, and must not call Tx.
+// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. If a statement of fn
+// ends the transaction, as DDL does on MySQL, the outcome is unknown. A Tx inside fn is refused. Goroutines that share a lock may each call Tx:
+// their transactions run one after another.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")
@@ -38,11 +36,8 @@ func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error)
 		return err
 	}
 	defer t.rollback() // after a panic
-	if err := fn(context.WithValue(ctx, txKey{}, c.locks[0]), t.tx); err != nil {
-		if errors.Is(t.rollback(), sql.ErrTxDone) {
-			return errors.Join(err, commitUnknown(endedByFunction))
-		}
-		return err
+	if err := runInside(ctx, t.tx, fn); err != nil {
+		return t.fail(err)
 	}
 	return t.commit()
 }
@@ -67,7 +62,7 @@ func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
 func (s *Store) tryBegin(ctx context.Context, c *claim) (_ *transaction, err error) {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
-		return nil, c.failed(ctx, err)
+		return nil, c.failed(ctx, withoutDSN(err))
 	}
 	t := newTransaction(ctx, s, conn, c.idleLimit)
 	defer func() {

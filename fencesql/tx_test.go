@@ -36,9 +36,48 @@ func TestTxRefusesATxInsideATx(t *testing.T) {
 	_, other := newFake(t, Postgres)
 	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, _ *sql.Tx) error {
 		require.ErrorIs(t, s.Tx(ctx, nothing), errNested)
-		require.ErrorIs(t, other.Tx(locked(ctx, t, "b"), nothing), errNested)
-		return other.Tx(locked(redlock.Outside(ctx), t, "b"), nothing)
+		require.ErrorIs(t, inGoroutine(ctx, other), errNested)
+		require.ErrorIs(t, inGoroutine(locked(ctx, t, "b"), other), errNested)
+		return inGoroutine(locked(redlock.Outside(ctx), t, "b"), other)
 	}))
+}
+
+func TestTxRefusesATxInsideATxThatUsesTheOuterContext(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	outer := locked(t.Context(), t, "a")
+	var below func(frames int) error
+	below = func(frames int) error {
+		if frames == 0 {
+			return s.Tx(outer, nothing)
+		}
+		return below(frames - 1)
+	}
+	require.NoError(t, s.Tx(outer, func(context.Context, *sql.Tx) error {
+		for frames := range 200 {
+			require.ErrorIs(t, below(frames), errNested, "it would wait for itself")
+		}
+		return inGoroutine(outer, s) // goroutines that share a lock take turns
+	}))
+	require.NoError(t, below(200))
+}
+
+func TestAReentrantHandleOutlivesTheOneThatItCameFrom(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool := newPool(t)
+	first, err := pool.Lock(t.Context(), "a")
+	require.NoError(t, err)
+	second, err := pool.Lock(first.Context(), "a", redlock.WithNested())
+	require.NoError(t, err)
+	require.NoError(t, first.Unlock(t.Context()))
+	require.NoError(t, s.Tx(second.Context(), nothing), "the lock is still held")
+	require.NoError(t, second.Unlock(t.Context()))
+	require.ErrorIs(t, s.Tx(context.WithoutCancel(second.Context()), forbidden(t)), redlock.ErrUnlocked)
+}
+
+func TestClaimRefusesTheResultOfAFailedBegin(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	var none *sql.Tx
+	require.ErrorIs(t, s.Claim(locked(t.Context(), t, "a"), none), errNilTx)
 }
 
 func TestTxChecksEveryLockAfterTheClaim(t *testing.T) {
@@ -119,7 +158,7 @@ func TestOnlyACommitWithoutAClearAnswerIsUnknown(t *testing.T) {
 			[]error{errors.New("Error 1180 (HY000): Got error 5 during COMMIT"), errors.New("invalid connection")}},
 		{SQLite,
 			[]error{errors.New("database is locked (5) (SQLITE_BUSY)"), errors.New("FOREIGN KEY constraint failed")},
-			[]error{errors.New("disk I/O error"), errors.New("cannot commit - no transaction is active")}},
+			[]error{errors.New("disk I/O error")}},
 	} {
 		f, s := newFake(t, c.Dialect)
 		for _, cause := range slices.Concat(c.refused, c.unknown) {

@@ -119,7 +119,7 @@ func TestOwnersOfOtherResourcesDoNotWait(t *testing.T) {
 	on(t, slices.DeleteFunc(slices.Clone(levels), func(b backend) bool { return b.dialect == fencesql.SQLite }), func(t *testing.T, s *site) {
 		one, other := s.own("a", "b", "c"), s.own("d", "e", "f")
 		for range 2 { // the rows are new, and then they exist
-			require.NoError(t, s.store.Tx(one, then(nothing, func() { require.NoError(t, s.store.Tx(other, nothing)) })))
+			require.NoError(t, s.store.Tx(one, then(nothing, func() { require.NoError(t, s.beside(other, nothing)) })))
 		}
 	})
 }

@@ -83,7 +83,7 @@ func TestTheNextTxSettlesAnUnknownCommit(t *testing.T) {
 		}{
 			{"the answer is lost", heldCommit.cutClient, heldCommit.deliver, 1, nil},
 			{"the request is lost", heldCommit.cutClient, heldCommit.cutServer, 0, nil},
-			{"the answer is late", func(heldCommit) {}, heldCommit.deliver, 1, []fencesql.Option{fencesql.WithCommitTimeout(200 * time.Millisecond)}},
+			{"the answer is late", func(heldCommit) {}, heldCommit.deliver, 1, []fencesql.Option{fencesql.WithCommitTimeout(2 * time.Second)}},
 		} {
 			before := s.balance()
 			g.shut.Store(false)
@@ -152,7 +152,7 @@ func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
 				return err
 			}
 		}
-		err := s.store.Tx(s.own("a"), then(skew(2), func() { require.NoError(t, s.store.Tx(s.own("b"), skew(3))) }))
+		err := s.store.Tx(s.own("a"), then(skew(2), func() { require.NoError(t, s.beside(s.own("b"), skew(3))) }))
 		require.ErrorContains(t, err, "not committed")
 		require.True(t, fencesql.IsConflict(err), err)
 	})
@@ -170,22 +170,34 @@ func TestASwallowedErrorOnPostgresIsNoCommit(t *testing.T) {
 	})
 }
 
+// deadlock makes a Tx on MariaDB the victim of a deadlock, and passes that error to next.
+func (s *site) deadlock(next func(context.Context, *sql.Tx, error) error) error {
+	s.exec("INSERT INTO wallet SELECT seq, 0 FROM seq_2_to_50")
+	rival, err := s.db.Begin()
+	require.NoError(s.t, err)
+	_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1") // InnoDB rolls back the transaction that has written less
+	require.NoError(s.t, err)
+
+	return s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+		require.NoError(s.t, add(1)(ctx, tx))
+		crossed := background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
+		_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
+		require.NoError(s.t, crossed())
+		return next(ctx, tx, err)
+	})
+}
+
+func TestADeadlockOnMariaDBIsAConflict(t *testing.T) {
+	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
+		err := s.deadlock(func(_ context.Context, _ *sql.Tx, err error) error { return fmt.Errorf("wrapped: %w", err) })
+		require.True(t, fencesql.IsConflict(err), err)
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
 func TestASwallowedDeadlockOnMariaDBCommitsNothing(t *testing.T) {
 	on(t, []backend{onMariaDB}, func(t *testing.T, s *site) {
-		s.exec("INSERT INTO wallet SELECT seq, 0 FROM seq_2_to_50")
-		rival, err := s.db.Begin()
-		require.NoError(t, err)
-		_, err = rival.Exec("UPDATE wallet SET cents = 1 WHERE id > 1") // InnoDB rolls back the transaction that has written less
-		require.NoError(t, err)
-
-		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
-			require.NoError(t, add(1)(ctx, tx))
-			crossed := background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
-			_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
-			require.True(t, fencesql.IsConflict(fmt.Errorf("wrapped: %w", err)), err)
-			require.NoError(t, crossed())
-			return add(10)(ctx, tx)
-		})
+		err := s.deadlock(func(ctx context.Context, tx *sql.Tx, _ error) error { return add(10)(ctx, tx) })
 		require.EqualValues(t, 100, s.balance(), "half a transaction was committed")
 		require.ErrorContains(t, err, "an error that it did not return")
 	})
@@ -198,8 +210,37 @@ func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
 				return errors.Join(add(1)(ctx, tx), tx.Commit(), result)
 			})
 			require.ErrorIs(t, err, fencesql.ErrCommitUnknown)
+			for _, statement := range []string{"COMMIT", "ROLLBACK"} {
+				err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+					require.NoError(t, add(1)(ctx, tx))
+					_, err := tx.ExecContext(ctx, statement)
+					return errors.Join(err, result)
+				})
+				require.ErrorIs(t, err, fencesql.ErrCommitUnknown, "after %s as a statement", statement)
+			}
 		}
-		require.EqualValues(t, 102, s.balance())
+		require.EqualValues(t, 104, s.balance())
+	})
+}
+
+// DDL commits on MariaDB. SQLite rolls back, and commits each later statement at once.
+func TestAStatementThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
+	on(t, []backend{onMariaDB, onSQLite}, func(t *testing.T, s *site) {
+		ending := map[fencesql.Dialect]string{
+			fencesql.MySQL:  "CREATE OR REPLACE TABLE report (id INT)",
+			fencesql.SQLite: "INSERT OR ROLLBACK INTO wallet VALUES (1, 0)",
+		}[s.dialect]
+		for _, result := range []error{nil, errRefused} {
+			before := s.balance()
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, add(1)(ctx, tx))
+				_, _ = tx.ExecContext(ctx, ending)
+				return errors.Join(add(1)(ctx, tx), result)
+			})
+			require.Equal(t, before+1, s.balance())
+			require.ErrorIs(t, err, fencesql.ErrCommitUnknown, "it says that nothing was written")
+		}
+		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
 	})
 }
 

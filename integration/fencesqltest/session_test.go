@@ -19,10 +19,10 @@ func TestTheIdleLimitAppliesToItsTransactionAlone(t *testing.T) {
 	on(t, []backend{onPgx, onPq, onPooled, onMariaDB.with("own settings", "&wait_timeout=777&idle_write_transaction_timeout=888")}, func(t *testing.T, s *site) {
 		s.db.SetMaxOpenConns(1)
 		query := "SELECT current_setting('idle_in_transaction_session_timeout') || ' ' || current_setting('tcp_user_timeout')"
-		want := []string{"25s 25000", "1500ms 1500", "0 0"}
+		want := []string{"25s 25000", "21500ms 21500", "0 0"}
 		if s.dialect == fencesql.MySQL {
 			query = "SELECT concat_ws(' ', @@wait_timeout, @@idle_write_transaction_timeout, @@net_write_timeout, @@autocommit + 0)"
-			want = []string{"25 25 25 0", "2 2 2 0", "777 888 60 0"}
+			want = []string{"25 25 25 0", "22 22 22 0", "777 888 60 0"}
 		}
 		settings := func(row *sql.Row) (text string) {
 			require.NoError(t, row.Scan(&text))
@@ -31,7 +31,7 @@ func TestTheIdleLimitAppliesToItsTransactionAlone(t *testing.T) {
 		before := settings(s.db.QueryRow(query))
 		shorter, err := s.pool.Lock(s.own(resource), "other", redlock.WithTTL(25*time.Second))
 		require.NoError(t, err)
-		for i, opts := range [][]fencesql.Option{nil, {fencesql.WithIdleLimit(1500 * time.Millisecond)}, {fencesql.WithIdleLimit(0)}} {
+		for i, opts := range [][]fencesql.Option{nil, {fencesql.WithIdleLimit(21500 * time.Millisecond)}, {fencesql.WithIdleLimit(0)}} {
 			for _, result := range []error{nil, errRefused} {
 				require.Equal(t, result, s.newStore(s.db, opts...).Tx(shorter.Context(), func(ctx context.Context, tx *sql.Tx) error {
 					require.Equal(t, want[i], settings(tx.QueryRow(query)))
@@ -126,5 +126,19 @@ func TestClaimPgxFencesANativeTransaction(t *testing.T) {
 		require.ErrorIs(t, claimed, fencesql.ErrStale)
 		require.Error(t, ended, "an ignored refusal was committed")
 		require.EqualValues(t, 102, s.balance())
+	})
+}
+
+// lib/pq parses its DSN at the first connection, and quotes it.
+func TestAMalformedDSNShowsNoPassword(t *testing.T) {
+	on(t, []backend{onPq}, func(t *testing.T, s *site) {
+		for _, start := range []string{"postgres://u:secret%zz@", "postgres://u:secret/1@", "postgres:/u:secret@"} {
+			store := s.newStore(s.open(start + s.database.Addr + "/db"))
+			_, pruned := store.Prune(t.Context(), time.Hour)
+			for _, err := range []error{store.CreateTable(t.Context()), store.Tx(s.own(resource), forbidden(t)), pruned} {
+				require.Error(t, err)
+				require.NotContains(t, err.Error(), "secret")
+			}
+		}
 	})
 }

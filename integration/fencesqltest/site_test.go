@@ -223,6 +223,11 @@ func then(first work, last func()) work {
 	}
 }
 
+// beside is a Tx in another goroutine, for a test that is inside one.
+func (s *site) beside(ctx context.Context, fn work) error {
+	return background(func() error { return s.store.Tx(ctx, fn) })()
+}
+
 // forbidden is work that must not be begun.
 func forbidden(t *testing.T) work {
 	return then(add(666), func() { t.Error("the function has run") })
