@@ -25,6 +25,7 @@ import (
 const (
 	clients   = 128
 	customers = 200
+	patience  = 3 * time.Second // for one request; without it, all clients could end up waiting for a paused process
 
 	// Balances are small, so that many transfers are refused, and a stale read soon overdraws an account.
 	opening    = 100
@@ -149,7 +150,9 @@ func (l *load) insist(process int, t ledger.Transfer) (conflict bool) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute+10*l.site.ttl)
 	defer cancel()
 	for ; ctx.Err() == nil; process++ {
-		status, err := l.transfer(ctx, process, t)
+		attempt, cancel := context.WithTimeout(ctx, patience)
+		status, err := l.transfer(attempt, process, t)
+		cancel()
 		if err == nil && status != http.StatusServiceUnavailable {
 			return status == http.StatusConflict
 		}
