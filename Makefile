@@ -1,8 +1,8 @@
 # The modules of this repository: what users get, and what only its tests need.
-MODULES := . otel integration integration/recipes integration/kubernetes
+MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm sim mutants
+.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -10,6 +10,7 @@ help: ## list the targets
 test: ## the quick round, two or three minutes: needs only Go, and no quiet machine
 	go test -short -p 4 ./...
 	cd otel && go test ./...
+	cd examples/payments && go test ./...
 	cd integration && go test ./sim ./runner ./mutants
 
 test-all: test test-servers test-recipes test-manifest ## the quick round, then the tests in real time, with the race detector, of the models and the simulator
@@ -116,6 +117,11 @@ soak: ## break real servers under contending processes and check everything; mak
 
 soak-calm: ## the same without faults: in HOLDS=100000 holds no loss may be told
 	cd integration && go run ./soak -faults none -holds $(HOLDS) -duration 1h -ttl 5s -provider $(PROVIDER) -lock $(LOCK) -out $(OUT)
+
+TRANSFERS := 10000
+
+payments: ## audit the example service's books under faults, with default timings; make payments TRANSFERS=10000 SEED=1
+	cd integration && REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) go test -count=1 -timeout 1h -v ./payments
 
 # A build of the simulator in which nothing is left to chance; where this Go is not known to it, an ordinary one.
 EXACT = $$(go run ./sim/exact $(CURDIR)/bin/_exact)

@@ -17,7 +17,7 @@ go build -o "$bin/" ./runner
 race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
 go test -vet=off "${race[@]}" -c -o "$bin/" . ./fenced ./nemesis ./servers ./soak
 (cd .. && go test -vet=off "${race[@]}" -c -o "$bin/" ./internal/cli/... ./redlocktest) # they take real time, too
-go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move ./cluster ./databases ./fencesqltest ./docexamples # failovers are timed
+go test -vet=off -c -o "$bin/" ./failover ./releases ./acceptance ./deploy ./move ./cluster ./databases ./fencesqltest ./docexamples ./payments # failovers are timed
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"                                               # or each process takes a second to exit
 
 # Embedded nodes work in the tests' own processes: side by side they would take each other's time.
@@ -46,9 +46,10 @@ runs_all() { [ "$1" != containers ] || [ $# -eq 2 ]; }
 	"$bin/redlocktest.test" -test.list . | grep -vE '^Benchmark|^TestRandom|Porcupine' | paste -sd'|' | sed 's,.*,any ../redlocktest ^(&)$,'
 	for package in ./acceptance ./deploy ./move ./databases ./fencesqltest ./docexamples; do echo "$1 $package ."; done
 
-	# 3. One at a time: failovers run dozens of servers, and the tests beside earlier releases compile these.
+	# 3. One at a time: failovers and payments run dozens of processes, and the tests beside earlier releases compile these.
 	echo "stage 1"
 	for provider; do if runs_all "$provider" "$@"; then echo "$provider ./failover ."; fi; done
+	echo "$1 ./payments ."
 	echo "$1 ./releases ."
 } >"$bin/plan"
 "$bin/runner" -bin "$bin" <"$bin/plan"

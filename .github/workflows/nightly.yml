@@ -24,6 +24,7 @@ jobs:
           - fuzz FUZZTIME=2m
           - model STATES=100000000
           - mutants
+          - payments SEED=${{ github.run_number }}
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
