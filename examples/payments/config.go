@@ -8,11 +8,15 @@ import (
 	"io"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 )
+
+// urlRest matches all that follows a URL's scheme. The flag package quotes the arguments that it cannot parse.
+var urlRest = regexp.MustCompile(`(?s)://.*`)
 
 type config struct {
 	listen   string
@@ -42,7 +46,7 @@ func parseConfig(args []string, getenv func(string) string, help io.Writer) (con
 		flags.Usage()
 		return c, err
 	} else if err != nil {
-		return c, fmt.Errorf("%w; see -help", err)
+		return c, fmt.Errorf("%s; see -help", urlRest.ReplaceAllString(err.Error(), "://..."))
 	}
 	if flags.NArg() > 0 {
 		return c, errors.New("there are only flags, no arguments; separate the URLs of -redis by commas")

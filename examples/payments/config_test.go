@@ -27,6 +27,8 @@ func TestMistakesAreRefusedWithoutShowingAPassword(t *testing.T) {
 		redis + "-database postgres://u:%zzsecret@127.0.0.1/db": "percent-encoded",
 		redis + "-database password=secret":                     "like postgres://",
 		redis + "-databse=postgres://u:secret@127.0.0.1/db":     "not defined",
+		redis + "-database:postgres://u:secret@127.0.0.1/db":    "not defined",
+		"-lock-wait -database=postgres://u:secret@127.0.0.1/db": "invalid value",
 		"-webhook u:secret@127.0.0.1":                           "like https://",
 	} {
 		_, err := parseConfig(strings.Fields(args), func(string) string { return "" }, io.Discard)
