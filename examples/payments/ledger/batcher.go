@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 const (
@@ -13,6 +14,16 @@ const (
 	maxPerAccount = 1024   // transfers under way for one account
 	maxPending    = 10_000 // transfers under way in the process
 	maxAttempts   = 3      // batches that may fail with a transfer in them, before its caller gets the error
+
+	asideTime = 5 * time.Second // how long a locked account is remembered; longer than a client takes to repeat its request
+)
+
+// lane says how a batch waits for its accounts.
+type lane int
+
+const (
+	regular lane = iota // it keeps its turn at all of them
+	aside               // one of them was found locked, so it must not hold up the others
 )
 
 var errClosed = errors.New("the ledger is closed")
@@ -27,14 +38,17 @@ func (e *busyError) Unwrap() error { return ErrBusy }
 // alike. Each queue has a goroutine that settles whatever has arrived during its previous batch, so a lone transfer waits for no timer.
 //
 // Queues only form batches. Two of them may have an account in common, and then take turns by its lock, as two processes do.
+//
+// When a batch finds an account locked, that account is set aside: its transfers move to its own queue, and the others go on without them.
 type batcher struct {
-	settle  func([]Transfer) (map[string]Receipt, error) // set by newBatcher, then read-only
-	running sync.WaitGroup                               // the queues' goroutines
+	settle  func([]Transfer, lane) (map[string]Receipt, error) // set by newBatcher, then read-only
+	running sync.WaitGroup                                     // the queues' goroutines
 
-	mu      sync.Mutex            // guards the fields below
-	queues  map[string][]*request // by account; an entry exists, even if empty, as long as its goroutine runs
-	load    map[string]int        // unanswered requests by account
-	pending int                   // all unanswered requests
+	mu      sync.Mutex             // guards the fields below
+	queues  map[string][]*request  // by account; an entry exists, even if empty, as long as its goroutine runs
+	load    map[string]int         // unanswered requests by account
+	aside   map[string]*time.Timer // the accounts that are set aside, and when that ends
+	pending int                    // all unanswered requests
 	closed  bool
 }
 
@@ -49,8 +63,8 @@ type request struct {
 	err     error
 }
 
-func newBatcher(settle func([]Transfer) (map[string]Receipt, error)) *batcher {
-	return &batcher{settle: settle, queues: map[string][]*request{}, load: map[string]int{}}
+func newBatcher(settle func([]Transfer, lane) (map[string]Receipt, error)) *batcher {
+	return &batcher{settle: settle, queues: map[string][]*request{}, load: map[string]int{}, aside: map[string]*time.Timer{}}
 }
 
 // submit returns the receipt for t's key. If ctx ends first, t is dropped from its queue, but a batch that has begun goes on with it.
@@ -89,65 +103,98 @@ func (b *batcher) admit(r *request) error {
 		return fmt.Errorf("%w: too many transfers are waiting", ErrBusy)
 	}
 	b.countLocked(r, +1)
-	b.startLocked(busier)
-	b.queues[busier] = append(b.queues[busier], r)
+	b.enqueueLocked(busier, r)
 	return nil
 }
 
-// startLocked gives an account a queue, unless it has one. Its goroutine ends when the queue is empty.
-func (b *batcher) startLocked(account string) {
-	if _, ok := b.queues[account]; ok {
-		return
+// enqueueLocked adds r to an account's queue. For a new queue it starts the goroutine.
+func (b *batcher) enqueueLocked(account string, r *request) {
+	if _, ok := b.queues[account]; !ok {
+		b.running.Go(func() { b.drain(account) })
 	}
-	b.queues[account] = nil
-	b.running.Go(func() {
-		for batch := b.next(account); len(batch) > 0; batch = b.next(account) {
-			transfers := make([]Transfer, len(batch))
-			for i, r := range batch {
-				transfers[i] = r.Transfer
-			}
-			receipts, err := b.settle(transfers)
-			b.finish(account, batch, receipts, err)
+	b.queues[account] = append(b.queues[account], r)
+}
+
+// drain settles batches until the account's queue is empty.
+func (b *batcher) drain(account string) {
+	for {
+		batch, lane := b.next(account)
+		if len(batch) == 0 {
+			return
 		}
-	})
+		transfers := make([]Transfer, len(batch))
+		for i, r := range batch {
+			transfers[i] = r.Transfer
+		}
+		receipts, err := b.settle(transfers, lane)
+		b.finish(account, batch, receipts, err)
+	}
 }
 
 // next takes a batch from the front of a queue. If there is none, it removes the queue.
-func (b *batcher) next(account string) (batch []*request) {
+func (b *batcher) next(account string) (batch []*request, l lane) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.aside[account] != nil {
+		l = aside
+	}
 	queue := b.queues[account]
 	for ; len(queue) > 0 && len(batch) < maxBatch; queue = queue[1:] {
-		if r := queue[0]; r.ctx.Err() != nil {
+		switch r := queue[0]; {
+		case r.ctx.Err() != nil:
 			b.answerLocked(r, Receipt{}, r.ctx.Err())
-		} else {
+		case l == regular && b.aside[r.From] != nil:
+			b.enqueueLocked(r.From, r)
+		case l == regular && b.aside[r.To] != nil:
+			b.enqueueLocked(r.To, r)
+		default:
 			batch = append(batch, r)
 		}
 	}
 	if b.queues[account] = queue; len(batch) == 0 {
 		delete(b.queues, account)
 	}
-	return batch
+	return batch, l
 }
 
-// finish answers the requests of a batch, or returns them to the front of their queue. Those of an account that was locked move to the
-// queue of that account, so that the others can go on without it.
+// finish answers the requests of a batch, or returns them to the front of their queue. A locked account costs only its own transfers an
+// attempt.
 func (b *batcher) finish(account string, batch []*request, receipts map[string]Receipt, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var busy *busyError
-	errors.As(err, &busy)
-	for _, r := range slices.Backward(batch) {
-		if r.attempts++; err == nil || r.attempts == maxAttempts {
+	b.restoreLocked(account)
+	busy, isBusy := errors.AsType[*busyError](err)
+	if isBusy {
+		b.setAsideLocked(busy.account)
+	}
+	var again []*request
+	for _, r := range batch {
+		if !isBusy || r.From == busy.account || r.To == busy.account {
+			r.attempts++
+		}
+		if err == nil || r.attempts == maxAttempts {
 			b.answerLocked(r, receipts[r.Key], err)
-			continue
+		} else {
+			again = append(again, r)
 		}
-		at := account
-		if busy != nil && (r.From == busy.account || r.To == busy.account) {
-			at = busy.account
-		}
-		b.startLocked(at)
-		b.queues[at] = slices.Insert(b.queues[at], 0, r)
+	}
+	b.queues[account] = slices.Insert(b.queues[account], 0, again...)
+}
+
+// setAsideLocked sets an account aside until its queue's next batch has ended, and for asideTime at most.
+func (b *batcher) setAsideLocked(account string) {
+	b.restoreLocked(account)
+	b.aside[account] = time.AfterFunc(asideTime, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.restoreLocked(account)
+	})
+}
+
+func (b *batcher) restoreLocked(account string) {
+	if timer := b.aside[account]; timer != nil {
+		timer.Stop()
+		delete(b.aside, account)
 	}
 }
 

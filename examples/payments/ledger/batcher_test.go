@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,13 +19,15 @@ type rig struct {
 	t       *testing.T
 	fail    func([]Transfer) error // decides a batch's outcome
 	batches chan []Transfer        // those that have begun
+	lanes   sync.Map               // of the last batch that began with a key
 }
 
 func withRig(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, fail: func([]Transfer) error { return nil }, batches: make(chan []Transfer, 2*maxPending)}
-		r.batcher = newBatcher(func(batch []Transfer) (map[string]Receipt, error) {
+		r.batcher = newBatcher(func(batch []Transfer, l lane) (map[string]Receipt, error) {
 			r.batches <- batch
+			r.lanes.Store(batch[0].Key, l)
 			time.Sleep(time.Second)
 			if err := r.fail(batch); err != nil {
 				return nil, err
@@ -41,6 +44,9 @@ func withRig(t *testing.T, test func(*rig)) {
 		require.Empty(t, r.queues)
 		require.Empty(t, r.load)
 		require.Zero(t, r.pending)
+		time.Sleep(asideTime)
+		synctest.Wait()
+		require.Empty(t, r.aside)
 	})
 }
 
@@ -57,6 +63,16 @@ func (r *rig) send(ctx context.Context, from, to string) <-chan error {
 	}()
 	synctest.Wait()
 	return result
+}
+
+// lock fails each batch that has one of these accounts.
+func (r *rig) lock(accounts ...string) {
+	r.fail = func(batch []Transfer) error {
+		if i := slices.IndexFunc(batch, func(t Transfer) bool { return slices.Contains(accounts, t.To) }); i >= 0 {
+			return &busyError{batch[i].To}
+		}
+		return nil
+	}
 }
 
 // sizes waits for all batches, and returns their sizes in the order in which they began.
@@ -109,18 +125,46 @@ func TestACancelledRequestLeavesItsQueueButNotItsBatch(t *testing.T) {
 	})
 }
 
-func TestALockedAccountFailsOnlyItsOwnTransfers(t *testing.T) {
+func TestLockedAccountsFailOnlyTheirOwnTransfers(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.fail = func(batch []Transfer) error {
-			if slices.ContainsFunc(batch, func(t Transfer) bool { return t.To == "locked" }) {
-				return &busyError{"locked"}
-			}
-			return nil
-		}
+		accounts := []string{"a", "b", "c", "d"}
+		r.lock(accounts...)
 		r.send(r.t.Context(), "hot", "first")
-		locked, other := r.send(r.t.Context(), "hot", "locked"), r.send(r.t.Context(), "hot", "other")
-		require.NoError(r.t, <-other)
-		require.ErrorIs(r.t, <-locked, ErrBusy)
+		var locked []<-chan error
+		for _, account := range accounts {
+			locked = append(locked, r.send(r.t.Context(), "hot", account))
+		}
+		require.NoError(r.t, <-r.send(r.t.Context(), "hot", "other"))
+		for _, result := range locked {
+			require.ErrorIs(r.t, <-result, ErrBusy)
+		}
+	})
+}
+
+func TestARepeatedTransferToALockedAccountStaysOutOfOtherBatches(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.lock("locked")
+		require.ErrorIs(r.t, <-r.send(r.t.Context(), "hot", "locked"), ErrBusy)
+		time.Sleep(time.Second) // Retry-After
+
+		began := time.Now()
+		r.send(r.t.Context(), "hot", "first")
+		r.send(r.t.Context(), "hot", "locked")
+		require.NoError(r.t, <-r.send(r.t.Context(), "hot", "other"))
+		require.Equal(r.t, 2*time.Second, time.Since(began), "the first batch and its own")
+	})
+}
+
+func TestAnAccountStaysAsideOnlyUntilItIsFree(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.lock("b")
+		require.ErrorIs(r.t, <-r.send(r.t.Context(), "a", "b"), ErrBusy)
+		r.lock()
+		for _, want := range []lane{aside, regular} {
+			require.NoError(r.t, <-r.send(r.t.Context(), "a", "b"))
+			got, _ := r.lanes.Load("a>b")
+			require.Equal(r.t, want, got)
+		}
 	})
 }
 

@@ -119,13 +119,19 @@ func (l *Ledger) Transfer(ctx context.Context, t Transfer) (Receipt, error) {
 
 // settle books a batch under the locks of all its accounts, and returns the receipts by key. After any error it may be called again, even
 // after fencesql.ErrCommitUnknown: the next transaction waits at the fence until this one has ended, and then finds the keys or not.
-func (l *Ledger) settle(batch []Transfer) (receipts map[string]Receipt, err error) {
+func (l *Ledger) settle(batch []Transfer, lane lane) (receipts map[string]Receipt, err error) {
 	var accounts []string
 	for _, t := range batch {
 		accounts = append(accounts, accountPrefix+t.From, accountPrefix+t.To)
 	}
 
-	// The batch serves many requests, so it runs on the context of none. Without WithFair, small batches could starve a large one.
+	// Without WithFair, small batches could starve a large one. With it, later batches wait even for those of its accounts that are free.
+	opts := []redlock.LockOption{redlock.WithMaxWait(l.cfg.LockWait)}
+	if lane == regular {
+		opts = append(opts, redlock.WithFair())
+	}
+
+	// The batch serves many requests, so it runs on the context of none.
 	err = l.cfg.Locks.MultiDo(context.Background(), accounts, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, txTimeout)
 		defer cancel()
@@ -138,7 +144,7 @@ func (l *Ledger) settle(batch []Transfer) (receipts map[string]Receipt, err erro
 				return err
 			}
 		}
-	}, redlock.WithMaxWait(l.cfg.LockWait), redlock.WithFair())
+	}, opts...)
 	if err == nil {
 		return receipts, nil
 	}

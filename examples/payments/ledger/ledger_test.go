@@ -112,7 +112,7 @@ func TestEachTransferOfABatchHasItsOwnOutcome(t *testing.T) {
 		transfers = append(transfers, r.Transfer)
 	}
 	for range 2 { // the second time, the receipts come from the database
-		receipts, err := l.settle(transfers)
+		receipts, err := l.settle(transfers, regular)
 		require.NoError(t, err)
 		for _, want := range batch {
 			require.Equal(t, want, receipts[want.Key])
@@ -197,29 +197,30 @@ func TestABatchNamesTheAccountThatIsLocked(t *testing.T) {
 	for _, holder := range []*Ledger{other, l} {
 		lock, err := holder.cfg.Locks.Lock(t.Context(), accountPrefix+"b")
 		require.NoError(t, err)
-		_, err = l.settle([]Transfer{{"1", "a", "b", 1}, {"2", "a", "c", 1}})
+		_, err = l.settle([]Transfer{{"1", "a", "b", 1}, {"2", "a", "c", 1}}, regular)
 		require.Equal(t, &busyError{"b"}, err)
 		require.NoError(t, lock.Unlock(t.Context()))
 	}
 }
 
-func TestTheOutboxKeepsBookedTransfersUntilTheyAreDelivered(t *testing.T) {
-	l := newSite(t).open(map[string]int64{"a": 100, "b": 0})
-	booked := Transfer{"booked", "a", "b", 30}
-	_, err := l.settle([]Transfer{booked, {"refused", "a", "b", 100}})
+func TestATransferThatIsSetAsideDoesNotBlockItsOtherAccount(t *testing.T) {
+	s := newSite(t)
+	l, other := s.open(map[string]int64{"hot": 100, "locked": 0}), s.open(nil)
+	lock, err := other.cfg.Locks.Lock(t.Context(), accountPrefix+"locked")
 	require.NoError(t, err)
-	for _, failure := range []error{io.EOF, nil} {
-		var got []Receipt
-		_, err := l.deliver(t.Context(), func(_ context.Context, events []Receipt) error {
-			got = events
-			return failure
-		})
-		require.Equal(t, failure, err)
-		require.Equal(t, []Receipt{{booked, Booked}}, got)
+	settled := make(chan error, 1)
+	go func() {
+		_, err := l.settle([]Transfer{{"1", "hot", "locked", 1}}, aside)
+		settled <- err
+	}()
+	awaited := func(account string) bool {
+		h, err := other.cfg.Locks.Inspect(t.Context(), accountPrefix+account)
+		return err == nil && len(h.Waiting) > 0
 	}
-	n, err := l.deliver(t.Context(), nil)
-	require.NoError(t, err)
-	require.Zero(t, n)
+	require.Eventually(t, func() bool { return awaited("locked") }, time.Minute, 5*time.Millisecond)
+	assert.False(t, awaited("hot"))
+	require.NoError(t, lock.Unlock(t.Context()))
+	require.NoError(t, <-settled)
 }
 
 // SQLite has one writer at a time, so the transaction itself stands in for the other one.
