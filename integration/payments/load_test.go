@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/examples/payments/ledger"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -97,7 +98,10 @@ func (l *load) client(id int, random *rand.Rand) {
 			conflicts := l.insistOnBoth(id, t, t)
 			assert.Zero(l.t, conflicts, "%v conflicts with itself", t)
 		case dice < 18: // one key for two transfers at once, mostly under different locks
-			if other := drawTransfer(random, t.Key); other != t && l.insistOnBoth(id, t, other) > 0 {
+			other := drawTransfer(random, t.Key)
+			conflicts := l.insistOnBoth(id, t, other)
+			assert.Less(l.t, conflicts, 2, "%v and %v both conflict, but their key is new", t, other)
+			if conflicts == 1 {
 				l.tally.add(keyReused)
 			}
 		default:
@@ -158,7 +162,7 @@ func (l *load) insist(process int, t ledger.Transfer) (conflict bool) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	assert.Error(l.t, l.t.Context().Err(), "%v never got an outcome", t)
+	assert.Error(timing.Sensitive(l.t), l.t.Context().Err(), "%v never got an outcome", t)
 	return false
 }
 

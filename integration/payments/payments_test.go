@@ -41,7 +41,8 @@ func TestTheBooksGoWrongWithoutFencesql(t *testing.T) {
 			return
 		}
 	}
-	t.Fatal("the books are right without a fence, so these faults prove nothing about it")
+	// A fault does its damage only if the paused owner is resumed before its deadline.
+	timing.Sensitive(t).Fatal("the books are right without a fence, so these faults prove nothing about it")
 }
 
 // settings are a run's parameters, see the package's doc.
