@@ -28,8 +28,8 @@ type campaign struct {
 	end      context.CancelCauseFunc // of ctx
 }
 
-// errTermEnded is the result of a term after which the campaign goes on. It has no exit code: whatever ends the campaign decides that.
-var errTermEnded = errors.New("the lock has ended the term")
+// errTermEnded is the result of a term whose command was ended before the deadline. The lock may still be held.
+var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
 
 // run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that
 // had neither: if redlock is stopped just after a renewal, the watcher still has the earlier deadline, and kills the job by that.
@@ -114,14 +114,15 @@ func (c *campaign) term(lock *redlock.Lock) error {
 	lost := c.release(lock)
 	byLock := lost != nil || s.endedByUs
 	c.states.ended(whyEnded(s, lost))
-	if !byLock || s.toldToStop || s.stage != jobEnded { // the last: KILL has not ended it, so no second one must run beside it
+	switch {
+	case !byLock, s.toldToStop, s.stage != jobEnded: // the last: KILL has not ended it, so no second one must run beside it
 		c.end(nil)
-		return exitFor(s, lost)
-	}
-	if lost != nil {
+	case lost == nil:
+		return errTermEnded
+	default:
 		c.log.Printf("%s; campaigning again", cli.Reason(lost))
 	}
-	return errTermEnded
+	return exitFor(s, lost)
 }
 
 func whyEnded(s *supervisor, lost error) string {
@@ -129,7 +130,7 @@ func whyEnded(s *supervisor, lost error) string {
 	case lost != nil:
 		return "the lock was lost"
 	case s.endedByUs:
-		return "the command was ended, because its lock was about to expire"
+		return errTermEnded.Error()
 	}
 	return "the command has ended (" + s.status.String() + ")"
 }

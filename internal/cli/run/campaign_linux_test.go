@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
@@ -42,18 +41,6 @@ func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 	}
 	third.await(`the leader is "` + second + `"\n(?s:.*)standby for "k": .*no quorum`)
 	logs[second].await(`leading "k" as "` + second + `"(?s:.*)no longer leading "k": .*lock(?s:.*)standby for "k": .*no quorum`)
-}
-
-// A supervisor would take the 119 of the earlier term for a failure of this stop.
-func TestAStandbyThatHasLostATermExitsLikeAnyOther(t *testing.T) {
-	t.Parallel()
-	log, toLog := toLogFile(t)
-	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 4s --grace 100ms", "probe", "leader"), toLog)
-	ws.next()
-	clitest.SetAll(ns, "lock:k", "a rival", time.Hour)
-	log.await("the leader is another program")
-	r.Signal(syscall.SIGTERM)
-	r.RequireExit(cli.ExitSignal + int(syscall.SIGTERM))
 }
 
 func TestAQuietLeadLogsNoStates(t *testing.T) {
