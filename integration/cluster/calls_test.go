@@ -52,6 +52,7 @@ var calls = []struct {
 	{"WithFair", testFair},
 	{"WithLease", testLease},
 	{"WithMinHold", testMinHold},
+	{"WithOnce", testOnce},
 	{"Inspect", testInspect},
 	{"Check", testCheck},
 	{"other votes", testOtherVotes},
@@ -151,6 +152,17 @@ func testMinHold(t *testing.T, s *site) {
 	require.NoError(t, a.Close())
 	s.got(b.Lock(s.ctx, "a"))
 	require.GreaterOrEqual(t, time.Since(began), time.Second)
+}
+
+func testOnce(t *testing.T, s *site) {
+	a, b := s.pool(), s.pool()
+	l := s.got(a.Lock(s.ctx, "a", redlock.WithOnce(time.Hour), redlock.WithMaxWait(time.Second)))
+	h, err := b.Inspect(s.ctx, "a")
+	require.NoError(timing.Sensitive(t), err)
+	require.Len(t, h.Holders, 1)
+	require.Greater(t, h.Holders[0].Left, 50*time.Minute)
+	s.unlock(l)
+	s.denied(b.Lock(s.ctx, "a", redlock.WithMaxWait(0)))
 }
 
 func testInspect(t *testing.T, s *site) {
