@@ -188,7 +188,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.lines.Withdraw(req.node, r.Keys, r.Place)
 	}
 	if queue { // enough others denied it before this node was asked, but those who wait stand in every queue
-		r.q.PassOn(req.node, r.Keys, protocol.Join(r.Place))
+		r.q.lines.Join(req.node, r.Keys, r.Place)
 	}
 	if v.Kind == protocol.Refilled {
 		r.q.counters.refilled.Add(1)

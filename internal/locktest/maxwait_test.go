@@ -139,3 +139,18 @@ func TestACallWhoseWaitIsOverPassesNobody(t *testing.T) {
 		require.NoError(t, <-first)
 	})
 }
+
+// One node is busy while the others deny the call. Its request is dropped only after the call has left.
+func TestACallThatHasGivenUpJoinsNoQueue(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		mustLock(t, testPool(t, ps))
+		synctest.Wait()
+		ps[2].Freeze()
+		mustAcquire(t, p, "in flight")
+		assertGaveUp(t, unlocked(p.Lock(bg, "a", WithMaxWait(10*time.Millisecond))), ErrHeld)
+		ps[2].Thaw()
+		time.Sleep(100 * time.Millisecond)
+		require.Zero(t, places(ps))
+	})
+}

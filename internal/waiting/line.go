@@ -195,6 +195,16 @@ func (c *Call) Leave() {
 	}
 }
 
+// Join adds a place to a node's queues, if a call still waits under its name. It is for a node whose acquire was dropped, because the others had
+// denied it: by then the call may have left.
+func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.find(place.Waiter(), keys[0]) != nil {
+		ls.Nodes.PassOn(node, keys, protocol.Join(place))
+	}
+}
+
 // Withdraw removes a place from a node's queues, unless a call still waits under its name. It is for a denial that comes after the lock
 // was granted by the other nodes and released again: that release did not know of the place.
 func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
