@@ -67,7 +67,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		}
 		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses.
 		select {
-		case <-time.After(rand.N((time.Millisecond + now - began) << min(req.attempt, 5))):
+		case <-time.After(rand.N((time.Millisecond + max(0, now-began)) << min(req.attempt, 5))):
 		case <-ctx.Done():
 		case <-q.stopping:
 		}

@@ -205,7 +205,7 @@ func (k *checker) look() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.held = slices.DeleteFunc(k.held, func(h *hold) bool { return h.ended && !h.isOpen() && k.owns(h) <= 0 })
+	k.held = slices.DeleteFunc(k.held, func(h *hold) bool { return h.ended && !h.handsOff && !h.isOpen() && k.owns(h) <= 0 })
 	for _, h := range k.held {
 		k.overlaps(h)
 		k.covered(h)

@@ -52,10 +52,14 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 	began, wasOpen := c.w.now(), !h.pool.isClosed()
 	k.gave(h)
 	k.mu.Lock()
-	h.keepUntil = 0
+	h.keepUntil, h.handsOff = 0, true
 	k.mu.Unlock()
 	var err error
-	if o.text, err = h.Handoff(always, limit); err != nil {
+	o.text, err = h.Handoff(always, limit)
+	k.mu.Lock()
+	h.handsOff = false
+	k.mu.Unlock()
+	if err != nil {
 		c.w.logf("%s did not hand off %v: %v", c.name, h.resources, err)
 		switch {
 		case !h.pool.isClosed():

@@ -31,6 +31,7 @@ type hold struct {
 	keepUntil time.Duration // the end of its minimum hold, by the same clock
 	onceUntil time.Duration // the end of its WithOnce, by the same clock
 	ended     bool          // its caller is done with it, or its process is gone
+	handsOff  bool          // Handoff is under way, and keeps the keys even after it has ended the handle
 	abandoned bool          // its pool was closed under its work
 	late      bool          // its lateness was reported
 	over      bool          // a check has found that its time was up
