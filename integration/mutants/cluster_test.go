@@ -72,12 +72,12 @@ var clusterMutants = []mutant{
 func secondOwner(test string) check { return check{locktest, test, "two owners"} }
 
 var simulatedClusterMutants = []mutant{
-	{"simulated: cluster: a migration keeps the vote", slices.Concat(migrationUnseen, tryAgainIgnored), simulatedOwner("abandoned migration")},
-	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner("master cut off")},
-	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner("master cut off")},
-	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner("partial takeover")},
+	{"simulated: cluster: a migration keeps the vote", slices.Concat(migrationUnseen, tryAgainIgnored), simulatedOwner("abandoned-migration")},
+	{"simulated: cluster: a master counts on its own word", noWitnessesToCount, simulatedOwner("master-cut-off")},
+	{"simulated: cluster: a census counts for longer than F", namedForGood, simulatedOwner("master-cut-off")},
+	{"simulated: cluster: a wait begins with half of the witnesses", fewWitnessesToWait, simulatedOwner("partial-takeover")},
 }
 
-func simulatedOwner(schedule string) check {
-	return check{"integration/sim", "TestClusterSchedulesBreakNoPromise/" + schedule, "two owners"}
+func simulatedOwner(scenario string) check {
+	return check{"integration/sim", simVariants + scenario, "two owners"}
 }

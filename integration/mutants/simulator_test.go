@@ -3,17 +3,17 @@ package mutants
 import "slices"
 
 const (
-	simSeeds     = "TestKeptSeedsBreakNoPromise"
 	simVariants  = "TestVariantsBreakNoPromise/"
 	simEarlyVote = "a vote before the wait is over"
 	simUnvouched = "a majority does not vouch"
 )
 
-// simulatorMutants show that the simulator's checks can fail. It knows the promises, not the rules that keep them.
+// simulatorMutants show that the simulator's checks can fail. It knows the promises, not the rules that keep them. Each killer is a
+// scripted scenario: what a random schedule does depends on the interleaving.
 var simulatorMutants = []mutant{
 	{"renewal confirms without extending",
 		lua("renew", "offered or redis.pcall('PEXPIRE', KEYS[i], ttl)", "offered"),
-		check{"integration/sim", simSeeds, "keys end before their owner"}},
+		check{"integration/sim", simVariants + "long-work", "keys end before their owner"}},
 	simulated("a stamp counts for any nonce", "bad-stamp", simEarlyVote),
 	simulated("one node's clock is enough for a stamp", "wrong-wall-clock", simEarlyVote),
 	simulated("a stamp allows for no skew", "clocks-corrected", simEarlyVote),
@@ -25,16 +25,9 @@ var simulatorMutants = []mutant{
 	simulated("long: a lease is trusted for its whole term", "moving-name", simUnvouched),
 	simulated("long: a handoff keeps the expiry", "long-lease-ends-early", "refused without a cause"),
 	simulated("once: the job begins before its hold is stored", "min-hold", "keys end before their owner"),
-	simulatedAtRandom("grace: the watchdog does not wake for it", "no time to stop"),
-	simulatedAtRandom("work: the caller's ctx cuts work that runs to completion", "work is cut short"),
-	simulatedAtRandom("work: a call gives up without an attempt", "WithMaxWait is not kept"),
-}
-
-// simulatedAtRandom is simulated with the kept seeds as the killer.
-func simulatedAtRandom(name, rule string) mutant {
-	m := simulated(name, "", rule)
-	m.killer.test = simSeeds
-	return m
+	simulated("grace: the watchdog does not wake for it", "long-work", "no time to stop"),
+	simulated("work: the caller's ctx cuts work that runs to completion", "long-work", "work is cut short"),
+	simulated("work: a call gives up without an attempt", "short-wait", "WithMaxWait is not kept"),
 }
 
 // simulated returns another mutant's edits, with a scenario of the simulator as their killer.

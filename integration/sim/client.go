@@ -30,8 +30,8 @@ func (c config) majority() int { return c.nodes/2 + 1 }
 
 func newClient(w *world, i int, cfg config) *client {
 	c := &client{config: cfg, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w)}
-	for _, n := range w.nodes {
-		c.links = append(c.links, newLink(c, n))
+	for _, h := range w.hosts {
+		c.links = append(c.links, newLink(c, h))
 	}
 	c.begin()
 	return c
@@ -53,7 +53,7 @@ func (c *client) isStranger() bool { return c.config != c.w.plan.config() }
 
 func (c *client) gone() bool { return c.dead.Load() }
 
-// asking returns how many nodes owe this client an answer.
+// asking returns how many hosts owe this client an answer.
 func (c *client) asking() (nodes int) {
 	for _, l := range c.links {
 		if l.asked.Load() > 0 {

@@ -1,187 +1,131 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
-
-	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
-
-// Schedules on a Redis Cluster have a smaller world of their own: one fake cluster, pools with default settings, exclusive locks, and a
-// check of owners and fences.
 
 const (
-	// clusterSeeds is the first seed of these schedules.
+	// clusterSeeds is the first seed of the schedules on a Redis Cluster.
 	clusterSeeds uint64 = 1e18
-	// clustered is their class.
+	// clustered stands for all of them.
 	clustered class = "cluster"
-	// clusterTime is how long the faults go on.
-	clusterTime = 5 * time.Minute
-	// clusterHealed is how long after the last fault a lock must be available: an election, a wait, and a key that outlasts it.
-	clusterHealed = 2 * time.Minute
 )
 
-var clusterResources = []string{"a", "b"}
-
-// clusterWorld is one schedule on a cluster.
-type clusterWorld struct {
-	*peer.Cluster
-	seed  uint64
-	votes int
-	sites []*peer.Site // one for each client
-	epoch time.Time
-	trace *trace
-
-	ctx     context.Context // ends with the faults
-	running sync.WaitGroup  // clients, and the ends of faults
-
-	mu     sync.Mutex // guards the fields below, and clock.Simulate
-	stats  *Stats
-	owners map[string]*redlock.Lock // the last of each resource
-	found  []Violation
+// topology is the shape and the settings of a cluster.
+type topology struct {
+	Shards, Replicas  int
+	NodeTimeout, Ping time.Duration // of its bus
+	Empty             bool          // "redlock init" has not run
 }
 
-// runCluster plays a schedule. It has to be called in a bubble of testing/synctest.
-func runCluster(seed uint64, stats *Stats, tr *trace) []Violation {
-	r := rand.New(rand.NewPCG(seed, actorPlan<<32))
-	masters := pick(r, []int{3, 3, 3, 4, 5})
-	w := &clusterWorld{Cluster: peer.NewCluster(1, masters, pick(r, []int{1, 1, 2})), seed: seed, votes: pick(r, []int{1, 1, 3}),
-		epoch: time.Now(), trace: tr, stats: stats, owners: map[string]*redlock.Lock{}}
-	defer w.Stop()
-	timeout := pick(r, []time.Duration{5 * time.Second, 15 * time.Second, 15 * time.Second, 5 * time.Minute})
-	w.SetNodeTimeout(timeout)
-	w.SetPingInterval(pick(r, []time.Duration{time.Second, min(timeout/2, 7500*time.Millisecond)}))
-	w.logf("%d masters, %d servers, %d votes, cluster-node-timeout %v", masters, len(w.Members), w.votes, timeout)
-	stats.Classes[class(fmt.Sprintf("%s, votes=%d", clustered, w.votes))]++
+// settling returns how long the members' views may take to agree, once they reach each other: one ping to learn of a new master, and one to
+// tell of the role that follows from it.
+func (t topology) settling() time.Duration { return 2 * (t.Ping + min(t.Ping, peer.Tick)) }
 
-	// 1. Found the keyspace. Then clients work while things break.
-	w.requireLock()
-	var stop context.CancelFunc
-	w.ctx, stop = context.WithTimeout(context.Background(), clusterTime)
-	defer stop()
-	for i := range 4 {
-		site, draws := w.NewSite(), rand.New(rand.NewPCG(seed, actorWorker<<32|uint64(i)))
-		w.sites = append(w.sites, site)
-		w.running.Go(func() { w.work(fmt.Sprint("c", i), site, draws, i == 3) })
+// clusterPlan is newPlan on a cluster. Every fourth seed plays a scenario.
+func clusterPlan(seed uint64, r *rand.Rand) plan {
+	if seed%4 == 0 {
+		return clusterScenarios[(seed-clusterSeeds)/4%uint64(len(clusterScenarios))].plan(seed, r)
 	}
-	newClusterNemesis(w).run()
-	w.running.Wait()
-
-	// 2. All faults are over.
-	w.requireLock()
-	stats.Simulated += time.Since(w.epoch)
-	stats.Schedules++
-	return w.found
-}
-
-func (w *clusterWorld) newPool(name string, site *peer.Site) *redlock.Pool {
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: w.Addrs(), Dialer: site.Dial,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}})
-	defer client.Close()
-	tell := func(e redlock.Event) { w.logf("%s: %s %s %v", name, e.Name, e.Node, e.Err) }
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	clock.Simulate = virtualClocks
-	defer func() { clock.Simulate = nil }()
-	p, err := redlock.NewUniversal([]redis.UniversalClient{client}, redlock.WithClusterVotes(w.votes), redlock.WithLabel(name),
-		redlock.WithLogger(nil), redlock.WithObserver(redlock.Observer{VoteLost: tell, VoteBack: tell, Lost: tell}))
-	if err != nil {
-		panic(err)
+	p := plan{Seed: seed, Class: pick(r, []class{calm, minority, operator, isolation, amnesia, amnesia, amnesia, amnesia, storm, storm}),
+		Nodes: pick(r, []int{1, 1, 3}), Clients: 3 + r.IntN(2), Workers: 1 + r.IntN(2), Reads: r.IntN(2) == 0, HandsOver: r.IntN(3) == 0,
+		TTL: pick(r, []time.Duration{6 * time.Second, 30 * time.Second}), NodeTimeout: 250 * time.Millisecond, Rate: pick(r, []float64{0, -0.008, 0.008})}
+	if p.Class == minority {
+		p.Nodes = 3
+	}
+	p.Need, p.Failover, p.Retry, p.Clocks = p.Nodes/2+1, p.TTL/2, p.TTL/200, p.TTL/30
+	p.Delay = between(r, 100*time.Microsecond, pick(r, []time.Duration{2 * time.Millisecond, 2 * time.Millisecond, p.farthest()}))
+	p.Time, p.Calm = 5*p.TTL, p.TTL/4
+	timeout := pick(r, []time.Duration{p.TTL / 6, p.TTL / 2, p.TTL / 2, 10 * p.TTL})
+	p.Cluster = topology{Shards: pick(r, []int{3, 3, 3, 4, 5}), Replicas: pick(r, []int{1, 1, 2}), NodeTimeout: timeout,
+		Ping: min(timeout/2, pick(r, []time.Duration{time.Second, p.TTL / 4}))}
+	if p.Class == amnesia || p.Class == storm { // most of their faults cost a wait
+		p.Time, p.Calm, p.Cluster.Empty = 12*p.TTL, p.TTL/time.Duration(1+r.IntN(2)), r.IntN(4) == 0
 	}
 	return p
 }
 
-func virtualClocks() clock.Source {
-	epoch := time.Now()
-	return clock.Source{Missed: new(atomic.Int64), Wall: time.Now, Boot: func() time.Duration { return time.Since(epoch) }}
+// cluster is a fake Redis Cluster whose members are the world's hosts. The nodes are slots of it.
+type cluster struct {
+	*peer.Cluster
+	w *world
 }
 
-// requireLock checks that a new process gets a lock.
-func (w *clusterWorld) requireLock() {
-	p := w.newPool("probe", w.NewSite())
-	defer p.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), clusterHealed)
-	defer cancel()
-	if _, err := p.Lock(ctx, "probe"); err != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.reportLocked(ruleHeals, "%v", err)
+func newCluster(w *world) *cluster {
+	t := w.plan.Cluster
+	c := &cluster{peer.NewCluster(1, t.Shards, t.Replicas), w}
+	c.SetNodeTimeout(t.NodeTimeout)
+	c.SetPingInterval(t.Ping)
+	for i, m := range c.Members {
+		w.addHost(m.Name, m.Server)
+		w.listen(m.Server, false, func() (*node, *process) {
+			n := c.nodeOf(m.StateKey())
+			return n, n.copies[i]
+		})
 	}
-}
-
-// work takes and holds locks until the time is up. A client that is short-lived starts a process for each try.
-func (w *clusterWorld) work(name string, site *peer.Site, r *rand.Rand, shortLived bool) {
-	for w.ctx.Err() == nil {
-		p := w.newPool(name, site)
-		for again := true; again; again = !shortLived && w.ctx.Err() == nil {
-			w.tryAndHold(name, p, r)
-			w.sleep(between(r, 0, 4*time.Second))
+	for vote := range w.plan.Nodes {
+		n := &node{w: w, slot: protocol.SlotOf(prefix, vote, w.plan.Nodes), votes: newRecord()}
+		n.name = fmt.Sprint("slot ", n.slot.Number)
+		w.nodes = append(w.nodes, n)
+		for _, m := range c.Members {
+			n.copies = append(n.copies, newProcess(m.Server, -time.Hour))
 		}
-		_ = p.Close()
-		w.sleep(between(r, 0, 20*time.Second))
+		m := c.master(n)
+		n.elect(n.copies[c.host(m).index])
+		if !t.Empty {
+			cleared := protocol.Cleared(protocol.NewRun(m.Run, m.Promoted))
+			m.Do(func() {
+				m.Keys[n.keyspace().State()] = peer.Value{Hash: map[string]string{protocol.MarkerField: string(cleared)}}
+			})
+		}
+	}
+	return c
+}
+
+func (c *cluster) host(m *peer.ClusterNode) *host { return c.w.hosts[slices.Index(c.Members, m)] }
+
+// master returns the member with which all views of a node's slot will end up; any, at a moment in which none claims it.
+func (c *cluster) master(n *node) *peer.ClusterNode {
+	return cmp.Or(c.Master(n.slot.Number), c.Members[0])
+}
+
+// nodeOf returns the node that has a key; the first one if none has.
+func (c *cluster) nodeOf(key string) *node {
+	return c.w.nodes[max(0, slices.IndexFunc(c.w.nodes, func(n *node) bool { return strings.HasPrefix(key, n.slot.Tag) }))]
+}
+
+// elect notes that one copy of a slot has got the vote. It must have waited since the others were replaced, so their answers count no
+// more, until they have waited anew.
+func (n *node) elect(elected *process) {
+	for _, p := range n.copies {
+		p.replaced.in(-n.w.plan.TTL - n.w.plan.Failover)
+	}
+	elected.replaced.never()
+}
+
+// lapse notes that a member may have forgotten locks of some nodes.
+func (c *cluster) lapse(m *peer.ClusterNode, nodes ...*node) {
+	for _, n := range nodes {
+		n.copies[c.host(m).index].lapsed.Store(int64(c.w.now()))
 	}
 }
 
-func (w *clusterWorld) tryAndHold(name string, p *redlock.Pool, r *rand.Rand) {
-	resource, hold := pick(r, clusterResources), between(r, 0, pick(r, []time.Duration{time.Second, 2 * time.Minute}))
-	l, err := p.TryLock(w.ctx, resource)
-	if err != nil {
-		w.stats.failed()
-		return
-	}
-	w.acquired(name, resource, l)
-	select {
-	case <-time.After(hold):
-	case <-w.ctx.Done():
-	case <-l.Lost():
-		w.mu.Lock()
-		w.stats.Lost++
-		w.mu.Unlock()
-	}
-	w.logf("%s unlocks %s: %v", name, resource, l.Unlock(context.Background()))
-}
-
-// acquired checks a new owner against the last one. A lock never becomes valid again, so that covers all earlier ones.
-func (w *clusterWorld) acquired(name, resource string, l *redlock.Lock) {
-	w.logf("%s owns %s, fence %d", name, resource, l.Fence())
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch last := w.owners[resource]; {
-	case last == nil:
-	case last.Valid():
-		w.reportLocked(ruleOwners, "%s got %s while fence %d is valid", name, resource, last.Fence())
-	case last.Fence() >= l.Fence():
-		w.reportLocked(ruleFence, "%s got %s with %d after %d", name, resource, l.Fence(), last.Fence())
-	}
-	w.owners[resource] = l
-	w.stats.Acquired++
-}
-
-func (w *clusterWorld) reportLocked(rule, format string, args ...any) {
-	v := Violation{Seed: w.seed, Rule: rule, At: time.Since(w.epoch), Text: fmt.Sprintf(format, args...)}
-	w.logf("VIOLATION %v", v)
-	w.found = append(w.found, v)
-}
-
-// sleep returns after d, or when the time is up.
-func (w *clusterWorld) sleep(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-w.ctx.Done():
-	}
-}
-
-func (w *clusterWorld) logf(format string, args ...any) {
-	if w.trace != nil {
-		w.trace.add(time.Since(w.epoch), fmt.Sprintf(format, args...))
+// mustServe checks that a new process gets a lock from a cluster without faults. The first slot may have to wait before the others can.
+func (c *cluster) mustServe() {
+	guest := c.w.guest()
+	defer guest.pool.Load().end(0)
+	ctx, cancel := context.WithTimeout(always, 2*c.w.plan.wait())
+	defer cancel()
+	if err := guest.with(ctx, call{method: byLock, names: []string{"probe " + guest.name}}, func(*hold) {}); err != nil {
+		c.w.check.report(ruleHeals, "%v", err)
 	}
 }

@@ -1,212 +1,243 @@
 package sim
 
 import (
-	"context"
-	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
-// clusterNemesis draws the faults of a cluster. They befall the shards of the votes, and most of them may overlap.
-type clusterNemesis struct {
-	*clusterWorld
-	r       *rand.Rand
-	lasting sync.WaitGroup // faults that have not ended
+// faultsOnCluster returns the faults of a class on a cluster, given those that it has elsewhere.
+func faultsOnCluster(c class, elsewhere []fault) []fault {
+	switch c {
+	case minority: // the other faults of a shard stop the whole cluster
+		return slices.Concat(shardFaults[:2], otherFaults, linkFaults, []fault{simultaneousTries})
+	case amnesia:
+		return slices.Concat(shardFaults, guardFaults[:1])
+	case storm:
+		return slices.Concat(shardFaults, otherFaults, linkFaults, machineFaults, operatorFaults, guardFaults[:1])
+	}
+	return elsewhere
 }
 
-func newClusterNemesis(w *clusterWorld) *clusterNemesis {
-	return &clusterNemesis{clusterWorld: w, r: rand.New(rand.NewPCG(w.seed, actorNemesis<<32))}
+// shardFaults befall the shard of a node. They may overlap, but for the witnessed ones.
+var shardFaults = []fault{
+	{"cluster: failover", 6, onShard(shard.failOver)},
+	{"cluster: flush", 6, onShard(shard.flush)},
+	{"cluster: kill", 6, onShard(shard.kill)},
+	{"cluster: freeze", 6, onShard(shard.freeze)},
+	{"cluster: master cut off", 6, onShard(shard.cutMaster)},
+	{"cluster: takeover in a partition", 6, onShard(shard.takeOver)},
+	{"cluster: clients cut off", 6, onShard(shard.cutClient)},
+	{"cluster: migration", 4, witnessed(onShard(shard.migrate))},
+	{"cluster: old master returns", 4, witnessed(onShard(shard.comeBack))},
 }
 
-type clusterFault struct {
-	name string
-	// witnessed is for faults that leave no trace on the servers. They are safe only if a client sees them, so none overlaps with them.
-	witnessed bool
-	do        func(n *clusterNemesis, slot int, master *peer.ClusterNode)
+// shard is the members that have a node's slot when a fault begins.
+type shard struct {
+	*nemesis
+	*peer.Cluster
+	n               *node
+	master, replica *peer.ClusterNode // replica may be nil
 }
 
-var clusterFaults = []clusterFault{
-	{"failover", false, (*clusterNemesis).failOver},
-	{"flush", false, func(_ *clusterNemesis, _ int, m *peer.ClusterNode) { m.Flush() }},
-	{"kill", false, (*clusterNemesis).kill},
-	{"freeze", false, (*clusterNemesis).freeze},
-	{"master cut off", false, (*clusterNemesis).cutMaster},
-	{"takeover in a partition", false, (*clusterNemesis).takeOver},
-	{"clients cut off", false, (*clusterNemesis).cutClients},
-	{"migration", true, (*clusterNemesis).migrate},
-	{"old master returns", true, (*clusterNemesis).comeBack},
+func (x *nemesis) shardOf(n *node) shard {
+	master := x.w.cluster.master(n)
+	return shard{x, x.w.cluster.Cluster, n, master, master.Replica()}
 }
 
-// run returns when the time is up, and all faults have ended.
-func (n *clusterNemesis) run() {
-	defer n.lasting.Wait()
-	for n.sleep(n.upTo(30 * time.Second)); n.ctx.Err() == nil; n.sleep(n.upTo(80 * time.Second)) {
-		f := pick(n.r, clusterFaults)
-		if f.witnessed {
-			n.lasting.Wait()
-			n.sleep(10 * time.Second) // for the views to agree
-			n.requireLock()
-		}
-		slot := (peer.SlotOf("lock:") + n.r.IntN(n.votes)*peer.Slots/n.votes) % peer.Slots
-		if master := n.Master(slot); master != nil && n.ctx.Err() == nil {
-			n.logf("  ! cluster: %s; slot %d, master %s", f.name, slot, master.Name)
-			n.stats.fault("cluster: " + f.name)
-			f.do(n, slot, master)
-		}
+func onShard(do func(shard) bool) func(*nemesis) bool {
+	return func(x *nemesis) bool {
+		s := x.shardOf(x.node())
+		return !s.n.master().isDown() && do(s)
 	}
 }
 
-func (n *clusterNemesis) upTo(d time.Duration) time.Duration { return between(n.r, 0, d) }
+// witnessed is for the faults that leave no trace on the servers. They are safe only if a client sees them (docs/safety.md has that limit),
+// so they wait until all others are over.
+func witnessed(do func(*nemesis) bool) func(*nemesis) bool {
+	return func(x *nemesis) bool {
+		if !sleep(x.w.ctx, x.over+x.w.plan.Cluster.settling()-x.w.now()) {
+			return false
+		}
+		x.w.cluster.mustServe()
+		return x.w.ctx.Err() == nil && do(x)
+	}
+}
 
-func (n *clusterNemesis) toss() bool { return n.r.IntN(2) == 0 }
+// lasts returns how long a fault lasts: it may outlast an election and the wait after it.
+func (s shard) lasts() time.Duration {
+	d := between(s.rng, 0, s.w.plan.TTL*pick(s.rng, []time.Duration{2, 12, 12})/3)
+	s.stops(d)
+	return d
+}
 
-// later calls end after a random time, or when the time is up.
-func (n *clusterNemesis) later(what string, end func()) {
-	d := n.upTo(pick(n.r, []time.Duration{20 * time.Second, 2 * time.Minute, 2 * time.Minute}))
-	n.lasting.Go(func() {
-		n.sleep(d)
-		n.logf("  ! cluster: %s", what)
-		end()
+// stops notes that the whole cluster may be down for d, and until the views agree again.
+func (s shard) stops(d time.Duration) {
+	d += s.w.plan.Cluster.settling()
+	s.lasting = max(s.lasting, d)
+	for _, n := range s.w.nodes {
+		s.w.check.troubled(n, d)
+	}
+}
+
+func (s shard) toss() bool { return s.rng.IntN(2) == 0 }
+
+func (s shard) failOver() bool {
+	if s.replica == nil || !s.replica.FailOver() {
+		return false
+	}
+	s.logf("%s fails over to %s", s.master.Name, s.replica.Name)
+	s.lasting = s.w.plan.Cluster.settling()
+	return true
+}
+
+func (s shard) flush() bool {
+	s.logf("%s flushed", s.master.Name)
+	s.master.Flush()
+	s.w.cluster.lapse(s.master, s.w.nodes...)
+	return true
+}
+
+func (s shard) kill() bool {
+	h, keeping, d := s.n.master(), s.toss(), s.lasts()
+	s.logf("%s is down for %v, keeping its data: %v", h.name, d, keeping)
+	s.master.Kill()
+	h.crash()
+	s.w.during(d, func() {
+		s.master.Reboot(keeping)
+		s.w.cluster.lapse(s.master, s.w.nodes...)
+		h.open()
 	})
+	return true
 }
 
-func (n *clusterNemesis) failOver(_ int, master *peer.ClusterNode) {
-	if replica := master.Replica(); replica != nil {
-		replica.FailOver()
-	}
+func (s shard) freeze() bool {
+	h, d := s.n.master(), s.lasts()
+	s.logf("%s frozen for %v", h.name, d)
+	s.master.Freeze()
+	h.frozen.shut(d)
+	s.w.during(d, func() { s.master.Thaw(); h.frozen.open() })
+	return s.toss() || s.cutMaster()
 }
 
-func (n *clusterNemesis) kill(_ int, master *peer.ClusterNode) {
-	keeping := n.toss()
-	master.Kill()
-	n.later("restart of "+master.Name, func() { master.Reboot(keeping) })
-}
-
-func (n *clusterNemesis) freeze(slot int, master *peer.ClusterNode) {
-	master.Freeze()
-	n.later("thaw of "+master.Name, master.Thaw)
-	if n.toss() {
-		n.cutMaster(slot, master)
-	}
-}
-
-// cutMaster cuts a master off the bus, with some of the clients. An operator may not wait for the election.
-func (n *clusterNemesis) cutMaster(_ int, master *peer.ClusterNode) {
-	replica := master.Replica()
-	master.Isolate()
-	if replica != nil && n.toss() {
-		replica.TakeOver()
-	}
-	n.divide([]*peer.ClusterNode{master})
-	n.later("end of the partition of "+master.Name, func() { master.Rejoin(); n.unite() })
+// cutMaster cuts the master off the bus, with some of the clients. An operator may not wait for the election.
+func (s shard) cutMaster() bool {
+	d := s.lasts()
+	s.master.Isolate()
+	s.logf("%s cut off for %v, taken over: %v", s.master.Name, d, s.replica != nil && s.toss() && s.replica.TakeOver())
+	s.divide(d, s.master)
+	s.w.during(d, s.master.Rejoin)
+	return true
 }
 
 // takeOver promotes a replica that reaches only some members, and its master only the others.
-func (n *clusterNemesis) takeOver(_ int, master *peer.ClusterNode) {
-	replica := master.Replica()
-	if replica == nil {
-		return
+func (s shard) takeOver() bool {
+	if s.replica == nil {
+		return false
 	}
-	side := []*peer.ClusterNode{replica}
-	for _, m := range n.Members {
-		if m != master && n.r.IntN(3) == 0 {
+	side, d := []*peer.ClusterNode{s.replica}, s.lasts()
+	for _, m := range s.allBut(s.master, s.replica) {
+		if s.rng.IntN(3) == 0 {
+			s.logf("%s is on the side of %s", m.Name, s.replica.Name)
 			side = append(side, m)
 		}
 	}
-	replica.Isolate(side...)
-	master.Partition(side...)
-	replica.TakeOver()
-	n.divide(side)
-	n.later("end of the partition of "+replica.Name, func() { master.Rejoin(); replica.Rejoin(); n.unite() })
+	s.logf("%s takes over from %s, in a partition of %v", s.replica.Name, s.master.Name, d)
+	s.replica.Isolate(side...)
+	s.master.Partition(side...)
+	s.replica.TakeOver()
+	s.divide(d, side...)
+	s.w.during(d, func() { s.master.Rejoin(); s.replica.Rejoin() })
+	return true
 }
 
-func (n *clusterNemesis) cutClients(_ int, master *peer.ClusterNode) {
-	pick(n.r, n.sites).Block(pick(n.r, [][]*peer.ClusterNode{{master}, n.allBut(master), n.Members})...)
-	n.later("clients reach all", n.unite)
+func (s shard) cutClient() bool {
+	s.block(s.client(), s.lasts(), pick(s.rng, [][]*peer.ClusterNode{{s.master}, s.allBut(s.master), s.Members})...)
+	return true
 }
 
 // divide lets each client reach one side of a partition, or both.
-func (n *clusterNemesis) divide(side []*peer.ClusterNode) {
-	for i, site := range n.sites {
-		blocked := pick(n.r, [][]*peer.ClusterNode{side, side, n.allBut(side...), n.allBut(side...), nil})
-		site.Block(blocked...)
-		var names []string
-		for _, m := range blocked {
-			names = append(names, m.Name)
-		}
-		n.logf("    c%d does not reach %v", i, names)
+func (s shard) divide(d time.Duration, side ...*peer.ClusterNode) {
+	for _, c := range s.w.clients {
+		s.block(c, d, pick(s.rng, [][]*peer.ClusterNode{side, side, s.allBut(side...), s.allBut(side...), nil})...)
 	}
 }
 
-func (n *clusterNemesis) unite() {
-	for _, site := range n.sites {
-		site.Block()
+// block puts members out of a client's reach for d.
+func (s shard) block(c *client, d time.Duration, members ...*peer.ClusterNode) {
+	for _, m := range members {
+		s.logf("%s does not reach %s for %v", c.name, m.Name, d)
+		l := c.links[s.w.cluster.host(m).index]
+		l.close(&l.there, d)
+		l.close(&l.back, d)
 	}
 }
 
-func (n *clusterNemesis) allBut(some ...*peer.ClusterNode) []*peer.ClusterNode {
-	return slices.DeleteFunc(slices.Clone(n.Members), func(m *peer.ClusterNode) bool { return slices.Contains(some, m) })
+func (s shard) allBut(some ...*peer.ClusterNode) []*peer.ClusterNode {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m *peer.ClusterNode) bool { return slices.Contains(some, m) })
 }
 
-// migrate moves some of a slot's keys, and then the rest or none. Two clients miss it.
-func (n *clusterNemesis) migrate(slot int, master *peer.ClusterNode) {
-	target := n.Master((slot + peer.Slots/3 + n.r.IntN(peer.Slots/3)) % peer.Slots)
-	if target == nil || target == master {
-		return
+// migrate moves some of the slot's keys, and then the rest or none. Two clients miss it.
+func (s shard) migrate() bool {
+	target := s.Master((s.n.slot.Number + peer.Slots/3 + s.rng.IntN(peer.Slots/3)) % peer.Slots)
+	if target == nil || target == s.master {
+		return false
 	}
-	n.sites[0].Block(n.Members...)
-	n.sites[1].Block(n.Members...)
-	defer n.lasting.Go(func() { n.sleep(10 * time.Second); n.unite() })
-	g := n.Migrate(slot, target)
-	withMarker := n.r.IntN(4) == 0
-	g.Move(func(key string) bool { return withMarker || !strings.Contains(key, "redlock:") && n.r.IntN(4) > 0 })
-	p := n.newPool("witness", n.NewSite())
-	witness(p, n.upTo(pick(n.r, []time.Duration{time.Second, time.Minute})))
-	_ = p.Close()
-	if n.r.IntN(3) == 0 {
-		n.logf("  ! cluster: the slot is on %s", target.Name)
+	ttl, withMarker, finish := s.w.plan.TTL, s.rng.IntN(4) == 0, s.rng.IntN(3) == 0
+	d := between(s.rng, time.Second, pick(s.rng, []time.Duration{time.Second, 2 * ttl}))
+	s.logf("%s migrates to %s for %v, finished: %v", s.n.name, target.Name, d, finish)
+	s.stops(d + ttl/3)
+	for _, c := range s.w.clients[:2] {
+		s.block(c, d+ttl/3, s.Members...)
+	}
+	g := s.Migrate(s.n.slot.Number, target)
+	g.Move(func(key string) bool {
+		return withMarker || !strings.Contains(key, protocol.Reserved) && s.rng.IntN(4) > 0
+	})
+	witness := s.w.guest()
+	witness.keepTrying(d)
+	witness.pool.Load().end(0)
+	s.w.cluster.lapse(s.master, s.n)
+	if finish {
 		g.Finish()
 	} else {
-		n.logf("  ! cluster: the migration is abandoned")
 		g.Abandon()
 	}
+	return true
 }
 
 // comeBack has a master that was replaced in a partition win its slots back. Only a client that has followed all of it can know, so the
 // others are kept away until that one has seen the end.
-func (n *clusterNemesis) comeBack(_ int, master *peer.ClusterNode) {
-	replica := master.Replica()
-	if replica == nil {
-		return
+func (s shard) comeBack() bool {
+	if s.replica == nil {
+		return false
 	}
-	p := n.newPool("witness", n.NewSite())
-	defer p.Close()
-	witness(p, time.Second)
-	master.Isolate()
-	replica.TakeOver()
-	witness(p, n.upTo(2*time.Minute))
-	for _, site := range n.sites {
-		site.Block(n.Members...)
+	const toNotice = 10 * time.Second
+	d, witness := between(s.rng, 0, 4*s.w.plan.TTL), s.w.guest()
+	defer witness.pool.Load().end(0)
+	witness.keepTrying(time.Second)
+	s.logf("%s is cut off and taken over, and bumps its epoch after %v", s.master.Name, d)
+	s.stops(d + toNotice)
+	s.master.Isolate()
+	s.replica.TakeOver()
+	witness.keepTrying(d)
+	s.stops(toNotice)
+	for _, c := range s.w.clients {
+		s.block(c, toNotice, s.Members...)
 	}
-	n.logf("  ! cluster: %s bumps its epoch and rejoins", master.Name)
-	master.BumpEpoch()
-	master.Rejoin()
-	witness(p, 10*time.Second)
-	n.unite()
+	s.master.BumpEpoch()
+	s.master.Rejoin()
+	witness.keepTrying(toNotice)
+	return true
 }
 
-// witness keeps a pool in use for d, and for one try at least.
-func witness(p *redlock.Pool, d time.Duration) {
+// keepTrying keeps the client's pool in use for d.
+func (c *client) keepTrying(d time.Duration) {
 	for began := time.Now(); ; time.Sleep(time.Second) {
-		if l, err := p.TryLock(context.Background(), "witness"); err == nil {
-			_ = l.Unlock(context.Background())
-		}
-		if time.Since(began) >= d {
+		if _ = c.with(always, call{method: byTry, names: []string{c.name}}, func(*hold) {}); time.Since(began) >= d {
 			return
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -42,7 +41,7 @@ func (l *link) serve(far net.Conn, p *process) {
 	l.c.w.wires.Go(func() { l.receive(far, there) })
 	l.c.w.wires.Go(func() { l.push(out, pushes) })
 	l.c.w.wires.Go(func() {
-		defer l.n.dismiss(p, far)
+		defer l.h.dismiss(p, far)
 		l.answer(out, back)
 	})
 
@@ -91,13 +90,13 @@ func (l *link) receive(far net.Conn, there chan<- *packet) {
 func (l *link) arrive(p *process, s *peer.Session, k *packet) bool {
 	time.Sleep(time.Until(k.due))
 	l.there.pass(always)
-	if k.lost || !l.n.wait(p) {
+	if k.lost || !l.h.wait(p) {
 		return false
 	}
 	if k.part {
 		k.commands, k.mute = k.commands[:len(k.commands)/2], true
 	}
-	l.n.toil(k.commands)
+	l.h.toil(k.commands)
 	var cut bool
 	if k.reply, cut = l.execute(p, s, k.commands, k.refusal); cut || k.mute {
 		return false
@@ -148,31 +147,42 @@ func (l *link) push(far net.Conn, pushes <-chan []byte) {
 
 func (l *link) execute(p *process, s *peer.Session, packet [][]string, refusal string) (reply []byte, cut bool) {
 	if l.c.isStranger() {
-		defer l.c.w.check.unchanged(l, p.server())()
+		n, _ := l.addressee(p, packet[len(packet)-1])
+		defer l.c.w.check.unchanged(l, n, p.server())()
 	}
 	for _, args := range packet {
-		c, before, marker := false, len(reply), markerOf(p.server())
-		if refusal != "" && args[0] == "evalsha" && args[1] == protocol.LockScript.Digest {
+		n, data := l.addressee(p, args)
+		c, before, marker := false, len(reply), n.marker(p.server())
+		if refusal != "" && args[0] == "evalsha" && args[1] == n.slot.LockScript().Digest {
 			reply = append(reply, "-"+refusal+"\r\n"...)
 		} else {
 			reply, c = p.server().Execute(s, args, reply)
 		}
 		cut = cut || c
 		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
-			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.n.name, args[3:], reply[before:])
+			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.h.name, args[3:], reply[before:])
 		}
-		if markerOf(p.server()) != marker {
-			l.c.w.check.remarked(l, p, marker)
+		if n.marker(p.server()) != marker {
+			l.c.w.check.remarked(l, n, data, marker)
 		}
 	}
 	return reply, cut
+}
+
+// addressee returns the node whose marker a command may change, and its data in a process.
+func (l *link) addressee(p *process, args []string) (*node, *process) {
+	if c := l.c.w.cluster; c != nil {
+		n := c.nodeOf(args[min(3, len(args)-1)]) // a script's first key
+		return n, n.copies[l.h.index]
+	}
+	return l.c.w.nodes[l.h.index], p
 }
 
 // replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
 func (l *link) replay(packet [][]string, after time.Duration) {
 	l.c.w.behind.Go(func() {
 		time.Sleep(after)
-		if p := l.n.now(); l.n.wait(p) && !l.n.isDown() {
+		if p := l.h.now(); l.h.wait(p) && !l.h.isDown() {
 			l.c.w.check.replayed(packet)
 			l.execute(p, &peer.Session{}, packet, "")
 		}

@@ -26,13 +26,13 @@ var forgetFaults = []fault{
 // linkFaults happen to connections, and to the network right before a node.
 var linkFaults = []fault{
 	{"connections cut", 3, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		x.logf("%s connections cut", n.name)
 		n.cut(n.now())
 		return true
 	}},
 	{"connections refused", 1, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		x.logf("%s refuses connections", n.name)
 		n.setRefuse(true)
 		n.cut(n.now())
@@ -40,7 +40,7 @@ var linkFaults = []fault{
 		return true
 	}},
 	{"nothing gets to a node", 3, func(x *nemesis) bool {
-		n, d := x.node(), x.spell()
+		n, d := x.host(), x.spell()
 		for _, l := range x.links(n) {
 			x.logf("%s -> %s stuck for %v", l.c.name, n.name, d)
 			l.close(&l.there, d)
@@ -48,7 +48,7 @@ var linkFaults = []fault{
 		return true
 	}},
 	{"nothing comes back from a node", 3, func(x *nemesis) bool {
-		n, d := x.node(), x.spell()
+		n, d := x.host(), x.spell()
 		for _, l := range x.links(n) {
 			x.logf("%s <- %s stuck for %v", l.c.name, n.name, d)
 			l.close(&l.back, d)
@@ -56,7 +56,7 @@ var linkFaults = []fault{
 		return true
 	}},
 	{"slow link", 3, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		d := between(x.rng, 0, 2*x.w.plan.NodeTimeout)
 		for _, l := range x.links(n) {
 			x.logf("%s - %s slow by %v", l.c.name, n.name, d)
@@ -66,7 +66,7 @@ var linkFaults = []fault{
 		return true
 	}},
 	{"bad link", 6, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		share := 1 + x.rng.Int64N(3000)
 		for _, l := range x.links(n) {
 			x.logf("%s - %s bad: %d", l.c.name, n.name, share)
@@ -80,13 +80,13 @@ var linkFaults = []fault{
 // otherFaults are the remaining faults of a node.
 var otherFaults = []fault{
 	{"node frozen", 4, func(x *nemesis) bool {
-		n, d := x.node(), x.spell()
+		n, d := x.host(), x.spell()
 		x.logf("%s frozen for %v", n.name, d)
 		n.frozen.shut(d)
 		return true
 	}},
 	{"script flush", 1, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		n.Do(func() { clear(n.Scripts) })
 		return true
 	}},
@@ -103,7 +103,7 @@ var otherFaults = []fault{
 		return false
 	}},
 	{"error replies", 2, func(x *nemesis) bool {
-		n := x.node()
+		n := x.host()
 		what := pick(x.rng, []string{"OOM command not allowed when used memory > 'maxmemory'.", "LOADING Redis is loading the dataset in memory",
 			"MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.", "BUSY Redis is busy running a script.",
 			"READONLY You can't write against a read only replica."})

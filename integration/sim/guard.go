@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -22,7 +21,7 @@ var guardFaults = []fault{
 	{"stamp damaged", 1, func(x *nemesis) bool { return x.node().damageStamp(x.rng) }},
 	{"nonce replaced without a stamp", 1, func(x *nemesis) bool {
 		n := x.node()
-		if n.isDown() || !isWaiting(n.Server) || x.rng.IntN(4) > 0 {
+		if n.isDown() || !n.isWaiting() || x.rng.IntN(4) > 0 {
 			return false
 		}
 		n.writeNonce()
@@ -31,8 +30,8 @@ var guardFaults = []fault{
 }
 
 // remarked checks a change of a process's marker.
-func (k *checker) remarked(l *link, p *process, before protocol.Marker) {
-	if !hasVote(p.server()) {
+func (k *checker) remarked(l *link, n *node, p *process, before protocol.Marker) {
+	if !n.hasVote(p.server()) {
 		p.marked.in(0)
 		return
 	}
@@ -40,12 +39,14 @@ func (k *checker) remarked(l *link, p *process, before protocol.Marker) {
 	if !before.IsCleared() {
 		waited = min(waited, p.marked.ago())
 	}
-	k.w.logf("%s gives %s its vote", l.c.name, l.n.name)
+	k.w.logf("%s gives %s its vote", l.c.name, l.h.name)
 	if waited < k.w.plan.TTL+k.w.plan.Failover {
-		k.report(ruleEarly, "%s gave it to %s after %v", l.c.name, l.n.name, waited)
+		k.report(ruleEarly, "%s gave it to %s after %v", l.c.name, l.h.name, waited)
 	}
-	if p.replaced.ago() >= 0 {
-		l.n.restored.Store(p)
+	if k.w.cluster != nil {
+		n.elect(p)
+	} else if p.replaced.ago() >= 0 {
+		n.restored.Store(p)
 	}
 	k.look()
 }
@@ -54,7 +55,7 @@ func (k *checker) remarked(l *link, p *process, before protocol.Marker) {
 func (n *node) writeNonce() {
 	p := n.w.plan
 	n.w.logf("  ! %s gets a nonce without a stamp", n.name)
-	agreed, old := protocol.Agreement{Nodes: p.Nodes, Need: p.Need, Guard: p.TTL, Failover: p.Failover}, markerOf(n.Server)
+	agreed, old := protocol.Agreement{Nodes: p.Nodes, Need: p.Need, Guard: p.TTL, Failover: p.Failover}, n.marker(n.Server)
 	n.Do(func() { n.Fields[protocol.MarkerField] = string(agreed.Nonce(protocol.NewRun(n.Run, n.Promoted), old)) })
 	n.now().marked.in(0)
 }
@@ -76,14 +77,9 @@ func (n *node) damageStamp(r *rand.Rand) (done bool) {
 	return done
 }
 
-func markerOf(s *peer.Server) (m protocol.Marker) {
-	s.Do(func() { m = protocol.Marker(s.Fields[protocol.MarkerField]) })
-	return m
-}
-
-// isWaiting returns whether a server has a nonce of its present run.
-func isWaiting(s *peer.Server) (yes bool) {
-	m := markerOf(s)
-	s.Do(func() { yes = m.Run() == protocol.NewRun(s.Run, s.Promoted) && !m.IsVote() && !m.IsByInit() })
+// isWaiting returns whether the node has a nonce of its present run.
+func (n *node) isWaiting() (yes bool) {
+	m := n.marker(n.Server)
+	n.Do(func() { yes = m.Run() == protocol.NewRun(n.Run, n.Promoted) && !m.IsVote() && !m.IsByInit() })
 	return yes
 }

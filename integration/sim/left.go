@@ -4,8 +4,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/redlock/redlock/internal/protocol"
 )
 
 // troubled notes for how long from now on a fault is felt.
@@ -52,11 +50,12 @@ func (k *checker) suspects() {
 
 // excused returns whether a key may stay until it expires. k.mu must be held.
 func (k *checker) excused(n *node, token string) bool {
-	p := k.poolOf(token)
+	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
 	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
-		k.copies[token] || n.votes.said(token).back || // a replay or old data has undone its release
-		n.wasSetBack() // the server accepts late requests
+		k.copies[token] || v.back || // a replay or old data has undone its release
+		n.slot.InCluster() && v.left != nil && v.left != m.Server || // so has a change of master
+		m.wasSetBack() // the server accepts late requests
 }
 
 // poolOf returns the pool that made a token, by the token's label. k.mu must be held.
@@ -87,13 +86,14 @@ type entry struct{ key, token string }
 
 // tokens returns who has which key.
 func (n *node) tokens() (all []entry) {
-	n.Do(func() {
-		for key := range n.Keys {
-			if strings.HasPrefix(key, prefix+protocol.Reserved) {
+	m, keys := n.master(), n.keyspace()
+	m.Do(func() {
+		for key := range m.Keys {
+			if !strings.HasPrefix(key, string(keys)) || !keys.MayLock(key) {
 				continue
 			}
-			for _, token := range n.TokensIn(n.Keys, key, n.Now()) {
-				all = append(all, entry{key, token})
+			for _, token := range m.TokensIn(m.Keys, key, m.Now()) {
+				all = append(all, entry{strings.TrimPrefix(key, n.slot.Tag), token})
 			}
 		}
 	})

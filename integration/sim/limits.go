@@ -72,7 +72,7 @@ func (x *nemesis) evict(n *node) bool {
 			continue
 		}
 		x.logf("%s forgets %s of %.6s", n.name, key, owners)
-		n.Do(func() { delete(n.Keys, key) })
+		n.delete(key)
 		return true
 	}
 	return false

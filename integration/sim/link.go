@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// link is the network between one client and one node. The packets of each connection arrive in order and late. Some get lost, stuck
+// link is the network between one client and one host. The packets of each connection arrive in order and late. Some get lost, stuck
 // or refused, or arrive twice.
 type link struct {
 	c *client
-	n *node
+	h *host
 
 	there  gate                    // nothing gets through to the node
 	back   gate                    // ... to the client
@@ -31,8 +31,8 @@ type link struct {
 	rng *rand.Rand
 }
 
-func newLink(c *client, n *node) *link {
-	return &link{c: c, n: n, rng: c.w.rng(actorLink, c.index*100+n.index)}
+func newLink(c *client, h *host) *link {
+	return &link{c: c, h: h, rng: c.w.rng(actorLink, c.index*100+h.index)}
 }
 
 func (l *link) mend() {
@@ -110,7 +110,7 @@ func (l *link) close(way *gate, d time.Duration) {
 	}
 }
 
-// dial is the client's dialer for this node.
+// dial is the client's dialer for this host.
 func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	l.c.machine.thaw()
 	l = cmp.Or(l.astray.Load(), l)
@@ -119,7 +119,7 @@ func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		return nil, ctx.Err()
 	}
 	near, far := net.Pipe()
-	p, err := l.n.admit(far, l.old.Load())
+	p, err := l.h.admit(far, l.old.Load())
 	if err != nil {
 		return nil, err
 	}

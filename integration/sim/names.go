@@ -6,7 +6,7 @@ var misnaming = fault{"name leads to another node", 2, func(x *nemesis) bool {
 	if other == n {
 		return false
 	}
-	x.w.during(d, n.misname(other, x.links(n)))
+	x.w.during(d, n.misname(other, x.links(n.host)))
 	return true
 }}
 

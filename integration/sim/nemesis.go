@@ -16,6 +16,8 @@ type nemesis struct {
 	hitNode   *node // by the fault under way, like the two below
 	hitClient *client
 	lasting   time.Duration
+
+	over time.Duration // when all faults so far will have ended
 }
 
 // fault is one way to break something. do returns false if that is not possible now.
@@ -49,7 +51,9 @@ func newNemesis(w *world) *nemesis {
 		x.victims = x.some()
 		x.kinds = append(x.kinds, clockFaults...)
 	}
-	if f := w.plan.Failover; f > 0 {
+	if w.cluster != nil {
+		x.kinds = faultsOnCluster(w.plan.Class, x.kinds)
+	} else if w.plan.Failover > 0 {
 		switch w.plan.Class {
 		case minority, storm, alone:
 			x.kinds = append(x.kinds, failover)
@@ -93,6 +97,7 @@ func (x *nemesis) hit(f fault) {
 		x.w.check.troubled(x.hitNode, x.lasting)
 	}
 	until := x.w.now() + x.lasting
+	x.over = max(x.over, until)
 	x.w.check.mu.Lock()
 	defer x.w.check.mu.Unlock()
 	if x.hitClient != nil {
@@ -119,20 +124,22 @@ func (x *nemesis) node() *node {
 	return x.hitNode
 }
 
+func (x *nemesis) host() *host { return x.node().master() }
+
 func (x *nemesis) client() *client {
 	x.hitClient = pick(x.rng, x.w.clients)
 	return x.hitClient
 }
 
-// links returns the links of a node, to all clients or to one.
-func (x *nemesis) links(n *node) (all []*link) {
+// links returns the links of a host, to all clients or to one.
+func (x *nemesis) links(h *host) (all []*link) {
 	only := -1
 	if x.rng.IntN(2) == 0 {
 		only = x.rng.IntN(len(x.w.clients))
 	}
 	for _, c := range x.w.clients {
 		if only < 0 || c.index == only {
-			all = append(all, c.links[n.index])
+			all = append(all, c.links[h.index])
 		}
 	}
 	return all

@@ -30,7 +30,7 @@ var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
 		n.votes.change(h.Token(), func(v *votes) { v.deleted = true })
 		if owners := n.Tokens(key); slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(shaken, owners...)
-			n.Do(func() { delete(n.Keys, key) })
+			n.delete(key)
 		}
 	}
 	x.w.check.tamper(deleted, h.Token())
@@ -73,7 +73,7 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	var done []*node
 	for _, n := range nodes {
 		time.Sleep(between(x.rng, 0, x.w.plan.Delay))
-		if owners := n.Tokens(key); !n.isDown() && slices.Contains(owners, h.Token()) {
+		if owners := n.Tokens(key); !n.master().isDown() && slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(marked, owners...)
 			longest, done = max(longest, n.mark(resource, token.ID(h.Token()), longest)), append(done, n)
 		}
@@ -93,8 +93,8 @@ func (x *nemesis) revoke(nodes []*node) bool {
 // mark runs the revoke script, and returns how long the mark lasts: no longer than the guard.
 func (n *node) mark(resource, id string, least time.Duration) time.Duration {
 	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
-	keys := []string{keyOf(resource), protocol.Keyspace(prefix).Readers(resource)}
-	reply := n.Eval(protocol.RevokeScript.Source, keys, id, millis(least), millis(n.w.plan.TTL))
+	keys := []string{n.keyspace().Lock(resource), n.keyspace().Readers(resource)}
+	reply := n.master().Eval(protocol.RevokeScript.Source, keys, id, millis(least), millis(n.w.plan.TTL))
 	lasts, err := time.ParseDuration(reply.Text + "ms")
 	if err != nil {
 		n.w.check.report(ruleRefused, "revoking %q on %s: %s", resource, n.name, reply.Text)

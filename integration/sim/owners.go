@@ -111,18 +111,19 @@ func (k *checker) covered(h *hold) {
 
 // keepsOut returns for how long a key keeps the token's rivals out. A revocation mark does that, too.
 func (n *node) keepsOut(key, token string) (left time.Duration) {
-	n.Do(func() {
-		v, ok := n.Get(key)
+	m, key := n.master(), n.slot.Tag+key
+	m.Do(func() {
+		v, ok := m.Get(key)
 		ends := v.Expires.UnixMilli()
 		switch {
 		case !ok:
 			return
 		case v.S == protocol.SharedValue:
-			ends = min(ends, n.ReadsUntil(key, token))
+			ends = min(ends, m.ReadsUntil(key, token))
 		case v.S != token && !isMark(v.S):
 			return
 		}
-		left = time.UnixMilli(ends + 1).Sub(n.Now())
+		left = time.UnixMilli(ends + 1).Sub(m.Now())
 	})
 	return left
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"time"
 )
@@ -10,6 +11,7 @@ type plan struct {
 	Seed        uint64
 	Class       class
 	Scenario    *scenario // plays in place of random callers and faults; nil in most schedules
+	Cluster     topology  // zero: each node has a host of its own
 	Nodes, Need int
 	Unused      int // empty servers beside the nodes, which only a longer list names
 	Clients     int
@@ -52,6 +54,9 @@ const (
 
 func newPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, actorPlan<<32))
+	if seed >= clusterSeeds {
+		return clusterPlan(seed, r)
+	}
 	p := plan{Seed: seed}
 	p.Class = pick(r, []class{calm, minority, minority, storm, storm, storm, storm, isolation, isolation, isolation, clocks, amnesia, amnesia, amnesia, amnesia, alone,
 		operator, operator})
@@ -165,6 +170,8 @@ func (p plan) config() config {
 func (p plan) name() class {
 	if p.Scenario != nil {
 		return p.Scenario.name
+	} else if p.Cluster.Shards > 0 {
+		return class(fmt.Sprintf("%s, votes=%d: %s", clustered, p.Nodes, p.Class))
 	}
 	return p.Class
 }
@@ -172,7 +179,9 @@ func (p plan) name() class {
 // directed stands for all scenarios.
 const directed class = "directed"
 
-func (p plan) is(c class) bool { return p.name() == c || c == directed && p.Scenario != nil }
+func (p plan) is(c class) bool {
+	return p.name() == c || c == directed && p.Scenario != nil || c == p.Class && p.Scenario == nil
+}
 
 // spare returns how many nodes may be away without anybody noticing.
 func (p plan) spare() int { return p.Nodes - p.Need }

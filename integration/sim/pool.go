@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +33,8 @@ type moment struct{ at atomic.Pointer[time.Time] }
 
 func (m *moment) in(d time.Duration) { at := time.Now().Add(d); m.at.Store(&at) }
 
+func (m *moment) never() { m.at.Store(nil) }
+
 // ago is negative while the moment has not come.
 func (m *moment) ago() time.Duration {
 	if at := m.at.Load(); at != nil {
@@ -43,11 +47,9 @@ func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
 
 // begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps its locks.
 func (c *client) begin() {
-	var clients []*redis.Client
-	for _, l := range c.links[:c.nodes] {
-		r := l.redis()
+	clients, options := c.servers()
+	for _, r := range clients {
 		defer r.Close() // the pool makes its own connections
-		clients = append(clients, r)
 	}
 	w, p := c.w, &pool{c: c}
 	w.check.mu.Lock() // also for clock.Simulate
@@ -55,13 +57,13 @@ func (c *client) begin() {
 	clock.Simulate = c.machine.clocks
 	defer func() { clock.Simulate = nil }()
 	var err error
-	p.Pool, err = redlock.New(clients, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
+	p.Pool, err = redlock.NewUniversal(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
 		redlock.WithQuorum(redlock.AtLeast(c.need)), redlock.WithRestartGuard(c.guard), redlock.WithFailover(c.failover),
 		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(fmt.Sprintf("%s#%d", c.name, len(w.pools))), redlock.WithLogger(nil),
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
 			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)
 			p.sawClock.in(0)
-		}}))
+		}}))...)
 	if err != nil {
 		panic(err)
 	}
@@ -69,10 +71,29 @@ func (c *client) begin() {
 	c.pool.Store(p)
 }
 
-// redis returns a client that uses this link. With maintenance notifications it would look the node's name up in the real DNS.
+// servers returns the client's list, and the options that go with it.
+func (c *client) servers() (all []redis.UniversalClient, _ []redlock.Option) {
+	if cluster := c.w.cluster; cluster != nil {
+		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return c.links[slices.IndexFunc(c.links, func(l *link) bool { return l.h.name == addr })].dial(ctx, network, addr)
+		}
+		r := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
+		return append(all, r), []redlock.Option{redlock.WithClusterVotes(c.nodes)}
+	}
+	for _, l := range c.links[:c.nodes] {
+		all = append(all, l.redis())
+	}
+	return all, nil
+}
+
+// redis returns a client that uses this link.
 func (l *link) redis() *redis.Client {
-	return redis.NewClient(&redis.Options{Addr: l.n.name, Dialer: l.dial, Protocol: 2,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}})
+	return redis.NewClient(&redis.Options{Addr: l.h.name, Dialer: l.dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
+}
+
+// noMaintenance keeps a client from looking a host's name up in the real DNS.
+func noMaintenance() *maintnotifications.Config {
+	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }
 
 // redeploy ends the client's pool in the background, and then makes a new one. It returns false if that is not possible now.

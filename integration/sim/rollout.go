@@ -70,7 +70,7 @@ func (w *world) probe(n *node) (ready bool) {
 	defer p.end(0)
 	once := &readiness.Probe{Nodes: []int{n.index}, Retry: func(_ error, settled bool) bool { return !settled }}
 	if ready = p.Ready(readiness.With(w.ctx, once)) == nil; ready && !n.mayVote() {
-		w.check.report(ruleReady, "%s has the marker %q", n.name, markerOf(n.Server))
+		w.check.report(ruleReady, "%s has the marker %q", n.name, n.marker(n.Server))
 	}
 	return ready
 }

@@ -50,7 +50,7 @@ func shorterList(s *stage) {
 		c := l.redis()
 		defer c.Close()
 		clients = append(clients, c)
-		l.n.Do(func() { l.n.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
+		l.h.Do(func() { l.h.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
 	}
 	if err := voters.Init(s.ctx, clients, prefix); err != nil {
 		s.check.report(ruleRefused, "init: %v", err)
@@ -174,7 +174,7 @@ func lateTopUp(s *stage) {
 	s.hold(s.holder, k, func(h *hold) {
 		s.pass(300*ms, 370*ms)
 		absent.close(&absent.there, 2*k.lease)
-		s.check.troubled(absent.n, 2*k.lease)
+		s.check.troubled(s.nodes[1], 2*k.lease)
 		s.holder.extend(h, 0, time.Second)
 		s.holder.stay(h, k.lease)
 	})
@@ -188,9 +188,9 @@ func adopterCutOff(s *stage) {
 		return
 	}
 	d := between(s.r, 4*time.Second, 8*time.Second)
-	for _, l := range s.rival.links {
+	for i, l := range s.rival.links {
 		l.close(&l.back, d)
-		s.check.troubled(l.n, d)
+		s.check.troubled(s.nodes[i], d)
 	}
 	s.rival.adopt(s.r, o, func(*hold) {})
 	s.pass(0, 2*time.Second)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -60,6 +61,8 @@ func (s settings) withClusters() []settings {
 	switch {
 	case s.class == clustered:
 		return []settings{{first: clusterSeeds + s.first%clusterSeeds, count: s.count, duration: s.duration}}
+	case slices.ContainsFunc(clusterScenarios, func(c *scenario) bool { return c.name == s.class }):
+		return []settings{{first: clusterSeeds + s.first%clusterSeeds, count: s.count, duration: s.duration, class: s.class}}
 	case s.class != "" || s.first >= clusterSeeds || s.count < share:
 		return []settings{s}
 	}
@@ -76,6 +79,7 @@ func TestSimulation(t *testing.T) {
 	}
 	if os.Getenv(envTrace) != "" {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a worker, or the schedule would be another
+		warmUp(t)
 		tr := &trace{scripts: number(envTrace, 1) > 1}
 		o := play(t, number(envSeed, 1), tr)
 		for _, l := range tr.lines {
@@ -197,6 +201,7 @@ func TestWorker(t *testing.T) {
 	out := json.NewEncoder(os.NewFile(3, "outcomes"))
 	step, count := number(envStep, 1), number(envSchedules, 1)
 	duration, _ := time.ParseDuration(os.Getenv(envDuration))
+	warmUp(t)
 	began := time.Now()
 	only := class(os.Getenv(envClass))
 	for i := range count {

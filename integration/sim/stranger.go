@@ -30,7 +30,9 @@ func (p plan) otherConfig(r *rand.Rand) config {
 	c := p.config()
 	switch mistake := r.IntN(4); {
 	case mistake == 0 && c.nodes > 1:
-		c.nodes = 1 + r.IntN(c.nodes-1)
+		if c.nodes = 1 + r.IntN(c.nodes-1); p.Cluster.Shards > 0 {
+			c.nodes = 1 // a cluster has an odd number of votes
+		}
 		c.need = c.majority()
 	case mistake == 1 && c.need < c.nodes:
 		c.need++
@@ -52,13 +54,17 @@ func (w *world) intrude(cfg config, k call, d time.Duration) {
 	c.pool.Load().end(0)
 }
 
-// unchanged returns a check that a server's marker and counters are as they are now.
-func (k *checker) unchanged(l *link, s *peer.Server) (check func()) {
-	_, before := s.Snapshot()
+// unchanged returns a check that a node's marker and counters on a server are as they are now.
+func (k *checker) unchanged(l *link, n *node, s *peer.Server) (check func()) {
+	state := func() (fields map[string]string) {
+		s.Do(func() { fields = maps.Clone(n.state(s)) })
+		return fields
+	}
+	before := state()
 	return func() {
-		if _, after := s.Snapshot(); !maps.Equal(before, after) {
+		if after := state(); !maps.Equal(before, after) {
 			k.report(ruleStranger, "%+v wrote to %s: its marker was %q and is %q",
-				l.c.config, l.n.name, before[protocol.MarkerField], after[protocol.MarkerField])
+				l.c.config, l.h.name, before[protocol.MarkerField], after[protocol.MarkerField])
 		}
 	}
 }

@@ -24,6 +24,7 @@ type votes struct {
 	first   time.Duration // when it first voted
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
+	left    *peer.Server  // the last one that has released it
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
 	deleted bool          // an operator has deleted its key on all nodes
@@ -55,14 +56,19 @@ func (r *record) said(token string) votes {
 
 // listen records the answers of a process. A vote vouches for nothing if the process may have forgotten keys less than a guard and F
 // earlier, whatever the node's marker said, or if it was replaced more than F earlier. It lasts for a guard at most, however long the key does.
-func (n *node) listen(process *process) {
-	p, s := n.w.plan, process.server()
-	isOld := s != n.Server
+func (n *node) listen(p *process) {
+	n.w.listen(p.server(), p.server() != n.Server, func() (*node, *process) { return n, p })
+}
+
+// listen is node.listen for a server that may have several nodes. answering returns the one that the present call is for.
+func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *process)) {
+	p := w.plan
 	s.Do(func() {
 		s.Voted = func(token string, stripes []string, ttl time.Duration, fence uint64) {
-			lowest := counter(s, stripes[0])
+			n, process := answering()
+			lowest := n.counter(s, stripes[0])
 			for _, stripe := range stripes[1:] {
-				lowest = min(lowest, counter(s, stripe))
+				lowest = min(lowest, n.counter(s, stripe))
 			}
 			n.votes.change(token, func(v *votes) {
 				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
@@ -78,9 +84,11 @@ func (n *node) listen(process *process) {
 			})
 		}
 		s.Released = func(token string) {
-			n.votes.change(token, func(v *votes) { v.until, v.back = 0, v.back || isOld })
+			n, _ := answering()
+			n.votes.change(token, func(v *votes) { v.until, v.left, v.back = 0, s, v.back || isOld })
 		}
 		s.Renewed = func(token string, ttl time.Duration) { // a waiting node prolongs its own vote, if that outlives an old master
+			n, _ := answering()
 			n.votes.change(token, func(v *votes) {
 				if now := n.w.now(); v.until-now > p.Failover {
 					v.until = max(v.until, now+min(ttl, p.TTL))
@@ -91,8 +99,8 @@ func (n *node) listen(process *process) {
 }
 
 // counter returns the fence that a counter has reached. The server's mutex must be held.
-func counter(s *peer.Server, stripe string) uint64 {
-	c, _ := strconv.ParseUint(s.Fields[stripe], 10, 64)
+func (n *node) counter(s *peer.Server, stripe string) uint64 {
+	c, _ := strconv.ParseUint(n.state(s)[stripe], 10, 64)
 	return c
 }
 
@@ -145,7 +153,7 @@ func (k *checker) kept() {
 		}
 		s.Do(func() {
 			for r, h := range k.last {
-				if counter(s, strconv.Itoa(int(stripe(r)))) < h.fence {
+				if n.counter(s, strconv.Itoa(int(stripe(r)))) < h.fence {
 					lower[r]++
 				}
 			}

@@ -193,8 +193,9 @@ func (k *checker) isHeld(n *node, resource, value string, w *waiting) bool {
 
 // value returns the value of a key; "" if there is none.
 func (n *node) value(key string) (value string) {
-	n.Do(func() {
-		if v, ok := n.Get(key); ok {
+	m := n.master()
+	m.Do(func() {
+		if v, ok := m.Get(n.slot.Tag + key); ok {
 			value = v.S
 		}
 	})

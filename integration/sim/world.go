@@ -14,6 +14,8 @@ type world struct {
 	plan    plan
 	epoch   time.Time
 	nodes   []*node
+	hosts   []*host
+	cluster *cluster // nil if each node has a host of its own
 	clients []*client
 	pools   []*pool // all that ever were; guarded by the checker's mutex
 	check   *checker
@@ -55,8 +57,13 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	w.ctx, w.stop = context.WithTimeout(context.Background(), p.Time)
 	defer w.stop()
 	w.check = newChecker(w)
-	for i := range p.Nodes + p.Unused {
-		w.nodes = append(w.nodes, newNode(w, i))
+	if p.Cluster.Shards > 0 {
+		w.cluster = newCluster(w)
+		defer w.cluster.Stop()
+	} else {
+		for i := range p.Nodes + p.Unused {
+			w.nodes = append(w.nodes, newNode(w, i))
+		}
 	}
 	for i := range p.Clients {
 		w.clients = append(w.clients, newClient(w, i, p.config()))
@@ -77,15 +84,18 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	w.quiet.Store(true)
 	w.mend()
 	w.behind.Wait()
-	time.Sleep(p.NodeTimeout + 3*time.Second)
+	time.Sleep(p.Cluster.settling() + p.NodeTimeout + 3*time.Second)
 	w.check.leftovers()
+	if w.cluster != nil {
+		w.cluster.mustServe()
+	}
 
 	// 3. The end.
 	for _, p := range w.pools {
 		_ = p.Close()
 	}
-	for _, n := range w.nodes {
-		n.crash()
+	for _, h := range w.hosts {
+		h.crash()
 	}
 	for _, p := range w.pools {
 		p.c.bury()
@@ -121,6 +131,9 @@ func (w *world) mend() {
 		for _, l := range c.links {
 			l.mend()
 		}
+	}
+	if w.cluster != nil {
+		return // each of its faults ends by itself
 	}
 	for _, n := range w.nodes {
 		n.mend()

@@ -191,3 +191,7 @@ func (m *ClusterNode) Marker(slot int) (marker string) {
 	})
 	return marker
 }
+
+// StateKey returns the key of the hash that the last call of the lock script used. So Voted, Released and Renewed can tell the slot. m.Mu
+// must be held.
+func (m *ClusterNode) StateKey() string { return m.state }

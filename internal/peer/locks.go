@@ -76,6 +76,13 @@ func (s *Server) ReadsUntil(key, token string) int64 {
 }
 
 func (s *Server) readersKey(key string) string {
+	if s.member != nil { // it has several keyspaces, and may have got them without a call
+		for name := range s.Keys {
+			if strings.HasSuffix(name, protocol.Reserved+protocol.ReadersPart+key) {
+				return name
+			}
+		}
+	}
 	return strings.TrimSuffix(s.state, protocol.StatePart) + protocol.ReadersPart + key
 }
 

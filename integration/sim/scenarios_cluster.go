@@ -1,0 +1,104 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+var clusterScenarios = []*scenario{
+	{"abandoned-migration", amnesia, oneVote, abandonedMigration},
+	{"master-cut-off", amnesia, oneVote, masterCutOff},
+	{"partial-takeover", amnesia, oneVote, partialTakeover},
+	{"long-work", calm, anyVotes, longWork},
+	{"short-wait", calm, anyVotes, shortWait},
+}
+
+// oneVote is a cluster in which no member ever stops by itself.
+func oneVote(p *plan, _ *rand.Rand) {
+	p.Nodes, p.Cluster = 1, topology{Shards: 3, Replicas: 1, NodeTimeout: time.Hour, Ping: time.Second}
+}
+
+func anyVotes(p *plan, r *rand.Rand) {
+	oneVote(p, r)
+	p.Nodes = pick(r, []int{1, 3})
+}
+
+// shard returns the first node's shard, and the other two masters. No check expects the cluster to be reachable from then on.
+func (s *stage) shard() (_ shard, second, third *peer.ClusterNode) {
+	first := s.nemesis.shardOf(s.nodes[0])
+	first.stops(s.plan.Time)
+	others := first.allBut(first.master)
+	return first, others[0], others[1]
+}
+
+// abandonedMigration leaves the slot with its marker, and without the keys of a holder that sees nothing of it.
+func abandonedMigration(s *stage) {
+	first, target, _ := s.shard()
+	s.hold(s.holder, s.anyKind(), func(*hold) {
+		first.block(s.holder, s.plan.TTL, first.Members...)
+		g := first.Migrate(first.n.slot.Number, target)
+		g.Move(func(key string) bool { return !strings.Contains(key, protocol.Reserved) })
+		s.challenge(s.rival)
+		g.Abandon()
+		s.challenge(s.rival)
+	})
+	s.visit(s.rival)
+}
+
+// masterCutOff leaves a holder alone with a master that is replaced, and goes on. A rival reaches all the others.
+func masterCutOff(s *stage) {
+	first, _, _ := s.shard()
+	defer first.master.Rejoin()
+	s.hold(s.holder, s.anyKind(), func(*hold) {
+		s.pass(time.Second, s.plan.TTL/3)
+		first.master.Isolate()
+		first.replica.TakeOver()
+		first.block(s.holder, 2*s.plan.wait(), first.allBut(first.master)...)
+		first.block(s.rival, 2*s.plan.wait(), first.master)
+		s.holdWithin(2*s.plan.wait(), s.rival, exclusive(), func(*hold) {})
+	})
+}
+
+// partialTakeover gives the old master and the new one a witness each. The holder is on one side, and a rival on the other.
+func partialTakeover(s *stage) {
+	first, told, untold := s.shard()
+	defer first.master.Rejoin()
+	defer first.replica.Rejoin()
+	d := 2 * s.plan.wait()
+	first.master.Isolate(untold)
+	first.replica.Isolate(told)
+	first.block(s.holder, 2*d, first.replica, told)
+	first.block(s.rival, 2*d, first.master, untold)
+	s.hold(s.holder, s.anyKind(), func(*hold) {
+		first.replica.TakeOver()
+		ctx, cancel := context.WithTimeout(s.ctx, d)
+		defer cancel()
+		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
+	})
+}
+
+// longWork runs to completion after its caller has hung up. It is renewed several times, and then gets its grace before WithMaxHold.
+func longWork(s *stage) {
+	k := call{method: byDo, names: shared[:1], terms: terms{toCompletion: true, maxHold: 2 * s.plan.TTL, grace: between(s.r, 4*time.Second, 5*time.Second)}}
+	ctx, hangUp := context.WithCancel(s.ctx)
+	defer hangUp()
+	err := s.holder.with(ctx, k, func(h *hold) {
+		hangUp()
+		s.holder.stay(h, k.maxHold)
+	})
+	if err != nil {
+		s.holder.refused(k.names[0], 0, err)
+	}
+}
+
+// shortWait asks with a WithMaxWait that is over before the pool has connected: for a free resource, and for one that is held.
+func shortWait(s *stage) {
+	k := exclusive()
+	k.maxWait = between(s.r, 1, s.plan.Delay)
+	s.hold(s.holder, k, func(*hold) { _ = s.rival.with(s.ctx, k, func(*hold) {}) })
+}

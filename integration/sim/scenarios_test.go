@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var allScenarios = slices.Concat(scenarios, clusterScenarios)
+
+// With -short, no result may depend on the interleaving. That leaves out the scenarios in which calls race for their turns.
+func TestEveryScenarioBreaksNoPromise(t *testing.T) {
+	for _, s := range allScenarios {
+		t.Run(string(s.name), func(t *testing.T) {
+			switch {
+			case !testing.Short():
+				requireNoViolation(t, s, 2)
+			case slices.Contains(turnScenarios, s):
+				t.Skip("its calls race")
+			default:
+				requireNoViolation(t, s, 1)
+			}
+		})
+	}
+}
+
+// These scenarios are for safety rules, which integration/mutants removes one by one. The seeds draw their variants.
+func TestVariantsBreakNoPromise(t *testing.T) {
+	if testing.Short() {
+		t.Skip("TestEveryScenarioBreaksNoPromise plays one of each")
+	}
+	plays := map[class]int{
+		"wrong-wall-clock": 16, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,
+		"long-lease-ends-early": 16, "min-hold": 16,
+		"abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
+	}
+	for _, s := range allScenarios {
+		if plays[s.name] > 0 {
+			t.Run(string(s.name), func(t *testing.T) { requireNoViolation(t, s, plays[s.name]) })
+		}
+	}
+}
+
+// requireNoViolation plays the first seeds of a scenario.
+func requireNoViolation(t *testing.T, s *scenario, plays int) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a worker
+	seed := uint64(1)
+	if slices.Contains(clusterScenarios, s) {
+		seed = clusterSeeds
+	}
+	for ; plays > 0; seed++ {
+		if newPlan(seed).Scenario == s {
+			o := play(t, seed, nil)
+			require.Empty(t, o.Found)
+			require.Positive(t, o.Stats.Acquired)
+			plays--
+		}
+	}
+}
