@@ -1,0 +1,119 @@
+// Package judge checks what a run of the harness has recorded, and writes its summary. It reads only the run's directory, so a run can
+// be judged again later.
+package judge
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// Check is one promise.
+type Check struct {
+	Name, Claim string
+	Test        func(*Evidence) error // nil: the promise was kept; or a NotLookedAt
+}
+
+// NotLookedAt is the error of a check that had nothing to check. It says why.
+type NotLookedAt string
+
+func (n NotLookedAt) Error() string { return "not looked at: " + string(n) }
+
+// Verdict is the outcome of a check.
+type Verdict struct {
+	Name        string `json:"name"`
+	Claim       string `json:"claim"`
+	Broken      string `json:"broken,omitempty"`      // the shortest piece of history that shows it
+	NotLookedAt string `json:"notLookedAt,omitempty"` // why the promise is neither kept nor broken
+
+	err error // Broken, with the records
+}
+
+// All returns the checks that suit every topology and workload.
+func All() []Check {
+	return []Check{
+		{"exclusive", "no two holds of one resource overlap", ofLocks(func(e *Evidence) error { return e.History.CheckExclusive() })},
+		{"fences", "fences rise in the order of ownership", ofLocks(ofOurs(func(e *Evidence) error { return e.History.CheckFences() }))},
+		{"store", "the store lost no update", (*Evidence).checkStore},
+		{"honest", "every loss was told by its deadline, beyond the measured delay of its process, and had a cause", ofLocks((*Evidence).checkHonest)},
+		{"steady", "no lock was lost while at most a minority of nodes was away and its process ran", ofLocks((*Evidence).checkSteady)},
+		{"told", "no holder of a lock that was over was left untold", ofLocks((*Evidence).checkTold)},
+		{"unlock", "no Unlock returned nil for a lock that was known to be lost", ofLocks(ofOurs((*Evidence).checkUnlock))},
+		{"calm", "without faults no loss was told", ofLocks((*Evidence).checkCalm)},
+		{"clean", "nothing was left on the nodes", func(e *Evidence) error { return e.History.CheckClean() }},
+		{"tidy", "no key stayed on a node within reach for longer than a node timeout and three seconds after it was given back", (*Evidence).checkTidy},
+		{"back", "once all was mended, every client got locks again", (*Evidence).checkBack},
+		{"alive", "no client process ended by itself", (*Evidence).checkAlive},
+		{"felt", "faults were done, and in a run of two rounds of them every kind", (*Evidence).checkFelt},
+	}
+}
+
+// Judge runs the checks, and writes summary.json and summary.html to the run's directory.
+func (e *Evidence) Judge(checks []Check) (*Summary, error) {
+	e.measure()
+	var verdicts []Verdict
+	for _, c := range checks {
+		v := Verdict{Name: c.Name, Claim: c.Claim}
+		err := c.Test(e)
+		if why, ok := errors.AsType[NotLookedAt](err); ok {
+			v.NotLookedAt = string(why)
+		} else if err != nil {
+			v.Broken, v.err = err.Error(), err
+		}
+		verdicts = append(verdicts, v)
+	}
+	s := e.sum
+	s.Checks, s.Kept = verdicts, !slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.err != nil })
+	return &s, errors.Join(writeJSON(filepath.Join(e.Dir, "summary.json"), s), writePage(filepath.Join(e.Dir, "summary.html"), &s, e.History))
+}
+
+// ofLocks keeps a test from passing on a history without locks.
+func ofLocks(test func(*Evidence) error) func(*Evidence) error {
+	return func(e *Evidence) error {
+		if e.sum.Acquired == 0 {
+			return NotLookedAt("the workload recorded no lock")
+		}
+		return test(e)
+	}
+}
+
+// ofOurs keeps a test from holding another library to a promise that it does not make.
+func ofOurs(test func(*Evidence) error) func(*Evidence) error {
+	return func(e *Evidence) error {
+		if e.Foreign {
+			return NotLookedAt("this library does not promise it")
+		}
+		return test(e)
+	}
+}
+
+func (e *Evidence) checkHonest() error {
+	return e.History.CheckHonest(e.Slack, redlocktest.WithCauseWindow(e.TTL+e.Recovery))
+}
+
+func (e *Evidence) checkBack() error {
+	if e.NotBack != "" {
+		return errors.New(e.NotBack)
+	}
+	return nil
+}
+
+// checkCalm returns an error for each loss that was not agreed upon.
+func (e *Evidence) checkCalm() error {
+	if !e.Calm {
+		return NotLookedAt("the run had faults")
+	}
+	var errs []error
+	for _, rec := range lossesOf(e.Records) {
+		errs = append(errs, fmt.Errorf("%s lost %v at %v: %s", rec.Client, rec.Resources, rec.At, rec.Text))
+	}
+	return errors.Join(errs...)
+}
+
+// agreed returns whether a loss is the end that was agreed upon when the lock was taken.
+func agreed(rec redlocktest.Record) bool {
+	return rec.Text == redlocktest.LeaseEnded || rec.Text == redlocktest.MaxHoldReached
+}

@@ -1,0 +1,147 @@
+package judge
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/redlocktest"
+)
+
+// This file checks the keys on the nodes during the run. After an Unlock or a failed acquire, no key stays on a
+// reachable node for longer than a node timeout and three seconds. The TTL must be longer than that, or all keys expire
+// before they could be too late.
+
+// KeysFile is the file in a run's directory with a SeenKey in each line.
+const KeysFile = "keys.log"
+
+// UndoAfter is how long a key may stay after it was given back, beyond a node timeout.
+const UndoAfter = 3 * time.Second
+
+// keysSlack is the time that the machine may take to read the keys, and to run a client.
+const keysSlack = 1500 * time.Millisecond
+
+// SeenKey is a key that was on a node at some moment.
+type SeenKey struct {
+	At    time.Duration `json:"at"`
+	Node  string        `json:"node"`
+	Key   string        `json:"key"`
+	Token string        `json:"token"`
+}
+
+// checkTidy returns the keys that stayed for too long.
+func (e *Evidence) checkTidy() error {
+	file, err := os.Open(filepath.Join(e.Dir, KeysFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return NotLookedAt("keys run out before they could count as left: it takes a longer TTL")
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	seen := 0
+	over, killed := givenBack(e.Records)
+	troubles := e.hindrances()
+	clients := map[string]bool{}
+	for _, rec := range e.Records {
+		clients[rec.Client] = true
+	}
+	first := map[[2]string]time.Duration{} // by node and token: when it was first seen
+	told := map[[2]string]bool{}
+	var errs []error
+	lines := bufio.NewScanner(file)
+	for lines.Scan() {
+		var k SeenKey
+		if err := json.Unmarshal(lines.Bytes(), &k); err != nil {
+			return err
+		}
+		seen++
+		id := [2]string{k.Node, k.Token}
+		if _, ok := first[id]; !ok {
+			first[id] = k.At
+		}
+		since, held := over[k.Token]
+		if held && since == 0 {
+			continue // still held, or lost and not given back yet
+		}
+		if !held && !clients[owner(k.Token)] {
+			continue // its process records no history
+		}
+		if !held {
+			since = first[id] // it belongs to an acquire that failed or is under way
+		}
+		limit := e.NodeTimeout + UndoAfter + keysSlack
+		if told[id] || k.At < since+limit || killed.within(owner(k.Token), k.At-e.TTL-longestStep, k.At) ||
+			troubles.within(k.Node, owner(k.Token), k.At-limit, k.At) {
+			continue
+		}
+		told[id] = true
+		errs = append(errs, fmt.Errorf("%s of %s (%s) was still on %s at %v, %v after it was given back or first seen",
+			k.Key, owner(k.Token), k.Token, k.Node, k.At, k.At-since))
+	}
+	if err := errors.Join(append(errs, lines.Err())...); err != nil || seen > 0 {
+		return err
+	}
+	return NotLookedAt("no key was ever seen on a node")
+}
+
+// owner returns the client that a token belongs to: the token ends with its label.
+func owner(token string) string { return token[strings.LastIndexByte(token, ' ')+1:] }
+
+// givenBack returns when each hold was given back, or 0 if it was not, and when each client was killed.
+func givenBack(records []redlocktest.Record) (over map[string]time.Duration, killed kills) {
+	over, killed = map[string]time.Duration{}, kills{}
+	handles := map[string]int{} // readers of one process may share a token
+	for _, rec := range records {
+		token, _, _ := strings.Cut(rec.Hold, " #")
+		switch rec.Kind {
+		case redlocktest.Acquired:
+			handles[token]++
+			over[token] = 0
+		case redlocktest.Released: // Unlock has returned; the undo list does the rest
+			if handles[token]--; handles[token] <= 0 {
+				over[token] = rec.At
+			}
+		case redlocktest.ClientEnded:
+			if rec.Text == "killed" || rec.Text == "crashed" {
+				killed[rec.Client] = append(killed[rec.Client], rec.At)
+			}
+		}
+	}
+	return over, killed
+}
+
+// kills holds the times at which clients were killed. Their keys expire by the TTL.
+type kills map[string][]time.Duration
+
+func (k kills) within(client string, from, to time.Duration) bool {
+	return slices.ContainsFunc(k[client], func(at time.Duration) bool { return at >= from && at <= to })
+}
+
+// longestStep is the most by which a server's clock is set back: its keys live longer by that.
+const longestStep = 5 * time.Second
+
+// hindrances are faults that prevent a client from undoing, or that bring keys back.
+type hindrances []trouble
+
+func (e *Evidence) hindrances() hindrances {
+	all := e.troubles()
+	for i := range all {
+		if all[i].effect.Has(Revives) {
+			all[i].healed += e.TTL + longestStep
+		}
+	}
+	return all
+}
+
+func (h hindrances) within(node, client string, from, to time.Duration) bool {
+	return slices.ContainsFunc(h, func(t trouble) bool {
+		return t.from <= to && t.healed >= from && (t.node == "" || t.node == node) && (t.client == "" || t.client == client)
+	})
+}
