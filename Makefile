@@ -113,10 +113,12 @@ OUT := $(CURDIR)/soak-$(shell date +%Y%m%d-%H%M%S)
 HOLDS := 100000
 
 soak: ## break real servers under contending processes and check everything; make soak DURATION=1h SEED=1 PROVIDER=processes LOCK=redlock
-	cd integration && go run ./soak -duration $(DURATION) -seed $(SEED) -provider $(PROVIDER) -lock $(LOCK) -out $(OUT)
+	cd integration && go test ./suites/presets -run '^TestSoak$$' -count=1 -timeout 0 -v \
+		-duration $(DURATION) -seed $(SEED) -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
 
 soak-calm: ## the same without faults: in HOLDS=100000 holds no loss may be told
-	cd integration && go run ./soak -faults none -holds $(HOLDS) -duration 1h -ttl 5s -provider $(PROVIDER) -lock $(LOCK) -out $(OUT)
+	cd integration && go test ./suites/presets -run '^TestSoak$$' -count=1 -timeout 0 -v \
+		-faults none -holds $(HOLDS) -duration 1h -ttl 5s -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
 
 TRANSFERS := 10000
 
