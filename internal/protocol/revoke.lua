@@ -21,7 +21,9 @@ end
 if not mark then
   return 0
 end
-local lasts = string.format('%.0f', math.min(math.max(redis.call('PTTL', key), least), most))
+-- A key has 0 left in its last millisecond, and -1 without an expiry. As an expiry, either would delete it.
+local left = redis.call('PTTL', key)
+local lasts = string.format('%.0f', left < 0 and most or math.min(math.max(left, least, 1), most))
 redis.call('PEXPIRE', key, lasts) -- first: a script that has written may go on writing on a full server
 redis.call('SET', key, mark, 'PX', lasts)
 return tonumber(lasts)
