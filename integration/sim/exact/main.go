@@ -1,8 +1,8 @@
-// Command exact makes simulations repeatable to the bit. A Go program's goroutines take their turns by chance in a few
-// places: a select among ready cases, timers that fire at one moment, maps, math/rand, and slices of real time. exact
-// writes copies of the runtime's files in which, inside a bubble of testing/synctest, chance is drawn from a generator of
-// that bubble, and a goroutine keeps its turn; and an overlay for go build that puts them in place. With one processor and
-// no garbage collection nothing is left to chance.
+// Command exact makes simulations repeatable to the bit. Go leaves a few things to chance: a select among ready cases, timers that fire at
+// one moment, maps, math/rand, and slices of real time. The order of runnable goroutines also depends on how many turns any goroutine has
+// had since the process began. exact writes copies of the runtime's files in which a bubble of testing/synctest has a generator and a run
+// queue of its own, and a goroutine keeps its turn; and an overlay for go build that puts them in place. With one processor and no garbage
+// collection, a bubble then depends neither on the machine's load nor on the bubbles before it.
 //
 //	go test -overlay "$(go run ./sim/exact DIR)" ./sim
 //
@@ -11,6 +11,7 @@
 package main
 
 import (
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -20,28 +21,36 @@ import (
 	"strings"
 )
 
+// change replaces a text that occurs once in a file of the standard library.
 type change struct{ file, old, new string }
 
-var changes = []change{
-	{"synctest.go", "	total   int // total goroutines\n", "	chance  uint64\n	total   int // total goroutines\n"},
-	{"synctest.go", "// changegstatus is called when", `// draw is the next number of the bubble's own generator, splitmix64.
-//
-//go:nosplit
-func (bubble *synctestBubble) draw() uint64 {
-	bubble.chance += 0x9e3779b97f4a7c15
-	z := bubble.chance
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return z ^ z>>31
-}
+// before inserts a text.
+func before(file, anchor, text string) change { return change{file, anchor, text + anchor} }
 
-// changegstatus is called when`},
-	{"rand.go", "	mp := getg().m\n	c := &mp.chacha8\n", "	if bubble := getg().bubble; bubble != nil {\n		return bubble.draw()\n	}\n	mp := getg().m\n	c := &mp.chacha8\n"},
-	{"select.go", "		j := cheaprandn(uint32(norder + 1))\n", "		j := cheaprandn(uint32(norder + 1))\n		if bubble := getg().bubble; bubble != nil {\n			j = uint32(bubble.draw() % uint64(norder+1))\n		}\n"},
-	{"time.go", "			t.rand = cheaprand()\n", "			t.rand = cheaprand()\n			if bubble := getg().bubble; bubble != nil {\n				t.rand = uint32(bubble.draw())\n			}\n"},
-	{"alg.go", "		key[i] = bootstrapRand()\n", "		key[i] = uint64(i+1) * 0x9e3779b97f4a7c15\n"},
-	{"../internal/sync/mutex.go", "starvationThresholdNs = 1e6", "starvationThresholdNs = 1 << 60"},
-	{"proc.go", "const forcePreemptNS = 10 * 1000 * 1000", "const forcePreemptNS = 1 << 60"},
+//go:embed bubble.go.txt
+var bubble string
+
+var changes = []change{
+	before("runtime/synctest.go", "	total   int // total goroutines\n", "	chance  uint64\n"),
+	before("runtime/synctest.go", "// changegstatus is called when", bubble+"\n"),
+
+	// Chance. Maps go by the time and draw nothing, because a cache makes its maps only in the first bubble that needs them.
+	before("runtime/rand.go", "	mp := getg().m\n	c := &mp.chacha8\n", "	if bubble := getg().bubble; bubble != nil {\n		return mix64(uint64(bubble.now))\n	}\n"),
+	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
+	{"runtime/select.go", "j := cheaprandn(uint32(norder + 1))", "j := uint32(draw() % uint64(norder+1))"},
+	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(draw())"},
+	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.draw"},
+	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.draw"},
+
+	// The run queue.
+	before("runtime/synctest.go", "	bubble.now = synctestBaseTime\n", "	bubbleq.turns = 0\n"),
+	before("runtime/proc.go", "	if !haveSysmon && next {\n", "	if usesBubbleQueue(gp) {\n		bubbleq.put(gp, next)\n		return\n	}\n"),
+	before("runtime/proc.go", "	// Check the global runnable queue once in a while", "	if gp := bubbleq.get(); gp != nil {\n		return gp, false, false\n	}\n"),
+	before("runtime/proc.go", "if preempted && sched.gcwaiting.Load() {\n", "if !preempted && usesBubbleQueue(gp) {\n		bubbleq.global.pushBack(gp)\n	} else "),
+
+	// Real time.
+	{"runtime/proc.go", "const forcePreemptNS = 10 * 1000 * 1000", "const forcePreemptNS = 1 << 60"},
+	{"internal/sync/mutex.go", "starvationThresholdNs = 1e6", "starvationThresholdNs = 1 << 60"},
 }
 
 func main() {
@@ -71,7 +80,7 @@ func write(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	from := filepath.Join(strings.TrimSpace(string(root)), "src", "runtime")
+	from := filepath.Join(strings.TrimSpace(string(root)), "src")
 	for _, c := range changes {
 		if texts[c.file] == "" {
 			text, err := os.ReadFile(filepath.Join(from, c.file))
@@ -81,7 +90,7 @@ func write(dir string) (string, error) {
 			texts[c.file] = string(text)
 		}
 		if strings.Count(texts[c.file], c.old) != 1 {
-			fmt.Fprintf(os.Stderr, "exact: runtime/%s of %s is not the one that is known: seeds are repeated nearly, not to the bit\n", c.file, runtime.Version())
+			fmt.Fprintf(os.Stderr, "exact: %s of %s is not the one that is known: seeds are repeated nearly, not to the bit\n", c.file, runtime.Version())
 			texts = nil
 			break
 		}
@@ -89,7 +98,7 @@ func write(dir string) (string, error) {
 	}
 	replace := map[string]string{}
 	for name, text := range texts {
-		to := filepath.Join(dir, filepath.Base(name))
+		to := filepath.Join(dir, strings.ReplaceAll(name, "/", "-"))
 		if err := os.WriteFile(to, []byte(text), 0o644); err != nil {
 			return "", err
 		}
