@@ -30,8 +30,14 @@ func (s *Stats) Report(took time.Duration, found []Violation) string {
 		line("  "+k, s.Faults[k])
 	}
 	line("violations", len(found))
+	var seeds []uint64
 	for _, v := range found {
-		fmt.Fprintf(&b, "  %v\n    replay: make sim SEED=%d SCHEDULES=1 TRACE=1\n", v, v.Seed)
+		fmt.Fprintf(&b, "  %v\n", v)
+		seeds = append(seeds, v.Seed)
+	}
+	slices.Sort(seeds)
+	for _, seed := range slices.Compact(seeds) {
+		fmt.Fprintf(&b, "replay: make sim SEED=%d SCHEDULES=1 TRACE=1\n", seed)
 	}
 	return b.String()
 }

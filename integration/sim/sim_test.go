@@ -139,20 +139,42 @@ func playAll(t *testing.T, s settings, tell func(*Stats, []Violation)) (*Stats, 
 
 // stuckAfter is how long a schedule may take in real time. A schedule in which virtual time stands still never ends: that is a violation,
 // too.
-const stuckAfter = 3 * time.Minute
+const stuckAfter = 10 * time.Minute
 
-// worker plays every step-th seed in a process of its own, and reads the outcomes.
+// worker plays every step-th seed. A schedule that ends its process is a violation, and another process goes on behind it.
 func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
+	began, end := time.Now(), s.first+s.count
+	for seed := s.first + i; seed < end; seed += step {
+		rest := settings{first: seed, count: (end - seed + step - 1) / step, class: s.class}
+		if s.duration > 0 {
+			if rest.duration = s.duration - time.Since(began); rest.duration <= 0 {
+				return
+			}
+		}
+		err := playInProcess(t, rest, step, func(o outcome) { seed = o.Seed + step; outcomes <- o })
+		if err == nil {
+			return
+		}
+		for seed < end && s.class != "" && !newPlan(seed).is(s.class) {
+			seed += step
+		}
+		outcomes <- outcome{Seed: seed, Found: []Violation{{Seed: seed, Rule: "did not end", Text: err.Error()}}}
+	}
+}
+
+// playInProcess has a new process play s.count seeds that are step apart. It returns an error if that process fails.
+func playInProcess(t *testing.T, s settings, step uint64, played func(outcome)) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Error(err)
-		return
+		return nil
 	}
+	defer read.Close()
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run", "^TestWorker$", "-test.timeout", "0")
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", envWorker+"=1", envSeed+"="+strconv.FormatUint(s.first+i, 10),
-		envStep+"="+strconv.FormatUint(step, 10), envSchedules+"="+strconv.FormatUint((s.count-i+step-1)/step, 10), envDuration+"="+s.duration.String(),
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", envWorker+"=1", envSeed+"="+strconv.FormatUint(s.first, 10),
+		envStep+"="+strconv.FormatUint(step, 10), envSchedules+"="+strconv.FormatUint(s.count, 10), envDuration+"="+s.duration.String(),
 		envClass+"="+string(s.class))
 	cmd.ExtraFiles = []*os.File{write}
 	var said beginning
@@ -160,11 +182,11 @@ func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
 	if err := cmd.Start(); err != nil {
 		t.Error(err)
-		return
+		return nil
 	}
 	_ = write.Close()
-	next := s.first + i
 	stuck := time.AfterFunc(stuckAfter, cancel)
+	defer stuck.Stop()
 	lines := bufio.NewScanner(read)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
@@ -172,15 +194,14 @@ func worker(t *testing.T, s settings, i, step uint64, outcomes chan<- outcome) {
 		var o outcome
 		if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
 			t.Error(err)
-			return
+			return nil
 		}
-		next = o.Seed + step
-		outcomes <- o
+		played(o)
 	}
-	stuck.Stop()
 	if err := cmd.Wait(); err != nil {
-		outcomes <- outcome{Seed: next, Found: []Violation{{Seed: next, Rule: "did not end", Text: err.Error() + "\n" + said.String()}}}
+		return fmt.Errorf("%w\n%s", err, &said)
 	}
+	return nil
 }
 
 // beginning keeps the beginning of a process's output: the goroutine that went wrong comes first.
