@@ -55,7 +55,7 @@ var holdMutants = []mutant{
 		check{locktest, "TestCloseUnderRunningWorkStoresNoHoldForALostLock", "a long key stays"}},
 	{"long: without a guard, release cuts a lease short",
 		one("internal/cli/admin/release.go", ".Val() > 0", ".Err() == nil"),
-		check{"internal/cli/admin", "TestWithoutAGuardReleaseShortensAHoldButNoLease", "freed under its work"}},
+		check{command, "TestWithoutAGuardReleaseShortensAHoldButNoLease", "freed under its work"}},
 	{"long: a request from before Unlock is still sent",
 		one("round.go", " || r.isSuperseded()", ""),
 		check{locktest, "TestAQueuedAcquireDoesNotProlongAShortHold", "the expiry on"}},

@@ -4,7 +4,7 @@ package mutants
 var readyMutants = []mutant{
 	{"Ready believes what the pool saw earlier",
 		one("ready.go", "case !isVote(answer):", "case !isVote(answer) && !q.voters.Votes(i):"),
-		check{"internal/cli/admin", "TestReadyAsksOneNodeOrAll", "expected: 1"}},
+		check{command, "TestReadyAsksOneNodeOrAll", "expected: 1"}},
 	{"Ready ignores a quarantine",
 		one("ready.go", "bar <= 0 && q.voters.Quarantine() <= 0", "bar <= 0"),
 		check{locktest, "TestReadyWaitsForAQuarantine", "ready too early"}},

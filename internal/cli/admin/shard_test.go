@@ -1,27 +1,26 @@
 package admin
 
 import (
+	"bufio"
+	"context"
 	"fmt"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
-	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 )
 
-func TestAServerOfAClusterWaitsForTheSlotsOfItsShard(t *testing.T) {
+func TestAServerOfAClusterWaitsForTheSlotsOfItsShard(t *testing.T) { synctest.Test(t, testShards) }
+
+func testShards(t *testing.T) {
 	// 1. The slots 2019 and 7481 are on server 0, whose replica is 3, and 12942 is on 2. Server 4 is down.
-	var servers []*server.Server
-	var addrs []string
-	for range 5 {
-		s, err := server.NewServer("127.0.0.1:0")
-		require.NoError(t, err)
-		t.Cleanup(s.Close)
-		servers, addrs = append(servers, s), append(addrs, s.Addr().String())
-	}
+	addrs := []string{"127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003", "127.0.0.1:7004"}
 	rows := []string{
 		"@1 %smaster - 0 0 1 connected 0-8000",
 		"@1,,tls-port=0,shard-id=5 %smaster - 0 0 2 connected 8001-9000",
@@ -29,21 +28,18 @@ func TestAServerOfAClusterWaitsForTheSlotsOfItsShard(t *testing.T) {
 		"@1,replica.localhost %sslave id0 0 0 1 connected",
 		"@1 %sslave,fail id2 0 0 3 disconnected",
 	}
-	for self, s := range servers {
-		var view strings.Builder
+	views := map[string]string{}
+	for self, addr := range addrs[:4] {
 		for i, row := range rows {
-			fmt.Fprintf(&view, "id%d %s"+row+"\n", i, addrs[i], map[bool]string{true: "myself,"}[i == self])
+			views[addr] += fmt.Sprintf("id%d %s"+row+"\n", i, addrs[i], map[bool]string{true: "myself,"}[i == self])
 		}
-		require.NoError(t, s.Register("CLUSTER", func(c *server.Peer, _ string, _ []string) { c.WriteBulk(view.String()) }))
 	}
-	servers[4].Close()
 	nodes, err := cli.NewNodes(cli.NodeList{URLs: []string{"redis+cluster://" + addrs[4] + "?votes=3&addr=" + addrs[1]}, Prefix: cli.DefaultPrefix})
 	require.NoError(t, err)
 	defer nodes.Close()
-	c := nodes.Targets[0].Cluster
-	options := c.Options // the replica's name needs no resolver
-	c.Options = func(addr string) *redis.Options {
-		return options(strings.Replace(addr, "replica.localhost", "127.0.0.1", 1))
+	nodes.Targets[0].Cluster.Options = func(addr string) *redis.Options {
+		view := views[strings.Replace(addr, "replica.localhost", "127.0.0.1", 1)]
+		return &redis.Options{Addr: addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return dialView(view) }}
 	}
 
 	// 2. Each waits for its shard.
@@ -59,11 +55,24 @@ func TestAServerOfAClusterWaitsForTheSlotsOfItsShard(t *testing.T) {
 	}
 }
 
-func TestAServerOfAClusterIsNotTakenForTheCluster(t *testing.T) {
-	s, err := server.NewServer("127.0.0.1:0")
-	require.NoError(t, err)
-	defer s.Close()
-	require.NoError(t, s.Register("INFO", func(c *server.Peer, _ string, _ []string) { c.WriteBulk("cluster_enabled:1\r\n") }))
-	_, said := clitest.Execute(t, cli.ExitIncomplete, "inspect", "k", "--nodes", s.Addr().String())
-	require.Contains(t, said, "to see the cluster's locks")
+// dialView connects to a server that knows only CLUSTER NODES. Without a view it is down.
+func dialView(view string) (net.Conn, error) {
+	if view == "" {
+		return nil, syscall.ECONNREFUSED
+	}
+	near, far := net.Pipe()
+	go func() { // ends with the connection
+		for in := bufio.NewReader(far); ; {
+			command, err := resp.ReadCommand(in)
+			if err != nil {
+				return
+			}
+			reply := []byte("-ERR unknown command\r\n")
+			if strings.EqualFold(command[0], "cluster") {
+				reply = resp.AppendBulk(nil, view)
+			}
+			_, _ = far.Write(reply)
+		}
+	}()
+	return near, nil
 }

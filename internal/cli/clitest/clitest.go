@@ -3,10 +3,12 @@ package clitest
 
 import (
 	"bytes"
+	"flag"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,7 +20,7 @@ import (
 )
 
 // Patience is how long a test waits for something that must happen.
-const Patience = 40 * time.Second
+const Patience = time.Minute
 
 var groups []cli.Group // set by Main, then read-only
 
@@ -26,6 +28,7 @@ var groups []cli.Group // set by Main, then read-only
 func Main(m *testing.M, commands ...cli.Group) {
 	const envDescendant = "REDLOCK_TEST_DESCENDANT"
 	groups = commands
+	debug.SetGCPercent(1000) // embedded nodes allocate a Lua interpreter for each call
 	if os.Getenv(envDescendant) != "" {
 		os.Exit(cli.Execute(os.Args[1:], os.Stdout, os.Stderr, groups...))
 	}
@@ -37,6 +40,7 @@ func Main(m *testing.M, commands ...cli.Group) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
+	_ = flag.Set("test.parallel", "8") // a default: these tests mostly wait
 	os.Exit(m.Run())
 }
 

@@ -50,16 +50,21 @@ type drillOptions struct {
 	log         *cli.Logger
 	settleGiven bool
 	nodesFile   *string          // nil without --nodes-file
-	opts        []redlock.Option // tests break the lock with these
+	opts        []redlock.Option // see CommandsWith
 }
 
 // Commands makes redlock drill, redlock report, and the hidden command of the paused holder.
-func Commands(s cli.Streams) []*cobra.Command {
-	return []*cobra.Command{newDrill(s.Out, s.Log), newReport(s.Log), newHolder(s.In, s.Out)}
+func Commands(s cli.Streams) []*cobra.Command { return CommandsWith()(s) }
+
+// CommandsWith is Commands with more options for the drill's pools. Tests break the lock with these, or give the nodes more time.
+func CommandsWith(opts ...redlock.Option) cli.Group {
+	return func(s cli.Streams) []*cobra.Command {
+		return []*cobra.Command{newDrill(s.Out, s.Log, opts), newReport(s.Log), newHolder(s.In, s.Out)}
+	}
 }
 
-func newDrill(stdout io.Writer, log *cli.Logger) *cobra.Command {
-	o := drillOptions{log: log}
+func newDrill(stdout io.Writer, log *cli.Logger, opts []redlock.Option) *cobra.Command {
+	o := drillOptions{log: log, opts: opts}
 	cmd := &cobra.Command{
 		Use:   "drill [NAME...]",
 		Short: "Watch a lock while nodes go away and come back",

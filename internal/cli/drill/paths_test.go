@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -101,4 +103,20 @@ func TestAHistoryThatIsNamedTwiceCountsOnce(t *testing.T) {
 	once := clitest.ReadFile(t, page)
 	clitest.Execute(t, cli.ExitOK, append([]string{"report", "-o", page}, spellings(t, history)...)...)
 	require.Equal(t, once, clitest.ReadFile(t, page))
+}
+
+func TestAReportOfAWrongHistoryFails(t *testing.T) {
+	dir := t.TempDir()
+	h, err := redlocktest.OpenHistory(filepath.Join(dir, "h"))
+	require.NoError(t, err)
+	for _, c := range []string{"A", "B"} {
+		h.Add(redlocktest.Record{Kind: redlocktest.Acquired, Client: c, Hold: c, Resources: []string{"r"}, Fence: 1, Deadline: h.Now() + time.Minute})
+		h.Add(redlocktest.Record{Kind: redlocktest.Checked, Client: c, Hold: c, Resources: []string{"r"}})
+	}
+	h.Add(redlocktest.Record{Kind: redlocktest.Checked, Client: "A", Hold: "A", Resources: []string{"r"}})
+	require.NoError(t, h.Close())
+	out := filepath.Join(dir, "page.html")
+	clitest.Execute(t, cli.ExitFailed, "report", "-o", out, filepath.Join(dir, "h"))
+	page := clitest.ReadFile(t, out)
+	require.Contains(t, page, "Violation 1: exclusive")
 }

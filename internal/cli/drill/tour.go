@@ -35,7 +35,7 @@ type tour struct {
 // runTour runs the drill without a name.
 func (o *drillOptions) runTour(ctx context.Context, w io.Writer, nodes cli.NodeList) error {
 	line := newTimeline(w, o.log)
-	d, err := newTour(ctx, line, nodes, o.ttl)
+	d, err := newTour(ctx, line, nodes, o.ttl, o.opts)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, nodes cli.NodeL
 }
 
 // newTour starts nodes if the user has named none, and opens the clients. The caller closes it.
-func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Duration) (*tour, error) {
+func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Duration, opts []redlock.Option) (*tour, error) {
 	d := &tour{ctx: ctx, ttl: ttl, events: make(chan redlock.Event, 1024), resource: "drill-" + rand.Text()[:8],
 		history: redlocktest.NewHistory()}
 	d.timeline = line
@@ -80,7 +80,7 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 		d.close()
 		return nil, err
 	}
-	if err := d.open(); err != nil {
+	if err := d.open(opts); err != nil {
 		d.close()
 		return nil, cli.ExitWith(cli.ExitUsage, err)
 	}
@@ -88,10 +88,10 @@ func newTour(ctx context.Context, line *timeline, list cli.NodeList, ttl time.Du
 }
 
 // open makes two clients that share nothing but the nodes.
-func (d *tour) open() (err error) {
+func (d *tour) open(more []redlock.Option) (err error) {
 	d.holderRecorder, d.rivalRecorder = d.history.Client("client A"), d.history.Client("client B")
 	opts := func(r *redlocktest.Recorder, o redlock.Observer) []redlock.Option {
-		return append(d.space().options(), redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o))
+		return append(append(d.space().options(), more...), redlock.WithTTL(d.ttl), redlock.WithLabel(r.Name()), redlock.WithObserver(o))
 	}
 	heard := withListener(d.holderRecorder.Observer(), func(ev redlock.Event) { d.events <- ev })
 	if d.holder, err = d.set.List.Open(opts(d.holderRecorder, heard)...); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/spf13/cobra"
 )
@@ -27,8 +28,8 @@ still runs a TTL after TERM. --quiet turns all of that off.
 Nodes, environment, other signals and exit codes are those of run, see redlock run --help. lead
 does not exit with 117 or 118, because it goes on waiting.`
 
-func newLead(log *cli.Logger) *cobra.Command {
-	r := &runner{log: log, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}}}
+func newLead(log *cli.Logger, opts []redlock.Option) *cobra.Command {
+	r := &runner{log: log, opts: opts, flags: flags{heldExit: cli.ExitHeld, routing: routing{reloads: true}}}
 	cmd := &cobra.Command{
 		Use:                   "lead NAME -- COMMAND [ARG...]",
 		Short:                 "Run a command on one host of several at a time",

@@ -3,12 +3,13 @@ package run
 import (
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/spf13/cobra"
 )
 
-func newRun(log *cli.Logger) *cobra.Command {
-	r := &runner{log: log}
+func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
+	r := &runner{log: log, opts: opts}
 	cmd := &cobra.Command{
 		Use:   "run KEY... -- COMMAND [ARG...]",
 		Short: "Run a command under the lock of all KEYs",

@@ -16,16 +16,22 @@ import (
 )
 
 // Commands makes redlock run and redlock lead.
-func Commands(s cli.Streams) []*cobra.Command {
-	return []*cobra.Command{newRun(s.Log), newLead(s.Log)}
+func Commands(s cli.Streams) []*cobra.Command { return CommandsWith()(s) }
+
+// CommandsWith is Commands with options of the pool that have no flag. Tests give their nodes more time to answer.
+func CommandsWith(opts ...redlock.Option) cli.Group {
+	return func(s cli.Streams) []*cobra.Command {
+		return []*cobra.Command{newRun(s.Log, opts), newLead(s.Log, opts)}
+	}
 }
 
 // runner runs a command under a lock: once for run, and in each term for lead.
 type runner struct {
 	flags
 	log      *cli.Logger
-	observer *observer // set by prepare
-	states   *stateLog // of lead; nil for run
+	opts     []redlock.Option // see CommandsWith
+	observer *observer        // set by prepare
+	states   *stateLog        // of lead; nil for run
 }
 
 // prepare checks the arguments, and makes the pool. Nothing is locked yet.
@@ -50,7 +56,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		r.log.Warn(w)
 	}
 	r.observer = &observer{log: r.log, waits: !r.triesOnce(), states: r.states}
-	pool, err := nodes.OpenRotating(r.log.Warn, r.options(r.observer.callbacks())...)
+	pool, err := nodes.OpenRotating(r.log.Warn, append(r.options(r.observer.callbacks()), r.opts...)...)
 	if err != nil {
 		return command{}, nil, err
 	}

@@ -1,13 +1,12 @@
 //go:build linux || darwin
 
-package cli_test
+package command
 
 import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,32 +16,12 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/cli/admin"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/cli/drill"
-	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 )
-
-func TestEveryDurationMayBeSeconds(t *testing.T) {
-	s := cli.Streams{}
-	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if f.Value.Type() == "duration" {
-				help, _ := clitest.Execute(t, cli.ExitOK, cmd.Name(), "--"+f.Name, "1.5", "--help")
-				require.NotContains(t, help, "(default 0s)")
-				_, said := clitest.Execute(t, cli.ExitUsage, cmd.Name(), "--"+f.Name, "1d")
-				require.Contains(t, said, "1h30m")
-			}
-		})
-	}
-	_, said := clitest.Execute(t, cli.ExitUsage, clitest.RunTrue("k --nodes 127.0.0.1:1 --ttl 45")...)
-	require.Contains(t, said, "a TTL of 45s")
-	require.Contains(t, said, "set --guard 45s")
-}
 
 func TestRunHasAFlagForEachSettingOfAKeyspace(t *testing.T) {
 	ns := clitest.EmptyNodes(t, 3)
@@ -79,7 +58,7 @@ func openAsRun(t *testing.T, args ...string) (*redlock.Pool, <-chan error) {
 	list, err := flags.Read()
 	require.NoError(t, err)
 	warnings := make(chan error, 100)
-	pool, err := list.OpenRotating(func(err error) { warnings <- err }, redlock.WithLogger(nil))
+	pool, err := list.OpenRotating(func(err error) { warnings <- err }, redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool, warnings
@@ -135,10 +114,10 @@ func TestAPasswordForTLSIsNotSentWithout(t *testing.T) {
 
 func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
 	n, hour := redlocktest.Start(t, 1).Node(0), time.Now().Add(time.Hour)
-	files := issue(t, hour)
+	files := clitest.IssueCertificate(t, hour)
 	var server atomic.Pointer[tls.Config]
 	rotate := func() { // the authority, too
-		next := issue(t, hour)
+		next := clitest.IssueCertificate(t, hour)
 		pair, err := tls.LoadX509KeyPair(next.Cert, next.Key)
 		require.NoError(t, err)
 		trusted := x509.NewCertPool()
@@ -181,4 +160,84 @@ func TestBothPasswordsOfASentinelURLAreReadAgain(t *testing.T) {
 	requireLocks(t, pool, "a")
 	rotate("new")
 	requireLocks(t, pool, "b")
+}
+
+// behindTLS puts a TLS server in front of each node. It wants clients to have the given certificate, and returns the URLs.
+func behindTLS(t *testing.T, ns *redlocktest.Nodes, own, client cli.TLSFiles) string {
+	t.Helper()
+	pair, err := tls.LoadX509KeyPair(own.Cert, own.Key)
+	require.NoError(t, err)
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()}
+	require.True(t, config.ClientCAs.AppendCertsFromPEM([]byte(clitest.ReadFile(t, client.CACert))))
+	var urls []string
+	for _, n := range ns.All() {
+		l, err := tls.Listen("tcp", "127.0.0.1:0", config)
+		require.NoError(t, err)
+		t.Cleanup(relay.Serve(l, relay.To(n.Addr), nil))
+		urls = append(urls, "rediss://"+l.Addr().String())
+	}
+	return strings.Join(urls, ",")
+}
+
+func TestNodesWithTLSGetOurCertificateAndShowTheirs(t *testing.T) {
+	hour := time.Now().Add(time.Hour)
+	theirs, ours, other := clitest.IssueCertificate(t, hour), clitest.IssueCertificate(t, hour), clitest.IssueCertificate(t, hour)
+	ns := clitest.EmptyNodes(t, 3)
+	urls := behindTLS(t, ns, theirs, ours)
+	files := []string{"--cacert", theirs.CACert, "--cert", ours.Cert, "--key", ours.Key}
+
+	clitest.Execute(t, cli.ExitOK, append([]string{"init", "--yes", "--nodes", urls}, files...)...)
+	r := clitest.Launch(t, nil, append(append([]string{"run", "-n", "--nodes", urls}, files...), "k", "--", "true"))
+	r.RequireExit(0)
+
+	// From the environment, which the command has, too: these are names of files, and no secrets.
+	const envCACert, envCert, envKey = "REDLOCK_TLS_CACERT", "REDLOCK_TLS_CERT", "REDLOCK_TLS_KEY"
+	r = clitest.Launch(t, nil, strings.Fields("run k -n -- env"),
+		clitest.Env(cli.EnvNodes+"="+urls, envCACert+"="+theirs.CACert, envCert+"="+ours.Cert, envKey+"="+ours.Key))
+	r.RequireExit(0)
+	for _, name := range []string{envCACert, envCert, envKey} {
+		require.Contains(t, r.Stdout.String(), name)
+	}
+
+	// What does not fit is named by each node.
+	for flags, want := range map[string]string{
+		"":                           "give --cacert",
+		" --cacert " + other.CACert:  "unknown authority",
+		" --cacert " + theirs.CACert: "give --cert and --key",
+		" --cacert " + theirs.CACert + " --cert " + other.Cert + " --key " + other.Key: "certificate",
+	} {
+		r = clitest.Launch(t, nil, clitest.RunTrue("k -n --nodes "+urls+flags))
+		r.RequireExit(cli.ExitNoQuorum, want)
+	}
+}
+
+func TestAPasswordInAnArgumentIsRefused(t *testing.T) {
+	ns := redlocktest.Start(t, 1)
+	for _, nodes := range []string{"redis://u:hunter2@127.0.0.1:1", "127.0.0.1:1?password=hunter2"} {
+		for _, args := range [][]string{clitest.RunTrue("k --nodes " + nodes), {"drill", "--nodes=" + nodes}} {
+			r := clitest.Launch(t, ns, args)
+			r.RequireExit(cli.ExitUsage, "--nodes-file")
+			require.NotContains(t, r.Stderr.String()+r.Stdout.String(), "hunter2")
+		}
+	}
+}
+
+func TestAPasswordInTheEnvironmentOrAFileWorks(t *testing.T) {
+	ns := redlocktest.Start(t, 3)
+	for _, n := range ns.All() {
+		n.RequirePassword("hunter2")
+	}
+	file := clitest.TempFile(t, ns.URLs()...)
+	r := clitest.Launch(t, ns, clitest.RunTrue("k"))
+	r.RequireExit(0)
+	r = clitest.Launch(t, nil, clitest.RunTrue("k --nodes-file "+file))
+	r.RequireExit(0)
+
+	// Without the password, the message has the nodes' error.
+	var bare []string
+	for _, n := range ns.All() {
+		bare = append(bare, n.Addr())
+	}
+	r = clitest.Launch(t, nil, clitest.RunTrue("k --wait 0 --nodes "+strings.Join(bare, ",")))
+	r.RequireExit(cli.ExitNoQuorum, "NOAUTH")
 }

@@ -1,4 +1,4 @@
-package run
+package command
 
 import (
 	"syscall"
@@ -8,45 +8,43 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// revokeKey revokes the lock of k, and returns when its keys expire.
+// revokeKey revokes the lock of k as redlock release does, and returns when its keys expire.
 func revokeKey(t *testing.T, ns *redlocktest.Nodes) time.Time {
-	holder := func() *redlock.Holder {
-		h, err := rivalPool(t, ns).Inspect(t.Context(), "k")
-		require.NoError(t, err)
-		require.NotEmpty(timing.Sensitive(t), h.Holders)
-		return h.Holders[0]
+	for _, n := range ns.All() {
+		awaitKey(t, n, "lock:k")
 	}
-	clitest.Execute(t, cli.ExitOK, "release", "k", "--yes", "--id", holder().ID, "--nodes", clitest.List(ns))
-	left := holder().Left
-	return time.Now().Add(left)
+	value, _ := ns.Node(0).Get("lock:k")
+	nodes, lasts, errs := token.Revoke(t.Context(), ns.Clients(), "lock:k", "lock:redlock:readers:lock:k", token.ID(value), shortTTL, cli.DefaultGuard)
+	require.Equal(t, ns.Len(), nodes, "%v", errs)
+	return time.Now().Add(lasts)
 }
 
 func TestARevokedJobGetsItsGraceAndEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 3, shellJob(verb+" k --ttl 3s --grace 1500ms", "exec $P job stubborn"))
+		ns, ws, _ := launchProbed(t, 3, shellJob(verb+" k"+withShortTTL, "exec $P job stubborn"))
 		w := ws.next()
 		deadline := revokeKey(t, ns)
 		require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
 		asked := time.Now()
 		requireEndedBy(t, deadline, w)
-		assert.Greater(timing.Sensitive(t), time.Since(asked), 500*time.Millisecond, "KILL came with TERM")
+		assert.Greater(t, time.Since(asked), 500*time.Millisecond, "KILL came with TERM")
 	})
 }
 
 func TestARevokedJobKeepsItsOtherKeysUntilItHasEnded(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k other --ttl 4s --grace 2s", "probe", "job", "stubborn"))
+	ns, ws, r := launchProbed(t, 3, underLock("k other"+withShortTTL, "probe", "job", "stubborn"))
 	w := ws.next()
 	revokeKey(t, ns)
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
 	_, err := rivalPool(t, ns).TryLock(t.Context(), "other")
-	require.Empty(timing.Sensitive(t), w.death, "the grace is over")
+	require.Empty(t, w.death, "the grace is over")
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	w.exit(0)
 	r.RequireExit(cli.ExitLost)
@@ -55,6 +53,7 @@ func TestARevokedJobKeepsItsOtherKeysUntilItHasEnded(t *testing.T) {
 }
 
 func TestALossSinceTheLastRenewalIsReported(t *testing.T) {
+	t.Parallel()
 	for _, args := range []string{"run k", "run k --min-hold 20s", "lead k"} {
 		t.Run(args, func(t *testing.T) {
 			ns, ws, r := launchProbed(t, 3, shellJob(args, "exec $P job"))

@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package run
+package command
 
 import (
 	"os"
@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
@@ -110,7 +109,7 @@ func (c container) line() string { return shellLine(append(c.Command, c.Args...)
 
 func shellLine(words []string) (line string) {
 	for _, word := range words {
-		line += shellQuote(word) + " "
+		line += "'" + strings.ReplaceAll(word, "'", `'\''`) + "' "
 	}
 	return line
 }
@@ -139,7 +138,6 @@ func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 
 // The test does what the kubelet does in a rollout. The worker's task, a child, lasts until the worker has got TERM.
 func TestTheRecipeForADeploymentRollsOutAndCutsNoTask(t *testing.T) {
-	t.Parallel()
 	var deployment struct {
 		Spec struct{ Template podTemplate }
 	}
@@ -157,10 +155,10 @@ func TestTheRecipeForADeploymentRollsOutAndCutsNoTask(t *testing.T) {
 	old := start("pod-10")
 	s.waitForLog("debited\n")
 	next := start("pod-1")
-	require.True(timing.Sensitive(t), passes("pod-1", c.Readiness))
+	require.True(t, passes("pod-1", c.Readiness))
 	require.True(t, passes("pod-10", c.Liveness))
 	require.NoError(t, os.WriteFile(filepath.Join(s.dir, "hangs"), nil, 0o600))
-	require.False(timing.Sensitive(t), passes("pod-10", c.Liveness))
+	require.False(t, passes("pod-10", c.Liveness))
 	require.True(t, passes("pod-1", c.Liveness))
 
 	// 2. The old pod finishes its task, and the new one takes over.

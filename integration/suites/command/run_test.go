@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package run
+package command
 
 import (
 	"context"
@@ -15,7 +15,6 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -95,7 +94,7 @@ func TestTheLockIsReleasedIfTheCommandCannotStart(t *testing.T) {
 
 func TestArgumentsAfterTheDashesBelongToTheCommand(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
-	r := clitest.Launch(t, ns, underLock("k --ttl 5s", "args", "--ttl", "x", "--wait=y", "--", "--nodes", "redis://u:p@h", "--help", "-h", ""))
+	r := clitest.Launch(t, ns, underLock("k --ttl 20s", "args", "--ttl", "x", "--wait=y", "--", "--nodes", "redis://u:p@h", "--help", "-h", ""))
 	r.RequireExit(0)
 	require.Equal(t, `["--ttl" "x" "--wait=y" "--" "--nodes" "redis://u:p@h" "--help" "-h" ""]`+"\n", r.Stdout.String())
 }
@@ -122,32 +121,32 @@ func TestTheEnvironmentDescribesTheLock(t *testing.T) {
 		require.NotContains(t, got, name, "twice in the environment")
 		got[name] = value
 	}
-	require.Equal(t, "a\nb", got[envKeys])
-	require.True(t, strings.HasSuffix(got[envToken], " me"), got[envToken])
-	fence, err := strconv.ParseUint(got[envFence], 10, 64)
+	require.Equal(t, "a\nb", got["REDLOCK_KEYS"])
+	require.True(t, strings.HasSuffix(got["REDLOCK_TOKEN"], " me"), got["REDLOCK_TOKEN"])
+	fence, err := strconv.ParseUint(got["REDLOCK_FENCE"], 10, 64)
 	require.NoError(t, err)
 	require.Positive(t, fence)
 	require.NotContains(t, got, cli.EnvNodes)
 	require.Equal(t, "kept", got["OTHER"])
-	deadline, err := time.Parse(time.RFC3339Nano, got[envDeadline])
+	deadline, err := time.Parse(time.RFC3339Nano, got["REDLOCK_DEADLINE"])
 	require.NoError(t, err)
 	require.WithinRange(t, deadline, before.Add(15*time.Second), time.Now().Add(20*time.Second))
 	requireFree(t, ns, "my:a", "my:b")
 }
 
 func TestTheWaitIsBounded(t *testing.T) {
+	t.Parallel()
 	ns := redlocktest.Start(t, 3)
 	clitest.SetAll(ns, "lock:k", "another", 0)
 	began := time.Now()
-	r := clitest.Launch(t, ns, underLock("k -w 0.3", "exit", "0"))
+	r := clitest.Launch(t, ns, underLock("k -w 5", "exit", "0"))
 	r.RequireExit(cli.ExitHeld)
-	require.GreaterOrEqual(t, time.Since(began), 300*time.Millisecond)
-	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
+	require.GreaterOrEqual(t, time.Since(began), 5*time.Second)
+	require.Less(t, time.Since(began), 20*time.Second)
 }
 
 func TestTheSecondWaitsForTheFirst(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
-	first := clitest.Launch(t, ns, underLock("k other", "probe", "first"), withProbes(ws))
+	ns, ws, first := launchProbed(t, 5, underLock("k other", "probe", "first"))
 	one := ws.next()
 	second := clitest.Launch(t, ns, underLock("k", "probe", "second"), withProbes(ws))
 	moreRounds(t, ns.Node(0), 6)
@@ -218,10 +217,11 @@ func TestAProgramThatChangesItsUserIsWarnedOf(t *testing.T) {
 }
 
 func TestAWaitWithoutAQuorumIsReported(t *testing.T) {
+	t.Parallel()
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).Stop()
 	ns.Node(1).Stop()
-	r := clitest.Launch(t, ns, underLock("k --wait 500ms", "exit", "0"))
+	r := clitest.Launch(t, ns, underLock("k --wait 3s", "exit", "0"))
 	r.RequireExit(cli.ExitNoQuorum)
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), "redlock: waiting:"), r.Stderr.String())
 }
@@ -246,8 +246,7 @@ func TestASignalEndsTheWait(t *testing.T) {
 func TestSignalsAreForwardedToTheWholeGroup(t *testing.T) {
 	ns, ws, r := launchProbed(t, 3, underLock("k", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
-	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
-		syscall.SIGUSR2, syscall.SIGWINCH} {
+	for _, s := range forwardedSignals {
 		r.Signal(s)
 		require.Equal(t, s.String(), clitest.Await(t, "the signal", leader.said))
 		require.Equal(t, s.String(), clitest.Await(t, "the signal", member.said))

@@ -1,4 +1,4 @@
-package run
+package command
 
 import (
 	"syscall"
@@ -10,9 +10,8 @@ import (
 )
 
 func TestTheCommandHasTheTerminalAndGivesItBack(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	c, console := clitest.OnConsole(t)
-	r := clitest.Launch(t, ns, underLock("k", "line"), clitest.InShell(`"$0" "$@"; read x; echo "then $x"`), withProbes(ws), console)
+	r := clitest.Launch(t, redlocktest.Start(t, 3), underLock("k", "line"), clitest.InShell(`"$0" "$@"; read x; echo "then $x"`), console)
 	c.Types("for the command\n")
 	c.Shows(`line "for the command\n" <nil>`)
 	c.Types("for the shell\n")
@@ -21,9 +20,8 @@ func TestTheCommandHasTheTerminalAndGivesItBack(t *testing.T) {
 }
 
 func TestCtrlCReachesTheCommandOnce(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	c, console := clitest.OnConsole(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "w"), withProbes(ws), console)
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w"), console)
 	w := ws.next()
 	c.Foreground(w.pid)
 	c.Types("\x03")
@@ -35,10 +33,9 @@ func TestCtrlCReachesTheCommandOnce(t *testing.T) {
 }
 
 func TestCtrlZStopsTheJobAndItsShellContinuesIt(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	c, console := clitest.OnConsole(t)
-	r := clitest.Launch(t, ns, underLock("k", "probe", "w"),
-		clitest.InShell(`set -m; "$0" "$@"; echo "stopped with $?"; fg; echo "ended with $?"`), withProbes(ws), console)
+	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w"),
+		clitest.InShell(`set -m; "$0" "$@"; echo "stopped with $?"; fg; echo "ended with $?"`), console)
 	w := ws.next()
 	c.Foreground(w.pid)
 	c.Types("\x1a")

@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package admin
+package command
 
 import (
 	"context"
@@ -10,17 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
-
-func TestMain(m *testing.M) { clitest.Main(m, Commands, run.Commands) }
 
 // look runs one of the commands for operators, and requires an exit code. It fails the test if a lock's token is on the screen.
 func look(t *testing.T, ns *redlocktest.Nodes, held *redlock.Lock, code int, args ...string) (out, errs string) {
@@ -34,10 +32,7 @@ func look(t *testing.T, ns *redlocktest.Nodes, held *redlock.Lock, code int, arg
 
 func TestAStuckLockIsFoundAndTakenAway(t *testing.T) {
 	ns := redlocktest.Start(t, 5)
-	pool, err := redlock.New(ns.Clients(), redlock.WithTTL(2*time.Second), redlock.WithLabel("host-7"))
-	require.NoError(t, err)
-	defer pool.Close()
-	l, err := pool.Lock(context.Background(), "account:42")
+	l, err := rivalPool(t, ns).Lock(t.Context(), "account:42", redlock.WithTTL(shortTTL), redlock.WithLabel("host-7"))
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return l.Margin() == 2 }, clitest.Patience, time.Millisecond)
 
@@ -138,10 +133,7 @@ func TestListAndInitSayWhichRightIsMissing(t *testing.T) {
 
 func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {
 	ctx, ns := context.Background(), redlocktest.Start(t, 3)
-	pool, err := redlock.Open(ns.URLs())
-	require.NoError(t, err)
-	defer pool.Close()
-	lock, err := pool.Lock(ctx, "k")
+	lock, err := rivalPool(t, ns).Lock(ctx, "k")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return lock.Margin() == 1 }, clitest.Patience, time.Millisecond)
 	id := token.ID(lock.Token())
@@ -158,4 +150,13 @@ func TestReleaseEndsWhatAnInterruptedOneBegan(t *testing.T) {
 	var lost *redlock.LostError
 	require.ErrorAs(t, lock.Err(), &lost)
 	require.Equal(t, redlock.LossRevoked, lost.Reason)
+}
+
+func TestAServerOfAClusterIsNotTakenForTheCluster(t *testing.T) {
+	s, err := server.NewServer("127.0.0.1:0")
+	require.NoError(t, err)
+	defer s.Close()
+	require.NoError(t, s.Register("INFO", func(c *server.Peer, _ string, _ []string) { c.WriteBulk("cluster_enabled:1\r\n") }))
+	_, said := clitest.Execute(t, cli.ExitIncomplete, "inspect", "k", "--nodes", s.Addr().String())
+	require.Contains(t, said, "to see the cluster's locks")
 }

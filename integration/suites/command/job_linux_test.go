@@ -1,4 +1,4 @@
-package run
+package command
 
 import (
 	"fmt"
@@ -6,16 +6,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/suites/command/slowwatcher"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -35,26 +34,6 @@ func execAfter(script string) clitest.Setup {
 	return clitest.InShell(expandProbe(script) + "\n" + `exec "$0" "$@"`)
 }
 
-func (ws *probes) byRole(count int) map[string]*probe {
-	all := map[string]*probe{}
-	for range count {
-		w := ws.next()
-		all[w.role] = w
-	}
-	return all
-}
-
-// requireEndedBy fails if a process outlives the deadline.
-func requireEndedBy(t *testing.T, deadline time.Time, w *probe) {
-	t.Helper()
-	select {
-	case died := <-w.death:
-		require.False(t, died.After(deadline), "%s outlived its lock by %v", w.role, died.Sub(deadline))
-	case <-time.After(max(0, time.Until(deadline)) + time.Second):
-		require.FailNow(t, w.role+" outlived its lock")
-	}
-}
-
 // requireUntouched fails if a process has ended or got a signal.
 func requireUntouched(t *testing.T, w *probe) {
 	t.Helper()
@@ -62,10 +41,14 @@ func requireUntouched(t *testing.T, w *probe) {
 	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", w.said), "%s is not the job's, and was signalled", w.role)
 }
 
+// statusOf returns the first word of a field in /proc/PID/status.
+func statusOf(t *testing.T, w *probe, field string) string {
+	_, rest, _ := strings.Cut(clitest.ReadFile(t, fmt.Sprintf("/proc/%d/status", w.pid)), "\n"+field+":")
+	return strings.Fields(rest)[0]
+}
+
 func parentOf(t *testing.T, w *probe) int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.pid))
-	require.NoError(t, err)
-	pid, err := strconv.Atoi(string(regexp.MustCompile(`PPid:\s*(\d+)`).FindSubmatch(text)[1]))
+	pid, err := strconv.Atoi(statusOf(t, w, "PPid"))
 	require.NoError(t, err)
 	return pid
 }
@@ -79,7 +62,6 @@ func forRunAndLead(t *testing.T, test func(t *testing.T, verb string)) {
 
 func TestAFullStderrDelaysNoSignal(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws := redlocktest.Start(t, 5), startProbes(t)
 		in, out, err := os.Pipe()
 		require.NoError(t, err)
 		defer in.Close()
@@ -87,7 +69,7 @@ func TestAFullStderrDelaysNoSignal(t *testing.T) {
 		require.NoError(t, err)
 		_, err = out.Write(make([]byte, size))
 		require.NoError(t, err)
-		r := clitest.Launch(t, ns, shellJob(verb+" k --ttl 2s --grace 1s", "exec $P job stubborn"), withProbes(ws), func(c *exec.Cmd) { c.Stderr = out })
+		ns, ws, r := launchProbed(t, 5, shellJob(verb+" k"+withShortTTL, "exec $P job stubborn"), func(c *exec.Cmd) { c.Stderr = out })
 		require.NoError(t, out.Close())
 		w := ws.next()
 		requireEndedBy(t, freezeMajority(ns), w)
@@ -103,7 +85,7 @@ func TestAFullStderrDelaysNoSignal(t *testing.T) {
 
 func TestEveryProcessGroupOfTheJobEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --ttl 2s --grace 1s", "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"))
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k"+withShortTTL, "(timeout 60 $P orphan stubborn &); timeout 60 $P work stubborn; echo done"))
 		all := ws.byRole(2)
 		deadline := freezeMajority(ns)
 		for _, w := range all {
@@ -121,6 +103,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 			"redlock is killed": func(r *clitest.Process, _ *probe) { _ = syscall.Kill(-r.Cmd.Process.Pid, syscall.SIGKILL) },
 		} {
 			t.Run(name, func(t *testing.T) {
+				t.Parallel()
 				ns, ws := redlocktest.Start(t, 3), startProbes(t)
 				r := clitest.Launch(t, ns, shellJob(verb+" k --grace 100ms", "setsid $P daemon & (timeout 60 $P orphan stubborn &); exec $P command stubborn child"),
 					withProbes(ws), execAfter("timeout 60 $P older & timeout 60 $P parent stubborn adopted &"), func(c *exec.Cmd) {
@@ -131,7 +114,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 				clitest.Await(t, "the parent's end", all["parent"].death)
 				end(r, all["command"])
 				for _, role := range []string{"command", "child", "orphan"} {
-					requireEndedBy(t, time.Now().Add(5*time.Second), all[role])
+					requireEndedBy(t, time.Now().Add(15*time.Second), all[role])
 				}
 				r.Code()
 				for _, role := range []string{"daemon", "older", "adopted"} {
@@ -143,6 +126,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 }
 
 func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
+	t.Parallel()
 	ns, ws, r := launchProbed(t, 3, shellJob("run k --grace 15s", "timeout 60 $P left stubborn & exec $P command"))
 	command, left := ws.pair("command")
 	command.exit(4)
@@ -156,10 +140,10 @@ func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
 
 func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		_, ws, r := launchProbed(t, 3, shellJob(verb+" k --ttl 2s --grace 1s", "timeout 60 $P work; exit"))
+		_, ws, r := launchProbed(t, 3, shellJob(verb+" k"+withShortTTL, "timeout 60 $P work; exit"))
 		w := ws.next()
 		r.Signal(syscall.SIGSTOP)
-		requireEndedBy(t, time.Now().Add(guardTTL*99/100), w)
+		requireEndedBy(t, time.Now().Add(validity), w)
 		r.Signal(syscall.SIGCONT) // perhaps in time for a renewal
 		want := cli.ExitLost
 		if verb == "lead" {
@@ -171,6 +155,7 @@ func TestTheJobOfAStoppedRedlockEndsByTheDeadline(t *testing.T) {
 }
 
 func TestTheJobEndsWithItsWatcher(t *testing.T) {
+	t.Parallel()
 	ns, ws, r := launchProbed(t, 3, shellJob("run k", "timeout 60 $P work stubborn & exec $P command"))
 	command, work := ws.pair("command")
 	require.NoError(t, syscall.Kill(parentOf(t, command), syscall.SIGKILL))
@@ -182,6 +167,7 @@ func TestTheJobEndsWithItsWatcher(t *testing.T) {
 
 // systemd signals all processes of a service.
 func TestSignalsToTheWatcherChangeNothing(t *testing.T) {
+	t.Parallel()
 	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "command"))
 	command := ws.next()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGSTOP} {
@@ -193,6 +179,7 @@ func TestSignalsToTheWatcherChangeNothing(t *testing.T) {
 }
 
 func TestTheCommandInheritsWhatItWouldWithoutRedlock(t *testing.T) {
+	t.Parallel()
 	const before, look = "exec 3</dev/null 4</dev/zero; trap '' HUP; ulimit -Sn 200", "ls /proc/self/fd; readlink /proc/self/fd/[34]; " +
 		"grep -E 'Sig(Ign|Blk)' /proc/self/status; ulimit -Sn"
 	want, err := exec.Command("sh", "-c", before+"; "+look).Output()
@@ -203,33 +190,24 @@ func TestTheCommandInheritsWhatItWouldWithoutRedlock(t *testing.T) {
 }
 
 func TestAProcessNameHidesNoProcess(t *testing.T) {
+	t.Parallel()
 	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	odd := filepath.Join(t.TempDir(), "a) Z 1 (\n")
 	require.NoError(t, os.Symlink("/proc/"+strconv.Itoa(os.Getpid())+"/exe", odd))
 	r := clitest.Launch(t, ns, shellJob("run k", `timeout 60 "$ODD" `+asChild+" probe odd stubborn; exit"), withProbes(ws), clitest.Env("ODD="+odd))
 	w := ws.next()
 	r.Signal(syscall.SIGKILL)
-	requireEndedBy(t, time.Now().Add(5*time.Second), w)
+	requireEndedBy(t, time.Now().Add(15*time.Second), w)
 }
-
-const envWatcherDelay = "REDLOCK_TEST_WATCHER_DELAY"
-
-// Variables are initialized before init runs the watcher.
-var _ = func() bool {
-	if delay, err := time.ParseDuration(os.Getenv(envWatcherDelay)); err == nil && os.Args[0] == watcherName {
-		time.Sleep(delay)
-	}
-	return true
-}()
 
 func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
 	t.Parallel()
-	ns, slow := redlocktest.Start(t, 3), clitest.Env(envWatcherDelay+"=2s")
-	renewed := clitest.Launch(t, ns, shellJob("run a --ttl 2s", "echo ran"), slow)
-	expired := clitest.Launch(t, ns, shellJob("run b --max-hold 2s", "echo ran"), slow)
+	ns, slow := redlocktest.Start(t, 3), clitest.Env(slowwatcher.By(4*time.Second))
+	renewed := clitest.Launch(t, ns, shellJob("run a --ttl 4s --grace 100ms", "echo ran"), slow)
+	expired := clitest.Launch(t, ns, shellJob("run b --max-hold 4s", "echo ran"), slow)
 	expired.RequireExit(cli.ExitLost, "not started")
 	require.Empty(t, expired.Stdout.String())
-	require.Zero(timing.Sensitive(t), renewed.Code(), renewed.Stderr.String())
+	require.Zero(t, renewed.Code(), renewed.Stderr.String())
 }
 
 // In some containers the first process never waits for the dead processes that it inherits. Here, this test is that process.
@@ -243,6 +221,7 @@ func TestTheGroupEndsIfNobodyWaitsForItsDeadProcesses(t *testing.T) {
 }
 
 func TestAKilledRedlockTakesItsCommandAlong(t *testing.T) {
+	t.Parallel()
 	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w", "stubborn"))
 	w := ws.next()
 	r.Signal(syscall.SIGKILL)

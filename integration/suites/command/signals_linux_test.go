@@ -1,14 +1,12 @@
-package run
+package command
 
 import (
-	"os"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -25,7 +23,7 @@ func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
 		ns, ws, r := launchProbed(t, 3, shellJob(verb+" k --single-child", "exec $P worker stubborn task"))
 		worker, task := ws.pair("worker")
-		for _, s := range append([]os.Signal{syscall.SIGWINCH}, endingSignals...) {
+		for _, s := range forwardedSignals {
 			r.Signal(s)
 			require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
 		}
@@ -41,22 +39,20 @@ func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 
 func TestWithSingleChildTheGraceIsTheCommandsAndKillEndsAll(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {
-		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child --ttl 4s --grace 1200ms", "timeout 60 $P far stubborn & exec $P worker stubborn task"))
-		ws.awaitStart(3)
+		ns, ws, _ := launchProbed(t, 5, shellJob(verb+" k --single-child"+withShortTTL, "timeout 60 $P far stubborn & exec $P worker stubborn task"))
 		all := ws.byRole(3)
-		deadline := freezeMajorityUnder(ns, 4*time.Second)
+		deadline := freezeMajority(ns)
 		for _, w := range all {
 			requireEndedBy(t, deadline, w)
 		}
 		require.Empty(t, <-all["far"].said+<-all["task"].said, "TERM to another process than the command")
-		require.Equal(timing.Sensitive(t), "terminated", <-all["worker"].said)
+		require.Equal(t, "terminated", <-all["worker"].said)
 	})
 }
 
 func TestWithSingleChildLeftoversGetTermBeforeTheRelease(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 18s --grace 15s", "probe", "worker", "stubborn", "task"))
-	ws.awaitStart(2)
+	ns, ws, r := launchProbed(t, 3, underLock("k --single-child --max-hold 20s --grace 15s", "probe", "worker", "stubborn", "task"))
 	worker, task := ws.pair("worker")
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", worker.said))
 	requireSpared(t, task)
@@ -73,7 +69,7 @@ func TestWithSingleChildTheWholeGroupIsContinued(t *testing.T) {
 	_, ws, r := launchProbed(t, 3, underLock("k --single-child", "probe", "worker", "stubborn", "task"))
 	worker, task := ws.pair("worker")
 	require.NoError(t, syscall.Kill(-worker.pid, syscall.SIGSTOP))
-	require.Eventually(t, findProcess(task.pid).isStopped, clitest.Patience, time.Millisecond)
+	require.Eventually(t, func() bool { return statusOf(t, task, "State") == "T" }, clitest.Patience, time.Millisecond)
 	r.Signal(syscall.SIGCONT)
 	requireSpared(t, task)
 }
@@ -85,7 +81,7 @@ func TestAReloadSignalOnAllHostsHarmsNothing(t *testing.T) {
 	log, toLog := toLogFile(t)
 	standby := clitest.Launch(t, ns, asLeader("k", "probe", "successor"), withProbes(ws), toLog)
 	log.await("standby")
-	for _, s := range reloadSignals {
+	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
 		standby.Signal(s)
 		leader.Signal(s)
 		require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
@@ -132,5 +128,5 @@ func TestALeaderWhoseTerminalHasHungUpCampaignsNoMore(t *testing.T) {
 	require.Equal(t, "hangup", clitest.Await(t, "HUP", w.said))
 	clitest.SetAll(ns, "lock:k", "a rival", time.Hour)
 	w.exit(0)
-	require.Equal(timing.Sensitive(t), cli.ExitLost, r.Code(), "the answers to the release show the loss")
+	require.Equal(t, cli.ExitLost, r.Code(), "the answers to the release show the loss")
 }

@@ -35,7 +35,6 @@ const teamPassword = "hun%ter2"
 // newTeam starts the servers. They need a password, grant only the manual's ACL permissions, and forget everything when they are stopped.
 func newTeam(t *testing.T) *team {
 	t.Helper()
-	needsQuiet(t)
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		if os.Getenv("CI") == "true" {
 			t.Fatal(err)
@@ -103,13 +102,10 @@ func (g *team) file() string {
 	return clitest.TempFile(g.t, urls...)
 }
 
-// args are those of a drill on the servers.
-func (g *team) args(more ...string) []string { return g.argsThen("", more...) }
-
-// argsThen does something more after every stop.
-func (g *team) argsThen(then string, more ...string) []string {
-	return append([]string{"drill", "--nodes-file", g.file(), "--settle", "0", "--stop-cmd", g.script() + " stop {port}" + then, "--start-cmd",
-		g.script() + " start {port}"}, more...)
+// drill starts a scenario on the servers. afterStop is added to the stop command.
+func (g *team) drill(name, afterStop string, more ...string) *clitest.Process {
+	args := []string{"--nodes-file", g.file(), "--stop-cmd", g.script() + " stop {port}" + afterStop, "--start-cmd", g.script() + " start {port}"}
+	return launch(g.t, name+roomy+"--settle 0", append(args, more...)...)
 }
 
 // answer returns how many servers answer.
@@ -131,14 +127,13 @@ func (g *team) stops() []string {
 }
 
 func TestADrillWithStopCommands(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	g := newTeam(t)
 	js := filepath.Join(g.dir, "result.json")
-	for _, drill := range [][]string{{"majority", "paused-holder", "--ttl", "1s"}, {"restart", "--ttl", "4s", "--node-timeout", "1s"}} {
-		r := clitest.Launch(t, nil, g.args(append(drill, "--allow-outage", "--json", js)...))
-		if !drillPasses(t, r) {
-			return
-		}
+	for _, drill := range []string{"majority", "paused-holder", "restart"} {
+		r := g.drill(drill, "", "--allow-outage", "--json", js)
+		r.RequireExit(cli.ExitOK)
 		for _, p := range readPlayed(t, js) {
 			require.Equal(t, "pass", p.Verdict, p.Name)
 		}
@@ -154,7 +149,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	g := newTeam(t)
 
 	// 1. The drill is interrupted while the stop command still runs.
-	r := clitest.Launch(t, nil, g.argsThen("; sleep 0.5", "one-node", "--ttl", "1s"))
+	r := g.drill("one-node", "; sleep 3")
 	require.Eventually(t, func() bool { return len(g.stops()) == 1 && g.answer() == 4 }, clitest.Patience, 5*time.Millisecond)
 	r.Signal(syscall.SIGINT)
 	r.RequireExit(cli.ExitInterrupted, "it has started all nodes that it stopped")
@@ -162,7 +157,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	require.Equal(t, 5, g.answer())
 
 	// 2. The stop command stops the node, but then fails.
-	r = clitest.Launch(t, nil, g.argsThen("; echo the password is hun%ter2 or hun%25ter2 >&2; exit 3", "two-nodes", "--ttl", "1s"))
+	r = g.drill("two-nodes", "; echo the password is hun%ter2 or hun%25ter2 >&2; exit 3")
 	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 4: exit status 3: the password is *** or ***")
 	require.Equal(t, 5, g.answer())
 	require.Equal(t, []string{g.ports[4], g.ports[3]}, g.stops())
@@ -170,7 +165,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 	// 3. Another node is away, so the drill stops none.
 	out, err := exec.Command(g.script(), "stop", g.ports[0]).CombinedOutput()
 	require.NoError(t, err, string(out))
-	r = clitest.Launch(t, nil, g.args("one-node", "--ttl", "1s"))
+	r = g.drill("one-node", "")
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0]))
 	require.Len(t, g.stops(), 3, "it stopped another")
@@ -179,7 +174,7 @@ func TestADrillStartsAllNodesThatItStopped(t *testing.T) {
 func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	r := clitest.Launch(t, nil, g.args("one-node", "--ttl", "1s", "--start-cmd", "echo no unit redis-{node} >&2; exit 5"))
+	r := g.drill("one-node", "", "--start-cmd", "echo no unit redis-{node} >&2; exit 5")
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), fmt.Sprintf("node 5 (127.0.0.1:%s) is still stopped: --start-cmd for node 5: exit status 5: no unit redis-5", g.ports[4]))
 	require.Equal(t, 1, strings.Count(r.Stderr.String(), "no unit"), r.Stderr.String())
@@ -189,7 +184,7 @@ func TestANodeThatDoesNotStartIsReportedOnce(t *testing.T) {
 func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 	t.Parallel()
 	g := newTeam(t)
-	r := clitest.Launch(t, nil, g.argsThen("; "+g.script()+" stop "+g.ports[0], "one-node", "--ttl", "1s"))
+	r := g.drill("one-node", "; "+g.script()+" stop "+g.ports[0])
 	require.NotZero(t, r.Code(), r.Stdout.String())
 	says := fmt.Sprintf("node 1 (127.0.0.1:%s) does not answer, but the drill has not stopped it", g.ports[0])
 	require.Contains(t, strings.Join(strings.Fields(r.Stdout.String()), " "), "NOT REACHABLE "+says)
@@ -198,10 +193,9 @@ func TestANodeThatWasStoppedByMistakeIsNamed(t *testing.T) {
 
 func TestACommandThatTakesTooLongIsAnError(t *testing.T) {
 	t.Parallel()
-	g := newTeam(t)
-	r := clitest.Launch(t, nil, []string{"drill", "one-node", "--ttl", "1s", "--nodes-file", g.file(), "--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}",
-		"--cmd-timeout", "300ms"})
-	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 300ms")
+	r := launch(t, "one-node --cmd-timeout 2s"+roomy, "--nodes", clitest.List(redlocktest.Start(t, 5)),
+		"--stop-cmd", "sleep 100 # {node}", "--start-cmd", "true {node}")
+	r.RequireExit(cli.ExitIncomplete, "--stop-cmd for node 5: not done after 2s")
 }
 
 // failsOver returns a command that fails over one of the nodes. The old master goes on for a while.
@@ -235,7 +229,7 @@ func failsOver(t *testing.T, ns *redlocktest.Nodes, goesOn time.Duration) (comma
 }
 
 func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
-	needsQuiet(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, count := range []int{1, 3} {
 		t.Run(strconv.Itoa(count), func(t *testing.T) {
@@ -243,11 +237,8 @@ func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
 			ns := redlocktest.Start(t, count)
 			last := ns.Node(count - 1)
 			runs := []string{ns.Node(0).RunID(), last.RunID()}
-			r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "2s", "--nodes", clitest.List(ns), "--failover", "1s",
-				"--failover-cmd", failsOver(t, ns, 800*time.Millisecond)})
-			if !drillPasses(t, r) {
-				return
-			}
+			r := launch(t, "failover --failover 2s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 800*time.Millisecond))
+			r.RequireExit(cli.ExitOK)
 			require.Contains(t, r.Stdout.String(), "answers at the address of node "+strconv.Itoa(count))
 			require.NotContains(t, r.Stdout.String(), "hold back")
 			require.NotEqual(t, runs[1], last.RunID())
@@ -260,38 +251,16 @@ func TestTheDrillFailsOverTheUsersNode(t *testing.T) {
 
 // A master that Sentinels have replaced may serve for longer than a TTL. The loss at its end has a cause.
 func TestAFailoverExplainsALateLoss(t *testing.T) {
-	needsQuiet(t)
+	skipIfShort(t)
 	t.Parallel()
 	ns := redlocktest.Start(t, 1)
-	r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "1s", "--nodes", clitest.List(ns), "--failover", "4s",
-		"--failover-cmd", failsOver(t, ns, 3500*time.Millisecond)})
-	drillPasses(t, r)
-}
-
-func TestADrillRunsOnAnEvenNumberOfNodes(t *testing.T) {
-	needsQuiet(t)
-	t.Parallel()
-	drillPasses(t, clitest.Launch(t, nil, []string{"drill", "--ttl", "1s", "--nodes", clitest.List(redlocktest.Start(t, 4))}))
+	launch(t, "failover --failover 16s"+roomy, "--nodes", clitest.List(ns), "--failover-cmd", failsOver(t, ns, 14*time.Second)).RequireExit(cli.ExitOK)
 }
 
 func TestACommandThatFailsNothingOverIsAnError(t *testing.T) {
 	t.Parallel()
 	ns := redlocktest.Start(t, 1)
-	r := clitest.Launch(t, nil, []string{"drill", "failover", "--ttl", "1s", "--nodes", ns.URLs()[0], "--failover", "0", "--failover-cmd", "true", "--cmd-timeout", "300ms"})
+	r := launch(t, "failover --failover 0 --failover-cmd true --cmd-timeout 2s"+roomy, "--nodes", ns.URLs()[0])
 	r.RequireExit(cli.ExitIncomplete)
 	require.Contains(t, r.Stderr.String(), "node 1 ("+ns.Node(0).Addr()+") has no other master")
-}
-
-func TestADrillFindsLeftoverKeysOnTheUsersNodes(t *testing.T) {
-	t.Parallel()
-	nodes, err := openUserNodes(t.Context(), cli.NodeList{URLs: redlocktest.Start(t, 1).URLs()}, keyspace{}, nodeCommands{}, false)
-	require.NoError(t, err)
-	defer nodes.Close()
-	require.NoError(t, nodes.Clients[0].Set(t.Context(), "expiring", "token", time.Hour).Err())
-	require.NoError(t, nodes.Clients[0].Set(t.Context(), "permanent", "token", 0).Err())
-	for key, want := range map[string]bool{"expiring": true, "permanent": true, "released": false} {
-		has, err := nodes.hasKey(t.Context(), 0, key)
-		require.NoError(t, err)
-		require.Equal(t, want, has, key)
-	}
 }

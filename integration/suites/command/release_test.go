@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package admin
+package command
 
 import (
 	"testing"
@@ -16,10 +16,7 @@ import (
 
 func TestReleaseFreesALongKeyWithinTheGuard(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
-	pool, err := redlock.Open(ns.URLs())
-	require.NoError(t, err)
-	defer pool.Close()
-	first, err := pool.Lock(t.Context(), "tells the nodes the guard")
+	first, err := rivalPool(t, ns).Lock(t.Context(), "tells the nodes the guard")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return first.Margin() == 1 }, clitest.Patience, time.Millisecond)
 

@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package run
+package command
 
 import (
 	"bufio"
@@ -21,7 +21,8 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli/admin"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/cli/drill"
+	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -33,11 +34,13 @@ const (
 	envProbe = "REDLOCK_TEST_PROBE"
 )
 
+var forwardedSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH}
+
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asChild {
 		os.Exit(childMain(os.Args[2:]))
 	}
-	clitest.Main(m, Commands, admin.Commands)
+	clitest.Main(m, run.CommandsWith(redlock.WithNodeTimeout(time.Second)), admin.Commands, drill.Commands) // so no TTL is below 4 s
 }
 
 // childMain is a command to run under a lock.
@@ -69,8 +72,7 @@ func childMain(args []string) int {
 func probeMain(args []string) int {
 	stubborn := len(args) > 1 && args[1] == "stubborn"
 	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
-		syscall.SIGUSR2, syscall.SIGWINCH)
+	signal.Notify(signals, forwardedSignals...)
 	conn, err := net.Dial("unix", os.Getenv(envProbe))
 	if err != nil {
 		return 99
@@ -161,11 +163,13 @@ func (ws *probes) serve(conn net.Conn) {
 // next returns the next process that reports, by whatever role.
 func (ws *probes) next() *probe { ws.t.Helper(); return clitest.Await(ws.t, "a probe", ws.new) }
 
-// awaitStart waits until so many processes of a job with a short --max-hold have reported. A busy machine may take longer than that to
-// start them.
-func (ws *probes) awaitStart(count int) {
-	ws.t.Helper()
-	require.Eventually(timing.Sensitive(ws.t), func() bool { return len(ws.new) >= count }, clitest.Patience, time.Millisecond, "the job has not started")
+func (ws *probes) byRole(count int) map[string]*probe {
+	all := map[string]*probe{}
+	for range count {
+		w := ws.next()
+		all[w.role] = w
+	}
+	return all
 }
 
 // pair returns a command and its child, in this order.
@@ -195,7 +199,7 @@ func awaitKey(t *testing.T, n *redlocktest.Node, key string) {
 // requireFree waits until no node has these keys. Unlock returns after a majority has released them.
 func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
-	require.Eventually(timing.Sensitive(t), func() bool {
+	require.Eventually(t, func() bool {
 		for _, n := range ns.All() {
 			for _, k := range keys {
 				if _, ok := n.Get(k); ok {
@@ -230,10 +234,10 @@ func toLogFile(t *testing.T) (*logFile, clitest.Setup) {
 
 func (l *logFile) text() string { return clitest.ReadFile(l.t, l.path) }
 
-// await waits until the log matches a pattern. On a busy machine a lock with a short TTL expires, and the log tells another story.
+// await waits until the log matches a pattern.
 func (l *logFile) await(pattern string) {
 	l.t.Helper()
-	require.EventuallyWithT(timing.Sensitive(l.t), func(c *assert.CollectT) { assert.Regexp(c, pattern, l.text()) }, clitest.Patience, 5*time.Millisecond)
+	require.EventuallyWithT(l.t, func(c *assert.CollectT) { assert.Regexp(c, pattern, l.text()) }, clitest.Patience, 5*time.Millisecond)
 }
 
 func notCalled(t *testing.T, ws *probes) {
@@ -251,8 +255,19 @@ func launchProbed(t *testing.T, nodes int, args []string, with ...clitest.Setup)
 }
 
 func rivalPool(t *testing.T, ns *redlocktest.Nodes) *redlock.Pool {
-	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(2*time.Second))
+	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool
+}
+
+// requireEndedBy fails if a process outlives the deadline.
+func requireEndedBy(t *testing.T, deadline time.Time, w *probe) {
+	t.Helper()
+	select {
+	case died := <-w.death:
+		require.False(t, died.After(deadline), "%s outlived its lock by %v", w.role, died.Sub(deadline))
+	case <-time.After(max(0, time.Until(deadline)) + 5*time.Second):
+		require.FailNow(t, w.role+" outlived its lock")
+	}
 }

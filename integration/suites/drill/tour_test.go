@@ -4,7 +4,6 @@ package drill
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,23 +11,18 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, Commands) }
-
 func TestTheDrillKeepsItsPromises(t *testing.T) {
-	needsQuiet(t)
+	skipIfShort(t)
 	began := time.Now()
 	r := clitest.Launch(t, nil, []string{"drill"})
-	if !drillPasses(t, r) {
-		return
-	}
+	r.RequireExit(cli.ExitOK)
 	out := r.Stdout.String()
-	assert.Less(timing.Sensitive(t), time.Since(began), 30*time.Second)
+	assert.Less(t, time.Since(began), 30*time.Second)
 	require.Empty(t, r.Stderr.String())
 
 	// These texts must come in this order.
@@ -56,15 +50,18 @@ func TestTheDrillKeepsItsPromises(t *testing.T) {
 	}
 }
 
+// tour plays the drill without a name on the user's nodes. It must keep its promises.
+func tour(t *testing.T, ns *redlocktest.Nodes) string {
+	t.Helper()
+	return play(t, cli.ExitOK, redlock.WithNodeTimeout(time.Second), "--ttl 4s --nodes "+clitest.List(ns))
+}
+
 func TestADrillSkipsStepsThatStopTheUsersNodes(t *testing.T) {
-	needsQuiet(t)
+	t.Parallel()
 	ns := redlocktest.Start(t, 5)
-	r := clitest.Launch(t, nil, []string{"drill", "--ttl", "1s", "--nodes", clitest.List(ns)})
-	if !drillPasses(t, r) {
-		return
-	}
-	require.Contains(t, r.Stdout.String(), "it skips the steps")
-	require.Contains(t, r.Stdout.String(), "PASS 4 of 4 ")
+	out := tour(t, ns)
+	require.Contains(t, out, "it skips the steps")
+	require.Contains(t, out, "PASS 4 of 4 ")
 	for _, n := range ns.All() {
 		for _, k := range n.Keys() {
 			require.NotContains(t, k, "drill-", "of its lock nothing stays")
@@ -73,17 +70,20 @@ func TestADrillSkipsStepsThatStopTheUsersNodes(t *testing.T) {
 }
 
 func TestTheTourWaitsForANodeThatHasChangedSinceTheLastOne(t *testing.T) {
-	needsQuiet(t)
 	t.Parallel()
 	ns := redlocktest.Start(t, 3)
-	args := []string{"drill", "--ttl", "1500ms", "--nodes", clitest.List(ns)}
-	if drillPasses(t, clitest.Launch(t, nil, args)) {
-		ns.Node(2).FlushAll()
-		drillPasses(t, clitest.Launch(t, nil, args))
-	}
+	tour(t, ns)
+	ns.Node(2).FlushAll()
+	tour(t, ns)
+}
+
+func TestADrillRunsOnAnEvenNumberOfNodes(t *testing.T) {
+	t.Parallel()
+	tour(t, redlocktest.Start(t, 4))
 }
 
 func TestADrillThatCannotLockFails(t *testing.T) {
+	t.Parallel()
 	ns := redlocktest.Start(t, 3)
 	ns.Node(0).Stop()
 	ns.Node(1).Stop()
@@ -92,37 +92,4 @@ func TestADrillThatCannotLockFails(t *testing.T) {
 	require.Contains(t, r.Stdout.String(), "FAIL 0 of 1 ")
 	require.Contains(t, r.Stdout.String(), "acquire=FAIL")
 	require.Contains(t, r.Stdout.String(), "connection refused")
-}
-
-// liveness has the promises of drills that say only that something happens in time.
-var liveness = []string{"acquire", "fast", "held", "next", "one-away", "recover", "renew", "restore", "restored", "served", "two-away", "undo", "vote-back"}
-
-var brokenPromise = regexp.MustCompile(`(?m)^\s*FAILED +([^\s:]+)`)
-
-// drillPasses waits for a drill's end, and fails the test unless it has kept all promises.
-func drillPasses(t testing.TB, r *clitest.Process) bool {
-	t.Helper()
-	code := r.Code()
-	out := r.Stdout.String()
-	notBegun := code == cli.ExitIncomplete && strings.Contains(out, "busy machine") && !brokenPromise.MatchString(out) &&
-		strings.Contains(r.Stderr.String(), "the drill has not begun")
-	if notBegun || code == cli.ExitFailed && onlyLate(out) {
-		t = timing.Sensitive(t)
-	}
-	return assert.Zero(t, code, "%s%s", &r.Stdout, &r.Stderr)
-}
-
-// onlyLate returns whether a drill's output has broken promises, and all of them are of liveness.
-func onlyLate(out string) bool {
-	broken := brokenPromise.FindAllStringSubmatch(out, -1)
-	taken := strings.Contains(out, string(redlock.LossTaken)) && slices.ContainsFunc(broken, func(m []string) bool { return m[1] == "held" || m[1] == "renew" })
-	return len(broken) > 0 && !taken && !slices.ContainsFunc(broken, func(m []string) bool { return !slices.Contains(liveness, m[1]) })
-}
-
-// needsQuiet leaves a test out of the quick round, make test: a drill measures real time, and a busy machine breaks its promises.
-func needsQuiet(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("a drill in real time: make test-all")
-	}
 }

@@ -1,17 +1,15 @@
-package run
+package command
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/suites/command/slowwatcher"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
@@ -45,10 +43,9 @@ func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {
 			t.Parallel()
 			flags := "--once 23h k"
 			if name == "cut off" { // the only case that waits for the deadline
-				flags += " --ttl 3s --grace 100ms"
+				flags += " --ttl 4s --grace 100ms"
 			}
 			ns, ws, r := launchProbed(t, 3, underLock(flags, "probe", "billing"))
-			ws.awaitStart(1)
 			end(run{r, ns, ws.next()})
 			require.NotContains(t, r.Stderr.String(), "again")
 			requireHoldStays(t, ns)
@@ -62,34 +59,31 @@ func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {
 func TestAJobThatMaxHoldEndsKeepsItsHold(t *testing.T) {
 	t.Parallel()
 	test := func(t *testing.T, flag string, late bool) {
-		ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 3s --grace 150ms k", "probe", "job", "stubborn"))
-		ws.awaitStart(1)
+		ns, ws, r := launchProbed(t, 3, underLock(flag+" 23h --max-hold 5s --grace 150ms k", "probe", "job", "stubborn"))
 		if w := ws.next(); late {
-			over := time.After(3 * time.Second)
+			over := time.After(5 * time.Second)
 			r.Signal(syscall.SIGSTOP)
 			clitest.Await(t, "the job's end", w.death)
 			<-over
 			r.Signal(syscall.SIGCONT)
 		}
 		r.RequireExit(cli.ExitLost)
-		require.NotContains(timing.Sensitive(t), r.Stderr.String(), "too few nodes have stored")
+		require.NotContains(t, r.Stderr.String(), "too few nodes have stored")
 		requireHoldStays(t, ns)
 	}
-	var cases sync.WaitGroup // they only wait, so all run at once, whatever -parallel allows
 	for _, flag := range []string{"--once", "--min-hold"} {
 		for when, late := range map[string]bool{" released in time": false, " released late": true} {
-			cases.Go(func() { t.Run(flag+when, func(t *testing.T) { test(t, flag, late) }) })
+			t.Run(flag+when, func(t *testing.T) { t.Parallel(); test(t, flag, late) })
 		}
 	}
-	cases.Wait()
 }
 
-// requireFreeSoon fails unless all nodes free these keys within the default restart guard. redlock release succeeds without a slow one.
+// requireFreeSoon fails unless all nodes free these keys within the default restart guard.
 func requireFreeSoon(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
 	t.Helper()
 	for _, key := range keys {
 		for _, n := range ns.All() {
-			require.LessOrEqual(timing.Sensitive(t), n.TTL(key), cli.DefaultGuard, key)
+			require.LessOrEqual(t, n.TTL(key), cli.DefaultGuard, key)
 		}
 	}
 }
@@ -99,7 +93,7 @@ func releaseHold(t *testing.T, ns *redlocktest.Nodes, prefix string) {
 	t.Helper()
 	value, _ := ns.Node(0).Get(prefix + "k")
 	r := clitest.Launch(t, ns, []string{"release", "k", "--yes", "--id", token.ID(value), "--prefix", prefix})
-	require.Zero(timing.Sensitive(t), r.Code(), "%s", &r.Stderr)
+	require.Zero(t, r.Code(), "%s", &r.Stderr)
 }
 
 func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
@@ -136,13 +130,13 @@ func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
 	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")
 	clitest.WriteScript(t, script, "#!/bin/sh -e\n"+strings.ReplaceAll(advice, "release", "release --yes"))
 	advised := s.host(script)
-	require.Zero(timing.Sensitive(t), advised.Code(), "%s", &advised.Stderr)
+	require.Zero(t, advised.Code(), "%s", &advised.Stderr)
 	requireFreeSoon(t, s.ns, "lock:k", "lock:it's $a key")
 }
 
 func TestACommandIsNotStartedInItsGrace(t *testing.T) {
 	t.Parallel()
-	r := clitest.Launch(t, redlocktest.Start(t, 3), shellJob("run k --once 1h --max-hold 15s --grace 14s", "echo ran"), clitest.Env(envWatcherDelay+"=1s"))
+	r := clitest.Launch(t, redlocktest.Start(t, 3), shellJob("run k --once 1h --max-hold 15s --grace 14s", "echo ran"), clitest.Env(slowwatcher.By(time.Second)))
 	code := r.Code()
 	require.Regexp(t, "not started.*redlock release", r.Stderr.String())
 	require.Equal(t, cli.ExitLost, code)
@@ -164,8 +158,8 @@ func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
 		"-q --once 22h":            false,
 	} {
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
-		require.Zero(timing.Sensitive(t), r.Code(), flags)
-		said := regexp.MustCompile("(?m)^redlock: waiting: .*no quorum.*\n").ReplaceAllString(r.Stderr.String(), "") // on a busy machine
+		require.Zero(t, r.Code(), flags)
+		said := r.Stderr.String()
 		if warns {
 			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, said, flags)
 		} else {

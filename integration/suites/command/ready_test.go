@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package admin
+package command
 
 import (
 	"testing"
@@ -12,7 +12,6 @@ import (
 )
 
 func TestReadyAsksOneNodeOrAll(t *testing.T) {
-	t.Parallel()
 	ns := redlocktest.Start(t, 3)
 	out, errs := look(t, ns, nil, cli.ExitOK, "ready", "--wait", "30")
 	require.Equal(t, "all 3 nodes vote\n", out+errs)
@@ -32,7 +31,6 @@ func TestReadyAsksOneNodeOrAll(t *testing.T) {
 }
 
 func TestReadyFoundsAKeyspaceWithTheSettingsOfItsFlags(t *testing.T) {
-	t.Parallel()
 	ns := clitest.EmptyNodes(t, 3)
 	out, errs := look(t, ns, nil, cli.ExitOK, "ready", "--wait", "30s", "--guard", "1s", "--failover", "0", "--quorum", "3")
 	require.Equal(t, "all 3 nodes vote\n", out+errs, "off a terminal, a wait shows nothing")
@@ -40,7 +38,6 @@ func TestReadyFoundsAKeyspaceWithTheSettingsOfItsFlags(t *testing.T) {
 }
 
 func TestReadyRefusesBadArgumentsBeforeItChangesANode(t *testing.T) {
-	t.Parallel()
 	ns := clitest.EmptyNodes(t, 3)
 	for arg, says := range map[string]string{
 		"--node=127.0.0.1:1":                 "not in the list",
@@ -71,9 +68,4 @@ func TestReadyRefusesOneOfTheEnvironmentsNodesAsTheWholeList(t *testing.T) {
 		t.Setenv(cli.EnvNodes, other)
 		clitest.Execute(t, cli.ExitFailed, "ready", "--nodes", ns.URLs()[0])
 	}
-}
-
-func TestTheShellCompletesANode(t *testing.T) {
-	out, _ := clitest.Execute(t, cli.ExitOK, "__complete", "ready", "--nodes", "127.0.0.1:1", "--node", "")
-	require.Contains(t, out, "127.0.0.1:1\n")
 }

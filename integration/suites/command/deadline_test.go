@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package run
+package command
 
 import (
 	"bufio"
@@ -14,27 +14,31 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-const guardTTL = 2 * time.Second
+// With this TTL, a renewal has 3 s to succeed. Otherwise the job gets TERM 3 s before the deadline, and KILL 1 s before it. A busy machine
+// does not use up these margins.
+const (
+	shortTTL = 9 * time.Second
+	validity = shortTTL * 99 / 100
+)
 
-// freezeMajority freezes three of five nodes and returns a time at which no lock of guardTTL on them can still be valid.
-func freezeMajority(ns *redlocktest.Nodes) time.Time { return freezeMajorityUnder(ns, guardTTL) }
+var withShortTTL = " --ttl " + shortTTL.String()
 
-// freezeMajorityUnder is freezeMajority for another TTL.
-func freezeMajorityUnder(ns *redlocktest.Nodes, ttl time.Duration) time.Time {
+// freezeMajority freezes three of five nodes and returns a time at which no lock of shortTTL on them can still be valid.
+func freezeMajority(ns *redlocktest.Nodes) time.Time {
 	for i := range 3 {
 		ns.Node(i).Freeze()
 	}
-	return time.Now().Add(ttl * 99 / 100)
+	return time.Now().Add(validity)
 }
 
 func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
-	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 2s --grace 900ms", "probe", "leader", "stubborn", "member"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	deadline := freezeMajority(ns)
 
@@ -44,7 +48,7 @@ func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 	for _, w := range []*probe{leader, member} {
 		died := clitest.Await(t, "death", w.death)
 		require.False(t, died.After(deadline), "%s outlived the deadline by %v", w.role, died.Sub(deadline))
-		assert.Greater(timing.Sensitive(t), died.Sub(asked), 300*time.Millisecond, "KILL came with TERM")
+		assert.Greater(t, died.Sub(asked), 300*time.Millisecond, "KILL came with TERM")
 	}
 	r.RequireExit(cli.ExitLost)
 	require.Contains(t, r.Stderr.String(), "no answer within", "the reason of a node")
@@ -52,21 +56,23 @@ func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 }
 
 func TestACommandThatEndsOnTermIsStillALoss(t *testing.T) {
-	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 2s", "probe", "w"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "w"))
 	w := ws.next()
 	deadline := freezeMajority(ns)
-	require.True(t, clitest.Await(t, "death", w.death).Before(deadline))
+	requireEndedBy(t, deadline, w)
 	require.Equal(t, cli.ExitLost, r.Code(), "it exited with 0")
 	require.Contains(t, r.Stderr.String(), "it exited with 0")
 	require.NotContains(t, r.Stderr.String(), "KILL")
 }
 
 func TestABackgroundChildOfAShellIsGoneAfterALoss(t *testing.T) {
+	t.Parallel()
 	ns := redlocktest.Start(t, 5)
 	out, in, err := os.Pipe()
 	require.NoError(t, err)
 	defer out.Close()
-	r := clitest.Launch(t, ns, []string{"run", "k", "--ttl", "2s", "--", "sh", "-c", "sleep 100 & echo $!; wait"},
+	r := clitest.Launch(t, ns, []string{"run", "k", "--ttl", shortTTL.String(), "--", "sh", "-c", "sleep 100 & echo $!; wait"},
 		func(c *exec.Cmd) { c.Stdout = in })
 	require.NoError(t, in.Close())
 	lines := bufio.NewReader(out)
@@ -82,7 +88,8 @@ func TestABackgroundChildOfAShellIsGoneAfterALoss(t *testing.T) {
 }
 
 func TestAShortOutageEndsNothing(t *testing.T) {
-	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 4s --grace 500ms", "probe", "w"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 6s --grace 100ms", "probe", "w"))
 	w := ws.next()
 	freezeMajority(ns)
 	require.Eventually(t, func() bool { return ns.Node(0).Pending() > 0 }, clitest.Patience, time.Millisecond, "no renewal came")
@@ -90,13 +97,14 @@ func TestAShortOutageEndsNothing(t *testing.T) {
 		ns.Node(i).Thaw()
 	}
 	moreRounds(t, ns.Node(0), 4) // longer than the lock would have lasted without a renewal
-	require.Empty(timing.Sensitive(t), w.said, "it was told to end")
+	require.Empty(t, w.said, "it was told to end")
 	w.exit(6)
 	r.RequireExit(6)
 }
 
 func TestAnEarlierLossKillsAtOnce(t *testing.T) {
-	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 4s --grace 200ms", "probe", "leader", "stubborn", "member"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	awaitKey(t, ns.Node(4), "lock:k")
 	for i := range 3 {
@@ -105,29 +113,27 @@ func TestAnEarlierLossKillsAtOnce(t *testing.T) {
 	// The next renewal is refused, and the other nodes release the lock.
 	given := func() bool { _, has := ns.Node(4).Get("lock:k"); return !has }
 	require.Eventually(t, given, clitest.Patience, time.Millisecond, "the loss did not come")
-	limit := time.Now().Add(300 * time.Millisecond)
-	require.True(t, clitest.Await(t, "death", leader.death).Before(limit))
-	require.True(t, clitest.Await(t, "death", member.death).Before(limit))
+	limit := time.Now().Add(2 * time.Second) // the grace would begin after 3 s
+	requireEndedBy(t, limit, leader)
+	requireEndedBy(t, limit, member)
 	r.RequireExit(cli.ExitLost, "KILL to the command: lock on \"k\" lost")
 	require.Contains(t, r.Stderr.String(), "not ours")
 	require.NotContains(t, r.Stderr.String(), "TERM to the command")
 }
 
 func TestMaxHoldEndsTheCommandInTime(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	began := time.Now()
-	r := clitest.Launch(t, ns, underLock("k --ttl 20s --max-hold 3s --grace 1500ms", "probe", "w"), withProbes(ws))
-	r.RequireExit(cli.ExitLost)
-	require.Eventually(timing.Sensitive(t), func() bool { return len(ws.new) > 0 }, time.Second, time.Millisecond,
-		"the hold was over before the command had started: %s", &r.Stderr)
-	require.Equal(t, "terminated", clitest.Await(t, "TERM", ws.next().said))
-	require.Less(timing.Sensitive(t), time.Since(began), 5*time.Second)
-	require.Contains(t, r.Stderr.String(), "--max-hold 3s is over")
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 20s --max-hold 8s --grace 3s", "probe", "w"))
+	w := ws.next()
+	requireEndedBy(t, time.Now().Add(8*time.Second), w)
+	require.Equal(t, "terminated", <-w.said)
+	r.RequireExit(cli.ExitLost, "--max-hold 8s is over")
 	requireFree(t, ns, "lock:k")
 }
 
 func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
-	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 5s --grace 500ms", "probe", "leader", "stubborn", "member"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 3, underLock("k --grace 3s", "probe", "leader", "stubborn", "member"))
 	leader, member := ws.pair("leader")
 	awaitKey(t, ns.Node(0), "lock:k")
 	leader.exit(4)
@@ -140,25 +146,25 @@ func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
 }
 
 func TestTheLockIsRenewedForAsLongAsTheCommandRuns(t *testing.T) {
-	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 3s", "probe", "w"))
+	t.Parallel()
+	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 4s --grace 100ms", "probe", "w"))
 	w := ws.next()
-	moreRounds(t, ns.Node(0), 4) // one a second: longer than the lock would have lasted without
-	require.Empty(timing.Sensitive(t), w.said, "it was told to end")
+	moreRounds(t, ns.Node(0), 4) // longer than the lock would have lasted without
+	require.Empty(t, w.said, "it was told to end")
 	w.exit(0)
 	r.RequireExit(0)
 }
 
 func TestAClosedStderrDoesNotEndRedlock(t *testing.T) {
-	ns, ws := redlocktest.Start(t, 5), startProbes(t)
+	t.Parallel()
 	in, out, err := os.Pipe()
 	require.NoError(t, err)
-	r := clitest.Launch(t, ns, underLock("k --ttl 2s", "probe", "leader", "stubborn", "member"), withProbes(ws),
-		func(c *exec.Cmd) { c.Stderr = out })
+	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "leader", "stubborn", "member"), func(c *exec.Cmd) { c.Stderr = out })
 	leader, member := ws.pair("leader")
 	require.NoError(t, in.Close())
 	require.NoError(t, out.Close())
 	deadline := freezeMajority(ns)
-	require.False(t, clitest.Await(t, "death", leader.death).After(deadline))
-	require.False(t, clitest.Await(t, "death", member.death).After(deadline))
+	requireEndedBy(t, deadline, leader)
+	requireEndedBy(t, deadline, member)
 	r.RequireExit(cli.ExitLost)
 }

@@ -1,6 +1,6 @@
 //go:build linux || darwin
 
-package run
+package command
 
 import (
 	"os"
@@ -61,8 +61,7 @@ func TestAJobWithAMinimumHoldWaitsForNodesThatDoNotAnswer(t *testing.T) {
 
 func TestOneHostLeadsUntilItsCommandExits(t *testing.T) {
 	t.Parallel()
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
-	first := clitest.Launch(t, ns, asLeader("cron", "probe", "first"), withProbes(ws))
+	ns, ws, first := launchProbed(t, 3, asLeader("cron", "probe", "first"))
 	one := ws.next()
 	second := clitest.Launch(t, ns, asLeader("cron", "probe", "second"), withProbes(ws))
 	moreRounds(t, ns.Node(0), 6)
@@ -81,20 +80,21 @@ func TestOneHostLeadsUntilItsCommandExits(t *testing.T) {
 
 func TestALeaderWithoutItsLockCampaignsAgain(t *testing.T) {
 	t.Parallel()
-	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	for name, end := range map[string]func(n *redlocktest.Node){
 		"its keys are lost": func(n *redlocktest.Node) { n.Set("lock:cron", "another", 500*time.Millisecond) },
-		"nodes are silent":  func(n *redlocktest.Node) { n.Freeze(); time.AfterFunc(3*time.Second, n.Thaw) },
+		"nodes are silent":  func(n *redlocktest.Node) { n.Freeze(); time.AfterFunc(5*time.Second, n.Thaw) },
 	} {
-		r := clitest.Launch(t, ns, asLeader("cron --ttl 2s", "probe", "leader"), withProbes(ws))
-		before := ws.next()
-		for _, n := range ns.All() {
-			end(n)
-		}
-		clitest.Await(t, name+": the end of the first term", before.death)
-		again := ws.next()
-		again.exit(7)
-		r.RequireExit(7)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns, ws, r := launchProbed(t, 3, asLeader("cron --ttl 4s --grace 100ms", "probe", "leader"))
+			before := ws.next()
+			for _, n := range ns.All() {
+				end(n)
+			}
+			clitest.Await(t, "the end of the first term", before.death)
+			ws.next().exit(7)
+			r.RequireExit(7)
+		})
 	}
 }
 

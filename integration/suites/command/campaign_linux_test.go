@@ -1,4 +1,4 @@
-package run
+package command
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -23,7 +22,7 @@ func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 		return log
 	}
 	a := host("a", "", `leading "k" as "a", with fencing token [1-9]`)
-	const quick = "--ttl 3s --grace 100ms"
+	const quick = "--ttl 6s --grace 100ms"
 	logs := map[string]*logFile{"b": host("b", quick, `standby for "k": the leader is "a"`), "c": host("c", quick, `the leader is "a"`)}
 
 	// 1. The leader changes. A standby makes another attempt once it has subscribed, and then none while it stays in the queue.
@@ -33,7 +32,7 @@ func TestLeadLogsEachChangeOfStateToAFile(t *testing.T) {
 	second := ws.next().role
 	third := logs[map[string]string{"b": "c", "c": "b"}[second]]
 	third.await(`the leader is "` + second + `"`)
-	require.Equal(timing.Sensitive(t), 2, strings.Count(third.text(), "\n"), third.text())
+	require.Equal(t, 2, strings.Count(third.text(), "\n"), third.text())
 
 	// 2. The nodes hang.
 	for _, n := range ns.All() {
@@ -54,14 +53,13 @@ func TestAStoppedJobIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	for role, args := range map[string]string{
 		"command": "lead k --ttl 10m --guard 0 --prefix slow:", // no search comes in time
-		"child":   "run k --ttl 3s --grace 100ms",
+		"child":   "run k --ttl 4s --grace 100ms",
 	} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
 			ns, ws := redlocktest.Start(t, 3), startProbes(t)
 			log, toLog := toLogFile(t)
 			clitest.Launch(t, ns, shellJob(args, "exec $P command stubborn child"), withProbes(ws), toLog)
-			ws.awaitStart(2)
 			w := ws.byRole(2)[role]
 			require.NoError(t, syscall.Kill(w.pid, syscall.SIGSTOP))
 			log.await(fmt.Sprintf("warning: process %d of the job is stopped", w.pid))
@@ -73,17 +71,17 @@ func TestAStoppedJobIsWarnedOf(t *testing.T) {
 func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 	t.Parallel()
 	log, toLog := toLogFile(t)
-	ns, ws, _ := launchProbed(t, 3, asLeader("k --ttl 3s --grace 1500ms", "probe", "leader", "stubborn"), toLog)
+	ns, ws, _ := launchProbed(t, 3, asLeader("k --ttl 6s --grace 3s", "probe", "leader", "stubborn"), toLog)
 	w := ws.next()
 	for _, n := range ns.All() {
 		n.Fail("ERR not now", "evalsha")
 	}
-	require.Equal(timing.Sensitive(t), "terminated", clitest.Await(t, "TERM", w.said))
+	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
 	for _, n := range ns.All() {
 		n.Fail("")
 	}
-	log.await("still runs 3s after TERM|KILL")
-	require.NotContains(timing.Sensitive(t), log.text(), "KILL")
+	log.await("still runs 6s after TERM|KILL")
+	require.NotContains(t, log.text(), "KILL")
 	w.exit(0)
 	ws.next()
 	log.await(`no longer leading(?s:.*)leading "k" as`)
@@ -93,7 +91,7 @@ func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 // The watcher learns of a renewal a little later. If redlock is stopped in between, its job is killed under a lock that has had no grace.
 func TestALeaderCampaignsAgainAfterItsWatcherKilledTheJobEarly(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 3s --grace 100ms", "probe", "leader"))
+	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 4s --grace 100ms", "probe", "leader"))
 	w := ws.next()
 	moreRounds(t, ns.Node(2), 1)
 	time.Sleep(20 * time.Millisecond) // aims at that gap; the outcome must be the same beside it
@@ -112,16 +110,16 @@ func TestALeaderCampaignsAgainAfterItsWatcherKilledTheJobEarly(t *testing.T) {
 func TestACommandThatExitsByItselfEndsTheCampaignEvenIfAGraceFollows(t *testing.T) {
 	t.Parallel()
 	log, toLog := toLogFile(t)
-	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 3s --grace 1500ms", "probe", "leader", "stubborn", "leftover"), toLog)
+	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 9s --grace 4500ms", "probe", "leader", "stubborn", "leftover"), toLog)
 	leader, leftover := ws.pair("leader")
 	moreRounds(t, ns.Node(2), 1)
 	for _, n := range ns.All() {
 		n.Fail("ERR not now", "evalsha")
 	}
-	moreRounds(t, ns.Node(2), 1) // a second later, half a second before the grace
+	moreRounds(t, ns.Node(2), 1) // 3 s later, 1.5 s before the grace
 	leader.exit(4)
 	clitest.Await(t, "the leftover's end", leftover.death)
 	log.await("no longer leading")
-	require.Contains(timing.Sensitive(t), log.text(), "it exited with 4", "the grace came before the exit")
+	require.Contains(t, log.text(), "it exited with 4", "the grace came before the exit")
 	r.RequireExit(4)
 }
