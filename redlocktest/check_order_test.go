@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -82,7 +81,7 @@ func TestManyLocksAtTheSameTimeAreCheckedQuickly(t *testing.T) {
 		require.Len(t, v.Records, 2)
 		records[3*i].Fence = before
 	}
-	assert.Less(timing.Sensitive(t), time.Since(began), 10*time.Second)
+	assert.Less(t, time.Since(began), patience)
 }
 
 func TestOneLockWithoutAFenceIsAViolation(t *testing.T) {

@@ -50,13 +50,16 @@ func TestKeysExpireByTheRealClock(t *testing.T) {
 }
 
 func TestExpiryIsSeenPastTheFaults(t *testing.T) {
-	n := Start(t, 1).Node(0)
-	n.Set("k", "v", 20*time.Millisecond)
-	require.Positive(t, n.TTL("k"))
-	n.Freeze()
-	eventually(t, func() bool { _, ok := n.Get("k"); return !ok }, "expired in the freeze")
-	require.Equal(t, NoKey, n.TTL("k"))
-	require.Empty(t, n.Keys())
+	bubble(t, func(t *testing.T, n *Node, _ func() *wire) {
+		n.Set("k", "v", time.Second)
+		require.Positive(t, n.TTL("k"))
+		n.Freeze()
+		time.Sleep(2 * time.Second)
+		_, found := n.Get("k")
+		require.False(t, found, "expired in the freeze")
+		require.Equal(t, NoKey, n.TTL("k"))
+		require.Empty(t, n.Keys())
+	})
 }
 
 func TestTimeIsReal(t *testing.T) {

@@ -57,23 +57,31 @@ func TestJitterIsRandomAndRepeatable(t *testing.T) {
 	require.NotEqual(t, first, run(8))
 }
 
+// echoMany sends many requests at once, and requires their replies in order. It returns how long the first and the last one took.
+func echoMany(t *testing.T, c *wire) (first, last time.Duration) {
+	const requests = 100
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		for i := range requests {
+			c.send("ECHO " + itoa(i))
+		}
+	})
+	begin := time.Now()
+	for i := range requests {
+		c.expect("$"+itoa(len(itoa(i))), itoa(i))
+		if i == 0 {
+			first = time.Since(begin)
+		}
+	}
+	return first, time.Since(begin)
+}
+
 func TestJitterKeepsTheOrderOfAConnection(t *testing.T) {
 	bubble(t, func(t *testing.T, n *Node, dial func() *wire) {
 		n.Jitter(time.Second, 1)
-		c := dial()
-		var sending sync.WaitGroup
-		sending.Go(func() {
-			for i := range 50 {
-				c.send("ECHO " + itoa(i))
-			}
-		})
-		begin := time.Now()
-		for i := range 50 {
-			require.Equal(t, "$"+itoa(len(itoa(i))), c.line())
-			require.Equal(t, itoa(i), c.line())
-		}
-		require.Less(t, time.Since(begin), time.Second, "side by side")
-		sending.Wait()
+		_, last := echoMany(t, dial())
+		require.Less(t, last, time.Second, "side by side")
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 )
 
@@ -48,10 +47,11 @@ func TestBytesOfClosedConnectionsAreExecutedAfterTheThaw(t *testing.T) {
 func TestAClientThatTimedOutHasStillWritten(t *testing.T) {
 	ctx := testContext(t)
 	n := Start(t, 1).Node(0)
-	c := bare(t, n.Addr(), func(o *redis.Options) { o.ReadTimeout = 20 * time.Millisecond })
-	require.NoError(t, c.Ping(ctx).Err())
+	c := connected(t, n.Addr())
 	n.Freeze()
-	require.Error(t, c.Set(ctx, "k", "v", 0).Err())
+	c.send("SET k v")
+	c.requireSilence()
+	require.NoError(t, c.Close())
 	require.Empty(t, n.Keys())
 	n.Thaw()
 	require.NoError(t, n.WaitRequests(ctx, "SET", 1))
@@ -88,7 +88,10 @@ func TestAFrozenNodeBuffersALimitedAmount(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	n.Freeze()
 	c := dial(t, n.Addr())
-	block := make([]byte, 1<<20)
+	block := make([]byte, requestLimit)
+	_, err := c.Write(block[:requestLimit/2])
+	require.NoError(t, err)
+	eventually(t, func() bool { return n.Pending() == requestLimit/2 }, "it buffers")
 	for range 64 { // until nothing more fits
 		_ = c.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 		if _, err := c.Write(block); err != nil {
@@ -96,7 +99,6 @@ func TestAFrozenNodeBuffersALimitedAmount(t *testing.T) {
 		}
 	}
 	require.LessOrEqual(t, n.Pending(), requestLimit+readSize)
-	require.GreaterOrEqual(t, n.Pending(), requestLimit/2)
 	n.Stop()
 	require.Zero(t, n.Pending())
 }

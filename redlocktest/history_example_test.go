@@ -32,7 +32,7 @@ func ExampleHistory() {
 	worker := func(name string) error {
 		r := h.Client(name)
 		pool, err := redlock.New(nodes.Clients(), redlock.WithObserver(r.Observer()),
-			redlock.WithNodeTimeout(2*time.Second)) // so that a busy machine does not matter
+			redlock.WithNodeTimeout(7*time.Second)) // so that a busy machine does not matter
 		if err != nil {
 			return err
 		}

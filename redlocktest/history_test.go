@@ -67,6 +67,10 @@ func init() {
 		if i == 2000 && os.Getenv("REDLOCKTEST_NAME") != "killed" {
 			os.Exit(0)
 		}
+		if i == 10_000 { // the test is slow to kill it, and has to read all of this
+			time.Sleep(5 * time.Minute)
+			os.Exit(0)
+		}
 	}
 }
 

@@ -14,13 +14,16 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/resp"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
 // patience is how long a test waits for something that must happen, even on a slow machine.
 const patience = 20 * time.Second
+
+// roomy is nearly the longest node timeout that the default TTL allows.
+var roomy = redlock.WithNodeTimeout(7 * time.Second)
 
 // silence is how long a test waits for something that must not happen.
 const silence = 30 * time.Millisecond
@@ -40,7 +43,7 @@ func testContext(t testing.TB) context.Context {
 // eventually waits until ok.
 func eventually(t testing.TB, ok func() bool, what string) {
 	t.Helper()
-	require.Eventually(timing.Sensitive(t), ok, patience, time.Millisecond, what)
+	require.Eventually(t, ok, patience, time.Millisecond, what)
 }
 
 // wire is a client that sends only what the test writes. It never retries.
@@ -125,7 +128,7 @@ func (w *wire) requireSilence() {
 
 // bare returns a client without retries.
 func bare(t testing.TB, addr string, change ...func(*redis.Options)) *redis.Client {
-	o := &redis.Options{Addr: addr, MaxRetries: -1, DialerRetries: 1}
+	o := &redis.Options{Addr: addr, MaxRetries: -1, DialerRetries: 1, ReadTimeout: patience}
 	for _, c := range change {
 		c(o)
 	}
@@ -153,3 +156,32 @@ func requireNoGoroutines(t testing.TB) {
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }
+
+// pipeNode returns a server without a network, for virtual time.
+func pipeNode(t *testing.T, name string) (*Node, *redis.Client) {
+	n := &Node{faults: newFaults(), proxy: &Proxy{settings: linkSettings{changed: make(chan struct{})}, links: map[*link]struct{}{}}}
+	e, err := startEngine(n, "", replication{})
+	require.NoError(t, err)
+	e.markedKeyspaces = map[string]bool{}
+	n.engine.Store(e)
+	client := redis.NewClient(&redis.Options{Addr: name, Dialer: func(context.Context, string, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		l := newLink(n.proxy, far)
+		n.proxy.mu.Lock()
+		n.proxy.links[l] = struct{}{}
+		n.proxy.mu.Unlock()
+		n.proxy.running.Go(l.receive)
+		n.proxy.running.Go(l.deliver)
+		e.serve(l)
+		return near, nil
+	}})
+	t.Cleanup(func() {
+		_ = client.Close()
+		for _, l := range n.proxy.currentLinks() {
+			l.kill()
+		}
+		e.close()
+		n.proxy.running.Wait()
+	})
+	return n, client
+}

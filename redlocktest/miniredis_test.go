@@ -8,7 +8,6 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +31,7 @@ func onMiniredis(t *testing.T, test func(t *testing.T, mr *miniredis.Miniredis, 
 }
 
 func newPool(t *testing.T, client redis.UniversalClient, opts ...redlock.Option) *redlock.Pool {
-	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
+	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, append(opts, redlock.WithNodeTimeout(7*time.Second))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool
@@ -107,7 +106,7 @@ func TestWithoutInitMiniredisCallsSayWhatToDoAndDoNotWait(t *testing.T) {
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			require.ErrorContains(t, err, "redlocktest.InitMiniredis")
 		}
-		require.NoError(timing.Sensitive(t), ctx.Err())
+		require.NoError(t, ctx.Err())
 	})
 }
 

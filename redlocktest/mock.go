@@ -15,7 +15,7 @@ import (
 func HeldLock(t testing.TB, resource string) (lock *redlock.Lock, lose func()) {
 	t.Helper()
 	node := Start(t, 1).Node(0)
-	pool, err := redlock.Open([]string{node.URL()}, redlock.WithNodeTimeout(2*time.Second), redlock.WithLogger(nil))
+	pool, err := redlock.Open([]string{node.URL()}, redlock.WithNodeTimeout(7*time.Second), redlock.WithLogger(nil))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,30 +5,16 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/timing"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestDelayIsLatencyAndKeepsOrder(t *testing.T) {
-	n := Start(t, 1).Node(0)
-	c := connected(t, n.Addr())
-	const delay = 50 * time.Millisecond
-	n.Delay(delay)
-	start := time.Now()
-	for i := range 100 {
-		c.send("ECHO " + itoa(i))
-	}
-	require.NoError(t, n.WaitRequests(testContext(t), "ECHO", 100))
-	executed := time.Now()
-	for i := range 100 {
-		require.Equal(t, "$"+itoa(len(itoa(i))), c.line())
-		require.Equal(t, itoa(i), c.line())
-		if i == 0 {
-			require.GreaterOrEqual(t, time.Since(start), delay)
-		}
-	}
-	assert.Less(timing.Sensitive(t), time.Since(executed), 20*delay, "100 replies travel side by side")
+	bubble(t, func(t *testing.T, n *Node, dial func() *wire) {
+		n.Delay(time.Second)
+		first, last := echoMany(t, dial())
+		require.Equal(t, time.Second, first)
+		require.Equal(t, time.Second, last, "the replies travel side by side")
+	})
 }
 
 func TestEndingTheDelayFreesRepliesOnTheirWay(t *testing.T) {

@@ -3,7 +3,6 @@ package redlocktest
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -11,19 +10,54 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/stretchr/testify/require"
-
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/stretchr/testify/require"
 )
 
 // openPool makes a pool, and closes it when the test ends.
-func openPool(t testing.TB, nodes *Nodes, opts ...redlock.Option) *redlock.Pool {
+func openPool(t testing.TB, nodes *Nodes) *redlock.Pool {
 	t.Helper()
-	pool, err := redlock.New(nodes.Clients(), opts...)
+	pool, err := redlock.New(nodes.Clients(), roomy)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool
+}
+
+// recording is a history, its client "a", and three nodes in virtual time.
+type recording struct {
+	*History
+	t       *testing.T
+	a       *Recorder
+	nodes   []*Node
+	clients []*redis.Client
+}
+
+func record(t *testing.T, test func(t *testing.T, h *recording)) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		h := &recording{t: t, History: NewHistory(WithClock(func() time.Duration { return time.Since(start) }))}
+		h.a = h.Client("a")
+		for i := range 3 {
+			n, client := pipeNode(t, "10.0.0."+itoa(i+1)+":6379")
+			h.nodes, h.clients = append(h.nodes, n), append(h.clients, client)
+		}
+		time.Sleep(time.Second)
+		test(t, h)
+	})
+}
+
+func (h *recording) open(opts ...redlock.Option) *redlock.Pool {
+	pool, err := redlock.New(h.clients, opts...)
+	require.NoError(h.t, err)
+	h.t.Cleanup(func() { _ = h.a.Close(pool) })
+	return pool
+}
+
+// after lets time pass, and returns all records of these kinds.
+func (h *recording) after(d time.Duration, kinds ...Kind) []Record {
+	time.Sleep(d)
+	synctest.Wait()
+	return only(h.Records(), kinds...)
 }
 
 // only returns the records of these kinds.
@@ -39,13 +73,14 @@ func kindsOf(records []Record) []Kind {
 	return kinds
 }
 
-func TestALockIsRecordedFromAcquireToRelease(t *testing.T) {
-	ctx := testContext(t)
-	pool := openPool(t, Start(t, 3))
-	h, store := NewHistory(), NewStore()
-	r := h.Client("a")
-	before := h.Now()
-	l, err := r.Lock(ctx, pool, "r")
+func TestALockIsRecordedFromAcquireToRelease(t *testing.T) { record(t, testWholeLock) }
+
+func testWholeLock(t *testing.T, h *recording) {
+	for _, n := range h.nodes {
+		n.Delay(time.Millisecond)
+	}
+	ctx, pool, store, before := t.Context(), h.open(), NewStore(), h.Now()
+	l, err := h.a.Lock(ctx, pool, "r")
 	require.NoError(t, err)
 	require.True(t, l.Check())
 	require.NoError(t, l.Write(ctx, store))
@@ -103,25 +138,19 @@ func TestALossIsRecordedWithItsCauseAndDeadline(t *testing.T) {
 		"no node":  {redlock.WithTTL(time.Second), 2, "lost: "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel() // it waits for the deadline, most of the time
-			ctx, nodes, h := testContext(t), Start(t, 3), NewHistory()
-			pool := openPool(t, nodes, redlock.WithTTL(4*time.Second))
-			hd, err := h.Client("a").Lock(ctx, pool, name, c.opt)
-			require.NoError(t, err)
-			for i := range c.freeze {
-				nodes.Node(i).Freeze()
-			}
-			eventually(t, func() bool { return len(only(h.Records(), Lost)) > 0 }, "the loss is recorded")
-			for i := range c.freeze {
-				nodes.Node(i).Thaw()
-			}
-			lost := only(h.Records(), Lost)
-			require.Len(t, lost, 1)
-			require.Contains(t, lost[0].Text, c.text)
-			require.Equal(t, hd.Token(), lost[0].Hold)
-			require.InDelta(t, lost[0].At, lost[0].Deadline, float64(time.Second))
-			require.Greater(t, lost[0].At, lost[0].Deadline-time.Millisecond)
-			_ = hd.Unlock(ctx)
+			record(t, func(t *testing.T, h *recording) {
+				hd, err := h.a.Lock(t.Context(), h.open(redlock.WithTTL(4*time.Second)), name, c.opt)
+				require.NoError(t, err)
+				for _, n := range h.nodes[:c.freeze] {
+					n.Freeze()
+					defer n.Thaw()
+				}
+				lost := h.after(2*time.Second, Lost)
+				require.Len(t, lost, 1)
+				require.Contains(t, lost[0].Text, c.text)
+				require.Equal(t, hd.Token(), lost[0].Hold)
+				require.Equal(t, lost[0].Deadline, lost[0].At)
+			})
 		})
 	}
 }
@@ -129,22 +158,14 @@ func TestALossIsRecordedWithItsCauseAndDeadline(t *testing.T) {
 func TestALossThatOnlyOneSignalReportsIsLate(t *testing.T) {
 	for name, missing := range map[string]string{"lost": "Context did not end", "context": "Lost was not closed"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				start := time.Now()
-				h := NewHistory(WithClock(func() time.Duration { return time.Since(start) }))
-				r := h.Client("a")
-				_, client := pipeNode(t, "10.0.0.1:6379")
-				pool, err := redlock.New([]*redis.Client{client})
+			record(t, func(t *testing.T, h *recording) {
+				lock, err := h.open().Lock(t.Context(), "r", redlock.WithLease(5*time.Second))
 				require.NoError(t, err)
-				defer func() { _ = pool.Close() }()
-				time.Sleep(time.Second)
-				lock, err := pool.Lock(t.Context(), "r", redlock.WithLease(5*time.Second))
-				require.NoError(t, err)
-				l := r.AddLock(lock, time.Second)
+				l := h.a.AddLock(lock, time.Second)
 				l.mu.Lock()
 				l.ended = true // its own goroutine sees both signals; it is not what this test checks
 				l.mu.Unlock()
-				one := &RecordedLock{Lock: lock, recorder: r, resources: l.resources, deadline: l.deadline, unlocked: make(chan struct{})}
+				one := &RecordedLock{Lock: lock, recorder: h.a, resources: l.resources, deadline: l.deadline, unlocked: make(chan struct{})}
 				lost, dead := l.Lost(), l.Context().Done()
 				if name == "lost" {
 					dead = make(chan struct{})
@@ -152,9 +173,7 @@ func TestALossThatOnlyOneSignalReportsIsLate(t *testing.T) {
 					lost = make(chan struct{})
 				}
 				go one.watch(lost, dead)
-				time.Sleep(10 * time.Second)
-				synctest.Wait() // if a goroutine were left, the bubble would not end
-				told := only(h.Records(), Lost)
+				told := h.after(10*time.Second, Lost) // if a goroutine were left, the bubble would not end
 				require.Len(t, told, 1)
 				require.Equal(t, l.deadline+time.Second, told[0].At)
 				require.Contains(t, told[0].Text, missing)
@@ -174,48 +193,39 @@ func TestAnUnknownLossReasonIsRecordedAsItIs(t *testing.T) {
 func TestRenewalsAreRecorded(t *testing.T) {
 	for name, observed := range map[string]bool{"as they happen": true, "without an observer": false} {
 		t.Run(name, func(t *testing.T) {
-			ctx := testContext(t)
-			h := NewHistory()
-			r := h.Client("a")
-			opts := []redlock.Option{redlock.WithTTL(200 * time.Millisecond)}
-			if observed {
-				opts = append(opts, redlock.WithObserver(r.Observer()))
-			}
-			l, err := r.Lock(ctx, openPool(t, Start(t, 3), opts...), "r")
-			require.NoError(t, err)
-			eventually(t, func() bool { return len(only(h.Records(), Extended)) >= 3 }, "three renewals")
-			require.NoError(timing.Sensitive(t), l.Extend(ctx))
-			require.NoError(timing.Sensitive(t), l.Unlock(ctx))
-			deadline := only(h.Records(), Acquired)[0].Deadline
-			for _, rec := range only(h.Records(), Extended) {
-				require.Greater(t, rec.Deadline, deadline)
-				require.Less(t, rec.At, deadline+time.Second)
-				deadline = rec.Deadline
-			}
+			record(t, func(t *testing.T, h *recording) {
+				opts := []redlock.Option{redlock.WithTTL(200 * time.Millisecond)}
+				if observed {
+					opts = append(opts, redlock.WithObserver(h.a.Observer()))
+				}
+				l, err := h.a.Lock(t.Context(), h.open(opts...), "r")
+				require.NoError(t, err)
+				require.GreaterOrEqual(t, len(h.after(time.Second, Extended)), 3)
+				require.NoError(t, l.Extend(t.Context()))
+				require.NoError(t, l.Unlock(t.Context()))
+				deadline := only(h.Records(), Acquired)[0].Deadline
+				for _, rec := range only(h.Records(), Extended) {
+					require.Greater(t, rec.Deadline, deadline)
+					require.Less(t, rec.At, deadline+time.Second)
+					deadline = rec.Deadline
+				}
+			})
 		})
 	}
 }
 
 func TestEventsAboutNodesAreRecorded(t *testing.T) {
-	ctx := testContext(t)
-	nodes := Start(t, 3)
-	h := NewHistory()
-	r := h.Client("a")
-	pool := openPool(t, nodes, redlock.WithTTL(400*time.Millisecond),
-		redlock.WithRestartGuard(400*time.Millisecond), redlock.WithFailover(0), redlock.WithObserver(r.Observer()))
-	_, err := r.Lock(ctx, pool, "r")
-	require.NoError(t, err)
-	require.NoError(t, nodes.Node(0).Restart())
-	said := func(text string) []Record {
-		return slices.DeleteFunc(only(h.Records(), NodeEvent), func(r Record) bool { return r.Text != text || r.Node != nodes.Node(0).Addr() })
-	}
-	eventually(t, func() bool { return len(said("vote lost")) == 1 }, "vote lost")
-	lost := said("vote lost")[0]
-	require.Equal(t, Record{At: lost.At, Kind: NodeEvent, Client: "a", Node: nodes.Node(0).Addr(), Text: "vote lost"}, lost)
-	eventually(t, func() bool {
-		back := said("vote back")
-		return len(back) > 0 && back[len(back)-1].At > lost.At
-	}, "it votes again")
+	record(t, func(t *testing.T, h *recording) {
+		_, err := h.a.Lock(t.Context(), h.open(redlock.WithObserver(h.a.Observer())), "r")
+		require.NoError(t, err)
+		before := len(h.after(time.Second, NodeEvent))
+		h.nodes[0].FlushAll()
+		events := h.after(2*time.Minute, NodeEvent)[before:]
+		require.Len(t, events, 2)
+		for i, text := range []string{"vote lost", "vote back"} {
+			require.Equal(t, Record{At: events[i].At, Kind: NodeEvent, Client: "a", Node: h.clients[0].Options().Addr, Text: text}, events[i])
+		}
+	})
 }
 
 func TestCloseRecordsTheReleaseOfAllLocks(t *testing.T) {
@@ -286,57 +296,16 @@ func TestTheLastPauseOfAProcessIsRecorded(t *testing.T) {
 	})
 }
 
-// pipeNode returns a server without a network, for virtual time.
-func pipeNode(t *testing.T, name string) (*Node, *redis.Client) {
-	n := &Node{faults: newFaults(), proxy: &Proxy{settings: linkSettings{changed: make(chan struct{})}, links: map[*link]struct{}{}}}
-	e, err := startEngine(n, "", replication{})
-	require.NoError(t, err)
-	e.markedKeyspaces = map[string]bool{}
-	n.engine.Store(e)
-	client := redis.NewClient(&redis.Options{Addr: name, Dialer: func(context.Context, string, string) (net.Conn, error) {
-		near, far := net.Pipe()
-		l := newLink(n.proxy, far)
-		n.proxy.mu.Lock()
-		n.proxy.links[l] = struct{}{}
-		n.proxy.mu.Unlock()
-		n.proxy.running.Go(l.receive)
-		n.proxy.running.Go(l.deliver)
-		e.serve(l)
-		return near, nil
-	}})
-	t.Cleanup(func() {
-		_ = client.Close()
-		for _, l := range n.proxy.currentLinks() {
-			l.kill()
-		}
-		e.close()
-		n.proxy.running.Wait()
-	})
-	return n, client
-}
-
 func TestRecordingWorksInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		start := time.Now()
-		h := NewHistory(WithClock(func() time.Duration { return time.Since(start) }))
-		r := h.Client("a")
-		var clients []*redis.Client
-		for i := range 3 {
-			_, client := pipeNode(t, "10.0.0."+itoa(i+1)+":6379")
-			clients = append(clients, client)
-		}
-		pool, err := redlock.New(clients, redlock.WithTTL(9*time.Second), redlock.WithObserver(r.Observer()))
+	record(t, func(t *testing.T, h *recording) {
+		pool := h.open(redlock.WithTTL(9*time.Second), redlock.WithObserver(h.a.Observer()))
+		l, err := h.a.Lock(t.Context(), pool, "r", redlock.WithMaxHold(time.Minute))
 		require.NoError(t, err)
-		l, err := r.Lock(t.Context(), pool, "r", redlock.WithMaxHold(time.Minute))
-		require.NoError(t, err)
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
+		require.Greater(t, len(h.after(2*time.Minute, Extended)), 10)
 		require.False(t, l.Check())
-		require.NoError(t, r.Close(pool))
-		all := h.Records()
-		require.Greater(t, len(only(all, Extended)), 10)
-		lost := only(all, Lost)[0]
-		require.InDelta(t, only(all, Acquired)[0].At+time.Minute, lost.At, float64(time.Second))
+		require.NoError(t, h.a.Close(pool))
+		lost := only(h.Records(), Lost)[0]
+		require.InDelta(t, only(h.Records(), Acquired)[0].At+time.Minute, lost.At, float64(time.Second))
 		require.Equal(t, lost.Deadline, lost.At)
 	})
 }

@@ -17,7 +17,7 @@ import (
 // locks returns whether a new pool with the default restart guard gets a lock at once.
 func locks(t *testing.T, clients []*redis.Client, opts ...redlock.Option) bool {
 	t.Helper()
-	pool, err := redlock.New(clients, opts...)
+	pool, err := redlock.New(clients, append(opts, roomy)...)
 	require.NoError(t, err)
 	defer func() { _ = pool.Close() }()
 	lock, err := pool.TryLock(testContext(t), "k")
@@ -111,10 +111,7 @@ func TestInitMayBeRepeatedWhileALockIsHeld(t *testing.T) {
 	ns, clients := newServers(t, 3)
 	Init(t, clients...)
 	Init(t, clients...)
-	pool, err := redlock.New(clients, redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, err)
-	defer pool.Close()
-	held, err := pool.TryLock(ctx, "held")
+	held, err := openPool(t, ns).TryLock(ctx, "held")
 	require.NoError(t, err)
 	eventually(t, func() bool { return held.Extend(ctx) == nil && held.Margin() == 1 }, "the lock is on all nodes")
 
@@ -132,20 +129,17 @@ func TestInitMayBeRepeatedWhileALockIsHeld(t *testing.T) {
 func TestInitRefusesServersThatVoteInAPoolOfAnotherSize(t *testing.T) {
 	_, clients := newServers(t, 3)
 	Init(t, clients...)
-	require.True(t, locks(t, clients, redlock.WithNodeTimeout(2*time.Second)))
+	require.True(t, locks(t, clients))
 	require.Contains(t, refusalOfInit(t, clients[0]), "used before")
 }
 
 func TestParallelTestsMayEachCallInit(t *testing.T) {
-	_, clients := newServers(t, 3)
+	ns, clients := newServers(t, 3)
 	for i := range 8 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
 			Init(t, clients...)
-			pool, err := redlock.New(clients, redlock.WithNodeTimeout(2*time.Second))
-			require.NoError(t, err)
-			defer pool.Close()
-			_, err = pool.TryLock(testContext(t), t.Name())
+			_, err := openPool(t, ns).TryLock(testContext(t), t.Name())
 			require.NoError(t, err)
 		})
 	}
@@ -177,5 +171,5 @@ func TestInitOutlastsThatOfAnotherProcess(t *testing.T) {
 		require.NoError(t, clients[0].HSet(testContext(t), "lock:redlock:node", protocol.MarkerField, string(halfDone)).Err())
 	})})
 	Init(t, client)
-	require.True(t, locks(t, clients, redlock.WithNodeTimeout(2*time.Second)))
+	require.True(t, locks(t, clients))
 }

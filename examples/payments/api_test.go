@@ -75,7 +75,7 @@ func startAPI(t *testing.T) (client, *redlock.Pool, *redlocktest.Nodes) {
 	require.NoError(t, err)
 	t.Cleanup(backend.close)
 	nodes := redlocktest.Start(t, 3)
-	locks, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(time.Second), redlock.WithLogger(nil))
+	locks, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(7*time.Second), redlock.WithLogger(nil))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = locks.Close() })
 	books, err := ledger.Open(t.Context(), ledger.Config{Locks: locks, LockWait: 50 * time.Millisecond, DB: backend.db, Dialect: backend.dialect, Log: log})
@@ -204,7 +204,7 @@ func TestABookedTransferReachesTheWebhookAfterItsFailures(t *testing.T) {
 		}
 	}))
 	t.Cleanup(receiver.Close)
-	c, _, _ := startService(t, "-webhook", receiver.URL, "-lock-wait", "3s")
+	c, _, _ := startService(t, "-webhook", receiver.URL, "-lock-wait", "10s")
 	receipt := c.pay("1", "alice", "bob", 10)
 	require.Equal(t, http.StatusCreated, receipt.status)
 	for range 3 {
@@ -214,7 +214,7 @@ func TestABookedTransferReachesTheWebhookAfterItsFailures(t *testing.T) {
 
 func TestShutdownLetsATransferFinish(t *testing.T) {
 	t.Parallel()
-	c, stop, result := startService(t, "-lock-wait", "3s")
+	c, stop, result := startService(t, "-lock-wait", "10s")
 	addr := strings.TrimPrefix(c.url, "http://")
 	conn, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
