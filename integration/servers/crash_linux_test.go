@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,9 +19,7 @@ import (
 const crashEnv = "REDLOCK_TEST_CRASH"
 
 func TestServersDieWithACrashedTest(t *testing.T) {
-	if !slices.Contains(Providers(t), Processes) {
-		return
-	}
+	NeedsProcesses(t)
 
 	// 1. Another run of this binary starts servers and says which.
 	victim := exec.Command(os.Args[0], "-test.run=^TestCrashVictim$")

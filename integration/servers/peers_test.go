@@ -41,7 +41,7 @@ func TestServerThatIsCutOffFromItsPeersStillServesClients(t *testing.T) {
 }
 
 func TestSentinelsFindReplicasAtTheirPeerAddress(t *testing.T) {
-	for _, p := range Providers(t) {
+	for _, p := range providers(t) {
 		if p == Embedded {
 			continue
 		}

@@ -5,36 +5,25 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// startOneProcess returns a process, or nil if there is no redis-server.
 func startOneProcess(t *testing.T) *process {
 	t.Helper()
-	if !slices.Contains(Providers(t), Processes) {
-		return nil
-	}
-	return Start(t, 1, WithProvider(Processes)).Server(0).node.(*process)
+	return Start(t, 1, WithProvider(NeedsProcesses(t))).Server(0).node.(*process)
 }
 
 func TestServerIsNotMistakenForAnotherOneOnItsPort(t *testing.T) {
 	first := startOneProcess(t)
-	if first == nil {
-		return
-	}
 	second := &process{binary: first.binary, dir: t.TempDir(), port: first.port}
 	require.ErrorIs(t, second.run(t.Context(), false), errPortTaken)
 }
 
 func TestServerComesBackOnceItsPortIsFree(t *testing.T) {
 	p := startOneProcess(t)
-	if p == nil {
-		return
-	}
 	require.NoError(t, p.kill(t.Context()))
 	squatter, err := net.Listen("tcp", p.addr())
 	require.NoError(t, err)
@@ -51,9 +40,7 @@ func TestServerComesBackOnceItsPortIsFree(t *testing.T) {
 }
 
 func TestServerThatDoesNotStartShowsItsLog(t *testing.T) {
-	if startOneProcess(t) == nil {
-		return
-	}
+	NeedsProcesses(t)
 	_, err := startProcesses(t, 1, config{args: []string{"--no-such-setting", "1"}})
 	require.ErrorIs(t, err, errEnded)
 	require.Contains(t, err.Error(), "no-such-setting")

@@ -75,10 +75,24 @@ func Providers(t testing.TB) []Provider {
 	return found
 }
 
+// Preferred returns the kind that Start chooses by itself.
+func Preferred(t testing.TB) Provider {
+	t.Helper()
+	k, err := choose(config{})
+	if err != nil {
+		t.Fatalf("servers: %v", err)
+	}
+	return k.provider
+}
+
+// ShortInCI reports whether this is go test -short with CI=true. A few tests then run on containers instead of processes, and fail if there
+// are none.
+func ShortInCI() bool { return testing.Short() && os.Getenv("CI") == "true" }
+
 // NeedsProcesses returns [Processes], or skips the test if they are not among its providers.
 func NeedsProcesses(t testing.TB) Provider {
 	t.Helper()
-	if !slices.Contains(Providers(t), Processes) {
+	if Preferred(t) != Processes {
 		t.Skip("needs redis-server processes")
 	}
 	return Processes

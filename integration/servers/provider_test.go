@@ -11,7 +11,11 @@ import (
 )
 
 func TestNothingIsLeftAfterTheTest(t *testing.T) {
-	for _, p := range Providers(t) {
+	kinds := providers(t)
+	if ShortInCI() && !slices.Contains(kinds, Containers) {
+		kinds = append(kinds, Containers)
+	}
+	for _, p := range kinds {
 		t.Run(string(p), func(t *testing.T) {
 			var nodes []node
 			t.Run("the test", func(t *testing.T) {
@@ -53,7 +57,7 @@ func requireGone(t *testing.T, n node) {
 }
 
 func TestForcedProviderIsTheOnlyOne(t *testing.T) {
-	for _, p := range Providers(t) {
+	for _, p := range providers(t) {
 		t.Setenv(providerEnv, string(p))
 		require.Equal(t, []Provider{p}, Providers(t))
 		require.Equal(t, p, Start(t, 1).Provider())
@@ -94,29 +98,21 @@ func TestOptionsThatAKindCannotHaveAreRefused(t *testing.T) {
 }
 
 func TestImageThatCannotBePulledSaysWhatToRun(t *testing.T) {
-	if !slices.Contains(Providers(t), Containers) {
-		return // there is no engine to ask for an image
-	}
+	needsContainers(t)
 	t.Setenv(imageEnv, "localhost:1/none:none")
 	_, err := startContainers(t, 1, config{name: t.Name()})
 	require.ErrorContains(t, err, "run integration/image.sh and set REDLOCK_TEST_IMAGE=redlock-test-redis:local")
 }
 
 func TestContainersCarryTheirTest(t *testing.T) {
-	if !slices.Contains(Providers(t), Containers) {
-		return
-	}
-	n := Start(t, 1, WithProvider(Containers)).Server(0).node.(*containerNode)
+	n := Start(t, 1, WithProvider(needsContainers(t))).Server(0).node.(*containerNode)
 	got, err := n.running.Inspect(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, t.Name(), got.Config.Labels[testLabel])
 }
 
 func TestContainerWhosePortIsTakenGetsAnother(t *testing.T) {
-	if !slices.Contains(Providers(t), Containers) {
-		return
-	}
-	first := Start(t, 1, WithProvider(Containers)).Server(0).node.(*containerNode)
+	first := Start(t, 1, WithProvider(needsContainers(t))).Server(0).node.(*containerNode)
 	second := *first
 	second.running = nil
 	require.ErrorIs(t, second.create(t.Context()), errPortTaken)

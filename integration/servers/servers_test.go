@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// providers is Providers, but go test -short leaves out containers if there is another kind.
+func providers(t *testing.T) []Provider {
+	if testing.Short() && Preferred(t) != Containers {
+		return slices.DeleteFunc(Providers(t), func(p Provider) bool { return p == Containers })
+	}
+	return Providers(t)
+}
+
+// needsContainers returns Containers, or skips the test if they are not among its providers.
+func needsContainers(t *testing.T) Provider {
+	if !slices.Contains(providers(t), Containers) {
+		t.Skip("needs containers")
+	}
+	return Containers
+}
+
 // onEvery runs a claim about n servers on every available kind of server that supports the options.
 func onEvery(t *testing.T, n int, claim func(t *testing.T, set *Set), opts ...Option) {
 	t.Helper()
@@ -22,7 +39,7 @@ func onEvery(t *testing.T, n int, claim func(t *testing.T, set *Set), opts ...Op
 	for _, opt := range opts {
 		opt(&cfg)
 	}
-	for _, p := range Providers(t) {
+	for _, p := range providers(t) {
 		if cfg.unmet(p) == nil {
 			t.Run(string(p), func(t *testing.T) { claim(t, Start(t, n, append(opts, WithProvider(p))...)) })
 		}
@@ -151,42 +168,45 @@ func TestRestartKeepingHasTheLastSnapshot(t *testing.T) {
 	}, WithRDB())
 }
 
-func TestDisconnectedServerRunsOnAndComesBackAtItsAddress(t *testing.T) {
+func TestOnlyContainersCanBeDisconnected(t *testing.T) {
 	onEvery(t, 1, func(t *testing.T, set *Set) {
 		s := set.Server(0)
 		require.Equal(t, set.Provider() == Containers, s.CanDisconnect())
 		if !s.CanDisconnect() {
 			require.Contains(t, failure(s, (*Server).Disconnect), "only containers")
-			return
 		}
-		require.NoError(t, s.Client().Set(t.Context(), "k", "v", 0).Err())
-		addr, run := s.Addr(), runID(t, s)
-		s.Disconnect()
-		require.Error(t, s.probe().ping(t.Context()))
-		s.Reconnect()
-		require.Equal(t, addr, s.Addr())
-		require.Equal(t, run, runID(t, s))
-		require.Equal(t, "v", s.Client().Get(t.Context(), "k").Val())
 	})
 }
 
-func TestDisconnectedServerStaysSoWhenRestarted(t *testing.T) {
-	claim := func(t *testing.T, set *Set) {
-		s := set.Server(0)
-		if !s.CanDisconnect() {
-			return
-		}
-		require.NoError(t, s.Client().Set(t.Context(), "k", "v", 0).Err())
-		run := runID(t, s)
-		s.Disconnect()
-		s.Restart()
-		require.Error(t, s.probe().ping(t.Context()))
-		s.Reconnect()
-		require.NotEqual(t, run, runID(t, s))
-		require.Zero(t, s.Client().DBSize(t.Context()).Val())
+func TestDisconnectedServerRunsOnAndComesBackAtItsAddress(t *testing.T) {
+	if !ShortInCI() {
+		needsContainers(t)
 	}
-	t.Run("in memory", func(t *testing.T) { onEvery(t, 1, claim) })
-	t.Run("on disk", func(t *testing.T) { onEvery(t, 1, claim, WithAOF()) })
+	s := Start(t, 1, WithProvider(Containers)).Server(0)
+	require.NoError(t, s.Client().Set(t.Context(), "k", "v", 0).Err())
+	addr, run := s.Addr(), runID(t, s)
+	s.Disconnect()
+	require.Error(t, s.probe().ping(t.Context()))
+	s.Reconnect()
+	require.Equal(t, addr, s.Addr())
+	require.Equal(t, run, runID(t, s))
+	require.Equal(t, "v", s.Client().Get(t.Context(), "k").Val())
+}
+
+func TestDisconnectedServerStaysSoWhenRestarted(t *testing.T) {
+	for name, opts := range map[string][]Option{"in memory": nil, "on disk": {WithAOF()}} {
+		t.Run(name, func(t *testing.T) {
+			s := Start(t, 1, append(opts, WithProvider(needsContainers(t)))...).Server(0)
+			require.NoError(t, s.Client().Set(t.Context(), "k", "v", 0).Err())
+			run := runID(t, s)
+			s.Disconnect()
+			s.Restart()
+			require.Error(t, s.probe().ping(t.Context()))
+			s.Reconnect()
+			require.NotEqual(t, run, runID(t, s))
+			require.Zero(t, s.Client().DBSize(t.Context()).Val())
+		})
+	}
 }
 
 func TestPasswordIsAskedForAndInTheURL(t *testing.T) {
