@@ -181,6 +181,8 @@ func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock 
 		renews := ps[0].Count("renew")
 		require.ErrorIs(t, l.Extend(bg), ErrUnlocked)
 		require.Equal(t, renews, ps[0].Count("renew"))
+		synctest.Wait()
+		require.Zero(t, leftovers(ps))
 
 		l = mustLock(t, p, WithLease(time.Second))
 		time.Sleep(time.Second)
@@ -188,6 +190,7 @@ func TestAfterTheEnd(t *testing.T) { // Unlock twice, Extend after Unlock, Lock 
 		require.ErrorIs(t, l.Unlock(bg), ErrLost)
 		require.ErrorIs(t, l.Extend(bg), ErrLost)
 		require.Zero(t, l.Margin())
+		scenario.RequireLost(t, l.Err(), LossLease)
 		mustLock(t, p)
 	})
 }

@@ -267,12 +267,15 @@ func TestASlowObserverDelaysNothing(t *testing.T) {
 		p := testPool(t, ps, WithTTL(time.Second), WithObserver(Observer{
 			Acquired: func(Event) { <-block },
 			Renewed:  func(Event) { <-block },
+			Released: func(Event) { <-block },
 		}))
 		l := mustLock(t, p)
 		time.Sleep(1000 * time.Second)
 		require.True(t, l.Valid())
 		require.Greater(t, p.Stats().Renewed, uint64(2000))
 		require.Greater(t, p.Stats().EventsDropped, uint64(900))
+		lockAndUnlock(t, p, "b")
+		require.NoError(t, l.Unlock(bg))
 		close(block)
 	})
 }

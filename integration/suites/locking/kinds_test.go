@@ -1,0 +1,176 @@
+package locking
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestOverlappingMultiLocksAllFinish(t *testing.T) {
+	r := NewRig(t, Slow)
+	retry := redlock.WithRetry(2*time.Millisecond, 50*time.Millisecond)
+	pools := []*redlock.Pool{r.Pool(retry), r.Pool(retry), r.Pool(retry)}
+	rounds := 4
+	if r.Provider() == servers.Embedded {
+		rounds = 1 // its scripts are slow
+	}
+	random := func(int) [][]string {
+		sets := make([][]string, rounds)
+		for i := range sets {
+			for range 1 + rand.IntN(4) { // in any order, with duplicates
+				sets[i] = append(sets[i], fmt.Sprint("r", rand.IntN(10)))
+			}
+		}
+		return sets
+	}
+	for _, err := range scenario.OverlappingMultiLocks(t, pools, random) {
+		assert.NoError(IfSlow(t, err), err)
+	}
+}
+
+func TestMultiLockIsAllOrNothing(t *testing.T) {
+	r := NewRig(t)
+	p, rival := r.WarmPool(), r.WarmPool()
+	b := MustAcquire(t, rival, "b")
+	r.AwaitOwners(b, 5)
+	before := sets(r, 0)
+	_, err := p.TryMultiLock(bg, []string{"c", "a", "b", "c"})
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorContains(t, err, `: "b"`)
+	for _, c := range r.Clients() {
+		Throughout(t, NodeTimeout/5, func() error { return Is(c.Exists(bg, "lock:a", "lock:c").Val() == 0) })
+	}
+	require.Equal(t, before, sets(r, 0), "not even for a moment")
+	require.Equal(t, 5, r.Owners("lock:b", b.Token()))
+	require.NoError(t, b.Unlock(bg))
+
+	l, err := p.MultiLock(bg, []string{"c", "a", "b", "c"})
+	require.NoError(t, err)
+	require.Equal(t, []string{"a", "b", "c"}, l.Resources())
+	Until(t, "on all", func() bool {
+		return r.Owners("lock:a", l.Token())+r.Owners("lock:b", l.Token())+r.Owners("lock:c", l.Token()) == 15
+	})
+	for _, name := range []string{"a", "b", "c"} {
+		RequireHeld(t, rival, name)
+	}
+	require.NoError(t, l.Extend(bg))
+	require.NoError(t, l.Unlock(bg))
+}
+
+// readers returns who reads "a" on a server.
+func readers(r *Rig, i int) []string {
+	return r.Server(i).Client().ZRange(bg, "lock:redlock:readers:lock:a", 0, -1).Val()
+}
+
+func TestReadersOfSeveralProcessesKeepAWriterOut(t *testing.T) {
+	r := NewRig(t)
+	const short, long = 2 * time.Second, 20 * time.Second
+	a, b, c := r.Pool(redlock.WithTTL(short)), r.Pool(redlock.WithTTL(long)), r.Pool()
+	first, err := a.RLock(bg, "a")
+	require.NoError(t, err)
+	second, err := b.RLock(bg, "a")
+	require.NoError(t, err)
+	for _, i := range All {
+		Until(t, "all servers know both", func() bool { return len(readers(r, i)) == 2 })
+	}
+	_, err = c.TryLock(bg, "a")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorContains(t, err, "held by")
+	AwaitRenewals(t, a, 4)
+
+	// Once the longer one has left, the key lasts no longer than the other needs.
+	require.NoError(t, second.Unlock(bg))
+	for _, i := range All {
+		Soon(t, Slack, "the key ends with the last reader", func() error {
+			left := r.Server(i).Client().PTTL(bg, "lock:a").Val()
+			return Is(left > 0 && left <= short)
+		})
+	}
+	w := StartWaiter(t, c)
+	r.AwaitSubscribers(1)
+	w.Takes(first, Promptly)
+	_ = a.Close() // waits for the releases beyond the quorum
+	for _, i := range All {
+		require.Empty(t, readers(r, i))
+	}
+}
+
+// A message that comes to four workers at once, over a network that loses replies, with one node away. ROUNDS=800 plays it for
+// longer. Those who come too late know so after a second.
+func TestOneOfSeveralAdoptersGetsTheLockEachTime(t *testing.T) {
+	r := NewRig(t, Slow)
+	rounds, _ := strconv.Atoi(os.Getenv("ROUNDS"))
+	rounds = max(rounds, 10)
+	proxies, urls := r.BehindProxies()
+	guarded := []redlock.Option{redlock.WithTTL(5 * time.Second), redlock.WithRestartGuard(5 * time.Second), redlock.WithFailover(0)}
+	api := r.Pool(guarded...)
+	var workers []*redlock.Pool
+	for range 4 {
+		workers = append(workers, r.PoolOf(urls, guarded...))
+	}
+	Warm(t, api)
+	for _, w := range workers {
+		Warm(t, w)
+	}
+	require.NoError(t, proxies[4].Refuse(true))
+	for round := range rounds {
+		l := MustLock(t, api)
+		text, err := l.Handoff(bg, time.Minute)
+		require.NoError(t, err)
+		for _, p := range proxies[:4] {
+			if rand.IntN(3) == 0 { // of about four requests in a round
+				p.DropReplies(1)
+			}
+		}
+		got := make(chan *redlock.Lock, len(workers))
+		var calls sync.WaitGroup
+		for _, w := range workers {
+			calls.Go(func() {
+				adopted, err := w.Adopt(bg, text)
+				for errors.Is(err, redlock.ErrNoQuorum) { // as its documentation says
+					adopted, err = w.Adopt(bg, text)
+				}
+				if err == nil {
+					got <- adopted
+				} else if !errors.Is(err, redlock.ErrHandoffSpent) {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		require.Len(t, got, 1, "round %d", round)
+		adopted := <-got
+		require.Greater(t, adopted.Fence(), l.Fence())
+		require.NoError(t, adopted.Unlock(bg))
+	}
+	Until(t, "the giver has let go of the node that the others could not reach", func() bool { return api.Stats().Held == 0 })
+}
+
+// If nobody else wants the resource, the ability to wait costs nearly nothing.
+func TestLockAllocatesHardlyMoreThanTryLock(t *testing.T) {
+	r := NewRig(t, Slow, Processes)
+	p := r.WarmPoolOf(r.URLs()[:1]) // with several nodes, some may not be asked before there is a quorum
+	cost := func(lock func() (*redlock.Lock, error)) float64 {
+		return testing.AllocsPerRun(500, func() {
+			l, err := lock()
+			require.NoError(t, err)
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
+	try := cost(func() (*redlock.Lock, error) { return p.TryLock(bg, "a") })
+	lock := cost(func() (*redlock.Lock, error) { return p.Lock(bg, "a") })
+	t.Logf("TryLock and Unlock: %.0f allocations; Lock and Unlock: %.0f", try, lock)
+	require.LessOrEqual(t, lock, try+3)
+}

@@ -1,0 +1,158 @@
+package locking
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAHeldLockKeepsRivalsOut(t *testing.T) {
+	r := NewRig(t)
+	const ttl = 2 * time.Second
+	p, rival := r.Pool(redlock.WithTTL(ttl)), r.Pool()
+	l := MustLock(t, p)
+	for end := time.Now().Add(2 * ttl); time.Now().Before(end) || rival.Stats().Denied <= 100; time.Sleep(20 * time.Millisecond) {
+		RequireHeld(t, rival, "a")
+	}
+	require.True(t, l.Valid())
+	require.NoError(t, l.Unlock(bg))
+	require.NoError(t, Unlocked(rival.TryLock(bg, "a")))
+}
+
+func TestALossIsToldBeforeAnotherCanOwnIt(t *testing.T) {
+	r := NewRig(t)
+	const ttl = 2 * time.Second
+	proxies, urls := r.BehindProxies()
+	p, rival := r.PoolOf(urls, redlock.WithTTL(ttl)), r.Pool(redlock.WithTTL(ttl))
+	Warm(t, p)
+	for range 3 {
+		l := MustLock(t, p)
+		AwaitRenewals(t, p, 1)
+		for _, proxy := range proxies { // its holder alone is cut off
+			proxy.BlackHole(true)
+		}
+		other := MustLock(t, rival, redlock.WithRetry(time.Millisecond, 2*time.Millisecond))
+		require.False(t, l.Valid(), "two valid locks")
+		Within(t, 0, "the report of the loss", func() { AwaitLoss(t, l) })
+		for _, proxy := range proxies {
+			proxy.BlackHole(false)
+		}
+		require.NoError(t, other.Unlock(bg))
+		Warm(t, p)
+	}
+}
+
+func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
+	r := NewRig(t, ContainersInCI)
+	var rec scenario.Recorder
+	p := r.Pool(redlock.WithTTL(3*time.Second), redlock.WithNodeTimeout(500*time.Millisecond), redlock.WithObserver(rec.Observer()))
+	l := MustLock(t, p)
+	ctx := l.Context()
+	AwaitRenewals(t, p, 1)
+	r.Freeze(Majority...)
+	late := AwaitLoss(t, l)
+	t.Log("the loss was told after the deadline by", late)
+	OnTime(t, late, Slack, "what a busy machine takes to run a goroutine; the library itself is in time")
+	Soon(t, Slack, "its ctx has ended", func() error { return Is(ctx.Err() != nil) })
+	for _, err := range []error{l.Err(), context.Cause(ctx)} {
+		scenario.RequireLost(t, err, redlock.LossSilence)
+		why := scenario.NodeReasons(t, err)
+		for _, i := range Majority {
+			require.Contains(t, why[r.Server(i).Addr()], "no answer within 500ms")
+		}
+	}
+
+	r.Thaw(Majority...)
+	again := MustLock(t, p)
+	require.False(t, l.Valid())
+	require.ErrorIs(t, l.Unlock(bg), redlock.ErrLost)
+	require.True(t, again.Valid())
+	require.NoError(t, again.Unlock(bg))
+	Until(t, "the observer is told", func() bool { return len(rec.Of("lost")) > 0 })
+	require.Len(t, rec.Of("lost"), 1)
+}
+
+func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
+	r := NewRig(t, Timed)
+	var rec scenario.Recorder
+	p := r.Pool(redlock.WithTTL(3*time.Second), redlock.WithObserver(rec.Observer()))
+	l := MustLock(t, p)
+	AwaitRenewals(t, p, 1)
+	r.Freeze(All...)
+	Soon(t, 2*time.Second, "a renewal fails", func() error { return Is(len(rec.Of("renewal_failed")) > 0) })
+	r.Thaw(All...)
+	require.Contains(t, rec.Of("renewal_failed")[0].Err.Error(), "no answer within 250ms")
+	AwaitRenewals(t, p, 2)
+	require.True(t, l.Valid())
+	require.Empty(t, rec.Of("lost"))
+	require.NoError(t, l.Unlock(bg))
+}
+
+// Without a guard, refills alone keep the lock. TestARollingRestartSlowerThanTheGuardLosesNothing has one.
+func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
+	for name, forget := range map[string]func(s *servers.Server){
+		"flushed":   func(s *servers.Server) { _ = s.Client().FlushAll(bg) },
+		"restarted": (*servers.Server).Restart,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := NewRig(t, Timed)
+			const ttl = 1500 * time.Millisecond
+			p := r.Pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
+			l := MustLock(t, p)
+			rival := r.Pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
+			r.AwaitOwners(l, 5)
+			for i := range r.Len() {
+				forget(r.Server(i))
+				RequireHeld(t, rival, "a")
+				Soon(t, ttl/2+2*NodeTimeout, "it is healed", func() error {
+					return Is(r.Owners("lock:a", l.Token()) == 5 && l.Margin() == 2)
+				})
+				AwaitRenewals(t, p, 2)
+			}
+			require.True(t, l.Valid())
+			require.Zero(t, p.Stats().Lost)
+			require.GreaterOrEqual(t, p.Stats().Refilled, uint64(5))
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
+}
+
+func TestADeadMinorityLosesNothing(t *testing.T) {
+	r := NewRig(t, ContainersInCI)
+	const ttl = 3 * time.Second
+	p := r.SteadyPool(redlock.WithTTL(ttl), redlock.WithRestartGuard(ttl))
+	l := MustLock(t, p)
+	r.Server(Minority[0]).Kill()
+	r.Server(Minority[1]).Freeze()
+	Throughout(t, 2*ttl, l.Err)
+	require.True(t, l.Valid())
+	require.Zero(t, l.Margin())
+	r.Server(Minority[0]).Restart()
+	r.Server(Minority[1]).Thaw()
+	r.AwaitOwners(l, 5)
+	Soon(t, ttl+2*time.Second, "the margin is restored", func() error { return Is(l.Margin() == 2) })
+	require.NoError(t, l.Unlock(bg))
+}
+
+func TestRenewalsLeaveNothingButCounters(t *testing.T) {
+	r := NewRig(t)
+	p := r.Pool()
+	for _, resources := range [][]string{{"a"}, {"a", "b"}} {
+		l, err := p.MultiLock(bg, resources)
+		require.NoError(t, err)
+		r.AwaitOwners(l, 5)
+		for _, c := range r.Clients() {
+			fields := c.HKeys(bg, StateKey).Val()
+			require.NoError(t, l.Extend(bg))
+			require.ElementsMatch(t, fields, c.HKeys(bg, StateKey).Val())
+		}
+		require.NoError(t, l.Unlock(bg))
+		r.Gone()
+	}
+}

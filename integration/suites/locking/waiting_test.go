@@ -1,0 +1,249 @@
+package locking
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/stretchr/testify/require"
+)
+
+// heard waits until every tape has exactly one subscription, and not one of those before.
+func heard(t *testing.T, tapes []*tape, before ...*taped) {
+	t.Helper()
+	Eventually(t, "it hears of releases from every server", func() error {
+		for i, tp := range tapes {
+			subs := tp.subscribers()
+			if len(subs) != 1 || len(before) > 0 && subs[0] == before[i] {
+				return fmt.Errorf("server %d: %d subscriptions", i, len(subs))
+			}
+		}
+		return nil
+	})
+}
+
+func subscriptions(tapes []*tape) (all []*taped) {
+	for _, tp := range tapes {
+		all = append(all, tp.subscribers()...)
+	}
+	return all
+}
+
+func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
+	r := NewRig(t)
+	p := r.WarmPool()
+
+	// 1. In another process.
+	h := startHolder(t, r, r.URLs(), 30*time.Second)
+	require.True(t, h.ask("hold").Held)
+	w := StartWaiter(t, p, Never)
+	h.tell("free")
+	freed := h.hear()
+	require.False(t, freed.Held, freed.Err)
+	w.Gets(freed.Freed, Promptly)
+
+	// 2. In another pool, time and again.
+	other := r.WarmPool()
+	var took []time.Duration
+	for range 30 {
+		l := MustLock(t, other)
+		took = append(took, StartWaiter(t, p, Never).Takes(l, Promptly))
+	}
+	require.Less(t, percentile(took, 0.5), OnePoll/2, "it is woken by its poll, not by the release")
+}
+
+// cuts are ways to end all subscriptions.
+func cuts(r *Rig, tapes []*tape) map[string]func() {
+	ways := map[string]func(){"by the network": func() {
+		for _, tp := range tapes {
+			tp.deafen()
+		}
+	}}
+	if r.Provider() != servers.Embedded {
+		ways["by the server"] = func() {
+			r.Do(All, "CLIENT", "KILL", "TYPE", "pubsub")
+		}
+	}
+	return ways
+}
+
+func TestWaitingOutlivesACutSubscription(t *testing.T) {
+	r := NewRig(t)
+	tapes, urls := behindTapes(t, r)
+	p, other := r.WarmPool(), r.WarmPoolOf(urls)
+	for how, cut := range cuts(r, tapes) {
+		t.Log("cut", how)
+		// 1. The subscription is restored, and messages about later releases arrive.
+		l := MustLock(t, p)
+		w := StartWaiter(t, other, Never)
+		heard(t, tapes)
+		before := subscriptions(tapes)
+		cut()
+		heard(t, tapes, before...)
+		w.Takes(l, Promptly)
+
+		// 2. A release without any subscription costs a poll at most.
+		l = MustLock(t, p)
+		w = StartWaiter(t, other, Never)
+		heard(t, tapes)
+		cut()
+		w.Takes(l, OnePoll+Slack)
+	}
+}
+
+func TestWaitingNoticesAReleaseBeforeItCouldHear(t *testing.T) {
+	r := NewRig(t, Timed)
+	tapes, urls := behindTapes(t, r)
+	p, other := r.WarmPool(), r.WarmPoolOf(urls)
+	l := MustLock(t, p)
+	for _, tp := range tapes {
+		tp.shutOff()
+	}
+	w := StartWaiter(t, other, Never)
+	for _, tp := range tapes {
+		Until(t, "it has tried, and would subscribe", func() bool { return tp.keptOut() == 1 })
+	}
+	Succeeds(t, l.Unlock(bg))
+	for _, tp := range tapes {
+		tp.reopen()
+	}
+	w.Gets(time.Now(), Promptly) // it asks what it may have missed as soon as it hears
+}
+
+func TestWaitingLosesAPollToLostMessages(t *testing.T) {
+	r := NewRig(t, Timed)
+	tapes, urls := behindTapes(t, r)
+	p, other := r.WarmPool(), r.WarmPoolOf(urls)
+	for _, tp := range tapes {
+		tp.mute(true)
+	}
+	var all []*taped
+	for _, opts := range [][]redlock.LockOption{{Never}, {Never, redlock.WithFair()}} {
+		l := MustLock(t, p)
+		r.AwaitOwners(l, 5)
+		w := StartWaiter(t, other, opts...)
+		r.AwaitQueued(1, 5) // a server sends a message only to those in its queue
+		heard(t, tapes)
+		if all == nil {
+			all = subscriptions(tapes)
+		}
+		r.AwaitSubscribers(1)
+		w.Takes(l, OnePoll+Slack)
+	}
+	require.Equal(t, all, subscriptions(tapes), "the connections themselves live")
+	lost := 0
+	for _, tp := range tapes {
+		lost += tp.mute(false)
+	}
+	require.GreaterOrEqual(t, lost, 2*r.Len(), "of each release one from every server")
+}
+
+func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
+	r := NewRig(t, Timed)
+	const ttl = 30 * time.Second
+	t.Setenv(holderTimeoutEnv, NodeTimeout.String()) // it decides how long a frozen waiter keeps its turn
+	p, next := r.WarmPool(redlock.WithTTL(ttl)), r.WarmPool(redlock.WithTTL(ttl))
+	for i, gone := range []struct {
+		how   string
+		end   func(h *process)
+		bound time.Duration
+	}{
+		{"killed", (*process).kill, Promptly},
+		{"frozen", (*process).freeze, OnePoll + Slack},
+	} {
+		r.Gone()
+		r.Do(All, "DEL", QueueKey) // see KeysOn
+		l := MustLock(t, p)
+		r.AwaitOwners(l, 5)
+		first := startHolder(t, r, r.URLs(), ttl)
+		first.tell("queue")
+		r.AwaitQueued(1, 3)
+		r.AwaitSubscribers(1 + i) // next goes on for some seconds
+		w := StartWaiter(t, next, Never, redlock.WithFair())
+		r.AwaitQueued(2, 3)
+		gone.end(first)
+		t.Logf("%s: the next one has it after %v", gone.how, w.Takes(l, gone.bound))
+		_ = first.cmd.Process.Kill()
+	}
+}
+
+func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
+	r := NewRig(t, Timed, Real)
+	if !r.HasChannelRights() {
+		servers.Differs(t, "users have no rights for channels")
+	}
+	urls := r.LeastUser(LeastCommands)
+	r.Do(All, "ACL", "SETUSER", "redlock", "resetchannels")
+	events := &scenario.Recorder{}
+	ofNodes := func() []redlock.Event { // there may be one about two pools in a process, too
+		return slices.DeleteFunc(events.Of("warning"), func(e redlock.Event) bool { return e.Node == "" })
+	}
+	p, other := r.WarmPoolOf(urls), r.WarmPoolOf(urls, redlock.WithObserver(events.Observer()))
+	const pause = 100 * time.Millisecond
+	for _, opts := range [][]redlock.LockOption{{}, {redlock.WithFair()}} {
+		for range 3 {
+			l := MustLock(t, p)
+			w := StartWaiter(t, other, append(opts, redlock.WithRetry(pause/10, pause))...)
+			Until(t, "it was told", func() bool { return len(ofNodes()) == r.Len() })
+			w.Takes(l, pause+Slack)
+			r.Gone()
+		}
+	}
+	told := map[string]bool{}
+	for _, e := range ofNodes() {
+		require.ErrorContains(t, e.Err, "allow its user the channels and the commands of queues, see docs/operations.md")
+		require.NotContains(t, e.Err.Error(), LeastPassword)
+		told[e.Node] = true
+	}
+	require.Len(t, told, r.Len(), "each node is named")
+	require.Len(t, ofNodes(), r.Len(), "and once")
+}
+
+func TestWaitingTakesOneConnectionToEachServer(t *testing.T) {
+	r := NewRig(t, Slow, Real)
+	listening := func(n int) error {
+		for i := range r.Len() {
+			list, err := r.Server(i).Client().Do(bg, "CLIENT", "LIST", "TYPE", "pubsub").Text()
+			if got := strings.Count(list, "\n"); err != nil || got != n {
+				return fmt.Errorf("server %d: %v: %s", i, err, list)
+			}
+		}
+		return nil
+	}
+	patient := redlock.WithNodeTimeout(5 * time.Second) // on a busy machine
+	p, other := r.WarmPool(patient), r.WarmPool(patient)
+	const resources, n = 100, 10_000
+	var locks []*redlock.Lock
+	for i := range resources {
+		l := MustAcquire(t, p, fmt.Sprint("r", i))
+		locks = append(locks, l)
+		_, err := other.TryLock(bg, l.Resources()[0])
+		require.ErrorIs(t, err, redlock.ErrHeld)
+	}
+	require.NoError(t, listening(0), "nobody waits")
+	var waiters sync.WaitGroup
+	for i := range n {
+		waiters.Go(func() {
+			if err := Unlocked(other.Lock(bg, fmt.Sprint("r", i%resources))); err != nil {
+				IfSlow(t, err).Error(err)
+			}
+		})
+	}
+	Until(t, "all wait", func() bool { return other.Stats().Waiting == n })
+	r.AwaitSubscribers(1)
+	require.NoError(t, listening(1))
+	began := time.Now()
+	for _, l := range locks {
+		Succeeds(t, l.Unlock(bg))
+	}
+	waiters.Wait()
+	t.Logf("%d handovers in %v", n, time.Since(began))
+	Eventually(t, "nobody waits any more", func() error { return listening(0) })
+}

@@ -1,0 +1,248 @@
+package operations
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/stretchr/testify/require"
+)
+
+var bg = context.Background()
+
+func TestTheRuleOfTheDocumentsIsTheOneThatIsTested(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/operations.md")
+	require.NoError(t, err)
+	require.Contains(t, string(text), "ACL SETUSER redlock reset on >PASSWORD "+LeastKeys+" "+LeastChannels+" "+LeastCommands+"\n")
+	require.Contains(t, string(text), "\nuser redlock reset on >PASSWORD "+LeastKeys+" "+LeastChannels+" "+LeastCommands+"\n", "for an ACL file")
+}
+
+func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
+	r := NewRig(t, Processes)
+	urls := r.LeastUser(LeastCommands)
+	p, rival := r.Guarded(urls), r.Guarded(urls) // they write the markers themselves
+	Warm(t, p)
+
+	// 1. Lock one resource, then several, then a resource that another holds.
+	l := MustLock(t, p)
+	r.AwaitOwners(l, 5)
+	RequireHeld(t, rival, "a")
+	many, err := p.TryMultiLock(bg, []string{"b", "c", "d"})
+	require.NoError(t, err)
+	require.NoError(t, many.Extend(bg))
+	_, err = rival.TryMultiLock(bg, []string{"d", "e"})
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.NoError(t, many.Unlock(bg))
+	AwaitRenewals(t, p, 2)
+
+	// 2. The lock restores a lost key.
+	require.EqualValues(t, 1, r.Server(1).Client().Del(bg, "lock:a").Val())
+	r.AwaitOwners(l, 5)
+
+	// 3. A majority is frozen: the failed acquire is undone, and forgotten scripts are loaded again.
+	r.Freeze(0, 1, 2)
+	RequireNoQuorum(t, rival, "undone")
+	r.Thaw(0, 1, 2)
+	for _, c := range r.Clients() {
+		Until(t, "it is undone", func() bool { return c.Exists(bg, "lock:undone").Val() == 0 })
+	}
+	r.Do(All, "SCRIPT", "FLUSH")
+	_ = l.Unlock(bg) // it may be lost by now
+	l = MustLock(t, p)
+	require.NoError(t, l.Extend(bg))
+
+	// 4. A node that comes back empty gets the others' counters, and votes again.
+	r.Server(0).Restart()
+	r.LeastUser(LeastCommands)
+	Until(t, "it is known to be back", func() bool { return p.Stats().Nodes[0].NoVote != "" })
+	Eventually(t, "it is healed", func() error {
+		require.NotContains(t, p.Stats().Nodes[0].NoVote, "NOPERM")
+		return Is(p.Stats().Nodes[0].Votes)
+	})
+	Succeeds(t, l.Unlock(bg))
+
+	// 5. Waiting calls are woken, with and without WithFair.
+	warnings := &scenario.Recorder{}
+	waiting := r.WarmPoolOf(urls, redlock.WithTTL(Guard), redlock.WithRestartGuard(Guard), redlock.WithObserver(warnings.Observer()))
+	for _, opts := range [][]redlock.LockOption{{Never}, {Never, redlock.WithFair()}} {
+		l = MustLock(t, p)
+		w := StartWaiter(t, waiting, opts...)
+		r.AwaitSubscribers(1)
+		w.Takes(l, Promptly)
+	}
+	require.Empty(t, warnings.Of("warning"))
+	counters := r.Server(0).Client().HLen(bg, "lock:redlock:node").Val()
+	require.GreaterOrEqual(t, counters, int64(5), "the marker, and a counter for each of a, b, c, d and warm")
+}
+
+// deniedByACL matches a server's refusal for missing rights, by itself or from within a script.
+var deniedByACL = regexp.MustCompile("NOPERM|" + deniedInAScript)
+
+func TestEachRightIsNeeded(t *testing.T) {
+	for _, right := range append(strings.Fields(strings.TrimSuffix(LeastCommands, WaitingCommands)), LeastKeys, "") {
+		t.Run("without "+right, func(t *testing.T) {
+			r := NewRig(t, Processes, Slow)
+			urls := r.LeastUser(strings.Replace(LeastCommands, right, "", 1))
+			if right == LeastKeys {
+				r.Do(All, "ACL", "SETUSER", "redlock", "resetkeys", "~other:*")
+			}
+			p := r.Open(urls, redlock.WithTTL(time.Second/2), redlock.WithRestartGuard(time.Second/2)) // it has to write the markers
+			if right == "" {
+				Until(t, "nothing is refused", func() bool { return len(complaint(t, p)) == 0 })
+				return
+			}
+			told, refused := complaint(t, p), 0
+			for _, why := range told { // some may not have answered when that was decided
+				require.NotContains(t, why, LeastPassword)
+				if deniedByACL.MatchString(why) {
+					refused++
+				}
+			}
+			require.GreaterOrEqual(t, refused, len(Majority), "reasons: %q", told)
+			_ = p.Close()
+			r.Do(All, "FLUSHALL") // what it may not release
+		})
+	}
+}
+
+// Without the rights that only waiting needs, locks are still released, and waiting calls poll now and then. One
+// warning per server names the missing right. The servers log each refusal: the library tries each missing right, and
+// nothing else.
+func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
+	for _, right := range append(strings.Fields(WaitingCommands), LeastChannels, QueueCommands, "") {
+		t.Run("without "+right, func(t *testing.T) {
+			r := NewRig(t, Processes, Timed)
+			denied := func(i int) (what []string) {
+				entries, err := r.Server(i).Client().ACLLog(bg, 100).Result()
+				require.NoError(t, err)
+				for _, e := range entries {
+					if e.Username == "redlock" {
+						what = append(what, e.Reason+" "+e.Object)
+					}
+				}
+				return what
+			}
+			if right == LeastChannels && !r.HasChannelRights() {
+				servers.Differs(t, "users have no rights for channels")
+			}
+			urls := r.LeastUser(strings.Replace(LeastCommands, right, "", 1))
+			if right == LeastChannels {
+				r.LeastUser(LeastCommands + " resetchannels")
+			}
+			events := &scenario.Recorder{}
+			observe := redlock.WithObserver(events.Observer())
+			p, waiting := r.WarmPoolOf(urls, observe), r.WarmPoolOf(urls, observe)
+			for _, opts := range [][]redlock.LockOption{{Never}, {Never, redlock.WithFair()}} {
+				l := MustLock(t, p)
+				w := StartWaiter(t, waiting, opts...)
+				if right != "+subscribe" && right != LeastChannels {
+					r.AwaitSubscribers(1)
+				} else { // a call that finds the lock free does not subscribe
+					for i := range r.Len() {
+						Until(t, "it has tried to subscribe", func() bool { return len(denied(i)) > 0 })
+					}
+				}
+				bound := OnePoll
+				if right == "" {
+					bound = Promptly
+				}
+				w.Takes(l, bound+Slack)
+			}
+			for _, pool := range []*redlock.Pool{p, waiting} {
+				require.NoError(t, pool.Close()) // waits for the last releases and events
+			}
+			for i := range r.Len() {
+				for _, what := range denied(i) {
+					if right == LeastChannels {
+						require.Contains(t, what, "channel lock:redlock:turn:@")
+					} else {
+						require.Contains(t, strings.Fields(right), "+"+strings.TrimPrefix(what, "command "))
+					}
+				}
+				require.Equal(t, right == "", len(denied(i)) == 0)
+			}
+			told := map[string]int{}
+			for _, e := range events.Of("warning") {
+				if e.Node == "" {
+					continue // that the rig makes several pools
+				}
+				require.ErrorContains(t, e.Err, "see docs/operations.md")
+				require.NotContains(t, e.Err.Error(), LeastPassword)
+				told[e.Node]++
+			}
+			if right == "" {
+				require.Empty(t, told)
+			} else {
+				require.Len(t, told, r.Len(), "each server is named")
+			}
+			for node, n := range told {
+				require.LessOrEqual(t, n, 2, "%s: once by each pool", node)
+			}
+			r.Do(All, "FLUSHALL") // a call that may not leave a queue stays there for a while
+		})
+	}
+}
+
+// complaint uses all functions of a pool in turn. At the first error of a server it returns each node's reason.
+func complaint(t *testing.T, p *redlock.Pool) map[string]string {
+	var l *redlock.Lock
+	for _, step := range []func() error{
+		func() (err error) { l, err = p.TryLock(bg, rand.Text()); return err }, // without +del an earlier try leaves its keys
+		func() error { return l.Extend(bg) },
+		func() error { // another's key
+			_, err := p.TryLock(bg, l.Resources()[0])
+			if errors.Is(err, redlock.ErrHeld) {
+				return nil
+			}
+			return err
+		},
+		func() error { return l.Unlock(bg) },
+	} {
+		var why map[string]string
+		Until(t, "the guard is over", func() bool {
+			why = nil
+			if err := step(); err != nil {
+				why = scenario.NodeReasons(t, err)
+			}
+			return !strings.Contains(fmt.Sprint(why), "no vote")
+		})
+		if why != nil {
+			return why
+		}
+	}
+	return nil
+}
+
+// deniedInAScript matches the refusal of a command within a script. Redis up to 7.0 says the former, later ones and Valkey the latter.
+const deniedInAScript = "can't run this command|ACL failure in script"
+
+func TestADatabaseAndAClientNameNeedARightMore(t *testing.T) {
+	r := NewRig(t, Processes)
+	for right, options := range map[string]redis.Options{
+		"+select": {DB: 1}, "+client|setname": {ClientName: "payments"},
+	} {
+		r.LeastUser(LeastCommands)
+		clients := r.NewClients(func(int) redis.Options {
+			o := options
+			o.Username, o.Password = "redlock", LeastPassword
+			return o
+		})
+		MarkCleared(t, r.NewClients(func(int) redis.Options { return redis.Options{DB: options.DB} }))
+		p := r.PoolOn(clients)
+		_, err := p.TryLock(bg, "a")
+		require.ErrorContains(t, err, "NOPERM", right)
+		r.LeastUser(LeastCommands + " " + right)
+		Warm(t, p)
+	}
+}
