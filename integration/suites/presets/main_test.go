@@ -34,14 +34,14 @@ func TestMain(m *testing.M) {
 }
 
 var buildCommand = sync.OnceValues(func() (string, error) {
-	return run(10*time.Minute, nil, "go", "build", "-C", "../../..", "-buildvcs=false", "-ldflags=-s -w", "-o", binDir, "./cmd/redlock")
+	return run(10*time.Minute, nil, "go", "build", "-C", "../../..", "-buildvcs=false", "-ldflags=-s -w", "-o", binDir+"/command/", "./cmd/redlock")
 })
 
-// command returns the path of the built redlock.
+// command returns the path of the built redlock, which has a directory to itself.
 func command(t testing.TB) string {
 	out, err := buildCommand()
 	require.NoError(t, err, out)
-	return filepath.Join(binDir, "redlock")
+	return filepath.Join(binDir, "command", "redlock")
 }
 
 // long skips a test that is not part of CI's share.

@@ -1,6 +1,6 @@
 //go:build linux
 
-package deploy
+package presets
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 )
@@ -50,7 +51,7 @@ type kubelet struct {
 	container
 }
 
-func newKubelet(t *testing.T) *kubelet {
+func newKubelet(t *testing.T, timing harness.Timing) *kubelet {
 	k := &kubelet{}
 	documents := strings.Split(read(t, files+"kubernetes.yaml"), "\n---\n")
 	require.NoError(t, yaml.Unmarshal([]byte(documents[len(documents)-1]), &k.set))
@@ -59,7 +60,7 @@ func newKubelet(t *testing.T) *kubelet {
 	for _, arg := range k.Args {
 		args = append(args, expand(arg, k.variables(0)))
 	}
-	k.fleet = newFleet(t, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
+	k.fleet = deployed(t, timing, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
 	return k
 }
 
@@ -90,14 +91,14 @@ func expand(text string, variables map[string]string) string {
 // probe runs a pod's readiness probe once.
 func (k *kubelet) probe(pod int) error {
 	variables := k.variables(pod)
-	variables["KEYSPACE_FLAGS"] += k.flags
-	env := []string{"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH")}
+	variables["KEYSPACE_FLAGS"] += k.keyspaceFlags()
+	env := []string{"PATH=" + filepath.Dir(command(k.t)) + ":" + os.Getenv("PATH")}
 	for name, value := range variables {
-		for i, addr := range k.addrs {
-			value = strings.ReplaceAll(value, fmt.Sprintf("%s.%s:%d", k.podName(i), k.set.Spec.ServiceName, k.Ports[0].Number), addr)
+		for i := range k.Nodes {
+			value = strings.ReplaceAll(value, fmt.Sprintf("%s.%s:%d", k.podName(i), k.set.Spec.ServiceName, k.Ports[0].Number), k.addr(i))
 		}
 		if name == "REDLOCK_NODES" {
-			require.Equal(k.t, k.urls, strings.Fields(value), "the probe must list every pod")
+			require.Equal(k.t, k.URLs, strings.Fields(value), "the probe must list every pod")
 		}
 		env = append(env, name+"="+value)
 	}
@@ -112,7 +113,22 @@ func (k *kubelet) probe(pod int) error {
 // awaitReady probes a pod until it is ready.
 func (k *kubelet) awaitReady(pod int, started time.Time) {
 	k.t.Helper()
-	poll(k.t, k.wait+30*time.Second, time.Duration(k.Probe.Period)*time.Second/k.speedUp, func() error { return k.probe(pod) })
+	require.NoError(k.t, harness.Poll(k.Wait()+time.Minute, func() error {
+		err := k.probe(pod)
+		if err != nil {
+			time.Sleep(k.paced(time.Duration(k.Probe.Period) * time.Second))
+		}
+		return err
+	}))
 	k.requireVote(pod, started)
 	k.t.Logf("%s is ready after %v", k.podName(pod), time.Since(started).Round(time.Second/10))
+}
+
+func TestProbesAloneMakeNewServersReady(t *testing.T) {
+	t.Parallel()
+	k, started := newKubelet(t, brief), time.Now()
+	for pod := range k.Nodes {
+		k.awaitReady(pod, started)
+	}
+	requireHealthy(t, k.URLs)
 }

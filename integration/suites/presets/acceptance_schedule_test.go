@@ -1,35 +1,29 @@
 //go:build linux
 
-package acceptance
+package presets
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
 
-// schedule is a site whose only client is redlock run -n.
-type schedule struct {
-	*site
-	set *servers.Set
-}
+// schedule is a fleet whose only client is redlock run -n. A workload beside it would start the wait that these tests are about.
+type schedule struct{ *fleet }
 
 // restartedSchedule returns a schedule on n servers that have run a job, and have all restarted since.
-func restartedSchedule(t *testing.T, binary string, n int, restart func(*servers.Server)) schedule {
-	set := servers.Start(t, n, servers.WithClock(), servers.WithAOF())
-	s := schedule{&site{t: t, binary: binary, urls: set.URLs()}, set}
-	out, err := s.command("init", "--yes").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+func restartedSchedule(t *testing.T, n int, restart func(*servers.Server)) schedule {
+	s := schedule{newFleet(t, harness.Standalone{Timing: harness.Defaults, Nodes: n, Clocks: true, Options: []servers.Option{servers.WithAOF()}})}
+	mustRun(t, nodesEnv(s.URLs), command(t), "init", "--yes")
 	s.runsAfter(0)
-	for _, server := range set.All() {
-		restart(server)
+	for _, node := range s.Nodes {
+		restart(node.Server())
 	}
 	return s
 }
@@ -59,7 +53,8 @@ func (s schedule) waitsInFull() {
 
 // ageStamps damages the stamps, so that both times lie decades back.
 func (s schedule) ageStamps() {
-	for _, server := range s.set.All() {
+	for _, node := range s.Nodes {
+		server := node.Server()
 		words := strings.Fields(server.Client().HGet(s.t.Context(), "lock:redlock:node", "since").Val())
 		require.Len(s.t, words, 4)
 		words[1], words[2] = "10"+words[1][2:], "10"+words[2][2:]
@@ -68,8 +63,8 @@ func (s schedule) ageStamps() {
 }
 
 func TestScheduledRunsOutlastARestartOfAllServers(t *testing.T) {
-	if os.Getenv("REDLOCK_TEST_DEFAULTS") == "" || servers.Providers(t)[0] != servers.Processes {
-		t.Skip("takes two minutes, on redis-server processes: make acceptance")
+	if os.Getenv("REDLOCK_TEST_DEFAULTS") == "" {
+		t.Skip("takes two minutes: make acceptance")
 	}
 	oneIsRefused := func(s schedule) {
 		s.isRefusedAfter(0)
@@ -77,10 +72,11 @@ func TestScheduledRunsOutlastARestartOfAllServers(t *testing.T) {
 	}
 	clockJumps := func(s schedule) {
 		s.isRefusedAfter(0)
-		s.set.Server(0).StepClock(8 * time.Hour)
+		s.server(0).StepClock(8 * time.Hour)
 		s.waitsInFull()
 	}
-	binary, empty := buildCommand(t), (*servers.Server).Restart
+	command(t) // the build must not fall between two cases
+	empty := (*servers.Server).Restart
 	var cases sync.WaitGroup // they mostly sleep, so -parallel should not limit them
 	for name, c := range map[string]struct {
 		nodes   int
@@ -89,10 +85,10 @@ func TestScheduledRunsOutlastARestartOfAllServers(t *testing.T) {
 	}{
 		"empty":                            {5, empty, oneIsRefused},
 		"with their data":                  {5, (*servers.Server).RestartKeeping, oneIsRefused},
-		"one hangs":                        {5, empty, func(s schedule) { s.set.Server(0).Freeze(); oneIsRefused(s) }},
-		"a clock is 8 h ahead":             {5, empty, func(s schedule) { s.set.Server(0).StepClock(8 * time.Hour); s.waitsInFull() }},
+		"one hangs":                        {5, empty, func(s schedule) { s.server(0).Freeze(); oneIsRefused(s) }},
+		"a clock is 8 h ahead":             {5, empty, func(s schedule) { s.server(0).StepClock(8 * time.Hour); s.waitsInFull() }},
 		"a clock jumps by 8 h":             {5, empty, clockJumps},
-		"a clock of a bare majority jumps": {3, empty, func(s schedule) { s.set.Server(2).Kill(); clockJumps(s) }},
+		"a clock of a bare majority jumps": {3, empty, func(s schedule) { s.server(2).Kill(); clockJumps(s) }},
 		"the only node's clock jumps":      {1, empty, clockJumps},
 		"the stamps are damaged": {5, empty, func(s schedule) {
 			s.isRefusedAfter(0)
@@ -102,18 +98,12 @@ func TestScheduledRunsOutlastARestartOfAllServers(t *testing.T) {
 		}},
 	} {
 		cases.Go(func() {
-			t.Run(name, func(t *testing.T) { c.then(restartedSchedule(t, binary, c.nodes, c.restart)) })
+			t.Run(name, func(t *testing.T) { c.then(restartedSchedule(t, c.nodes, c.restart)) })
 		})
 		time.Sleep(2 * time.Second) // one case's setup must not slow down another's runs
 	}
 	cases.Wait()
-}
-
-func buildCommand(t *testing.T) string {
-	binary := filepath.Join(t.TempDir(), "redlock")
-	build := exec.Command("go", "build", "-o", binary, "./cmd/redlock")
-	build.Dir = "../.."
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return binary
+	if !t.Failed() {
+		t.Log("RESULT: acceptance: a restart of all servers refuses one run of a job that runs every minute.")
+	}
 }

@@ -1,6 +1,6 @@
 //go:build linux
 
-package deploy
+package presets
 
 import (
 	"crypto/rand"
@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/stretchr/testify/require"
 )
 
 func TestComposeStartsFiveHealthyServers(t *testing.T) {
+	t.Parallel()
 	env := []string{"REDIS_IMAGE=" + localImage(t), "COMPOSE_FILE=" + files + "compose.yaml", "COMPOSE_PROJECT_NAME=" + uniqueName(), "REDIS_PASSWORD="}
 	compose := findCompose(t)
 	out, err := run(time.Minute, env, append(compose, "config")...)
@@ -36,18 +37,19 @@ func TestComposeStartsFiveHealthyServers(t *testing.T) {
 		require.Regexp(t, `^127\.0\.0\.1:\d+$`, addr)
 		c := redis.NewClient(&redis.Options{Addr: addr, Password: password})
 		defer c.Close()
-		poll(t, 30*time.Second, time.Second/10, func() error { return c.Ping(t.Context()).Err() })
+		require.NoError(t, harness.Poll(time.Minute, func() error { return c.Ping(t.Context()).Err() }))
 		require.Subset(t, c.ConfigGet(t.Context(), "*").Val(), map[string]string{"requirepass": password, "appendonly": "yes", "save": "", "dir": "/data"})
 		urls = append(urls, urlOf(addr))
 	}
-	mustRun(t, nodesEnv(urls), binary, "init", "--yes")
-	require.Contains(t, mustRun(t, nodesEnv(urls), binary, "run", "--wait=30s", "job", "--", "echo", "it ran"), "it ran")
+	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
+	require.Contains(t, mustRun(t, nodesEnv(urls), command(t), "run", "--wait=30s", "job", "--", "echo", "it ran"), "it ran")
 	requireHealthy(t, urls)
 }
 
 func TestTheDockerfileAddsTheCommand(t *testing.T) {
+	t.Parallel()
 	base, image := localImage(t), uniqueName()
-	mustRun(t, nil, "docker", "build", "--build-arg", "REDIS_IMAGE="+base, "-t", image, "-f", files+"Dockerfile", filepath.Dir(binary))
+	mustRun(t, nil, "docker", "build", "--build-arg", "REDIS_IMAGE="+base, "-t", image, "-f", files+"Dockerfile", filepath.Dir(command(t)))
 	t.Cleanup(func() { mustRun(t, nil, "docker", "rmi", image) })
 	help := mustRun(t, nil, "docker", "run", "--rm", "--network=none", "--user=999:999", "--read-only", "--cap-drop=ALL", image, "redlock", "ready", "--help")
 	require.Contains(t, help, "--node ADDR")
@@ -56,9 +58,9 @@ func TestTheDockerfileAddsTheCommand(t *testing.T) {
 // requireHealthy checks that doctor finds five voting nodes, and has no advice.
 func requireHealthy(t *testing.T, urls []string) {
 	t.Helper()
-	out, err := run(time.Minute, nodesEnv(urls), binary, "doctor")
-	require.NoError(timing.Sensitive(t), err, out)
-	require.Regexp(t, `^(node \d \S+: votes \|.*\n){5}all 5 nodes vote\n$`, out)
+	require.NoError(t, awaitOutput(t, `^(node \d \S+: votes \|.*\n){5}all 5 nodes vote\n$`, func() (string, error) {
+		return run(time.Minute, nodesEnv(urls), command(t), "doctor")
+	}))
 }
 
 func localImage(t *testing.T) string {

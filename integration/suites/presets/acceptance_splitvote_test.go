@@ -1,6 +1,6 @@
 //go:build linux
 
-package acceptance
+package presets
 
 import (
 	"errors"
@@ -17,7 +17,6 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/relay"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -34,15 +33,16 @@ func poolInZone(t *testing.T, set *servers.Set, near int, observer redlock.Obser
 		t.Cleanup(func() { _ = client.Close() })
 		clients = append(clients, client)
 	}
-	pool, err := redlock.New(clients, redlock.WithLogger(nil), redlock.WithObserver(observer))
+	pool, err := redlock.New(clients, redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second), redlock.WithObserver(observer))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	_, err = pool.TryLock(t.Context(), fmt.Sprint("zone ", near))
-	require.NoError(timing.Sensitive(t), err)
+	require.NoError(t, err)
 	return pool
 }
 
 func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
+	t.Parallel()
 	if servers.Providers(t)[0] == servers.Embedded {
 		t.Skip("needs real servers: install redis-server")
 	}
@@ -62,7 +62,7 @@ func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
 		}}))
 	}
 	var took []time.Duration
-	for tick := range ticks {
+	for tick := 0; tick < ticks || tick < 1000 && splits.Load() == 0; tick++ { // on a busy machine the tries seldom meet
 		locks, errs, began := make([]*redlock.Lock, len(pools)), make([]error, len(pools)), time.Now()
 		var calls sync.WaitGroup
 		for i, pool := range pools {
@@ -72,11 +72,12 @@ func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
 		took = append(took, time.Since(began))
 		winners := slices.DeleteFunc(locks, func(l *redlock.Lock) bool { return l == nil })
 		require.Less(t, len(winners), 2, "tick %d has several owners", tick)
-		require.NotEmpty(timing.Sensitive(t), winners, "tick %d has no winner: %v", tick, errs)
-		require.NotErrorIs(timing.Sensitive(t), errors.Join(errs...), redlock.ErrNoQuorum)
-		require.NoError(timing.Sensitive(t), winners[0].Unlock(t.Context()))
+		require.NotEmpty(t, winners, "tick %d has no winner: %v", tick, errs)
+		require.NotErrorIs(t, errors.Join(errs...), redlock.ErrNoQuorum)
+		require.NoError(t, winners[0].Unlock(t.Context()))
 	}
 	slices.Sort(took)
-	t.Logf("%d of %d votes were split; a tick took %v (median), %v at most", splits.Load(), ticks, took[ticks/2], took[ticks-1])
-	require.Positive(timing.Sensitive(t), splits.Load(), "no vote was split")
+	t.Logf("RESULT: acceptance: %d simultaneous tries from three zones had one winner each; %d split the vote. One took %v (median), %v at most.",
+		len(took), splits.Load(), took[len(took)/2].Round(time.Millisecond), slices.Max(took).Round(time.Millisecond))
+	require.Positive(t, splits.Load(), "no vote was split")
 }

@@ -1,6 +1,6 @@
 //go:build linux
 
-package deploy
+package presets
 
 import (
 	"os"
@@ -11,14 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/stretchr/testify/require"
 )
 
 func dropIn(t *testing.T) string {
-	return strings.ReplaceAll(read(t, files+"redlock.conf"), "/usr/local/bin/redlock", binary)
+	return strings.ReplaceAll(read(t, files+"redlock.conf"), "/usr/local/bin/redlock", command(t))
 }
 
 func TestSystemdAcceptsTheDropIn(t *testing.T) {
+	t.Parallel()
 	packaged, err := os.ReadFile("/lib/systemd/system/redis-server.service")
 	if _, missing := exec.LookPath("systemd-analyze"); missing != nil || err != nil {
 		t.Skip("needs systemd-analyze, and Debian's redis-server.service")
@@ -39,11 +41,11 @@ func TestSystemdAcceptsTheDropIn(t *testing.T) {
 
 func TestTheDropInsCommandWaitsForTheVote(t *testing.T) {
 	t.Parallel()
-	command := regexp.MustCompile(`(?m)^ExecStartPost=-(.*)`).FindStringSubmatch(dropIn(t))
-	require.NotNil(t, command)
-	f := newFleet(t, 3)
+	line := regexp.MustCompile(`(?m)^ExecStartPost=-(.*)`).FindStringSubmatch(dropIn(t))
+	require.NotNil(t, line)
+	f := deployed(t, brief, 3)
 	f.found()
-	started := f.replace(1)
-	mustRun(t, append(nodesEnv(f.urls), "NODE="+f.addrs[1], "KEYSPACE_FLAGS="+f.flags), "sh", "-c", command[1])
+	started := f.replace(harness.NewWorld(t, f), 1)
+	mustRun(t, append(nodesEnv(f.URLs), "NODE="+f.addr(1), "KEYSPACE_FLAGS="+f.keyspaceFlags()), "sh", "-c", line[1])
 	f.requireVote(1, started)
 }
