@@ -89,10 +89,12 @@ drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
 
 acceptance: rolling ## faults, restarts and schedules on five real nodes, with default settings; a quarter of an hour
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./acceptance
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./suites/presets \
+		-run 'HoldersKeepTheirLocks|ScheduledRuns|FromThreeZones'
 
 rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -parallel 4 -timeout 20m -v ./deploy
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 20m -v ./suites/presets \
+		-run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames'
 
 FAILOVERS := 20
 
