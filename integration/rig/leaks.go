@@ -98,7 +98,7 @@ func strays(before map[string]string) (found error) {
 }
 
 // ofServers matches the goroutines that outlive the check: they watch a process, talk to a Docker engine, or are an embedded node.
-var ofServers = regexp.MustCompile(`created by \S*(integration/servers\.|net/http\.|redlocktest\.|miniredis)`)
+var ofServers = regexp.MustCompile(`integration/servers\.|net/http\.|redlock/redlocktest\.|miniredis/`)
 
 // goroutines returns the stacks of all other goroutines by their IDs.
 func goroutines() map[string]string {

@@ -146,31 +146,27 @@ func TestWaitingLosesAPollToLostMessages(t *testing.T) {
 }
 
 func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
-	r := NewRig(t, Timed)
-	const ttl = 30 * time.Second
 	t.Setenv(holderTimeoutEnv, NodeTimeout.String()) // it decides how long a frozen waiter keeps its turn
-	p, next := r.WarmPool(redlock.WithTTL(ttl)), r.WarmPool(redlock.WithTTL(ttl))
-	for i, gone := range []struct {
-		how   string
+	for how, gone := range map[string]struct {
 		end   func(h *process)
 		bound time.Duration
 	}{
-		{"killed", (*process).kill, Promptly},
-		{"frozen", (*process).freeze, OnePoll + Slack},
+		"killed": {(*process).kill, Promptly},
+		"frozen": {(*process).freeze, OnePoll + Slack},
 	} {
-		r.Gone()
-		r.Do(All, "DEL", QueueKey) // see KeysOn
-		l := MustLock(t, p)
-		r.AwaitOwners(l, 5)
-		first := startHolder(t, r, r.URLs(), ttl)
-		first.tell("queue")
-		r.AwaitQueued(1, 3)
-		r.AwaitSubscribers(1 + i) // next goes on for some seconds
-		w := StartWaiter(t, next, Never, redlock.WithFair())
-		r.AwaitQueued(2, 3)
-		gone.end(first)
-		t.Logf("%s: the next one has it after %v", gone.how, w.Takes(l, gone.bound))
-		_ = first.cmd.Process.Kill()
+		t.Run(how, func(t *testing.T) {
+			r := NewRig(t, Timed)
+			l, next := MustLock(t, r.WarmPool()), r.WarmPool()
+			r.AwaitOwners(l, 5)
+			first := startHolder(t, r, r.URLs(), 30*time.Second)
+			first.tell("queue")
+			r.AwaitQueued(1, 3)
+			r.AwaitSubscribers(1)
+			w := StartWaiter(t, next, Never, redlock.WithFair())
+			r.AwaitQueued(2, 3)
+			gone.end(first)
+			w.Takes(l, gone.bound)
+		})
 	}
 }
 
