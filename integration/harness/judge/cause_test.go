@@ -160,17 +160,18 @@ func TestAKeyThatStaysIsFoundUnlessSomethingKeptItThere(t *testing.T) {
 		seen    []SeenKey
 		stays   bool
 	}{
-		"given back long ago":     {held, []SeenKey{last}, true},
-		"given back just before":  {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, false},
-		"still held":              {held[:1], []SeenKey{last}, false},
-		"nobody's":                {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, true},
-		"an unrecorded client's":  {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, false},
-		"nobody's, seen once":     {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, false},
-		"nobody's, on two nodes":  {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, false},
-		"the node was frozen":     {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, false},
-		"another node was frozen": {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, true},
-		"it came back":            {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, false},
-		"its client was killed":   {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, false},
+		"given back long ago":       {held, []SeenKey{last}, true},
+		"given back just before":    {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, false},
+		"still held":                {held[:1], []SeenKey{last}, false},
+		"nobody's":                  {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, true},
+		"an unrecorded client's":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, false},
+		"a value that was not read": {append(fault("freeze", "", "n2", s, s), held...), []SeenKey{{10 * s, "n1", "lock:r", ""}, {10*s + limit, "n1", "lock:r", ""}}, false},
+		"nobody's, seen once":       {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, false},
+		"nobody's, on two nodes":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, false},
+		"the node was frozen":       {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, false},
+		"another node was frozen":   {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, true},
+		"it came back":              {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, false},
+		"its client was killed":     {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, false},
 	} {
 		e := evidence(10*s, row.records...)
 		e.Dir = t.TempDir()

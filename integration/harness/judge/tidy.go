@@ -50,7 +50,7 @@ func (e *Evidence) checkTidy() error {
 	troubles := e.hindrances()
 	clients := map[string]bool{}
 	for _, rec := range e.Records {
-		clients[rec.Client] = true
+		clients[rec.Client] = rec.Client != ""
 	}
 	first := map[[2]string]time.Duration{} // by node and token: when it was first seen
 	told := map[[2]string]bool{}

@@ -6,8 +6,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +21,7 @@ func TestComposeStartsFiveHealthyServers(t *testing.T) {
 	t.Parallel()
 	env := []string{"REDIS_IMAGE=" + localImage(t), "COMPOSE_FILE=" + files + "compose.yaml", "COMPOSE_PROJECT_NAME=" + uniqueName(), "REDIS_PASSWORD="}
 	compose := findCompose(t)
-	out, err := run(time.Minute, env, append(compose, "config")...)
+	out, err := run(4*time.Minute, env, append(compose, "config")...)
 	require.Error(t, err, "servers without a password")
 	require.Contains(t, out, "openssl rand")
 
@@ -72,13 +72,13 @@ func localImage(t *testing.T) string {
 }
 
 func findCompose(t *testing.T) []string {
-	for _, compose := range [][]string{{"docker", "compose"}, {"docker-compose"}} {
-		if _, err := run(time.Minute, nil, append(compose, "version")...); err == nil {
-			return slices.Clip(compose)
-		}
+	if _, err := run(time.Minute, nil, "docker", "compose", "version"); err == nil {
+		return []string{"docker", "compose"}
 	}
-	skipWithout(t, "Docker Compose")
-	return nil
+	if _, err := exec.LookPath("docker-compose"); err != nil {
+		skipWithout(t, "Docker Compose")
+	}
+	return []string{"docker-compose"}
 }
 
 func uniqueName() string { return "redlock-test-" + strings.ToLower(rand.Text()) }

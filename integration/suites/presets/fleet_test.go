@@ -35,6 +35,7 @@ type fleet struct {
 
 func newFleet(t *testing.T, topology harness.Standalone) *fleet {
 	topology.Provider, topology.Fresh = servers.NeedsProcesses(t), true
+	command(t) // the build must not count against a test's time limits
 	return &fleet{topology.Start(t), t}
 }
 

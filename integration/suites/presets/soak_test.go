@@ -106,8 +106,7 @@ func attended(faults harness.Schedule, locks *harness.Locks) harness.Script {
 
 func TestRandomFaultsBreakNoPromise(t *testing.T) {
 	t.Parallel()
-	timing := harness.Timing{TTL: 3 * time.Second, Guard: 3 * time.Second, NodeTimeout: 750 * time.Millisecond}
-	harness.Run(t, harness.Replicated(timing), harness.Random{Duration: 20 * time.Second, Pace: 600 * time.Millisecond},
+	harness.Run(t, harness.Replicated(brief), harness.Random{Duration: 25 * time.Second, Pace: 600 * time.Millisecond},
 		&harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.All(), harness.WithSeed(freshSeed()))
 }
 
