@@ -65,7 +65,7 @@ var LinkFaults = []*Fault{
 var ProcessFaults = []*Fault{
 	{Name: "freeze-client", Scope: OnProcess, Effect: judge.Pauses, Min: moment, Max: 2 * while, Inject: freezeClient},
 	{Name: "kill-client", Scope: OnProcess, Min: moment, Max: while, Inject: killClient},
-	{Name: "starve-client", Scope: OnProcess, Min: time.Second, Max: 2 * while, Inject: starveClient},
+	{Name: "starve-client", Scope: OnProcess, Effect: judge.Pauses, Min: time.Second, Max: 2 * while, Inject: starveClient},
 }
 
 // Find returns the fault of these three lists that has this name, or nil.

@@ -101,7 +101,7 @@ func some(troubles []trouble, effect Effect) bool {
 func stoodStill(about []trouble, since, to time.Duration) (sum time.Duration) {
 	counted := since
 	for _, t := range about {
-		if t.node != "" {
+		if !t.effect.Has(Pauses) {
 			continue
 		}
 		from, until := max(t.from, counted), min(t.to, to)
@@ -151,10 +151,10 @@ func (e *Evidence) troubles() (all []trouble) {
 				}
 			}
 		case redlocktest.Frozen:
-			all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, client: everybody(rec.Client), text: "stood still"})
+			all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, client: everybody(rec.Client), effect: Pauses, text: "stood still"})
 		case redlocktest.Delayed:
 			if rec.Late >= lateAtAll {
-				all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, late: rec.Late, client: everybody(rec.Client), text: "was late"})
+				all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, late: rec.Late, client: everybody(rec.Client), effect: Pauses, text: "was late"})
 			}
 		}
 	}

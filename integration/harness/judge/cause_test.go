@@ -117,6 +117,14 @@ func TestAStallOfTheHarnessCountsForTheClientsThatLivedInIt(t *testing.T) {
 	require.Equal(t, []redlocktest.Record{stall}, sharedStalls(records, []string{"guest", "gone", "later", "guest"}))
 }
 
+func TestAStallCountsAsFarAsItOverlaps(t *testing.T) {
+	e := evidence(s, redlocktest.Record{Kind: redlocktest.Frozen, Client: Harness, Began: s, At: 4 * s},
+		redlocktest.Record{Kind: redlocktest.Frozen, Client: "c0", Began: 4 * s, At: 5 * s},
+		redlocktest.Record{Kind: redlocktest.Delayed, Client: Harness, Began: 4 * s, At: 5 * s, Late: 7})
+	require.Equal(t, s+2*7, e.Stalled(3*s, 6*s))
+	require.Zero(t, e.Stalled(5*s, 6*s))
+}
+
 func TestTheSummaryCounts(t *testing.T) {
 	hold := func(client, hold string, from, deadline, end time.Duration, fence uint64) []redlocktest.Record {
 		r := redlocktest.Record{Client: client, Hold: hold, Fence: fence, Resources: []string{"r"}}
@@ -133,10 +141,6 @@ func TestTheSummaryCounts(t *testing.T) {
 	var one Summary
 	one.overlaps(holdsOf(append(hold("c0", "a", 1*s, 3*s, 5*s, 1), hold("c1", "b", 4*s, 9*s, 6*s, 2)...)))
 	require.Zero(t, one.Overlaps, "the first ended at its deadline")
-
-	var falling Summary
-	falling.fences(append(hold("c0", "a", 1*s, 9*s, 2*s, 5), hold("c1", "b", 4*s, 9*s, 6*s, 5)...))
-	require.Equal(t, 1, falling.FallingFences)
 
 	var late Summary
 	late.lateness([]redlocktest.Record{

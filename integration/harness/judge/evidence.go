@@ -65,7 +65,7 @@ const (
 	ForgetsUnseen                    // the node may lose keys before it loses its vote, which is safe only while all others are healthy
 	Revives                          // deleted keys may come back, or keys may live longer
 	FailsOver                        // a replica is promoted
-	Pauses                           // the process does not run at all
+	Pauses                           // the process stands still, all or most of the time, which may cost it its locks
 	DeletesKeys                      // held locks are deleted on the servers
 )
 
@@ -104,7 +104,17 @@ func Load(dir string) (*Evidence, error) {
 
 // Stalled returns for how long the harness's process did not run between from and to, plus twice the largest delay of its timers.
 func (e *Evidence) Stalled(from, to time.Duration) time.Duration {
-	return e.stalls()[Harness].between(from, to)
+	var frozen, late time.Duration
+	for _, rec := range e.Records {
+		switch {
+		case rec.Client != Harness || rec.Began >= to || rec.At <= from:
+		case rec.Kind == redlocktest.Frozen:
+			frozen += min(rec.At, to) - max(rec.Began, from)
+		default:
+			late = max(late, rec.Late)
+		}
+	}
+	return frozen + 2*late
 }
 
 // unknownWrites returns a record for each hold that a client had when it was killed: its process may have written

@@ -47,16 +47,12 @@ type Summary struct {
 	Overlaps    int           `json:"overlaps"`
 	OverlapTime time.Duration `json:"overlapTime"`
 	LostUpdates int           `json:"lostUpdates"`
-	// FallingFences counts locks with a fence that is too low. It should be above the fence of every lock that was
-	// handed out before this one was requested.
-	FallingFences int `json:"fallingFences"`
-	Left          int `json:"left"`
+	Left        int           `json:"left"`
 
 	Agreed      int           `json:"agreed"`      // ends that were agreed upon: of leases and of the longest hold
 	Losses      int           `json:"losses"`      // all others
 	ToldEarly   int           `json:"toldEarly"`   // of all: by the deadline
 	ToldLate    int           `json:"toldLate"`    // after it
-	NeverTold   int           `json:"neverTold"`   // not at all, by a process that ran after it
 	ByStalls    int           `json:"byStalls"`    // losses that only a stall of the process explains
 	AtUnlock    int           `json:"atUnlock"`    // further losses, which only Unlock reported
 	MedianLate  time.Duration `json:"medianLate"`  // after the deadline, by processes that did not stand still at that time
@@ -78,10 +74,7 @@ type held struct {
 	from, until  time.Duration // until: when it first ended in any way, but no earlier than it was last seen valid
 	ended        bool          // given back, told lost, or its process gone
 
-	fence uint64
 	reads bool
-	told  bool          // the holder was told of its loss
-	bound time.Duration // the latest moment at which the lock itself claimed to be held
 	last  time.Duration // the last moment at which the holder is known to have lived without having given the lock back
 }
 
@@ -91,17 +84,16 @@ const ProbePrefix = "probe-"
 func (e *Evidence) measure() {
 	e.sum = Summary{
 		Seed: e.Seed, Topology: e.Topology, Workload: e.Workload, Duration: e.Ended - e.Began, TTL: e.TTL, Kinds: map[string]int{},
-		NotDone: e.NotDone, NotMended: e.NotMended, LeftOut: e.LeftOut, Repeated: e.Repeated, Lossy: e.Lossy, Torn: e.History.Torn(),
+		NotDone: e.NotDone, NotMended: e.NotMended, LeftOut: e.LeftOut, Repeated: e.Repeated, Lossy: e.Lossy,
 	}
 	s, records := &e.sum, e.Records
 	s.faults(records, e.Effects)
-	s.count(records)
+	s.count(records, e.History.Summary())
 	s.rate(records, e.Ended)
 	s.delays(records)
 	s.lateness(records)
 	s.availability(records, e.Ended)
 	s.overlaps(holdsOf(records))
-	s.fences(records)
 }
 
 // faults counts each step once, however many nodes it affected, and the failovers of all nodes.
@@ -123,44 +115,23 @@ func (s *Summary) faults(records []redlocktest.Record, effects map[string]Effect
 	}
 }
 
-func (s *Summary) count(records []redlocktest.Record) {
-	seen := map[string]map[int64]bool{}
+func (s *Summary) count(records []redlocktest.Record, all redlocktest.Summary) {
+	s.Acquired, s.Failed, s.Extended, s.Checked, s.Released = all.Acquired, all.Failed, all.Extended, all.Checked, all.Released+all.Unconfirmed
+	s.Writes, s.Refused, s.UnknownEnd, s.Processes, s.Left, s.Torn = all.Wrote, all.Refused, all.Unknown, all.Ended, all.Leftovers, all.Torn
+	type write struct {
+		resource string
+		value    int64
+	}
+	seen := map[write]bool{}
 	for _, rec := range records {
-		switch rec.Kind {
-		case redlocktest.Acquired:
-			s.Acquired++
-			if len(rec.Resources) > 1 {
-				s.Multi++
-			}
-		case redlocktest.Failed:
-			s.Failed++
-		case redlocktest.Extended:
-			s.Extended++
-		case redlocktest.Checked:
-			s.Checked++
-		case redlocktest.Released:
-			s.Released++
-		case redlocktest.ClientEnded:
-			s.Processes++
-		case redlocktest.Leftover:
-			s.Left++
-		case redlocktest.WriteRefused:
-			s.Refused++
-		case redlocktest.WriteUnknown:
-			s.UnknownEnd++
-		case redlocktest.Wrote:
-			s.Writes++
-			// Each write adds one to the value: if the same value appears twice, an update was lost.
-			name := rec.Resources[0]
-			if seen[name] == nil {
-				seen[name] = map[int64]bool{}
-			}
-			if seen[name][rec.Value] {
-				s.LostUpdates++
-			}
-			seen[name][rec.Value] = true
+		if rec.Kind == redlocktest.Acquired && len(rec.Resources) > 1 {
+			s.Multi++
+		}
+		if rec.Kind == redlocktest.Wrote {
+			seen[write{rec.Resources[0], rec.Value}] = true
 		}
 	}
+	s.LostUpdates = s.Writes - len(seen) // each write adds one, so no value may appear twice
 }
 
 // delays computes how late the processes' timers were, from the largest delay of each second.
@@ -269,23 +240,20 @@ func holdsOf(records []redlocktest.Record) (all []*held) {
 		}
 		switch rec.Kind {
 		case redlocktest.Acquired:
-			h = &held{client: rec.Client, hold: rec.Hold, resources: rec.Resources, from: rec.At, until: rec.Deadline,
-				fence: rec.Fence, reads: rec.Reads, bound: max(rec.At, rec.Deadline)}
+			h = &held{client: rec.Client, hold: rec.Hold, resources: rec.Resources, from: rec.At, until: rec.Deadline, reads: rec.Reads}
 			all = append(all, h)
 			open[key{rec.Client, rec.Hold}] = h
 		case redlocktest.Extended:
 			if h != nil && !h.ended {
-				h.until, h.bound = rec.Deadline, max(h.bound, rec.Deadline)
+				h.until = rec.Deadline
 			}
 		case redlocktest.Checked:
 			if h != nil {
-				h.until, h.bound = max(h.until, rec.At), max(h.bound, rec.At)
+				h.until = max(h.until, rec.At)
 			}
 		case redlocktest.Releasing, redlocktest.Lost:
 			if h != nil {
 				end(h, rec.At)
-				h.told = h.told || rec.Kind == redlocktest.Lost
-				h.bound = max(h.bound, rec.Deadline) // the record of the release may contain a later deadline
 				if h.last == 0 {
 					h.last = rec.At
 				}
@@ -332,36 +300,6 @@ func (s *Summary) overlaps(holds []*held) {
 			}
 			if l := lastWriter[resource]; !h.reads && (l == nil || h.until > l.until) {
 				lastWriter[resource] = h
-			}
-		}
-	}
-}
-
-// fences counts, for each resource, the fences that did not rise.
-func (s *Summary) fences(records []redlocktest.Record) {
-	type acquisition struct {
-		began, at time.Duration
-		fence     uint64
-	}
-	of := map[string][]acquisition{} // by resource, in the order of at
-	for _, rec := range records {
-		if rec.Kind == redlocktest.Acquired && rec.Fence > 0 {
-			for _, resource := range rec.Resources {
-				of[resource] = append(of[resource], acquisition{rec.Began, rec.At, rec.Fence})
-			}
-		}
-	}
-	for _, byEnd := range of {
-		byStart := slices.Clone(byEnd)
-		slices.SortFunc(byStart, func(a, b acquisition) int { return cmp.Compare(a.began, b.began) })
-		next, highest := 0, uint64(0)
-		for _, a := range byStart {
-			for next < len(byEnd) && byEnd[next].at < a.began {
-				highest = max(highest, byEnd[next].fence)
-				next++
-			}
-			if a.fence <= highest {
-				s.FallingFences++
 			}
 		}
 	}

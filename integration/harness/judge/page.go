@@ -31,7 +31,7 @@ func (s *Summary) lines() []line {
 		{"updates lost in the store", fmt.Sprint(s.LostUpdates)},
 		{"losses", fmt.Sprintf("%d and %d that only Unlock reported (%d only by a process that stood still), and %d ends that were agreed upon",
 			s.Losses, s.AtUnlock, s.ByStalls, s.Agreed)},
-		{"losses told", fmt.Sprintf("%d before the deadline, %d at it or a moment later, %d never", s.ToldEarly, s.ToldLate, s.NeverTold)},
+		{"losses told", fmt.Sprintf("%d before the deadline, %d at it or a moment later", s.ToldEarly, s.ToldLate)},
 		{"latest after the deadline", fmt.Sprintf("%v by a process that ran (median %v, 99 %% within %v), %v by one that stood still meanwhile",
 			ms(s.MaxLate), ms(s.MedianLate), ms(s.P99Late), ms(s.MaxLateAny))},
 		{"delay of timers", fmt.Sprintf("median %v, 99 %% within %v, worst %v (the worst of each second)", ms(s.MedianDelay), ms(s.P99Delay), ms(s.MaxDelay))},
