@@ -62,10 +62,11 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		switch {
 		case ok && failed.spent && (!failed.contested || enough):
 			return nil, fmt.Errorf("%w: %w", ErrHandoffSpent, errors.New(err.Error())) // not ErrHeld: to wait is no use
-		case !ok || !failed.contested || ctx.Err() != nil || enough:
+		case !ok || !failed.contested && !failed.unfenced || ctx.Err() != nil || enough:
 			return nil, err
 		}
-		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses.
+		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses. So
+		// does a call whose fence could not be raised.
 		select {
 		case <-time.After(rand.N((time.Millisecond + max(0, now-began)) << min(req.attempt, 5))):
 		case <-ctx.Done():

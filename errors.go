@@ -93,6 +93,7 @@ type QuorumError struct {
 	key     int           // held: one of those in the way
 
 	outvoted bool // too few nodes denied the acquire to refuse it, but it would have a quorum with them
+	unfenced bool // a minority failed while the fence was raised; the others could carry another one
 
 	spent, contested bool // of Adopt, see judgeAdoption
 }

@@ -54,6 +54,7 @@ func (r *round) failure() *QuorumError {
 		e.judgeAdoption(r)
 	}
 	e.outvoted = r.verdict == unknown && r.tally.denied > 0 && r.tally.nodes-r.tally.silent >= r.tally.need
+	e.unfenced = r.kind.raisesFence() && r.mayFenceAnew()
 	e.key, e.Holder, e.at = obstacle(r.votes, r.firstKey, r.acq.fair), mostNamed(e.Nodes), time.Now()
 	switch {
 	case o != protocol.Acquire:

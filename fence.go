@@ -54,6 +54,18 @@ func (q *quorum) raiseFence(a *acquisition, acquire *round) *round {
 	return r
 }
 
+// mayFenceAnew returns whether a raise has failed only because its fence was chosen by the first answers. One of those nodes has failed
+// since, and the later ones cannot take its place: they answered a higher fence, or were not asked yet. a.mu must be held.
+func (r *round) mayFenceAnew() bool {
+	able := 0
+	for _, b := range r.votes {
+		if !b.cast || b.Kind == protocol.Granted || b.Why == reasonMore || b.Why == reasonPending {
+			able++
+		}
+	}
+	return r.verdict != won && able >= r.tally.need
+}
+
 // grantTime returns the median time of the grants of an acquire that was won, in microseconds since 1970; 0 if that cannot be a fence.
 func (r *round) grantTime() uint64 {
 	var times []uint64

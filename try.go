@@ -29,9 +29,9 @@ const (
 	busyAfter     = 2                    // changes of hands that show a busy lock, of which each node may name another holder
 )
 
-// try acquires without waiting for a holder. That is one round, unless the vote is split.
+// try acquires without waiting for a holder. That is one round, unless the vote is split or a node fails while the fence is raised.
 func (q *quorum) try(ctx context.Context, req *request) (*acquisition, error) {
-	t := tiebreak{q: q}
+	t, spare := tiebreak{q: q}, len(q.nodes)-q.need
 	for ; ; req.attempt++ {
 		r, err := q.begin(ctx, req)
 		if err != nil {
@@ -44,6 +44,10 @@ func (q *quorum) try(ctx context.Context, req *request) (*acquisition, error) {
 			return a, nil
 		}
 		failed, ok := err.(*QuorumError)
+		if ok && failed.unfenced && spare > 0 && ctx.Err() == nil {
+			spare--
+			continue
+		}
 		if !ok || r.verdict == won { // it has failed for another reason than the vote
 			return nil, err
 		}

@@ -100,6 +100,33 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 	})
 }
 
+// The first two answers choose the fence. Then one of these nodes fails, and the third has answered more than that.
+func TestANodeThatFailsWhileTheFenceIsRaisedFailsNoCall(t *testing.T) {
+	for _, call := range []string{"TryLock", "Adopt"} {
+		runOnPeers(t, call, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			take := func() (*Lock, error) { return p.TryLock(bg, "a") }
+			if call == "Adopt" {
+				handoff, err := mustLock(t, warmPool(t, ps)).Handoff(bg, time.Minute)
+				require.NoError(t, err)
+				take = func() (*Lock, error) { return p.Adopt(bg, handoff) }
+			}
+			synctest.Wait()
+			ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
+			setCounter(ps[1], "a", ahead)
+			setCounter(ps[2], "a", ahead+100)
+			ps.stagger(time.Millisecond, time.Millisecond)
+			ps[:1].fail("renew", "MISCONF no")
+			ps[:1].fail("prolong", "MISCONF no")
+
+			l, err := take()
+			require.NoError(t, err)
+			require.Greater(t, l.Fence(), ahead+100)
+			require.NoError(t, l.Unlock(bg))
+		})
+	}
+}
+
 // Between the grants and the raising a node may forget the key and grant it to another.
 func TestAWaiterOutlivesADenialWhileItsFenceIsRaised(t *testing.T) {
 	onSlowPeers(t, 3, func(t *testing.T, ps Peers) {
