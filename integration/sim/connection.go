@@ -3,10 +3,12 @@ package sim
 import (
 	"bufio"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -179,12 +181,23 @@ func (l *link) addressee(p *process, args []string) (*node, *process) {
 }
 
 // replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
+//
+// A marker is not written again after the data is gone. That would hide the loss from every client, and is a known limit.
 func (l *link) replay(packet [][]string, after time.Duration) {
+	first := l.c.w.now()
 	l.c.w.behind.Go(func() {
 		time.Sleep(after)
-		if p := l.h.now(); l.h.wait(p) && !l.h.isDown() {
+		p := l.h.now()
+		if !l.h.wait(p) || l.h.isDown() {
+			return
+		}
+		if lapsed := time.Duration(p.lapsed.Load()) > first; !lapsed || !slices.ContainsFunc(packet, writesMarker) {
 			l.c.w.check.replayed(packet)
 			l.execute(p, &peer.Session{}, packet, "")
 		}
 	})
+}
+
+func writesMarker(args []string) bool {
+	return args[0] == "evalsha" && args[1] == protocol.MarkScript.Digest
 }
