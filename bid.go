@@ -42,7 +42,7 @@ func (a *acquisition) useTicket() ending {
 	if a.bid == nil { // see dropBid
 		a.bid = &bid{ticket: ticket{served: true}}
 	}
-	end := ending{ticket: a.bid.ticket, kind: a.kind, predecessor: a.bid.predecessor, keys: len(a.keys()), fair: a.fair, cause: a.err()}
+	end := ending{ticket: a.bid.ticket, kind: a.kind, predecessor: a.bid.predecessor, keys: len(a.keys()), fair: a.bid.place.IsFair(), cause: a.err()}
 	a.bid.ticket = ticket{}
 	return end
 }

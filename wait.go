@@ -25,6 +25,8 @@ type waiter struct {
 	awaited int           // index of the key that was in the way in the last round
 	split   bool          // under WithMaxWait: the last round was a split vote
 	round   *round        // begun by Ask
+	lost    *round        // the last one that failed
+	rival   contender     // the last one that Contended has found
 	shared  *Lock         // set by Share
 }
 
@@ -35,6 +37,23 @@ func (w *waiter) Ask(place protocol.Place) {
 		w.round.beginWith(w.awaited)
 		w.round.ask(nil)
 	}
+}
+
+// contendedTrips is how many round trips it takes to outlast the failing rounds of rivals: half a trip for our acquire to reach the nodes,
+// one for a rival that was there just before it to be denied and give its keys back, and half a trip for the offers; doubled for jitter.
+const contendedTrips = 4
+
+// Contended reports each rival once: one that stays is a holder, whose other nodes are silent or have lost its key.
+func (w *waiter) Contended() time.Duration {
+	if w.lost == nil {
+		return 0
+	}
+	c := w.lost.contest()
+	if c.outcome() != voteSplit || c.ours == 0 || c.first.token == w.rival.token {
+		return 0
+	}
+	w.rival = c.first
+	return contendedTrips * max(shortestStep, w.q.roundTrip())
 }
 
 // wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
@@ -94,7 +113,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		w.reportDenied(failed)
 		w.split = w.maxWait.set && r != nil && r.contest().outcome() == voteSplit
-		w.awaited = failed.key
+		w.awaited, w.lost = failed.key, r
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
 			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
@@ -144,7 +163,7 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 // waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
 func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
 	keys := a.keys()
-	if !a.fair {
+	if !place.IsFair() {
 		keys = keys[key : key+1]
 	}
 	for i := range may {

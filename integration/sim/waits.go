@@ -93,17 +93,21 @@ func (k *checker) patient() {
 			w.free = 0
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)
-		case now-w.free > limit+w.backoff+time.Duration(w.detours)*8*k.w.plan.Delay:
+		case now-w.free > limit+w.backoff+time.Duration(w.detours)*detourTrips*2*k.w.plan.Delay:
 			k.violate(ruleWaits, "%v, free since %v", w, w.free)
 		}
 	}
 }
 
-// multiRivals counts the other calls for several resources that want one of w's. Each may be offered it first, and takes up to four round
-// trips to be denied another one and pass the offer on. k.mu must be held.
+// detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
+// to be denied another one and pass the offer on. If that vote was split, it insists for four more: see internal/waiting/insist.go.
+const detourTrips = 4 + 4
+
+// multiRivals counts the calls for several resources that want one of w's. That may be w itself, which insists only after a split vote.
+// k.mu must be held.
 func (k *checker) multiRivals(w *waiting) (n int) {
 	for other := range k.calls {
-		if other != w && len(other.resources) > 1 && slices.ContainsFunc(w.resources, func(r string) bool { return slices.Contains(other.resources, r) }) {
+		if len(other.resources) > 1 && other.meets(w) {
 			n++
 		}
 	}

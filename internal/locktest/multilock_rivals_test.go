@@ -4,11 +4,13 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -58,6 +60,27 @@ func TestAMultiLockAndItsRivalDoNotLivelock(t *testing.T) {
 	}
 	slices.Sort(took)
 	require.Less(t, took[len(took)*9/10], 5*longestTrip, "p90 of the wait for a free resource")
+}
+
+// The MultiLock is nearer to three nodes, and its rivals to the other two. None of them gets the quorum of four while the others keep asking.
+func TestAMultiLockAndRivalsForEachOfItsKeysDoNotLivelock(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		const trip = 80 * time.Millisecond
+		pools := zonedPools(t, ps, 2, trip/2, WithQuorum(AtLeast(4)))
+		ps.setFor("lock:busy", "another", time.Hour)
+		for _, p := range pools { // so that it is subscribed
+			_, err := p.Lock(timeout(t, 2*time.Second), "busy")
+			require.ErrorIs(t, err, ErrHeld)
+		}
+		resources, ctx := []string{"a", "b", "c"}, timeout(t, 8*trip)
+		var calls sync.WaitGroup
+		calls.Go(func() { assert.NoError(t, unlocked(pools[0].MultiLock(ctx, resources)), "nobody gets the free resources") })
+		time.Sleep(time.Millisecond)
+		for _, r := range resources {
+			calls.Go(func() { assert.NoError(t, unlocked(pools[1].Lock(ctx, r))) })
+		}
+		calls.Wait()
+	})
 }
 
 // jitter starts a goroutine that keeps changing the peers' round trips. stop returns once it has ended, and no command is delayed.

@@ -119,6 +119,11 @@ const (
 // As returns p as an acquire with that standing sends it. Actions accept this form, too.
 func (p Place) As(s Standing) Place { return Place(s) + p }
 
+// IsFair returns whether an acquire with p waits in the queues of all its keys.
+func (p Place) IsFair() bool {
+	return strings.HasPrefix(string(p), string(Fair)) || strings.HasPrefix(string(p), string(FairSubscribing))
+}
+
 func (p Place) withoutStanding() string {
 	return strings.TrimLeft(string(p), string(Queued+Fair+FairSubscribing))
 }

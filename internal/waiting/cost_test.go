@@ -52,9 +52,10 @@ type loneCall struct {
 	keys [1]string
 }
 
-func (*loneCall) Ask(protocol.Place) {}
-func (*loneCall) Group() any         { return nil }
-func (*loneCall) Share(any) bool     { return false }
+func (*loneCall) Ask(protocol.Place)       {}
+func (*loneCall) Contended() time.Duration { return 0 }
+func (*loneCall) Group() any               { return nil }
+func (*loneCall) Share(any) bool           { return false }
 
 func (c *loneCall) lock(ls *Lines) {
 	*c = loneCall{keys: [1]string{"a"}}

@@ -33,7 +33,10 @@ type line struct {
 	yielded  bool    // it has given up its reservation since its last round
 	probes   []probe // not answered yet
 
+	insistsUntil time.Duration // 0: it does not, see insist.go
+
 	offers []int         // nodes that have offered the key since the last round began
+	spent  []int         // those that had before it
 	news   bool          // that round was not contested, see isOffered; or an offer has followed the release of another waiter or holder
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
 	rest   time.Duration // no round begins before this time

@@ -195,8 +195,9 @@ type request struct {
 	votes chan time.Duration // 0: granted; or else how long the key is there
 }
 
-func (*request) Group() any     { return nil }
-func (*request) Share(any) bool { return false }
+func (*request) Contended() time.Duration { return 0 }
+func (*request) Group() any               { return nil }
+func (*request) Share(any) bool           { return false }
 
 func (r *request) Ask(protocol.Place) {
 	place := r.Call.place // these nodes ignore its standing

@@ -2,7 +2,6 @@ package waiting
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -62,7 +61,7 @@ func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
 	}
 	if !l.yielded {
 		l.yielded = true
-		ls.tellAll(slices.Concat(l.keys[:l.denied], l.keys[l.denied+1:]), protocol.Leave(l.known))
+		l.leaveOtherQueues(ls)
 		l.forgetOffers(ls, now)
 	}
 	if r.check > 0 && now >= r.check {

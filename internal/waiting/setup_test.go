@@ -175,10 +175,13 @@ type caller struct {
 	ctx    context.Context
 	turn   chan error       // what Turn returned
 	places []protocol.Place // one for each time it asked
+
+	contended time.Duration
 }
 
-func (*caller) Group() any     { return nil }
-func (*caller) Share(any) bool { return false }
+func (c *caller) Contended() time.Duration { return c.contended }
+func (*caller) Group() any                 { return nil }
+func (*caller) Share(any) bool             { return false }
 
 func (c *caller) Ask(place protocol.Place) {
 	c.places = append(c.places, place)

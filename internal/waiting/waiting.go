@@ -49,6 +49,8 @@ type Nodes interface {
 type Asker interface {
 	// Ask queues an acquire for all nodes, behind the requests that are already queued.
 	Ask(place protocol.Place)
+	// Contended returns how long the rounds of rivals may go on, if they have split the vote of its last round; else 0.
+	Contended() time.Duration
 	// Group returns a comparable value that is equal for calls that can share a read lock.
 	Group() any
 	// Share gives a call that reads the lock that another one of its group has won. It returns false if that has ended.

@@ -322,6 +322,21 @@ func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
 	})
 }
 
+// Node 0 is free, and offers the key after each round. The key that node 1 offers is kept from others until the call asks.
+func TestACallThatHasBackedOffSoonAnswersTheOfferOfAnotherNode(t *testing.T) {
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.queued("c", false)
+		for _, pause := range []time.Duration{firstAwait, 2 * firstAwait, 4 * firstAwait} {
+			p.offer("@other", 0)
+			require.Equal(t, pause, p.next("c asks"))
+			c.refused(Refusal{Held: true, Outvoted: true, Pause: time.Hour})
+		}
+		p.offer("@other", 0, 1)
+		require.Equal(t, firstAwait, p.next("c asks"))
+		c.won()
+	})
+}
+
 // Its rounds meet the failing rounds of rivals, now on this key and now on that one, and spoil them in turn.
 func TestACallWhoseObstacleChangesDoesNotAskAtOnceForTheOffersOfItsOwnReleases(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {

@@ -87,6 +87,9 @@ func (c *Call) Refused(r Refusal) {
 			l.reserved.renew(now)
 		}
 	}
+	if r.Behind { // it is not the earliest contender
+		l.insistsUntil = min(l.insistsUntil, now)
+	}
 	contested := r.Outvoted || moved && !c.fair
 	c.asking, c.open, l.news = false, false, l.news || !contested
 	l.last, l.denied, l.behind, l.ends, l.queued, l.yielded = r.Why, r.Key, r.Behind, 0, true, false
@@ -190,7 +193,7 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		l.next(ls)
 		return
 	}
-	if l.reserved.lasts == 0 && m.Key != l.keys[l.denied] && !l.calls[0].asking {
+	if !l.keepsAllPlaces() && m.Key != l.keys[l.denied] && !l.calls[0].asking {
 		// A call for several keys that reserves none. This node named another key than the rest, and would keep it from other calls until
 		// our next round. The offer still counts.
 		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(l.known))
@@ -199,10 +202,18 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 	if !slices.Contains(l.offers, node) {
 		l.offers = append(l.offers, node)
 	}
-	if len(l.offers) == 1 {
-		l.due = min(l.due, ls.Clock.Mono()+l.await)
-	}
+	l.due = min(l.due, ls.Clock.Mono()+l.awaitAfter(node, m))
 	l.next(ls)
+}
+
+// awaitAfter returns how long to wait for K offers after this one. The line backs off only from offers that repeat themselves: those of its own
+// releases, and of the nodes that made its last round due. Any other may be of a holder's release, and keeps a free key from later calls.
+// ls.mu must be held.
+func (l *line) awaitAfter(node int, m protocol.WakeUp) time.Duration {
+	if m.From == m.To || slices.Contains(l.spent, node) {
+		return l.await
+	}
+	return firstAwait
 }
 
 // probe is a node's question whether a line still waits to write.
@@ -215,8 +226,10 @@ type probe struct {
 // queue. ls.mu must be held.
 func (l *line) answerProbes(ls *Lines, now time.Duration) {
 	for _, p := range l.probes {
-		if now >= l.rest && (!l.yielded || p.key == l.keys[l.denied]) {
+		if now >= l.rest && (l.keepsAllPlaces() || p.key == l.keys[l.denied]) {
 			ls.Nodes.PassOn(p.node, []string{p.key}, protocol.Join(l.known))
+		} else if now >= l.rest && !l.yielded {
+			ls.Nodes.PassOn(p.node, []string{p.key}, protocol.Leave(l.known))
 		}
 	}
 	l.probes = l.probes[:0]
@@ -243,7 +256,7 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 		return true
 	}
 	at := l.yield(ls, now) // it may change l.due
-	at = min(at, max(l.rest, l.due))
+	at = min(at, l.relent(ls, now), max(l.rest, l.due))
 	l.answerProbes(ls, now)
 	if at < clock.Forever {
 		if l.timer == nil {
@@ -267,8 +280,10 @@ func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
 	} else if len(l.offers) > 0 {
 		l.await = min(2*l.await, askAgain)
 	}
+	l.insist(c, now)
 	c.asking, c.open, l.news = true, true, false
-	l.known, l.asked, l.due, l.offers = c.place, now, clock.Forever, l.offers[:0]
+	l.known, l.asked, l.due = c.place, now, clock.Forever
+	l.offers, l.spent = l.spent[:0], l.offers
 	return c.place.As(ls.standing(c))
 }
 

@@ -1,0 +1,37 @@
+package waiting
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAfterASplitVoteACallForSeveralKeysInsistsForAWhile(t *testing.T) {
+	const contended = 10 * time.Millisecond
+	inPool(t, 0, func(t *testing.T, p *pool) {
+		c := p.enter("both", false, "a", "b")
+		waitsForB := Refusal{Held: true, Key: 1, Pause: time.Hour}
+		p.next("both asks")
+		c.contended = contended
+		c.refused(waitsForB)
+		p.next("both asks") // it has subscribed
+		require.True(t, c.places[1].IsFair())
+		c.contended = 0
+		c.refused(waitsForB)
+
+		p.offered(2, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a"})
+		require.Equal(t, contended, p.next("node 0: pass on a -@us/1"), "it keeps the offer, and then leaves the queues of that key")
+		for node := 1; node < n; node++ {
+			p.next(fmt.Sprintf("node %d: pass on a -@us/1", node))
+		}
+		p.offered(3, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a", Probe: true})
+		p.next("node 3: pass on a -@us/1")
+
+		p.next("both asks")
+		require.False(t, c.places[2].IsFair())
+		c.won()
+	})
+}
