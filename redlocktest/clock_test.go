@@ -110,7 +110,7 @@ func TestAStepForwardExpiresKeysAndMovesTime(t *testing.T) {
 	require.InDelta(t, time.Hour, time.Until(now), float64(time.Minute))
 	require.NoError(t, n.Restart())
 	require.InDelta(t, time.Hour, time.Until(n.Now()), float64(time.Minute), "the clock is the machine's, not the process's")
-	require.Equal(t, "0", n.Client().InfoMap(ctx, "server").Item("Server", "uptime_in_seconds"))
+	requireJustStarted(t, n.Client())
 }
 
 func TestAStepBackMakesKeysExpireLater(t *testing.T) {

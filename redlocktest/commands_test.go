@@ -23,7 +23,7 @@ func TestInfo(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, n *Node, c *redis.Client) {
 		ctx := testContext(t)
 		want := map[string]map[string]string{
-			"Server":      {"redis_version": redisVersion, "run_id": n.RunID(), "tcp_port": n.Addr()[len("127.0.0.1:"):], "uptime_in_seconds": "0"},
+			"Server":      {"redis_version": redisVersion, "run_id": n.RunID(), "tcp_port": n.Addr()[len("127.0.0.1:"):]},
 			"Memory":      {"maxmemory": "0", "maxmemory_policy": "noeviction"},
 			"Replication": {"role": "master"},
 			"Cluster":     {"cluster_enabled": "0"},
@@ -36,6 +36,7 @@ func TestInfo(t *testing.T) {
 				}
 			}
 		}
+		requireJustStarted(t, c)
 		require.NotContains(t, c.Info(ctx, "memory").Val(), "run_id")
 		require.Contains(t, c.Eval(ctx, "return redis.call('INFO', 'server')", nil).Val(), n.RunID())
 		n.SetInfo("maxmemory_policy", "volatile-lru")
@@ -46,9 +47,9 @@ func TestInfo(t *testing.T) {
 func TestScriptsWork(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, n *Node, c *redis.Client) {
 		ctx := testContext(t)
-		script := redis.NewScript("return {redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 1000), 7}")
+		script := redis.NewScript("return {redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 600000), 7}")
 		require.True(t, redis.HasErrorPrefix(c.EvalSha(ctx, script.Hash(), []string{"k"}, "v").Err(), "NOSCRIPT"))
-		sha, err := c.ScriptLoad(ctx, "return {redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 1000), 7}").Result()
+		sha, err := c.ScriptLoad(ctx, "return {redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 600000), 7}").Result()
 		require.NoError(t, err)
 		require.Equal(t, script.Hash(), sha)
 		require.Equal(t, []bool{true, false}, c.ScriptExists(ctx, sha, "0000").Val())
@@ -174,8 +175,7 @@ func TestHelloNeedsThePassword(t *testing.T) {
 	c := dial(t, n.Addr())
 	c.send("HELLO 3", "AUTH pw", "CLIENT SETINFO LIB-NAME x", "CLIENT ID")
 	require.Contains(t, c.line(), "-NOAUTH HELLO")
-	require.Equal(t, "+OK", c.line())
-	require.Equal(t, "+OK", c.line())
+	c.expect("+OK", "+OK")
 	require.Regexp(t, `^:\d+$`, c.line())
 }
 

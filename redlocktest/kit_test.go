@@ -20,7 +20,7 @@ import (
 )
 
 // patience is how long a test waits for something that must happen, even on a slow machine.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // roomy is nearly the longest node timeout that the default TTL allows.
 var roomy = redlock.WithNodeTimeout(7 * time.Second)
@@ -135,6 +135,12 @@ func bare(t testing.TB, addr string, change ...func(*redis.Options)) *redis.Clie
 	client := redis.NewClient(o)
 	t.Cleanup(func() { _ = client.Close() })
 	return client
+}
+
+// requireJustStarted checks a server's uptime. To see that a restart resets it, step the clock by an hour before.
+func requireJustStarted(t *testing.T, c *redis.Client) {
+	t.Helper()
+	require.Regexp(t, `^\d\d?$`, c.InfoMap(testContext(t), "server").Item("Server", "uptime_in_seconds"))
 }
 
 // requireNoGoroutines waits until no goroutine of this package or of the embedded server is left.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -39,13 +40,14 @@ func TestARestartedNodeIsEmptyAndAnotherOne(t *testing.T) {
 	addr := n.Addr()
 
 	for range 5 {
+		n.StepClock(time.Hour)
 		require.NoError(t, n.Restart())
 		require.Equal(t, addr, n.Addr())
 		require.Empty(t, n.Keys())
 		fresh := bare(t, addr)
 		info := fresh.InfoMap(ctx, "server")
 		require.NotEqual(t, id, info.Item("Server", "run_id"))
-		require.Equal(t, "0", info.Item("Server", "uptime_in_seconds"))
+		requireJustStarted(t, fresh)
 		require.Equal(t, []bool{false}, fresh.ScriptExists(ctx, sha).Val())
 		id = info.Item("Server", "run_id")
 	}
@@ -65,8 +67,8 @@ func TestAClientFindsTheRestartedNode(t *testing.T) {
 func TestUptimeFollowsTheClockAsOnARealServer(t *testing.T) {
 	n := Start(t, 1).Node(0)
 	require.NoError(t, n.Restart())
-	n.StepClock(1e9 * 3600)
-	require.Contains(t, n.Client().InfoMap(testContext(t), "server").Item("Server", "uptime_in_seconds"), "360")
+	n.StepClock(time.Hour)
+	require.Regexp(t, `^36\d\d$`, n.Client().InfoMap(testContext(t), "server").Item("Server", "uptime_in_seconds"))
 }
 
 func TestThePasswordAndTheFaultsOutliveARestart(t *testing.T) {
