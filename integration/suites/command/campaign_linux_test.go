@@ -73,13 +73,9 @@ func TestALeaderThatIgnoresItsGraceIsWarnedOfInTermsOfTheJob(t *testing.T) {
 	log, toLog := toLogFile(t)
 	ns, ws, _ := launchProbed(t, 3, asLeader("k --ttl 6s --grace 3s", "probe", "leader", "stubborn"), toLog)
 	w := ws.next()
-	for _, n := range ns.All() {
-		n.Fail("ERR not now", "evalsha")
-	}
+	failAll(ns, "ERR not now", "evalsha")
 	require.Equal(t, "terminated", clitest.Await(t, "TERM", w.said))
-	for _, n := range ns.All() {
-		n.Fail("")
-	}
+	failAll(ns, "")
 	log.await("still runs 6s after TERM|KILL")
 	require.NotContains(t, log.text(), "KILL")
 	w.exit(0)
@@ -113,9 +109,7 @@ func TestACommandThatExitsByItselfEndsTheCampaignEvenIfAGraceFollows(t *testing.
 	ns, ws, r := launchProbed(t, 3, asLeader("k --ttl 9s --grace 4500ms", "probe", "leader", "stubborn", "leftover"), toLog)
 	leader, leftover := ws.pair("leader")
 	moreRounds(t, ns.Node(2), 1)
-	for _, n := range ns.All() {
-		n.Fail("ERR not now", "evalsha")
-	}
+	failAll(ns, "ERR not now", "evalsha")
 	moreRounds(t, ns.Node(2), 1) // 3 s later, 1.5 s before the grace
 	leader.exit(4)
 	clitest.Await(t, "the leftover's end", leftover.death)

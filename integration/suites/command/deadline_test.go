@@ -3,11 +3,8 @@
 package command
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -50,44 +47,22 @@ func TestTheWholeGroupIsGoneByTheDeadline(t *testing.T) {
 		require.False(t, died.After(deadline), "%s outlived the deadline by %v", w.role, died.Sub(deadline))
 		assert.Greater(t, died.Sub(asked), 300*time.Millisecond, "KILL came with TERM")
 	}
-	r.RequireExit(cli.ExitLost)
-	require.Contains(t, r.Stderr.String(), "no answer within", "the reason of a node")
-	require.Contains(t, r.Stderr.String(), "KILL to the command")
+	r.RequireExit(cli.ExitLost, "no answer within", "KILL to the command")
 }
 
 func TestACommandThatEndsOnTermIsStillALoss(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 5, underLock("k"+withShortTTL, "probe", "w"))
-	w := ws.next()
+	ns, ws, r := launchProbed(t, 5, shellJob("run k"+withShortTTL, "$P background & exec $P command"))
+	command, background := ws.pair("command")
 	deadline := freezeMajority(ns)
-	requireEndedBy(t, deadline, w)
-	require.Equal(t, cli.ExitLost, r.Code(), "it exited with 0")
-	require.Contains(t, r.Stderr.String(), "it exited with 0")
+	requireEndedBy(t, deadline, command)
+	requireEndedBy(t, deadline, background)
+	r.RequireExit(cli.ExitLost, "it exited with 0")
 	require.NotContains(t, r.Stderr.String(), "KILL")
+	require.ErrorIs(t, syscall.Kill(background.pid, 0), syscall.ESRCH)
 }
 
-func TestABackgroundChildOfAShellIsGoneAfterALoss(t *testing.T) {
-	t.Parallel()
-	ns := redlocktest.Start(t, 5)
-	out, in, err := os.Pipe()
-	require.NoError(t, err)
-	defer out.Close()
-	r := clitest.Launch(t, ns, []string{"run", "k", "--ttl", shortTTL.String(), "--", "sh", "-c", "sleep 100 & echo $!; wait"},
-		func(c *exec.Cmd) { c.Stdout = in })
-	require.NoError(t, in.Close())
-	lines := bufio.NewReader(out)
-	first, err := lines.ReadString('\n')
-	require.NoError(t, err)
-	pid, err := strconv.Atoi(strings.TrimSpace(first))
-	require.NoError(t, err)
-	require.NoError(t, syscall.Kill(pid, 0), "it never ran")
-
-	freezeMajority(ns)
-	r.RequireExit(cli.ExitLost)
-	require.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH)
-}
-
-func TestAShortOutageEndsNothing(t *testing.T) {
+func TestTheLockIsRenewedThroughAShortOutage(t *testing.T) {
 	t.Parallel()
 	ns, ws, r := launchProbed(t, 5, underLock("k --ttl 6s --grace 100ms", "probe", "w"))
 	w := ws.next()
@@ -116,8 +91,7 @@ func TestAnEarlierLossKillsAtOnce(t *testing.T) {
 	limit := time.Now().Add(2 * time.Second) // the grace would begin after 3 s
 	requireEndedBy(t, limit, leader)
 	requireEndedBy(t, limit, member)
-	r.RequireExit(cli.ExitLost, "KILL to the command: lock on \"k\" lost")
-	require.Contains(t, r.Stderr.String(), "not ours")
+	r.RequireExit(cli.ExitLost, "KILL to the command: lock on \"k\" lost", "not ours")
 	require.NotContains(t, r.Stderr.String(), "TERM to the command")
 }
 
@@ -143,16 +117,6 @@ func TestWhatACommandLeavesBehindEndsBeforeTheUnlock(t *testing.T) {
 	clitest.Await(t, "death", member.death)
 	r.RequireExit(4, "left processes behind")
 	requireFree(t, ns, "lock:k")
-}
-
-func TestTheLockIsRenewedForAsLongAsTheCommandRuns(t *testing.T) {
-	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, underLock("k --ttl 4s --grace 100ms", "probe", "w"))
-	w := ws.next()
-	moreRounds(t, ns.Node(0), 4) // longer than the lock would have lasted without
-	require.Empty(t, w.said, "it was told to end")
-	w.exit(0)
-	r.RequireExit(0)
 }
 
 func TestAClosedStderrDoesNotEndRedlock(t *testing.T) {

@@ -20,25 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shellJob builds redlock's arguments for a script, in which $P starts a probe. timeout in front of it makes a process group.
-func shellJob(args, script string) []string {
-	return append(strings.Fields(args), "--", "sh", "-c", expandProbe(script), os.Args[0])
-}
-
-func expandProbe(script string) string {
-	return strings.ReplaceAll(script, "$P", `"$0" `+asChild+" probe")
-}
-
 // execAfter has a shell run a script, and then become redlock.
 func execAfter(script string) clitest.Setup {
 	return clitest.InShell(expandProbe(script) + "\n" + `exec "$0" "$@"`)
-}
-
-// requireUntouched fails if a process has ended or got a signal.
-func requireUntouched(t *testing.T, w *probe) {
-	t.Helper()
-	require.NoError(t, syscall.Kill(w.pid, syscall.SIGWINCH), "%s is not the job's, and was ended", w.role)
-	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", w.said), "%s is not the job's, and was signalled", w.role)
 }
 
 // statusOf returns the first word of a field in /proc/PID/status.
@@ -51,13 +35,6 @@ func parentOf(t *testing.T, w *probe) int {
 	pid, err := strconv.Atoi(statusOf(t, w, "PPid"))
 	require.NoError(t, err)
 	return pid
-}
-
-func forRunAndLead(t *testing.T, test func(t *testing.T, verb string)) {
-	t.Parallel()
-	for _, verb := range []string{"run", "lead"} {
-		t.Run(verb, func(t *testing.T) { t.Parallel(); test(t, verb) })
-	}
 }
 
 func TestAFullStderrDelaysNoSignal(t *testing.T) {
@@ -118,7 +95,7 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 				}
 				r.Code()
 				for _, role := range []string{"daemon", "older", "adopted"} {
-					requireUntouched(t, all[role])
+					requireSpared(t, all[role])
 				}
 			})
 		}
@@ -173,7 +150,7 @@ func TestSignalsToTheWatcherChangeNothing(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGSTOP} {
 		require.NoError(t, syscall.Kill(parentOf(t, command), s))
 	}
-	requireUntouched(t, command)
+	requireSpared(t, command)
 	command.exit(3)
 	r.RequireExit(3)
 }
@@ -198,6 +175,7 @@ func TestAProcessNameHidesNoProcess(t *testing.T) {
 	w := ws.next()
 	r.Signal(syscall.SIGKILL)
 	requireEndedBy(t, time.Now().Add(15*time.Second), w)
+	r.RequireExit(-int(syscall.SIGKILL))
 }
 
 func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
@@ -218,13 +196,4 @@ func TestTheGroupEndsIfNobodyWaitsForItsDeadProcesses(t *testing.T) {
 	leader, _ := ws.pair("leader")
 	leader.exit(4)
 	r.RequireExit(4)
-}
-
-func TestAKilledRedlockTakesItsCommandAlong(t *testing.T) {
-	t.Parallel()
-	_, ws, r := launchProbed(t, 3, underLock("k", "probe", "w", "stubborn"))
-	w := ws.next()
-	r.Signal(syscall.SIGKILL)
-	clitest.Await(t, "death", w.death)
-	r.RequireExit(-int(syscall.SIGKILL))
 }

@@ -59,25 +59,6 @@ func TestAJobWithAMinimumHoldWaitsForNodesThatDoNotAnswer(t *testing.T) {
 	r.RequireExit(0)
 }
 
-func TestOneHostLeadsUntilItsCommandExits(t *testing.T) {
-	t.Parallel()
-	ns, ws, first := launchProbed(t, 3, asLeader("cron", "probe", "first"))
-	one := ws.next()
-	second := clitest.Launch(t, ns, asLeader("cron", "probe", "second"), withProbes(ws))
-	moreRounds(t, ns.Node(0), 6)
-	notCalled(t, ws)
-	one.exit(3)
-	first.RequireExit(3)
-	two := ws.next()
-	require.Equal(t, "second", two.role)
-
-	// A signal reaches the command, and the campaign is over with it.
-	second.Signal(syscall.SIGTERM)
-	require.Equal(t, "terminated", clitest.Await(t, "the signal", two.said))
-	second.RequireExit(0)
-	requireFree(t, ns, "lock:cron")
-}
-
 func TestALeaderWithoutItsLockCampaignsAgain(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(n *redlocktest.Node){
@@ -107,6 +88,26 @@ func TestASignalEndsACampaign(t *testing.T) {
 	r.Signal(syscall.SIGTERM)
 	r.RequireExit(cli.ExitSignal + int(syscall.SIGTERM))
 
-	r = clitest.Launch(t, ns, []string{"lead", "a", "b", "--", os.Args[0]})
-	r.RequireExit(cli.ExitUsage, "one")
+	clitest.Launch(t, ns, []string{"lead", "a", "b", "--", os.Args[0]}).RequireExit(cli.ExitUsage, "one")
+}
+
+func TestTheSecondHostWaitsUntilTheFirstCommandExits(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		keys := map[string]string{"run": " k other", "lead": " k"}[verb]
+		ns, ws, first := launchProbed(t, 5, shellJob(verb+keys, "exec $P first"))
+		one := ws.next()
+		second := clitest.Launch(t, ns, shellJob(verb+" k", "exec $P second"), withProbes(ws))
+		moreRounds(t, ns.Node(0), 6)
+		notCalled(t, ws)
+		one.exit(3)
+		first.RequireExit(3)
+		two := ws.next()
+		require.Equal(t, "second", two.role)
+
+		// A signal reaches the command, and redlock ends with the command's exit code.
+		second.Signal(syscall.SIGTERM)
+		require.Equal(t, "terminated", clitest.Await(t, "the signal", two.said))
+		second.RequireExit(0)
+		requireFree(t, ns, "lock:k")
+	})
 }

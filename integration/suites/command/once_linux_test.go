@@ -18,7 +18,7 @@ import (
 // requireHoldStays fails unless a majority keeps other hosts from k for most of a day.
 func requireHoldStays(t *testing.T, ns *redlocktest.Nodes) {
 	t.Helper()
-	require.Greater(t, holdingLong(t, ns, "k"), ns.Len()/2, "another host could run the job again")
+	require.Greater(t, holdingLong(ns, "k"), ns.Len()/2, "another host could run the job again")
 }
 
 func TestOnceSurvivesEveryEndOfRedlock(t *testing.T) {

@@ -97,9 +97,7 @@ func TestWhatOthersHaveWrittenDoesNotSteerTheTerminal(t *testing.T) {
 func TestAnInterruptedLookIsNoVerdict(t *testing.T) {
 	for _, command := range []string{"doctor", "list"} {
 		ns := redlocktest.Start(t, 3)
-		for _, n := range ns.All() {
-			n.BlackHole(true)
-		}
+		blackHoleAll(ns, true)
 		r := clitest.Launch(t, ns, []string{command})
 		for end := time.Now().Add(clitest.Patience); ns.Node(0).Connections() == 0; time.Sleep(time.Millisecond) {
 			require.True(t, time.Now().Before(end), "it does not connect")
@@ -122,9 +120,7 @@ func TestALockThatIsRevokedOnTooFewNodesIsStillHeld(t *testing.T) {
 
 func TestListAndInitSayWhichRightIsMissing(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
-	for _, n := range ns.All() {
-		n.Fail("NOPERM this user has no permissions to run the 'scan' command", "scan")
-	}
+	failAll(ns, "NOPERM this user has no permissions to run the 'scan' command", "scan")
 	_, errs := look(t, ns, nil, cli.ExitIncomplete, "list")
 	require.Contains(t, errs, "grant its user +scan, or inspect a single key")
 	_, errs = look(t, ns, nil, cli.ExitIncomplete, "init", "--yes", "--prefix", "new:")

@@ -12,17 +12,12 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/cli/admin"
 	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/cli/drill"
-	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -35,13 +30,6 @@ const (
 )
 
 var forwardedSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH}
-
-func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == asChild {
-		os.Exit(childMain(os.Args[2:]))
-	}
-	clitest.Main(m, run.CommandsWith(redlock.WithNodeTimeout(time.Second)), admin.Commands, drill.Commands) // so no TTL is below 4 s
-}
 
 // childMain is a command to run under a lock.
 func childMain(args []string) int {
@@ -184,41 +172,6 @@ func (ws *probes) pair(first string) (a, b *probe) {
 
 func (w *probe) exit(code int) { fmt.Fprintln(w.conn, code) }
 
-// underLock builds the arguments of run for a child of this binary.
-func underLock(flags string, child ...string) []string {
-	args := append([]string{"run"}, strings.Fields(flags)...)
-	return append(append(args, "--", os.Args[0], asChild), child...)
-}
-
-// awaitKey waits until a node has the key. A command starts as soon as a majority has it.
-func awaitKey(t *testing.T, n *redlocktest.Node, key string) {
-	t.Helper()
-	require.Eventually(t, func() bool { _, has := n.Get(key); return has }, clitest.Patience, time.Millisecond, "the node never got the key")
-}
-
-// requireFree waits until no node has these keys. Unlock returns after a majority has released them.
-func requireFree(t *testing.T, ns *redlocktest.Nodes, keys ...string) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		for _, n := range ns.All() {
-			for _, k := range keys {
-				if _, ok := n.Get(k); ok {
-					return false
-				}
-			}
-		}
-		return true
-	}, 5*time.Second, 5*time.Millisecond, "a key was left behind")
-}
-
-// moreRounds waits until a node has got k more requests.
-func moreRounds(t *testing.T, n *redlocktest.Node, k int64) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), clitest.Patience)
-	defer cancel()
-	require.NoError(t, n.WaitRequests(ctx, "evalsha", n.Requests("evalsha")+k))
-}
-
 // logFile is redlock's stderr in a file, which a test can read while redlock runs.
 type logFile struct {
 	t    *testing.T
@@ -252,13 +205,6 @@ func launchProbed(t *testing.T, nodes int, args []string, with ...clitest.Setup)
 	t.Helper()
 	ns, ws := redlocktest.Start(t, nodes), startProbes(t)
 	return ns, ws, clitest.Launch(t, ns, args, append(with, withProbes(ws))...)
-}
-
-func rivalPool(t *testing.T, ns *redlocktest.Nodes) *redlock.Pool {
-	pool, err := redlock.Open(ns.URLs(), redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second))
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = pool.Close() })
-	return pool
 }
 
 // requireEndedBy fails if a process outlives the deadline.

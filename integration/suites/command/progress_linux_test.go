@@ -61,9 +61,7 @@ func TestRedlockWaitsForTheNodesToStoreAMinimumHold(t *testing.T) {
 		c, console := clitest.OnConsole(t)
 		r := clitest.Launch(t, ns, underLock("--min-hold 23h k", "probe", "job"), withProbes(ws), console)
 		job := ws.next()
-		for _, n := range ns.All() {
-			n.BlackHole(true)
-		}
+		blackHoleAll(ns, true)
 		job.exit(3)
 		c.Shows("for the nodes to store the --min-hold")
 		if !comeBack {
@@ -72,11 +70,9 @@ func TestRedlockWaitsForTheNodesToStoreAMinimumHold(t *testing.T) {
 			r.RequireExit(3)
 			continue
 		}
-		for _, n := range ns.All() {
-			n.BlackHole(false)
-		}
+		blackHoleAll(ns, false)
 		r.RequireExit(3)
-		require.GreaterOrEqual(t, holdingLong(t, ns, "k"), 2)
+		require.GreaterOrEqual(t, holdingLong(ns, "k"), 2)
 	}
 }
 

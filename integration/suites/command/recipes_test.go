@@ -81,13 +81,7 @@ func (s *site) requireOnceAfterACrash(line string) {
 	s.waitForLog("ran\n")
 	crashing.Signal(syscall.SIGKILL)
 	crashing.Code()
-	long := 0
-	for _, n := range s.ns.All() {
-		if n.TTL("lock:daily-billing") > 12*time.Hour {
-			long++
-		}
-	}
-	require.GreaterOrEqual(s.t, long, 2, "the job would run again after a TTL")
+	require.GreaterOrEqual(s.t, holdingLong(s.ns, "daily-billing"), 2, "the job would run again after a TTL")
 	s.host(line).RequireExit(0)
 	require.Equal(s.t, "ran\n", s.log())
 }

@@ -145,21 +145,6 @@ func TestTheWaitIsBounded(t *testing.T) {
 	require.Less(t, time.Since(began), 20*time.Second)
 }
 
-func TestTheSecondWaitsForTheFirst(t *testing.T) {
-	ns, ws, first := launchProbed(t, 5, underLock("k other", "probe", "first"))
-	one := ws.next()
-	second := clitest.Launch(t, ns, underLock("k", "probe", "second"), withProbes(ws))
-	moreRounds(t, ns.Node(0), 6)
-	notCalled(t, ws)
-
-	one.exit(3)
-	first.RequireExit(3)
-	two := ws.next()
-	require.Equal(t, "second", two.role)
-	two.exit(0)
-	second.RequireExit(0)
-}
-
 func TestReadersRunTogetherAndKeepWritersOut(t *testing.T) {
 	ns, ws := redlocktest.Start(t, 3), startProbes(t)
 	var readers []*clitest.Process
@@ -256,14 +241,6 @@ func TestSignalsAreForwardedToTheWholeGroup(t *testing.T) {
 	clitest.Await(t, "the member's end", member.death)
 	leader.exit(5)
 	r.RequireExit(5)
-	requireFree(t, ns, "lock:k")
-}
-
-func TestATerminatedCommandKeepsItsExitCode(t *testing.T) {
-	ns, ws, r := launchProbed(t, 3, underLock("k", "probe", "w"))
-	ws.next()
-	r.Signal(syscall.SIGTERM)
-	require.Zero(t, r.Code(), "the command exits with 0 on TERM")
 	requireFree(t, ns, "lock:k")
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireSpared fails if a child of the command got a signal. It hears WINCH after those that are pending, which have lower numbers.
-func requireSpared(t *testing.T, child *probe) {
+// requireSpared fails if a process has ended or got a signal. It hears WINCH after those that are pending, which have lower numbers.
+func requireSpared(t *testing.T, w *probe) {
 	t.Helper()
-	require.NoError(t, syscall.Kill(child.pid, syscall.SIGWINCH))
-	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", child.said), "the command's child was signalled")
+	require.NoError(t, syscall.Kill(w.pid, syscall.SIGWINCH), "%s was ended", w.role)
+	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", w.said), "%s was signalled", w.role)
 }
 
 // The command stands for a worker, which on TERM waits for the task that its child runs.
@@ -30,7 +30,7 @@ func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 		requireSpared(t, task)
 		task.exit(0)
 		clitest.Await(t, "the task's end", task.death)
-		require.Empty(t, <-task.said, "the command's child was signalled")
+		require.Empty(t, <-task.said, "task was signalled")
 		worker.exit(5)
 		r.RequireExit(5)
 		requireFree(t, ns, "lock:k")
