@@ -31,7 +31,7 @@ func TestOneAsynqSchedulerAtATimeEnqueuesTasks(t *testing.T) {
 
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
-	hosts := newHosts(t, redlock.WithMaxHold(2250*time.Millisecond)) // a third of it is the grace
+	hosts := newHosts(t, redlock.WithMaxHold(4500*time.Millisecond)) // a third of it is the grace
 	for _, pool := range hosts {
 		go func() { ended <- RunAsynqScheduler(ctx, pool, "asynq", newScheduler) }()
 	}

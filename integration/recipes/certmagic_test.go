@@ -48,20 +48,21 @@ func TestOneCertmagicProcessOfSeveralGetsTheCertificate(t *testing.T) {
 }
 
 func TestACertmagicLockThatWasLostIsTakenAgainBeforeTheNextAttempt(t *testing.T) {
-	t.Parallel()
-	lost := make(chan bool, 1)
-	hosts := newHosts(t, redlock.WithMaxHold(2*time.Second), redlock.WithObserver(redlock.Observer{Lost: func(redlock.Event) { lost <- true }}))
-	storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
-	require.NoError(t, storage.Lock(t.Context(), "example.com"))
-	<-lost
+	inFleet(t, func(t *testing.T, f *fleet) {
+		lost := make(chan bool, 1)
+		hosts := f.newHosts(redlock.WithMaxHold(2*time.Second), redlock.WithObserver(redlock.Observer{Lost: func(redlock.Event) { lost <- true }}))
+		storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
+		require.NoError(t, storage.Lock(t.Context(), "example.com"))
+		<-lost
 
-	require.NoError(t, storage.RenewLockLease(t.Context(), "example.com", time.Minute))
-	locked, err := other.TryLock(t.Context(), "example.com")
-	require.NoError(t, err)
-	require.False(t, locked)
+		require.NoError(t, storage.RenewLockLease(t.Context(), "example.com", time.Minute))
+		locked, err := other.TryLock(t.Context(), "example.com")
+		require.NoError(t, err)
+		require.False(t, locked)
 
-	require.NoError(t, storage.Unlock(t.Context(), "example.com"))
-	locked, err = other.TryLock(t.Context(), "example.com")
-	require.NoError(t, err)
-	require.True(t, locked)
+		require.NoError(t, storage.Unlock(t.Context(), "example.com"))
+		locked, err = other.TryLock(t.Context(), "example.com")
+		require.NoError(t, err)
+		require.True(t, locked)
+	})
 }

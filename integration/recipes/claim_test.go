@@ -31,8 +31,12 @@ func inFleet(t *testing.T, test func(t *testing.T, f *fleet)) {
 	})
 }
 
-func (f *fleet) newHost() *redlock.Pool {
-	return locktest.StartPool(f.t, redlock.New, locktest.ClientOptions(f.nodes), new(locktest.Clock), redlock.WithLogger(nil))
+func (f *fleet) newHost(opts ...redlock.Option) *redlock.Pool {
+	return locktest.StartPool(f.t, redlock.New, locktest.ClientOptions(f.nodes), new(locktest.Clock), append(opts, redlock.WithLogger(nil))...)
+}
+
+func (f *fleet) newHosts(opts ...redlock.Option) []*redlock.Pool {
+	return []*redlock.Pool{f.newHost(opts...), f.newHost(opts...), f.newHost(opts...)}
 }
 
 // job returns a job that takes a second.

@@ -23,36 +23,38 @@ func (o once) Next(now time.Time) time.Time {
 }
 
 func TestCronRunsAShortJobOnOneHostThoughClocksDiffer(t *testing.T) {
-	t.Parallel()
-	var ran atomic.Int32
-	ended := make(chan bool)
-	tell := cron.NewChain(func(job cron.Job) cron.Job {
-		return cron.FuncJob(func() { job.Run(); ended <- true })
+	inFleet(t, func(t *testing.T, f *fleet) {
+		var ran atomic.Int32
+		ended := make(chan bool)
+		tell := cron.NewChain(func(job cron.Job) cron.Job {
+			return cron.FuncJob(func() { job.Run(); ended <- true })
+		})
+		hosts := f.newHosts()
+		for i, pool := range hosts {
+			c := cron.New()
+			c.Schedule(once(time.Now().Add(time.Duration(i+1)*100*time.Millisecond)),
+				tell.Then(OnOneHost(pool, "report", 10*time.Second, func(context.Context) error { ran.Add(1); return nil })))
+			c.Start()
+			defer c.Stop()
+		}
+		for range hosts {
+			<-ended
+		}
+		require.Equal(t, int32(1), ran.Load())
 	})
-	hosts := newHosts(t)
-	for i, pool := range hosts {
-		c := cron.New()
-		c.Schedule(once(time.Now().Add(time.Duration(i+1)*100*time.Millisecond)),
-			tell.Then(OnOneHost(pool, "report", 10*time.Second, func(context.Context) error { ran.Add(1); return nil })))
-		c.Start()
-		defer c.Stop()
-	}
-	for range hosts {
-		<-ended
-	}
-	require.Equal(t, int32(1), ran.Load())
 }
 
 // gocron can run such a job, too.
 func TestAJobStopsWhenItsLockIsLost(t *testing.T) {
-	t.Parallel()
-	causes := make(chan error, 1)
-	pool := newHosts(t, redlock.WithMaxHold(4*time.Second))[0]
-	job := OnOneHost(pool, "report", 4*time.Second, func(ctx context.Context) error {
-		<-ctx.Done()
-		causes <- context.Cause(ctx)
-		return nil
+	inFleet(t, func(t *testing.T, f *fleet) {
+		causes := make(chan error, 1)
+		pool := f.newHost(redlock.WithMaxHold(4 * time.Second))
+		job := OnOneHost(pool, "report", 4*time.Second, func(ctx context.Context) error {
+			<-ctx.Done()
+			causes <- context.Cause(ctx)
+			return nil
+		})
+		startGocron(t, gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), job)
+		require.ErrorIs(t, <-causes, redlock.ErrLost)
 	})
-	startGocron(t, gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), job)
-	require.ErrorIs(t, <-causes, redlock.ErrLost)
 }

@@ -21,59 +21,61 @@ func startGocron(t *testing.T, when gocron.JobDefinition, task any, opts ...gocr
 }
 
 func TestGocronRunsAShortJobOnOneHostThoughClocksDiffer(t *testing.T) {
-	t.Parallel()
-	outcomes := make(chan error, 3)
-	skipped := gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { outcomes <- err })
-	for i, pool := range newHosts(t) {
-		at := time.Now().Add(time.Duration(i+1) * 100 * time.Millisecond)
-		startGocron(t, gocron.OneTimeJob(gocron.OneTimeJobStartDateTime(at)), func() { outcomes <- nil },
-			gocron.WithDistributedLocker(NewGocronLocker(pool, 10*time.Second)),
-			gocron.WithGlobalJobOptions(gocron.WithEventListeners(skipped)))
-	}
-	ran := 0
-	for range cap(outcomes) {
-		if err := <-outcomes; err == nil {
-			ran++
-		} else {
-			require.ErrorIs(t, err, redlock.ErrHeld)
+	inFleet(t, func(t *testing.T, f *fleet) {
+		outcomes := make(chan error, 3)
+		skipped := gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { outcomes <- err })
+		for i, pool := range f.newHosts() {
+			at := time.Now().Add(time.Duration(i+1) * 100 * time.Millisecond)
+			startGocron(t, gocron.OneTimeJob(gocron.OneTimeJobStartDateTime(at)), func() { outcomes <- nil },
+				gocron.WithDistributedLocker(NewGocronLocker(pool, 10*time.Second)),
+				gocron.WithGlobalJobOptions(gocron.WithEventListeners(skipped)))
 		}
-	}
-	require.Equal(t, 1, ran)
+		ran := 0
+		for range cap(outcomes) {
+			if err := <-outcomes; err == nil {
+				ran++
+			} else {
+				require.ErrorIs(t, err, redlock.ErrHeld)
+			}
+		}
+		require.Equal(t, 1, ran)
+	})
 }
 
 func TestOneGocronSchedulerAtATimeRunsAllJobs(t *testing.T) {
-	t.Parallel()
-	runs := make(chan int) // the number of the host
-	var schedulers []gocron.Scheduler
-	var electors []*GocronElector
-	for i, pool := range newHosts(t) {
-		elector := NewGocronElector(pool, "gocron")
-		t.Cleanup(elector.Close)
-		electors = append(electors, elector)
-		schedulers = append(schedulers, startGocron(t, gocron.DurationJob(20*time.Millisecond), func() {
-			select {
-			case runs <- i:
-			case <-t.Context().Done():
-			}
-		}, gocron.WithDistributedElector(elector), gocron.WithGlobalJobOptions(gocron.WithSingletonMode(gocron.LimitModeReschedule))))
-	}
-	leader := <-runs
-	for range 10 {
-		require.Equal(t, leader, <-runs)
-	}
+	inFleet(t, func(t *testing.T, f *fleet) {
+		runs := make(chan int) // the number of the host
+		var schedulers []gocron.Scheduler
+		var electors []*GocronElector
+		for i, pool := range f.newHosts() {
+			elector := NewGocronElector(pool, "gocron")
+			t.Cleanup(elector.Close)
+			electors = append(electors, elector)
+			schedulers = append(schedulers, startGocron(t, gocron.DurationJob(20*time.Millisecond), func() {
+				select {
+				case runs <- i:
+				case <-t.Context().Done():
+				}
+			}, gocron.WithDistributedElector(elector), gocron.WithGlobalJobOptions(gocron.WithSingletonMode(gocron.LimitModeReschedule))))
+		}
+		leader := <-runs
+		for range 10 {
+			require.Equal(t, leader, <-runs)
+		}
 
-	go func() { // it waits for a job, and that for us
-		_ = schedulers[leader].Shutdown()
-		electors[leader].Close()
-	}()
-	next := leader
-	for next == leader {
-		next = <-runs
-	}
-	for range 10 {
-		require.Equal(t, next, <-runs)
-	}
-	require.Error(t, electors[leader].IsLeader(t.Context()))
+		go func() { // it waits for a job, and that for us
+			_ = schedulers[leader].Shutdown()
+			electors[leader].Close()
+		}()
+		next := leader
+		for next == leader {
+			next = <-runs
+		}
+		for range 10 {
+			require.Equal(t, next, <-runs)
+		}
+		require.Error(t, electors[leader].IsLeader(t.Context()))
+	})
 }
 
 func TestAGocronElectorDoesNotLeadOnceItsLockIsLost(t *testing.T) {

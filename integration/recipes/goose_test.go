@@ -46,17 +46,18 @@ func TestOneGooseProcessOfSeveralMigrates(t *testing.T) {
 }
 
 func TestGooseRollsBackWhenItsLockIsLost(t *testing.T) {
-	t.Parallel()
-	db := openDB(t, filepath.Join(t.TempDir(), "db"))
-	pool := newHosts(t, redlock.WithMaxHold(time.Second))[0]
-	err := GooseUp(t.Context(), pool, "migrations", newGoose(t, db, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, "CREATE TABLE accounts (id INTEGER)")
-		<-ctx.Done()
-		return err
-	}))
-	require.ErrorIs(t, err, redlock.ErrLost)
-	_, err = db.ExecContext(t.Context(), "CREATE TABLE accounts (id INTEGER)") // it fails if there is one
-	require.NoError(t, err)
+	inFleet(t, func(t *testing.T, f *fleet) {
+		db := openDB(t, filepath.Join(t.TempDir(), "db"))
+		pool := f.newHost(redlock.WithMaxHold(time.Second))
+		err := GooseUp(t.Context(), pool, "migrations", newGoose(t, db, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "CREATE TABLE accounts (id INTEGER)")
+			<-ctx.Done()
+			return err
+		}))
+		require.ErrorIs(t, err, redlock.ErrLost)
+		_, err = db.ExecContext(t.Context(), "CREATE TABLE accounts (id INTEGER)") // it fails if there is one
+		require.NoError(t, err)
+	})
 }
 
 func TestGooseFinishesItsMigrationWhenTheCallerCancels(t *testing.T) {

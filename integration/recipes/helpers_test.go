@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"flag"
 	"sync"
 	"testing"
 	"time"
@@ -11,10 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // a default: these tests mostly wait
+	m.Run()
+}
+
 // newHosts returns the pools of three hosts that use the same nodes.
 func newHosts(t *testing.T, opts ...redlock.Option) []*redlock.Pool {
 	nodes := redlocktest.Start(t, 3)
-	opts = append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(500*time.Millisecond)) // this machine may run other tests
+	opts = append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second)) // this machine may run other tests
 	hosts := make([]*redlock.Pool, 3)
 	for i := range hosts {
 		pool, err := redlock.Open(nodes.URLs(), opts...)

@@ -33,51 +33,54 @@ func shortly(t *testing.T) context.Context {
 }
 
 func TestACertmagicCallerThatLostItsLockFreesNoOthers(t *testing.T) {
-	t.Parallel()
-	lost := make(chan bool, 10)
-	hosts := newHosts(t, redlock.WithMaxHold(2*time.Second), redlock.WithObserver(redlock.Observer{Lost: func(redlock.Event) { lost <- true }}))
-	storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
-	require.NoError(t, storage.Lock(t.Context(), "example.com"))
-	<-lost
-	second := make(chan error, 1)
-	go func() { second <- storage.Lock(t.Context(), "example.com") }()
-	require.NoError(t, storage.Lock(t.Context(), "other.example.com"))
-	assert.Never(t, func() bool { return len(second) > 0 }, 300*time.Millisecond, 10*time.Millisecond, "two callers work at once")
-	locked, err := storage.TryLock(t.Context(), "example.com")
-	require.NoError(t, err)
-	require.False(t, locked)
+	inFleet(t, func(t *testing.T, f *fleet) {
+		lost := make(chan bool, 10)
+		hosts := f.newHosts(redlock.WithMaxHold(2*time.Second), redlock.WithObserver(redlock.Observer{Lost: func(redlock.Event) { lost <- true }}))
+		storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
+		require.NoError(t, storage.Lock(t.Context(), "example.com"))
+		<-lost
+		second := make(chan error, 1)
+		go func() { second <- storage.Lock(t.Context(), "example.com") }()
+		require.NoError(t, storage.Lock(t.Context(), "other.example.com"))
+		assert.Never(t, func() bool { return len(second) > 0 }, 300*time.Millisecond, 10*time.Millisecond, "two callers work at once")
+		locked, err := storage.TryLock(t.Context(), "example.com")
+		require.NoError(t, err)
+		require.False(t, locked)
 
-	assert.ErrorIs(t, storage.Unlock(t.Context(), "example.com"), redlock.ErrLost)
-	require.NoError(t, <-second)
-	locked, err = other.TryLock(t.Context(), "example.com")
-	require.NoError(t, err)
-	require.False(t, locked, "the first caller has freed the second one's lock")
-	require.NoError(t, storage.Unlock(t.Context(), "example.com"))
+		assert.ErrorIs(t, storage.Unlock(t.Context(), "example.com"), redlock.ErrLost)
+		require.NoError(t, <-second)
+		locked, err = other.TryLock(t.Context(), "example.com")
+		require.NoError(t, err)
+		require.False(t, locked, "the first caller has freed the second one's lock")
+		require.NoError(t, storage.Unlock(t.Context(), "example.com"))
+	})
 }
 
 func TestACertmagicCallThatFailsLeavesNothingLocked(t *testing.T) {
-	t.Parallel()
-	hosts := newHosts(t)
-	storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
-	require.ErrorContains(t, storage.RenewLockLease(t.Context(), "example.com", time.Minute), "not locked")
-	require.NoError(t, other.Lock(t.Context(), "example.com"))
-	require.ErrorIs(t, other.Lock(shortly(t), "example.com"), context.DeadlineExceeded)
-	require.ErrorIs(t, storage.Lock(shortly(t), "example.com"), context.DeadlineExceeded)
-	require.ErrorContains(t, storage.Unlock(t.Context(), "example.com"), "not locked")
-	require.NoError(t, other.Unlock(t.Context(), "example.com"))
-	require.NoError(t, storage.Lock(t.Context(), "example.com"))
+	inFleet(t, func(t *testing.T, f *fleet) {
+		hosts := f.newHosts()
+		storage, other := &CertmagicStorage{Pool: hosts[0]}, &CertmagicStorage{Pool: hosts[1]}
+		require.ErrorContains(t, storage.RenewLockLease(t.Context(), "example.com", time.Minute), "not locked")
+		require.NoError(t, other.Lock(t.Context(), "example.com"))
+		require.ErrorIs(t, other.Lock(shortly(t), "example.com"), context.DeadlineExceeded)
+		require.ErrorIs(t, storage.Lock(shortly(t), "example.com"), context.DeadlineExceeded)
+		require.ErrorContains(t, storage.Unlock(t.Context(), "example.com"), "not locked")
+		require.NoError(t, other.Unlock(t.Context(), "example.com"))
+		require.NoError(t, storage.Lock(t.Context(), "example.com"))
+	})
 }
 
 func TestAGocronElectorKeepsOthersOutUntilItIsClosed(t *testing.T) {
-	t.Parallel()
-	hosts := newHosts(t)
-	elector := NewGocronElector(hosts[0], "gocron")
-	defer elector.Close()
-	require.Eventually(t, func() bool { return elector.IsLeader(t.Context()) == nil }, 10*time.Second, time.Millisecond)
-	_ = hosts[0].Shutdown(shortly(t)) // and then Close, while the scheduler's jobs may still run
-	require.Error(t, elector.IsLeader(t.Context()))
-	_, err := hosts[1].Lock(shortly(t), "gocron")
-	require.ErrorIs(t, err, context.DeadlineExceeded)
+	inFleet(t, func(t *testing.T, f *fleet) {
+		hosts := f.newHosts()
+		elector := NewGocronElector(hosts[0], "gocron")
+		defer elector.Close()
+		require.Eventually(t, func() bool { return elector.IsLeader(t.Context()) == nil }, 10*time.Second, time.Millisecond)
+		_ = hosts[0].Shutdown(shortly(t)) // and then Close, while the scheduler's jobs may still run
+		require.Error(t, elector.IsLeader(t.Context()))
+		_, err := hosts[1].Lock(shortly(t), "gocron")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
 }
 
 func TestCronAndGocronLogALossSinceTheLastRenewal(t *testing.T) {

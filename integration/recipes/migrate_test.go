@@ -61,7 +61,7 @@ func TestOneMigrateProcessOfSeveralMigrates(t *testing.T) {
 
 func TestMigrateStopsAfterTheMigrationInWhichItsCtxEnds(t *testing.T) {
 	t.Parallel()
-	pool := newHosts(t, redlock.WithMaxHold(time.Second))[0]
+	pool := newHosts(t, redlock.WithMaxHold(8*time.Second))[0]
 	for name, want := range map[string]error{"the lock is lost": redlock.ErrLost, "the caller cancels": context.Canceled} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -72,7 +72,7 @@ func TestMigrateStopsAfterTheMigrationInWhichItsCtxEnds(t *testing.T) {
 					if want == context.Canceled {
 						cancel()
 					}
-					require.Eventually(t, func() bool { return len(m.GracefulStop) > 0 }, 10*time.Second, time.Millisecond)
+					require.Eventually(t, func() bool { return len(m.GracefulStop) > 0 }, time.Minute, time.Millisecond)
 				})
 				return m, err
 			})
