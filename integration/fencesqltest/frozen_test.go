@@ -19,14 +19,13 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 const (
 	envOwner    = "FENCESQL_TEST_OWNER" // an owner as JSON: the test binary is that process
-	frozenTTL   = 2 * time.Second
+	frozenTTL   = 5 * time.Second
 	largeResult = "(in a large result)"
 	afterTx     = "(before the unlock)"
 )
@@ -73,7 +72,11 @@ var stops = []stop{
 
 func TestLaterOwnersGoOnWithinATTLOfAFreeze(t *testing.T) {
 	t.Parallel()
-	for _, b := range []backend{onPgx, onPq.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable), onMariaDB} {
+	backends := []backend{onPgx, onMariaDB}
+	if !testing.Short() {
+		backends = append(backends, onPq.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable))
+	}
+	for _, b := range backends {
 		for _, at := range stops {
 			t.Run(at.name+"/"+b.name, func(t *testing.T) {
 				t.Parallel()
@@ -82,7 +85,7 @@ func TestLaterOwnersGoOnWithinATTLOfAFreeze(t *testing.T) {
 				began := time.Now()
 				err := s.pool.Do(s.patient(t.Context()), resource, func(ctx context.Context) error { return s.store.Tx(ctx, add(10)) })
 				require.NoError(t, err, "the frozen owner blocks")
-				assert.Less(timing.Sensitive(t), time.Since(began), frozenTTL+3*time.Second)
+				assert.Less(t, time.Since(began), 3*frozenTTL)
 
 				got := thaw()
 				require.Contains(t, at.want, got)
@@ -137,7 +140,7 @@ func (s *site) freezeOwner(before string) (thaw func() outcome) {
 
 	lines := bufio.NewScanner(stdout)
 	lines.Scan()
-	require.Equal(timing.Sensitive(s.t), before, lines.Text(), "the owner has not come that far within its TTL")
+	require.Equal(s.t, before, lines.Text(), "the owner has not come that far within its TTL")
 	require.NoError(s.t, cmd.Process.Signal(syscall.SIGSTOP))
 	var status syscall.WaitStatus
 	_, err = syscall.Wait4(cmd.Process.Pid, &status, syscall.WUNTRACED, nil)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -63,7 +62,7 @@ func (g *gate) hold(f func() error) (heldCommit, func() error) {
 	case c := <-g.commits:
 		return c, result
 	case <-time.After(patience):
-		require.FailNow(timing.Sensitive(g.site.t), "no COMMIT was sent in time", "%v", result())
+		require.FailNow(g.site.t, "no COMMIT was sent in time", "%v", result())
 		return heldCommit{}, nil
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/fencesqltest/ledger"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -132,7 +131,7 @@ func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
 			require.NoError(t, result())
 			require.Equal(t, []int64{50, 150}, []int64{s.cents(fmt.Sprint("a", w)), s.cents(fmt.Sprint("a", w+6))})
 		}
-		require.Greater(timing.Sensitive(t), begun.Load(), int64(300), "there was no conflict to retry")
+		require.Greater(t, begun.Load(), int64(300), "there was no conflict to retry")
 	})
 }
 

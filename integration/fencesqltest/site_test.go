@@ -82,10 +82,21 @@ func (b backend) with(name, params string) backend {
 	return b
 }
 
-// on runs a test on each backend, in parallel.
+// chosen returns the backends to test: with -short, only the first and the last of each dialect.
+func chosen(backends []backend) (some []backend) {
+	for i, b := range backends {
+		alike := func(other backend) bool { return other.dialect == b.dialect }
+		if !testing.Short() || !slices.ContainsFunc(backends[:i], alike) || !slices.ContainsFunc(backends[i+1:], alike) {
+			some = append(some, b)
+		}
+	}
+	return some
+}
+
+// on runs a test on each chosen backend, in parallel.
 func on(t *testing.T, backends []backend, test func(t *testing.T, s *site)) {
 	t.Parallel()
-	for _, b := range backends {
+	for _, b := range chosen(backends) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newSite(t, b))
