@@ -74,7 +74,9 @@ func TestAMultiLockAndRivalsForEachOfItsKeysDoNotLivelock(t *testing.T) {
 		}
 		resources, ctx := []string{"a", "b", "c"}, timeout(t, 8*trip)
 		var calls sync.WaitGroup
-		calls.Go(func() { assert.NoError(t, unlocked(pools[0].MultiLock(ctx, resources)), "nobody gets the free resources") })
+		calls.Go(func() {
+			assert.NoError(t, unlocked(pools[0].MultiLock(ctx, resources)), "nobody gets the free resources")
+		})
 		time.Sleep(time.Millisecond)
 		for _, r := range resources {
 			calls.Go(func() { assert.NoError(t, unlocked(pools[1].Lock(ctx, r))) })
