@@ -22,6 +22,8 @@ type packet struct {
 	commands [][]string
 	reply    []byte
 	due      time.Time // at its next stage
+
+	awaitWork func() // see toil
 }
 
 // socketBuffer is how many packets each way holds before the sender has to wait.
@@ -82,6 +84,7 @@ func (l *link) receive(far net.Conn, there chan<- *packet) {
 			l.asked.Add(1)
 			k.fate = l.fate()
 			k.due = time.Now().Add(k.there)
+			k.awaitWork = l.h.toil(k)
 			there <- k
 			k = new(packet)
 		}
@@ -98,7 +101,7 @@ func (l *link) arrive(p *process, s *peer.Session, k *packet) bool {
 	if k.part {
 		k.commands, k.mute = k.commands[:len(k.commands)/2], true
 	}
-	l.h.toil(k.commands)
+	k.awaitWork()
 	var cut bool
 	if k.reply, cut = l.execute(p, s, k.commands, k.refusal); cut || k.mute {
 		return false

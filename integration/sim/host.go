@@ -68,20 +68,28 @@ func (h *host) wait(p *process) bool {
 	return !p.over.Load()
 }
 
-// toil waits until the host has done all earlier work, and this packet. It does one thing after the other, for all clients together.
-func (h *host) toil(packet [][]string) {
+// toil has the host work on a packet when it has arrived, and returns a function that waits for the end of that. The host goes by the order of
+// arrival, for all clients together. If connections took turns by packets, one with small ones would get next to nothing beside one with large
+// ones; a real server reads the same number of bytes from each.
+func (h *host) toil(k *packet) (wait func()) {
 	if h.w.plan.Work == 0 {
-		return
+		return func() {}
 	}
-	requests := 0
-	for _, args := range packet {
-		requests += peer.Requests(args)
+	var work time.Duration
+	for _, args := range k.commands {
+		work += time.Duration(peer.Requests(args)) * h.w.plan.Work
 	}
-	h.mu.Lock()
-	h.idle = max(h.idle, h.w.now()) + time.Duration(requests)*h.w.plan.Work
-	wait := h.idle - h.w.now()
-	h.mu.Unlock()
-	time.Sleep(wait)
+	done := make(chan time.Duration, 1)
+	time.AfterFunc(time.Until(k.due), func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.idle = max(h.idle, h.w.now()) + work
+		done <- h.idle
+	})
+	return func() {
+		end := <-done
+		time.Sleep(end - h.w.now())
+	}
 }
 
 // now returns the present process.
