@@ -79,5 +79,5 @@ var simulatedClusterMutants = []mutant{
 }
 
 func simulatedOwner(scenario string) check {
-	return check{"integration/sim", simVariants + scenario, "two owners"}
+	return check{"integration/sim", simScenario + scenario, "two owners"}
 }

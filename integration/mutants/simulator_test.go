@@ -3,7 +3,7 @@ package mutants
 import "slices"
 
 const (
-	simVariants  = "TestVariantsBreakNoPromise/"
+	simScenario  = "TestEveryScenarioBreaksNoPromise/"
 	simEarlyVote = "a vote before the wait is over"
 	simUnvouched = "a majority does not vouch"
 )
@@ -13,7 +13,7 @@ const (
 var simulatorMutants = []mutant{
 	{"renewal confirms without extending",
 		lua("renew", "offered or redis.pcall('PEXPIRE', KEYS[i], ttl)", "offered"),
-		check{"integration/sim", simVariants + "long-work", "keys end before their owner"}},
+		check{"integration/sim", simScenario + "long-work", "keys end before their owner"}},
 	simulated("a stamp counts for any nonce", "bad-stamp", simEarlyVote),
 	simulated("one node's clock is enough for a stamp", "wrong-wall-clock", simEarlyVote),
 	simulated("a stamp allows for no skew", "clocks-corrected", simEarlyVote),
@@ -36,5 +36,5 @@ func simulated(name, scenario, rule string) mutant {
 	if i < 0 {
 		panic("no mutant is named " + name)
 	}
-	return mutant{"simulated: " + name, quick[i].edits, check{"integration/sim", simVariants + scenario, rule}}
+	return mutant{"simulated: " + name, quick[i].edits, check{"integration/sim", simScenario + scenario, rule}}
 }

@@ -82,18 +82,17 @@ func partialTakeover(s *stage) {
 	})
 }
 
-// longWork runs to completion after its caller has hung up. It is renewed several times, and then gets its grace before WithMaxHold.
+// longWork runs to completion after its caller has hung up, and is renewed several times. Then a lease must give its grace: no renewal wakes
+// the watchdog for that by chance.
 func longWork(s *stage) {
-	k := call{method: byDo, names: shared[:1], terms: terms{toCompletion: true, maxHold: 2 * s.plan.TTL, grace: between(s.r, 4*time.Second, 5*time.Second)}}
 	ctx, hangUp := context.WithCancel(s.ctx)
 	defer hangUp()
-	err := s.holder.with(ctx, k, func(h *hold) {
-		hangUp()
-		s.holder.stay(h, k.maxHold)
-	})
-	if err != nil {
+	k := call{method: byDo, names: shared[:1], terms: terms{toCompletion: true}}
+	if err := s.holder.with(ctx, k, func(h *hold) { hangUp(); s.holder.stay(h, 2*s.plan.TTL) }); err != nil {
 		s.holder.refused(k.names[0], 0, err)
 	}
+	k.terms = terms{lease: s.plan.TTL, grace: between(s.r, s.plan.TTL/4, s.plan.TTL/2)}
+	s.hold(s.holder, k, func(h *hold) { s.holder.stay(h, k.lease) })
 }
 
 // shortWait asks with a WithMaxWait that is over before the pool has connected: for a free resource, and for one that is held.

@@ -8,38 +8,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var allScenarios = slices.Concat(scenarios, clusterScenarios)
+// variants says how often a scenario is played, where twice is too few. integration/mutants removes the safety rules that these are for,
+// and the seeds draw which rule a play needs.
+var variants = map[class]int{
+	"wrong-wall-clock": 16, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,
+	"long-lease-ends-early": 16, "min-hold": 16,
+	"abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
+}
 
 // With -short, no result may depend on the interleaving. That leaves out the scenarios in which calls race for their turns.
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
-	for _, s := range allScenarios {
+	for _, s := range slices.Concat(scenarios, clusterScenarios) {
 		t.Run(string(s.name), func(t *testing.T) {
 			switch {
 			case !testing.Short():
-				requireNoViolation(t, s, 2)
+				requireNoViolation(t, s, max(2, variants[s.name]))
 			case slices.Contains(turnScenarios, s):
 				t.Skip("its calls race")
 			default:
-				requireNoViolation(t, s, 1)
+				requireNoViolation(t, s, 2)
 			}
 		})
-	}
-}
-
-// These scenarios are for safety rules, which integration/mutants removes one by one. The seeds draw their variants.
-func TestVariantsBreakNoPromise(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestEveryScenarioBreaksNoPromise plays one of each")
-	}
-	plays := map[class]int{
-		"wrong-wall-clock": 16, "clocks-corrected": 16, "bad-stamp": 16, "moving-name": 16, "stale-confirmation": 16, "step-in-wait": 16,
-		"long-lease-ends-early": 16, "min-hold": 16,
-		"abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
-	}
-	for _, s := range allScenarios {
-		if plays[s.name] > 0 {
-			t.Run(string(s.name), func(t *testing.T) { requireNoViolation(t, s, plays[s.name]) })
-		}
 	}
 }
 

@@ -132,11 +132,10 @@ func (w *world) mend() {
 			l.mend()
 		}
 	}
-	if w.cluster != nil {
-		return // each of its faults ends by itself
-	}
-	for _, n := range w.nodes {
-		n.mend()
+	for i, h := range w.hosts {
+		if h.frozen.open(); w.cluster == nil { // a cluster's other faults end with the schedule
+			w.nodes[i].mend()
+		}
 	}
 }
 
