@@ -127,7 +127,7 @@ func (s shard) freeze() bool {
 func (s shard) cutMaster() bool {
 	d := s.lasts()
 	s.master.Isolate()
-	s.logf("%s cut off for %v, taken over: %v", s.master.Name, d, s.replica != nil && s.toss() && s.replica.TakeOver())
+	s.logf("%s cut off for %v, taken over: %v", s.master.Name, d, s.toss() && s.mayTakeOver() && s.promote(d))
 	s.divide(d, s.master)
 	s.w.during(d, s.master.Rejoin)
 	return true
@@ -135,7 +135,7 @@ func (s shard) cutMaster() bool {
 
 // takeOver promotes a replica that reaches only some members, and its master only the others.
 func (s shard) takeOver() bool {
-	if s.replica == nil {
+	if !s.mayTakeOver() {
 		return false
 	}
 	side, d := []*peer.ClusterNode{s.replica}, s.lasts()
@@ -148,10 +148,21 @@ func (s shard) takeOver() bool {
 	s.logf("%s takes over from %s, in a partition of %v", s.replica.Name, s.master.Name, d)
 	s.replica.Isolate(side...)
 	s.master.Partition(side...)
-	s.replica.TakeOver()
+	s.promote(d)
 	s.divide(d, side...)
 	s.w.during(d, func() { s.master.Rejoin(); s.replica.Rejoin() })
 	return true
+}
+
+// mayTakeOver keeps to one shard at a time. The old masters of several would be each other's witnesses: docs/safety.md has that limit.
+func (s shard) mayTakeOver() bool {
+	return s.replica != nil && !slices.ContainsFunc(s.w.nodes, func(n *node) bool { return n != s.n && n.split > s.w.now() })
+}
+
+// promote does a TAKEOVER, of which the master does not hear for d.
+func (s shard) promote(d time.Duration) bool {
+	s.n.split = max(s.n.split, s.w.now()+d+s.w.plan.Cluster.settling())
+	return s.replica.TakeOver()
 }
 
 func (s shard) cutClient() bool {
