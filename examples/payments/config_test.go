@@ -21,6 +21,9 @@ func TestMistakesAreRefusedWithoutShowingAPassword(t *testing.T) {
 		"-lock-ttl 1m":  "from 1s to 30s",
 		"-lock-wait 1m": "from 0s to 10s",
 
+		"-restart-guard 0s": "at least -lock-ttl",
+		"-failover -1s":     "not be negative",
+
 		database + redis + "redis://:secret@127.0.0.1:2":        "by commas",
 		database + "-redis redis://:1,secret@127.0.0.1:1":       "percent-encoded",
 		redis + "-database postgres://u:1/secret@127.0.0.1/db":  "percent-encoded",

@@ -62,7 +62,8 @@ func run(ctx context.Context, cfg config, listener net.Listener, log *slog.Logge
 	}
 	defer backend.close()
 
-	locks, err := redlock.Open(backend.redis, redlock.WithTTL(cfg.lockTTL), redlock.WithLogger(log))
+	locks, err := redlock.Open(backend.redis, redlock.WithTTL(cfg.lockTTL), redlock.WithRestartGuard(cfg.guard),
+		redlock.WithFailover(cfg.failover), redlock.WithLogger(log))
 	if err != nil {
 		return err
 	}
