@@ -35,7 +35,7 @@ type Cluster struct {
 	t       testing.TB
 	spec    ClusterSpec
 	cfg     config
-	cert    *certificate // nil without TLS
+	cert    *Certificate // nil without TLS
 	cuts    *switchboard // nil without Cuts
 	members []*Member
 }
@@ -66,7 +66,7 @@ func StartCluster(t testing.TB, spec ClusterSpec, opts ...Option) *Cluster {
 		opt(&c.cfg)
 	}
 	if spec.TLS {
-		c.cert = newCertificate(t)
+		c.cert = new(NewCertificate(t))
 	}
 	if spec.Cuts {
 		if runtime.GOOS != "linux" {
@@ -105,8 +105,8 @@ func (c *Cluster) startMember(i int, opts []Option) *Member {
 	announce := "--cluster-announce-port"
 	if c.cert != nil {
 		m.port, announce = c.reservePort(), "--cluster-announce-tls-port"
-		args = append(args, "--tls-port", strconv.Itoa(m.port), "--tls-cert-file", c.cert.file, "--tls-key-file", c.cert.keyFile,
-			"--tls-ca-cert-file", c.cert.file, "--tls-auth-clients", "no", "--tls-cluster", "yes", "--tls-replication", "yes")
+		args = append(args, "--tls-port", strconv.Itoa(m.port), "--tls-cert-file", c.cert.File, "--tls-key-file", c.cert.KeyFile,
+			"--tls-ca-cert-file", c.cert.File, "--tls-auth-clients", "no", "--tls-cluster", "yes", "--tls-replication", "yes")
 	}
 	var front, bus *gate
 	if c.cuts != nil {
@@ -187,7 +187,7 @@ func (c *Cluster) URL(votes int) string {
 func (c *Cluster) Options() *redis.ClusterOptions {
 	o := &redis.ClusterOptions{Addrs: c.Addrs(), Password: c.cfg.password}
 	if c.cert != nil {
-		o.TLSConfig = &tls.Config{RootCAs: c.cert.roots}
+		o.TLSConfig = &tls.Config{RootCAs: c.cert.Roots}
 	}
 	return o
 }
@@ -200,7 +200,7 @@ func (c *Cluster) NewClient() *redis.ClusterClient {
 }
 
 // CAFile returns the path of the certificate that clients must trust. It needs TLS.
-func (c *Cluster) CAFile() string { return c.cert.file }
+func (c *Cluster) CAFile() string { return c.cert.File }
 
 // ID returns the member's node ID.
 func (m *Member) ID() string { return m.id }

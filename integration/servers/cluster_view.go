@@ -20,26 +20,24 @@ type entry struct {
 	slots  []string // ranges, single slots, and migrations in brackets
 }
 
-// Master returns the owner of a slot: of all that a running member names, the one with the highest epoch. It may be dead.
-func (c *Cluster) Master(slot int) *Member {
-	c.t.Helper()
-	var owner *Member
-	c.await(fmt.Sprint("slot ", slot, " has an owner"), func() error {
-		epoch := -1
-		for _, m := range c.members {
-			view, _ := m.view() // those that are down name nobody
-			for _, e := range view {
-				if e.owns(slot) && e.epoch > epoch {
-					owner, epoch = c.member(e.id), e.epoch
-				}
+// Owner returns the master of a slot: of all that a running member names, the one with the highest epoch. It may be dead, or nil.
+func (c *Cluster) Owner(slot int) (owner *Member) {
+	epoch := -1
+	for _, m := range c.members {
+		view, _ := m.view() // those that are down name nobody
+		for _, e := range view {
+			if e.owns(slot) && e.epoch > epoch {
+				owner, epoch = c.member(e.id), e.epoch
 			}
 		}
-		if owner == nil {
-			return errors.New("nobody names one")
-		}
-		return nil
-	})
+	}
 	return owner
+}
+
+// Master waits until a slot has an Owner, and returns it.
+func (c *Cluster) Master(slot int) *Member {
+	c.t.Helper()
+	return c.AwaitMaster(slot, nil)
 }
 
 // Masters returns the running members that take themselves for masters.
@@ -58,10 +56,10 @@ func (c *Cluster) following(id string) []*Member {
 // AwaitMaster waits until another member than old owns the slot, and returns it.
 func (c *Cluster) AwaitMaster(slot int, old *Member) *Member {
 	c.t.Helper()
-	next := old
+	var next *Member
 	c.await(fmt.Sprint("slot ", slot, " has a new master"), func() error {
-		if next = c.Master(slot); next == old {
-			return errors.New("it is still on " + old.Addr())
+		if next = c.Owner(slot); next == nil || next == old {
+			return errors.New("no member names one")
 		}
 		return nil
 	})
