@@ -55,7 +55,7 @@ func replaceMaster(w *World, s Step, node int, f fate) error {
 
 	// 2. It is replaced.
 	f.strike(old)
-	if err := g.Promote(); err != nil {
+	if err := g.Replace(old); err != nil {
 		return err
 	}
 	if replicated < written {

@@ -82,7 +82,8 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 
-	keys, err := c.Keys(ctx, "*").Result()
+	tag := strings.TrimSuffix(string(w.Keyspace(node)), w.prefix()) // in a cluster, the server may have other nodes' keys, too
+	keys, err := c.Keys(ctx, tag+"*").Result()
 	keys = slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, protocol.Reserved) })
 	at := w.History.Now() // read the clock first: a key that exists after this moment also existed at it
 	values, _ := c.Pipelined(ctx, func(p redis.Pipeliner) error {
@@ -95,9 +96,12 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 		if errors.Is(value.Err(), redis.Nil) {
 			continue
 		}
+		if value.Err() != nil && !redis.HasErrorPrefix(value.Err(), "WRONGTYPE") { // the server is no master any more, or it is down
+			return nil, value.Err()
+		}
 		tokens := []string{value.(*redis.StringCmd).Val()}
 		if tokens[0] == protocol.SharedValue {
-			tokens = append(tokens, w.readersOn(ctx, c, keys[i])...)
+			tokens = append(tokens, readersOn(ctx, c, w.Keyspace(node), keys[i])...)
 		}
 		for _, token := range tokens {
 			found = append(found, judge.SeenKey{At: at, Node: judge.NodeName(node), Key: keys[i], Token: token})
@@ -107,13 +111,12 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 }
 
 // readersOn returns the readers of a key. Those that have died may still be in the list.
-func (w *World) readersOn(ctx context.Context, c *redis.Client, key string) (tokens []string) {
+func readersOn(ctx context.Context, c *redis.Client, space protocol.Keyspace, key string) (tokens []string) {
 	now, err := c.Time(ctx).Result()
 	if err != nil {
 		return nil
 	}
-	tag, resource, _ := strings.Cut(key, w.prefix()) // a cluster has a hash tag before the prefix
-	for _, z := range c.ZRangeWithScores(ctx, protocol.Keyspace(tag+w.prefix()).Readers(resource), 0, -1).Val() {
+	for _, z := range c.ZRangeWithScores(ctx, space.Readers(strings.TrimPrefix(key, string(space))), 0, -1).Val() {
 		if int64(z.Score) > now.UnixMilli() {
 			tokens = append(tokens, fmt.Sprint(z.Member))
 		}

@@ -81,12 +81,7 @@ func Replicated(t Timing) Standalone {
 
 // Start skips the test without real servers.
 func (s Standalone) Start(t testing.TB) *Site {
-	if s.Provider == "" {
-		s.Provider = servers.Providers(t)[0]
-	}
-	if s.Provider == servers.Embedded {
-		t.Skip("needs redis-server processes or containers")
-	}
+	s.Provider = realServers(t, s.Provider)
 	site := &Site{
 		Name: fmt.Sprintf("%d nodes (%s), %d of them replicated", s.Nodes, s.Provider, s.Replicated), Timing: s.Timing,
 		Nodes: make([]Node, s.Nodes), URLs: make([]string, s.Nodes), Fresh: s.Fresh, Faults: ServerFaults,
@@ -107,6 +102,17 @@ func (s Standalone) Start(t testing.TB) *Site {
 	return site
 }
 
+// realServers returns p, or else the first provider that is available. It skips the test if that has no real servers.
+func realServers(t testing.TB, p servers.Provider) servers.Provider {
+	if p == "" {
+		p = servers.Providers(t)[0]
+	}
+	if p == servers.Embedded {
+		t.Skip("needs redis-server processes or containers")
+	}
+	return p
+}
+
 func (s Standalone) startNode(t testing.TB, i int) (node Node, addr string) {
 	opts := append(slices.Clone(s.Options), servers.WithProvider(s.Provider))
 	has := hardware{clock: s.Clocks && s.Provider == servers.Processes, network: s.Provider == servers.Containers}
@@ -123,7 +129,7 @@ func (s Standalone) startNode(t testing.TB, i int) (node Node, addr string) {
 		server := servers.Start(t, 1, opts...).Server(0)
 		return single{server, has}, server.Addr()
 	}
-	g := StartGroup(t, s.MaxLag, opts...)
+	g := StartGroup(t, 2, s.MaxLag, opts...)
 	g.hardware = has
 	return g, g.Addr()
 }

@@ -31,6 +31,7 @@ type World struct {
 	Workload  Workload
 	Processes []*Process
 	links     []network
+	contest   *Contest // nil unless the workload has one
 
 	steps, repeated, lossy atomic.Int64
 

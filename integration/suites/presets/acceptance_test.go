@@ -80,7 +80,7 @@ func (c *contest) Play(ctx context.Context, w *harness.World) {
 		old.Freeze()
 		time.Sleep(1500 * time.Millisecond) // the replicas' acknowledgements wait in its sockets
 		old.CutOff()
-		require.NoError(t, c.Nodes[replicatedNode].(*harness.Group).Promote())
+		require.NoError(t, c.Nodes[replicatedNode].(*harness.Group).Replace(old))
 		time.Sleep(c.Failover)
 		old.Thaw()
 		c.keepTrying(ctx, w.Open("old-master", append(slices.Clone(urls[:replicatedNode]), old.URL())), redlock.ErrHeld)

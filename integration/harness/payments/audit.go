@@ -1,14 +1,13 @@
-//go:build linux
-
 package payments
 
 import (
 	"database/sql"
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/redlock/redlock/examples/payments/ledger"
-	"github.com/stretchr/testify/assert"
+	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,6 +26,25 @@ const (
 
 // findings has an example for each rule that is broken.
 type findings map[rule]string
+
+func (f findings) err() error {
+	if len(f) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these rules are broken: %v", f)
+}
+
+// Checks returns the audit of the books, and the check that it would have found damage.
+func (s *Service) Checks() []judge.Check {
+	return []judge.Check{
+		{Name: "books", Claim: "no money was made or lost, and each acknowledged transfer is booked once and has left the outbox",
+			Test: func(*judge.Evidence) error { return s.audit(s.db).err() }},
+		{Name: "audit", Claim: "the audit finds each kind of damage", Test: func(*judge.Evidence) error { return s.auditDamagedBooks() }},
+	}
+}
+
+// AuditMoney returns an error if the database alone shows that the books are wrong. It may be called under load.
+func (s *Service) AuditMoney() error { return auditMoney(s.w.T, s.db).err() }
 
 // querier is a database or a transaction.
 type querier interface {
@@ -54,7 +72,7 @@ var counterexamples = map[rule]string{
 }
 
 // auditMoney checks the rules that concern the database alone.
-func auditMoney(t *testing.T, db querier) findings {
+func auditMoney(t testing.TB, db querier) findings {
 	found := findings{}
 	for rule, query := range counterexamples {
 		eachRow(t, db, query+" LIMIT 1", func(rows *sql.Rows) error {
@@ -68,7 +86,8 @@ func auditMoney(t *testing.T, db querier) findings {
 }
 
 // audit checks all rules, once the service has stopped.
-func audit(t *testing.T, db querier, acknowledged, delivered map[string]ledger.Receipt) findings {
+func (s *Service) audit(db querier) findings {
+	t, acknowledged, delivered := s.w.T, s.load.receipts, s.receiver.events()
 	stored, booked := map[string]ledger.Receipt{}, map[string]ledger.Receipt{}
 	eachRow(t, db, `SELECT key, payer, payee, amount, status FROM transfers`, func(rows *sql.Rows) error {
 		var r ledger.Receipt
@@ -93,7 +112,7 @@ func audit(t *testing.T, db querier, acknowledged, delivered map[string]ledger.R
 }
 
 // auditDamagedBooks shows that each rule can fail. It damages books that are right, and rolls that back.
-func auditDamagedBooks(t *testing.T, db *sql.DB, acknowledged, delivered map[string]ledger.Receipt) {
+func (s *Service) auditDamagedBooks() (missed error) {
 	for rule, damage := range map[rule]string{
 		sumUnchanged:      `UPDATE accounts SET balance = balance + 1, opening = opening + 1 WHERE id = 'shop'`,
 		neverNegative:     `INSERT INTO entries (key, account, amount) VALUES ('out', 'shop', -1000000), ('in', 'shop', 1000000)`,
@@ -103,16 +122,19 @@ func auditDamagedBooks(t *testing.T, db *sql.DB, acknowledged, delivered map[str
 		bookedDelivered:   `INSERT INTO transfers VALUES ('unsent', 'a', 'b', 1, 'booked')`,
 		deliveredIsBooked: `DELETE FROM transfers WHERE key = (SELECT min(key) FROM entries)`,
 	} {
-		tx, err := db.Begin()
-		require.NoError(t, err)
+		tx, err := s.db.Begin()
+		require.NoError(s.w.T, err)
 		_, err = tx.Exec(damage)
-		require.NoError(t, err)
-		assert.Contains(t, audit(t, tx, acknowledged, delivered), rule)
-		require.NoError(t, tx.Rollback())
+		require.NoError(s.w.T, err)
+		if _, found := s.audit(tx)[rule]; !found {
+			missed = errors.Join(missed, fmt.Errorf("it has missed a violation of: %s", rule))
+		}
+		require.NoError(s.w.T, tx.Rollback())
 	}
+	return missed
 }
 
-func eachRow(t *testing.T, db querier, query string, scan func(*sql.Rows) error) {
+func eachRow(t testing.TB, db querier, query string, scan func(*sql.Rows) error) {
 	rows, err := db.Query(query)
 	require.NoError(t, err)
 	defer rows.Close()

@@ -1,4 +1,4 @@
-package cluster
+package topologies
 
 import (
 	"encoding/json"
@@ -11,21 +11,21 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// It is not parallel: the build would take the others' processors.
 func TestEveryCommandWorksWithTLSAndTheLeastPermissions(t *testing.T) {
+	t.Parallel()
+	long(t)
 	c := startSecured(t, 0, 0)
 	binary := filepath.Join(t.TempDir(), "redlock")
-	out, err := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/redlock").CombinedOutput()
+	out, err := exec.Command("go", "build", "-C", "../../..", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/redlock").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	for _, votes := range []int{1, 3} {
 		t.Run(fmt.Sprint("votes=", votes), func(t *testing.T) {
 			t.Parallel()
-			s := &site{Cluster: c, times: calm, t: t, ctx: t.Context(), prefix: fmt.Sprint("lock:", votes, ":"), votes: votes}
+			s := &site{Cluster: c, Timing: calm, t: t, ctx: t.Context(), prefix: fmt.Sprint("lock:", votes, ":"), votes: votes}
 			testCommands(t, s, binary)
 		})
 	}
@@ -33,7 +33,7 @@ func TestEveryCommandWorksWithTLSAndTheLeastPermissions(t *testing.T) {
 
 func testCommands(t *testing.T, s *site, binary string) {
 	nodes := fmt.Sprintf("REDLOCK_NODES=rediss+cluster://%s:%s@%s?votes=%d", user, password, s.Addrs()[0], s.votes)
-	settings := fmt.Sprintf(" --guard %v --failover %v ", s.ttl, s.failover)
+	settings := fmt.Sprintf(" --guard %v --failover %v ", s.TTL, s.Failover)
 	run := func(code int, line string) string {
 		t.Helper()
 		args := strings.Fields(line)
@@ -41,7 +41,7 @@ func testCommands(t *testing.T, s *site, binary string) {
 		cmd.Env = append(os.Environ(), nodes)
 		out, _ := cmd.CombinedOutput()
 		require.NotContains(t, string(out), password)
-		require.Equal(timing.Sensitive(t), code, cmd.ProcessState.ExitCode(), "redlock %s: %s", line, out)
+		require.Equal(t, code, cmd.ProcessState.ExitCode(), "redlock %s: %s", line, out)
 		return string(out)
 	}
 
@@ -62,8 +62,8 @@ func testCommands(t *testing.T, s *site, binary string) {
 	run(0, "release {a} --yes --id "+listed.ID)
 	select {
 	case <-l.Lost():
-		assert.ErrorContains(timing.Sensitive(t), l.Err(), "revoked")
-	case <-time.After(s.ttl + patience):
+		assert.ErrorContains(t, l.Err(), "revoked")
+	case <-time.After(s.TTL + patience):
 		t.Error("the holder keeps a lock that was revoked")
 	}
 }

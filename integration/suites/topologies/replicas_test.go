@@ -1,4 +1,4 @@
-package failover
+package topologies
 
 import (
 	"fmt"
@@ -6,33 +6,33 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
+const defaultNodeTimeout = 250 * time.Millisecond
+
 // healthy returns a group that votes at once, with min-replicas-to-write 1.
-func healthy(t *testing.T, replicas int) *Group {
-	s := Settings{Replicas: replicas, MinReplicas: 1, MaxLag: 10 * time.Second}
-	g := startGroups(t, 1, s, true, servers.WithProvider(servers.NeedsProcesses(t)))[0]
-	require.NoError(t, voters.Init(t.Context(), []*redis.Client{g.Master().Client()}, "lock:"))
+func healthy(t *testing.T, replicas int) *harness.Group {
+	g := harness.StartGroup(t, replicas, 10*time.Second, servers.WithProvider(servers.NeedsProcesses(t)))
+	redlocktest.Init(t, g.Server().Client())
 	return g
 }
 
-// openWithout returns a pool with the default settings. It reaches the master at addr, as a user that lacks some commands.
-func openWithout(t *testing.T, g *Group, addr string, commands ...string) *redlock.Pool {
+// openWithout returns a pool with this node timeout. It reaches the master at addr, as a user that lacks some commands.
+func openWithout(t *testing.T, g *harness.Group, addr string, timeout time.Duration, commands ...string) *redlock.Pool {
 	user := "without-" + strings.Join(commands, "-")
 	rule := []any{"acl", "setuser", user, "on", ">secret", "~*", "+@all"}
 	for _, cmd := range commands {
 		rule = append(rule, "-"+cmd)
 	}
-	require.NoError(t, g.Master().Client().Do(t.Context(), rule...).Err())
-	g.Master().Client().Do(t.Context(), "acl", "setuser", user, "&lock:redlock:turn:*") // Redis 6.0 allows all channels
-	p, err := redlock.Open([]string{"redis://" + user + ":secret@" + addr}, redlock.WithLogger(nil))
+	require.NoError(t, g.Server().Client().Do(t.Context(), rule...).Err())
+	g.Server().Client().Do(t.Context(), "acl", "setuser", user, "&lock:redlock:turn:*") // Redis 6.0 allows all channels
+	p, err := redlock.Open([]string{"redis://" + user + ":secret@" + addr}, redlock.WithNodeTimeout(timeout), redlock.WithLogger(nil))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
@@ -40,37 +40,38 @@ func openWithout(t *testing.T, g *Group, addr string, commands ...string) *redlo
 
 func TestReplicasDoNotFailAFirstTryLock(t *testing.T) {
 	t.Parallel()
+	long(t)
 	g := healthy(t, 2)
-	far := servers.Proxy(t, g.Master().Addr())
+	far := servers.Proxy(t, g.Server().Addr())
 	far.Delay(50 * time.Millisecond)
 	try := func(where, addr string) {
 		for _, without := range [][]string{{"wait"}, {"wait", "publish"}, {"publish"}, nil} {
-			p, name := openWithout(t, g, addr, without...), fmt.Sprint(where, " without ", without)
+			p, name := openWithout(t, g, addr, defaultNodeTimeout, without...), fmt.Sprint(where, " without ", without)
 			began := time.Now()
 			_, err := p.TryLock(t.Context(), name)
-			assert.NoError(timing.Sensitive(t), err, name)
+			assert.NoError(t, err, name)
 			t.Log(name, time.Since(began))
 		}
 	}
-	try("near", g.Master().Addr())
+	try("near", g.Server().Addr())
 	try("far", far.Addr())
-	g.members[1].Freeze()
-	try("with a frozen replica", g.Master().Addr())
+	g.Members[1].Freeze()
+	try("with a frozen replica", g.Server().Addr())
 }
 
 func TestReplicasAndTheirSettingsAreChecked(t *testing.T) {
 	t.Parallel()
 	g := healthy(t, 3)
-	master := g.Master()
+	master := g.Server()
 	check := func(without ...string) *redlock.NodeHealth {
-		h, err := openWithout(t, g, master.Addr(), without...).Check(t.Context())
+		h, err := openWithout(t, g, master.Addr(), 2*time.Second, without...).Check(t.Context())
 		require.NoError(t, err)
-		require.NotContains(timing.Sensitive(t), h.Nodes[0].Problem, "no answer")
+		require.NotContains(t, h.Nodes[0].Problem, "no answer")
 		return h.Nodes[0]
 	}
 	advice := func(without ...string) string {
 		n := check(without...)
-		require.Empty(timing.Sensitive(t), n.Problem)
+		require.Empty(t, n.Problem)
 		return strings.Join(n.Advice, "\n")
 	}
 	set := func(name, value string) {
@@ -86,7 +87,7 @@ func TestReplicasAndTheirSettingsAreChecked(t *testing.T) {
 	require.Contains(t, advice(), "min-replicas-max-lag is 14")
 
 	// The master still counts three good replicas.
-	g.members[1].Freeze()
-	g.members[2].Freeze()
+	g.Members[1].Freeze()
+	g.Members[2].Freeze()
 	require.Contains(t, check().Problem, "acknowledged no recent write")
 }

@@ -1,4 +1,4 @@
-package cluster
+package topologies
 
 import (
 	"context"
@@ -12,8 +12,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -21,17 +23,24 @@ import (
 const (
 	user     = "redlock"
 	password = "a-long-random-password"
-
-	patience = 10 * time.Second // for what takes a moment
 )
 
-// calm are times for tests in which no server fails. The cluster has its default node timeout, so a busy machine causes no failover.
-var calm = times{ttl: 6 * time.Second, failover: 15 * time.Second}
+// downAfter is the cluster-node-timeout where servers fail. Other clusters have the default, so that a busy machine causes no failover.
+const downAfter = 1500 * time.Millisecond
+
+var (
+	calm  = harness.Timing{TTL: 12 * time.Second, Guard: 12 * time.Second, Failover: 15 * time.Second, NodeTimeout: 3 * time.Second}
+	short = harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second, NodeTimeout: time.Second} // for nodes that lose votes
+)
+
+func options(d harness.Timing, more ...redlock.Option) []redlock.Option {
+	return append(append(d.Options(), redlock.WithLogger(nil)), more...)
+}
 
 // startSecured starts three shards that speak TLS. Their user has the documented ACL rule for all prefixes that begin with the default one,
 // and SCAN for Holdings.
 func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration) *servers.Cluster {
-	page, err := os.ReadFile("../../docs/cluster.md")
+	page, err := os.ReadFile("../../../docs/cluster.md")
 	require.NoError(t, err)
 	rule := regexp.MustCompile(`ACL SETUSER redlock reset on >PASSWORD (.*)`).FindSubmatch(page)
 	require.NotNil(t, rule, "docs/cluster.md has no ACL rule")
@@ -43,7 +52,7 @@ func startSecured(t *testing.T, replicas int, nodeTimeout time.Duration) *server
 // site is an initialized keyspace on a cluster of startSecured.
 type site struct {
 	*servers.Cluster
-	times
+	harness.Timing
 	t      *testing.T
 	ctx    context.Context
 	prefix string
@@ -54,20 +63,29 @@ type site struct {
 var sites atomic.Int64
 
 // newSite makes a keyspace whose prefix ends with suffix, and whose votes are on different masters.
-func newSite(t *testing.T, c *servers.Cluster, d times, votes int, suffix string) *site {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+func newSite(t *testing.T, c *servers.Cluster, d harness.Timing, votes int, suffix string) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	s := &site{Cluster: c, times: d, t: t, ctx: ctx, votes: votes}
-	for s.prefix == "" || votes <= 3 && !spread(c, s.prefix, votes) {
+	s := &site{Cluster: c, Timing: d, t: t, ctx: ctx, votes: votes}
+	for s.prefix == "" || votes <= 3 && !s.spread() {
 		s.prefix = fmt.Sprint("lock:", sites.Add(1), ":", suffix)
 	}
-	initialize(t, c, s.prefix, votes)
+	redlocktest.InitUniversal(t, s.prefix, votes, c.NewClient())
 	return s
+}
+
+// spread returns whether each vote has a master to itself.
+func (s *site) spread() bool {
+	masters := map[*servers.Member]bool{}
+	for vote := range s.votes {
+		masters[s.Master(s.slot(vote))] = true
+	}
+	return len(masters) == s.votes
 }
 
 // open returns a pool that has not connected yet. It is closed with the test.
 func (s *site) open(opts ...redlock.Option) *redlock.Pool {
-	o := s.Options()
+	o := s.Cluster.Options()
 	o.Username, o.Password = user, password
 	if s.adjust != nil {
 		s.adjust(o)
@@ -75,7 +93,7 @@ func (s *site) open(opts ...redlock.Option) *redlock.Pool {
 	client := redis.NewClusterClient(o)
 	s.t.Cleanup(func() { _ = client.Close() })
 	opts = append([]redlock.Option{redlock.WithKeyPrefix(s.prefix), redlock.WithClusterVotes(s.votes)}, opts...)
-	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, s.options(opts...)...)
+	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, options(s.Timing, opts...)...)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = pool.Close() })
 	return pool
@@ -92,7 +110,7 @@ func (s *site) pool(opts ...redlock.Option) *redlock.Pool {
 
 func (s *site) awaitVotes(pool *redlock.Pool) {
 	s.t.Helper()
-	await(s.t, patience+s.wait(), func() error {
+	await(s.t, patience+s.Wait(), func() error {
 		if voting(pool) < s.votes {
 			return fmt.Errorf("not all nodes vote: %+v", pool.Stats().Nodes)
 		}
@@ -100,7 +118,21 @@ func (s *site) awaitVotes(pool *redlock.Pool) {
 	})
 }
 
+// voting returns how many of a pool's nodes vote.
+func voting(pool *redlock.Pool) (n int) {
+	for _, node := range pool.Stats().Nodes {
+		if node.Votes {
+			n++
+		}
+	}
+	return n
+}
+
 func (s *site) slot(vote int) int { return slotOf(s.prefix, vote, s.votes) }
+
+func slotOf(prefix string, vote, votes int) int {
+	return protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number
+}
 
 // got returns the lock of a call that must succeed.
 func (s *site) got(l *redlock.Lock, err error) *redlock.Lock {
@@ -113,12 +145,12 @@ func (s *site) got(l *redlock.Lock, err error) *redlock.Lock {
 func (s *site) denied(_ *redlock.Lock, err error) {
 	s.t.Helper()
 	require.Error(s.t, err, "two owners")
-	assert.ErrorIs(timing.Sensitive(s.t), err, redlock.ErrHeld)
+	assert.ErrorIs(s.t, err, redlock.ErrHeld)
 }
 
 func (s *site) unlock(l *redlock.Lock) {
 	s.t.Helper()
-	assert.NoError(timing.Sensitive(s.t), l.Unlock(s.ctx))
+	assert.NoError(s.t, l.Unlock(s.ctx))
 }
 
 // queue starts a Lock, and returns once it has the given place in the queue, from 1.
@@ -156,7 +188,7 @@ func (s *site) checkWakeUp(l *redlock.Lock, waiter <-chan *redlock.Lock) {
 	s.unlock(l)
 	next := <-waiter
 	require.NotNil(s.t, next, "the waiter got no lock")
-	assert.Less(timing.Sensitive(s.t), time.Since(began), 500*time.Millisecond, "the wake-up")
+	assert.Less(s.t, time.Since(began), s.TTL/4, "the wake-up") // without one it waits until the key would have expired
 	require.Greater(s.t, next.Fence(), l.Fence())
 	s.unlock(next)
 }

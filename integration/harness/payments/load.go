@@ -1,5 +1,3 @@
-//go:build linux
-
 package payments
 
 import (
@@ -18,13 +16,11 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/examples/payments/ledger"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 const (
-	clients   = 128
 	customers = 200
 	patience  = 3 * time.Second // for one request; without it, all clients could end up waiting for a paused process
 
@@ -35,11 +31,10 @@ const (
 	allMoney   = opening * (customers + 1)
 )
 
-// load is the clients of a site.
+// load is the clients of a service.
 type load struct {
-	t       *testing.T
-	site    *site
-	tally   *tally
+	t       testing.TB
+	service *Service
 	http    *http.Client
 	ending  atomic.Bool
 	running sync.WaitGroup
@@ -49,9 +44,10 @@ type load struct {
 }
 
 // startLoad opens the accounts and starts the clients. They end with stop, or with the test.
-func startLoad(t *testing.T, s *site, tally *tally, seed uint64) *load {
-	l := &load{t: t, site: s, tally: tally, receipts: map[string]ledger.Receipt{}}
-	l.http = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
+func startLoad(s *Service) *load {
+	t := s.w.T
+	l := &load{t: t, service: s, receipts: map[string]ledger.Receipt{}}
+	l.http = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: s.Clients}}
 	accounts := []string{hotAccount}
 	for i := range customers {
 		accounts = append(accounts, customer(i))
@@ -61,8 +57,8 @@ func startLoad(t *testing.T, s *site, tally *tally, seed uint64) *load {
 		require.NoError(t, err)
 		require.Equal(t, http.StatusOK, status)
 	}
-	for i := range clients {
-		l.running.Go(func() { l.client(i, rand.New(rand.NewPCG(seed, uint64(i)))) })
+	for i := range s.Clients {
+		l.running.Go(func() { l.client(i, rand.New(rand.NewPCG(s.w.Seed, uint64(i)))) })
 	}
 	t.Cleanup(l.running.Wait)
 	return l
@@ -77,16 +73,16 @@ func (l *load) settled() int {
 	return len(l.receipts)
 }
 
-// stop lets each client finish its transfer, and returns all receipts by key.
-func (l *load) stop() map[string]ledger.Receipt {
+// stop lets each client finish its transfer.
+func (l *load) stop() {
 	l.ending.Store(true)
 	l.running.Wait()
-	return l.receipts
 }
 
 // client has a process of its own, so that a paused one does not collect all clients. It turns to the next for a repetition.
 func (l *load) client(id int, random *rand.Rand) {
 	for n := 0; !l.ending.Load() && l.t.Context().Err() == nil; n++ {
+		time.Sleep(l.service.Pause)
 		t := drawTransfer(random, fmt.Sprint(id, "-", n))
 		switch dice := random.IntN(100); {
 		case dice < 10:
@@ -102,7 +98,7 @@ func (l *load) client(id int, random *rand.Rand) {
 			conflicts := l.insistOnBoth(id, t, other)
 			assert.Less(l.t, conflicts, 2, "%v and %v both conflict, but their key is new", t, other)
 			if conflicts == 1 {
-				l.tally.add(keyReused)
+				l.service.tally.add(keyReused)
 			}
 		default:
 			assert.False(l.t, l.insist(id, t), "%v conflicts, but its key is new", t)
@@ -132,7 +128,7 @@ func (l *load) hangUp(process int, t ledger.Transfer, after time.Duration) {
 	defer cancel()
 	trace := &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { time.AfterFunc(after, cancel) }}
 	if _, err := l.transfer(httptrace.WithClientTrace(ctx, trace), process, t); errors.Is(err, context.Canceled) {
-		l.tally.add(requestCancelled)
+		l.service.tally.add(requestCancelled)
 	}
 }
 
@@ -151,7 +147,7 @@ func (l *load) insistOnBoth(process int, a, b ledger.Transfer) (conflicts int) {
 
 // insist repeats a transfer until it has an outcome, and returns whether that is a conflict.
 func (l *load) insist(process int, t ledger.Transfer) (conflict bool) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute+10*l.site.ttl)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute+10*l.service.w.TTL)
 	defer cancel()
 	for ; ctx.Err() == nil; process++ {
 		attempt, cancel := context.WithTimeout(ctx, patience)
@@ -162,12 +158,13 @@ func (l *load) insist(process int, t ledger.Transfer) (conflict bool) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	assert.Error(timing.Sensitive(l.t), l.t.Context().Err(), "%v never got an outcome", t)
+	assert.Error(l.t, l.t.Context().Err(), "%v never got an outcome", t)
 	return false
 }
 
 // transfer sends one request, and keeps the receipt if it gets one.
 func (l *load) transfer(ctx context.Context, process int, t ledger.Transfer) (status int, err error) {
+	began := l.service.w.History.Now()
 	status, body, err := l.send(ctx, process, "POST", "/transfers", t.Key, fmt.Sprintf(`{"from":%q,"to":%q,"amount":%d}`, t.From, t.To, t.Amount))
 	if err != nil || status == http.StatusServiceUnavailable || status == http.StatusConflict {
 		return status, err
@@ -176,6 +173,8 @@ func (l *load) transfer(ctx context.Context, process int, t ledger.Transfer) (st
 	assert.NoError(l.t, json.Unmarshal(body, &r))
 	assert.Equal(l.t, t, r.Transfer, "status %d: %s", status, body)
 	assert.Equal(l.t, r.Status == ledger.Booked, status == http.StatusCreated, "status %d: %s", status, body)
+
+	l.service.instance(process).served.Store(int64(began))
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -188,11 +187,11 @@ func (l *load) transfer(ctx context.Context, process int, t ledger.Transfer) (st
 }
 
 func (l *load) send(ctx context.Context, process int, method, path, key, body string) (int, []byte, error) {
-	url := l.site.processes[process%len(l.site.processes)].url.Load()
-	if url == nil {
-		return 0, nil, errors.New("the process is down")
+	url, err := l.service.instance(process).url()
+	if err != nil {
+		return 0, nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, *url+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, url+path, strings.NewReader(body))
 	if err != nil {
 		return 0, nil, err
 	}

@@ -1,4 +1,4 @@
-package cluster
+package topologies
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/relay"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -61,11 +60,11 @@ var calls = []struct {
 
 func testLock(t *testing.T, s *site) {
 	l, err := s.open().TryLock(s.ctx, "a")
-	require.NoError(timing.Sensitive(t), err, "the first call in a keyspace")
+	require.NoError(t, err, "the first call in a keyspace")
 	other := s.pool()
 	s.denied(other.TryLock(s.ctx, "a"))
 	before := l.ValidUntil()
-	require.NoError(timing.Sensitive(t), l.Extend(s.ctx))
+	require.NoError(t, l.Extend(s.ctx))
 	require.True(t, l.ValidUntil().After(before))
 	s.checkWakeUp(l, s.queue(other, "a", 1, sleepy))
 }
@@ -105,8 +104,8 @@ func testDoAndLead(t *testing.T, s *site) {
 func testHandoff(t *testing.T, s *site) {
 	a, b := s.pool(), s.pool()
 	l := s.got(a.MultiLock(s.ctx, []string{"a", "b"}))
-	handoff, err := l.Handoff(s.ctx, s.ttl)
-	require.NoError(timing.Sensitive(t), err)
+	handoff, err := l.Handoff(s.ctx, s.TTL)
+	require.NoError(t, err)
 	s.denied(b.TryLock(s.ctx, "a"))
 	adopted := s.got(b.Adopt(s.ctx, handoff))
 	require.Equal(t, []string{"a", "b"}, adopted.Resources())
@@ -127,7 +126,7 @@ func testFair(t *testing.T, s *site) {
 		case l = <-waiter:
 			require.NotNil(t, l)
 		case <-time.After(patience):
-			timing.Sensitive(t).Fatalf("waiter %d was not next", i)
+			t.Fatalf("waiter %d was not next", i)
 		}
 	}
 }
@@ -138,7 +137,7 @@ func testLease(t *testing.T, s *site) {
 	h, err := b.Inspect(s.ctx, "long")
 	require.NoError(t, err)
 	require.Len(t, h.Holders, 1)
-	assert.Greater(timing.Sensitive(t), h.Holders[0].Left, 4*time.Minute)
+	assert.Greater(t, h.Holders[0].Left, 4*time.Minute)
 
 	l := s.got(a.Lock(s.ctx, "short", redlock.WithLease(time.Second)))
 	s.got(b.Lock(s.ctx, "short"))
@@ -158,7 +157,7 @@ func testOnce(t *testing.T, s *site) {
 	a, b := s.pool(), s.pool()
 	l := s.got(a.Lock(s.ctx, "a", redlock.WithOnce(time.Hour), redlock.WithMaxWait(time.Second)))
 	h, err := b.Inspect(s.ctx, "a")
-	require.NoError(timing.Sensitive(t), err)
+	require.NoError(t, err)
 	require.Len(t, h.Holders, 1)
 	require.Greater(t, h.Holders[0].Left, 50*time.Minute)
 	s.unlock(l)
@@ -192,7 +191,7 @@ func testCheck(t *testing.T, s *site) {
 	require.NoError(t, err)
 	require.Len(t, health.Nodes, s.votes)
 	for _, n := range health.Nodes {
-		assert.Empty(timing.Sensitive(t), n.Problem, n.Node)
+		assert.Empty(t, n.Problem, n.Node)
 		assert.Empty(t, n.Advice, n.Node)
 		assert.Equal(t, 1, n.Replicas, n.Node)
 	}
@@ -205,7 +204,7 @@ func testOtherVotes(t *testing.T, s *site) {
 	for _, name := range []string{"a", "free"} {
 		_, err := other.TryLock(s.ctx, name)
 		require.Error(t, err)
-		assert.ErrorIs(timing.Sensitive(t), err, redlock.ErrSettings)
+		assert.ErrorIs(t, err, redlock.ErrSettings)
 	}
 	if s.votes == 1 {
 		for vote := 1; vote < 3; vote++ {
@@ -215,17 +214,19 @@ func testOtherVotes(t *testing.T, s *site) {
 			require.Empty(t, keys, "a marker in the slot of vote %d", vote)
 		}
 	}
-	require.NoError(timing.Sensitive(t), l.Extend(s.ctx))
+	require.NoError(t, l.Extend(s.ctx))
 }
 
 func testDistance(t *testing.T, s *site) {
+	long(t)
 	const roundTrip = 70 * time.Millisecond
+	s.NodeTimeout = 0 // the default must suffice
 	s.adjust = func(o *redis.ClusterOptions) {
 		o.Dialer = relay.Distant((&tls.Dialer{Config: o.TLSConfig}).DialContext, relay.Fixed(roundTrip/2))
 	}
 	pool := s.open()
 	_, err := pool.TryLock(s.ctx, "first")
-	require.NoError(timing.Sensitive(t), err, "the first call in a keyspace")
+	require.NoError(t, err, "the first call in a keyspace")
 	s.awaitVotes(pool)
 	fastest := time.Hour
 	for i := range 5 {
@@ -233,7 +234,7 @@ func testDistance(t *testing.T, s *site) {
 		s.got(pool.Lock(s.ctx, fmt.Sprint(i)))
 		fastest = min(fastest, time.Since(began))
 	}
-	assert.Less(timing.Sensitive(t), fastest, 2*roundTrip)
+	assert.Less(t, fastest, 2*roundTrip)
 }
 
 // Braces in a prefix or a resource are no hash tag.

@@ -1,4 +1,4 @@
-package cluster
+package topologies
 
 import (
 	"context"
@@ -12,14 +12,15 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAWaiterIsWokenAfterItsSlotHasMoved(t *testing.T) {
 	t.Parallel()
-	c := startSecured(t, 1, short.nodeTimeout)
+	long(t)
+	c := startSecured(t, 1, downAfter)
 	one, three := newSite(t, c, short, 1, ""), newSite(t, c, short, 3, "")
 	for _, move := range []func(){
 		func() {
@@ -72,12 +73,12 @@ func TestTwoSlotsOnOneMasterVoteWithAWarningAndCountOnceInTheMargin(t *testing.T
 	c := startSecured(t, 0, 0)
 	s := newSite(t, c, calm, 3, "")
 	l := s.got(s.pool().Lock(s.ctx, "a"))
-	assert.Eventually(timing.Sensitive(t), func() bool { return l.Margin() == 1 }, patience, tick)
+	assert.Eventually(t, func() bool { return l.Margin() == 1 }, patience, tick)
 
 	s.prefix += "crowded:"
 	c.Reshard(s.slot(2), c.Master(s.slot(0)))
 	c.AwaitWhole()
-	initialize(t, c, s.prefix, 3)
+	redlocktest.InitUniversal(t, s.prefix, 3, c.NewClient())
 	namesASlot := func(text string) bool {
 		return strings.Contains(text, "master") && (strings.Contains(text, strconv.Itoa(s.slot(0))) || strings.Contains(text, strconv.Itoa(s.slot(2))))
 	}
@@ -89,7 +90,7 @@ func TestTwoSlotsOnOneMasterVoteWithAWarningAndCountOnceInTheMargin(t *testing.T
 		}
 	}}))
 	l = s.got(pool.Lock(s.ctx, "a"))
-	require.NoError(timing.Sensitive(t), l.Extend(s.ctx))
+	require.NoError(t, l.Extend(s.ctx))
 	require.Never(t, func() bool { return l.Margin() > 0 }, 3*tick, tick/10)
 	select {
 	case <-warned:
@@ -98,7 +99,7 @@ func TestTwoSlotsOnOneMasterVoteWithAWarningAndCountOnceInTheMargin(t *testing.T
 	}
 	health, err := pool.Check(s.ctx)
 	require.NoError(t, err)
-	assert.Equal(timing.Sensitive(t), 3, health.Votes())
+	assert.Equal(t, 3, health.Votes())
 	require.True(t, namesASlot(fmt.Sprint(health.Nodes[0].Advice, health.Nodes[2].Advice)), "no advice names the slot")
 }
 
@@ -106,10 +107,10 @@ func TestAClusterIsOneNodeAmongOthers(t *testing.T) {
 	t.Parallel()
 	var all []*servers.Cluster
 	for _, shards := range []int{3, 1, 1} {
-		all = append(all, servers.StartCluster(t, servers.ClusterSpec{Shards: shards, NodeTimeout: short.nodeTimeout}))
+		all = append(all, servers.StartCluster(t, servers.ClusterSpec{Shards: shards}))
 	}
 	plain := servers.Start(t, 2, servers.WithProvider(servers.Processes)).URLs()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
 	// No init: new keyspaces get their votes by waiting.
@@ -120,7 +121,7 @@ func TestAClusterIsOneNodeAmongOthers(t *testing.T) {
 	} {
 		var pair [2]*redlock.Pool
 		for i := range pair {
-			pool, err := redlock.Open(urls, short.options(redlock.WithKeyPrefix(prefix))...)
+			pool, err := redlock.Open(urls, options(short, redlock.WithKeyPrefix(prefix))...)
 			require.NoError(t, err)
 			defer pool.Close()
 			_, err = pool.TryLock(ctx, "a")
@@ -133,7 +134,7 @@ func TestAClusterIsOneNodeAmongOthers(t *testing.T) {
 	for _, pair := range pairs {
 		l, err := pair[0].Lock(ctx, "a")
 		require.NoError(t, err)
-		require.Eventually(timing.Sensitive(t), func() bool { return l.Margin() == 1 && voting(pair[1]) == 3 }, patience, tick)
+		require.Eventually(t, func() bool { return l.Margin() == 1 && voting(pair[1]) == 3 }, patience, tick)
 		locks = append(locks, l)
 	}
 
@@ -141,10 +142,10 @@ func TestAClusterIsOneNodeAmongOthers(t *testing.T) {
 		m.Kill()
 	}
 	for i, pair := range pairs {
-		require.NoError(timing.Sensitive(t), locks[i].Extend(ctx))
+		require.NoError(t, locks[i].Extend(ctx))
 		_, err := pair[1].TryLock(ctx, "a")
 		require.Error(t, err, "two owners")
-		require.NoError(timing.Sensitive(t), locks[i].Unlock(ctx))
+		require.NoError(t, locks[i].Unlock(ctx))
 		next, err := pair[1].Lock(ctx, "a")
 		require.NoError(t, err)
 		require.Greater(t, next.Fence(), locks[i].Fence())
@@ -161,12 +162,12 @@ func TestAClusterIsRefusedBeforeRedis7(t *testing.T) {
 	require.NoError(t, s.Client().ClusterAddSlotsRange(t.Context(), 0, servers.Slots-1).Err())
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.Addr()}})
 	defer client.Close()
-	require.Eventually(timing.Sensitive(t), func() bool { return client.Set(t.Context(), "a", "", 0).Err() == nil }, patience, tick)
+	require.Eventually(t, func() bool { return client.Set(t.Context(), "a", "", 0).Err() == nil }, patience, tick)
 
-	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, short.options()...)
+	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, options(short)...)
 	require.NoError(t, err)
 	defer pool.Close()
 	_, err = pool.TryLock(t.Context(), "a")
 	require.Error(t, err)
-	assert.ErrorContains(timing.Sensitive(t), err, "Redis 7")
+	assert.ErrorContains(t, err, "Redis 7")
 }

@@ -1,8 +1,7 @@
-//go:build linux
-
 package payments
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -40,13 +39,14 @@ type tally [len(eventNames)]atomic.Int64
 
 func (t *tally) add(e event) { t[e].Add(1) }
 
-func (t *tally) missing() (names []string) {
+// missing returns an error for each event that has not happened.
+func (t *tally) missing() (err error) {
 	for e, name := range eventNames {
 		if t[e].Load() == 0 {
-			names = append(names, name)
+			err = errors.Join(err, errors.New("the run has not shown that "+name))
 		}
 	}
-	return names
+	return err
 }
 
 func (t *tally) String() string {

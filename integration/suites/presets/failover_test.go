@@ -1,0 +1,114 @@
+//go:build linux
+
+package presets
+
+import (
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/integration/harness"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/stretchr/testify/require"
+)
+
+// quickFailover makes failovers take seconds.
+var quickFailover = harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
+
+// failovers returns a drill on the topology that its faults need. With the default failover time, the servers have the settings that
+// docs/operations.md asks for.
+func failovers(timing harness.Timing, nodes int, provider servers.Provider, faults ...*harness.Fault) drill {
+	maxLag, downAfter := 2*time.Second, 1500*time.Millisecond
+	if timing.Failover == harness.Defaults.Failover {
+		maxLag, downAfter = 10*time.Second, 5*time.Second
+	}
+	d := drill{Drill: harness.Drill{Faults: faults, MaxPause: time.Second}}
+	d.topology = harness.Standalone{Timing: timing, Nodes: nodes, Replicated: nodes, MaxLag: maxLag, Provider: provider}
+	if slices.Contains(harness.SentinelFailovers, faults[0]) {
+		d.topology = harness.Sentinel{Timing: timing, Nodes: nodes, MaxLag: maxLag, DownAfter: downAfter, Provider: provider}
+	}
+	return d
+}
+
+// withTTL sets a TTL that is long enough for the holder to keep its locks through a failover of the only node.
+func withTTL(t harness.Timing, ttl time.Duration) harness.Timing {
+	t.TTL, t.Guard = ttl, ttl
+	return t
+}
+
+func TestFailoverNeverMakesTwoOwners(t *testing.T) {
+	t.Parallel()
+	provider := servers.Providers(t)[0]
+	if provider == servers.Embedded {
+		t.Skip("needs a real Redis")
+	}
+	servers.Start(t, 1, servers.WithProvider(provider)).Server(0).NeedsMinReplicas(t)
+	all := slices.Concat(harness.SentinelFailovers, harness.ManualFailovers)
+	on := func(timing harness.Timing, nodes int, names ...string) drill {
+		return failovers(timing, nodes, provider, named(all, names...)...)
+	}
+	drills := []drill{on(quickFailover, 1, "cut off"), on(quickFailover, 1, "replicas behind, replaced at once")}
+	if !testing.Short() {
+		for _, name := range []string{"killed", "frozen", "lock unknown to the replicas", "planned", "cut off, replaced at once", "promoted by hand", "there and back"} {
+			drills = append(drills, on(quickFailover, 1, name))
+		}
+		quicker := withTTL(quickFailover, 4*time.Second)
+		drills = append(drills, on(withTTL(quickFailover, 14*time.Second), 1, "killed"),
+			on(quicker, 3, "cut off"), on(quicker, 3, "planned", "killed"), on(quicker, 3, "frozen", "lock unknown to the replicas"),
+			on(quicker, 3, "replicas behind, replaced at once", "promoted by hand"), on(quicker, 3, "there and back"))
+	}
+	runDrills(t, 3*runtime.NumCPU(), drills...)
+}
+
+func TestFailoversOfContainersMakeNoSecondOwner(t *testing.T) {
+	t.Parallel()
+	long(t)
+	needsContainers(t)
+	runDrills(t, 1, failovers(quickFailover, 1, servers.Containers, named(harness.SentinelFailovers, "killed", "cut off", "frozen")...))
+}
+
+// With REDLOCK_TEST_DEFAULTS=1 it has the default settings, and takes two minutes.
+func TestAnOldMasterThatWakesMakesNoSecondOwner(t *testing.T) {
+	t.Parallel()
+	var drills []drill
+	for _, f := range named(harness.ManualFailovers, "cut off, then frozen for long", "frozen for long, then cut off") {
+		drills = append(drills, failovers(quickFailover.OrDefaults(), 1, servers.NeedsProcesses(t), f))
+	}
+	runDrills(t, 2, drills...)
+}
+
+// A contest that found no second owner here would prove nothing about the guard.
+func TestAFailoverWithoutAGuardMakesTwoOwners(t *testing.T) {
+	t.Parallel()
+	long(t)
+	d := failovers(harness.Timing{TTL: 6 * time.Second}, 1, "", named(harness.ManualFailovers, "replicas behind, replaced at once")...)
+	require.Error(t, harness.Record(t, d.topology, &d.Drill, new(harness.Contest)).History.CheckExclusive())
+}
+
+// TestManyFailovers is run by make failover.
+func TestManyFailovers(t *testing.T) {
+	n := number(t, "FAILOVERS", 0)
+	if n == 0 {
+		t.Skip("takes minutes: run make failover")
+	}
+	plan := cycle(slices.Concat(harness.SentinelFailovers, harness.ManualFailovers), n)
+	var drills []drill
+	for _, nodes := range []int{1, 3} {
+		for _, kinds := range [][]*harness.Fault{harness.SentinelFailovers, harness.ManualFailovers} {
+			for some := range slices.Chunk(slices.DeleteFunc(slices.Clone(plan), func(f *harness.Fault) bool { return !slices.Contains(kinds, f) }), 4) {
+				timing := harness.Defaults
+				if nodes == 1 && len(drills)%2 == 1 {
+					timing = withTTL(timing, 45*time.Second)
+				}
+				drills = append(drills, failovers(timing, nodes, servers.Providers(t)[0], some...))
+			}
+		}
+	}
+	all := runDrills(t, 6*runtime.NumCPU(), drills...)
+	var lastWrite time.Duration
+	for _, w := range all.worst {
+		lastWrite = max(lastWrite, w.OldWrote)
+	}
+	t.Logf("RESULT: %s. An old master's last write came at most %s after the promotion, with `min-replicas-max-lag 10`.", all.result(t), seconds(lastWrite))
+}

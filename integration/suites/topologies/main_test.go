@@ -1,0 +1,35 @@
+package topologies
+
+import (
+	"flag"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/redlock/redlock/integration/harness"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	tick     = 100 * time.Millisecond // how often a test looks whether something has happened
+	patience = 30 * time.Second       // for what takes a moment
+)
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // the tests mostly wait; the command line overrides it
+	logging.Disable()                  // unreachable servers are expected here
+	m.Run()
+}
+
+// long skips a test that is not part of CI's share.
+func long(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too long for -short, or it needs a quiet machine")
+	}
+}
+
+// await ends the test unless ask returns nil within the limit.
+func await(t *testing.T, limit time.Duration, ask func() error) {
+	t.Helper()
+	require.NoError(t, harness.Poll(limit, ask))
+}
