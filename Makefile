@@ -99,13 +99,13 @@ rolling: ## restart five real servers under 100 held locks, and run docs/deploy,
 FAILOVERS := 20
 
 failover: ## fail replicated servers over under locks, one node and three; make failover FAILOVERS=20 PROVIDER=processes
-	cd integration/failover && REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) go test -run '^TestManyFailovers$$' -count=1 -timeout 1h
+	cd integration && REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) go test ./suites/presets -run '^TestManyFailovers$$' -count=1 -timeout 1h -v
 
 FAULTS := 100
 VOTES := 1 3
 
-cluster: ## break real clusters under locks, four minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
-	cd integration/cluster && FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) go test -run '^TestManyFaults$$' -count=1 -timeout 2h
+cluster: ## break real clusters under locks, five minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
+	cd integration && FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) go test ./suites/presets -run '^TestManyClusterFaults$$' -count=1 -timeout 2h -v
 
 DURATION := 2m
 SEED := 1
@@ -125,7 +125,8 @@ soak-calm: ## the same without faults: in HOLDS=100000 holds no loss may be told
 TRANSFERS := 10000
 
 payments: ## audit the example service's books under faults, with default timings; make payments TRANSFERS=10000 SEED=1
-	cd integration && REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) go test -count=1 -timeout 1h -v ./payments
+	cd integration && REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) \
+		go test ./suites/presets -run '^TestTheBooks' -count=1 -timeout 1h -v
 
 # A build of the simulator in which nothing is left to chance; where this Go is not known to it, an ordinary one.
 EXACT = $$(go run ./sim/exact $(CURDIR)/bin/_exact)
