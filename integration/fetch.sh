@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Fetches the Redis or Valkey of another Debian release, and prints the path of a redis-server that runs on this machine:
 #
-#   REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$(./fetch.sh trixie valkey-server) go test .
+#   REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$(./fetch.sh trixie valkey-server) go test ./suites/scripts
 #
 # It needs apt, and changes nothing in the system. The mirror is this machine's own, or DEBIAN_MIRROR. What was fetched stays in bin/; delete it
 # there to get a newer one.

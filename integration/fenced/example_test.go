@@ -26,7 +26,7 @@ func ExampleRecords() {
 	store := fenced.Records{Client: nodes.Node(3).Client()}
 
 	// The first takes the lock, claims, decides, and is paused until its lease is over.
-	first, err := a.Lock(ctx, "rate:EURUSD", redlock.WithLease(300*time.Millisecond))
+	first, err := a.Lock(ctx, "rate:EURUSD", redlock.WithLease(2*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
@@ -42,7 +43,7 @@ func TestEverythingWorksOverTLS(t *testing.T) {
 			cert, addrs := overTLS(t, r, demand)
 			config := &tls.Config{RootCAs: cert.Roots}
 			pool := func() *redlock.Pool {
-				return r.PoolOn(r.NewClients(func(i int) redis.Options { return redis.Options{Addr: addrs[i], TLSConfig: config} }), redlock.WithTTL(Guard))
+				return r.PoolOn(r.NewClients(func(i int) redis.Options { return redis.Options{Addr: addrs[i], TLSConfig: config} }))
 			}
 			if demand == "yes" {
 				// 1. A client without a certificate gets an error that says so.
@@ -61,19 +62,19 @@ func TestEverythingWorksOverTLS(t *testing.T) {
 			Warm(t, p)
 			Warm(t, rival)
 
-			// 2. Lock, renew, extend, and keep others out. Connections that are cut are replaced.
+			// 2. Lock, extend, and keep others out. Connections that are cut are replaced.
 			l := MustLock(t, p)
 			r.AwaitOwners(l, 5)
-			AwaitRenewals(t, p, 2)
 			r.KillConnections()
 			RequireHeld(t, rival, "a")
 			Succeeds(t, l.Extend(bg))
 			Succeeds(t, l.Unlock(bg))
-			l, err := rival.TryLock(bg, "a")
+			l, err := rival.TryLock(bg, "a", redlock.WithTTL(3*time.Second))
 			Succeeds(t, err)
 			r.AwaitOwners(l, 5) // a release on a new connection may come behind it, and it is topped up
 
-			// 3. Lose, and take again.
+			// 3. Renew, lose, and take again.
+			AwaitRenewals(t, rival, 2)
 			r.Freeze(Majority...)
 			OnTime(t, AwaitLoss(t, l), Slack, "the report of the loss")
 			scenario.RequireLost(t, l.Err(), redlock.LossSilence)
