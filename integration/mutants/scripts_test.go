@@ -126,7 +126,7 @@ var scriptMutants = []mutant{
 		transcript("revoke/a mark lasts as long as the key, within the bounds", "-> 10s")},
 	{"revocation frees a key without expiry",
 		lua("revoke", "left < 0 and most or ", ""),
-		transcript("revoke/the mark of a key without expiry lasts as long as it may", "60000 -> 1")},
+		transcript("revoke/the mark of a key without expiry lasts as long as it may", "60000 -> 0.001s")},
 	{"marks of a revoked lock end at different times",
 		lua("revoke", "tonumber(ARGV[2])", "0"),
 		transcript("revoke/a mark lasts as long as the key, within the bounds", "40000 60000 -> 20s")},
