@@ -25,8 +25,8 @@ type waiter struct {
 	awaited int           // index of the key that was in the way in the last round
 	split   bool          // under WithMaxWait: the last round was a split vote
 	round   *round        // begun by Ask
-	lost    *round        // the last one that failed
-	rival   contender     // the last one that Contended has found
+	lost    *round        // of a MultiLock: the last one that failed
+	rival   string        // the token that Contended has last found
 	shared  *Lock         // set by Share
 }
 
@@ -49,10 +49,10 @@ func (w *waiter) Contended() time.Duration {
 		return 0
 	}
 	c := w.lost.contest()
-	if c.outcome() != voteSplit || c.ours == 0 || c.first.token == w.rival.token {
+	if c.outcome() != voteSplit || c.ours == 0 || c.first.token == w.rival {
 		return 0
 	}
-	w.rival = c.first
+	w.rival = c.first.token
 	return contendedTrips * max(shortestStep, w.q.roundTrip())
 }
 
@@ -113,7 +113,9 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		w.reportDenied(failed)
 		w.split = w.maxWait.set && r != nil && r.contest().outcome() == voteSplit
-		w.awaited, w.lost = failed.key, r
+		if w.awaited = failed.key; len(w.keys()) > 1 {
+			w.lost = r
+		}
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
 			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
