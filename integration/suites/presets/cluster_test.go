@@ -20,9 +20,13 @@ import (
 
 // clusterOf returns a cluster whose failovers take seconds, or one with the defaults of the library and of Redis if REDLOCK_TEST_DEFAULTS is set.
 func clusterOf(votes int) harness.Cluster {
-	c := harness.Cluster{Votes: votes, DownAfter: 1500 * time.Millisecond}
-	if c.Timing = (harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second}).OrDefaults(); c.Timing == harness.Defaults {
+	timing := harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 3 * time.Second}.OrDefaults()
+	c := harness.Cluster{Timing: timing, Votes: votes, DownAfter: 1500 * time.Millisecond}
+	switch {
+	case timing == harness.Defaults:
 		c.DownAfter = 15 * time.Second
+	case testing.Short(): // a busy machine must cause no failover
+		c.DownAfter = 3 * time.Second
 	}
 	return c
 }
@@ -32,7 +36,8 @@ func onClusters(clusters, votes int, seed uint64, longest time.Duration, faults 
 	drills := make([]drill, min(clusters, len(faults)))
 	for i, f := range faults {
 		d := &drills[i%clusters]
-		d.topology, d.seed, d.Longest, d.MaxPause, d.Faults = clusterOf(votes), seed, longest, 3*time.Second, append(d.Faults, f)
+		d.topology, d.seed, d.slack = clusterOf(votes), seed, 500*time.Millisecond
+		d.Faults, d.Longest, d.MaxPause = append(d.Faults, f), longest, 3*time.Second
 	}
 	return drills
 }

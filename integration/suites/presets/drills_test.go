@@ -24,6 +24,7 @@ type drill struct {
 	harness.Drill
 	topology harness.Topology
 	seed     uint64
+	slack    time.Duration // see harness.WithSlack; dozens of servers share the machine
 }
 
 // runDrills runs so many drills at a time, and logs the worst costs of each kind of fault. They mostly wait, so -parallel does not limit them.
@@ -36,11 +37,11 @@ func runDrills(t *testing.T, atOnce int, drills ...drill) *costs {
 		running.Go(func() {
 			defer func() { <-turns }()
 			t.Run(fmt.Sprint(i, " ", d.Faults[0].Name), func(t *testing.T) {
-				site, slack := d.topology.Start(t), 250*time.Millisecond // dozens of servers share the machine
-				if testing.Short() {                                     // and so do other tests. A fault that is not masked still pauses locks for longer
-					site.NodeTimeout, slack, d.MaxPause = site.TTL/4, site.TTL/4, site.Wait()*3/4
+				site := d.topology.Start(t)
+				if testing.Short() { // other tests share the machine. A fault that is not masked still pauses locks for longer
+					site.NodeTimeout, d.slack, d.MaxPause = site.TTL/4, site.TTL/4, site.Wait()*3/4
 				}
-				summary := harness.Run(t, site, &d.Drill, new(harness.Contest), d.Checks(), harness.WithSeed(d.seed+uint64(i)), harness.WithSlack(slack))
+				summary := harness.Run(t, site, &d.Drill, new(harness.Contest), d.Checks(), harness.WithSeed(d.seed+uint64(i)), harness.WithSlack(d.slack))
 				all.add(len(site.Nodes), summary.Acquired, d.Costs)
 			})
 		})

@@ -23,7 +23,7 @@ func failovers(timing harness.Timing, nodes int, provider servers.Provider, faul
 	if timing.Failover == harness.Defaults.Failover {
 		maxLag, downAfter = 10*time.Second, 5*time.Second
 	}
-	d := drill{Drill: harness.Drill{Faults: faults, MaxPause: time.Second}}
+	d := drill{Drill: harness.Drill{Faults: faults, MaxPause: time.Second}, slack: 250 * time.Millisecond}
 	d.topology = harness.Standalone{Timing: timing, Nodes: nodes, Replicated: nodes, MaxLag: maxLag, Provider: provider}
 	if slices.Contains(harness.SentinelFailovers, faults[0]) {
 		d.topology = harness.Sentinel{Timing: timing, Nodes: nodes, MaxLag: maxLag, DownAfter: downAfter, Provider: provider}
