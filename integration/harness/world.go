@@ -2,6 +2,7 @@ package harness
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -131,6 +132,7 @@ func (w *World) Notes() judge.Notes {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := w.notes
+	n.Effects, n.Finals = maps.Clone(n.Effects), maps.Clone(n.Finals)
 	n.Topology, n.Seed, n.Nodes, n.TTL, n.NodeTimeout, n.Recovery = w.Name, w.Seed, len(w.Nodes), w.TTL, w.nodeTimeout(), w.Recovery()
 	n.Workload, n.Repeated, n.Lossy = describe(w.Workload), w.repeated.Load(), w.lossy.Load()
 	return n

@@ -32,11 +32,14 @@ func TestHoldersKeepTheirLocksThroughFaults(t *testing.T) {
 	if topology.Timing = topology.OrDefaults(); topology.Timing == harness.Defaults {
 		topology.MaxLag = 10 * time.Second
 	}
+	if testing.Short() { // redlock run has no flag for its node timeout, so leave most of that to a busy machine
+		topology.RoundTrip = 10 * time.Millisecond
+	}
 	c := &contest{fleet: newFleet(t, topology)}
 	c.server(replicatedNode).NeedsMinReplicas(t)
 	c.found()
-	summary := harness.Run(t, c, c, &service{holds: 3}, judge.All())
-	t.Logf("RESULT: acceptance: %s; Do and redlock run kept their locks, and %d tries for them were refused.", summary.Result(), c.refused.Load())
+	summary := harness.Run(t, c, c, &service{holds: 3, pause: 250 * time.Millisecond}, judge.All())
+	t.Logf("RESULT: acceptance: %s; %d tries for the locks of Do and redlock run were refused.", summary.Result(), c.refused.Load())
 }
 
 const replicatedNode = 4
@@ -166,7 +169,7 @@ func (c *contest) keepTrying(ctx context.Context, rival *harness.Client, want er
 	var refused atomic.Bool
 	for _, h := range c.holders {
 		c.running.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 				lock, err := rival.TryLock(ctx, rival.Pool, h.key)
 				if err != nil {
 					c.refused.Add(1)

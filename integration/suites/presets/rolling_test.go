@@ -14,14 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const (
-	rollingLocks = 100
-	downtime     = 3 * time.Second
-)
+const downtime = 3 * time.Second
+
+func busyService() *service { return &service{holds: 100, pause: 25 * time.Millisecond} }
 
 func TestARollingRestartPacedByTheProbeFailsNoCall(t *testing.T) {
 	t.Parallel()
-	k, s := newKubelet(t, brief), &service{holds: rollingLocks}
+	k, s := newKubelet(t, brief), busyService()
 	k.found()
 	summary := harness.Run(t, k, harness.Script(func(_ context.Context, w *harness.World) {
 		for pod := range slices.Backward(k.Nodes) {
@@ -41,7 +40,7 @@ func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
 	long(t)
 	timing := brief
 	timing.Guard = 3 * timing.TTL // no majority votes for more than a TTL, also if the servers start slowly
-	k, s := newKubelet(t, timing), &service{holds: rollingLocks}
+	k, s := newKubelet(t, timing), busyService()
 	k.found()
 	summary := harness.Run(t, k, harness.Script(func(_ context.Context, w *harness.World) {
 		var started time.Time

@@ -20,6 +20,7 @@ import (
 // service is a workload that must keep its locks whatever happens. A rival tries to get them, and both make steady calls.
 type service struct {
 	holds int
+	pause time.Duration // between the calls of each caller
 
 	world *harness.World // this group is set by Start
 	store *redlocktest.MemoryStore
@@ -84,7 +85,7 @@ func (s *service) result() string {
 }
 
 func (s *service) repeat(running context.Context, call func(ctx context.Context, n int) error) {
-	for n := 0; harness.Sleep(running, 25*time.Millisecond); n++ {
+	for n := 0; harness.Sleep(running, s.pause); n++ {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		err := call(ctx, n)
 		cancel()
