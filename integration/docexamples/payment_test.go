@@ -17,6 +17,15 @@ import (
 	_ "modernc.org/sqlite"
 )
 
+var servers = databases.Set{NoSync: true}
+
+func TestMain(m *testing.M) {
+	m.Run()
+	if err := servers.Close(); err != nil {
+		panic(err)
+	}
+}
+
 // bank has one account, "ann", with 100 cents.
 type bank struct {
 	t     *testing.T
@@ -74,7 +83,6 @@ func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
 		defer db.Close()
 		check(t, newBank(t, db, fencesql.SQLite))
 	})
-	servers := databases.Start(t)
 	for _, driver := range []databases.Driver{databases.PGX, databases.PQ} {
 		t.Run(string(driver), func(t *testing.T) {
 			database := servers.Postgres(t)
@@ -105,7 +113,6 @@ func (b *bank) awaitBlocked(n int64, payment <-chan error) {
 const duringInsert, duringCommit = "NOT DEFERRABLE", "INITIALLY DEFERRED"
 
 func TestWithdrawFinishesThoughItsCallerHangsUp(t *testing.T) {
-	servers := databases.Start(t)
 	for name, timing := range map[string]string{"during INSERT": duringInsert, "during COMMIT": duringCommit} {
 		t.Run(name, func(t *testing.T) {
 			b := newBank(t, servers.Postgres(t).Open(t), fencesql.Postgres)
@@ -123,7 +130,7 @@ func TestWithdrawFinishesThoughItsCallerHangsUp(t *testing.T) {
 }
 
 func TestWithdrawDoesNotOverdrawThoughItsLockIsLostDuringCommit(t *testing.T) {
-	b := newBank(t, databases.Start(t).Postgres(t).Open(t), fencesql.Postgres)
+	b := newBank(t, servers.Postgres(t).Open(t), fencesql.Postgres)
 	resume := b.stall(duringCommit)
 	first := b.withdraw(t.Context(), "first", "ann", 100)
 	b.awaitBlocked(1, first)
