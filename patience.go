@@ -51,10 +51,11 @@ func (p patience) limitWait(ctx context.Context, waited time.Duration) (context.
 }
 
 // hasVerdict returns whether a call whose WithMaxWait is over knows why it has no lock: from a round of its own, or of a call that is still ahead
-// of it in this process. A split vote is no verdict: if all contenders gave up on it, nobody would have the lock.
+// of it in this process. A split vote is no verdict: if all contenders gave up on it, nobody would have the lock. Nor is the failure
+// of a minority while the fence was raised.
 func (w *waiter) hasVerdict() bool {
 	last, _, behind := w.Last()
-	return last != nil && (behind || w.attempt > 1) && !w.split
+	return last != nil && (behind || w.attempt > 1) && !w.unsure
 }
 
 // tryOnce ends the wait with the attempt of a TryLock.

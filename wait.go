@@ -23,7 +23,7 @@ type waiter struct {
 	ctx     context.Context
 	limit   time.Duration // the next pause is drawn from 0 to this
 	awaited int           // index of the key that was in the way in the last round
-	split   bool          // under WithMaxWait: the last round was a split vote
+	unsure  bool          // under WithMaxWait: the last round was no verdict, see hasVerdict
 	round   *round        // begun by Ask
 	lost    *round        // of a MultiLock: the last one that failed
 	rival   string        // the token that Contended has last found
@@ -106,13 +106,13 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		case !ok, failed.isOnMiniredis(): // the pool is closed, or no wait would help
 			w.Leave()
 			return nil, err
-		case roundCtx.Err() != nil && w.split && ctx.Err() == nil:
+		case roundCtx.Err() != nil && w.unsure && ctx.Err() == nil:
 			return w.tryOnce(ctx)
 		case roundCtx.Err() != nil:
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.split = w.maxWait.set && r != nil && r.contest().outcome() == voteSplit
+		w.unsure = w.maxWait.set && r != nil && (failed.unfenced || r.contest().outcome() == voteSplit)
 		if w.awaited = failed.key; len(w.keys()) > 1 {
 			w.lost = r
 		}

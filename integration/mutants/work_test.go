@@ -12,7 +12,7 @@ var workMutants = []mutant{
 		one("wait.go", "for roundCtx := ctx; ;", "for roundCtx := limited; ;"),
 		check{locktest, "TestAFreeLockIsTakenHoweverShortTheWait", "no quorum"}},
 	{"work: a call gives up without an attempt",
-		one("patience.go", "return last != nil && (behind || w.attempt > 1) && !w.split", "return last != nil || behind || true"),
+		one("patience.go", "return last != nil && (behind || w.attempt > 1) && !w.unsure", "return last != nil || behind || true"),
 		check{locktest, "TestAFreeLockIsTakenHoweverShortTheWait", "not asked yet"}},
 	{"work: all calls give up on a split vote",
 		one("wait.go", "w.maxWait.set && r != nil", "false && r != nil"),

@@ -102,11 +102,14 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 
 // The first two answers choose the fence. Then one of these nodes fails, and the third has answered more than that.
 func TestANodeThatFailsWhileTheFenceIsRaisedFailsNoCall(t *testing.T) {
-	for _, call := range []string{"TryLock", "Adopt"} {
+	for _, call := range []string{"TryLock", "WithMaxWait", "Adopt"} {
 		runOnPeers(t, call, 3, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			take := func() (*Lock, error) { return p.TryLock(bg, "a") }
-			if call == "Adopt" {
+			switch call {
+			case "WithMaxWait": // which is over during the first round
+				take = func() (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond)) }
+			case "Adopt":
 				handoff, err := mustLock(t, warmPool(t, ps)).Handoff(bg, time.Minute)
 				require.NoError(t, err)
 				take = func() (*Lock, error) { return p.Adopt(bg, handoff) }
