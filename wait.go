@@ -53,7 +53,7 @@ func (w *waiter) Contended() time.Duration {
 		return 0
 	}
 	w.rival = c.first.token
-	return contendedTrips * max(shortestStep, w.q.roundTrip())
+	return contendedTrips * max(shortestStep, min(w.q.roundTrip(), w.lost.Timeout)) // a longer trip was a pause of this process
 }
 
 // wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
