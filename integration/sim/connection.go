@@ -185,16 +185,20 @@ func (l *link) addressee(p *process, args []string) (*node, *process) {
 
 // replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
 //
-// A marker is not written again after the data is gone. That would hide the loss from every client, and is a known limit.
+// A marker is not written again after a flush of the same process. That would hide the loss from every client, and is a known limit.
 func (l *link) replay(packet [][]string, after time.Duration) {
-	first := l.c.w.now()
+	first, original := l.c.w.now(), l.h.now()
 	l.c.w.behind.Go(func() {
 		time.Sleep(after)
 		p := l.h.now()
 		if !l.h.wait(p) || l.h.isDown() {
 			return
 		}
-		if lapsed := time.Duration(p.lapsed.Load()) > first; !lapsed || !slices.ContainsFunc(packet, writesMarker) {
+		hidesFlush := func(args []string) bool {
+			_, data := l.addressee(p, args)
+			return writesMarker(args) && time.Duration(data.lapsed.Load()) > first
+		}
+		if p != original || !slices.ContainsFunc(packet, hidesFlush) {
 			l.c.w.check.replayed(packet)
 			l.execute(p, &peer.Session{}, packet, "")
 		}
