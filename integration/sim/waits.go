@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,10 +71,14 @@ func (k *checker) campaigns(resource string) (returned func()) {
 
 // taken notes that somebody has a lock, even if only for a moment between two looks. k.mu must be held.
 func (k *checker) taken(resources []string) {
+	rivals := map[*waiting]bool{}
 	for w := range k.calls {
 		if slices.ContainsFunc(w.resources, func(r string) bool { return slices.Contains(resources, r) }) {
-			w.free = 0
+			rivals[w] = true
 		}
+	}
+	for w := range k.withFollowers(rivals) {
+		w.free = 0
 	}
 }
 
@@ -89,7 +94,7 @@ func (k *checker) patient() {
 			w.backoff = protocol.OfferLasts / 2
 		}
 		switch {
-		case blocked[w] || now < k.unwell(w.c):
+		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit: // then it asks as TryLock does
 			w.free = 0
 		case w.free == 0:
 			w.free, w.detours = now, k.multiRivals(w)
@@ -155,19 +160,45 @@ func (k *checker) blocked() map[*waiting]bool {
 			for _, n := range k.w.nodes {
 				all[w] = all[w] || k.isHeld(n, r, n.value(keyOf(r)), w)
 			}
+			all[w] = all[w] || k.w.plan.Class == calm && k.isWon(r, w)
 		}
 	}
+	return k.withFollowers(all)
+}
+
+// withFollowers adds the calls that stand behind a fair call for several resources among these. k.mu must be held.
+func (k *checker) withFollowers(calls map[*waiting]bool) map[*waiting]bool {
 	for again := true; again; {
 		again = false
-		for w := range k.calls {
-			for other := range k.calls {
-				if !all[w] && all[other] && other.fair && other.meets(w) && len(other.resources) > 1 {
-					all[w], again = true, true
+		for ahead := range k.calls {
+			if !calls[ahead] || !ahead.fair || len(ahead.resources) == 1 {
+				continue
+			}
+			for w := range k.calls {
+				if !calls[w] && ahead.meets(w) {
+					calls[w], again = true, true
 				}
 			}
 		}
 	}
-	return all
+	return calls
+}
+
+// isWon returns whether a quorum of the nodes has one lock that is in the way of a call. It need not have a handle yet: the TryLock that wins
+// a split vote returns some round trips later. k.mu must be held.
+func (k *checker) isWon(resource string, w *waiting) bool {
+	grants := map[string]int{}
+	for _, n := range k.w.nodes {
+		for _, token := range n.Tokens(keyOf(resource)) {
+			if w.reads && strings.HasPrefix(token, protocol.ReaderMark) {
+				continue
+			}
+			if grants[token]++; grants[token] == k.w.plan.Need {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isHeld returns whether a key's value is a lock that is in the way of a call. In class calm all requests are answered, so keys of refused calls
