@@ -154,6 +154,7 @@ func TestTheSummaryCounts(t *testing.T) {
 
 func TestAKeyThatStaysIsFoundUnlessSomethingKeptItThere(t *testing.T) {
 	const limit = time.Second + UndoAfter + keysSlack
+	const stays, unseen = "was still on", "was ever seen"
 	held := []redlocktest.Record{
 		{At: 10 * s, Kind: redlocktest.Acquired, Client: "c0", Hold: "a c0"},
 		{At: 12 * s, Kind: redlocktest.Released, Client: "c0", Hold: "a c0"},
@@ -162,20 +163,20 @@ func TestAKeyThatStaysIsFoundUnlessSomethingKeptItThere(t *testing.T) {
 	for name, row := range map[string]struct {
 		records []redlocktest.Record
 		seen    []SeenKey
-		stays   bool
+		want    string
 	}{
-		"given back long ago":       {held, []SeenKey{last}, true},
-		"given back just before":    {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, false},
-		"still held":                {held[:1], []SeenKey{last}, false},
-		"nobody's":                  {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, true},
-		"an unrecorded client's":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, false},
-		"a value that was not read": {append(fault("freeze", "", "n2", s, s), held...), []SeenKey{{10 * s, "n1", "lock:r", ""}, {10*s + limit, "n1", "lock:r", ""}}, false},
-		"nobody's, seen once":       {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, false},
-		"nobody's, on two nodes":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, false},
-		"the node was frozen":       {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, false},
-		"another node was frozen":   {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, true},
-		"it came back":              {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, false},
-		"its client was killed":     {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, false},
+		"given back long ago":       {held, []SeenKey{last}, stays},
+		"given back just before":    {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, ""},
+		"still held":                {held[:1], []SeenKey{last}, ""},
+		"nobody's":                  {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, stays},
+		"an unrecorded client's":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, unseen},
+		"a value that was not read": {append(fault("freeze", "", "n2", s, s), held...), []SeenKey{{10 * s, "n1", "lock:r", ""}, {10*s + limit, "n1", "lock:r", ""}}, unseen},
+		"nobody's, seen once":       {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, ""},
+		"nobody's, on two nodes":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, ""},
+		"the node was frozen":       {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, ""},
+		"another node was frozen":   {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, stays},
+		"it came back":              {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, ""},
+		"its client was killed":     {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, ""},
 	} {
 		e := evidence(10*s, row.records...)
 		e.Dir = t.TempDir()
@@ -186,7 +187,14 @@ func TestAKeyThatStaysIsFoundUnlessSomethingKeptItThere(t *testing.T) {
 			text = append(append(text, line...), '\n')
 		}
 		require.NoError(t, os.WriteFile(filepath.Join(e.Dir, KeysFile), text, 0o644))
-		err := e.checkTidy()
-		require.Equal(t, row.stays, err != nil, "%s: %v", name, err)
+		if row.want != "" {
+			require.ErrorContains(t, e.checkTidy(), row.want, name)
+			continue
+		}
+		require.NoError(t, e.checkTidy(), name)
+		if len(row.records) <= len(held) { // what a fault excuses depends on the TTL
+			e.TTL = limit
+			require.ErrorIs(t, e.checkTidy(), expireTooSoon, name)
+		}
 	}
 }

@@ -40,7 +40,7 @@ func All() []Check {
 		{"store", "the store lost no update", (*Evidence).checkStore},
 		{"honest", "every holder was told of its loss by the deadline, beyond the measured delay of its process, and each loss had a cause", ofLocks((*Evidence).checkHonest)},
 		{"steady", "no lock was lost while at most a minority of nodes was away and its process ran", ofLocks((*Evidence).checkSteady)},
-		{"told", "a majority that was silent for a TTL cost its holders their locks", ofLocks((*Evidence).checkTold)},
+		{"told", "if a majority was silent for a TTL under a held lock, a loss was told", ofLocks((*Evidence).checkTold)},
 		{"unlock", "no Unlock returned nil for a lock that was known to be lost", ofLocks(ofOurs((*Evidence).checkUnlock))},
 		{"calm", "without faults no loss was told", ofLocks((*Evidence).checkCalm)},
 		{"clean", "nothing was left on the nodes", func(e *Evidence) error { return e.History.CheckClean() }},

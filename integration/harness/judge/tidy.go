@@ -27,6 +27,8 @@ const UndoAfter = 3 * time.Second
 // keysSlack is the time that the machine may take to read the keys, and to run a client.
 const keysSlack = 1500 * time.Millisecond
 
+const expireTooSoon = NotLookedAt("keys run out before they could count as left: it takes a longer TTL")
+
 // SeenKey is a key that was on a node at some moment.
 type SeenKey struct {
 	At    time.Duration `json:"at"`
@@ -39,13 +41,13 @@ type SeenKey struct {
 func (e *Evidence) checkTidy() error {
 	file, err := os.Open(filepath.Join(e.Dir, KeysFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return NotLookedAt("keys run out before they could count as left: it takes a longer TTL")
+		return expireTooSoon
 	}
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	seen := 0
+	seen, limit := 0, e.NodeTimeout+UndoAfter+keysSlack
 	over, killed := givenBack(e.Records)
 	troubles := e.hindrances()
 	clients := map[string]bool{}
@@ -61,22 +63,20 @@ func (e *Evidence) checkTidy() error {
 		if err := json.Unmarshal(lines.Bytes(), &k); err != nil {
 			return err
 		}
-		seen++
 		id := [2]string{k.Node, k.Token}
 		if _, ok := first[id]; !ok {
 			first[id] = k.At
 		}
 		since, held := over[k.Token]
-		if held && since == 0 {
-			continue // still held, or lost and not given back yet
-		}
 		if !held && !clients[owner(k.Token)] {
 			continue // its process records no history
+		}
+		if seen++; held && since == 0 {
+			continue // still held, or lost and not given back yet
 		}
 		if !held {
 			since = first[id] // it belongs to an acquire that failed or is under way
 		}
-		limit := e.NodeTimeout + UndoAfter + keysSlack
 		if told[id] || k.At < since+limit || killed.within(owner(k.Token), k.At-e.TTL-longestStep, k.At) ||
 			troubles.within(k.Node, owner(k.Token), k.At-limit, k.At) {
 			continue
@@ -85,10 +85,15 @@ func (e *Evidence) checkTidy() error {
 		errs = append(errs, fmt.Errorf("%s of %s (%s) was still on %s at %v, %v after it was given back or first seen",
 			k.Key, owner(k.Token), k.Token, k.Node, k.At, k.At-since))
 	}
-	if err := errors.Join(append(errs, lines.Err())...); err != nil || seen > 0 {
+	switch err := errors.Join(append(errs, lines.Err())...); {
+	case err != nil:
 		return err
+	case seen == 0:
+		return NotLookedAt("no key of a client with a history was ever seen on a node")
+	case e.TTL <= limit:
+		return expireTooSoon
 	}
-	return NotLookedAt("no key was ever seen on a node")
+	return nil
 }
 
 // owner returns the client that a token belongs to: the token ends with its label.

@@ -1,20 +1,19 @@
 package judge
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // checkTold returns an error if no loss at all was reported, although a fault must have cost a lock: a majority was silent for longer than
 // the TTL, and the holder was there all that time. The other checks believe the deadlines that a lock shows; this one does not.
 func (e *Evidence) checkTold() error {
-	if e.sum.Losses > 0 {
-		return nil
-	}
+	var verdict error = NotLookedAt("no majority was silent for that long")
 	holds := holdsOf(e.Records)
 	for _, f := range e.troubles() {
 		over := f.inPlace + e.TTL + 2*e.Slack
 		if !f.effect.Has(Silences) || f.healing < over {
 			continue
+		}
+		if verdict = nil; e.sum.Losses > 0 {
+			break
 		}
 		for _, h := range holds {
 			if h.from < f.from && h.last > over && (f.client == "" || f.client == h.client) {
@@ -23,5 +22,5 @@ func (e *Evidence) checkTold() error {
 			}
 		}
 	}
-	return nil
+	return verdict
 }

@@ -22,7 +22,6 @@ func TestMajoritiesThatCostNobodyALockAreSuspicious(t *testing.T) {
 	}{
 		"through the TTL":        {2 * s, 6 * s, 0, true},
 		"and losses were told":   {2 * s, 6 * s, 1, false},
-		"shorter than the TTL":   {2 * s, 3 * s, 0, false},
 		"begun before the hold":  {s / 2, 9 * s, 0, false},
 		"given back before then": {6 * s, 9 * s, 0, false},
 	} {
@@ -31,6 +30,8 @@ func TestMajoritiesThatCostNobodyALockAreSuspicious(t *testing.T) {
 		err := e.checkTold()
 		require.Equal(t, row.bad, err != nil, "%s: %v", name, err)
 	}
+	brief := evidence(2*s, append(fault3("freeze-majority", 2*s, 3*s), held(7*s)...)...)
+	require.ErrorAs(t, brief.checkTold(), new(NotLookedAt), "shorter than the TTL")
 }
 
 func TestACounterIsCheckedFromItsFirstValueToItsLast(t *testing.T) {
