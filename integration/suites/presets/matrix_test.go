@@ -15,7 +15,7 @@ import (
 // The TTL is long enough for the check "tidy". To run a part: -run 'EveryTopology/cluster/payments'.
 func TestEveryTopologyPassesEveryCheckUnderEachWorkload(t *testing.T) {
 	long(t)
-	timing := harness.Timing{TTL: 5 * time.Second, Guard: 5 * time.Second, Failover: 4 * time.Second}
+	timing := harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
 	nemesis := harness.Random{Duration: 45 * time.Second, Pace: time.Second}
 	for name, topology := range map[string]harness.Topology{
 		"plain":      harness.Plain(timing),
