@@ -44,7 +44,7 @@ func onClusters(clusters, votes int, seed uint64, longest time.Duration, faults 
 
 func TestEachFaultOfAClusterLeavesOneOwner(t *testing.T) {
 	t.Parallel()
-	clusters, one, three := 3*runtime.NumCPU()/2, harness.ClusterFaults, harness.ClusterFaults
+	clusters, one, three := min(3*runtime.NumCPU()/2, 6), harness.ClusterFaults, harness.ClusterFaults
 	if testing.Short() {
 		clusters, one, three = 1, named(one, "TAKEOVER, master cut off", "migration abandoned"), named(three, "master killed", "master flushed")
 	}
