@@ -18,6 +18,7 @@ import (
 	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/integration/harness/worker"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -58,6 +59,7 @@ func TestSoak(t *testing.T) {
 	if *soak.out == "" {
 		t.Skip("takes minutes: run make soak")
 	}
+	defer func() { assert.False(t, t.Skipped(), "the soak was asked for, but cannot run here") }()
 	timing := harness.Timing{TTL: *soak.ttl, Guard: *soak.ttl, NodeTimeout: cmp.Or(*soak.nodeTimeout, *soak.ttl/6)}
 	topology := harness.Plain(timing)
 	if *soak.replicas {
