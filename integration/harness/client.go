@@ -33,7 +33,7 @@ func (w *World) Attach(name string, conns []redis.UniversalClient, opts ...redlo
 func (w *World) newClient(name string, conns []redis.UniversalClient, open func([]redlock.Option) (*redlock.Pool, error)) *Client {
 	rec := w.History.Client(name)
 	pool, err := open(append(w.Options(),
-		redlock.WithKeyPrefix(w.prefix()), redlock.WithLabel(name), redlock.WithObserver(rec.Observer()), redlock.WithLogger(nil)))
+		redlock.WithLabel(name), redlock.WithObserver(rec.Observer()), redlock.WithLogger(nil)))
 	require.NoError(w.T, err)
 	c := &Client{rec, pool, sync.OnceFunc(func() {
 		_ = rec.Close(pool)

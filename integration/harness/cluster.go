@@ -28,20 +28,20 @@ func (c Cluster) Start(t testing.TB) *Site {
 	site.Faults = slices.DeleteFunc(slices.Clone(ClusterFaults), func(f *Fault) bool { return f.Scope != OnNode }) // the others must not overlap these
 	masters := map[*servers.Server]bool{}
 	for vote := range c.Votes {
-		n := &slotNode{cluster, protocol.SlotOf(protocol.Keyspace(site.prefix()), vote, c.Votes), c.DownAfter}
+		n := &slotNode{cluster, protocol.SlotOf(keyPrefix, vote, c.Votes), c.DownAfter}
 		site.Nodes, masters[n.Server()] = append(site.Nodes, n), true
 	}
 	require.Len(t, masters, c.Votes, "each vote needs a master to itself")
-	redlocktest.InitUniversal(t, site.prefix(), c.Votes, cluster.NewClient())
+	redlocktest.InitUniversal(t, keyPrefix, c.Votes, cluster.NewClient())
 	return site
 }
 
 // Keyspace returns the site's keyspace as the server of a node has it: in a cluster, behind a hash tag.
 func (s *Site) Keyspace(node int) protocol.Keyspace {
 	if n, ok := s.Nodes[node].(*slotNode); ok {
-		return n.slot.Keys(protocol.Keyspace(s.prefix()))
+		return n.slot.Keys(keyPrefix)
 	}
-	return protocol.Keyspace(s.prefix())
+	return keyPrefix
 }
 
 // slotNode is a vote on a cluster.

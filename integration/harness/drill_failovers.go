@@ -235,7 +235,7 @@ func (h *masterChange) awaitVote() {
 		}
 		t := h.contest.takers[0]
 		if l := h.contest.newest(t); l.began > h.alone && h.contest.onAllNodes(l.RecordedLock) &&
-			next.Client().Exists(h.T.Context(), h.prefix()+l.Resources()[0]).Val() == 1 {
+			next.Client().Exists(h.T.Context(), keyPrefix+l.Resources()[0]).Val() == 1 {
 			return nil
 		}
 		return fmt.Errorf("the taker's nodes: %+v", t.Pool.Stats().Nodes)

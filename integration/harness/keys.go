@@ -82,7 +82,7 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 
-	tag := strings.TrimSuffix(string(w.Keyspace(node)), w.prefix()) // in a cluster, the server may have other nodes' keys, too
+	tag := strings.TrimSuffix(string(w.Keyspace(node)), keyPrefix) // in a cluster, the server may have other nodes' keys, too
 	keys, err := c.Keys(ctx, tag+"*").Result()
 	keys = slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, protocol.Reserved) })
 	at := w.History.Now() // read the clock first: a key that exists after this moment also existed at it

@@ -44,7 +44,7 @@ func (l *Locks) Start(w *World) {
 		name := fmt.Sprint("c", i)
 		a := worker.Assignment{
 			Name: name, Index: i, Library: l.Library, Nodes: w.Connect(name), Store: l.store.Addr(), Seed: w.Seed + uint64(i),
-			Prefix: w.prefix(), TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.nodeTimeout(),
+			TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.nodeTimeout(),
 			Workers: l.Workers, Resources: l.Resources, Calm: l.Calm,
 		}
 		l.processes = append(l.processes, w.Spawn(name, func(run int) *exec.Cmd {

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"net/url"
@@ -16,6 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// keyPrefix is the library's default, which all clients of a run use.
+const keyPrefix = "lock:"
+
 // Topology is a way to deploy servers.
 type Topology interface {
 	// Start returns once the servers are up. They end with the test.
@@ -28,15 +30,12 @@ type Site struct {
 	Timing
 	Nodes  []Node   // one for each vote
 	URLs   []string // for redlock.Open, in any process
-	Prefix string   // of the keys; "" is the default
 	Fresh  bool     // the keyspace is not initialized, so the nodes must first wait for their votes
 	Faults []*Fault // of its servers
 }
 
 // Start makes a site a topology of its own, for tests that need its servers before a run.
 func (s *Site) Start(testing.TB) *Site { return s }
-
-func (s *Site) prefix() string { return cmp.Or(s.Prefix, "lock:") }
 
 // Node is what casts one vote.
 type Node interface {

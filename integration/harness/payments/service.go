@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Service is the workload. Use a new one for each run. Its processes record no history, and it needs the default key prefix.
+// Service is the workload. Use a new one for each run. Its processes record no history.
 type Service struct {
 	Binary    string // see Build
 	Databases *databases.Set

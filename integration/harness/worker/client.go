@@ -33,7 +33,6 @@ type Assignment struct {
 	History string // path
 	Seed    uint64
 
-	Prefix                            string
 	TTL, Guard, Failover, NodeTimeout time.Duration
 
 	Workers, Resources int

@@ -54,7 +54,7 @@ type redlockLocker struct {
 
 func newRedlock(a Assignment, rec *redlocktest.Recorder) (locker, error) {
 	pool, err := redlock.Open(a.Nodes, redlock.WithTTL(a.TTL), redlock.WithRestartGuard(a.Guard), redlock.WithFailover(a.Failover),
-		redlock.WithNodeTimeout(a.NodeTimeout), redlock.WithKeyPrefix(a.Prefix), redlock.WithLabel(a.Name), redlock.WithLogger(nil),
+		redlock.WithNodeTimeout(a.NodeTimeout), redlock.WithLabel(a.Name), redlock.WithLogger(nil),
 		redlock.WithObserver(named(rec.Observer(), a.Nodes)))
 	return &redlockLocker{pool, rec}, err
 }
