@@ -96,6 +96,12 @@ func TestAKillThatComesTooLateIsNone(t *testing.T) {
 	require.Len(t, w.Notes().Crashed, 1)
 }
 
+func TestAProcessThatDiesOfSIGTERMHasNotShutDown(t *testing.T) {
+	w := serverless(t)
+	require.NoError(t, w.Spawn("c0", func(int) *exec.Cmd { return exec.Command("sleep", "600") }).Stop())
+	require.Len(t, w.Notes().Crashed, 1)
+}
+
 func TestWhatScriptsDoIsNobodysRequest(t *testing.T) {
 	require.Equal(t, []any{"evalsha", "ab\"c", "1"}, heard(`+1700000000.123456 [0 127.0.0.1:4711] "evalsha" "ab\"c" "1"`+"\r\n"))
 	require.Empty(t, heard(`+1700000000.123456 [0 lua] "evalsha" "x"`+"\r\n"))

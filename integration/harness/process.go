@@ -116,7 +116,7 @@ func (p *Process) Kill() error {
 	return nil
 }
 
-// Stop ends the process as a deploy does, if it still runs. If it then exits with an error, that counts as a crash.
+// Stop ends the process as a deploy does, if it still runs. Any end but exit code 0 counts as a crash.
 func (p *Process) Stop() error {
 	_ = p.signal(syscall.SIGCONT)
 	_ = p.signal(syscall.SIGTERM)
@@ -146,7 +146,7 @@ func (p *Process) noteEnd(in *incarnation, run int) {
 	if status, _ := state.Sys().(syscall.WaitStatus); !state.Success() {
 		cause = status.Signal() // -1 for an exit code
 	}
-	if _, asked := in.asked.Load(cause); asked {
+	if _, asked := in.asked.Load(cause); asked && (state.Success() || cause == syscall.SIGKILL) {
 		return
 	}
 	in.crashed = true
