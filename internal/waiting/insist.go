@@ -16,16 +16,15 @@ import (
 //	nodes 4 and 5  [a: a rival         ][b: another rival   ][a: a rival         ]
 //
 // So after a split vote it insists: it asks as a fair call does, until the rivals' rounds are over. That is short, for it keeps free keys
-// from others.
+// from others, and half as long again is left to those before it insists once more.
 
 // insist begins that time if the call's last round was split. ls.mu must be held.
-func (l *line) insist(c *Call, now time.Duration) {
-	if len(l.keys) == 1 || c.fair || now < l.insistsUntil {
+func (l *line) insist(ls *Lines, c *Call, now time.Duration) {
+	if l.relent(ls, now); len(l.keys) == 1 || c.fair || now < l.insistsAgain {
 		return
 	}
-	l.insistsUntil = 0 // a round that does not insist leaves the other queues by itself
 	if lasts := c.asker.Contended(); lasts > 0 {
-		l.insistsUntil = now + lasts
+		l.insistsUntil, l.insistsAgain = now+lasts, now+lasts+lasts/2
 	}
 }
 

@@ -19,7 +19,6 @@ func TestAfterASplitVoteACallForSeveralKeysInsistsForAWhile(t *testing.T) {
 		c.refused(waitsForB)
 		p.next("both asks") // it has subscribed
 		require.True(t, c.places[1].IsFair())
-		c.contended = 0
 		c.refused(waitsForB)
 
 		p.offered(2, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a"})
@@ -30,8 +29,11 @@ func TestAfterASplitVoteACallForSeveralKeysInsistsForAWhile(t *testing.T) {
 		p.offered(3, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a", Probe: true})
 		p.next("node 3: pass on a -@us/1")
 
-		p.next("both asks")
-		require.False(t, c.places[2].IsFair())
+		for node := range k {
+			p.offered(node, protocol.WakeUp{To: c.places[0].Waiter(), Key: "b"})
+		}
+		require.Zero(t, p.next("both asks"))
+		require.False(t, c.places[2].IsFair(), "others get no time to take the key")
 		c.won()
 	})
 }

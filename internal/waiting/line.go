@@ -34,6 +34,7 @@ type line struct {
 	probes   []probe // not answered yet
 
 	insistsUntil time.Duration // 0: it does not, see insist.go
+	insistsAgain time.Duration // at the earliest
 
 	offers []int         // nodes that have offered the key since the last round began
 	spent  []int         // those that had before it

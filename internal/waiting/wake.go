@@ -280,7 +280,7 @@ func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
 	} else if len(l.offers) > 0 {
 		l.await = min(2*l.await, askAgain)
 	}
-	l.insist(c, now)
+	l.insist(ls, c, now)
 	c.asking, c.open, l.news = true, true, false
 	l.known, l.asked, l.due = c.place, now, clock.Forever
 	l.offers, l.spent = l.spent[:0], l.offers
