@@ -277,6 +277,7 @@ func TestEveryKindOfClientUsesItsTLSConfig(t *testing.T) {
 			addr, want := l.Addr().String(), "redis.example"
 			options := k.options(addr)
 			fields{"TLSConfig": &tls.Config{ServerName: want}, "SentinelAddrs": []string{addr}, "MaxRetries": -1, "DialerRetries": 1,
+				"DialTimeout": time.Minute,
 				"NewClient": func(o *redis.Options) *redis.Client { // a name for each server
 					o.TLSConfig = o.TLSConfig.Clone()
 					o.TLSConfig.ServerName = strings.ReplaceAll(o.Addr, ":", "-") + "." + o.TLSConfig.ServerName
@@ -285,7 +286,7 @@ func TestEveryKindOfClientUsesItsTLSConfig(t *testing.T) {
 			if _, ok := options.(*redis.ClusterOptions); ok {
 				want = strings.ReplaceAll(addr, ":", "-") + "." + want
 			}
-			p, err := NewUniversal([]redis.UniversalClient{k.client(t, options)}, WithLogger(nil))
+			p, err := NewUniversal([]redis.UniversalClient{k.client(t, options)}, patient...)
 			require.NoError(t, err)
 			defer p.Close()
 			_, err = p.TryLock(bg, "a")

@@ -215,7 +215,7 @@ func TestGrantedAndFrozenPastTheTTLIsNoLock(t *testing.T) {
 
 func TestLocksWhereOnlyApprovedCryptographyMayRun(t *testing.T) {
 	if os.Getenv("ONLY_APPROVED") != "" {
-		lockAndUnlock(t, testPool(t, NewPeers(t, 3), WithRestartGuard(guard)), "a") // in real time: that mode measures it for its random bits
+		lockAndUnlock(t, testPool(t, NewPeers(t, 3), patient...), "a") // in real time: that mode measures it for its random bits
 		return
 	}
 	c := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")

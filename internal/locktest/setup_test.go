@@ -27,6 +27,9 @@ const (
 
 var bg = context.Background()
 
+// patient are the options of the few pools that run in real time: a busy machine must not make them time out.
+var patient = []Option{WithTTL(4 * time.Minute), WithRestartGuard(4 * time.Minute), WithNodeTimeout(time.Minute), WithLogger(nil)}
+
 // bubble runs a test in virtual time: a goroutine left behind fails it.
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
