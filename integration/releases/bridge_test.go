@@ -15,7 +15,7 @@ func TestALockThatOutlastsARestartOfAllServersKeepsAnOlderReleaseOut(t *testing.
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				k := newKeyspace(t, old, checkout)
-				k.ttl, k.guard = max(k.ttl, 5*time.Second), max(k.guard, 5*time.Second) // time for slow restarts
+				k.ttl, k.guard = max(k.ttl, 10*time.Second), max(k.guard, 10*time.Second) // time for slow restarts
 				k.redlock(old, "init", "--yes").expect(0)
 				holder := k.startJob(checkout, flags...)
 				fence := holder.acquired()

@@ -29,7 +29,7 @@ type artifact struct {
 }
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // a default: these tests mostly wait
+	_ = flag.Set("test.parallel", "8") // a default: these tests mostly wait
 	var err error
 	if buildDir, err = os.MkdirTemp("", "redlock-releases"); err != nil {
 		log.Fatal(err)
@@ -38,47 +38,68 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// cacheDir returns where the files of a release stay between runs. Go's build cache knows a package by its directory, so that must not change.
+// A program that is up to date there is not even linked again. The checkout changes, so its files go to buildDir.
+func (r release) cacheDir(t testing.TB) string {
+	if r.revision == checkout.revision {
+		return buildDir
+	}
+	commit, err := exec.Command("git", "-C", repository, "rev-parse", "--verify", r.revision+"^{commit}").Output()
+	require.NoError(t, err, "release %s is built from git history, which is missing here; in a shallow clone, run git fetch --unshallow", r.revision)
+	return cachePath(t, strings.TrimSpace(string(commit)))
+}
+
+func cachePath(t testing.TB, name string) string {
+	dir, err := os.UserCacheDir()
+	require.NoError(t, err)
+	return filepath.Join(dir, "redlock-releases", name)
+}
+
 // source returns the directory with the release's files.
 func (r release) source(t testing.TB) string {
 	if r.revision == checkout.revision {
 		return repository
 	}
-	return buildOnce(t, r.revision+"/source", func(dir string) {
-		require.NoError(t, os.MkdirAll(dir, 0o700))
-		out, err := exec.Command("git", "-C", repository, "archive", "-o", dir+".tar", r.revision).CombinedOutput()
-		if err != nil {
-			t.Fatalf("release %s is built from git history, which is missing here; in a shallow clone, run git fetch --unshallow: %v: %s",
-				r.revision, err, out)
+	return buildOnce(t, r.revision+"/source", func() string {
+		dir := filepath.Join(r.cacheDir(t), "source")
+		if _, err := os.Stat(dir); err == nil {
+			return dir
 		}
-		output(t, dir, "tar", "-xf", dir+".tar")
+		require.NoError(t, os.MkdirAll(filepath.Dir(dir), 0o700))
+		unpacked, err := os.MkdirTemp(filepath.Dir(dir), "unpacked")
+		require.NoError(t, err)
+		defer os.RemoveAll(unpacked)
+		archive := filepath.Join(t.TempDir(), "source.tar")
+		output(t, repository, "git", "archive", "-o", archive, r.revision)
+		output(t, unpacked, "tar", "-xf", archive)
+		_ = os.Rename(unpacked, dir) // another run may have been faster
+		require.DirExists(t, dir)
+		return dir
 	})
 }
 
 // command returns the path of the release's redlock command.
-func (r release) command(t testing.TB) string { return r.compile(t, "redlock", "./cmd/redlock") }
+func (r release) command(t testing.TB) string {
+	return buildOnce(t, r.revision+"/redlock", func() string { return r.compile(t, filepath.Join(r.cacheDir(t), "redlock"), "./cmd/redlock") })
+}
 
 // program returns the path of a program of testdata, compiled with the release's library.
 func (r release) program(t testing.TB, name string) string {
 	file, err := filepath.Abs(filepath.Join("testdata", name, "main.go"))
 	require.NoError(t, err)
-	return r.compile(t, name, file)
+	return buildOnce(t, r.revision+"/"+name, func() string { return r.compile(t, filepath.Join(buildDir, r.revision+"-"+name), file) })
 }
 
-func (r release) compile(t testing.TB, name, target string) string {
-	return buildOnce(t, r.revision+"/"+name, func(path string) {
-		output(t, r.source(t), "go", "build", "-ldflags=-s", "-o", path, target)
-	})
+func (r release) compile(t testing.TB, path, target string) string {
+	output(t, r.source(t), "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", path, target)
+	return path
 }
 
 // buildOnce returns the path of what build makes. All tests share it.
-func buildOnce(t testing.TB, name string, build func(path string)) string {
+func buildOnce(t testing.TB, name string, build func() (path string)) string {
 	stored, _ := artifacts.LoadOrStore(name, new(artifact))
 	a := stored.(*artifact)
-	a.once.Do(func() {
-		path := filepath.Join(buildDir, name)
-		build(path)
-		a.path = path
-	})
+	a.once.Do(func() { a.path = build() })
 	if a.path == "" {
 		t.Fatalf("%s could not be built: see the first failure", name)
 	}

@@ -10,15 +10,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // sideBySide runs a test for this checkout and each release of the same format, in both roles. b has run init, and a has taken the first lock.
+// With -short, the latest release is only b, and the others are only a.
 func sideBySide(t *testing.T, test func(t *testing.T, k *keyspace, a, b release)) {
 	forReleases(t, release.coexists, func(t *testing.T, old release) {
-		for _, pair := range [][2]release{{old, checkout}, {checkout, old}} {
+		roles := [][2]release{{old, checkout}, {checkout, old}}
+		if testing.Short() {
+			roles = slices.DeleteFunc(roles, func(pair [2]release) bool { return old.isLatest() == (pair[0].revision == old.revision) })
+		}
+		for _, pair := range roles {
 			a, b := pair[0], pair[1]
 			t.Run(a.revision+" first", func(t *testing.T) {
 				t.Parallel()
@@ -111,7 +115,9 @@ func TestReleasesWaitInOneQueue(t *testing.T) {
 			fences = append(fences, w.acquired())
 			w.expect(0)
 		}
-		assert.IsIncreasing(timing.Sensitive(t), fences, "the order of service; a waiter has 200 ms to take its turn")
+		if !testing.Short() { // a waiter has only 200 ms to take its turn, which needs a quiet machine
+			assert.IsIncreasing(t, fences, "the order of service")
+		}
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -13,7 +12,8 @@ func TestOlderReleasesKeepALongHoldAndCanRevokeIt(t *testing.T) {
 	forReleases(t, release.coexists, func(t *testing.T, old release) {
 		k := newKeyspace(t, old)
 		k.redlock(old, "init", "--yes").expect(0)
-		pool, err := redlock.Open(k.URLs(), redlock.WithTTL(k.ttl), redlock.WithRestartGuard(k.guard), redlock.WithFailover(k.failover))
+		pool, err := redlock.Open(k.URLs(), redlock.WithTTL(k.ttl), redlock.WithRestartGuard(k.guard), redlock.WithFailover(k.failover),
+			redlock.WithNodeTimeout(k.ttl/4))
 		require.NoError(t, err)
 		defer pool.Close()
 		awaitExpiry := func(want time.Duration) {
@@ -26,8 +26,8 @@ func TestOlderReleasesKeepALongHoldAndCanRevokeIt(t *testing.T) {
 		l, err := pool.RLock(t.Context(), resource, redlock.WithLease(48*time.Hour), redlock.WithMinHold(23*time.Hour))
 		require.NoError(t, err)
 		awaitExpiry(48 * time.Hour)
-		require.NoError(timing.Sensitive(t), l.Unlock(t.Context()))
-		require.NoError(timing.Sensitive(t), pool.Close())
+		require.NoError(t, l.Unlock(t.Context()))
+		require.NoError(t, pool.Close())
 
 		k.lockOnce(old, "--shared") // a reader that comes and goes must not shorten the key
 		awaitExpiry(23 * time.Hour)

@@ -35,13 +35,15 @@ func missing(want, got []string) []string {
 
 // incompatibleChanges returns what apidiff finds in the public packages of a release.
 func incompatibleChanges(t *testing.T, old release) (changes []string) {
-	apidiff := buildOnce(t, "apidiff", func(path string) {
-		output(t, buildDir, "env", "GOBIN="+filepath.Dir(path), "go", "install", apidiffPackage)
+	apidiff := buildOnce(t, "apidiff", func() string {
+		output(t, buildDir, "env", "GOBIN="+cachePath(t, "bin"), "go", "install", apidiffPackage)
+		return cachePath(t, "bin/apidiff")
 	})
 	api := func(r release, dir string) string {
-		return buildOnce(t, path.Join(r.revision, "api", dir, "export"), func(file string) {
-			require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		return buildOnce(t, path.Join(r.revision, "api", dir, "export"), func() string {
+			file := filepath.Join(buildDir, r.revision+"-"+strings.ReplaceAll(dir, "/", "-")+".api")
 			output(t, filepath.Join(r.source(t), dir), apidiff, "-w", file, ".")
+			return file
 		})
 	}
 	packages := publicPackages(t, old)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,7 +31,7 @@ const (
 
 const (
 	resource = "account"
-	patience = 3 * time.Minute // for any one process
+	patience = 3 * time.Minute // for any one process or condition
 )
 
 // keyspace is five real servers, and the settings of their clients.
@@ -47,7 +46,7 @@ func newKeyspace(t *testing.T, clients ...release) *keyspace {
 	for _, r := range clients {
 		r.command(t)
 	}
-	k := &keyspace{Set: servers.Start(t, 5), t: t, ttl: 3 * time.Second, guard: 3 * time.Second}
+	k := &keyspace{Set: servers.Start(t, 5), t: t, ttl: 5 * time.Second, guard: 5 * time.Second}
 	if k.Provider() == servers.Embedded {
 		t.Skip("needs real servers: install redis-server")
 	}
@@ -64,7 +63,7 @@ func (k *keyspace) redlock(r release, args ...string) *process {
 
 // run starts redlock run for the resource. Flags in args override the keyspace's settings.
 func (k *keyspace) run(r release, args ...string) *process {
-	settings := []string{"run", resource, "--ttl", k.ttl.String(), "--guard", k.guard.String()}
+	settings := []string{"run", resource, "--ttl", k.ttl.String(), "--guard", k.guard.String(), "--grace", "500ms"}
 	if r.format > 1 {
 		settings = append(settings, "--failover", k.failover.String())
 	}
@@ -151,9 +150,9 @@ func (k *keyspace) awaitMarkers(word string) {
 
 func (k *keyspace) await(what string, done func() bool) {
 	k.t.Helper()
-	for deadline := time.Now().Add(5 * k.guard); !done(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); !done(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			timing.Sensitive(k.t).Fatalf("timed out waiting until %s", what)
+			k.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -206,8 +205,5 @@ func (p *process) expect(code int) string {
 
 func (r result) requireCode(t testing.TB, want int) {
 	t.Helper()
-	if r.code == exitNoQuorum || r.code == exitIncomplete || r.code == exitLost && timing.IsExpiry(r.stderr) { // servers that answer late look like this
-		t = timing.Sensitive(t)
-	}
 	require.Equal(t, want, r.code, "exit code after\n%s%s", r.stdout, r.stderr)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -55,7 +54,7 @@ func TestMigrationNeverSharesALockWithAnOldClient(t *testing.T) {
 		holder.expect(exitLost)
 		k.awaitMarkers("votes")
 		successor.expect(0)
-		assert.Contains(timing.Sensitive(t), k.requireRefused(old, exitNoQuorum), fmt.Sprint("redlock/", currentFormat))
+		assert.Contains(t, k.requireRefused(old, exitNoQuorum), fmt.Sprint("redlock/", currentFormat))
 	})
 }
 
@@ -73,7 +72,7 @@ func TestNeitherARefusedClientNorAnOperatorMigrates(t *testing.T) {
 		for _, c := range k.Clients() { // the ACL rule of redlock/1 lacks it
 			require.NoError(t, c.ACLSetUser(t.Context(), "default", "-getrange").Err())
 		}
-		assert.Contains(timing.Sensitive(t), k.requireRefused(checkout, exitNoQuorum), "+getrange")
+		assert.Contains(t, k.requireRefused(checkout, exitNoQuorum), "+getrange")
 
 		for i, after := range k.state() {
 			require.Equal(t, before[i]["marker"], after["marker"])

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -25,7 +24,7 @@ func TestRunKeepsItsExitCodesAndItsJobsEnvironment(t *testing.T) {
 		for _, r := range both {
 			k.run(r, "--", "sh", "-c", "exit 7").expect(7)
 			k.run(r, "--", "sh", "-c", "kill -TERM $$").expect(128 + 15)
-			k.run(r, "--max-hold", "600ms", "--grace", "100ms", "--", "sleep", "10").expect(exitLost)
+			k.run(r, "--max-hold", "2s", "--grace", "100ms", "--", "sleep", "10").expect(exitLost)
 			k.run(r, "--no-such-flag", "--", "true").expect(exitUsage)
 			k.run(r, "--", notExecutable).expect(126)
 			k.run(r, "--", notExecutable+"-missing").expect(127)
@@ -110,14 +109,16 @@ type drillOutput struct {
 
 // drill returns what a release writes about the crash of an embedded node. The verdict is a matter for the command's own tests.
 func drill(t *testing.T, r release) drillOutput {
-	base := buildOnce(t, r.revision+"/drill", func(base string) {
-		got := start(t, nil, r.command(t), "drill", "one-node", "--ttl", "1s", "--json", base+".json", "--history", base+".history").finish()
+	base := buildOnce(t, r.revision+"/drill", func() string {
+		base := filepath.Join(buildDir, r.revision+"-drill")
+		got := start(t, nil, r.command(t), "drill", "one-node", "--ttl", "3s", "--node-timeout", "750ms", "--json", base+".json", "--history", base+".history").finish()
 		require.FileExists(t, base+".json", got.stderr)
+		return base
 	})
 	text, err := os.ReadFile(base + ".json")
 	require.NoError(t, err)
 	results := decode(t, text)
-	require.NotContains(timing.Sensitive(t), shape("", results), ".scenarios[].reason string", "the drill was not finished: %s", text)
+	require.NotContains(t, shape("", results), ".scenarios[].reason string", "the drill was not finished: %s", text)
 	return drillOutput{results, base + ".history"}
 }
 

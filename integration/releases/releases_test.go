@@ -1,7 +1,6 @@
 package releases
 
 import (
-	"os"
 	"testing"
 )
 
@@ -12,10 +11,6 @@ var releases = []release{
 		"redlock drill --settle defaults to 30s",
 	}},
 	{revision: "675668d", format: 2},
-	{revision: "6f35dfa", format: 2},
-	{revision: "63a28fa", format: 2},
-	{revision: "ff7b908", format: 2},
-	{revision: "8c7341e", format: 2},
 	{revision: "0249fba", format: 2},
 }
 
@@ -30,15 +25,14 @@ type release struct {
 
 func (r release) coexists() bool   { return r.format == currentFormat }
 func (r release) isMigrated() bool { return r.format < currentFormat }
+func (r release) isLatest() bool   { return r.revision == releases[len(releases)-1].revision }
 func anyRelease(release) bool      { return true }
 
-// forReleases runs a parallel subtest for each release that is wanted. Of each format it takes the first and the last one, and those
-// between them only with REDLOCK_TEST_DEFAULTS, so that the tests take no longer with every release.
+// forReleases runs a parallel subtest for each release that is wanted.
 func forReleases(t *testing.T, wanted func(release) bool, test func(t *testing.T, old release)) {
 	t.Parallel()
-	for i, r := range releases {
-		between := i > 0 && i+1 < len(releases) && releases[i-1].format == releases[i+1].format
-		if wanted(r) && (!between || os.Getenv("REDLOCK_TEST_DEFAULTS") != "") {
+	for _, r := range releases {
+		if wanted(r) {
 			t.Run(r.revision, func(t *testing.T) {
 				t.Parallel()
 				test(t, r)

@@ -3,7 +3,6 @@ package releases
 import (
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -42,8 +41,8 @@ func tryTogether(t *testing.T, resource string, clients ...*process) (said []str
 }
 
 func TestAVoteSplitWithOlderReleasesHasAWinner(t *testing.T) {
-	if os.Getenv("REDLOCK_TEST_DEFAULTS") == "" {
-		t.Skip("set REDLOCK_TEST_DEFAULTS=1")
+	if testing.Short() {
+		t.Skip("a split vote is decided within milliseconds, which needs a quiet machine")
 	}
 	forReleases(t, release.coexists, func(t *testing.T, old release) {
 		programs := []string{old.program(t, "try"), old.program(t, "try"), checkout.program(t, "try")}
