@@ -15,7 +15,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("to set up a server takes seconds, and the tests of fencesql use all of them")
+	}
+}
+
 func TestEachCallGivesAnEmptyDatabaseWithDurableCommits(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const fsync = "SELECT current_setting('fsync') = $1"
 	s := Start(t)
@@ -47,6 +54,7 @@ func TestEachCallGivesAnEmptyDatabaseWithDurableCommits(t *testing.T) {
 }
 
 func TestServersDieWithACrashedTest(t *testing.T) {
+	skipIfShort(t)
 	const env = "REDLOCK_TEST_CRASH"
 	if os.Getenv(env) != "" {
 		s := &Set{NoSync: true}

@@ -26,17 +26,20 @@ import (
 func TestAMoveAndItsRollbackKeepOneOwnerAndRisingFences(t *testing.T) {
 	for name, p := range map[string]plan{
 		"one to three, clocks ahead":  {from: []int{0}, to: []int{1, 2, 3}, skew: 10 * time.Second},
-		"one to three, clocks behind": {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second},
-		"one to three, sharing it":    {from: []int{0}, to: []int{0, 1, 2}},
+		"one to three, clocks behind": {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second, short: true},
+		"one to three, sharing it":    {from: []int{0}, to: []int{0, 1, 2}, short: true},
 		"a new guard":                 {from: []int{0, 1, 2}, to: []int{0, 1, 2}, longerGuard: time.Minute},
 		"one to a cluster":            {from: []int{0}, cluster: true, skew: 10 * time.Second},
-		"fencesql, clocks ahead":      {from: []int{0}, to: []int{1, 2, 3}, skew: 10 * time.Second, sql: true},
+		"fencesql, clocks ahead":      {from: []int{0}, to: []int{1, 2, 3}, skew: 10 * time.Second, sql: true, short: true},
 		"fencesql, clocks behind":     {from: []int{0}, to: []int{1, 2, 3}, skew: -10 * time.Second, sql: true},
 		"script, to a cluster":        {from: []int{0}, cluster: true, skew: -300 * time.Millisecond, script: true},
 		"script, clocks ahead":        {from: []int{0}, to: []int{1, 2, 3}, skew: 300 * time.Millisecond, script: true},
-		"script, clocks behind":       {from: []int{0}, to: []int{1, 2, 3}, skew: -300 * time.Millisecond, script: true},
+		"script, clocks behind":       {from: []int{0}, to: []int{1, 2, 3}, skew: -300 * time.Millisecond, script: true, short: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && !p.short {
+				t.Skip("a variant")
+			}
 			t.Parallel()
 			s, turns := newSite(t, p), int64(15)
 			if p.script {
@@ -132,7 +135,7 @@ func TestTheScriptsProbeSharesTheCounterOfItsKey(t *testing.T) {
 var bin string
 
 var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-C", "../..", "-o", bin, "./cmd/redlock").CombinedOutput()
+	return exec.Command("go", "build", "-C", "../..", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/redlock").CombinedOutput()
 })
 
 func TestMain(m *testing.M) {
@@ -163,6 +166,7 @@ type plan struct {
 	longerGuard time.Duration
 	script      bool
 	sql         bool // the store is SQLite, through fencesql
+	short       bool // it also runs with -short
 }
 
 // site is both keyspaces and the store.

@@ -11,7 +11,6 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -41,7 +40,7 @@ func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
 	l, err := NewLocks(client)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.pool.Close() })
-	require.NoError(timing.Sensitive(t), l.pool.Ready(within(t, 20*time.Second)))
+	require.NoError(t, l.pool.Ready(within(t, 20*time.Second)))
 	return l
 }
 
@@ -55,11 +54,11 @@ func within(t *testing.T, d time.Duration) context.Context {
 func overlap(t *testing.T, first, second locker, patience time.Duration) (both bool) {
 	t.Helper()
 	name := "payout:" + rand.Text()
-	require.NoError(timing.Sensitive(t), first.Do(within(t, time.Minute), name, func(context.Context) error {
+	require.NoError(t, first.Do(within(t, time.Minute), name, func(context.Context) error {
 		_ = second.Do(within(t, patience), name, func(context.Context) error { both = true; return nil })
 		return nil
 	}))
-	require.NoError(timing.Sensitive(t), second.Do(within(t, 20*time.Second), name, func(context.Context) error { return nil }))
+	require.NoError(t, second.Do(within(t, 20*time.Second), name, func(context.Context) error { return nil }))
 	return both
 }
 
@@ -70,7 +69,7 @@ func requireOnlyNeighboursExclude(t *testing.T, client redis.UniversalClient) {
 		require.False(t, overlap(t, middle, neighbour, 200*time.Millisecond), "%T beside step 2", neighbour)
 		require.False(t, overlap(t, neighbour, middle, 200*time.Millisecond), "step 2 beside %T", neighbour)
 	}
-	require.True(timing.Sensitive(t), overlap(t, old, ours, 20*time.Second), "step 2 is not needed")
+	require.True(t, overlap(t, old, ours, 20*time.Second), "step 2 is not needed")
 }
 
 func TestASwitchFromRedsyncOnAPlainServer(t *testing.T) {
@@ -81,6 +80,9 @@ func TestASwitchFromRedsyncOnAPlainServer(t *testing.T) {
 }
 
 func TestASwitchFromRedsyncOnACluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the cluster's election needs a quiet machine")
+	}
 	t.Parallel()
 	cluster := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: 2 * time.Second})
 	client := cluster.NewClient()
@@ -89,14 +91,14 @@ func TestASwitchFromRedsyncOnACluster(t *testing.T) {
 
 	// The lease outlasts a master.
 	locks, rival := newLocks(t, client), newLocks(t, client)
-	require.NoError(timing.Sensitive(t), locks.Do(t.Context(), "payout:42", func(ctx context.Context) error {
+	require.NoError(t, locks.Do(t.Context(), "payout:42", func(ctx context.Context) error {
 		lock, slot := redlock.FromContext(ctx), protocol.SlotOf("lock:", 0, 3).Number
 		master := cluster.Master(slot)
 		master.Kill()
 		cluster.AwaitMaster(slot, master)
 		_, err := rival.pool.TryLock(t.Context(), "payout:42")
 		require.Error(t, err, "two owners")
-		require.Eventually(timing.Sensitive(t), func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
+		require.Eventually(t, func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
 		return ctx.Err()
 	}))
 }

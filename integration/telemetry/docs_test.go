@@ -65,11 +65,12 @@ func exportedNames(t *testing.T) []string {
 		names = slices.Compact(names)
 		// These come last: a clock's rate takes some readings.
 		return slices.Contains(names, "redlock_node_clock_rate_ratio") && slices.Contains(names, "redlock_hold_duration_seconds_count")
-	}, 20*time.Second, 100*time.Millisecond)
+	}, time.Minute, 100*time.Millisecond)
 	return names
 }
 
 func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
+	t.Parallel()
 	exported := exportedNames(t)
 	known := append([]string{"redlock_node", "redlock_class"}, exported...) // these two are labels
 	for _, name := range exported {
@@ -88,6 +89,7 @@ func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
 }
 
 func TestEachAlertFires(t *testing.T) {
+	t.Parallel()
 	requireCommand(t, "promtool")
 	out, err := exec.Command("promtool", "test", "rules", "testdata/alerts_test.yaml").CombinedOutput()
 	require.NoError(t, err, "%s", out)

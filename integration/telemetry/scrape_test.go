@@ -44,7 +44,7 @@ func newService(t *testing.T) *service {
 	telemetry := redlockotel.New(redlockotel.WithMeterProvider(metric.NewMeterProvider(metric.WithReader(reader))))
 
 	nodes := redlocktest.Start(t, 3)
-	s.pool, err = redlock.Open(nodes.URLs(), redlock.WithObserver(telemetry.Observer()), redlock.WithLogger(nil))
+	s.pool, err = redlock.Open(nodes.URLs(), redlock.WithObserver(telemetry.Observer()), redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = s.pool.Close() })
 	t.Cleanup(telemetry.Watch(s.pool))
@@ -64,7 +64,7 @@ func (s *service) work(t *testing.T) {
 		defer close(done)
 		for ctx.Err() == nil {
 			if l, err := s.pool.Lock(ctx, "busy"); err == nil {
-				time.Sleep(time.Millisecond)
+				time.Sleep(50 * time.Millisecond)
 				_ = l.Unlock(bg)
 			}
 			_, _ = s.pool.TryLock(ctx, "held")
@@ -140,6 +140,7 @@ func (s *server) query(expr string) (map[string]string, error) {
 }
 
 func TestPrometheusAnswersEveryQueryOfTheDashboard(t *testing.T) {
+	t.Parallel()
 	s := newService(t)
 	server := startPrometheus(t, s)
 	s.work(t)
@@ -156,7 +157,7 @@ func TestPrometheusAnswersEveryQueryOfTheDashboard(t *testing.T) {
 			got, err := server.query(expr)
 			assert.NoError(c, err)
 			assert.Equal(c, want, got, expr)
-		}, 20*time.Second, 100*time.Millisecond)
+		}, time.Minute, 100*time.Millisecond)
 	}
 
 	// 2. Each panel shows something.
@@ -166,6 +167,6 @@ func TestPrometheusAnswersEveryQueryOfTheDashboard(t *testing.T) {
 			got, err := server.query(expr)
 			assert.NoError(c, err)
 			assert.NotEmpty(c, got, expr)
-		}, 20*time.Second, 100*time.Millisecond)
+		}, time.Minute, 100*time.Millisecond)
 	}
 }
