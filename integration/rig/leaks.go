@@ -35,11 +35,14 @@ func (r *Rig) checkKeys() {
 	r.Gone()
 }
 
-// Gone requires that every key expires within the time that an undo may take, or is deleted.
+// Gone requires that every key expires or is deleted within the time that an undo may take. A deletion that comes late is a matter of
+// timing. A key that is never deleted fails the test for good.
 func (r *Rig) Gone() {
 	r.t.Helper()
+	began := time.Now()
 	if poll(undoBound, r.NoKeys) != nil {
 		r.Released()
+		OnTime(r.t, time.Since(began), undoBound, "the deletion of the last key")
 	}
 }
 
