@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of this package, of failovers and of clusters on the servers of several Debian releases, one server after the other. It writes the table
+# Runs the suites of the library, and the presets of failovers and clusters, on the servers of several Debian releases, one server after the other. It writes the table
 # in docs/operations.md and takes half an hour. With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
 # ./runner says which failures get a second try.
 #
@@ -13,28 +13,23 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
 go build -o "$bin/" ./runner
-go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" .
-go test -vet=off -c -o "$bin/" ./failover ./cluster # failovers are timed
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
+go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,voting,scripts,topologies,presets}
 wait
 
-# plan SERVER prints the runner's plan. In the short one each test has its own line, so that one that was renamed is missed.
-plan() {
-	echo "stage 3"
+# selections SERVER prints the runner's arguments. In the short run each test has its own, so that one that was renamed is missed.
+selections() {
 	if [ -z "${SHORT:-}" ]; then
-		"$bin/integration.test" -test.list ^Test | xargs -n 10 | sed -E 's/ /|/g; s/.*/processes . ^(&)$/'
-		echo "stage 1"
-		echo "processes ./failover ."
-		echo "processes ./cluster ."
+		echo 'suites/presets:Failover|OldMaster|Cluster' suites/{locking,operations,voting,scripts,topologies}
 		return
 	fi
 	if [[ $1 = *valkey* ]]; then
-		printf 'processes ./failover ^Test%s$\n' AnOldMasterThatWakesMakesNoSecondOwner ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked
-		echo 'processes ./cluster ^TestEveryCallWorksWithTLSAndTheLeastPermissions$'
+		echo 'suites/presets:^TestAnOldMasterThatWakesMakesNoSecondOwner$'
+		printf 'suites/topologies:^Test%s$\n' ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked EveryCallWorksWithTLSAndTheLeastPermissions
 	else
-		echo 'processes ./cluster ^TestAClusterIsRefusedBeforeRedis7$'
+		echo 'suites/topologies:^TestAClusterIsRefusedBeforeRedis7$'
 	fi
-	printf 'processes . ^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike AUserWithTheLeastRightsCanDoEverything WaitingEndsWithTheReleaseElsewhere
+	printf 'suites/scripts:^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike
+	echo 'suites/operations:^TestAUserWithTheLeastRightsCanDoEverything$' 'suites/locking:^TestWaitingEndsWithTheReleaseElsewhere$'
 }
 
 # tests PATTERN lists the tests that have such a line in the runner's results.
@@ -54,11 +49,11 @@ for server in "${servers[@]}"; do
 
 	# 1. Run.
 	version=$("$binary" --version | sed -E 's/ server v=([^ ]*).*/ \1/')
-	echo "$version"
-	plan "$server" >"$bin/plan"
+	echo "RESULT: $version:"
 	: >"$bin/results"
 	failures=
-	if ! REDLOCK_REDIS_SERVER=$binary "$bin/runner" -bin "$bin" -results "$bin/results" <"$bin/plan"; then
+	if ! REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$binary \
+		"$bin/runner" -bin "$bin" -width 3 -timeout 30m -results "$bin/results" $(selections "$server"); then
 		failed=1
 		failures=" **fails:** $(tests ^FAIL | xargs)"
 	fi

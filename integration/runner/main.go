@@ -1,40 +1,35 @@
-// Command runner runs the real-time tests for test.sh and compat.sh. It reads a plan from its standard input:
+// Command runner runs the real-time tests for test.sh and compat.sh:
 //
-//	PROVIDER PACKAGE PATTERN
+//	runner [flags] DIR[:PATTERN]...
 //
-// Each line is one process of the package's test binary, with PATTERN as its -test.run. PACKAGE is a directory. PROVIDER is the kind of
-// server, or "any". A line "stage N" waits for the lines before it, and lets N of the following ones run side by side.
+// Each argument is one process of the test binary of the package in DIR, with PATTERN as its -test.run.
 //
 // A test whose failures were all marked by internal/timing is tried once more at the end, alone. Every other failure is final.
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"time"
 )
 
 func main() {
-	bin := flag.String("bin", ".", "the `directory` of the test binaries, as go test -c names them")
+	r := runner{out: os.Stdout}
+	flag.StringVar(&r.bin, "bin", ".", "the `directory` of the test binaries, as go test -c names them")
+	flag.IntVar(&r.width, "width", 1, "how many processes run side by side")
+	flag.BoolVar(&r.short, "short", false, "pass -test.short")
+	flag.DurationVar(&r.timeout, "timeout", 10*time.Minute, "the limit of each process")
 	results := flag.String("results", "", "write each test's verdict, name and output to this `file`, separated by tabs, line by line")
 	flag.Parse()
-	if err := run(*bin, *results); err != nil {
+
+	err := r.run(flag.Args())
+	if *results != "" {
+		err = errors.Join(err, os.WriteFile(*results, r.results(), 0o644))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "runner:", err)
 		os.Exit(1)
 	}
-}
-
-func run(bin, results string) error {
-	stages, err := readPlan(os.Stdin)
-	if err != nil {
-		return err
-	}
-	r := runner{bin: bin, timeout: processTimeout, out: os.Stdout}
-	verdict := r.run(stages)
-	if results != "" {
-		if err := os.WriteFile(results, r.results(), 0o644); err != nil {
-			return err
-		}
-	}
-	return verdict
 }

@@ -8,13 +8,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/timing"
 )
-
-const processTimeout = 10 * time.Minute
 
 type verdict string
 
@@ -31,6 +30,7 @@ type outcome struct {
 	err      error              // a final failure
 	verdicts map[string]verdict // by top-level test
 	output   []line
+	cpu      time.Duration // of the process, and of the children that it waited for
 }
 
 // line is a line of output, with the top-level test that printed it; "" if none did.
@@ -76,14 +76,15 @@ func (r *runner) execute(s selection, report string) outcome {
 	if o.err = cmp.Or(dirErr, err); o.err != nil {
 		return o
 	}
-	if s.provider == anyProvider {
-		s.provider = ""
-	}
-	cmd := exec.Command(binary, "-test.v", "-test.paniconexit0", "-test.timeout", r.timeout.String(), "-test.run", s.pattern)
+	cmd := exec.Command(binary, "-test.v", "-test.paniconexit0", "-test.timeout", r.timeout.String(), "-test.run", s.pattern,
+		"-test.short="+strconv.FormatBool(r.short))
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), "REDLOCK_TEST_PROVIDER="+s.provider, timing.ReportEnv+"="+report)
+	cmd.Env = append(cmd.Environ(), timing.ReportEnv+"="+report)
 	cmd.WaitDelay = 10 * time.Second // a process that a test left behind may hold the pipe
 	output, err := cmd.CombinedOutput()
+	if cmd.ProcessState != nil {
+		o.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
 	text := string(output)
 	o.read(text)
 	switch {

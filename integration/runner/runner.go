@@ -1,38 +1,44 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
-// runner carries out one plan.
+// runner runs test binaries, and reports on them.
 type runner struct {
 	bin     string        // the directory of the test binaries
+	width   int           // how many of them run at a time
+	short   bool          // they get -test.short
 	timeout time.Duration // of each process
 
-	mu       sync.Mutex // guards the fields below while a stage runs
+	mu       sync.Mutex // guards the fields below while processes run side by side
 	out      io.Writer
 	outcomes []outcome
 }
 
-// run returns an error unless every test has passed or was skipped.
-func (r *runner) run(stages []stage) error {
-	// 1. Every selection once.
-	for _, s := range stages {
-		var running sync.WaitGroup
-		places := make(chan struct{}, s.width)
-		for _, selection := range s.selections {
-			places <- struct{}{}
-			running.Go(func() {
-				r.record(func() outcome { return r.firstTry(selection) })
-				<-places
-			})
-		}
-		running.Wait()
+// run returns an error unless every test of the selections has passed or was skipped.
+func (r *runner) run(selections []string) error {
+	if len(selections) == 0 || r.width < 1 {
+		return errors.New("nothing would run: name a package, and a width of at least 1")
 	}
+
+	// 1. Every selection once.
+	var running errgroup.Group
+	running.SetLimit(r.width)
+	for _, text := range selections {
+		running.Go(func() error {
+			r.record(func() outcome { return r.firstTry(parseSelection(text)) })
+			return nil
+		})
+	}
+	_ = running.Wait()
 
 	// 2. The tests that were only late, alone. A process that failed gets no second try: a crash may belong to any of its tests.
 	var retried []selection
@@ -71,7 +77,7 @@ func (r *runner) record(try func() outcome) {
 			fmt.Fprintln(r.out, l.text)
 		}
 	}
-	fmt.Fprintf(r.out, "%-4s %4.0fs  %.130s\n", word, time.Since(began).Seconds(), o.selection)
+	fmt.Fprintf(r.out, "%-4s %4.0f s %4.0f s of CPU  %.130s\n", word, time.Since(began).Seconds(), o.cpu.Seconds(), o.selection)
 }
 
 func (r *runner) summarize(retried []selection) error {
@@ -88,7 +94,7 @@ func (r *runner) summarize(retried []selection) error {
 			fmt.Fprintf(r.out, "failed: %.130s: %v %v\n", o.selection, o.err, o.tests(failed))
 		}
 	}
-	fmt.Fprintf(r.out, "%d passed, %d skipped, %d failed; %d tried again for timing\n", count[passed], count[skipped], count[failed], len(retried))
+	fmt.Fprintf(r.out, "RESULT: %d passed, %d skipped, %d failed; %d tried again for timing.\n", count[passed], count[skipped], count[failed], len(retried))
 	if failures > 0 {
 		return fmt.Errorf("%d of %d test processes failed", failures, len(r.outcomes))
 	}

@@ -39,14 +39,12 @@ func TestOnlyMarkedFailuresAreTriedAgain(t *testing.T) {
 		"Subtests/renamed":      {false, 0, "selects no test"},
 	} {
 		t.Run(pattern, func(t *testing.T) {
-			stages, err := readPlan(strings.NewReader("stage 2\nany testdata/cases " + pattern))
-			require.NoError(t, err)
 			var out strings.Builder
-			r := runner{bin: bin, timeout: time.Minute, out: &out}
+			r := runner{bin: bin, width: 2, timeout: time.Minute, out: &out}
 			if pattern == "LateAndHangs" {
 				r.timeout = 200 * time.Millisecond
 			}
-			require.Equal(t, want.green, r.run(stages) == nil, out.String())
+			require.Equal(t, want.green, r.run([]string{"testdata/cases:" + pattern}) == nil, out.String())
 			require.Len(t, r.outcomes, 1+want.retried)
 			require.Contains(t, out.String(), fmt.Sprintf("; %d tried again", want.retried))
 			require.Contains(t, out.String(), want.says)
@@ -59,14 +57,10 @@ func TestOnlyMarkedFailuresAreTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAMissingBinaryIsAFailure(t *testing.T) {
-	r := runner{bin: t.TempDir(), timeout: time.Minute, out: t.Output()}
-	require.Error(t, r.run([]stage{{1, []selection{{anyProvider, ".", "."}}}}))
-}
-
-func TestAnEmptyOrMalformedPlanIsRefused(t *testing.T) {
-	for _, plan := range []string{"", "stage 2", "any . .\nany .", "stage 0\nany . .", "2\nany . ."} {
-		_, err := readPlan(strings.NewReader(plan))
-		require.Error(t, err, "%q", plan)
-	}
+func TestRunningNothingIsAFailure(t *testing.T) {
+	r := runner{bin: t.TempDir(), width: 1, timeout: time.Minute, out: t.Output()}
+	require.ErrorContains(t, r.run(nil), "nothing would run")
+	require.ErrorContains(t, r.run([]string{"missing"}), "1 of 1 test processes failed")
+	r.width = 0
+	require.ErrorContains(t, r.run([]string{"."}), "nothing would run")
 }
