@@ -21,11 +21,7 @@ func (s *Stats) Report(took time.Duration, found []Violation) string {
 	line("locks lost", s.Lost)
 	line("simulated time", s.Simulated.Round(time.Second))
 	line("real time", took.Round(time.Second))
-	sum := 0
-	for _, n := range s.Faults {
-		sum += n
-	}
-	line("faults", sum)
+	line("faults", s.allFaults())
 	for _, k := range slices.Sorted(maps.Keys(s.Faults)) {
 		line("  "+k, s.Faults[k])
 	}
@@ -40,4 +36,17 @@ func (s *Stats) Report(took time.Duration, found []Violation) string {
 		fmt.Fprintf(&b, "replay: make sim SEED=%d SCHEDULES=1 TRACE=1\n", seed)
 	}
 	return b.String()
+}
+
+// Result is the sentence of a clean run in the table of `make verify`.
+func (s *Stats) Result() string {
+	return fmt.Sprintf("No violation in %d schedules, with %d locks (%d lost), %d faults and %.0f simulated hours.",
+		s.Schedules, s.Acquired, s.Lost, s.allFaults(), s.Simulated.Hours())
+}
+
+func (s *Stats) allFaults() (sum int) {
+	for _, n := range s.Faults {
+		sum += n
+	}
+	return sum
 }

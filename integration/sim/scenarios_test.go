@@ -16,19 +16,9 @@ var variants = map[class]int{
 	"abandoned-migration": 4, "master-cut-off": 4, "partial-takeover": 4, "long-work": 4, "short-wait": 4,
 }
 
-// With -short, no result may depend on the interleaving. That leaves out the scenarios in which calls race for their turns.
 func TestEveryScenarioBreaksNoPromise(t *testing.T) {
 	for _, s := range slices.Concat(scenarios, clusterScenarios) {
-		t.Run(string(s.name), func(t *testing.T) {
-			switch {
-			case !testing.Short():
-				requireNoViolation(t, s, max(2, variants[s.name]))
-			case slices.Contains(turnScenarios, s):
-				t.Skip("its calls race")
-			default:
-				requireNoViolation(t, s, 2)
-			}
-		})
+		t.Run(string(s.name), func(t *testing.T) { requireNoViolation(t, s, max(2, variants[s.name])) })
 	}
 }
 

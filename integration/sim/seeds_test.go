@@ -11,9 +11,6 @@ import (
 
 // The kept seeds break no promise. Each schedule has its own part in what is checked, so all must have had something to do.
 func TestKeptSeedsBreakNoPromise(t *testing.T) {
-	if testing.Short() {
-		t.Skip("random callers race")
-	}
 	text, err := os.ReadFile("testdata/seeds.txt")
 	require.NoError(t, err)
 	for line := range strings.Lines(string(text)) {

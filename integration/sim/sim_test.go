@@ -74,9 +74,6 @@ func (s settings) withClusters() []settings {
 // TestSimulation plays schedules on all processors. Each worker process uses one processor, because the steps of a goroutine must not
 // depend on another schedule.
 func TestSimulation(t *testing.T) {
-	if testing.Short() && os.Getenv(envSeed) == "" {
-		t.Skip("short")
-	}
 	if os.Getenv(envTrace) != "" {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a worker, or the schedule would be another
 		warmUp(t)
@@ -103,6 +100,7 @@ func TestSimulation(t *testing.T) {
 	fmt.Print(stats.Report(time.Since(began), found))
 	require.Empty(t, found)
 	require.Positive(t, stats.Schedules, "no seed in the range has that class")
+	fmt.Println("RESULT:", stats.Result())
 }
 
 // playAll spreads seeds over worker processes and calls tell every ten seconds.
