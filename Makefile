@@ -2,48 +2,51 @@
 MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-all test-servers test-race test-virtual test-recipes test-manifest compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
 
-test: ## the quick round, two or three minutes: needs only Go, and no quiet machine
-	go test -short -p 4 ./...
-	cd otel && go test ./...
-	cd examples/payments && go test ./...
-	cd integration && go test ./sim ./runner ./mutants
+# The race detector. To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
+# On more than one core the detector of Go 1.26 crashes now and then in tests with virtual time: goroutines that receive from timers at the same
+# instant share one of its contexts.
+race := -race -cpu 1 -gcflags='github.com/yuin/gopher-lua/...=-race=false'
 
-test-all: test test-servers test-recipes test-manifest ## the quick round, then the tests in real time, with the race detector, of the models and the simulator
-	$(MAKE) -j2 --output-sync=target test-race test-virtual
+# Tests with thousands of callers, locks or cases take ten seconds and more under the detector. Only make test-race uses it for these.
+large := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment|InACrowd
+large := $(large)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew|FairCallersOfSeveral
 
-# On more than one core the race detector of Go 1.26 crashes now and then in tests with virtual time: goroutines
-# that receive from timers at the same instant share one of its contexts.
-# test-servers has the command and redlocktest. The models and the report start no goroutines.
-# With thousands of callers, locks or cases a test takes ten seconds here. make test has these, and so does make test-race LARGE=
-LARGE := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment
-LARGE := $(LARGE)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew
+# make lint has vet.
+quick = GOGC=400 go test -short -vet=off -timeout 30m
+quick-race = $(quick) $(if $(RACE),$(race))
 
-# To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
-RACE := -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false'
+test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector
+	@$(MAKE) --no-print-directory -j4 --keep-going --output-sync=target test-api test-large test-packages test-modules
+
+test-api:
+	$(quick-race) -skip '$(large)' ./internal/locktest
+
+test-large:
+	$(quick) -run '$(large)' ./internal/locktest
+	$(quick) ./internal/model
+
+test-packages:
+	$(quick-race) $$(go list ./... | grep -vE '/internal/(locktest|model)$$')
+
+test-modules:
+	cd otel && $(quick-race) ./...
+	cd examples/payments && $(quick) ./...
+	cd integration && $(quick) $$(./test.sh -quick)
 
 test-race:
-	go test $(RACE) -cpu 1 -timeout 30m -skip '$(LARGE)' $$(go list ./... | grep -v '/internal/model\|/internal/cli\|/redlocktest')
+	$(quick) $(race) ./internal/locktest
 
-test-virtual:
-	$(MAKE) model STATES=300000
-	$(MAKE) sim SCHEDULES=150
+test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
+	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
-# The recipes run without the race detector: it finds a race within golang-migrate's graceful stop.
-test-recipes:
-	cd integration/recipes && go test -parallel 8 ./...
-	cd otel && go test $(RACE) ./...
-	cd integration && go test $(RACE) ./telemetry
-
-test-manifest:
-	cd integration/kubernetes && go test -count=1 .
-
-test-servers: ## tests in real time, on real servers where redis-server or Docker is there (CI=true requires both); SERVERS=containers runs all of them there
-	integration/test.sh $(SERVERS)
+verify: ## all long runs, about three hours, and the results table of docs/verification.md; the same command resumes it
+	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
+		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' compat
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
@@ -135,5 +138,8 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 	cd integration && SEED=$(or $(SEED),1) SCHEDULES=$(or $(SCHEDULES),400) DURATION=$(if $(findstring command,$(origin DURATION)),$(DURATION)) TRACE=$(TRACE) \
 		go test -overlay "$(EXACT)" -run '^TestSimulation$$' -count=1 -timeout 0 -v ./sim
 
-mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, SHORT=1 for CI's share, COUNT=100 to repeat
+test-sim: ## the simulator's scenarios, the seeds that found a bug, and 40 random schedules
+	cd integration && SCHEDULES=40 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
+
+mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, SHORT=1 for those with quick tests, COUNT=100 to repeat
 	cd integration && MUTANT="$${MUTANT:-.}" go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants

@@ -33,6 +33,11 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	valid := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return m.validate(checkout) != nil })
 	r, err := newRunner(checkout, t.TempDir(), valid)
 	require.NoError(t, err)
+	t.Cleanup(func() {
+		if !t.Failed() {
+			t.Logf("RESULT: All %d mutants are killed.", len(chosen))
+		}
+	})
 	for _, m := range chosen {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()

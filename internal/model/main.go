@@ -47,6 +47,7 @@ func main() {
 	if surprises := walk(os.Stdout, runs(), only, *states, *traces); surprises > 0 {
 		os.Exit(1)
 	}
+	fmt.Printf("RESULT: Each model holds, and fails without each of its rules. A search keeps up to %d states.\n", *states)
 }
 
 // walk does the runs whose names match only, and prints a line for each. It returns how many ended otherwise than expected.
