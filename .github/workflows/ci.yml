@@ -13,15 +13,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  ci:
+  make:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        target: # together these are the steps of .ci/run
+          - test RACE=1
+          - test-servers SHORT=1
+          - test-sim
+          - compat SHORT=1
+          - lint vuln install-check
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
           persist-credentials: false
-      - name: Run .ci/run on Debian
-        run: .ci/debian
-        env:
-          VULNDB_REQUIRED: "true"
+      - uses: ./.github/actions/make
+        with:
+          target: ${{ matrix.target }}
+          cache: ci-${{ strategy.job-index }}

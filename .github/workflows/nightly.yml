@@ -28,15 +28,18 @@ jobs:
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
-          - test-race LARGE=
+          - test-race
+          - test-servers
           - test-servers SERVERS=containers
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
           persist-credentials: false
-      - name: Run the target through .ci/run on Debian
-        run: .ci/debian ${{ matrix.target }}
+      - uses: ./.github/actions/make
+        with:
+          target: ${{ matrix.target }}
+          cache: nightly-${{ strategy.job-index }}
       - name: Keep histories and failing inputs
         if: failure()
         uses: actions/upload-artifact@v5
