@@ -121,6 +121,14 @@ func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.All(), harness.WithSeed(freshSeed()))
 }
 
+// The random faults above end before a deadline.
+func TestASilentMajorityCostsHoldersTheirLocks(t *testing.T) {
+	t.Parallel()
+	silence := harness.Step{Fault: harness.Find("freeze-majority"), Nodes: []int{0, 1, 2}, For: 2 * brief.TTL}
+	summary := harness.Run(t, harness.Plain(brief), harness.InOrder(silence), new(harness.Contest), judge.All())
+	require.Contains(t, summary.String(), "kept    told")
+}
+
 // freshSeed returns a new seed for each run, but always the same under -short: a change must not be refused for what it did not cause.
 func freshSeed() uint64 {
 	if testing.Short() {
