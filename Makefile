@@ -14,24 +14,28 @@ race := -race -cpu 1 -gcflags='github.com/yuin/gopher-lua/...=-race=false'
 
 # Tests with thousands of callers, locks or cases take ten seconds and more under the detector. Only make test-race uses it for these.
 large := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment|InACrowd
-large := $(large)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew|FairCallersOfSeveral
+large := $(large)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew|FairCallersOfSeveral|^TestRandom|Porcupine
+with-large := ./internal/locktest ./redlocktest
+
+# These start no goroutines, so the detector would find nothing.
+sequential := ./internal/model ./redlocktest/report
 
 # make lint has vet.
-quick = GOGC=400 go test -short -vet=off -timeout 30m
+quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m
 quick-race = $(quick) $(if $(RACE),$(race))
 
 test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector
 	@$(MAKE) --no-print-directory -j4 --keep-going --output-sync=target test-api test-large test-packages test-modules
 
 test-api:
-	$(quick-race) -skip '$(large)' ./internal/locktest
+	$(quick-race) -skip '$(large)' $(with-large)
 
 test-large:
-	$(quick) -run '$(large)' ./internal/locktest
-	$(quick) ./internal/model
+	$(quick) -run '$(large)' $(with-large)
+	$(quick) $(sequential)
 
 test-packages:
-	$(quick-race) $$(go list ./... | grep -vE '/internal/(locktest|model)$$')
+	$(quick-race) $$(go list ./... | grep -vxF "$$(go list $(with-large) $(sequential))")
 
 test-modules:
 	cd otel && $(quick-race) ./...
@@ -39,7 +43,7 @@ test-modules:
 	cd integration && $(quick) $$(./test.sh -quick)
 
 test-race:
-	$(quick) $(race) ./internal/locktest
+	$(quick) $(race) $(with-large)
 
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
