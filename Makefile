@@ -20,8 +20,8 @@ with-large := ./internal/locktest ./redlocktest
 # These start no goroutines, so the detector would find nothing.
 sequential := ./internal/model ./redlocktest/report
 
-# make lint has vet.
-quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m
+# make lint has vet. CI keeps the build cache, and must not take results from it.
+quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m $(if $(CI),-count=1)
 quick-race = $(quick) $(if $(RACE),$(race))
 
 test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector
