@@ -145,16 +145,19 @@ func TestAFastMinorityDecidesNothing(t *testing.T) {
 	}
 }
 
-// The first node's answer becomes the fence. The second cannot be raised to it, and the third answers a higher one, late.
+// The first node's answer becomes the fence. The second cannot be raised to it, and the third answers a higher one, late. So the
+// call has to ask again.
 func TestANodeThatAnsweredAHigherFenceDoesNotCarryIt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps.stagger(time.Millisecond, time.Millisecond)
 		setCounter(ps[0], "a", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		ps[1].Do(func() { ps[1].Errs["renew"] = "OOM" })
-		setCounter(ps[2], "a", uint64(time.Now().Add(2*time.Hour).UnixMicro()))
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum, "only one node carries the fence")
+		higher := uint64(time.Now().Add(2 * time.Hour).UnixMicro())
+		setCounter(ps[2], "a", higher)
+		l, err := p.TryLock(bg, "a")
+		require.NoError(t, err)
+		require.Greater(t, l.Fence(), higher, "only one node carries the first round's fence")
 	})
 }
 
