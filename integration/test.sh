@@ -9,20 +9,24 @@ cd "$(dirname "$0")"
 quick=(./mutants ./runner ./harness/...)
 if [ "${1:-}" = -quick ]; then echo "${quick[@]}" && exit; fi
 
-# The race detector is for the suites that run the library in their own process. The longest packages are started first.
+# The race detector is for the suites that run the library in their own process.
 raced=(./suites/locking ./suites/operations ./suites/voting)
-first=(./suites/presets ./suites/command ./suites/drill ./releases)
+
+# The drills and the first preset have short timeouts. So they begin beside the suites above, which use little CPU, and are over before the
+# packages that start many processes begin.
+first=(./suites/presets ./suites/drill)
+busy=(./suites/command ./releases)
 
 # tested PATTERN... lists the directories of the packages that have tests.
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' "$@" | sed "s|^$PWD|.|"; }
-others=$(tested ./... | grep -vxFf <(tested "${quick[@]}" "${raced[@]}" "${first[@]}" ./sim ./bench))
+others=$(tested ./... | grep -vxFf <(tested "${quick[@]}" "${raced[@]}" "${first[@]}" "${busy[@]}" ./sim ./bench))
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 go build -o "$bin/" ./runner
 # With an instrumented Lua interpreter, embedded nodes on a busy machine miss the node timeout.
 go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" "${raced[@]}"
-go test -vet=off -ldflags=-w -c -o "$bin/" "${first[@]}" $others
+go test -vet=off -ldflags=-w -c -o "$bin/" "${first[@]}" "${busy[@]}" $others
 modules=(./recipes ./kubernetes)
 for module in "${modules[@]}"; do go -C "$module" test -vet=off -c -o "$bin/"; done
 # Tests build these programs again. Only the linker is left for them, or compilers would take the processors from their neighbours.
@@ -34,4 +38,4 @@ export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second t
 limits=(-width 2 -timeout 1h)
 if [ "${1:-}" = -short ]; then limits=(-width 4); fi
 if [ "${REDLOCK_TEST_PROVIDER:-}" = embedded ]; then limits+=(-width 1); fi
-"$bin/runner" -bin "$bin" "${limits[@]}" "$@" "${first[@]}" "${raced[@]}" $others "${modules[@]}"
+"$bin/runner" -bin "$bin" "${limits[@]}" "$@" "${first[@]}" "${raced[@]}" "${busy[@]}" $others "${modules[@]}"

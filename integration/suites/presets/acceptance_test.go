@@ -25,8 +25,9 @@ import (
 const accountKey, jobKey = "account:42", "nightly-report"
 
 // The product as users get it: Pool.Do and the built redlock run hold locks on five distant nodes, while rivals keep trying.
+//
+// It runs before the parallel tests: redlock run has the default node timeout, which their load would make the nodes miss.
 func TestHoldersKeepTheirLocksThroughFaults(t *testing.T) {
-	t.Parallel()
 	topology := harness.Standalone{Timing: brief, Nodes: 5, Replicated: 1, MaxLag: 2 * time.Second, RoundTrip: 70 * time.Millisecond, Clocks: true}
 	topology.Failover = 3 * time.Second
 	if topology.Timing = topology.OrDefaults(); topology.Timing == harness.Defaults {
