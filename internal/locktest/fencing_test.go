@@ -89,6 +89,7 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
 		ps[2].Refuse()
+		ps[:2].delay(10 * time.Millisecond) // the refusal comes first. While that node might still answer, the call would ask again
 		setCounter(ps[0], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		ps[1].Do(func() { ps[1].Errs["renew"] = "MISCONF no" })
 		_, err := p.TryLock(bg, "r")
