@@ -15,6 +15,7 @@ var simulatorMutants = []mutant{
 		lua("renew", "offered or redis.pcall('PEXPIRE', KEYS[i], ttl)", "offered"),
 		check{"integration/sim", simScenario + "long-work", "keys end before their owner"}},
 	simulated("a stamp counts for any nonce", "bad-stamp", simEarlyVote),
+	simulated("a repeated request writes the same nonce", "replayed-nonce", simEarlyVote),
 	simulated("one node's clock is enough for a stamp", "wrong-wall-clock", simEarlyVote),
 	simulated("a stamp allows for no skew", "clocks-corrected", simEarlyVote),
 	simulated("a node bridges by the lock's time left", "stale-confirmation", simUnvouched),

@@ -3,12 +3,10 @@ package sim
 import (
 	"bufio"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
 
@@ -168,6 +166,7 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, refusal s
 			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.h.name, args[3:], reply[before:])
 		}
 		if n.marker(p.server()) != marker {
+			data.marking.Store(&args)
 			l.c.w.check.remarked(l, n, data, marker)
 		}
 	}
@@ -184,27 +183,12 @@ func (l *link) addressee(p *process, args []string) (*node, *process) {
 }
 
 // replay executes a packet once more, on a connection that nobody reads. The node's process may be another one by then.
-//
-// A marker is not written again after a flush of the same process. That would hide the loss from every client, and is a known limit.
 func (l *link) replay(packet [][]string, after time.Duration) {
-	first, original := l.c.w.now(), l.h.now()
 	l.c.w.behind.Go(func() {
 		time.Sleep(after)
-		p := l.h.now()
-		if !l.h.wait(p) || l.h.isDown() {
-			return
-		}
-		hidesFlush := func(args []string) bool {
-			_, data := l.addressee(p, args)
-			return writesMarker(args) && time.Duration(data.lapsed.Load()) > first
-		}
-		if p != original || !slices.ContainsFunc(packet, hidesFlush) {
+		if p := l.h.now(); l.h.wait(p) && !l.h.isDown() {
 			l.c.w.check.replayed(packet)
 			l.execute(p, &peer.Session{}, packet, "")
 		}
 	})
-}
-
-func writesMarker(args []string) bool {
-	return args[0] == "evalsha" && args[1] == protocol.MarkScript.Digest
 }

@@ -34,6 +34,7 @@ type host struct {
 type process struct {
 	lapsed   atomic.Int64                // when it began, or was flushed: it may have forgotten what was there before
 	at       atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
+	marking  atomic.Pointer[[]string]    // the request that has last changed its marker
 	marked   moment                      // it has last got a nonce
 	replaced moment                      // a replica was promoted in its place
 	frozen   gate                        // it alone stands still

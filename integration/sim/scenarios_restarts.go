@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
@@ -15,6 +16,7 @@ var restartScenarios = []*scenario{
 	{"wrong-wall-clock", amnesia, threeOrFive, wrongWallClock},
 	{"clocks-corrected", amnesia, anySize, clocksCorrected},
 	{"bad-stamp", amnesia, anySize, badStamp},
+	{"replayed-nonce", amnesia, anySize, replayedNonce},
 	{"stale-confirmation", amnesia, nil, staleConfirmation},
 	{"step-in-wait", clocks, threeOrFive, stepInWait},
 	{"revoked-in-rollout", rollout, anySize, revokedInRollout},
@@ -126,6 +128,23 @@ func badStamp(s *stage) {
 		s.pass(35*time.Second, 45*time.Second)
 	}
 	s.mustRun()
+}
+
+// replayedNonce flushes waiting nodes, and at once repeats the request that began their wait. The wait must begin anew.
+func replayedNonce(s *stage) {
+	s.visit(s.holder)
+	for _, n := range s.nodes {
+		n.crash()
+		n.start(nothing)
+	}
+	s.challenge(s.holder)
+	s.pass(5*time.Second, s.plan.TTL)
+	for i, n := range s.nodes {
+		request := *n.now().marking.Load()
+		n.flush()
+		s.third.links[i].execute(n.now(), &peer.Session{}, [][]string{request}, "")
+	}
+	s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {})
 }
 
 // staleConfirmation restarts a node whose last confirmation of a lock is too old, or was followed by a denial. Then another node fails.

@@ -8,7 +8,10 @@
 --
 -- Replies
 --   REPLACED
---   text      the marker that is there instead; nothing was written
+--   text      the marker that is there now: another one, and nothing was written; or the new one with its salt
+--
+-- A flush makes the marker missing again, so a copy of a request that expects none could be applied twice. If it wrote the same nonce, no
+-- client would see the flush. So the last digits of such a nonce are replaced by a salt, which depends on the server's time.
 
 local marker = redis.call('HGET', KEYS[1], MARKER_FIELD) or ''
 if marker ~= ARGV[1] then
@@ -19,6 +22,13 @@ for i = 3, #ARGV, 2 do
   if not counter or #counter ~= FENCE_DIGITS or counter < ARGV[i + 1] then
     redis.call('HSET', KEYS[1], ARGV[i], ARGV[i + 1])
   end
+end
+if marker == '' and string.find(ARGV[2], NEW_PATTERN) then
+  local time = redis.call('TIME')
+  local salt = string.sub(redis.sha1hex(ARGV[2] .. time[1] .. ' ' .. time[2]), 1, SALT_LEN)
+  marker = string.sub(ARGV[2], 1, #ARGV[2] - SALT_LEN) .. salt
+  redis.call('HSET', KEYS[1], MARKER_FIELD, marker)
+  return marker
 end
 redis.call('HSET', KEYS[1], MARKER_FIELD, ARGV[2])
 return REPLACED

@@ -72,6 +72,15 @@ func nonceBits() string {
 	return hex.EncodeToString(bits[:])
 }
 
+// saltLen is how many of a nonce's last digits MarkScript chooses itself where there was no marker.
+const saltLen = 16
+
+// isSalted returns whether m is what MarkScript has made of a nonce for a server without a marker.
+func (m Marker) isSalted(nonce Marker) bool {
+	kept := len(nonce) - saltLen
+	return nonce.IsNew() && len(m) == len(nonce) && m[:kept] == nonce[:kept]
+}
+
 type markerParts struct{ settings, run, state string }
 
 func (m Marker) parts() markerParts {

@@ -85,14 +85,15 @@ func (s State) Note() (n Note) {
 	return n
 }
 
-// Mark is a call of MarkScript: a compare-and-set of the marker.
+// Mark is a call of MarkScript: a compare-and-set of the marker. A nonce that replaces no marker is stored with other last digits, and so
+// cannot have a note.
 type Mark struct {
 	Key      string // of the hash
 	From, To State
 	Counters map[string]string // by stripe: what the fence counters are raised to first
 }
 
-// markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that is there.
+// markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that is there afterwards.
 const markReplaced = 1
 
 // Commands returns the call, and a read of what its reply leaves out. The script must be loaded.
@@ -114,5 +115,6 @@ func (m Mark) Result(replies []redis.Cmder) (now State, replaced bool, err error
 		return m.To, true, nil
 	}
 	there, _ := reply.(string)
-	return State{Marker(there), replies[1].(*redis.StringCmd).Val()}, false, err
+	now = State{Marker(there), replies[1].(*redis.StringCmd).Val()}
+	return now, now.Marker.isSalted(m.To.Marker), err
 }

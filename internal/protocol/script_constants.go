@@ -31,6 +31,8 @@ var luaConstants = map[string]any{
 	// The state.
 	"MARKER_FIELD": MarkerField,
 	"CLEARED":      clearedSettings,
+	"NEW_PATTERN":  " " + stateNew + "%x+$",
+	"SALT_LEN":     saltLen,
 	"FENCE_DIGITS": fence.TextLen,
 	"FENCE_FORMAT": fmt.Sprintf("%%0%d.0f", fence.TextLen),
 	"NO_FENCE":     strings.Repeat("0", fence.TextLen),

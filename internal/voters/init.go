@@ -39,9 +39,9 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	for i, client := range clients {
 		run, keys := found[i].server.run, r.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
-		err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
+		nonce, err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
-			err = replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: nonce, To: done})
+			_, err = replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: nonce, To: done})
 		}
 		if err != nil {
 			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], err, i, len(clients))
@@ -81,17 +81,18 @@ func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (
 	return got, scan.Err()
 }
 
-func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark) error {
+// replaceAlone returns the state that mark has written.
+func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
 	if err := client.ScriptLoad(ctx, protocol.MarkScript.Source).Err(); err != nil {
-		return err
+		return protocol.State{}, err
 	}
 	cmds := mark.Commands()
 	sendInTurn(ctx, client, cmds)
-	_, replaced, err := mark.Result(cmds)
+	now, replaced, err := mark.Result(cmds)
 	if err == nil && !replaced {
 		err = reason.Text("its marker has just been changed: a client is at work")
 	}
-	return err
+	return now, err
 }
 
 // sendInTurn sends commands until one fails. The error stays with that command.
