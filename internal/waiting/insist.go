@@ -34,7 +34,7 @@ func (l *line) relent(ls *Lines, now time.Duration) time.Duration {
 		return l.insistsUntil
 	}
 	if l.insistsUntil > 0 {
-		l.insistsUntil = 0
+		l.insistsUntil, l.insistsAgain = 0, l.insistsAgain+now-l.insistsUntil // a round that was under way may have outlasted the pause
 		l.leaveOtherQueues(ls)
 	}
 	return clock.Forever

@@ -37,3 +37,40 @@ func TestAfterASplitVoteACallForSeveralKeysInsistsForAWhile(t *testing.T) {
 		c.won()
 	})
 }
+
+func TestACallInsistsAgainOnlyAfterAPauseOfHalfAsLong(t *testing.T) {
+	const lasts = 10 * time.Millisecond
+	for name, test := range map[string]struct {
+		round, pause time.Duration
+		insists      bool
+	}{
+		"just before its end":             {0, lasts/2 - 1, false},
+		"at its end":                      {0, lasts / 2, true},
+		"a slow round does not use it up": {2 * lasts, lasts/2 - 1, false},
+		"at its end after a slow round":   {2 * lasts, lasts / 2, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPool(t, 0, func(t *testing.T, p *pool) {
+				c := p.enter("both", false, "a", "b")
+				waitsForB := Refusal{Held: true, Key: 1, Pause: time.Hour}
+				p.next("both asks")
+				c.contended = lasts
+				c.refused(waitsForB)
+				p.next("both asks") // it has subscribed
+				p.quiet(test.round)
+				c.refused(waitsForB)
+				for node := range n {
+					p.next(fmt.Sprintf("node %d: pass on a -@us/1", node))
+				}
+
+				p.quiet(test.pause)
+				for node := range k {
+					p.offered(node, protocol.WakeUp{To: c.places[0].Waiter(), Key: "b"})
+				}
+				require.Zero(t, p.next("both asks"))
+				require.Equal(t, test.insists, c.places[2].IsFair(), "whether it insists again")
+				c.won()
+			})
+		})
+	}
+}
