@@ -55,6 +55,9 @@ func (p patience) limitWait(ctx context.Context, waited time.Duration) (context.
 // of a minority while the fence was raised.
 func (w *waiter) hasVerdict() bool {
 	last, _, behind := w.Last()
+	if failed, ok := last.(*QuorumError); ok && failed.unfenced {
+		return false
+	}
 	return last != nil && (behind || w.attempt > 1) && !w.unsure
 }
 

@@ -122,7 +122,7 @@ func TestPausesGrowToTheirLimit(t *testing.T) {
 	for range 2000 {
 		w.limit = 0
 		for i := range longest {
-			d := w.pause()
+			d := w.pause(&QuorumError{})
 			require.GreaterOrEqual(t, d, time.Duration(0))
 			longest[i] = max(longest[i], d)
 		}

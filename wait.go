@@ -23,6 +23,7 @@ type waiter struct {
 	ctx     context.Context
 	limit   time.Duration // the next pause is drawn from 0 to this
 	awaited int           // index of the key that was in the way in the last round
+	hurried int           // how often it has asked again without a pause
 	unsure  bool          // under WithMaxWait: the last round was no verdict, see hasVerdict
 	round   *round        // begun by Ask
 	lost    *round        // of a MultiLock: the last one that failed
@@ -118,7 +119,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
-			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause()})
+			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed)})
 	}
 }
 
@@ -129,7 +130,12 @@ func (w *waiter) reportDenied(err error) {
 }
 
 // pause returns how long to wait after a failed round if no message will say when to ask. It is drawn from 0 to a limit that doubles.
-func (w *waiter) pause() time.Duration {
+// As in try, each node that a quorum can spare may fail one raise of the fence without a pause.
+func (w *waiter) pause(failed *QuorumError) time.Duration {
+	if failed.unfenced && w.hurried < len(w.q.nodes)-w.q.need {
+		w.hurried++
+		return 0
+	}
 	w.limit = min(max(min(w.limit, clock.Forever)*2, w.retry.min), w.retry.max, clock.Forever)
 	return rand.N(w.limit + 1)
 }

@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"context"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -103,11 +105,15 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 
 // The first two answers choose the fence. Then one of these nodes fails, and the third has answered more than that.
 func TestANodeThatFailsWhileTheFenceIsRaisedFailsNoCall(t *testing.T) {
-	for _, call := range []string{"TryLock", "WithMaxWait", "Adopt"} {
+	for _, call := range []string{"TryLock", "Lock", "WithMaxWait", "Adopt"} {
 		runOnPeers(t, call, 3, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			take := func() (*Lock, error) { return p.TryLock(bg, "a") }
 			switch call {
+			case "Lock": // which has no time for a pause
+				ctx, cancel := context.WithTimeout(bg, 20*time.Millisecond)
+				defer cancel()
+				take = func() (*Lock, error) { return p.Lock(ctx, "a", WithRetry(time.Hour, time.Hour)) }
 			case "WithMaxWait": // which is over during the first round
 				take = func() (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond)) }
 			case "Adopt":
@@ -115,20 +121,40 @@ func TestANodeThatFailsWhileTheFenceIsRaisedFailsNoCall(t *testing.T) {
 				require.NoError(t, err)
 				take = func() (*Lock, error) { return p.Adopt(bg, handoff) }
 			}
-			synctest.Wait()
-			ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
-			setCounter(ps[1], "a", ahead)
-			setCounter(ps[2], "a", ahead+100)
-			ps.stagger(time.Millisecond, time.Millisecond)
-			ps[:1].fail("renew", "MISCONF no")
-			ps[:1].fail("prolong", "MISCONF no")
-
+			highest := failTheRaise(ps)
 			l, err := take()
 			require.NoError(t, err)
-			require.Greater(t, l.Fence(), ahead+100)
+			require.Greater(t, l.Fence(), highest)
 			require.NoError(t, l.Unlock(bg))
 		})
 	}
+}
+
+func TestALimitedWaitDoesNotReportTheFailedRaiseOfTheCallBeforeIt(t *testing.T) {
+	for limit := time.Millisecond / 2; limit < 10*time.Millisecond; limit += time.Millisecond {
+		runOnPeers(t, limit.String(), 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			failTheRaise(ps)
+			first := make(chan error)
+			go func() { first <- p.Do(bg, "a", func(context.Context) error { return nil }) }()
+			synctest.Wait()
+			err := p.Do(bg, "a", func(context.Context) error { return nil }, WithMaxWait(limit))
+			assert.NotErrorIs(t, err, ErrNoQuorum)
+			require.NoError(t, <-first)
+		})
+	}
+}
+
+// failTheRaise makes the next fence of "a" too low, and lets the fastest of three nodes refuse to raise it. It returns the highest counter.
+func failTheRaise(ps Peers) uint64 {
+	synctest.Wait()
+	ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
+	setCounter(ps[1], "a", ahead)
+	setCounter(ps[2], "a", ahead+100)
+	ps.stagger(time.Millisecond, time.Millisecond)
+	ps[:1].fail("renew", "MISCONF no")
+	ps[:1].fail("prolong", "MISCONF no")
+	return ahead + 100
 }
 
 // Between the grants and the raising a node may forget the key and grant it to another.
