@@ -22,7 +22,7 @@ const undoBound = NodeTimeout + 3*time.Second
 
 // checkKeys repairs the servers and requires that the test has left no key.
 func (r *Rig) checkKeys() {
-	if timing.Failed(r.t) || r.t.Skipped() { // it has not got to its releases
+	if !timing.Completed(r.t) { // it has not got to its releases
 		return
 	}
 	r.Each(All, func(s *servers.Server) {
@@ -85,7 +85,7 @@ func (r *Rig) KeysOn(i int) ([]string, error) {
 
 // checkGoroutines requires that all goroutines end which did not run before.
 func checkGoroutines(t *testing.T, before map[string]string) {
-	if !timing.Failed(t) && !t.Skipped() {
+	if timing.Completed(t) {
 		Eventually(t, "all goroutines have ended", func() error { return strays(before) })
 	}
 }

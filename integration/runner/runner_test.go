@@ -29,6 +29,7 @@ func TestOnlyMarkedFailuresAreTriedAgain(t *testing.T) {
 		"TestUnmarked|LateOnce": {false, 0, "two holders of a"},
 		"Subtests":              {false, 0, "two holders of a"},
 		"LateAndCleanupFails":   {false, 0, "two holders of a"},
+		"LateAndLeaks":          {false, 0, "a key is left"},
 		"LateAndUnmarked":       {false, 0, "--- FAIL"},
 		"LateAndPanics":         {false, 0, "panic: boom"},
 		"LateAndHangs":          {false, 0, "test timed out"},

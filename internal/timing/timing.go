@@ -22,22 +22,22 @@ import (
 // to this file and does not fail the test. Whatever still fails is unmarked, even in a later cleanup.
 const ReportEnv = "REDLOCK_TEST_TIMING_REPORT"
 
-// reported has the tests whose names are in the file, as keys.
-var reported sync.Map
+// aborted has the names of the tests that a marked failure has ended, as keys.
+var aborted sync.Map
 
 // Sensitive returns t with its failures marked as a matter of timing. Where the test can go on, prefer assert and Errorf
 // to require and Fatalf: the safety checks that follow then see the slow run, too.
 func Sensitive(t testing.TB) testing.TB { return sensitive{t} }
 
-// Failed is like t.Failed, but also counts marked failures in a first try. It is for cleanups that check what only a
-// test that ran to its end leaves in order.
-func Failed(t testing.TB) bool {
-	for name := range reported.Range {
+// Completed returns whether t and its subtests have run to their end, with no failure other than marked ones. It is for
+// cleanups that check what only such a test leaves in order.
+func Completed(t testing.TB) bool {
+	for name := range aborted.Range {
 		if strings.HasPrefix(name.(string)+"/", t.Name()+"/") {
-			return true
+			return false
 		}
 	}
-	return t.Failed()
+	return !t.Failed() && !t.Skipped()
 }
 
 type sensitive struct{ testing.TB }
@@ -52,10 +52,9 @@ func (s sensitive) FailNow() {
 	if !s.report() {
 		s.TB.FailNow()
 	}
+	aborted.Store(s.Name(), nil)
 	s.SkipNow()
 }
-
-func (s sensitive) Failed() bool { return Failed(s.TB) }
 
 func (s sensitive) Error(args ...any) {
 	s.Helper()
@@ -87,6 +86,5 @@ func (s sensitive) report() bool {
 		return false
 	}
 	_, err = fmt.Fprintln(f, s.Name())
-	reported.Store(s.Name(), nil)
 	return errors.Join(err, f.Close()) == nil
 }

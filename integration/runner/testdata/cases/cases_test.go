@@ -42,8 +42,8 @@ func TestSubtests(t *testing.T) {
 	t.Run("late", func(t *testing.T) {
 		t.Parallel()
 		t.Cleanup(func() {
-			if timing.Failed(t) != firstTry() {
-				t.Error("Failed does not know of the marked failure")
+			if timing.Completed(t) == firstTry() {
+				t.Error("Completed does not know of the marked failure")
 			}
 		})
 		if firstTry() {
@@ -59,6 +59,16 @@ func TestLateAndCleanupFails(t *testing.T) {
 		t.Cleanup(func() { t.Error("two holders of a") })
 		timing.Sensitive(t).Fatal("too slow")
 	}
+}
+
+func TestLateAndLeaks(t *testing.T) {
+	lateAnd(t, func() {
+		t.Cleanup(func() {
+			if timing.Completed(t) {
+				t.Error("a key is left")
+			}
+		})
+	})
 }
 
 func TestLateAndUnmarked(t *testing.T) { lateAnd(t, t.Fail) }
