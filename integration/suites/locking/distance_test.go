@@ -177,7 +177,9 @@ func TestAJobWithAllOptionsRunsOnceOnDistantServers(t *testing.T) {
 		hangUp()
 		<-ctx.Done()
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
-		require.InDelta(timing.Sensitive(t), grace, time.Until(redlock.FromContext(ctx).ValidUntil()), float64(time.Second))
+		left := time.Until(redlock.FromContext(ctx).ValidUntil())
+		require.Less(t, left, grace+time.Second, "the work is stopped too soon")
+		require.Greater(timing.Sensitive(t), left, grace-time.Second)
 		return nil
 	}, redlock.WithMaxWait(time.Millisecond), redlock.WithRunToCompletion(), redlock.WithOnce(once), redlock.WithMaxHold(limit),
 		redlock.WithGrace(grace), redlock.WithFair()))

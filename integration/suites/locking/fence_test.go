@@ -39,7 +39,7 @@ func TestAStoreThatChecksTheFenceRefusesTheOldHolder(t *testing.T) {
 	old, rival := startHolder(t, r, r.URLs(), ttl), r.Pool(redlock.WithTTL(ttl))
 
 	// 1. The old holder finds its lock valid, and is paused before its second write.
-	held := old.ask("try")
+	held := old.ask("get")
 	require.True(t, held.Held, held.Err)
 	require.True(t, old.ask("write "+at+" 1").Wrote)
 	require.True(t, old.ask("report").Valid)

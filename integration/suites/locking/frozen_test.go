@@ -18,7 +18,7 @@ func TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall(t *testing.T) {
 	r := NewRig(t)
 	const ttl = 2 * time.Second
 	h := startHolder(t, r, r.URLs(), ttl)
-	got := h.ask("try")
+	got := h.ask("get")
 	require.True(t, got.Held, got.Err)
 	Eventually(t, "it is renewed", func() error {
 		got = h.ask("report")
@@ -118,7 +118,7 @@ func TestALossIsToldInTimeUnderACPUQuota(t *testing.T) { // 10 % of a CPU
 	r := NewRig(t, Timed)
 	const ttl = 2 * time.Second
 	h := startHolder(t, r, r.URLs(), ttl)
-	got := h.ask("try")
+	got := h.ask("get")
 	require.True(t, got.Held, got.Err)
 
 	// A quota lets a process that uses it up run for 10 ms of every 100.

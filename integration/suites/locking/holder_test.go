@@ -86,6 +86,10 @@ func holder() {
 			l, err := p.TryLock(bg, "a")
 			told, _ := p.TryLock(bg, "told")
 			w.begin(l, told, err)
+		case "get": // as try, but a slow node does not fail it
+			l, err := p.Lock(bg, "a")
+			told, _ := p.Lock(bg, "told")
+			w.begin(l, told, err)
 		case "hold":
 			l, err := p.Lock(bg, "a")
 			w.begin(l, nil, err)

@@ -66,7 +66,10 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		RequireHeld(t, rival, name)
 	}
 	require.NoError(t, l.Extend(bg))
-	require.NoError(t, l.Unlock(bg))
+
+	r.Do(Majority, "DEL", "lock:b")
+	require.ErrorIs(t, l.Extend(bg), redlock.ErrLost, "one key that a majority lacks loses all")
+	require.ErrorIs(t, l.Unlock(bg), redlock.ErrLost)
 }
 
 // readers returns who reads "a" on a server.

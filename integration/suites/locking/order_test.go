@@ -234,6 +234,7 @@ func TestCallsOfEveryKindAreServedInOrderAfterADeadHolder(t *testing.T) {
 	for _, err := range errs {
 		Succeeds(t, err)
 	}
+	require.Len(t, slices.Compact(slices.Sorted(slices.Values(fences))), len(calls), "two owners with one fence")
 	require.IsIncreasing(timing.Sensitive(t), fences)
 }
 

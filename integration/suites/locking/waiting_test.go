@@ -81,17 +81,21 @@ func TestWaitingOutlivesACutSubscription(t *testing.T) {
 	for how, cut := range cuts(r, tapes) {
 		t.Log("cut", how)
 		// 1. The subscription is restored, and messages about later releases arrive.
-		l := MustLock(t, p)
-		w := StartWaiter(t, other, Never)
-		heard(t, tapes)
-		before := subscriptions(tapes)
-		cut()
-		heard(t, tapes, before...)
-		w.Takes(l, Promptly)
+		var took []time.Duration
+		for range 5 {
+			l := MustLock(t, p)
+			w := StartWaiter(t, other, Never)
+			heard(t, tapes)
+			before := subscriptions(tapes)
+			cut()
+			heard(t, tapes, before...)
+			took = append(took, w.Takes(l, Promptly))
+		}
+		require.Less(t, percentile(took, 0.5), OnePoll/2, "it is woken by its poll, not by the release")
 
 		// 2. A release without any subscription costs a poll at most.
-		l = MustLock(t, p)
-		w = StartWaiter(t, other, Never)
+		l := MustLock(t, p)
+		w := StartWaiter(t, other, Never)
 		heard(t, tapes)
 		cut()
 		w.Takes(l, OnePoll+Slack)

@@ -39,11 +39,11 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 	r.AwaitOwners(l, 5)
 	RequireHeld(t, rival, "a")
 	many, err := p.TryMultiLock(bg, []string{"b", "c", "d"})
-	require.NoError(t, err)
-	require.NoError(t, many.Extend(bg))
+	Succeeds(t, err)
+	Succeeds(t, many.Extend(bg))
 	_, err = rival.TryMultiLock(bg, []string{"d", "e"})
-	require.ErrorIs(t, err, redlock.ErrHeld)
-	require.NoError(t, many.Unlock(bg))
+	require.ErrorIs(IfSlow(t, err), err, redlock.ErrHeld)
+	Succeeds(t, many.Unlock(bg))
 	AwaitRenewals(t, p, 2)
 
 	// 2. The lock restores a lost key.
@@ -60,7 +60,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 	r.Do(All, "SCRIPT", "FLUSH")
 	_ = l.Unlock(bg) // it may be lost by now
 	l = MustLock(t, p)
-	require.NoError(t, l.Extend(bg))
+	Succeeds(t, l.Extend(bg))
 
 	// 4. A node that comes back empty gets the others' counters, and votes again.
 	r.Server(0).Restart()

@@ -123,6 +123,7 @@ func TestAnotherRedlockLibraryIsExcludedAndExcludes(t *testing.T) {
 	enter := func(who string) {
 		select {
 		case inside <- struct{}{}:
+			time.Sleep(time.Millisecond)
 			<-inside
 		default:
 			t.Errorf("%s is not alone", who)
@@ -165,6 +166,7 @@ func TestFewOrEvenNodesWorkAndWarnOnce(t *testing.T) {
 			require.NoError(t, MustLock(t, p).Unlock(bg))
 			r.Freeze(want.failures)
 			RequireNoQuorum(t, p, "a")
+			Until(t, "the observer is told", func() bool { return len(rec.Of("warning")) >= want.warnings })
 			require.Len(t, rec.Of("warning"), want.warnings)
 			for _, e := range rec.Of("warning") {
 				require.NotEmpty(t, e.Err.Error())

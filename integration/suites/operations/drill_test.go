@@ -51,12 +51,18 @@ func (d driller) start(urls []string, args ...string) (wait func() (int, string)
 	}
 }
 
-var brokenSafety = regexp.MustCompile(`FAILED +(exclusive|exclude|fences|shut-out|blocked|alone|invalid|fenced|store|no-quorum):`)
+var brokenPromise = regexp.MustCompile(`FAILED +([a-z-]+):`)
+
+// punctual are the promises that a busy machine can break.
+var punctual = strings.Fields("acquire fast held next recover renew restore restored served vote-back one-away two-away")
 
 // passes waits for a drill, which must keep its promises, and returns its output.
 func (d driller) passes(wait func() (int, string)) string {
 	code, out := wait()
-	require.NotRegexp(d.t, brokenSafety, out)
+	for _, broken := range brokenPromise.FindAllStringSubmatch(out, -1) {
+		require.Contains(d.t, punctual, broken[1], out)
+	}
+	require.NotContains(d.t, out, "panic:")
 	require.NotRegexp(d.t, `--failover 0|cannot tell waiting`, out, "a warning about the drill's own settings")
 	require.Zero(timing.Sensitive(d.t), code, out)
 	return out

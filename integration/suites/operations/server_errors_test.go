@@ -261,6 +261,7 @@ func TestScriptsAndConnectionsMayVanishAtAnyMoment(t *testing.T) {
 					if inside.Add(1) != 1 {
 						t.Error("two holders of a")
 					}
+					time.Sleep(time.Millisecond)
 					inside.Add(-1)
 					done.Add(1)
 					err = l.Unlock(bg)

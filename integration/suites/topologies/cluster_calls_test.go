@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/relay"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -140,8 +141,9 @@ func testLease(t *testing.T, s *site) {
 	assert.Greater(t, h.Holders[0].Left, 4*time.Minute)
 
 	l := s.got(a.Lock(s.ctx, "short", redlock.WithLease(time.Second)))
-	s.got(b.Lock(s.ctx, "short"))
+	next := s.got(b.Lock(s.ctx, "short"))
 	require.False(t, l.Valid(), "two owners")
+	require.Greater(t, next.Fence(), l.Fence())
 }
 
 func testMinHold(t *testing.T, s *site) {
@@ -209,7 +211,7 @@ func testOtherVotes(t *testing.T, s *site) {
 	if s.votes == 1 {
 		for vote := 1; vote < 3; vote++ {
 			slot := slotOf(s.prefix, vote, 3)
-			keys, err := s.Master(slot).Client().Keys(s.ctx, "{*}"+s.prefix+"redlock:state").Result()
+			keys, err := s.Master(slot).Client().Keys(s.ctx, "{*}"+s.prefix+protocol.Reserved+protocol.StatePart).Result()
 			require.NoError(t, err)
 			require.Empty(t, keys, "a marker in the slot of vote %d", vote)
 		}

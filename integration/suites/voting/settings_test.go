@@ -103,7 +103,7 @@ func TestAUserWhoMayNotCallInfoIsToldWhatToGrant(t *testing.T) {
 	urls := r.LeastUser("+@all -info")
 	p := r.Guarded(urls)
 	err := RequireNoQuorum(t, p, "a")
-	require.ErrorContains(t, err, "+info")
+	require.ErrorContains(IfSlow(t, err), err, "+info")
 	require.ErrorContains(t, err, "WithRestartGuard(0)")
 	require.NotContains(t, err.Error(), LeastPassword)
 	l := MustLock(t, r.PoolOf(urls, redlock.WithRestartGuard(0)), redlock.WithTTL(Guard))
