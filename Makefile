@@ -44,6 +44,7 @@ test-modules:
 
 test-race:
 	$(quick) $(race) $(with-large)
+	@echo "RESULT: The race detector finds nothing in the tests of the API, the large ones included."
 
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
@@ -88,6 +89,7 @@ bench-release: ## throughput and p50 as ratios to a release, 11 s a turn; make b
 fuzz: ## each fuzz test for a while; make fuzz FUZZTIME=10m
 	@grep -ro --include='*_test.go' 'func Fuzz[A-Za-z]*' . | sed -E 's|(.*)/.*:func (.*)|\1 \2|' | while read -r package test; do \
 		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${FUZZTIME:-30s} $$package || exit 1; done
+	@echo "RESULT: No fuzz test fails in $${FUZZTIME:-30s}."
 
 image: ## build the container image for tests from this machine's redis-server; integration/image.sh has others
 	integration/image.sh

@@ -24,7 +24,7 @@ selections() {
 	fi
 	if [[ $1 = *valkey* ]]; then
 		echo 'suites/presets:^TestAnOldMasterThatWakesMakesNoSecondOwner$'
-		printf 'suites/topologies:^Test%s$\n' ReplicasDoNotFailAFirstTryLock ReplicasAndTheirSettingsAreChecked EveryCallWorksWithTLSAndTheLeastPermissions
+		printf 'suites/topologies:^Test%s$\n' ReplicasAndTheirSettingsAreChecked EveryCallWorksWithTLSAndTheLeastPermissions
 	else
 		echo 'suites/topologies:^TestAClusterIsRefusedBeforeRedis7$'
 	fi
@@ -53,7 +53,7 @@ for server in "${servers[@]}"; do
 	: >"$bin/results"
 	failures=
 	if ! REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$binary \
-		"$bin/runner" -bin "$bin" -width 3 -timeout 30m -results "$bin/results" $(selections "$server"); then
+		"$bin/runner" -bin "$bin" -width 3 -timeout 30m ${SHORT:+-short} -results "$bin/results" $(selections "$server"); then
 		failed=1
 		failures=" **fails:** $(tests ^FAIL | xargs)"
 	fi

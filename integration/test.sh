@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 quick=(./mutants ./runner ./harness/...)
 if [ "${1:-}" = -quick ]; then echo "${quick[@]}" && exit; fi
 
-# The race detector is for the suites that run the library in their own process.
+# These always run under the race detector. The others do in the full set, except for the presets and the releases, which start their own clients.
 raced=(./suites/locking ./suites/operations ./suites/voting)
 
 # The drills and the first preset have short timeouts. So they begin beside the suites above, which use little CPU, and are over before the
@@ -25,8 +25,11 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 go build -o "$bin/" ./runner
 # With an instrumented Lua interpreter, embedded nodes on a busy machine miss the node timeout.
-go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" "${raced[@]}"
-go test -vet=off -ldflags=-w -c -o "$bin/" "${first[@]}" "${busy[@]}" $others
+race=(-race -gcflags='github.com/yuin/gopher-lua/...=-race=false')
+go test -vet=off "${race[@]}" -c -o "$bin/" "${raced[@]}"
+if [ "${1:-}" = -short ]; then race=(-ldflags=-w); fi
+go test -vet=off "${race[@]}" -c -o "$bin/" ./suites/drill ./suites/command $others
+go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/presets ./releases
 modules=(./recipes ./kubernetes)
 for module in "${modules[@]}"; do go -C "$module" test -vet=off -c -o "$bin/"; done
 # Tests build these programs again. Only the linker is left for them, or compilers would take the processors from their neighbours.

@@ -25,6 +25,7 @@ jobs:
           - model STATES=100000000
           - mutants
           - payments SEED=${{ github.run_number }}
+          - rolling RTT=70ms
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
