@@ -30,7 +30,9 @@ func TestEveryScenarioKeepsItsPromises(t *testing.T) {
 			if !slices.Contains([]string{"restart", "failover", "paused-holder"}, name) {
 				skipIfShort(t)
 			}
-			t.Parallel()
+			if name != "contend" { // its embedded nodes take a whole processor under the race detector
+				t.Parallel()
+			}
 			testScenario(t, name)
 		})
 	}

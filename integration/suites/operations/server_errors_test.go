@@ -134,8 +134,7 @@ func TestALoadingServerSaysSo(t *testing.T) {
 	}()
 	defer func() { <-restarted }()
 	Eventually(t, "the reason is LOADING", func() error {
-		_, err := alone.TryLock(bg, "a")
-		return Contains(fmt.Sprint(err), "LOADING")
+		return Contains(fmt.Sprint(Unlocked(alone.TryLock(bg, "a"))), "LOADING") // the first may come before the restart
 	})
 	l := MustLock(t, p)
 	Succeeds(t, l.Unlock(bg))
