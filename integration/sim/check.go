@@ -71,14 +71,14 @@ type checker struct {
 	reads    map[string]bool           // the tokens of readers
 	kepts    map[string]time.Duration  // until when nodes may have tokens without a handle: handoffs and minimum holds
 	loose    bool                      // nothing keeps fences in order any more: counters were lost, and the clocks differ
-	copies   map[string]bool           // tokens that the network has replayed
+	orphans  map[suspect]bool          // keys that no release can be expected to remove; without a node, on all of them
 	seen     map[suspect]time.Duration // since when a node has had a key that nobody wants
 	found    []Violation
 }
 
 func newChecker(w *world) *checker {
 	return &checker{w: w, tampered: map[string]tampering{}, calls: map[*waiting]bool{}, last: map[string]*hold{}, wrote: map[string]*hold{},
-		reads: map[string]bool{}, kepts: map[string]time.Duration{}, copies: map[string]bool{}, seen: map[suspect]time.Duration{}}
+		reads: map[string]bool{}, kepts: map[string]time.Duration{}, orphans: map[suspect]bool{}, seen: map[suspect]time.Duration{}}
 }
 
 func (k *checker) violate(rule, format string, args ...any) {
@@ -240,17 +240,6 @@ func (k *checker) slept(c *client) {
 	for _, h := range k.held {
 		if h.c == c && h.valid(now) {
 			k.violate(ruleSuspend, "%v", h)
-		}
-	}
-}
-
-// replayed notes the tokens of requests that the network has sent again: their keys may come back, and die by their TTL.
-func (k *checker) replayed(packet [][]string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, args := range packet {
-		for _, a := range args {
-			k.copies[a] = true
 		}
 	}
 }

@@ -30,8 +30,8 @@ const socketBuffer = 256
 var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
 
 // serve executes packets until the connection ends. A packet that has left the client arrives even if the client has closed its end
-// meanwhile. So the bytes of an old connection may land behind those of a new one.
-func (l *link) serve(far net.Conn, p *process) {
+// meanwhile. So the bytes of an old connection may land behind those of a new one. meant is the host whose name the client has dialed.
+func (l *link) serve(far net.Conn, p *process, meant *host) {
 	there, back, pushes := make(chan *packet, socketBuffer), make(chan *packet, socketBuffer), make(chan []byte, 256)
 	session := peer.Session{Push: func(b []byte) {
 		select {
@@ -49,6 +49,9 @@ func (l *link) serve(far net.Conn, p *process) {
 
 	broken := false
 	for k := range there {
+		if meant != l.h {
+			l.c.w.check.misled(l.c.w.nodes[meant.index], k.commands)
+		}
 		if broken = !l.arrive(p, &session, k); broken {
 			l.asked.Add(-1)
 			break

@@ -1,9 +1,12 @@
 package sim
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // troubled notes for how long from now on a fault is felt.
@@ -17,6 +20,26 @@ func (k *checker) troubled(n *node, d time.Duration) {
 type suspect struct {
 	node  *node
 	token string
+}
+
+// replayed notes the tokens of requests that the network has sent again: their keys may come back, and die by their TTL.
+func (k *checker) replayed(packet [][]string) { k.orphan(nil, packet) }
+
+// misled notes the tokens of releases that were meant for a node, but went to another server. Its answer is all that the client can know.
+func (k *checker) misled(meant *node, packet [][]string) {
+	k.orphan(meant, slices.DeleteFunc(slices.Clone(packet), func(args []string) bool {
+		return !slices.Contains(args, protocol.Release.String()) && !slices.Contains(args, protocol.Unlock.String())
+	}))
+}
+
+func (k *checker) orphan(n *node, packet [][]string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, args := range packet {
+		for _, a := range args {
+			k.orphans[suspect{n, a}] = true
+		}
+	}
 }
 
 // suspects checks that no key of a token that nobody holds stays for long. The limit is a node timeout and three seconds
@@ -53,7 +76,8 @@ func (k *checker) excused(n *node, token string) bool {
 	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
 	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
-		k.copies[token] || v.back || // a replay or old data has undone its release
+		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
+		k.orphans[suspect{n, token}] || // the node's name led elsewhere
 		n.slot.InCluster() && v.left != nil && v.left != m.Server || // so has a change of master
 		m.wasSetBack() // the server accepts late requests
 }

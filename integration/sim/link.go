@@ -113,6 +113,7 @@ func (l *link) close(way *gate, d time.Duration) {
 // dial is the client's dialer for this host.
 func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	l.c.machine.thaw()
+	meant := l.h
 	l = cmp.Or(l.astray.Load(), l)
 	f := l.fate()
 	if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
@@ -123,7 +124,7 @@ func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.c.w.wires.Go(func() { l.serve(far, p) })
+	l.c.w.wires.Go(func() { l.serve(far, p, meant) })
 	return &socket{Conn: near, m: l.c.machine, run: l.c.w.wires.Go, closed: make(chan struct{})}, nil
 }
 
