@@ -121,7 +121,7 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 
 // Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
-	r := NewRig(t, Slow, Real)
+	r := NewRig(t, Timed, Real) // with a longer node timeout, a call outlasts the loading
 	s := slowLoader(t, r, 1000)
 	require.NoError(t, s.Client().Save(bg).Err())
 
