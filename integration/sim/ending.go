@@ -115,9 +115,23 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
 	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
 	case lost.Reason != redlock.LossTaken && rivals: // nodes were taken away, and rivals occupied the spare ones
+	case lost.Reason == redlock.LossSilence && h.root.grace > 0 && k.hasNoSpareYet(h):
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)
 	}
+}
+
+// hasNoSpareYet returns whether just K nodes have granted a lock, and too little time has passed to replace one of them. The first renewal
+// comes after a node timeout and gives a spare node the key. It waits for the silent node for up to two more, because that answer may show a
+// loss. The spare node confirms the next try, a tenth of the TTL later at most. All that fits into a TTL, but a grace may begin before.
+func (k *checker) hasNoSpareYet(h *hold) bool {
+	p, granted := k.w.plan, 0
+	for _, n := range k.w.nodes {
+		if n.votes.said(h.Token()).answer > 0 {
+			granted++
+		}
+	}
+	return granted == p.Need && k.w.now()-h.root.got < 3*p.NodeTimeout+p.TTL/10+10*p.Delay
 }
 
 // told checks that a holder learns of the end of its lock in time: within a tick of that end, or of the moment in which its process went

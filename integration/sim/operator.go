@@ -75,7 +75,9 @@ func (x *nemesis) revoke(nodes []*node) bool {
 		time.Sleep(between(x.rng, 0, x.w.plan.Delay))
 		if owners := n.Tokens(key); !n.master().isDown() && slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(marked, owners...)
-			longest, done = max(longest, n.mark(resource, token.ID(h.Token()), longest)), append(done, n)
+			if lasts, ok := n.mark(resource, token.ID(h.Token()), longest); ok {
+				longest, done = max(longest, lasts), append(done, n)
+			}
 		}
 	}
 	if len(nodes) < x.w.plan.Nodes {
@@ -90,16 +92,16 @@ func (x *nemesis) revoke(nodes []*node) bool {
 	return true
 }
 
-// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard.
-func (n *node) mark(resource, id string, least time.Duration) time.Duration {
+// mark runs the revoke script, and returns how long the mark lasts: no longer than the guard. A cluster that is down refuses it.
+func (n *node) mark(resource, id string, least time.Duration) (_ time.Duration, ok bool) {
 	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 	keys := []string{n.keyspace().Lock(resource), n.keyspace().Readers(resource)}
 	reply := n.master().Eval(protocol.RevokeScript.Source, keys, id, millis(least), millis(n.w.plan.TTL))
 	lasts, err := time.ParseDuration(reply.Text + "ms")
-	if err != nil {
+	if err != nil && !strings.HasSuffix(reply.Text, "the cluster is down") {
 		n.w.check.report(ruleRefused, "revoking %q on %s: %s", resource, n.name, reply.Text)
 	}
-	return lasts
+	return lasts, err == nil
 }
 
 func isMark(value string) bool { return strings.HasPrefix(value, protocol.RevokedPrefix) }

@@ -93,6 +93,10 @@ func (k *checker) patient() {
 		if w.detours = max(w.detours, k.multiRivals(w)); w.detours > 0 {
 			w.backoff = protocol.OfferLasts / 2
 		}
+		limit := limit
+		if slices.ContainsFunc(w.resources, k.expiresUnannounced) {
+			limit += time.Second // between two polls
+		}
 		switch {
 		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit: // then it asks as TryLock does
 			w.free = 0
@@ -102,6 +106,13 @@ func (k *checker) patient() {
 			k.violate(ruleWaits, "%v, free since %v", w, w.free)
 		}
 	}
+}
+
+// expiresUnannounced returns whether a resource's last owner has left a minimum hold behind, and ended its pool. Then no release wakes the
+// waiting calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
+func (k *checker) expiresUnannounced(resource string) bool {
+	h := k.last[resource]
+	return h != nil && h.minHold > 0 && h.pool.isClosed()
 }
 
 // detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
