@@ -49,12 +49,12 @@ func (l *link) serve(far net.Conn, p *process, meant *host) {
 
 	broken := false
 	for k := range there {
-		if meant != l.h {
-			l.c.w.check.misled(l.c.w.nodes[meant.index], k.commands)
-		}
 		if broken = !l.arrive(p, &session, k); broken {
 			l.asked.Add(-1)
 			break
+		}
+		if meant != l.h {
+			l.c.w.check.misled(l.c.w.nodes[meant.index], k.commands)
 		}
 		k.due = time.Now().Add(k.back)
 		back <- k

@@ -115,7 +115,7 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
 	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
 	case lost.Reason != redlock.LossTaken && rivals: // nodes were taken away, and rivals occupied the spare ones
-	case lost.Reason == redlock.LossSilence && h.root.grace > 0 && k.hasNoSpareYet(h):
+	case lost.Reason == redlock.LossSilence && graceOf(h) > 0 && k.hasNoSpareYet(h):
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)
 	}
@@ -131,7 +131,7 @@ func (k *checker) hasNoSpareYet(h *hold) bool {
 			granted++
 		}
 	}
-	return granted == p.Need && k.w.now()-h.root.got < 3*p.NodeTimeout+p.TTL/10+10*p.Delay
+	return granted == p.Need && k.w.now()-h.root.got < 3*min(p.NodeTimeout, h.TTL()/4)+h.TTL()/10+10*p.Delay
 }
 
 // told checks that a holder learns of the end of its lock in time: within a tick of that end, or of the moment in which its process went

@@ -23,21 +23,22 @@ type suspect struct {
 }
 
 // replayed notes the tokens of requests that the network has sent again: their keys may come back, and die by their TTL.
-func (k *checker) replayed(packet [][]string) { k.orphan(nil, packet) }
+func (k *checker) replayed(packet [][]string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, a := range slices.Concat(packet...) {
+		k.orphans[suspect{nil, a}] = true
+	}
+}
 
 // misled notes the tokens of releases that were meant for a node, but went to another server. Its answer is all that the client can know.
 func (k *checker) misled(meant *node, packet [][]string) {
-	k.orphan(meant, slices.DeleteFunc(slices.Clone(packet), func(args []string) bool {
-		return !slices.Contains(args, protocol.Release.String()) && !slices.Contains(args, protocol.Unlock.String())
-	}))
-}
-
-func (k *checker) orphan(n *node, packet [][]string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, args := range packet {
-		for _, a := range args {
-			k.orphans[suspect{n, a}] = true
+	args := slices.Concat(packet...)
+	for i := 1; i < len(args); i++ {
+		if op := args[i-1]; op == protocol.Release.String() || op == protocol.Unlock.String() {
+			k.orphans[suspect{meant, args[i]}] = true
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (k *checker) patient() {
 // waiting calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
 func (k *checker) expiresUnannounced(resource string) bool {
 	h := k.last[resource]
-	return h != nil && h.minHold > 0 && h.pool.isClosed()
+	return h != nil && h.minHold > 0 && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.got+h.minHold+k.w.plan.NodeTimeout
 }
 
 // detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
