@@ -63,6 +63,7 @@ type checker struct {
 
 	mu       sync.Mutex                // guards the fields below
 	held     []*hold                   // in use, or owners still
+	minHolds []*hold                   // all that had a minimum hold
 	tampered map[string]tampering      // by token
 	calls    map[*waiting]bool         // that wait
 	led      []string                  // the resource of each call of Lead that has not returned
@@ -113,6 +114,7 @@ func (k *checker) took(h *hold) bool {
 		return true
 	}
 	if h.minHold > 0 {
+		k.minHolds = append(k.minHolds, h)
 		h.keepUntil, h.onceUntil = k.holdEnd(h), k.onceEnd(h)
 		k.kepts[h.Token()] = h.got + h.minHold + k.w.plan.NodeTimeout + 3*time.Second
 	}

@@ -108,11 +108,14 @@ func (k *checker) patient() {
 	}
 }
 
-// expiresUnannounced returns whether a resource's last owner has left a minimum hold behind, and ended its pool. Then no release wakes the
-// waiting calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
+// expiresUnannounced returns whether a resource's last owner, or one of its last readers, has left a minimum hold behind, and ended its pool.
+// Then no release wakes the waiting calls, and the hold has shortened the expiry that their denials showed. k.mu must be held.
 func (k *checker) expiresUnannounced(resource string) bool {
-	h := k.last[resource]
-	return h != nil && h.minHold > 0 && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.got+h.minHold+k.w.plan.NodeTimeout
+	writer := k.wrote[resource]
+	return slices.ContainsFunc(k.minHolds, func(h *hold) bool {
+		isLast := h == k.last[resource] || h.reads && slices.Contains(h.resources, resource) && (writer == nil || writer.got <= h.got)
+		return isLast && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.got+h.minHold+k.w.plan.NodeTimeout
+	})
 }
 
 // detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
