@@ -70,6 +70,26 @@ func TestAConnectionThatOutlivesAFreezeGetsNoVote(t *testing.T) {
 	})
 }
 
+// Our VM is paused, clocks included, while the master is replaced. Then we reach no server for longer than the guard, but less than F.
+func TestAPauseOfOurClocksDoesNotProlongAnOldMastersVote(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		const guard = failover / 3
+		old := gs[0].now()
+		p := pinned(t, old, WithRestartGuard(guard), WithTTL(guard))
+		warm(t, p)
+		old.Refuse()
+		gs[0].promote(desert)
+		old.Step(2 * failover)
+		time.Sleep(guard + time.Second)
+		old.Accept()
+		for range 30 {
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum, "an old master votes after a pause")
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
 // Its min-replicas-max-lag is too long, or its clocks stood still: it never refuses a write.
 func TestAnOldMasterThatNeverStopsCountsForFAtMost(t *testing.T) {
 	withEachPermission(t, func(t *testing.T, gs []*group, _ bool) {

@@ -32,8 +32,8 @@ func (v *Voter) Compare(s Sample) bool {
 	if vs.restartsClock(v.index) {
 		v.settleClock()
 	}
-	if clock.Elapsed(b.last.Heard, s.Asked) > vs.Guard {
-		*b = baselines{} // no lock of ours rests on what the node said that long ago
+	if clock.Elapsed(b.last.Heard, s.Asked) > vs.readingLasts() {
+		*b = baselines{}
 	}
 
 	// 2. Compare.
@@ -57,6 +57,10 @@ func (v *Voter) Compare(s Sample) bool {
 	}
 	return !b.unsettled.proven()
 }
+
+// readingLasts returns for how long the last reading of a clock is kept: until nothing from its time is believed any more, for a pause of our
+// clocks would prolong that unnoticed. A lock lasts for a guard. What witnesses say of a master lasts for F, and may be newer than the reading.
+func (vs *Voters) readingLasts() time.Duration { return max(vs.Guard, 2*vs.Failover) }
 
 // settleClock drops the readings that would show again what a check has settled.
 func (v *Voter) settleClock() {
