@@ -42,6 +42,24 @@ func TestARequestThatLandsLateIsUndone(t *testing.T) {
 	})
 }
 
+func TestARequestThatLandsAfterItsReleaseIsUndoneWithinASecond(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.delay(300 * time.Millisecond)
+		requireNoQuorum(t, p, "a")
+		time.Sleep(100 * time.Millisecond)
+		token := ps[0].Owner("lock:a")
+		require.NotEmpty(t, token)
+		ps.delay(0)
+		time.Sleep(700 * time.Millisecond)
+		require.Zero(t, leftovers(ps))
+
+		ps.set("lock:a", peer.Value{S: token}) // as a copy of the request does that was delayed for longer
+		time.Sleep(time.Second)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
 func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)

@@ -27,6 +27,8 @@ const (
 	undoBatch = 64
 	// undoRetry is the pause before a release that a server refused, or did not answer, is tried again.
 	undoRetry = 200 * time.Millisecond
+	// undoRepeat is the longest pause between the releases of a token in doubt. A clock reading over a slow link puts its latest second far ahead.
+	undoRepeat = time.Second
 )
 
 // noteDoubt notes that a request without an answer may still create keys, if any of its bytes may have left.
@@ -157,7 +159,7 @@ func (n *Node) settleUndo(u *undo, v protocol.Answer, second int64, asked time.D
 		n.undos.remove(u)
 		n.undone.Add(1)
 	case v.Kind == protocol.Granted && second > 0:
-		n.undos.retry(u, asked+max(n.server.untilPast(u.latest, asked), time.Millisecond))
+		n.undos.retry(u, asked+min(max(n.server.untilPast(u.latest, asked), time.Millisecond), undoRepeat))
 	default: // refused or unanswered; never at once, for a server that chokes on it would be asked without end
 		n.undos.retry(u, asked+undoRetry)
 	}
