@@ -77,7 +77,7 @@ var voterMutants = []mutant{
 		one(mandate, "return vs.term() - clock.Elapsed(", "return 2*vs.term() - clock.Elapsed("),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
 	{"a clock reading is forgotten before a mandate ends",
-		one("internal/voters/clocks.go", "max(vs.Guard, 2*vs.Failover)", "vs.Guard"),
+		one("internal/voters/clocks.go", "max(vs.Guard, 2*vs.term())", "vs.Guard"),
 		check{locktest, "TestAPauseOfOurClocksDoesNotProlongAnOldMastersVote", "an old master votes after a pause"}},
 	{"a mandate counts from the acknowledgement",
 		one(mandate, "m.given, m.from = true, p.began", "m.given, m.from = true, began"),

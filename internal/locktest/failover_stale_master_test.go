@@ -70,24 +70,30 @@ func TestAConnectionThatOutlivesAFreezeGetsNoVote(t *testing.T) {
 	})
 }
 
-// Our VM is paused, clocks included, while the master is replaced. Then we reach no server for longer than the guard, but less than F.
+// Our VM is paused, clocks included, while the master is replaced. Then we reach no server for longer than the guard, but less than a
+// mandate lasts.
 func TestAPauseOfOurClocksDoesNotProlongAnOldMastersVote(t *testing.T) {
-	onGroups(t, 1, func(t *testing.T, gs []*group) {
-		const guard = failover / 3
-		old := gs[0].now()
-		p := pinned(t, old, WithRestartGuard(guard), WithTTL(guard))
-		warm(t, p)
-		old.Refuse()
-		gs[0].promote(desert)
-		old.Step(2 * failover)
-		time.Sleep(guard + time.Second)
-		old.Accept()
-		for range 30 {
-			_, err := p.TryLock(bg, "a")
-			require.ErrorIs(t, err, ErrNoQuorum, "an old master votes after a pause")
-			time.Sleep(100 * time.Millisecond)
-		}
-	})
+	for _, c := range []struct{ guard, f, cutOff time.Duration }{
+		{5 * time.Second, failover, 6 * time.Second},
+		{time.Second, 500 * time.Millisecond, 1200 * time.Millisecond}, // a mandate lasts for 3 s all the same
+	} {
+		runInBubble(t, fmt.Sprint("F ", c.f), func(t *testing.T) {
+			gs := newGroups(t, 1)
+			old := gs[0].now()
+			p := pinned(t, old, WithRestartGuard(c.guard), WithTTL(c.guard), WithFailover(c.f))
+			warm(t, p)
+			old.Refuse()
+			gs[0].promote(desert)
+			old.Step(time.Minute)
+			time.Sleep(c.cutOff)
+			old.Accept()
+			for range 30 {
+				_, err := p.TryLock(bg, "a")
+				require.ErrorIs(t, err, ErrNoQuorum, "an old master votes after a pause")
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
 }
 
 // Its min-replicas-max-lag is too long, or its clocks stood still: it never refuses a write.

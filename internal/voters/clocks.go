@@ -59,8 +59,13 @@ func (v *Voter) Compare(s Sample) bool {
 }
 
 // readingLasts returns for how long the last reading of a clock is kept: until nothing from its time is believed any more, for a pause of our
-// clocks would prolong that unnoticed. A lock lasts for a guard. What witnesses say of a master lasts for F, and may be newer than the reading.
-func (vs *Voters) readingLasts() time.Duration { return max(vs.Guard, 2*vs.Failover) }
+// clocks would prolong that unnoticed. A lock lasts for a guard. What witnesses say lasts for a term, and may be newer than the reading.
+func (vs *Voters) readingLasts() time.Duration {
+	if vs.Failover == 0 { // no server needs witnesses
+		return vs.Guard
+	}
+	return max(vs.Guard, 2*vs.term())
+}
 
 // settleClock drops the readings that would show again what a check has settled.
 func (v *Voter) settleClock() {
@@ -140,7 +145,7 @@ func (vs *Voters) Now() clock.Instant {
 	return vs.Clock.Pace()
 }
 
-// MaxClockAge returns how old the last reading of a node's clock may be. One older than the guard could not be compared with.
+// MaxClockAge returns how old the last reading of a node's clock may be. It stays well below readingLasts.
 func (vs *Voters) MaxClockAge() time.Duration {
 	const longest, shortest = time.Second, 2 * time.Millisecond
 	if vs.Guard == 0 {
