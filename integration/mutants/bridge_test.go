@@ -70,6 +70,9 @@ var bridgeMutants = []mutant{
 	{"an undo list stays with a node that lost its server",
 		one("internal/node/connect.go", "if id == n.lastServer {", "if false {"),
 		check{locktest, "TestPendingReleasesFollowAServerToAnotherNode", "require.Empty"}},
+	{"an undo list goes with a node to its next server",
+		one("internal/node/connect.go", "if id != n.lastServer {", "if false {"),
+		check{locktest, "TestPendingReleasesStayWithAServerThatItsNodeHasLeft", "a key stays on the server that its node has left"}},
 
 	{"a reserved fence is not stored",
 		one("reserve.go", "fence.Text(f)", "r.Fence"),

@@ -437,6 +437,31 @@ func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
 	})
 }
 
+// Node 0 has node 1's server, which applies an acquire too late. Then the names are repaired, in either order.
+func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
+	for _, order := range [][]int{{0, 1}, {1, 0}} {
+		runOnPeers(t, fmt.Sprint(order), 3, func(t *testing.T, ps Peers) {
+			z := newZone(ps)
+			z.point(0, ps[1].Dial)
+			z.point(1, belated(ps[1].Dial))
+			p := z.pool(t)
+			keepLocking(t, p, time.Second)
+			z.point(0, noSuchHost)
+			z.point(1, noSuchHost)
+			ps[1:2].delay(300 * time.Millisecond)
+			requireNoQuorum(t, p, "a")
+			time.Sleep(time.Second)
+			require.NotEmpty(t, ps[1].Owner("lock:a"))
+			ps.delay(0)
+			for _, i := range order {
+				z.point(i, ps[i].Dial)
+				time.Sleep(time.Second)
+			}
+			require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
+		})
+	}
+}
+
 // Node 0 has node 1's server, and moves on to its own, which has no vote.
 func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {

@@ -277,6 +277,9 @@ func (n *Node) useConn(d dialed) error {
 		}
 		return err
 	}
+	if id != n.lastServer {
+		n.shareUndos()
+	}
 	n.lastServer = id
 	n.voters.Assign(n.index, runID)
 	n.conn, n.lookup.last = d.conn, n.clock.Mono()

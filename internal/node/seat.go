@@ -126,20 +126,42 @@ func (n *Node) inherit(id protocol.ServerID) {
 // passUndos gives the undo list to the node that now speaks for its server, if there is one.
 func (n *Node) passUndos(to *Node) {
 	n.mu.Lock()
-	var pending []*undo
+	var pending []undo
 	if to != nil && !n.closing {
-		pending, n.undos.entries, n.undos.tokens = n.undos.entries, nil, nil
+		pending, n.undos.entries, n.undos.tokens = n.undos.all(), nil, nil
 	}
 	n.mu.Unlock()
-	if len(pending) == 0 {
+	if len(pending) > 0 {
+		to.receiveUndos(pending)
+	}
+}
+
+// shareUndos copies the undo list to the nodes whose names have led to this node's last server, too. It keeps the list itself: its new
+// server may be the old one, restarted with its keys.
+func (n *Node) shareUndos() {
+	n.mu.Lock()
+	pending := n.undos.all()
+	n.mu.Unlock()
+	if len(pending) == 0 || n.lastServer == protocol.UnknownServer {
 		return
 	}
-	to.mu.Lock()
-	defer to.mu.Unlock()
-	for _, u := range pending {
-		to.undoDropped.Add(uint64(to.undos.add(u)))
+	n.seating.Lock()
+	defer n.seating.Unlock()
+	for _, other := range n.abreast {
+		if other != n && (other.reached == n.lastServer || other.hadSeat(n.lastServer, n.clock.Mono())) {
+			other.receiveUndos(pending)
+		}
 	}
-	to.Wake()
+}
+
+// receiveUndos adds another node's entries to the undo list.
+func (n *Node) receiveUndos(pending []undo) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, u := range pending {
+		n.undoDropped.Add(uint64(n.undos.add(&u)))
+	}
+	n.Wake()
 }
 
 // speakerFor returns the node that speaks for a server; nil if none does.

@@ -268,6 +268,15 @@ func (l *undoList) retry(u *undo, due time.Duration) {
 
 func (l *undoList) remove(u *undo) { delete(l.tokens, u.token) }
 
+// all returns copies of the entries, except for those of a try under way.
+func (l *undoList) all() []undo {
+	all := make([]undo, len(l.entries))
+	for i, u := range l.entries {
+		all[i] = *u
+	}
+	return all
+}
+
 // len counts the tokens that may still own keys, including those of a try under way.
 func (l *undoList) len() int { return len(l.tokens) }
 
