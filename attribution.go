@@ -3,7 +3,6 @@ package redlock
 import (
 	"slices"
 
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -105,25 +104,5 @@ func (s *strays) with(server protocol.ServerID) *strays {
 func (g *grant) inherit(from *grant) {
 	if from.mayHold {
 		g.mayHold, g.everHeld, g.inDoubt = true, g.everHeld || from.everHeld, g.inDoubt || from.inDoubt
-	}
-}
-
-// missedServer returns the server that got the keys from node i, if another one has answered their release. a.mu must be held.
-func (r *round) missedServer(i int, v protocol.Answer) protocol.ServerID {
-	if had := r.acq.grants[i].server; r.Op.Releases() && v.Server != protocol.UnknownServer && v.Server != had {
-		return had
-	}
-	return protocol.UnknownServer
-}
-
-// releaseOn repeats a release on the node that now speaks for a server, unless the round has asked that node.
-func (r *round) releaseOn(server protocol.ServerID) {
-	for i, n := range r.q.nodes {
-		if n.Server() != server || slices.ContainsFunc(r.requests, func(req nodeRequest) bool { return req.node == i }) {
-			continue
-		}
-		question := &protocol.Question{Op: protocol.Release, Keys: r.Keys, Token: r.Token, Next: r.Next.Deferred(), TTL: r.TTL, Timeout: r.Timeout}
-		n.Submit(&node.Request{Question: question, Handler: &pollRequest{}})
-		n.Wake()
 	}
 }

@@ -160,7 +160,8 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
-	missed := r.missedServer(req.node, v)
+	holder := a.grants[req.node].server
+	missed := r.Op.Releases() && (holder == protocol.UnknownServer || holder != v.Server)
 	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted
@@ -181,8 +182,8 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err(), ErrHeld)
 	stray := v.Kind == protocol.Denied && r.kind == acquiring && r.Place != protocol.NoPlace && a.phase == dead && r.verdict == won
 	a.mu.Unlock()
-	if missed != protocol.UnknownServer {
-		r.releaseOn(missed)
+	if missed { // the node may have left the server that got the keys
+		r.q.nodes[req.node].Owe(holder, &req.Request)
 	}
 	if stray { // it has queued a call that was served and has unlocked meanwhile
 		r.q.lines.Withdraw(req.node, r.Keys, r.Place)

@@ -299,6 +299,26 @@ func TestAReleaseFollowsAServerThatLeavesItsNode(t *testing.T) {
 	})
 }
 
+// The same, but node 0 has lost its own server, too, when the release comes.
+func TestAReleaseThatFailsFollowsAServerThatHasLeftItsNode(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, noSuchHost)
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p, WithLease(20*time.Second))
+		for _, to := range []target{ps[0].Dial, noSuchHost} {
+			z.move(0, to)
+			time.Sleep(2 * time.Second)
+		}
+		require.NoError(t, l.Unlock(bg))
+		z.point(1, ps[1].Dial)
+		time.Sleep(time.Second)
+		require.Empty(t, ps[1].Owner("lock:a"))
+	})
+}
+
 // Node 0's own server answers a renewal that node 1 was too late for. So only the acquire has reached node 1's server.
 func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
@@ -439,27 +459,52 @@ func TestPendingReleasesFollowAServerToAnotherNode(t *testing.T) {
 
 // Node 0 has node 1's server, which applies an acquire too late. Then the names are repaired, in either order.
 func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
-	for _, order := range [][]int{{0, 1}, {1, 0}} {
-		runOnPeers(t, fmt.Sprint(order), 3, func(t *testing.T, ps Peers) {
-			z := newZone(ps)
-			z.point(0, ps[1].Dial)
-			z.point(1, belated(ps[1].Dial))
-			p := z.pool(t)
-			keepLocking(t, p, time.Second)
-			z.point(0, noSuchHost)
-			z.point(1, noSuchHost)
-			ps[1:2].delay(300 * time.Millisecond)
-			requireNoQuorum(t, p, "a")
-			time.Sleep(time.Second)
-			require.NotEmpty(t, ps[1].Owner("lock:a"))
-			ps.delay(0)
-			for _, i := range order {
-				z.point(i, ps[i].Dial)
+	for _, other := range []string{"shared", "swapped", "dead"} {
+		for _, order := range [][]int{{0, 1}, {1, 0}} {
+			runOnPeers(t, fmt.Sprint(other, order), 3, func(t *testing.T, ps Peers) {
+				z := newZone(ps)
+				z.point(0, ps[1].Dial)
+				z.point(1, map[string]target{"shared": belated(ps[1].Dial), "swapped": ps[0].Dial, "dead": noSuchHost}[other])
+				p := z.pool(t)
+				keepLocking(t, p, time.Second)
+				z.point(0, noSuchHost)
+				z.point(1, noSuchHost)
+				ps[:2].delay(300 * time.Millisecond)
+				requireNoQuorum(t, p, "a")
 				time.Sleep(time.Second)
-			}
-			require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
-		})
+				require.NotEmpty(t, ps[1].Owner("lock:a"))
+				ps.delay(0)
+				for _, i := range order {
+					z.point(i, ps[i].Dial)
+					time.Sleep(time.Second)
+				}
+				require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
+			})
+		}
 	}
+}
+
+// The same, but the other nodes grant a lease, which is released only after the repair.
+func TestALaterReleaseReachesAServerThatItsNodeHasLeft(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, noSuchHost)
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		z.point(0, noSuchHost)
+		ps[1:2].delay(300 * time.Millisecond)
+		l := mustLock(t, p, WithLease(20*time.Second))
+		time.Sleep(time.Second)
+		require.Equal(t, l.Token(), ps[1].Owner("lock:a"))
+		ps.delay(0)
+		z.point(0, ps[0].Dial)
+		z.point(1, ps[1].Dial)
+		time.Sleep(5 * time.Second)
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
+	})
 }
 
 // Node 0 has node 1's server, and moves on to its own, which has no vote.

@@ -277,15 +277,12 @@ func (n *Node) useConn(d dialed) error {
 		}
 		return err
 	}
-	if id != n.lastServer {
-		n.shareUndos()
-	}
-	n.lastServer = id
 	n.voters.Assign(n.index, runID)
 	n.conn, n.lookup.last = d.conn, n.clock.Mono()
 	n.window, n.scriptLost, n.clockStale = openWindow(d.conn.wire, n.Wake), false, false
 	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono-d.found.clock.Asked.Mono)
 	n.live.Store(d.conn)
+	n.changeServer(id)
 	n.noteClock(d.found.clock.Micros, d.found.clock.Asked.Mono)
 	n.mu.Lock()
 	n.down = nil

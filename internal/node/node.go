@@ -75,7 +75,7 @@ type Node struct {
 	dialing         *dialing      // nil while no connection is being made
 	lookup          lookup
 	queueDoubt      queueDoubt
-	lastServer      protocol.ServerID // whose releases are on the undo list
+	lastServer      protocol.ServerID // whose releases are on the undo list; written under mu, because Owe reads it
 	reportedLost    bool              // the operator knows that it is out of reach
 	voterDue        bool              // there is something to do for the node's vote
 

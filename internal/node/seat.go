@@ -128,29 +128,11 @@ func (n *Node) passUndos(to *Node) {
 	n.mu.Lock()
 	var pending []undo
 	if to != nil && !n.closing {
-		pending, n.undos.entries, n.undos.tokens = n.undos.all(), nil, nil
+		pending = n.undos.flush()
 	}
 	n.mu.Unlock()
 	if len(pending) > 0 {
 		to.receiveUndos(pending)
-	}
-}
-
-// shareUndos copies the undo list to the nodes whose names have led to this node's last server, too. It keeps the list itself: its new
-// server may be the old one, restarted with its keys.
-func (n *Node) shareUndos() {
-	n.mu.Lock()
-	pending := n.undos.all()
-	n.mu.Unlock()
-	if len(pending) == 0 || n.lastServer == protocol.UnknownServer {
-		return
-	}
-	n.seating.Lock()
-	defer n.seating.Unlock()
-	for _, other := range n.abreast {
-		if other != n && (other.reached == n.lastServer || other.hadSeat(n.lastServer, n.clock.Mono())) {
-			other.receiveUndos(pending)
-		}
 	}
 }
 

@@ -63,12 +63,17 @@ func (n *Node) undoLaterLocked(r *Request) {
 	dropped := n.undos.add(&undo{
 		keys: r.Keys, token: r.Token, next: r.Next.Deferred(), latest: latest,
 		due:    min(due, now+undoRetry), // once at once: most often nothing of it is left
-		expiry: due + min(r.TTL, clock.Forever) + time.Second,
+		expiry: r.keysEnd(due),
 	})
 	n.undoDropped.Add(uint64(dropped))
 	if first {
 		n.events.UndoPending(n.name, n.undos.len(), n.down)
 	}
+}
+
+// keysEnd returns when the keys of a release have expired, if they were last written at the given time.
+func (r *Request) keysEnd(written time.Duration) time.Duration {
+	return written + min(r.TTL, clock.Forever) + time.Second
 }
 
 // upkeepDueLocked returns when the server's clock has to be read, or something has to be undone. n.mu must be held.
@@ -184,6 +189,8 @@ type undoList struct {
 	// release needs the same care. In the order in which they came, which is nearly that of their seconds.
 	uncertain map[string]int64
 	order     []string
+
+	arrears arrears
 }
 
 // doubt notes that a request for token may be applied until the given second of the server's clock.
@@ -274,6 +281,13 @@ func (l *undoList) all() []undo {
 	for i, u := range l.entries {
 		all[i] = *u
 	}
+	return all
+}
+
+// flush removes all entries, and returns them. No try may be under way.
+func (l *undoList) flush() []undo {
+	all := l.all()
+	l.entries, l.tokens = nil, nil
 	return all
 }
 
