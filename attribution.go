@@ -106,3 +106,25 @@ func (g *grant) inherit(from *grant) {
 		g.mayHold, g.everHeld, g.inDoubt = true, g.everHeld || from.everHeld, g.inDoubt || from.inDoubt
 	}
 }
+
+// missedRelease is a release that the server with the keys has not answered. Its node may have left that server.
+type missedRelease struct {
+	*nodeRequest
+	holder protocol.ServerID // that server, if it has answered an earlier request
+}
+
+// noteMissed keeps a release that its holder has not answered. a.mu must be held.
+func (r *round) noteMissed(req *nodeRequest, v protocol.Answer) {
+	if holder := r.acq.grants[req.node].server; r.Op.Releases() && (holder == protocol.UnknownServer || holder != v.Server) {
+		r.missed = append(r.missed, missedRelease{req, holder})
+	}
+}
+
+// takeMissed returns those releases once all nodes have answered. Any earlier, one could overtake the round's own request to its server,
+// and the missing key would count towards a loss. a.mu must be held.
+func (r *round) takeMissed() []missedRelease {
+	if r.outstanding > 0 {
+		return nil
+	}
+	return r.missed
+}

@@ -45,6 +45,7 @@ type round struct {
 	tally       tally
 	bridged     int // grants of waiting nodes, also after the verdict
 	outstanding int // requests without an answer
+	missed      []missedRelease
 
 	room struct { // saves two allocations
 		votes    [usualNodes]ballot
@@ -160,8 +161,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
-	holder := a.grants[req.node].server
-	missed := r.Op.Releases() && (holder == protocol.UnknownServer || holder != v.Server)
+	r.noteMissed(req, v)
 	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted
@@ -179,11 +179,12 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || complete
+	missed := r.takeMissed()
 	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err(), ErrHeld)
 	stray := v.Kind == protocol.Denied && r.kind == acquiring && r.Place != protocol.NoPlace && a.phase == dead && r.verdict == won
 	a.mu.Unlock()
-	if missed { // the node may have left the server that got the keys
-		r.q.nodes[req.node].Owe(holder, &req.Request)
+	for _, m := range missed {
+		r.q.nodes[m.node].Owe(m.holder, &m.Request)
 	}
 	if stray { // it has queued a call that was served and has unlocked meanwhile
 		r.q.lines.Withdraw(req.node, r.Keys, r.Place)

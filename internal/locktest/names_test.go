@@ -319,6 +319,23 @@ func TestAReleaseThatFailsFollowsAServerThatHasLeftItsNode(t *testing.T) {
 	})
 }
 
+// Node 0 cannot reach any server again, and node 1 gets the one that has missed a release.
+func TestPendingReleasesLeaveANodeThatStaysDown(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		z.point(0, ps[1].Dial)
+		z.point(1, noSuchHost)
+		p := z.pool(t)
+		keepLocking(t, p, time.Second)
+		l := mustLock(t, p, WithLease(20*time.Second))
+		z.move(0, noSuchHost)
+		require.NoError(t, l.Unlock(bg))
+		z.point(1, ps[1].Dial)
+		time.Sleep(2 * time.Second)
+		require.Zero(t, leftovers(ps))
+	})
+}
+
 // Node 0's own server answers a renewal that node 1 was too late for. So only the acquire has reached node 1's server.
 func TestARenewalDoesNotMakeALockForgetAServer(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
@@ -469,6 +486,7 @@ func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
 				keepLocking(t, p, time.Second)
 				z.point(0, noSuchHost)
 				z.point(1, noSuchHost)
+				time.Sleep(10 * time.Millisecond) // a dial may be under way
 				ps[:2].delay(300 * time.Millisecond)
 				requireNoQuorum(t, p, "a")
 				time.Sleep(time.Second)

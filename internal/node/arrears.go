@@ -27,17 +27,13 @@ func (n *Node) Owe(holder protocol.ServerID, r *Request) {
 	if holder != protocol.UnknownServer && holder != n.lastServer { // or else it is on the undo list
 		n.undos.arrears.open(holder)
 	}
-	owed := false
 	for server, d := range n.undos.arrears {
 		if _, doubt := d.undos.uncertain[r.Token]; doubt || server == holder {
 			d.add(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), due: now, expiry: r.keysEnd(now)})
-			owed = true
 		}
 	}
 	n.mu.Unlock()
-	if owed {
-		n.payArrears()
-	}
+	n.payArrears()
 }
 
 // changeServer notes that the node is connected to a server, and collects what the other nodes owe to that one.
@@ -53,19 +49,39 @@ func (n *Node) changeServer(id protocol.ServerID) {
 	}
 }
 
-// payArrears gives each debt to the node that is connected to its server, if there is one.
+// payArrears gives what each server is owed to the node that is connected to it, if there is one.
 func (n *Node) payArrears() {
 	for _, to := range n.abreast {
-		var pending []undo
-		n.mu.Lock()
-		if d := n.undos.arrears[to.Server()]; d != nil && to.live.Load() != nil {
-			pending = d.undos.flush()
-		}
-		n.mu.Unlock()
-		if len(pending) > 0 {
-			to.receiveUndos(pending)
+		if server := to.Server(); server != protocol.UnknownServer && to.live.Load() != nil {
+			to.receiveUndos(n.takeOwed(server, to))
 		}
 	}
+}
+
+// takeOwed removes the releases for a server that has a node. They include the undo list if this node has lost the server to that one.
+func (n *Node) takeOwed(server protocol.ServerID, to *Node) (owed []undo) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if d := n.undos.arrears[server]; d != nil {
+		owed = d.undos.flush()
+	}
+	if to != n && server == n.lastServer && !n.closing {
+		owed = append(owed, n.undos.flush()...)
+	}
+	return owed
+}
+
+// receiveUndos adds releases to the undo list.
+func (n *Node) receiveUndos(owed []undo) {
+	if len(owed) == 0 {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, u := range owed {
+		n.undoDropped.Add(uint64(n.undos.add(&u)))
+	}
+	n.Wake()
 }
 
 // open returns a server's debt, which may be new.

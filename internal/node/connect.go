@@ -272,9 +272,7 @@ func (n *Node) useConn(d dialed) error {
 	id := serverID(runID)
 	if err := n.takeSeat(id); err != nil {
 		d.conn.close()
-		if id == n.lastServer {
-			n.passUndos(n.speakerFor(id))
-		}
+		n.payArrears()
 		return err
 	}
 	n.voters.Assign(n.index, runID)

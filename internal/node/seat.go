@@ -123,29 +123,6 @@ func (n *Node) inherit(id protocol.ServerID) {
 	}
 }
 
-// passUndos gives the undo list to the node that now speaks for its server, if there is one.
-func (n *Node) passUndos(to *Node) {
-	n.mu.Lock()
-	var pending []undo
-	if to != nil && !n.closing {
-		pending = n.undos.flush()
-	}
-	n.mu.Unlock()
-	if len(pending) > 0 {
-		to.receiveUndos(pending)
-	}
-}
-
-// receiveUndos adds another node's entries to the undo list.
-func (n *Node) receiveUndos(pending []undo) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, u := range pending {
-		n.undoDropped.Add(uint64(n.undos.add(&u)))
-	}
-	n.Wake()
-}
-
 // speakerFor returns the node that speaks for a server; nil if none does.
 func (n *Node) speakerFor(id protocol.ServerID) *Node {
 	for _, other := range n.abreast {

@@ -265,6 +265,10 @@ func (l *undoList) extend(jump time.Duration) {
 	for _, u := range l.tokens {
 		u.expiry += jump
 	}
+	for _, d := range l.arrears {
+		d.undos.extend(jump)
+		d.until += jump
+	}
 }
 
 // retry puts back an entry that is not settled yet.
