@@ -273,8 +273,9 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		}
 		return l, nil
 	}
+	delayed := t.longLease > 0 || waits.maxWait.set // a limited wait may end with a try, and so with the pause after a split vote
 	for {
-		if l, err := p.awaitLock(ctx, &req, waits); err != nil || t.longLease == 0 || !l.discardIfLost() {
+		if l, err := p.awaitLock(ctx, &req, waits); err != nil || !delayed || !l.discardIfLost() {
 			return l, err
 		}
 		if waits.isOver(q.clock.Mono() - req.since) {

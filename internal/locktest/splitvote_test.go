@@ -284,6 +284,29 @@ func TestTheWinnerOfASplitVoteHasTimeLeft(t *testing.T) {
 	})
 }
 
+// A limited wait whose first round is split ends as a try does.
+func TestTheWinnerOfASplitVoteGetsNoLockThatExpiredWhileItWaited(t *testing.T) {
+	for _, limit := range []time.Duration{0, time.Microsecond} {
+		runOnPeers(t, limit.String(), 3, func(t *testing.T, ps Peers) {
+			c := &Clock{}
+			p := newPoolAt(t, ps, c)
+			warm(t, p)
+			ps.delay(100 * time.Microsecond)
+			contendOn(ps[:1], "one", time.Millisecond)
+			contendOn(ps[1:2], "another", time.Millisecond)
+			go func() {
+				hasWon := func() bool { return ps[2].Owner("lock:a") != "" && owners(ps, "lock:a", ps[2].Owner("lock:a")) == 3 }
+				assert.Eventually(t, hasWon, time.Second, time.Millisecond)
+				c.Jump(time.Minute)
+			}()
+			_, err := p.Lock(bg, "a", WithMaxWait(limit))
+			require.ErrorContains(t, err, "lost before the call could return it")
+			time.Sleep(time.Second)
+			require.Zero(t, leftovers(ps))
+		})
+	}
+}
+
 func TestACallWithASplitVoteIsReportedOnce(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		attempts := make(chan int, 100)
