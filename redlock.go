@@ -273,12 +273,13 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		}
 		return l, nil
 	}
-	delayed := t.longLease > 0 || waits.maxWait.set // a limited wait may end with a try, and so with the pause after a split vote
 	for {
-		if l, err := p.awaitLock(ctx, &req, waits); err != nil || !delayed || !l.discardIfLost() {
+		l, err := p.awaitLock(ctx, &req, waits)
+		over := waits.isOver(q.clock.Mono() - req.since) // then it may have ended with a try
+		if err != nil || t.longLease == 0 && !over || !l.discardIfLost() {
 			return l, err
 		}
-		if waits.isOver(q.clock.Mono() - req.since) {
+		if over {
 			return nil, q.lostAtOnce(&req)
 		}
 	}

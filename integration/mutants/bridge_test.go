@@ -68,7 +68,7 @@ var bridgeMutants = []mutant{
 		one("round.go", "range missed {", "range missed[:0] {"),
 		check{locktest, "TestAReleaseFollowsAServerThatLeavesItsNode", "require.Empty"}},
 	{"an undo list stays with a node that lost its server",
-		one("internal/node/arrears.go", "server == n.lastServer && !n.closing {", "false {"),
+		one("internal/node/arrears.go", "to.Server() == n.lastServer {", "false {"),
 		check{locktest, "TestPendingReleasesFollowAServerToAnotherNode", "require.Empty"}},
 	{"an undo list goes with a node to its next server",
 		one("internal/node/arrears.go", "left != id && left != protocol.UnknownServer {", "false {"),

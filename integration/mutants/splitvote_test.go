@@ -3,7 +3,7 @@ package mutants
 // splitVoteMutants edit how simultaneous calls that do not wait find a winner.
 var splitVoteMutants = []mutant{
 	{"a limited wait returns a lock that expired after its vote",
-		one("redlock.go", "t.longLease > 0 || waits.maxWait.set", "t.longLease > 0"),
+		one("redlock.go", "t.longLease == 0 && !over", "t.longLease == 0"),
 		check{locktest, "TestTheWinnerOfASplitVoteGetsNoLockThatExpiredWhileItWaited", "require.ErrorContains"}},
 	{"a split vote is final",
 		one("splitvote.go", "case c.rivals == 0 || c.largest >= c.need:", "case c.rivals >= 0:"),

@@ -46,29 +46,32 @@ func (n *Node) changeServer(id protocol.ServerID) {
 	n.mu.Unlock()
 	for _, each := range n.abreast {
 		each.payArrears()
+		each.passUndos(n)
 	}
 }
 
-// payArrears gives what each server is owed to the node that is connected to it, if there is one.
+// payArrears gives each debt to the node that is connected to its server, if there is one.
 func (n *Node) payArrears() {
 	for _, to := range n.abreast {
-		if server := to.Server(); server != protocol.UnknownServer && to.live.Load() != nil {
-			to.receiveUndos(n.takeOwed(server, to))
+		var owed []undo
+		n.mu.Lock()
+		if d := n.undos.arrears[to.Server()]; d != nil && to.live.Load() != nil {
+			owed = d.undos.flush()
 		}
+		n.mu.Unlock()
+		to.receiveUndos(owed)
 	}
 }
 
-// takeOwed removes the releases for a server that has a node. They include the undo list if this node has lost the server to that one.
-func (n *Node) takeOwed(server protocol.ServerID, to *Node) (owed []undo) {
+// passUndos gives the undo list to another node, if that one has got this node's last server. to may be nil.
+func (n *Node) passUndos(to *Node) {
+	var owed []undo
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if d := n.undos.arrears[server]; d != nil {
-		owed = d.undos.flush()
+	if to != nil && to != n && !n.closing && n.lastServer != protocol.UnknownServer && to.Server() == n.lastServer {
+		owed = n.undos.flush()
 	}
-	if to != n && server == n.lastServer && !n.closing {
-		owed = append(owed, n.undos.flush()...)
-	}
-	return owed
+	n.mu.Unlock()
+	to.receiveUndos(owed)
 }
 
 // receiveUndos adds releases to the undo list.

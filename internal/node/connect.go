@@ -272,7 +272,7 @@ func (n *Node) useConn(d dialed) error {
 	id := serverID(runID)
 	if err := n.takeSeat(id); err != nil {
 		d.conn.close()
-		n.payArrears()
+		n.passUndos(n.speakerFor(id))
 		return err
 	}
 	n.voters.Assign(n.index, runID)
