@@ -24,6 +24,7 @@ type waiting struct {
 	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
 	backoff   time.Duration // how much later than usual it may ask, see longest
+	polls     bool          // a dead reader was the last in its way
 }
 
 func (w *waiting) String() string {
@@ -93,8 +94,11 @@ func (k *checker) patient() {
 		if w.detours = max(w.detours, k.multiRivals(w)); w.detours > 0 {
 			w.backoff = protocol.OfferLasts / 2
 		}
+		if blocked[w] {
+			w.polls = slices.ContainsFunc(w.resources, k.hasDeadReader)
+		}
 		limit := limit
-		if slices.ContainsFunc(w.resources, k.expiresUnannounced) {
+		if w.polls || slices.ContainsFunc(w.resources, k.expiresUnannounced) {
 			limit += time.Second // between two polls
 		}
 		switch {
@@ -116,6 +120,13 @@ func (k *checker) expiresUnannounced(resource string) bool {
 		isLast := h == k.last[resource] || h.reads && slices.Contains(h.resources, resource) && (writer == nil || writer.got <= h.got)
 		return isLast && h.pool.isClosed() && k.w.now()-h.pool.closes.ago() < h.got+h.minHold+k.w.plan.NodeTimeout
 	})
+}
+
+// hasDeadReader returns whether a killed process is among the readers of a resource. The release of the last other reader then shortens
+// the expiry that denials have shown, and wakes nobody. k.mu must be held.
+func (k *checker) hasDeadReader(resource string) bool {
+	isDead := func(token string) bool { return strings.HasPrefix(token, protocol.ReaderMark) && k.poolOf(token).c.gone() }
+	return slices.ContainsFunc(k.w.nodes, func(n *node) bool { return slices.ContainsFunc(n.Tokens(keyOf(resource)), isDead) })
 }
 
 // detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
