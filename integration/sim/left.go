@@ -75,7 +75,9 @@ func (k *checker) suspects() {
 // excused returns whether a key may stay until it expires. k.mu must be held.
 func (k *checker) excused(n *node, token string) bool {
 	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
-	return k.kepts[token] > k.w.now() || isMark(token) || // on purpose
+	keptUntil, kept := k.kepts[token]
+	keptUntil += time.Duration(p.c.machine.stood.Load())     // a hold is measured by its client's clocks
+	return kept && keptUntil > k.w.now() || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
 		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
 		k.orphans[suspect{n, token}] || // the node's name led elsewhere

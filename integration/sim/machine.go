@@ -15,6 +15,7 @@ type machine struct {
 	w      *world
 	ahead  atomic.Int64 // how far its clocks ran on while it was suspended
 	wall   atomic.Int64 // how far its wall clock is ahead
+	stood  atomic.Int64 // for how long its clocks have stood still, in all
 	frozen gate         // the process stands still
 
 	// Minus the time that its clocks missed in pauses, plus the part of it that the newest pool has noticed. Each pool has its own: a closed
@@ -103,6 +104,7 @@ func (m *machine) suspend(d time.Duration) {
 func (m *machine) pause(d time.Duration) {
 	m.freeze(d)
 	m.missed.Load().Add(-int64(d)) // at once, for nothing reads them meanwhile
+	m.stood.Add(int64(d))
 	m.note(d, true)
 }
 

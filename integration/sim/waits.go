@@ -125,7 +125,9 @@ func (k *checker) expiresUnannounced(resource string) bool {
 // hasDeadReader returns whether a killed process is among the readers of a resource. The release of the last other reader then shortens
 // the expiry that denials have shown, and wakes nobody. k.mu must be held.
 func (k *checker) hasDeadReader(resource string) bool {
-	isDead := func(token string) bool { return strings.HasPrefix(token, protocol.ReaderMark) && k.poolOf(token).c.gone() }
+	isDead := func(token string) bool {
+		return strings.HasPrefix(token, protocol.ReaderMark) && k.poolOf(token).c.gone()
+	}
 	return slices.ContainsFunc(k.w.nodes, func(n *node) bool { return slices.ContainsFunc(n.Tokens(keyOf(resource)), isDead) })
 }
 
