@@ -28,6 +28,8 @@ type host struct {
 	refuse  bool          // the process takes no new connections
 	back    time.Duration // when its clock was last set back; 0: never
 	idle    time.Duration // when it will have done all work that has arrived so far
+
+	unwell time.Duration // until when a fault of one of its nodes is felt; guarded by the checker's mutex
 }
 
 // process is one server process. Packets to a process that is over are lost. In a cluster, a node also has one for its slot on each host.

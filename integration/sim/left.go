@@ -9,11 +9,12 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// troubled notes for how long from now on a fault is felt.
+// troubled notes for how long from now on a fault of a node is felt. In a cluster, other nodes may have the same host.
 func (k *checker) troubled(n *node, d time.Duration) {
+	h := n.master()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	n.trouble = max(n.trouble, k.w.now()+d)
+	n.trouble, h.unwell = max(n.trouble, k.w.now()+d), max(h.unwell, k.w.now()+d)
 }
 
 // suspect is a key on a node for a token that nobody holds.
@@ -63,7 +64,7 @@ func (k *checker) suspects() {
 			if !ok {
 				since = now
 			}
-			since = max(since, n.trouble, k.poolOf(token).c.trouble)
+			since = max(since, n.trouble, n.master().unwell, k.poolOf(token).c.trouble)
 			if there[s] = since; now-since > k.w.plan.NodeTimeout+3*time.Second {
 				k.violate(ruleLeft, "%s on %s: %s, since %v", key, n.name, token, since)
 			}
@@ -76,8 +77,9 @@ func (k *checker) suspects() {
 func (k *checker) excused(n *node, token string) bool {
 	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
 	keptUntil, kept := k.kepts[token]
-	keptUntil += time.Duration(p.c.machine.stood.Load())     // a hold is measured by its client's clocks
-	return kept && keptUntil > k.w.now() || isMark(token) || // on purpose
+	kept = kept && keptUntil+time.Duration(p.c.machine.stood.Load()) > k.w.now() // by its client's clocks
+
+	return kept || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
 		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
 		k.orphans[suspect{n, token}] || // the node's name led elsewhere
