@@ -110,20 +110,30 @@ func TestALockRemembersAServerThatHasNoNodeForAMoment(t *testing.T) {
 		opts    []Option
 		waits   bool // the right server has no vote yet
 		unlocks bool // before the second name is corrected
+		swapped bool // node 1 has had node 0's server
 	}
 	inBubbles(t, map[string]correction{
 		"the right server votes": {},
 		"the right server waits": {waits: true},
 		"without a guard":        {opts: []Option{WithRestartGuard(0)}},
 		"Unlock comes first":     {unlocks: true},
+		"the names were swapped": {unlocks: true, swapped: true},
 	}, func(t *testing.T, _ string, c correction) {
 		ps := NewPeers(t, 3)
 		z := newZone(ps)
 		z.point(0, ps[1].Dial)
 		z.point(1, noSuchHost)
+		if c.swapped {
+			z.point(1, ps[0].Dial)
+		}
 		p := z.pool(t, c.opts...)
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
+		if c.swapped {
+			z.move(1, noSuchHost)
+			keepLocking(t, p, 10*time.Millisecond) // it notices the cut
+			time.Sleep(time.Second)
+		}
 		if c.waits {
 			ps[:1].startWaiting()
 		}
@@ -222,21 +232,45 @@ func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
 	}
 }
 
-// The same, but the other nodes grant a lease, which is released only after the repair.
+// The same, but the other nodes grant a lease, which is released only after the repair. Node 0 may stay down.
 func TestALaterReleaseReachesAServerThatItsNodeHasLeft(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		z, p := misnamedPool(t, ps)
-		z.point(0, noSuchHost)
-		ps[1:2].delay(300 * time.Millisecond)
-		l := mustLock(t, p, WithLease(20*time.Second))
-		time.Sleep(time.Second)
-		require.Equal(t, l.Token(), ps[1].Owner("lock:a"))
-		ps.delay(0)
-		z.point(0, ps[0].Dial)
-		z.point(1, ps[1].Dial)
-		time.Sleep(5 * time.Second)
-		require.NoError(t, l.Unlock(bg))
-		time.Sleep(time.Second)
-		require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
-	})
+	for _, repaired := range [][]int{{0, 1}, {1}} {
+		runOnPeers(t, fmt.Sprint(repaired), 5, func(t *testing.T, ps Peers) {
+			z, p := misnamedPool(t, ps)
+			z.point(0, noSuchHost)
+			ps[1:2].delay(300 * time.Millisecond)
+			l := mustLock(t, p, WithLease(20*time.Second))
+			time.Sleep(time.Second)
+			require.Equal(t, l.Token(), ps[1].Owner("lock:a"))
+			ps.delay(0)
+			for _, i := range repaired {
+				z.point(i, ps[i].Dial)
+			}
+			time.Sleep(5 * time.Second)
+			require.NoError(t, l.Unlock(bg))
+			time.Sleep(time.Second)
+			require.Zero(t, leftovers(ps), "a key stays on the server that its node has left")
+		})
+	}
+}
+
+// Node 1 has once reached node 0's server. So it gets that server when node 0 loses it, but it never connects again.
+func TestPendingReleasesDoNotGoToANodeThatCannotConnect(t *testing.T) {
+	for phase := time.Duration(0); phase < defaultNodeTimeout; phase += defaultNodeTimeout / 8 { // of node 1's dials
+		runOnPeers(t, fmt.Sprint(phase), 5, func(t *testing.T, ps Peers) {
+			z := newZone(ps)
+			z.point(1, belated(ps[0].Dial))
+			p := z.pool(t)
+			keepLocking(t, p, time.Second)
+			l := mustLock(t, p, WithLease(20*time.Second))
+			z.point(1, hanging)
+			time.Sleep(phase)
+			z.move(0, noSuchHost)
+			require.NoError(t, l.Unlock(bg))
+			time.Sleep(40 * time.Millisecond) // node 0 gives up
+			z.point(0, ps[0].Dial)
+			time.Sleep(10 * time.Second)
+			require.Zero(t, leftovers(ps), "a key stays on a server that its node has again")
+		})
+	}
 }

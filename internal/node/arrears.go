@@ -27,6 +27,9 @@ func (n *Node) Owe(holder protocol.ServerID, r *Request) {
 	if holder != protocol.UnknownServer && holder != n.lastServer { // or else it is on the undo list
 		n.undos.arrears.open(holder)
 	}
+	if u := n.undos.tokens[r.Token]; u != nil && n.isSucceededBy(n.speakerFor(n.lastServer)) {
+		n.undos.arrears.open(n.lastServer).add(*u) // it stays on the list, too: this node's next server may have the keys
+	}
 	for server, d := range n.undos.arrears {
 		if _, doubt := d.undos.uncertain[r.Token]; doubt || server == holder {
 			d.add(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), due: now, expiry: r.keysEnd(now)})
@@ -63,11 +66,17 @@ func (n *Node) payArrears() {
 	}
 }
 
-// passUndos gives the undo list to another node, if that one has got this node's last server. to may be nil.
+// isSucceededBy returns whether another node is connected to this node's last server. A seat is not enough: its heir may never connect.
+// to may be nil. n.mu must be held.
+func (n *Node) isSucceededBy(to *Node) bool {
+	return to != nil && to != n && n.lastServer != protocol.UnknownServer && to.Server() == n.lastServer && to.live.Load() != nil
+}
+
+// passUndos gives the undo list to another node, if that one has succeeded this one.
 func (n *Node) passUndos(to *Node) {
 	var owed []undo
 	n.mu.Lock()
-	if to != nil && to != n && !n.closing && n.lastServer != protocol.UnknownServer && to.Server() == n.lastServer {
+	if n.isSucceededBy(to) && !n.closing {
 		owed = n.undos.flush()
 	}
 	n.mu.Unlock()
