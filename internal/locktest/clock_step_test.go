@@ -61,7 +61,7 @@ func TestAStepBeforeAGrantShowsInThatGrant(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := guarded(t, ps)
 		lockAndUnlock(t, p, "a")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10500 * time.Millisecond) // between two readings of the clock
 		ps[0].Refuse()
 		ps[1].Step(600 * time.Millisecond) // more would be too late anyway
 		_, err := p.TryLock(bg, "a")
