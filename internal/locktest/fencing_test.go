@@ -313,7 +313,8 @@ func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 					ps[1].Flush()
 					time.Sleep(guardOver + 12*time.Second)
 					require.Equal(t, 5, steadies(ps))
-					require.Len(t, ps[1].Fields[stripe], 16)
+					_, fields := ps[1].Snapshot()
+					require.Len(t, fields[stripe], 16)
 					require.Less(t, counter(ps[1], "a"), uint64(time.Now().Add(time.Hour).UnixMicro()))
 				}
 				l := mustLock(t, p)

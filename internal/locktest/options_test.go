@@ -186,7 +186,8 @@ func TestForeignDataIsReportedAndUntouched(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		require.Equal(t, 3, leftovers(ps))
 		for _, x := range ps {
-			require.Equal(t, "v", x.Keys["lock:a"].Hash["f"])
+			keys, _ := x.Snapshot()
+			require.Equal(t, "v", keys["lock:a"].Hash["f"])
 		}
 	})
 }

@@ -154,7 +154,7 @@ func TestConcurrentCallsOfReadyNeitherContendNorLeaveKeys(t *testing.T) {
 		}
 		calls.Wait()
 		time.Sleep(2 * time.Millisecond)
-		require.Zero(t, ps[0].Live())
+		require.Zero(t, leftovers(ps[:1]))
 		require.EqualValues(t, 1, p.Stats().Acquired)
 	})
 }
