@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"strconv"
 	"sync"
 )
 
@@ -20,26 +19,34 @@ const (
 // errPortTaken says that somebody else took the port that we had found free.
 var errPortTaken = errors.New("the port is taken")
 
-// portsInUse holds the ports of this process's servers, so that no two get the same. Dead servers keep their ports.
-var portsInUse sync.Map
+// claims holds a UDP socket for each TCP port of this process's servers, dead ones included. The tests of other processes cannot bind it,
+// and so leave the port alone: or else the clients of a server that was killed would reach one of theirs.
+var claims sync.Map
 
-// freePort reserves a port on which nobody listens. Another process may still take it before the server does. The
+// freePort reserves a port on which nobody listens. Another program may still take it before the server does. The
 // server then does not start, and its provider asks for another port.
 func freePort() (int, error) {
 	for range 1000 {
-		port := lowestPort + rand.IntN(portCount)
-		if _, used := portsInUse.LoadOrStore(port, true); used {
-			continue
+		if port := lowestPort + rand.IntN(portCount); claimPort(port) == nil {
+			return port, nil
 		}
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err != nil {
-			releasePort(port)
-			continue
-		}
-		_ = l.Close()
-		return port, nil
 	}
 	return 0, errors.New("there is no free port between 20000 and 32000")
+}
+
+// claimPort reserves a port until releasePort, or the end of the process.
+func claimPort(port int) error {
+	claim, err := net.ListenPacket("udp", loopback(port))
+	if err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", loopback(port))
+	if err != nil {
+		return errors.Join(err, claim.Close())
+	}
+	_ = l.Close()
+	claims.Store(port, claim)
+	return nil
 }
 
 // untilPortFree repeats start while that finds the port taken.
@@ -53,4 +60,8 @@ func untilPortFree(ctx context.Context, start func(ctx context.Context) error) e
 	}), err)
 }
 
-func releasePort(port int) { portsInUse.Delete(port) }
+func releasePort(port int) {
+	if claim, ok := claims.LoadAndDelete(port); ok {
+		_ = claim.(net.PacketConn).Close()
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,6 +21,13 @@ func TestServerIsNotMistakenForAnotherOneOnItsPort(t *testing.T) {
 	first := startOneProcess(t)
 	second := &process{binary: first.binary, dir: t.TempDir(), port: first.port}
 	require.ErrorIs(t, second.run(t.Context(), false), errPortTaken)
+}
+
+// The kernel refuses the claim, so another process fares no better than this one.
+func TestNoOtherTestGetsThePortOfADeadServer(t *testing.T) {
+	p := startOneProcess(t)
+	require.NoError(t, p.kill(t.Context()))
+	require.ErrorIs(t, claimPort(p.port), syscall.EADDRINUSE)
 }
 
 func TestServerComesBackOnceItsPortIsFree(t *testing.T) {
