@@ -74,7 +74,7 @@ var bridgeMutants = []mutant{
 		one("internal/node/arrears.go", "u != nil && n.isSucceededBy(", "false && n.isSucceededBy("),
 		check{locktest, "TestALaterReleaseReachesAServerThatItsNodeHasLeft", "a key stays on the server that its node has left"}},
 	{"an undo list goes to a node that cannot connect",
-		one("internal/node/arrears.go", "n.lastServer && to.live.Load() != nil", "n.lastServer"),
+		one("internal/node/arrears.go", "n.isSucceededBy(to) && !n.closing {", "to != nil && to != n && to.Server() == n.lastServer {"),
 		check{locktest, "TestPendingReleasesDoNotGoToANodeThatCannotConnect", "a key stays on a server that its node has again"}},
 	{"an undo list goes with a node to its next server",
 		one("internal/node/arrears.go", "left != id && left != protocol.UnknownServer {", "false {"),
