@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
@@ -57,12 +58,13 @@ func clusterPlan(seed uint64, r *rand.Rand) plan {
 // cluster is a fake Redis Cluster whose members are the world's hosts. The nodes are slots of it.
 type cluster struct {
 	*peer.Cluster
-	w *world
+	w       *world
+	founded atomic.Int64 // the time by which a quorum votes, if a fault has delayed that
 }
 
 func newCluster(w *world) *cluster {
 	t := w.plan.Cluster
-	c := &cluster{peer.NewCluster(1, t.Shards, t.Replicas), w}
+	c := &cluster{Cluster: peer.NewCluster(1, t.Shards, t.Replicas), w: w}
 	c.SetNodeTimeout(t.NodeTimeout)
 	c.SetPingInterval(t.Ping)
 	for i, m := range c.Members {
@@ -117,6 +119,23 @@ func (c *cluster) lapse(m *peer.ClusterNode, nodes ...*node) {
 	for _, n := range nodes {
 		n.copies[c.host(m).index].lapsed.Store(int64(c.w.now()))
 	}
+}
+
+// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one, so a fault
+// of that slot's master delays all of them, by a wait if it costs the marker. internal/model/cluster_founding.go shows why.
+func (c *cluster) delayFounding(h *host, d time.Duration) {
+	w := c.w
+	if w.now() < w.warmUp() && h == w.nodes[0].master() && !slices.ContainsFunc(w.nodes[1:], (*node).mayVote) {
+		c.founded.Store(int64(max(w.warmUp(), w.now()+d+w.plan.wait()+w.plan.warmUp())))
+	}
+}
+
+// warmUp returns when the first use of the keyspace is over.
+func (w *world) warmUp() time.Duration {
+	if w.cluster == nil {
+		return w.plan.warmUp()
+	}
+	return max(w.plan.warmUp(), time.Duration(w.cluster.founded.Load()))
 }
 
 // mustServe checks that a new process gets a lock from a cluster without faults. The first slot may have to wait before the others can.

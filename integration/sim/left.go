@@ -12,6 +12,9 @@ import (
 // troubled notes for how long from now on a fault of a node is felt. In a cluster, other nodes may have the same host.
 func (k *checker) troubled(n *node, d time.Duration) {
 	h := n.master()
+	if c := k.w.cluster; c != nil {
+		c.delayFounding(h, d)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	n.trouble, h.unwell = max(n.trouble, k.w.now()+d), max(h.unwell, k.w.now()+d)

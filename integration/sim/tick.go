@@ -12,7 +12,7 @@ import (
 )
 
 var simultaneousTries = fault{"simultaneous TryLock", 1, func(x *nemesis) bool {
-	if x.w.now() < x.w.plan.warmUp() {
+	if x.w.now() < x.w.warmUp() {
 		return false
 	}
 	x.w.tick(x.rng, fewTimeouts)

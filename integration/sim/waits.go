@@ -86,7 +86,7 @@ func (k *checker) taken(resources []string) {
 // patient checks that no call waits for a free resource. k.mu must be held.
 func (k *checker) patient() {
 	now, limit := k.w.now(), k.longest()
-	if limit == 0 || now < k.w.plan.warmUp() {
+	if limit == 0 || now < k.w.warmUp() {
 		return
 	}
 	blocked := k.blocked()
