@@ -121,21 +121,27 @@ func (c *cluster) lapse(m *peer.ClusterNode, nodes ...*node) {
 	}
 }
 
-// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one, so a fault
-// of that slot's master delays all of them, by a wait if it costs the marker. internal/model/cluster_founding.go shows why.
+// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one (rule 4 in
+// internal/voters/slot.go). So a fault of that slot's master delays all of them, at worst by a wait after it.
 func (c *cluster) delayFounding(h *host, d time.Duration) {
-	w := c.w
-	if w.now() < w.warmUp() && h == w.nodes[0].master() && !slices.ContainsFunc(w.nodes[1:], (*node).mayVote) {
+	if w := c.w; len(w.nodes) > 1 && w.now() < w.warmUp() && h == w.nodes[0].master() && !c.isFounded() {
 		c.founded.Store(int64(max(w.warmUp(), w.now()+d+w.plan.wait()+w.plan.warmUp())))
 	}
 }
 
-// warmUp returns when the first use of the keyspace is over.
+// isFounded returns whether a further slot votes. From then on the first one is a node like any other.
+func (c *cluster) isFounded() bool { return slices.ContainsFunc(c.w.nodes[1:], (*node).mayVote) }
+
+// warmUp returns when the first use of the keyspace is over. A delay ends as soon as the cluster is seen to be founded.
 func (w *world) warmUp() time.Duration {
-	if w.cluster == nil {
-		return w.plan.warmUp()
+	c, usual := w.cluster, w.plan.warmUp()
+	if c == nil {
+		return usual
 	}
-	return max(w.plan.warmUp(), time.Duration(w.cluster.founded.Load()))
+	if soon := int64(w.now() + usual); c.founded.Load() > soon && c.isFounded() {
+		c.founded.Store(soon)
+	}
+	return max(usual, time.Duration(c.founded.Load()))
 }
 
 // mustServe checks that a new process gets a lock from a cluster without faults. The first slot may have to wait before the others can.
