@@ -25,6 +25,7 @@ type votes struct {
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
 	left    *peer.Server  // the last one that has released it
+	cut     bool          // a minimum hold has shortened its expiry, which takes the place of a release
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
 	deleted bool          // an operator has deleted its key on all nodes
@@ -71,6 +72,9 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 				lowest = min(lowest, n.counter(s, stripe))
 			}
 			n.votes.change(token, func(v *votes) {
+				if n.w.now()+ttl < v.until {
+					v.cut, v.back = true, v.back || isOld
+				}
 				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
 					v.until = max(v.until, now+min(ttl, p.TTL))
 				}
