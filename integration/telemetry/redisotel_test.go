@@ -3,6 +3,7 @@ package telemetry
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/extra/redisotel/v9"
 	"github.com/redlock/redlock"
@@ -18,7 +19,7 @@ func TestRedisotelSeesYourCommandsButNotThoseOfLocks(t *testing.T) {
 	for _, c := range clients {
 		require.NoError(t, redisotel.InstrumentTracing(c, redisotel.WithTracerProvider(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))))
 	}
-	pool, err := redlock.New(clients)
+	pool, err := redlock.New(clients, redlock.WithNodeTimeout(5*time.Second)) // so that a busy machine does not matter
 	require.NoError(t, err)
 	require.NoError(t, pool.Do(bg, "a", func(context.Context) error { return nil }))
 	require.NoError(t, pool.Close())
