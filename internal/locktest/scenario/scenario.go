@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -78,6 +79,8 @@ func UnlockDuringOutage(t *testing.T, s Servers, p *Pool, begin, end func()) {
 	require.Len(t, NodeReasons(t, err), 5)
 	require.ErrorIs(t, l.Err(), ErrUnlocked)
 	end()
+	isAway := func(n NodeStats) bool { return n.Down != "" || !n.Connected } // a thawed server may delete the keys before its node is back
+	s.Soon(2*nodeTimeout, "connected", func() bool { return !slices.ContainsFunc(p.Stats().Nodes, isAway) })
 	require.NoError(t, l.Unlock(bg), "a failed Unlock asks again")
 }
 
