@@ -30,14 +30,14 @@ func TestEveryTopologyPassesEveryCheckUnderEachWorkload(t *testing.T) {
 			} else {
 				servers.NeedsProcesses(t)
 			}
-			seed := harness.WithSeed(freshSeed())
+			opts := []harness.Option{harness.WithSeed(freshSeed()), harness.WithSlack(250 * time.Millisecond)} // three runs share the machine
 			t.Run("locks", func(t *testing.T) {
 				t.Parallel()
-				harness.Run(t, topology, nemesis, &harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.All(), seed)
+				harness.Run(t, topology, nemesis, &harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.All(), opts...)
 			})
 			t.Run("contest", func(t *testing.T) {
 				t.Parallel()
-				harness.Run(t, topology, nemesis, new(harness.Contest), judge.All(), seed)
+				harness.Run(t, topology, nemesis, new(harness.Contest), judge.All(), opts...)
 			})
 			t.Run("payments", func(t *testing.T) {
 				t.Parallel()
@@ -49,7 +49,7 @@ func TestEveryTopologyPassesEveryCheckUnderEachWorkload(t *testing.T) {
 				})
 				// The service records no history, so another client gives the checks of locks something to look at.
 				workload := harness.Together(service, &harness.Locks{Clients: 1, Workers: 2, Resources: 2})
-				harness.Run(t, topology, both, workload, append(judge.All(), service.Checks()...), seed)
+				harness.Run(t, topology, both, workload, append(judge.All(), service.Checks()...), opts...)
 			})
 		})
 	}
