@@ -76,11 +76,14 @@ func (c *Contest) measure(ctx context.Context, s Step) (cost Cost) {
 
 // Checks returns [judge.All], and the bounds on what a fault may cost. Time in which this process stood still does not count.
 func (d *Drill) Checks() []judge.Check {
+	isMinority := func(c Cost) bool { return len(d.w.Nodes) > 1 && c.Scope == OnNode }
 	return append(judge.All(),
 		judge.Check{Name: "recovered", Claim: "after each fault all nodes voted again within three times their wait",
 			Test: d.each(func(Cost) bool { return true }, d.checkRecovered)},
-		judge.Check{Name: "masked", Claim: "a fault of one node in three or more lost no held lock, and paused new ones only briefly",
-			Test: d.each(func(c Cost) bool { return len(d.w.Nodes) > 1 && c.Scope == OnNode }, d.checkMasked)},
+		judge.Check{Name: "masked", Claim: "a fault of one node in three or more lost no held lock",
+			Test: d.each(isMinority, d.checkMasked)},
+		judge.Check{Name: "brief", Claim: "a fault of one node in three or more paused new locks only briefly",
+			Test: judge.OnlyTiming(d.each(isMinority, d.checkBrief))},
 		judge.Check{Name: "deposed", Claim: "an old master took no write later than the failover time after the promotion",
 			Test: d.each(func(c Cost) bool { return c.FailoverTimes != nil }, d.checkDeposed)},
 		judge.Check{Name: "resumed", Claim: "the only node voted again in the promised time, and locks with a long enough TTL outlived its failover",
@@ -118,10 +121,15 @@ func (d *Drill) checkRecovered(c Cost, stalled time.Duration) error {
 }
 
 func (d *Drill) checkMasked(c Cost, stalled time.Duration) error {
-	switch {
-	case len(c.Lost) > 0 && stalled < d.w.TTL/4:
+	if len(c.Lost) > 0 && stalled < d.w.TTL/4 {
 		return fmt.Errorf("%d of %d held locks were lost: %w", len(c.Lost), c.Held, c.Lost[0])
-	case c.Pause > d.MaxPause+stalled, c.FirstPause > max(d.MaxPause, newcomerPause)+stalled:
+	}
+	return nil
+}
+
+// checkBrief also measures the servers: a cluster is down until it has elected a master, which takes longer on a busy machine.
+func (d *Drill) checkBrief(c Cost, stalled time.Duration) error {
+	if c.Pause > d.MaxPause+stalled || c.FirstPause > max(d.MaxPause, newcomerPause)+stalled {
 		return fmt.Errorf("a free lock took %v, and %v for a newcomer", c.Pause, c.FirstPause)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -19,8 +20,8 @@ func TestEachBoundOfADrillFailsUnlessAStallExplainsIt(t *testing.T) {
 	}{
 		"a slow recovery":    {d.checkRecovered, Cost{Recovered: 46 * s}},
 		"a loss":             {d.checkMasked, Cost{Lost: lost}},
-		"a pause":            {d.checkMasked, Cost{Pause: 2 * s}},
-		"a newcomer's pause": {d.checkMasked, Cost{FirstPause: 4 * s}},
+		"a pause":            {d.checkBrief, Cost{Pause: 2 * s}},
+		"a newcomer's pause": {d.checkBrief, Cost{FirstPause: 4 * s}},
 		"a late write":       {d.checkDeposed, Cost{FailoverTimes: &FailoverTimes{OldWrote: 4 * s}}},
 		"a late vote":        {d.checkResumed, Cost{FailoverTimes: &FailoverTimes{Found: 2 * s, Voted: 20 * s}}},
 		"a loss on one node": {d.checkResumed, Cost{FailoverTimes: &FailoverTimes{Found: 2 * s}, Lost: lost}},
@@ -28,4 +29,19 @@ func TestEachBoundOfADrillFailsUnlessAStallExplainsIt(t *testing.T) {
 		assert.Error(t, row.check(row.cost, 0), name)
 		assert.NoError(t, row.check(row.cost, 3*s), name)
 	}
+}
+
+// The runner tries a test again whose checks were only late.
+func TestOnlyAPauseCountsAsLate(t *testing.T) {
+	const s = time.Second
+	w := &World{Site: &Site{Timing: Timing{TTL: 12 * s}, Nodes: make([]Node, 3)}}
+	cost := Cost{Step: Step{Fault: &Fault{Scope: OnNode}}, Pause: 2 * s, Lost: []error{errors.New("lost")}}
+	d, late := &Drill{MaxPause: s, w: w, Costs: []Cost{cost}}, map[string]bool{}
+	for _, c := range d.Checks()[len(judge.All()):] {
+		err := c.Test(new(judge.Evidence))
+		if _, skipped := errors.AsType[judge.NotLookedAt](err); err != nil && !skipped {
+			_, late[c.Name] = errors.AsType[judge.Late](err)
+		}
+	}
+	assert.Equal(t, map[string]bool{"masked": false, "brief": true}, late)
 }

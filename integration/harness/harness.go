@@ -17,6 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/harness/judge"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/integration/harness/worker"
 )
 
@@ -91,7 +92,10 @@ func Judge(t testing.TB, e *judge.Evidence, checks []judge.Check) *judge.Summary
 		t.Error(err)
 	}
 	for _, v := range summary.Checks {
-		if v.Broken != "" {
+		switch {
+		case v.IsLate():
+			timing.Sensitive(t).Errorf("check %q has failed: %s", v.Name, v.Broken)
+		case v.Broken != "":
 			t.Errorf("check %q has failed", v.Name)
 		}
 	}

@@ -22,6 +22,20 @@ type NotLookedAt string
 
 func (n NotLookedAt) Error() string { return "not looked at: " + string(n) }
 
+// Late is the error of a check that only bounds a delay, which a busy machine can exceed. No check of safety may return it.
+type Late struct{ error }
+
+// OnlyTiming makes each failure of a test [Late].
+func OnlyTiming(test func(*Evidence) error) func(*Evidence) error {
+	return func(e *Evidence) error {
+		err := test(e)
+		if _, skipped := errors.AsType[NotLookedAt](err); err == nil || skipped {
+			return err
+		}
+		return Late{err}
+	}
+}
+
 // Verdict is the outcome of a check.
 type Verdict struct {
 	Name        string `json:"name"`
@@ -30,6 +44,12 @@ type Verdict struct {
 	NotLookedAt string `json:"notLookedAt,omitempty"` // why the promise is neither kept nor broken
 
 	err error // Broken, with the records
+}
+
+// IsLate returns whether the check has failed with [Late].
+func (v Verdict) IsLate() bool {
+	_, late := v.err.(Late)
+	return late
 }
 
 // All returns the checks that suit every topology and workload.
