@@ -17,8 +17,8 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/harness/judge"
-	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/integration/harness/worker"
+	"github.com/redlock/redlock/internal/timing"
 )
 
 // Schedule decides which faults happen when.
