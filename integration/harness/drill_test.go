@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/harness/judge"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestEachBoundOfADrillFailsUnlessAStallExplainsIt(t *testing.T) {
@@ -34,14 +36,19 @@ func TestEachBoundOfADrillFailsUnlessAStallExplainsIt(t *testing.T) {
 // The runner tries a test again whose checks were only late.
 func TestOnlyAPauseCountsAsLate(t *testing.T) {
 	const s = time.Second
-	w := &World{Site: &Site{Timing: Timing{TTL: 12 * s}, Nodes: make([]Node, 3)}}
-	cost := Cost{Step: Step{Fault: &Fault{Scope: OnNode}}, Pause: 2 * s, Lost: []error{errors.New("lost")}}
-	d, late := &Drill{MaxPause: s, w: w, Costs: []Cost{cost}}, map[string]bool{}
-	for _, c := range d.Checks()[len(judge.All()):] {
-		err := c.Test(new(judge.Evidence))
-		if _, skipped := errors.AsType[judge.NotLookedAt](err); err != nil && !skipped {
-			_, late[c.Name] = errors.AsType[judge.Late](err)
+	failed, late := map[string]bool{}, map[string]bool{}
+	for _, nodes := range []int{1, 3} {
+		w := &World{Site: &Site{Timing: Timing{TTL: 12 * s}, Nodes: make([]Node, nodes)}}
+		w.contest = &Contest{w: w}
+		cost := Cost{Step: Step{Fault: &Fault{Scope: OnNode}}, Pause: 2 * s, Lost: []error{errors.New("lost")}, Recovered: time.Hour,
+			FailoverTimes: &FailoverTimes{OldWrote: s, Voted: time.Hour}}
+		d := &Drill{MaxPause: s, w: w, Costs: []Cost{cost}}
+		summary, err := (&judge.Evidence{Dir: t.TempDir(), History: redlocktest.NewHistory()}).Judge(d.Checks()[len(judge.All()):])
+		require.NoError(t, err)
+		for _, v := range summary.Checks {
+			failed[v.Name], late[v.Name] = failed[v.Name] || v.Broken != "", late[v.Name] || v.IsLate()
 		}
 	}
-	assert.Equal(t, map[string]bool{"masked": false, "brief": true}, late)
+	assert.Equal(t, map[string]bool{"recovered": true, "masked": true, "brief": true, "deposed": true, "resumed": true}, failed)
+	assert.Equal(t, map[string]bool{"recovered": false, "masked": false, "brief": true, "deposed": false, "resumed": false}, late)
 }
