@@ -87,6 +87,7 @@ func (k *checker) excused(n *node, token string) bool {
 		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
 		k.orphans[suspect{n, token}] || // the node's name led elsewhere
 		n.slot.InCluster() && v.left != nil && v.left != m.Server || // so has a change of master
+		v.ends && n.trouble > 0 || // a replica or a snapshot may have the expiry from before its minimum hold
 		m.wasSetBack() // the server accepts late requests
 }
 

@@ -113,14 +113,14 @@ func (n *node) start(k keeps) {
 	n.open()
 }
 
-// noteRevived notes the tokens whose release or shortened expiry old keys undo; if clocks were set, any of them may live for longer. It
-// returns the tokens that those keys displace.
+// noteRevived notes the released tokens that old keys bring back; if clocks were set, any of them may live for longer. It returns the
+// tokens that those keys displace.
 func (n *node) noteRevived(old map[string]peer.Value) (displaced []string) {
 	for key := range old {
 		var now, then []string
 		n.Do(func() { now, then = n.TokensIn(n.Keys, key, n.Now()), n.TokensIn(old, key, time.Time{}) })
 		for _, token := range then {
-			if !slices.Contains(now, token) || n.votes.said(token).cut || n.w.wrong.Load() {
+			if !slices.Contains(now, token) || n.w.wrong.Load() {
 				n.votes.change(token, func(v *votes) { v.back = true })
 			}
 		}

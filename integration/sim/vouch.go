@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // These checks compare the nodes' answers with the results that callers got. They find a broken rule before two owners happen to meet:
@@ -25,7 +26,7 @@ type votes struct {
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
 	left    *peer.Server  // the last one that has released it
-	cut     bool          // a minimum hold has shortened its expiry, which takes the place of a release
+	ends    bool          // its last request has stored a minimum hold, whose expiry takes the place of a release
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
 	deleted bool          // an operator has deleted its key on all nodes
@@ -72,9 +73,6 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 				lowest = min(lowest, n.counter(s, stripe))
 			}
 			n.votes.change(token, func(v *votes) {
-				if n.w.now()+ttl < v.until {
-					v.cut, v.back = true, v.back || isOld
-				}
 				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
 					v.until = max(v.until, now+min(ttl, p.TTL))
 				}
@@ -86,6 +84,10 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 				v.escaped = v.escaped || v.deleted && fence > 0
 				v.barred = v.barred || isOld && fence > 0 // the new master does not know that the previous owner gave it back
 			})
+		}
+		s.Asked = func(token string, op protocol.Op) {
+			n, _ := answering()
+			n.votes.change(token, func(v *votes) { v.ends = op == protocol.Hold })
 		}
 		s.Released = func(token string) {
 			n, _ := answering()

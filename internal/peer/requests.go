@@ -121,7 +121,7 @@ func longForm(reply resp.Value) []resp.Value {
 	return []resp.Value{reply, number(protocol.ReplyGranted)}
 }
 
-// observe calls Voted, Released and Renewed.
+// observe calls Voted, Released, Renewed and Asked.
 func (s *Server) observe(requests []request, answers []resp.Value) {
 	var granted []string // tokens that got keys in this call
 	for i, r := range requests {
@@ -141,6 +141,9 @@ func (s *Server) granted(r request, code uint64) {
 	token, ttl := r.arg(argToken), time.Duration(atoi(r.arg(argTTL)))*time.Millisecond
 	if r.Acquires() && r.NeedsKey() {
 		s.released(r.arg(argFrom))
+	}
+	if s.Asked != nil {
+		s.Asked(token, r.Op)
 	}
 	switch {
 	case r.Acquires() && s.Voted != nil:
