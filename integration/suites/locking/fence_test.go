@@ -177,6 +177,7 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 			t.Fatal("a holder does not end")
 		}
 	}
+	r.Gone() // before the holders are killed: they may still owe a release to the server that has restarted last
 
 	entries := list.Client().LRange(bg, register, 0, -1).Val()
 	require.GreaterOrEqual(t, len(entries), 3*each)
