@@ -7,7 +7,8 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 servers=("bullseye redis-server" "bookworm redis-server" "trixie redis-server" "trixie valkey-server" "forky valkey-server")
-[ -z "${SHORT:-}" ] || servers=("${servers[0]}" "${servers[-1]}")
+mode='-alone 1' # the presets come first, and keep two cores busy
+[ -z "${SHORT:-}" ] || servers=("${servers[0]}" "${servers[-1]}") mode=-short
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
@@ -53,7 +54,7 @@ for server in "${servers[@]}"; do
 	: >"$bin/results"
 	failures=
 	if ! REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$binary \
-		"$bin/runner" -bin "$bin" -width 3 -timeout 30m ${SHORT:+-short} -results "$bin/results" $(selections "$server"); then
+		"$bin/runner" -bin "$bin" -width 3 -timeout 30m $mode -results "$bin/results" $(selections "$server"); then
 		failed=1
 		failures=" **fails:** $(tests ^FAIL | xargs)"
 	fi

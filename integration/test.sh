@@ -37,9 +37,9 @@ go -C .. build -ldflags=-s -o "$bin/" ./cmd/redlock
 go -C ../examples/payments build -ldflags=-s -o "$bin/"
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 
-# The full set has tests that measure time closely. Embedded nodes and proxies work in the tests' own processes: they would take each
-# other's time, and miss their timeouts while a neighbour starts containers.
-limits=(-width 2 -timeout 1h)
+# The full set has tests that measure time closely, and its presets keep two cores busy by themselves. Embedded nodes and proxies work in
+# the tests' own processes: they would take each other's time, and miss their timeouts while a neighbour starts containers.
+limits=(-width 2 -alone 1 -timeout 1h)
 if [ "${1:-}" = -short ]; then limits=(-width 4); fi
 case "${REDLOCK_TEST_PROVIDER:-}" in embedded | containers) limits+=(-width 1) ;; esac
 "$bin/runner" -bin "$bin" "${limits[@]}" "$@" "${first[@]}" "${raced[@]}" "${busy[@]}" $others "${modules[@]}"

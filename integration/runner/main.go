@@ -19,6 +19,7 @@ func main() {
 	r := runner{out: os.Stdout}
 	flag.StringVar(&r.bin, "bin", ".", "the `directory` of the test binaries, as go test -c names them")
 	flag.IntVar(&r.width, "width", 1, "how many processes run side by side")
+	flag.IntVar(&r.alone, "alone", 0, "how many of the first processes run with no other beside them")
 	flag.BoolVar(&r.short, "short", false, "pass -test.short")
 	flag.DurationVar(&r.timeout, "timeout", 10*time.Minute, "the limit of each process")
 	results := flag.String("results", "", "write each test's verdict, name and output to this `file`, separated by tabs, line by line")

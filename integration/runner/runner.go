@@ -15,6 +15,7 @@ import (
 type runner struct {
 	bin     string        // the directory of the test binaries
 	width   int           // how many of them run at a time
+	alone   int           // so many of the first ones run with no other beside them
 	short   bool          // they get -test.short
 	timeout time.Duration // of each process
 
@@ -32,11 +33,14 @@ func (r *runner) run(selections []string) error {
 	// 1. Every selection once.
 	var running errgroup.Group
 	running.SetLimit(r.width)
-	for _, text := range selections {
+	for i, text := range selections {
 		running.Go(func() error {
 			r.record(func() outcome { return r.firstTry(parseSelection(text)) })
 			return nil
 		})
+		if i < r.alone {
+			_ = running.Wait()
+		}
 	}
 	_ = running.Wait()
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os/exec"
 	"strings"
 	"testing"
@@ -56,6 +57,12 @@ func TestOnlyMarkedFailuresAreTriedAgain(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("alone", func(t *testing.T) {
+		r := runner{bin: bin, width: 2, alone: 1, timeout: 500 * time.Millisecond, out: io.Discard}
+		require.Error(t, r.run([]string{"testdata/cases:LateAndHangs", "testdata/cases:Passes"}))
+		require.Equal(t, "LateAndHangs", r.outcomes[0].pattern, "the quick one must have waited")
+	})
 }
 
 func TestRunningNothingIsAFailure(t *testing.T) {
