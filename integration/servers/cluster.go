@@ -136,12 +136,13 @@ func (c *Cluster) reservePort() int {
 	return port
 }
 
-// form makes the first members masters and the others their replicas.
+// form makes the first members masters and the others their replicas. The masters get the highest epochs: a replica announces its
+// master's, and Valkey may ignore that for good if it is lower than the one that the member had before.
 func (c *Cluster) form() {
 	c.t.Helper()
 	n := c.spec.Shards
 	for i, m := range c.members {
-		m.do("CLUSTER", "SET-CONFIG-EPOCH", i+1)
+		m.do("CLUSTER", "SET-CONFIG-EPOCH", len(c.members)-i)
 		if i < n {
 			m.do("CLUSTER", "ADDSLOTSRANGE", i*Slots/n, (i+1)*Slots/n-1)
 		}
