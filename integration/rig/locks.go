@@ -3,6 +3,7 @@ package rig
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -57,6 +58,15 @@ func (r *Rig) Owners(key, token string) (n int) {
 		}
 	}
 	return n
+}
+
+// Left returns the least time for which a server keeps the key; it is negative if one lacks it.
+func (r *Rig) Left(key string) time.Duration {
+	var each []time.Duration
+	for _, c := range r.Clients() {
+		each = append(each, c.PTTL(bg, key).Val())
+	}
+	return slices.Min(each)
 }
 
 // AwaitOwners waits until n servers hold the lock's key.

@@ -1,12 +1,14 @@
 package locktest
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,6 +29,12 @@ func (s fakeServers) Pool(opts ...Option) *Pool         { return warmPool(s.t, s
 func (s fakeServers) Keys(servers ...int) int           { return leftovers(s.pick(servers)) }
 func (s fakeServers) Owners(key, token string) int      { return owners(s.ps, key, token) }
 func (s fakeServers) Delete(key string, servers ...int) { s.pick(servers).del(key) }
+
+func (s fakeServers) Left(key string) time.Duration {
+	var each []time.Duration
+	s.ps.locked(func(x *peer.Faulty) { each = append(each, x.Keys[key].Expires.Sub(x.Now())) })
+	return slices.Min(each)
+}
 
 func (s fakeServers) HungPool() *Pool {
 	s.ps[:3].blackHole(true)

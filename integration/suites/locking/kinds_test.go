@@ -65,7 +65,9 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		RequireHeld(t, rival, name)
 	}
-	require.NoError(t, l.Extend(bg))
+	r.Do(All, "PEXPIRE", "lock:b", Patience.Milliseconds())
+	Succeeds(t, l.Extend(bg))
+	Until(t, "renewed on all, or a late request would set the key again", func() bool { return r.Left("lock:b") > Patience })
 
 	r.Do(Majority, "DEL", "lock:b")
 	require.ErrorIs(t, l.Extend(bg), redlock.ErrLost, "one key that a majority lacks loses all")

@@ -25,6 +25,8 @@ type Servers interface {
 	Keys(servers ...int) int
 	// Owners counts the servers on which key holds the token.
 	Owners(key, token string) int
+	// Left returns the least time for which a server keeps the key.
+	Left(key string) time.Duration
 	// Delete deletes a key on the given servers. They keep their votes.
 	Delete(key string, servers ...int)
 	// Soon requires that cond becomes true: within limit in real time, and before any time passes in virtual time.
@@ -89,8 +91,10 @@ func KeysDeletedOnMajority(t *testing.T, s Servers) {
 	const ttl = 3 * time.Second
 	p := s.Pool(WithTTL(ttl))
 	l := lockOnAll(bg, t, s, p)
-	for renewed := p.Stats().Renewed; p.Stats().Renewed == renewed; time.Sleep(5 * time.Millisecond) { // so none falls between the deletions
+	// Wait until a renewal has reached every server, so that none sets a key again between the deletions.
+	for renewed := p.Stats().Renewed; p.Stats().Renewed == renewed || s.Left("lock:a") < ttl*5/6; time.Sleep(5 * time.Millisecond) {
 		require.NoError(timing.Sensitive(t), l.Err(), "no renewal")
+		require.Less(timing.Sensitive(t), p.Stats().Renewed, renewed+10, "no renewal has reached every server in time")
 	}
 	s.Delete("lock:a", majority...)
 	s.Within(ttl/3, "the loss, which is due at the next renewal,", func() {
