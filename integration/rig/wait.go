@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -114,9 +113,6 @@ func heldUp(ctx context.Context) (sum time.Duration) {
 	return sum
 }
 
-// slowNode matches the reasons of a node that has not answered in time.
-var slowNode = regexp.MustCompile(`no answer (within|yet)|no connection within`)
-
 // IfSlow returns t for an assertion about err. It marks a failure as a matter of timing if err says that nodes were too slow, and so never
 // if the call has succeeded.
 func IfSlow(t testing.TB, err error) testing.TB {
@@ -125,8 +121,8 @@ func IfSlow(t testing.TB, err error) testing.TB {
 		if lost.Reason == redlock.LossSilence {
 			return timing.Sensitive(t)
 		}
-	} else if err != nil && slowNode.MatchString(err.Error()) {
-		return timing.Sensitive(t)
+	} else if err != nil {
+		return timing.IfSlow(t, err.Error())
 	}
 	return t
 }

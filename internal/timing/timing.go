@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +29,17 @@ var aborted sync.Map
 // Sensitive returns t with its failures marked as a matter of timing. Where the test can go on, prefer assert and Errorf
 // to require and Fatalf: the safety checks that follow then see the slow run, too.
 func Sensitive(t testing.TB) testing.TB { return sensitive{t} }
+
+// slowNode matches the reasons of a node that has not answered in time.
+var slowNode = regexp.MustCompile(`no answer (within|yet)|no connection within`)
+
+// IfSlow is Sensitive if the message of a call that has failed says that nodes were too slow. Otherwise it returns t.
+func IfSlow(t testing.TB, message string) testing.TB {
+	if slowNode.MatchString(message) {
+		return Sensitive(t)
+	}
+	return t
+}
 
 // Completed returns whether t and its subtests have run to their end, with no failure other than marked ones. It is for
 // cleanups that check what only such a test leaves in order.

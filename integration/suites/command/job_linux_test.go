@@ -185,7 +185,7 @@ func TestAfterASlowStartTheCommandRunsOnlyIfItsLockWasRenewed(t *testing.T) {
 	expired := clitest.Launch(t, ns, shellJob("run b --max-hold 4s", "echo ran"), slow)
 	expired.RequireExit(cli.ExitLost, "not started")
 	require.Empty(t, expired.Stdout.String())
-	require.Zero(t, renewed.Code(), renewed.Stderr.String())
+	renewed.RequireExit(cli.ExitOK)
 }
 
 // In some containers the first process never waits for the dead processes that it inherits. Here, this test is that process.

@@ -58,7 +58,7 @@ func TestAMinimumHoldSitsOutTheRestartGuard(t *testing.T) {
 		clitest.Launch(t, ns, clitest.RunTrue("--min-hold"+flags+"k")),
 		clitest.Launch(t, ns, clitest.RunTrue("--once"+flags+"l")),
 	} {
-		require.Zero(t, r.Code(), "%s", &r.Stderr)
+		r.RequireExit(cli.ExitOK)
 	}
 }
 

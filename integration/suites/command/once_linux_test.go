@@ -93,7 +93,7 @@ func releaseHold(t *testing.T, ns *redlocktest.Nodes, prefix string) {
 	t.Helper()
 	value, _ := ns.Node(0).Get(prefix + "k")
 	r := clitest.Launch(t, ns, []string{"release", "k", "--yes", "--id", token.ID(value), "--prefix", prefix})
-	require.Zero(t, r.Code(), "%s", &r.Stderr)
+	r.RequireExit(cli.ExitOK)
 }
 
 func TestReleaseEndsTheHoldOfARedlockThatWasKilled(t *testing.T) {
@@ -129,8 +129,7 @@ func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
 
 	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")
 	clitest.WriteScript(t, script, "#!/bin/sh -e\n"+strings.ReplaceAll(advice, "release", "release --yes"))
-	advised := s.host(script)
-	require.Zero(t, advised.Code(), "%s", &advised.Stderr)
+	s.host(script).RequireExit(cli.ExitOK)
 	requireFreeSoon(t, s.ns, "lock:k", "lock:it's $a key")
 }
 
@@ -158,7 +157,7 @@ func TestASkippedRunWarnsOfAnOverdueHolder(t *testing.T) {
 		"-q --once 22h":            false,
 	} {
 		r := clitest.Launch(t, ns, underLock("-E 0 k "+flags, "exit", "3"))
-		require.Zero(t, r.Code(), flags)
+		r.RequireExit(cli.ExitOK)
 		said := r.Stderr.String()
 		if warns {
 			require.Regexp(t, `^redlock: warning: .*may hang.*held by "hangs".*\n$`, said, flags)

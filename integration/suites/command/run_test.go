@@ -264,13 +264,13 @@ func TestAListWithBlanksIsRefusedBeforeANodeIsAsked(t *testing.T) {
 		require.Empty(t, r.Stdout.String())
 	}
 	require.Equal(t, before, ns.Node(0).Requests("hello"))
-	require.Zero(t, clitest.Launch(t, ns, underLock("k", "args")).Code())
+	clitest.Launch(t, ns, underLock("k", "args")).RequireExit(cli.ExitOK)
 	require.Greater(t, ns.Node(0).Requests("hello"), before, "the count shows no connection")
 }
 
 func TestOtherSettingsEndEveryKindOfWait(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
-	require.Zero(t, clitest.Launch(t, ns, underLock("k", "args")).Code())
+	clitest.Launch(t, ns, underLock("k", "args")).RequireExit(cli.ExitOK)
 	for _, args := range [][]string{
 		underLock("--guard 15m -n -E 0 k", "args"),
 		underLock("--guard 15m k", "args"),

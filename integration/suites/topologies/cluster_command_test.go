@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -41,7 +42,8 @@ func testCommands(t *testing.T, s *site, binary string) {
 		cmd.Env = append(os.Environ(), nodes)
 		out, _ := cmd.CombinedOutput()
 		require.NotContains(t, string(out), password)
-		require.Equal(t, code, cmd.ProcessState.ExitCode(), "redlock %s: %s", line, out)
+		got := cmd.ProcessState.ExitCode()
+		require.Equal(clitest.IfSlow(t, got, string(out)), code, got, "redlock %s: %s", line, out)
 		return string(out)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/harness"
+	"github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/redlocktest"
@@ -137,7 +138,7 @@ func slotOf(prefix string, vote, votes int) int {
 // got returns the lock of a call that must succeed.
 func (s *site) got(l *redlock.Lock, err error) *redlock.Lock {
 	s.t.Helper()
-	require.NoError(s.t, err)
+	rig.Succeeds(s.t, err)
 	return l
 }
 
@@ -145,12 +146,13 @@ func (s *site) got(l *redlock.Lock, err error) *redlock.Lock {
 func (s *site) denied(_ *redlock.Lock, err error) {
 	s.t.Helper()
 	require.Error(s.t, err, "two owners")
-	assert.ErrorIs(s.t, err, redlock.ErrHeld)
+	assert.ErrorIs(rig.IfSlow(s.t, err), err, redlock.ErrHeld)
 }
 
 func (s *site) unlock(l *redlock.Lock) {
 	s.t.Helper()
-	assert.NoError(s.t, l.Unlock(s.ctx))
+	err := l.Unlock(s.ctx)
+	assert.NoError(rig.IfSlow(s.t, err), err)
 }
 
 // queue starts a Lock, and returns once it has the given place in the queue, from 1.

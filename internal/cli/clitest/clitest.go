@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -48,8 +49,19 @@ func Main(m *testing.M, commands ...cli.Group) {
 func Execute(t *testing.T, code int, args ...string) (stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
-	require.Equal(t, code, cli.Execute(args, &out, &errs, groups...), "%q\n%s%s", args, &out, &errs)
+	got := cli.Execute(args, &out, &errs, groups...)
+	require.Equal(IfSlow(t, got, errs.String()), code, got, "%q\n%s%s", args, &out, &errs)
 	return out.String(), errs.String()
+}
+
+// IfSlow returns t for an assertion about an exit code. It marks a failure as a matter of timing if redlock gave up on slow nodes, and no
+// node lacked its vote.
+func IfSlow(t *testing.T, got int, stderr string) testing.TB {
+	gaveUp := (got == cli.ExitNoQuorum || got == cli.ExitIncomplete) && strings.Contains(stderr, "no quorum")
+	if gaveUp && !strings.Contains(stderr, "no vote") {
+		return timing.IfSlow(t, stderr)
+	}
+	return t
 }
 
 // Process is a redlock process.
@@ -123,7 +135,8 @@ func (r *Process) Code() int {
 // RequireExit waits for the end of redlock. It requires an exit code, and these texts on stderr.
 func (r *Process) RequireExit(code int, says ...string) {
 	r.t.Helper()
-	require.Equal(r.t, code, r.Code(), "%q\n%s%s", r.Cmd.Args[1:], &r.Stdout, &r.Stderr)
+	got := r.Code()
+	require.Equal(IfSlow(r.t, got, r.Stderr.String()), code, got, "%q\n%s%s", r.Cmd.Args[1:], &r.Stdout, &r.Stderr)
 	for _, text := range says {
 		require.Contains(r.t, r.Stderr.String(), text, r.Cmd.Args[1:])
 	}
