@@ -49,7 +49,7 @@ test-race:
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
-verify: ## all long runs, about three hours, and the results table of docs/verification.md; the same command resumes it
+verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
 		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' compat
 
