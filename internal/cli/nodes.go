@@ -15,7 +15,7 @@ import (
 	"github.com/redlock/redlock/internal/target"
 )
 
-// How long a plain client waits. For a cluster or Sentinels it has to find the master first.
+// How long a plain client waits. For a cluster or Sentinels it has to find the master first. To connect, a URL's dial_timeout comes first.
 const (
 	clientTimeout = time.Second
 	searchTimeout = 3 * time.Second
@@ -37,8 +37,11 @@ func NewNodes(list NodeList) (*Nodes, error) {
 		return nil, err
 	}
 	n := &Nodes{List: list, entries: entries}
-	n.Targets, err = n.TargetsWith(func(_ time.Duration, isGroup bool) time.Duration {
-		if isGroup {
+	n.Targets, err = n.TargetsWith(func(given time.Duration, isGroup bool) time.Duration {
+		switch {
+		case given > 0:
+			return given
+		case isGroup:
 			return searchTimeout
 		}
 		return clientTimeout
