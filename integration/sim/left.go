@@ -81,13 +81,15 @@ func (k *checker) excused(n *node, token string) bool {
 	p, v, m := k.poolOf(token), n.votes.said(token), n.master()
 	keptUntil, kept := k.kepts[token]
 	kept = kept && keptUntil+time.Duration(p.c.machine.stood.Load()) > k.w.now() // by its client's clocks
+	var run protocol.Run
+	m.Do(func() { run = protocol.NewRun(m.Run, m.Promoted) })
 
 	return kept || isMark(token) || // on purpose
 		p.c.gone() || p.unconfirmed.Load() || // nobody is left to release it
 		k.orphans[suspect{nil, token}] || v.back || // a replay or old data has undone its release
 		k.orphans[suspect{n, token}] || // the node's name led elsewhere
 		n.slot.InCluster() && v.left != nil && v.left != m.Server || // so has a change of master
-		v.ends && n.trouble > 0 || // a replica or a snapshot may have the expiry from before its minimum hold
+		v.endsIn != "" && v.endsIn != run || // a replica or a snapshot may have the expiry from before its minimum hold
 		m.wasSetBack() // the server accepts late requests
 }
 

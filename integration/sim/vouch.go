@@ -26,7 +26,7 @@ type votes struct {
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
 	left    *peer.Server  // the last one that has released it
-	ends    bool          // its last request has stored a minimum hold, whose expiry takes the place of a release
+	endsIn  protocol.Run  // where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
 	deleted bool          // an operator has deleted its key on all nodes
@@ -87,7 +87,11 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 		}
 		s.Asked = func(token string, op protocol.Op) {
 			n, _ := answering()
-			n.votes.change(token, func(v *votes) { v.ends = op == protocol.Hold })
+			n.votes.change(token, func(v *votes) {
+				if v.endsIn = ""; op == protocol.Hold {
+					v.endsIn = protocol.NewRun(s.Run, s.Promoted)
+				}
+			})
 		}
 		s.Released = func(token string) {
 			n, _ := answering()
