@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
@@ -132,6 +133,27 @@ func TestTheLedgerLosesNoTransferOfSixWorkersUnderSerializable(t *testing.T) {
 			require.Equal(t, []int64{50, 150}, []int64{s.cents(fmt.Sprint("a", w)), s.cents(fmt.Sprint("a", w+6))})
 		}
 		require.Greater(t, begun.Load(), int64(300), "there was no conflict to retry")
+	})
+}
+
+// Under SERIALIZABLE a caller that backs off can lose against busy ones many times in a row.
+func TestTheLedgerRetriesConflictsForAsLongAsItHasTheLock(t *testing.T) {
+	onLedger(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		s.exec(`CREATE SEQUENCE attempts; -- a rollback does not undo nextval
+			CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+				IF nextval('attempts') <= 30 OR NEW.key = 'never' THEN RAISE serialization_failure; END IF;
+				RETURN NEW;
+			END $$;
+			CREATE TRIGGER conflict BEFORE INSERT ON transfer FOR EACH ROW EXECUTE FUNCTION conflict()`)
+		l, err := ledger.New(t.Context(), s.pool, s.db)
+		require.NoError(t, err)
+		require.NoError(t, l.Transfer(t.Context(), transfer("k", "a0", "a1", 10)))
+
+		result := background(func() error { return l.Transfer(t.Context(), transfer("never", "a0", "a1", 10)) })
+		require.Eventually(t, func() bool { return s.number("SELECT last_value FROM attempts") > 33 }, patience, 10*time.Millisecond)
+		require.NoError(t, s.pool.Close())
+		require.ErrorIs(t, result(), context.Canceled)
+		require.EqualValues(t, 90, s.cents("a0"))
 	})
 }
 

@@ -99,7 +99,7 @@ func (t Transfer) book(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// retry repeats a transaction after a conflict or an unknown outcome. fn must be idempotent.
+// retry repeats a transaction after a conflict or an unknown outcome, until ctx ends with its lock. fn must be idempotent.
 func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	var unknown error // a later error must not hide that an earlier attempt may have been committed
 	for attempt := 1; ; attempt++ {
@@ -107,8 +107,6 @@ func (l *Ledger) retry(ctx context.Context, fn func(context.Context, *sql.Tx) er
 		switch {
 		case err == nil:
 			return nil
-		case attempt == 20:
-			return errors.Join(err, unknown)
 		case errors.Is(err, fencesql.ErrCommitUnknown):
 			unknown = err
 		case !fencesql.IsConflict(err):
