@@ -3,6 +3,8 @@ package fencesqltest
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -152,7 +154,8 @@ func TestTheLedgerRetriesConflictsForAsLongAsItHasTheLock(t *testing.T) {
 		result := background(func() error { return l.Transfer(t.Context(), transfer("never", "a0", "a1", 10)) })
 		require.Eventually(t, func() bool { return s.number("SELECT last_value FROM attempts") > 33 }, patience, 10*time.Millisecond)
 		require.NoError(t, s.pool.Close())
-		require.ErrorIs(t, result(), context.Canceled)
+		err = result() // pgx reports a ctx that ends just before a statement as a bad connection
+		require.True(t, errors.Is(err, context.Canceled) || errors.Is(err, driver.ErrBadConn), err)
 		require.EqualValues(t, 90, s.cents("a0"))
 	})
 }

@@ -155,7 +155,7 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 			return counter(r, i) > l.Fence() || owners() >= 3*each
 		})
 	}
-	for ; owners() < 3*each; faults++ {
+	for ; owners() < 3*each || faults < 8; faults++ { // each kind twice, however slowly servers restart
 		Until(t, "some handovers on", func() bool { return owners() >= min(faults*each/6, 3*each) })
 		switch faults % 4 {
 		case 0:
@@ -181,7 +181,6 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 
 	entries := list.Client().LRange(bg, register, 0, -1).Val()
 	require.GreaterOrEqual(t, len(entries), 3*each)
-	require.GreaterOrEqual(t, faults, 8)
 	handovers := requireRising(t, entries, ahead)
 	require.Greater(t, handovers, len(entries)/10)
 	t.Logf("%d owners, %d of them after another process, %d faults", len(entries), handovers, faults)
