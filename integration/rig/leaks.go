@@ -36,7 +36,7 @@ func (r *Rig) checkKeys() {
 }
 
 // Gone requires that every key expires or is deleted within the time that an undo may take. A deletion that comes late is a matter of
-// timing. A key that is never deleted fails the test for good.
+// timing. A key that outlasts that time and is never deleted fails the test for good. With a shorter TTL, only Released shows a deletion.
 func (r *Rig) Gone() {
 	r.t.Helper()
 	began := time.Now()
@@ -60,6 +60,20 @@ func (r *Rig) Released() {
 	if err := poll(Patience, r.NoKeys); err != nil {
 		r.t.Fatalf("keys are left behind:\n%v\nBefore their expiry was taken away:\n%v", err, found)
 	}
+}
+
+// KeyReleased is Released for one key, which may still be on its way to a server.
+func (r *Rig) KeyReleased(key string) {
+	r.t.Helper()
+	Eventually(r.t, key+" is deleted", func() (found error) {
+		for i, c := range r.Clients() {
+			c.Persist(bg, key)
+			if n, err := c.Exists(bg, key).Result(); n > 0 || err != nil {
+				found = errors.Join(found, fmt.Errorf("it is left on server %d", i), err)
+			}
+		}
+		return found
+	})
 }
 
 // NoKeys returns an error that describes the keys on all servers, if there are any.

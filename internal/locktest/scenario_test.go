@@ -9,6 +9,7 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,6 +40,11 @@ func (s fakeServers) Left(key string) time.Duration {
 func (s fakeServers) HungPool() *Pool {
 	s.ps[:3].blackHole(true)
 	return testPool(s.t, s.ps)
+}
+
+func (s fakeServers) KeyReleased(key string) {
+	synctest.Wait()
+	s.ps.locked(func(x *peer.Faulty) { assert.NotContains(s.t, x.Keys, key) })
 }
 
 func (s fakeServers) Soon(_ time.Duration, what string, cond func() bool) {

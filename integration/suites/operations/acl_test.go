@@ -54,9 +54,7 @@ func TestAUserWithTheLeastRightsCanDoEverything(t *testing.T) {
 	r.Freeze(0, 1, 2)
 	RequireNoQuorum(t, rival, "undone")
 	r.Thaw(0, 1, 2)
-	for _, c := range r.Clients() {
-		Until(t, "it is undone", func() bool { return c.Exists(bg, "lock:undone").Val() == 0 })
-	}
+	r.KeyReleased("lock:undone")
 	r.Do(All, "SCRIPT", "FLUSH")
 	_ = l.Unlock(bg) // it may be lost by now
 	l = MustLock(t, p)

@@ -29,6 +29,8 @@ type Servers interface {
 	Left(key string) time.Duration
 	// Delete deletes a key on the given servers. They keep their votes.
 	Delete(key string, servers ...int)
+	// KeyReleased requires that the key is deleted on all servers. Its expiry does not count.
+	KeyReleased(key string)
 	// Soon requires that cond becomes true: within limit in real time, and before any time passes in virtual time.
 	Soon(limit time.Duration, what string, cond func() bool)
 	// Within requires that f takes d at most. In real time, it allows for a busy machine.
@@ -93,7 +95,10 @@ func KeysDeletedOnMajority(t *testing.T, s Servers) {
 	l := lockOnAll(bg, t, s, p)
 	// Wait until a renewal has reached every server, so that none sets a key again between the deletions.
 	for renewed := p.Stats().Renewed; p.Stats().Renewed == renewed || s.Left("lock:a") < ttl*5/6; time.Sleep(5 * time.Millisecond) {
-		require.NoError(timing.Sensitive(t), l.Err(), "no renewal")
+		if err := l.Err(); err != nil {
+			RequireLost(t, err, LossSilence)
+			timing.Sensitive(t).Fatal("no renewal:", err)
+		}
 		require.Less(timing.Sensitive(t), p.Stats().Renewed, renewed+10, "no renewal has reached every server in time")
 	}
 	s.Delete("lock:a", majority...)
@@ -106,7 +111,7 @@ func KeysDeletedOnMajority(t *testing.T, s Servers) {
 	})
 	RequireLost(t, l.Err(), LossTaken)
 	RequireLost(t, l.Unlock(bg), LossTaken)
-	s.Soon(nodeTimeout+slack, "what the renewal gave back is taken again", free(s, all))
+	s.Within(nodeTimeout+slack, "the release of the keys that the renewal has restored", func() { s.KeyReleased("lock:a") })
 }
 
 // HungMajority checks that acquires end with their ctx, and name the nodes that hang.
