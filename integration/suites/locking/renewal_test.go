@@ -31,14 +31,16 @@ func TestALossIsToldBeforeAnotherCanOwnIt(t *testing.T) {
 	proxies, urls := r.BehindProxies()
 	p, rival := r.PoolOf(urls, redlock.WithTTL(ttl)), r.Pool(redlock.WithTTL(ttl))
 	Warm(t, p)
-	for range 3 {
+	for _, asks := range []bool{true, false, true} {
 		l := MustLock(t, p)
 		AwaitRenewals(t, p, 1)
 		for _, proxy := range proxies { // its holder alone is cut off
 			proxy.BlackHole(true)
 		}
 		other := MustLock(t, rival, redlock.WithRetry(time.Millisecond, 2*time.Millisecond))
-		require.False(t, l.Valid(), "two valid locks")
+		if asks { // Valid itself reports a loss that it finds; otherwise the watchdog has to
+			require.False(t, l.Valid(), "two valid locks")
+		}
 		Within(t, 0, "the report of the loss", func() { AwaitLoss(t, l) })
 		for _, proxy := range proxies {
 			proxy.BlackHole(false)
