@@ -72,6 +72,9 @@ func TestAStoreThatChecksTheFenceRefusesTheOldHolder(t *testing.T) {
 // order is the order of ownership.
 const register = "fences"
 
+// contest is a key beside the register. The holders go on for as long as it exists.
+const contest = "contest"
+
 // enter writes the lock into the register, and fails if the lock was over by then.
 func enter(c *redis.Client, name string, l *redlock.Lock) error {
 	err := c.RPush(bg, register, fmt.Sprint(name, " ", l.Fence())).Err()
@@ -81,13 +84,12 @@ func enter(c *redis.Client, name string, l *redlock.Lock) error {
 	return err
 }
 
-// own makes a holder acquire the lock n times, each time anew.
-func (w *watch) own(p *redlock.Pool, addr, n string) {
+// own makes a holder acquire the lock again and again, until the contest ends.
+func (w *watch) own(p *redlock.Pool, addr string) {
 	c := redis.NewClient(&redis.Options{Addr: addr})
 	var err error
 	defer func() { _ = c.Close() }()
-	rounds, _ := strconv.Atoi(n)
-	for range rounds {
+	for c.Exists(bg, contest).Val() == 1 {
 		l, lockErr := p.Lock(bg, "a", redlock.WithRetry(time.Millisecond, 4*time.Millisecond))
 		if err = lockErr; err == nil {
 			err = errors.Join(enter(c, fmt.Sprint(os.Getpid()), l), l.Unlock(bg))
@@ -122,8 +124,9 @@ func counter(r *Rig, i int) uint64 {
 // a server that forgot votes at once, without the counters of the others.
 func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Real, Slow)
-	const ttl, each = 5 * time.Second, 400
+	const ttl, between = 5 * time.Second, 60 // so many owners follow each fault
 	list := r.Another()
+	require.NoError(t, list.Client().Set(bg, contest, 1, 10*time.Minute).Err())
 	ahead := uint64(time.Now().Add(time.Hour).UnixMicro())
 	r.Do(All, "HSET", StateKey, stripeOf("a"), ahead)
 	p := r.Open(r.URLs(), redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
@@ -131,7 +134,7 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	var holders []*process
 	for range 3 {
 		h := startHolder(t, r, r.URLs(), ttl)
-		h.tell(fmt.Sprintf("own %s %d", list.Addr(), each))
+		h.tell("own " + list.Addr())
 		holders = append(holders, h)
 	}
 
@@ -151,12 +154,9 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		how(i)
 		require.True(t, l.Valid())
 		require.NoError(t, l.Unlock(bg))
-		Until(t, "its counter is up to date", func() bool {
-			return counter(r, i) > l.Fence() || owners() >= 3*each
-		})
+		Until(t, "its counter is up to date", func() bool { return counter(r, i) > l.Fence() })
 	}
-	for ; owners() < 3*each || faults < 8; faults++ { // each kind twice, however slowly servers restart
-		Until(t, "some handovers on", func() bool { return owners() >= min(faults*each/6, 3*each) })
+	for ; faults < 4*r.Len(); faults++ { // each kind on each server
 		switch faults % 4 {
 		case 0:
 			forget(func(i int) { r.Do([]int{i}, "FLUSHALL") })
@@ -167,7 +167,10 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 		case 3:
 			forget(func(i int) { r.Server(i).Restart() })
 		}
+		before := owners()
+		Until(t, "the holders go on", func() bool { return owners() >= before+between })
 	}
+	require.NoError(t, list.Client().Del(bg, contest).Err())
 	for _, h := range holders {
 		select {
 		case end, ok := <-h.answers:
@@ -180,7 +183,6 @@ func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
 	r.Gone() // before the holders are killed: they may still owe a release to the server that has restarted last
 
 	entries := list.Client().LRange(bg, register, 0, -1).Val()
-	require.GreaterOrEqual(t, len(entries), 3*each)
 	handovers := requireRising(t, entries, ahead)
 	require.Greater(t, handovers, len(entries)/10)
 	t.Logf("%d owners, %d of them after another process, %d faults", len(entries), handovers, faults)

@@ -101,7 +101,7 @@ func holder() {
 		case "write": // does not ask whether the lock is valid: the holder did that before
 			w.write(words[1], words[2])
 		case "own":
-			w.own(p, words[1], words[2])
+			w.own(p, words[1])
 		}
 		answer, _ := json.Marshal(w.report())
 		fmt.Println(string(answer))
