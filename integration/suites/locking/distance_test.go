@@ -149,7 +149,7 @@ func TestDistantServersThatAllRestartKeepEveryKindOfLock(t *testing.T) {
 	r.Each(All, (*servers.Server).Restart)
 	r.AwaitOwners(writer, 5)
 	handoff, err := writer.Handoff(bg, time.Minute) // waits for the votes
-	require.NoError(timing.Sensitive(t), err)
+	Succeeds(t, err)
 	next, err := p.Adopt(bg, handoff)
 	Succeeds(t, err)
 	require.Greater(t, next.Fence(), writer.Fence())

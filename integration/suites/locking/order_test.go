@@ -214,11 +214,16 @@ func TestCallsOfEveryKindAreServedInOrderAfterADeadHolder(t *testing.T) {
 		func() (*redlock.Lock, error) { return near.Lock(ctx, "a", fair, redlock.WithLease(20*time.Second)) },
 	}
 	fences, errs := make([]uint64, len(calls)), make([]error, len(calls))
+	var mu sync.Mutex
+	var owners []*redlock.Lock // in the order of ownership
 	var served sync.WaitGroup
 	for i, call := range calls {
 		served.Go(func() {
 			l, err := call()
 			if errs[i] = err; err == nil {
+				mu.Lock()
+				owners = append(owners, l)
+				mu.Unlock()
 				fences[i], errs[i] = l.Fence(), l.Unlock(bg)
 			}
 		})
@@ -235,7 +240,12 @@ func TestCallsOfEveryKindAreServedInOrderAfterADeadHolder(t *testing.T) {
 		Succeeds(t, err)
 	}
 	require.Len(t, slices.Compact(slices.Sorted(slices.Values(fences))), len(calls), "two owners with one fence")
-	require.IsIncreasing(timing.Sensitive(t), fences)
+	for i, later := range owners {
+		for _, earlier := range owners[:i] {
+			require.True(t, earlier.Fence() < later.Fence() || earlier.Reads() && later.Reads(), "a fence has fallen: %v", fences)
+		}
+	}
+	assert.IsIncreasing(timing.Sensitive(t), fences, "the calls were served out of order")
 }
 
 // One after the other they would take 200 round trips, which is twice the limit.
@@ -249,7 +259,10 @@ func TestManyReadersWithLocksOfTheirOwnDoNotWaitForEachOther(t *testing.T) {
 	var readers sync.WaitGroup
 	for range 200 {
 		readers.Go(func() {
-			assert.NoError(timing.Sensitive(t), Unlocked(p.RLock(ctx, "a", redlock.WithMaxHold(time.Minute))))
+			err := Unlocked(p.RLock(ctx, "a", redlock.WithMaxHold(time.Minute)))
+			if assert.NotErrorIs(timing.Sensitive(t), err, context.DeadlineExceeded) {
+				assert.NoError(IfSlow(t, err), err)
+			}
 		})
 	}
 	readers.Wait()

@@ -15,6 +15,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -64,7 +66,10 @@ func (d driller) passes(wait func() (int, string)) string {
 	}
 	require.NotContains(d.t, out, "panic:")
 	require.NotRegexp(d.t, `--failover 0|cannot tell waiting`, out, "a warning about the drill's own settings")
-	require.Zero(timing.Sensitive(d.t), code, out)
+	if code == cli.ExitFailed && brokenPromise.MatchString(out) {
+		timing.Sensitive(d.t).Fatal(out)
+	}
+	require.Zero(clitest.IfSlow(d.t, code, out), code, out)
 	return out
 }
 

@@ -67,7 +67,7 @@ func testLock(t *testing.T, s *site) {
 	other := s.pool()
 	s.denied(other.TryLock(s.ctx, "a"))
 	before := l.ValidUntil()
-	require.NoError(t, l.Extend(s.ctx))
+	rig.Succeeds(t, l.Extend(s.ctx))
 	require.True(t, l.ValidUntil().After(before))
 	s.checkWakeUp(l, s.queue(other, "a", 1, sleepy))
 }
@@ -218,7 +218,7 @@ func testOtherVotes(t *testing.T, s *site) {
 			require.Empty(t, keys, "a marker in the slot of vote %d", vote)
 		}
 	}
-	require.NoError(t, l.Extend(s.ctx))
+	rig.Succeeds(t, l.Extend(s.ctx))
 }
 
 func testDistance(t *testing.T, s *site) {

@@ -63,15 +63,16 @@ func costsAVote(t *testing.T, name string, wrong func(s *servers.Server)) {
 	heals(t, r, 1, began, func() {
 		_, err := ps[1].TryLock(bg, "a")
 		require.False(t, err == nil && l.Valid(), "%s: two owners", name)
-		require.ErrorIs(busy, err, redlock.ErrHeld, name)
-		require.NoError(busy, l.Err(), name)
+		require.ErrorIs(ifSlowClocks(t, err), err, redlock.ErrHeld, name)
+		Succeeds(t, l.Err())
 	})
 
 	// 3. After that, everything is as before.
 	AwaitVotes(t, ps[0], All...)
 	AwaitVotes(t, ps[1], All...)
 	Until(t, "the margin is restored", func() bool { return l.Margin() == 2 })
-	assert.NoError(busy, l.Unlock(bg))
+	err := l.Unlock(bg)
+	assert.NoError(IfSlow(t, err), err)
 	require.NotEmpty(t, seen.Of("clock_stepped"), name)
 	for _, ev := range seen.Of("clock_stepped") {
 		// A pool blames its own clock if the other nodes do not answer in time.
@@ -79,6 +80,14 @@ func costsAVote(t *testing.T, name string, wrong func(s *servers.Server)) {
 			require.Equal(t, r.Server(1).Addr(), ev.Node, "%s: an honest clock is blamed", name)
 		}
 	}
+}
+
+// ifSlowClocks is IfSlow for an acquire after a clock step. A pool blames its own clock if the other nodes do not answer in time.
+func ifSlowClocks(t *testing.T, err error) testing.TB {
+	if err != nil && strings.Contains(err.Error(), "our own clock was wrong") {
+		return timing.Sensitive(t)
+	}
+	return IfSlow(t, err)
 }
 
 // By the server's own clock, the guard is over at once.
@@ -122,7 +131,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 			require.GreaterOrEqual(t, time.Since(noticed), ttl-2*Slack, "%v: not for a guard", jump)
 			require.NoError(t, l.Unlock(bg))
 			require.ErrorIs(t, leased.Err(), redlock.ErrLost)
-			require.NoError(timing.Sensitive(t), kept.Err(), "%v", jump)
+			Succeeds(t, kept.Err())
 			for i := range r.Len() {
 				require.True(t, steady(r.Server(i)), "nobody is marked")
 			}
@@ -172,8 +181,9 @@ func TestADistantClockThatStepsLosesItsVote(t *testing.T) {
 	r.Step(time.Minute, 1)
 	Soon(t, time.Second+8*NodeTimeout, "it is noticed", func() error { return Is(strings.Contains(marker(r.Server(1)), " nonce=")) })
 	l, err := p.TryLock(bg, "a")
-	require.NoError(timing.Sensitive(t), err)
-	assert.NoError(timing.Sensitive(t), l.Unlock(bg))
+	require.NoError(ifSlowClocks(t, err), err)
+	err = l.Unlock(bg)
+	assert.NoError(IfSlow(t, err), err)
 	require.Len(t, seen.Of("clock_stepped"), 1)
 	require.Equal(t, nodes[1], seen.Of("clock_stepped")[0].Node)
 }

@@ -55,7 +55,7 @@ func Execute(t *testing.T, code int, args ...string) (stdout, stderr string) {
 }
 
 // IfSlow returns t for an assertion about an exit code. It marks a failure as a matter of timing if redlock gave up on slow nodes, and no
-// node lacked its vote.
+// node's reason says "no vote".
 func IfSlow(t *testing.T, got int, stderr string) testing.TB {
 	gaveUp := (got == cli.ExitNoQuorum || got == cli.ExitIncomplete) && strings.Contains(stderr, "no quorum")
 	if gaveUp && !strings.Contains(stderr, "no vote") {
