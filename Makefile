@@ -44,7 +44,8 @@ test-modules:
 
 test-race:
 	$(quick) $(race) $(with-large)
-	@echo "RESULT: The race detector finds nothing in the tests of the API, the large ones included."
+	cd examples/payments && $(quick) $(race) ./...
+	@echo "RESULT: The race detector finds nothing in the tests of the API, the large ones included, and of the example service."
 
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
