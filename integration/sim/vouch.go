@@ -25,7 +25,7 @@ type votes struct {
 	first   time.Duration // when it first voted
 	answer  uint64        // lowest fence that it granted with
 	carries uint64        // highest fence that all counters of its keys had reached while it was there
-	left    *peer.Server  // the last one that has released it
+	left    *peer.Server  // the last one that has confirmed its release
 	endsIn  protocol.Run  // where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
@@ -88,8 +88,13 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 		s.Asked = func(token string, op protocol.Op) {
 			n, _ := answering()
 			n.votes.change(token, func(v *votes) {
-				if v.endsIn = ""; op == protocol.Hold {
+				switch {
+				case op.Releases(): // a master that has restarted empty confirms it, while its replica still has the key
+					v.left = s
+				case op == protocol.Hold:
 					v.endsIn = protocol.NewRun(s.Run, s.Promoted)
+				default:
+					v.endsIn = ""
 				}
 			})
 		}

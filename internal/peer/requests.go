@@ -130,6 +130,8 @@ func (s *Server) observe(requests []request, answers []resp.Value) {
 		case answers[i].Kind == resp.Bulk: // an error
 		case r.Releases() && (r.held || slices.Contains(granted, r.arg(argToken))):
 			s.released(r.arg(argToken))
+		case r.Releases() && s.Asked != nil:
+			s.Asked(r.arg(argToken), r.Op)
 		case r.Acquires() && code > 0, r.Renews() && code > 0 && code != protocol.ReplyRevoked:
 			granted = append(granted, r.arg(argToken))
 			s.granted(r, uint64(code))

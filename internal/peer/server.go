@@ -59,7 +59,7 @@ type Server struct {
 	Released func(token string)
 	// Renewed is called for every renewal while the server has no vote.
 	Renewed func(token string, ttl time.Duration)
-	// Asked is called for every acquire and renewal that is not denied, with or without a vote.
+	// Asked is called for every acquire and renewal that is not denied, with or without a vote, and for every release that finds no key.
 	Asked func(token string, op protocol.Op)
 }
 
