@@ -13,8 +13,10 @@ import (
 const checkout = "../.."
 
 var (
-	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants)
-	all   = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants)
+	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
+		sentinelMutants, censusMutants, mistakeMutants, rosterMutants)
+	all = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
+		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants, simulatedRosterMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }

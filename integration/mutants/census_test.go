@@ -1,0 +1,5 @@
+package mutants
+
+var censusMutants = []mutant{}
+
+var simulatedCensusMutants = []mutant{}

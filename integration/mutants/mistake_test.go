@@ -1,0 +1,5 @@
+package mutants
+
+var mistakeMutants = []mutant{}
+
+var simulatedMistakeMutants = []mutant{}

@@ -1,0 +1,5 @@
+package mutants
+
+var releaseMutants = []mutant{}
+
+var simulatedReleaseMutants = []mutant{}

@@ -1,0 +1,5 @@
+package mutants
+
+var rosterMutants = []mutant{}
+
+var simulatedRosterMutants = []mutant{}

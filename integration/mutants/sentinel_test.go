@@ -1,0 +1,5 @@
+package mutants
+
+var sentinelMutants = []mutant{}
+
+var simulatedSentinelMutants = []mutant{}

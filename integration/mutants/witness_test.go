@@ -1,0 +1,5 @@
+package mutants
+
+var witnessMutants = []mutant{}
+
+var simulatedWitnessMutants = []mutant{}
