@@ -13,7 +13,7 @@ var (
 	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
 	tryAgainIgnored    = one(slotSteps, "if why == reasonMigrating {", "if false {")
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
-	namedForGood       = one(slotSteps, " && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover", "")
+	namedForGood       = one(slotSteps, "lease.Left(v.vs.Failover,", "lease.Left(clock.Forever,")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
 )
 

@@ -10,23 +10,20 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/witness"
 )
 
 // mandate is our evidence that a master with min-replicas-to-write was not replaced more than F ago.
 //
 // The master itself cannot tell. After a freeze it reads acknowledgements that have waited in its sockets, shows no lag, and accepts writes
 // for another min-replicas-max-lag. So we probe: we read our clock, then the master's replication offset, and then we write. A replica that
-// acknowledges a higher offset still followed this master after that reading.
-//
-//	probe --- acknowledged --- a promotion, at the earliest
-//	  |<------------- F -------------->|  the master's answers count
+// acknowledges a higher offset still followed this master after that reading, and so is a witness.
 //
 // A mandate belongs to a run, not to a connection: a connection may outlive a freeze, and a new one need not wait for a new probe.
 type mandate struct {
-	probes   []probe       // not acknowledged yet; the oldest first
-	given    bool          // a probe was acknowledged
-	from     clock.Instant // when the last of those began
-	replicas replicas      // as last seen
+	probes   []probe // those that could still renew the lease; the oldest first
+	lease    witness.Lease
+	replicas replicas // as last seen
 
 	nextAt    time.Duration // when the next probe is due; monotonic
 	overdue   bool          // the last probe found little left of the mandate, or nothing
@@ -68,10 +65,7 @@ func (vs *Voters) needsMandate(s server) bool {
 
 // left returns for how long the master's answers still count.
 func (m *mandate) left(vs *Voters) time.Duration {
-	if !m.given {
-		return 0
-	}
-	return vs.term() - clock.Elapsed(m.from, vs.Clock.Now())
+	return m.lease.Left(vs.term(), vs.Clock.Now())
 }
 
 // isAwaited returns whether an acknowledgement is overdue, but healthy replicas may not have sent it yet. One that has just copied the data
@@ -141,13 +135,9 @@ func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 		m.probes = append(m.probes[:min(len(m.probes), maxProbes-1)], probe{began, offset})
 	}
 	m.replicas = parseReplicas(infoFields(after.Val()))
-	m.probes = slices.DeleteFunc(m.probes, func(p probe) bool {
-		if m.replicas.passed(p.offset) {
-			m.given, m.from = true, p.began
-			return true
-		}
-		return clock.Elapsed(p.began, began) > vs.term()
-	})
+	m.lease.Renew(m.replicas.witnesses(m.probes), m.replicas.needed())
+	left := m.lease.Left(vs.term(), began)
+	m.probes = slices.DeleteFunc(m.probes, func(p probe) bool { return vs.term()-clock.Elapsed(p.began, began) <= left })
 
 	// 3. Plan the next probe.
 	now := vs.Clock.Mono()

@@ -1,9 +1,12 @@
 package voters
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // replicas is what a master's INFO says about its replicas.
@@ -71,22 +74,24 @@ func (r replicas) advised() int64 { return max(1, int64(len(r.online))-1) }
 
 // needed returns how many replicas must acknowledge a probe. INFO does not show min-replicas-to-write, so we assume the advised value. But
 // a master that accepts writes has none above its number of good replicas.
-func (r replicas) needed() int64 {
+func (r replicas) needed() int {
 	if r.good == unreadable {
-		return r.advised()
+		return int(r.advised())
 	}
-	return max(1, min(r.good, r.advised()))
+	return int(max(1, min(r.good, r.advised())))
 }
 
-// passed returns whether enough replicas have acknowledged something that was written after offset.
-func (r replicas) passed(offset int64) bool {
-	var n int64
+// witnesses returns, for each replica that has acknowledged one of the probes, when the last such probe began.
+func (r replicas) witnesses(probes []probe) (asked []clock.Instant) {
 	for _, each := range r.online {
-		if each.offset > offset {
-			n++
+		for _, p := range slices.Backward(probes) {
+			if each.offset > p.offset {
+				asked = append(asked, p.began)
+				break
+			}
 		}
 	}
-	return n >= r.needed()
+	return asked
 }
 
 // silence returns the least lag of a replica. ok is false if INFO shows none.

@@ -50,8 +50,8 @@ func TestRealMastersAreReadInFull(t *testing.T) {
 			require.Regexp(t, `^[0-9a-f]{40}-[0-9a-f]{40}$`, s.run, role)
 			require.Equal(t, role == "promoted", s.promoted != noPromotion, role)
 			require.Equal(t, role == "silent", s.abandoned(3*time.Second) != nil, "the lag of %s", role)
-			require.Equal(t, want.online > 0, r.passed(0), role)
-			require.False(t, r.passed(r.offset), "%s: an old acknowledgement counts", role)
+			require.Equal(t, want.online > 0, passed(r, 0), role)
+			require.False(t, passed(r, r.offset), "%s: an old acknowledgement counts", role)
 		}
 		var f Finding
 		f.describe(info["master"])
@@ -109,6 +109,11 @@ func TestAProbeNeedsAllReplicasButOne(t *testing.T) {
 		for i, offset := range row.offsets {
 			f[fmt.Sprint("slave", i)] = fmt.Sprintf("lag=0,new=field,offset=%d,state=online", offset)
 		}
-		require.Equal(t, row.passed, parseReplicas(f).passed(5), "replicas that acknowledge: %v", row)
+		require.Equal(t, row.passed, passed(parseReplicas(f), 5), "replicas that acknowledge: %v", row)
 	}
+}
+
+// passed returns whether a probe at this offset has enough witnesses.
+func passed(r replicas, offset int64) bool {
+	return len(r.witnesses([]probe{{offset: offset}})) >= r.needed()
 }

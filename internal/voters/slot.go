@@ -100,7 +100,7 @@ func unfitForSlot(runID string, s server) error {
 	return nil
 }
 
-// witnesses returns when the other masters were asked that have named this one, the latest first. Only those count that it knows as
+// witnesses returns when the other masters were asked that have named this one. Only those count that it knows as
 // masters: another may be a replaced one.
 func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
 	for id, when := range at.Witnesses {
@@ -108,7 +108,6 @@ func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
 			asked = append(asked, when)
 		}
 	}
-	slices.SortFunc(asked, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
 	return asked
 }
 

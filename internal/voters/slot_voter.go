@@ -8,6 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/witness"
 )
 
 const (
@@ -39,8 +40,7 @@ type reign struct {
 	run       protocol.Run
 	seen      clock.Instant // first
 	slack     time.Duration // a witness that was asked longer before that may speak of another run of this server
-	named     bool          // n/2 have named it
-	from      clock.Instant // the last time by which they have
+	lease     witness.Lease // renewed when n/2 have named it
 	confirmed bool          // (n+1)/2 have
 	unbegun   bool          // its wait cannot begin for want of that
 }
@@ -52,13 +52,14 @@ func (v *Voter) Reached(at cluster.Location) {
 
 // WantsCensus returns whether it is time to call Located again, and with which census.
 func (v *Voter) WantsCensus() (_ cluster.Query, ok bool) {
-	s, every, last := &v.slot, v.vs.censusEvery(), v.slot.censusAt
-	if v.vs.needsWitnesses(s.shard) {
-		if last = s.reign.from; s.reign.unbegun || !v.isNamed() {
-			return cluster.Query{}, true
-		}
+	s, every, now := &v.slot, v.vs.censusEvery(), v.vs.Clock.Now()
+	switch {
+	case !v.vs.needsWitnesses(s.shard):
+		return cluster.Query{MaxAge: every / 2}, clock.Elapsed(s.censusAt, now) >= every
+	case s.reign.unbegun || !v.isNamed():
+		return cluster.Query{}, true
 	}
-	return cluster.Query{MaxAge: every / 2}, clock.Elapsed(last, v.vs.Clock.Now()) >= every
+	return cluster.Query{MaxAge: every / 2}, s.reign.lease.Left(every, now) == 0
 }
 
 func (r *rules) censusEvery() time.Duration {
@@ -86,15 +87,10 @@ func (s *slotState) weigh() {
 	asked := slices.DeleteFunc(s.shard.witnesses(s.census), func(at clock.Instant) bool {
 		return at.Mono <= r.seen.Mono && clock.Elapsed(at, r.seen) > r.slack
 	})
-	from, need := s.censusAt, s.shard.toCount()
-	if len(asked) < need {
-		return
-	} else if need > 0 {
-		from = asked[need-1]
+	if s.shard.toCount() == 0 { // the only master is its own witness, so it keeps its vote when a second one joins
+		r.lease.Renew([]clock.Instant{s.censusAt}, 1)
 	}
-	if !r.named || from.Mono > r.from.Mono {
-		r.named, r.from = true, from
-	}
+	r.lease.Renew(asked, s.shard.toCount())
 	r.confirmed = r.confirmed || len(asked) >= s.shard.toBegin()
 	if r.confirmed && s.left != "" && s.left != r.run {
 		s.replaced = append(s.replaced[max(0, len(s.replaced)-maxReplaced+1):], s.left)
@@ -108,7 +104,7 @@ func (s *slotState) weigh() {
 func (v *Voter) setSlot(got view) {
 	s, now := &v.slot, v.vs.Clock.Mono()
 	if s.reign.run != v.server.run {
-		if s.reign.named {
+		if s.reign.lease != (witness.Lease{}) {
 			s.left = cmp.Or(s.left, s.reign.run)
 		}
 		if s.reign = (reign{run: v.server.run, seen: v.vs.Clock.Now()}); s.fresh {
@@ -161,7 +157,7 @@ func (v *Voter) checkWitnesses() {
 
 // isNamed returns whether enough other masters have named the slot's master within F.
 func (v *Voter) isNamed() bool {
-	return v.slot.reign.named && clock.Elapsed(v.slot.reign.from, v.vs.Clock.Now()) < v.vs.Failover
+	return v.slot.reign.lease.Left(v.vs.Failover, v.vs.Clock.Now()) > 0
 }
 
 // unnamed returns an error if the answers of a slot's master do not count now.
