@@ -31,7 +31,7 @@ type run struct {
 func runs() []run {
 	return slices.Concat(fenceRuns(), aloneRuns(), timeRuns(), markerRuns(), foundingRuns(), stampRuns(),
 		sharedRuns(), queueRuns(), handoverRuns(), revokeRuns(), outliveRuns(), bridgeRuns(), namesRuns(),
-		clusterRuns(), migrationRuns(), slotsRuns())
+		clusterRuns(), migrationRuns(), slotsRuns(), rosterRuns())
 }
 
 func main() {
