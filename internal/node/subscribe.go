@@ -60,7 +60,7 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 	// 2. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
 	_, subscribe := n.slot.Messaging()
 	command := appendCommand(nil, []any{subscribe, n.slot.Tag + channel})
-	in, asked, confirmed := bufio.NewReader(c.wire), false, false
+	in, asked, confirmed := c.wire.replies(), false, false
 	for silent := true; ; {
 		if c.login.isOutdated() {
 			return errNewToken

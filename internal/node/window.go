@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bufio"
 	"io"
 	"os"
 	"sync/atomic"
@@ -111,7 +110,7 @@ func (w *window) write(p *pipeline, out []byte) (err error) {
 // read gives replies to their commands, until the first fault.
 func (w *window) read() (err error) {
 	defer recoverReply(&err)
-	in := bufio.NewReaderSize(w.wire, bufferSize)
+	in := w.wire.replies()
 	var last time.Time // when the last pipeline was answered, if another was waiting
 	var count uint64
 	for p := range w.written {

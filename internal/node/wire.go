@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -36,12 +37,13 @@ func (s shielded) Close() (err error) {
 	return s.Conn.Close()
 }
 
-// wire is one network connection to a node. It refuses replies of impossible size.
+// wire is one network connection to a node. It keeps replies of impossible size from go-redis.
 type wire struct {
 	net.Conn
 	connecting bool       // it is being made, which has a longer limit than an answer: whoever makes it closes it then
 	shape      replyShape // used by the reader alone, like the fields below
 	broken     bool
+	direct     bool          // go-redis reads no more, see replies
 	first      string        // the beginning of the first reply
 	deadline   time.Time     // of reading
 	longer     time.Duration // added to it, for a command that blocks
@@ -111,11 +113,17 @@ func (w *wire) Read(p []byte) (int, error) {
 	if w.first == "" {
 		w.first = string(p[:min(n, maxGreeting)])
 	}
-	if !w.shape.accept(p[:n]) {
+	if !w.direct && !w.shape.accept(p[:n]) {
 		w.broken = true
 		return 0, errReplyShape
 	}
 	return n, err
+}
+
+// replies takes the reading over from go-redis, for readReply, which has its own bounds.
+func (w *wire) replies() *bufio.Reader {
+	w.direct = true
+	return bufio.NewReaderSize(w, bufferSize)
 }
 
 // SetWriteDeadline is for the writer.
