@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/site"
 )
 
@@ -84,7 +85,7 @@ type acquisition struct {
 	users    *user      // its handles: more than one if calls are nested
 	bid      *bid       // nil once a held lock needs it no longer
 	outcome  *outcome   // nil until it drains or is dead
-	strays   *strays    // nil until another server answers for one of its nodes
+	epoch    node.Epoch // in which its first request left
 
 	failedRenewal *QuorumError // the last renewal, if it failed
 	graceCause    *LostError   // nil until its grace begins, see grace.go

@@ -79,7 +79,7 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 		a := lease{terms: &terms{ttl: 100, validity: 99}, grants: make([]grant, n)}
 		now := time.Duration(0)
 		for i := range majority {
-			a.grants[i].note(protocol.Granted, clock.Instant{}, 1)
+			a.grants[i].note(protocol.Granted, clock.Instant{})
 		}
 		for i := 0; i+1 < len(script); i += 2 {
 			now += time.Duration(script[i] % 64)
@@ -87,7 +87,7 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 			kind := []protocol.Kind{protocol.Granted, protocol.Granted, protocol.NoAnswer, protocol.Refilled, protocol.Denied, protocol.TooLate}[script[i+1]/8%6]
 			before := a.confirmedAt.Mono
 			over := a.remaining(clock.Instant{Mono: now, Boot: now}) <= 0
-			a.grants[int(script[i+1])%n].note(kind, clock.Instant{Mono: max(0, at), Boot: max(0, at)}, 1)
+			a.grants[int(script[i+1])%n].note(kind, clock.Instant{Mono: max(0, at), Boot: max(0, at)})
 			a.moveDeadline(majority, func() clock.Instant { return clock.Instant{Mono: now, Boot: now} })
 			require.GreaterOrEqual(t, a.confirmedAt.Mono, before)
 			if over {

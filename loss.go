@@ -72,15 +72,6 @@ func (r *round) unclaimedLoss() *LostError {
 	return r.acq.seenLoss
 }
 
-// beginJudging counts the nodes that get no release, because they are known not to have the token.
-func (r *round) beginJudging() {
-	for i, s := range r.acq.grants {
-		if !s.mayHold && r.q.voters.Votes(i) {
-			r.tally.lacking++
-		}
-	}
-}
-
 // judge returns whether the release of Unlock has enough answers to tell a loss. If there was one, the handle learns of it.
 func (r *round) judge() bool {
 	a, refilled := r.acq, 0

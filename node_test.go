@@ -10,7 +10,7 @@ import (
 
 func answerWith(g *grant, answer protocol.Kind, resent bool) {
 	g.noteReturned(answer, resent)
-	g.note(answer, clock.Instant{}, 1)
+	g.note(answer, clock.Instant{})
 }
 
 func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
@@ -21,14 +21,14 @@ func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
 		{answers: []protocol.Kind{protocol.Denied}},
 		{answers: []protocol.Kind{protocol.NoAnswer, protocol.Denied}, release: true},
 		{answers: []protocol.Kind{protocol.Denied}, resent: true, release: true},
-		{answers: []protocol.Kind{protocol.Granted, protocol.Denied}},
+		{answers: []protocol.Kind{protocol.Granted, protocol.Denied}, release: true},
 	} {
 		var g grant
 		for _, answer := range c.answers {
 			g.noteSent()
 			answerWith(&g, answer, c.resent)
 		}
-		require.Equal(t, c.release, g.mayHold, "%+v", c)
+		require.Equal(t, c.release, g.mayHold(), "%+v", c)
 	}
 }
 
@@ -37,17 +37,14 @@ func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
 	g.noteSent() // two renewals leave; the first finds a rival, the second finds the key gone and sets it
 	g.noteSent()
 	answerWith(&g, protocol.Denied, false)
-	require.True(t, g.mayHold)
+	require.True(t, g.mayHold())
 	answerWith(&g, protocol.Refilled, false)
-	require.True(t, g.mayHold)
-	g.noteSent()
-	answerWith(&g, protocol.Denied, false)
-	require.False(t, g.mayHold)
+	require.True(t, g.mayHold())
 }
 
 func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
 	var g grant
-	g.note(protocol.Granted, clock.Instant{Mono: 50, Boot: 50}, 1)
-	g.note(protocol.Granted, clock.Instant{Mono: 20, Boot: 20}, 1)
+	g.note(protocol.Granted, clock.Instant{Mono: 50, Boot: 50})
+	g.note(protocol.Granted, clock.Instant{Mono: 20, Boot: 20})
 	require.Equal(t, clock.Instant{Mono: 50, Boot: 50}, g.confirmedAt)
 }

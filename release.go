@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -83,9 +84,8 @@ type releaseState struct {
 	confirmed bool          // K nodes are known to be free of the token
 }
 
-// startRelease releases a dead acquisition on every node that may hold its keys. A node counts as free if it was never asked, has denied
-// the acquisition, or confirms the release. done is closed once K nodes are free, or no longer can be. The releases also update the queues
-// of waiting calls.
+// startRelease releases a dead acquisition on every node that may ever have had its keys. The others count as free, like those that confirm
+// the release. done is closed once K nodes are free, or no longer can be. The releases also update the queues of waiting calls.
 func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	// 1. Make the round.
 	a.mu.Lock()
@@ -95,19 +95,19 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 		kind = unlocking
 	}
 	r := q.newRound(kind, a, a.longestExpiry(q.voters.Drift))
-	r.done = done
+	r.done, r.epoch = done, q.arrears().Epoch()
 	q.lastUse.Store(int64(q.clock.Mono()))
 
 	// 2. Count the nodes that are free already.
-	q.followServers(a)
 	holders := make([]bool, len(a.grants))
 	for i, s := range a.grants {
-		if holders[i] = s.mayHold; !holders[i] {
+		votes := kind == unlocking && !s.mayHold() && q.voters.Votes(i) // first, or it might be the vote of a server that has just moved here
+		if holders[i] = s.mayHold() || q.arrears().HasMoved(q.nodes[i], a.epoch); !holders[i] {
 			r.tally.add(protocol.Granted)
+			if votes { // it has never had the token, which counts towards a loss
+				r.tally.lacking++
+			}
 		}
-	}
-	if kind == unlocking {
-		r.beginJudging()
 	}
 	decided := r.conclude()
 	a.mu.Unlock()
@@ -122,6 +122,8 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	r.carryOut(end, holders)
 	return r
 }
+
+func (q *quorum) arrears() *node.Arrears { return q.nodes[0].Arrears() }
 
 // carryOut sends a release to the nodes that may hold its token, and does what its plan says.
 func (r *round) carryOut(end ending, holders []bool) {

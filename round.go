@@ -27,6 +27,7 @@ type round struct {
 	acq        *acquisition
 	requests   []nodeRequest
 	countsFrom *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease
+	epoch      node.Epoch     // releases: in which their nodes were chosen
 
 	// Who waits for the verdict, if anybody does.
 	done     chan struct{} // a caller: closed at the verdict
@@ -45,7 +46,6 @@ type round struct {
 	tally       tally
 	bridged     int // grants of waiting nodes, also after the verdict
 	outstanding int // requests without an answer
-	missed      []missedRelease
 
 	room struct { // saves two allocations
 		votes    [usualNodes]ballot
@@ -133,7 +133,7 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	if !r.begun {
 		r.begun, r.start = true, now
 		if r.Op.Acquires() && a.phase == asking {
-			a.began, a.confirmedAt = now, now
+			a.began, a.confirmedAt, a.epoch = now, now, r.q.arrears().Epoch()
 			a.fence = r.q.fences.Next(now.Mono)
 			r.Fence, r.Proposed = fence.Text(a.fence), a.fence
 		}
@@ -161,7 +161,6 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
-	r.noteMissed(req, v)
 	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted
@@ -179,13 +178,12 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || complete
-	missed := r.takeMissed()
+	if r.Op.Releases() && r.outstanding == 0 { // any earlier, it could overtake a request of this round
+		r.q.arrears().Owe(&req.Request, a.epoch, r.epoch)
+	}
 	queue := v.Kind == protocol.NotSent && r.Place != protocol.NoPlace && len(r.Keys) == 1 && errors.Is(a.err(), ErrHeld)
 	stray := v.Kind == protocol.Denied && r.kind == acquiring && r.Place != protocol.NoPlace && a.phase == dead && r.verdict == won
 	a.mu.Unlock()
-	for _, m := range missed {
-		r.q.nodes[m.node].Owe(m.holder, &m.Request)
-	}
 	if stray { // it has queued a call that was served and has unlocked meanwhile
 		r.q.lines.Withdraw(req.node, r.Keys, r.Place)
 	}
@@ -215,7 +213,7 @@ func (r *round) record(req *nodeRequest, v protocol.Answer) {
 	if req.sent {
 		g.noteReturned(v.Kind, req.Resent)
 	}
-	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt), len(a.keys()))
+	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt))
 	if b := a.bid; b != nil {
 		if r.kind == acquiring {
 			b.pending--

@@ -1,5 +1,42 @@
 package mutants
 
-var releaseMutants = []mutant{}
+const (
+	arrears      = "internal/node/arrears.go"
+	onLeftServer = "a key stays on the server that its node has left"
+)
 
-var simulatedReleaseMutants = []mutant{}
+// releaseMutants edit the rules for which servers get a release, and what their answers prove.
+var releaseMutants = []mutant{
+	{"release: a denial rules out earlier keys",
+		one("node.go", "g.keys = keysUnproven", "g.keys, g.everHeld = keysUnproven, false"),
+		check{locktest, "TestAReaderIsReleasedWhereItsAcquireWasDeniedAfterItsRenewal", "the reader's key stays"}},
+	{"release: a server that has changed hides a loss",
+		one("attribution.go", "r.q.arrears().HasMoved(r.q.nodes[i], r.epoch)", "a.grants[i].server != v.Server"),
+		check{locktest, "TestUnlockCountsAMissingKeyOnAServerThatHasChanged", "lock lost"}},
+	{"release: its second copy shows a loss",
+		one("attribution.go", "v.Absent = false", ""),
+		check{locktest, "TestAReleaseThatReachesAServerUnderTwoNamesShowsNoLoss", "a majority had the key"}},
+	{"release: a server's new node is not asked",
+		one("release.go", " || q.arrears().HasMoved(q.nodes[i], a.epoch)", ""),
+		check{locktest, "TestANodeThatGetsAServerWithTheKeyShowsNoLoss", "a majority had the key"}},
+	{"release: every node is asked",
+		one("release.go", "holders[i] = s.mayHold()", "holders[i] = end.served || s.mayHold()"),
+		check{locktest, "TestReleasesDoNotPileUpBeforeASlowNode", "its queue grows"}},
+	{"release: a server without a node is owed nothing",
+		one(arrears, "(s.isAway() || s.joined > released)", "s.joined > released"),
+		check{locktest, "TestALockRemembersAServerThatHasNoNodeForAMoment/Unlock comes first", "left behind"}},
+	{"release: a server that moves during it is owed nothing",
+		one(arrears, "(s.isAway() || s.joined > released)", "s.isAway()"),
+		check{locktest, "TestAReleaseFollowsAServerThatLeavesItsNode", "require.Empty"}},
+	{"release: an undo list does not follow its server",
+		one(arrears, "s.collect(n)", ""),
+		check{locktest, "TestPendingReleasesStayWithAServerThatItsNodeHasLeft", onLeftServer}},
+	{"release: arrears are not counted",
+		one(arrears, "pending += s.owed.len()", ""),
+		check{locktest, "TestStatsAndCloseCountWhatAMisnamedServerIsOwed", "undoPending(p)"}},
+}
+
+var simulatedReleaseMutants = []mutant{
+	simulated("release: a denial rules out earlier keys", "overtaken-reader", "left behind"),
+	simulated("release: a server that has changed hides a loss", "loss-under-new-names", "hidden loss"),
+}

@@ -49,6 +49,7 @@ func TestAReleaseFollowsAServerThatLeavesItsNode(t *testing.T) {
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
 		z.move(0, belated(ps[0].Dial))
+		ps[2:].delay(10 * time.Millisecond) // the round ends after node 1 has got its server
 		require.NoError(t, l.Unlock(bg))
 		time.Sleep(time.Second)
 		require.Empty(t, ps[1].Owner("lock:a"))
@@ -273,4 +274,78 @@ func TestPendingReleasesDoNotGoToANodeThatCannotConnect(t *testing.T) {
 			require.Zero(t, leftovers(ps), "a key stays on a server that its node has again")
 		})
 	}
+}
+
+// The acquire gets no answer under the wrong name. Then the server goes to its own node, and the other node to its own server.
+func TestAReleaseFollowsAnAcquireThatGotNoAnswer(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z, p := misnamedPool(t, ps)
+		ps[1:2].lag(time.Second)
+		z.point(0, noSuchHost)
+		l := mustLock(t, p, WithLease(20*time.Second))
+		time.Sleep(time.Second)
+		ps.lag(0)
+		z.point(0, ps[1].Dial) // for long enough to end the doubt about that request
+		time.Sleep(5 * time.Second)
+		z.move(0, ps[0].Dial)
+		z.point(1, ps[1].Dial)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, l.Token(), ps[1].Owner("lock:a"))
+		require.NoError(t, l.Unlock(bg))
+		time.Sleep(time.Second)
+		require.Zero(t, leftovers(ps), "a key stays on a server that never answered")
+	})
+}
+
+// Node 0 loses its server after that has run the release. Node 1 then reaches it with the same release.
+func TestAReleaseThatReachesAServerUnderTwoNamesShowsNoLoss(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		l := mustLock(t, p)
+		time.Sleep(time.Second)
+		ps[3:].del("lock:a")
+		z.point(0, noSuchHost)
+		z.move(1, delayed(100*time.Millisecond, ps[0].Dial))
+		lockAndUnlock(t, p, "b") // node 1 notices the cut
+		time.Sleep(time.Millisecond)
+		ps[:1].dropReply("release")
+		require.NoError(t, l.Unlock(bg), "a majority had the key")
+	})
+}
+
+// Node 1 has never been asked, but has got the server that node 0 had.
+func TestANodeThatGetsAServerWithTheKeyShowsNoLoss(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z, p := misnamedPool(t, ps)
+		l := mustLock(t, p)
+		time.Sleep(time.Second)
+		z.move(0, ps[0].Dial)
+		z.point(1, ps[1].Dial)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, l.Unlock(bg), "a majority had the key")
+	})
+}
+
+// Node 0's name leads to node 1's server, so nobody reaches its own.
+func TestStatsAndCloseCountWhatAMisnamedServerIsOwed(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		z.move(1, noSuchHost)
+		time.Sleep(2 * time.Second)
+		short, long := mustAcquire(t, p, "b", WithLease(5*time.Second)), mustLock(t, p)
+		time.Sleep(time.Second)
+		z.move(0, ps[1].Dial)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, short.Unlock(bg))
+		require.NoError(t, long.Unlock(bg))
+		synctest.Wait()
+		require.Equal(t, 2, undoPending(p))
+		time.Sleep(10 * time.Second)
+		require.Equal(t, 1, leftovers(ps))
+		require.ErrorContains(t, p.Close(), "1 releases unconfirmed")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -101,10 +102,12 @@ func webServer(context.Context, string, string) (net.Conn, error) {
 }
 
 // belated makes a name lose every race for a server.
-func belated(dial target) target {
+func belated(dial target) target { return delayed(time.Millisecond, dial) }
+
+func delayed(d time.Duration, dial target) target {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
-		case <-time.After(time.Millisecond):
+		case <-time.After(d):
 			return dial(ctx, network, addr)
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -310,20 +313,29 @@ func TestANodeGetsItsServerBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestUnlockReportsNoLossFromAServerThatNeverHadTheLock(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		z := newZone(ps)
-		p := z.pool(t)
-		warm(t, p)
-		l := mustLock(t, p)
-		for i := range 2 {
-			stranger := NewPeer(t, 3+i)
-			storeState(stranger, "vote")
-			z.move(i, stranger.Dial)
-		}
-		time.Sleep(2 * time.Second)
-		require.NoError(t, l.Unlock(bg))
-	})
+// The new servers vote without the key, like masters that return.
+func TestUnlockCountsAMissingKeyOnAServerThatHasChanged(t *testing.T) {
+	for _, c := range []struct {
+		nodes, changed, deleted int
+		want                    error
+	}{{1, 1, 0, ErrLost}, {3, 2, 0, ErrLost}, {3, 1, 1, ErrLost}, {3, 1, 0, nil}, {5, 2, 0, nil}} {
+		runOnPeers(t, fmt.Sprintf("%d of %d, %d deleted", c.changed, c.nodes, c.deleted), c.nodes, func(t *testing.T, ps Peers) {
+			z := newZone(ps)
+			p := z.pool(t)
+			warm(t, p)
+			l := mustLock(t, p)
+			time.Sleep(time.Second)
+			for i := range c.changed {
+				stranger := NewPeer(t, c.nodes+i)
+				storeState(stranger, "vote")
+				stranger.Fields["marker"] = strings.Replace(ps[i].Marker(), ps[i].Run, stranger.Run, 1)
+				z.move(i, stranger.Dial)
+			}
+			ps[c.nodes-c.deleted:].del("lock:a")
+			time.Sleep(2 * time.Second)
+			require.ErrorIs(t, l.Unlock(bg), c.want)
+		})
+	}
 }
 
 func TestNamesThatLeadNowhereCostNoWorkingConnection(t *testing.T) {

@@ -143,3 +143,37 @@ func TestALossIsARevocationOnlyIfRivalsStayOut(t *testing.T) {
 		scenario.RequireLost(t, l.Err(), why)
 	})
 }
+
+// While node 0 connects, the renewal that stores the lease overtakes the acquire, which is then denied because a writer waits.
+func TestAReaderIsReleasedWhereItsAcquireWasDeniedAfterItsRenewal(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		writer, z := warmPool(t, ps), newZone(ps)
+		z.point(0, delayed(100*time.Millisecond, ps[0].Dial))
+		first := mustRLock(t, warmPool(t, ps), "a")
+		l, err := z.pool(t).TryRLock(bg, "a", WithLease(time.Hour))
+		require.NoError(t, err)
+		written := resultOf(t, func() error { return unlocked(lockWithin(writer, time.Minute)) })
+		time.Sleep(150 * time.Millisecond)
+		require.Contains(t, ps[0].Tokens("lock:a"), l.Token())
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, first.Unlock(bg))
+		require.NoError(t, <-written)
+		time.Sleep(time.Second)
+		require.Zero(t, leftovers(ps), "the reader's key stays")
+	})
+}
+
+// The node drops acquires whose locks have ended, and so needs no release for them.
+func TestReleasesDoNotPileUpBeforeASlowNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[0].Do(func() { ps[0].Work = time.Millisecond })
+		for range 1000 {
+			lockAndUnlock(t, p, "a")
+			time.Sleep(200 * time.Microsecond)
+		}
+		queued := p.Stats().Nodes[0].Queued
+		time.Sleep(time.Second) // until the server has done its work
+		require.Less(t, queued, 100, "its queue grows")
+	})
+}

@@ -14,7 +14,7 @@ import "slices"
 // KeepAbreast makes the nodes of a pool send long queues of acquires at the pace of its quorum. Call it before Run.
 func KeepAbreast(nodes []*Node) {
 	for _, n := range nodes {
-		n.abreast, n.seating = nodes, nodes[0].seating
+		n.abreast, n.seating, n.arrears = nodes, nodes[0].seating, nodes[0].arrears
 	}
 }
 

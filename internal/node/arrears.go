@@ -1,129 +1,166 @@
 package node
 
 import (
-	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A release is owed to the server that got the keys, and a node's next connection may lead to another one. That may be the same machine
-// after a restart, with its keys, so the node keeps its undo list. But the old server may also live on under another node's name. So what
-// it is owed is kept, too, for the node that reaches it.
+// Arrears makes releases follow servers whose names change. The nodes of a pool share one.
+//
+// A server belongs to the node that has last connected to it, and that node's undo list covers its outages. It leaves the node when either
+// connects to another partner. One rule covers that: a server that has left a node is owed the release of every acquisition from before
+// then, and gets it from its next node.
+//
+// Sending each release to all nodes would not do: the server may have no node just then, and a slow node's queue would grow without bound.
+type Arrears struct {
+	epoch atomic.Uint64 // written under mu
 
-// arrears are the releases that a node owes to the servers that it has left. Its node's mutex guards them.
-type arrears map[protocol.ServerID]*debt
-
-// debt is what one server is owed. Its list has the server's tokens in doubt, too, whose releases may be yet to come.
-type debt struct {
-	undos undoList
-	until time.Duration // when all those keys have expired; monotonic
+	mu        sync.Mutex  // guards the creditors; taken before a node's mutex
+	creditors []*creditor // by their last connection, oldest first
 }
 
-// Owe takes a release that the server with its keys has not answered. holder is that server, if it has answered an earlier request.
-func (n *Node) Owe(holder protocol.ServerID, r *Request) {
-	now := n.clock.Mono()
-	n.mu.Lock()
-	if holder != protocol.UnknownServer && holder != n.lastServer { // or else it is on the undo list
-		n.undos.arrears.open(holder)
-	}
-	if u := n.undos.tokens[r.Token]; u != nil && n.isSucceededBy(n.speakerFor(n.lastServer)) {
-		n.undos.arrears.open(n.lastServer).add(*u) // it stays on the list, too: this node's next server may have the keys
-	}
-	for server, d := range n.undos.arrears {
-		if _, doubt := d.undos.uncertain[r.Token]; doubt || server == holder {
-			d.add(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), due: now, expiry: r.keysEnd(now)})
-		}
-	}
-	n.mu.Unlock()
-	n.payArrears()
+// Epoch counts how often a node of the pool has got another server.
+type Epoch uint64
+
+// creditor is a server to which releases may be owed.
+type creditor struct {
+	server       protocol.ServerID
+	node         *Node         // its present or last one
+	joined, left Epoch         // when it has last got a node, and lost one
+	leftAt       time.Duration // monotonic
+	misnamed     bool          // its node went on to another node's server, which no restart or failover explains
+	owed         undoList      // while it is away; entries are due when they expire
 }
 
-// changeServer notes that the node is connected to a server, and collects what the other nodes owe to that one.
-func (n *Node) changeServer(id protocol.ServerID) {
-	n.mu.Lock()
-	if left := n.lastServer; left != id && left != protocol.UnknownServer {
-		n.undos.arrears.open(left).addAll(&n.undos, n.clock.Mono()+n.voters.Guard)
+// creditorsPerNode bounds the creditors: a server that has restarted never comes back.
+const creditorsPerNode = 5
+
+func (s *creditor) isAway() bool { return s.left > s.joined }
+
+// Arrears returns those of the node's pool.
+func (n *Node) Arrears() *Arrears { return n.arrears }
+
+// Epoch returns the present one.
+func (a *Arrears) Epoch() Epoch { return Epoch(a.epoch.Load()) }
+
+// HasMoved returns whether n's server has left a node after an epoch. It may then have run requests of another node.
+func (a *Arrears) HasMoved(n *Node, since Epoch) bool {
+	if a.Epoch() == since {
+		return false
 	}
-	n.lastServer = id
-	n.mu.Unlock()
-	for _, each := range n.abreast {
-		each.payArrears()
-		each.passUndos(n)
-	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.creditors, func(s *creditor) bool {
+		return s.left > since && (s.node == n && !s.isAway() || s.server == n.Server())
+	})
 }
 
-// payArrears gives each debt to the node that is connected to its server, if there is one.
-func (n *Node) payArrears() {
-	for _, to := range n.abreast {
-		var owed []undo
-		n.mu.Lock()
-		if d := n.undos.arrears[to.Server()]; d != nil && to.live.Load() != nil {
-			owed = d.undos.flush()
-		}
-		n.mu.Unlock()
-		to.receiveUndos(owed)
-	}
-}
-
-// isSucceededBy returns whether another node is connected to this node's last server. A seat is not enough: its heir may never connect.
-// to may be nil. n.mu must be held.
-func (n *Node) isSucceededBy(to *Node) bool {
-	return to != nil && to != n && n.lastServer != protocol.UnknownServer && to.Server() == n.lastServer && to.live.Load() != nil
-}
-
-// passUndos gives the undo list to another node, if that one has succeeded this one.
-func (n *Node) passUndos(to *Node) {
-	var owed []undo
-	n.mu.Lock()
-	if n.isSucceededBy(to) && !n.closing {
-		owed = n.undos.flush()
-	}
-	n.mu.Unlock()
-	to.receiveUndos(owed)
-}
-
-// receiveUndos adds releases to the undo list.
-func (n *Node) receiveUndos(owed []undo) {
-	if len(owed) == 0 {
+// Owe takes a release that its nodes have answered. Those must include all whose server had moved between the two epochs.
+func (a *Arrears) Owe(r *Request, acquired, released Epoch) {
+	if a.Epoch() == acquired {
 		return
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.creditors {
+		if s.left > acquired && (s.isAway() || s.joined > released) {
+			s.owe(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), expiry: r.keysEnd(s.leftAt + r.Timeout + maxLateness)})
+			s.pay()
+		}
+	}
+}
+
+// connected makes n the node of a server.
+func (a *Arrears) connected(n *Node, server protocol.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	next := &creditor{server: server, node: n}
+	if i := slices.IndexFunc(a.creditors, func(s *creditor) bool { return s.server == server }); i >= 0 {
+		if next = a.creditors[i]; next.node == n && !next.isAway() {
+			return
+		}
+	}
+	epoch := Epoch(a.epoch.Add(1))
+	for _, s := range a.creditors {
+		if !s.isAway() && (s.node == n || s == next) {
+			s.left, s.leftAt, s.misnamed = epoch, n.clock.Mono(), next.node != n
+			s.collect(n)
+		}
+	}
+	next.node, next.joined = n, epoch
+	next.pay()
+	if server != protocol.UnknownServer {
+		a.creditors = append(slices.DeleteFunc(a.creditors, func(s *creditor) bool { return s == next }), next)
+	}
+	if i := slices.IndexFunc(a.creditors, (*creditor).isAway); i >= 0 && len(a.creditors) > creditorsPerNode*len(n.abreast) {
+		a.creditors = slices.Delete(a.creditors, i, i+1)
+	}
+}
+
+// prune drops the releases for n's former servers whose keys have expired. It returns how many are left for misnamed ones.
+func (a *Arrears) prune(n *Node) (pending int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.creditors {
+		if s.node == n {
+			if s.owed.take(n.clock.Mono(), 0); s.misnamed {
+				pending += s.owed.len()
+			}
+		}
+	}
+	return pending
+}
+
+// extend is undoList.extend for n's former servers.
+func (a *Arrears) extend(n *Node, jump time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.creditors {
+		if s.node == n {
+			s.owed.extend(jump)
+			s.leftAt += jump
+		}
+	}
+}
+
+// collect takes the undo list of the node that the server leaves. A node that is connecting keeps a copy: its new server may be the old one
+// after a restart, with its keys.
+func (s *creditor) collect(connecting *Node) {
+	n := s.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, u := range owed {
-		n.undoDropped.Add(uint64(n.undos.add(&u)))
+	s.owed.addDoubts(&n.undos)
+	for _, u := range n.undos.entries {
+		s.owe(*u)
 	}
+	if n != connecting {
+		n.undos = undoList{}
+	}
+}
+
+func (s *creditor) owe(u undo) {
+	if u.due = u.expiry; u.expiry > s.node.clock.Mono() {
+		s.owed.add(&u)
+	}
+}
+
+// pay moves what the server is owed to the undo list of its node, if it has one.
+func (s *creditor) pay() {
+	if s.isAway() {
+		return
+	}
+	n := s.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.undos.addDoubts(&s.owed)
+	for _, u := range s.owed.entries {
+		u.due = n.clock.Mono()
+		n.undoDropped.Add(uint64(n.undos.add(u)))
+	}
+	s.owed = undoList{}
 	n.Wake()
-}
-
-// open returns a server's debt, which may be new.
-func (a *arrears) open(server protocol.ServerID) *debt {
-	if *a == nil {
-		*a = arrears{}
-	}
-	if (*a)[server] == nil {
-		(*a)[server] = new(debt)
-	}
-	return (*a)[server]
-}
-
-// expire forgets the debts whose keys are gone by themselves. A server that has restarted never comes back for its own.
-func (a arrears) expire(now time.Duration) {
-	maps.DeleteFunc(a, func(_ protocol.ServerID, d *debt) bool { return now >= d.until })
-}
-
-// addAll adds all that is on a list. The keys of its tokens in doubt last until the given time at most.
-func (d *debt) addAll(l *undoList, until time.Duration) {
-	for _, token := range l.order {
-		d.undos.doubt(token, l.uncertain[token])
-	}
-	for _, u := range l.all() {
-		d.add(u)
-	}
-	d.until = max(d.until, until)
-}
-
-func (d *debt) add(u undo) {
-	d.undos.add(&u)
-	d.until = max(d.until, u.expiry)
 }

@@ -272,7 +272,6 @@ func (n *Node) useConn(d dialed) error {
 	id := serverID(runID)
 	if err := n.takeSeat(id); err != nil {
 		d.conn.close()
-		n.passUndos(n.speakerFor(id))
 		return err
 	}
 	n.voters.Assign(n.index, runID)
@@ -280,7 +279,7 @@ func (n *Node) useConn(d dialed) error {
 	n.window, n.scriptLost, n.clockStale = openWindow(d.conn.wire, n.Wake), false, false
 	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono-d.found.clock.Asked.Mono)
 	n.live.Store(d.conn)
-	n.changeServer(id)
+	n.arrears.connected(n, id)
 	n.noteClock(d.found.clock.Micros, d.found.clock.Asked.Mono)
 	n.mu.Lock()
 	n.down = nil

@@ -41,6 +41,7 @@ type Node struct {
 	state       string      // key of the hash with the node's marker and fence counters, without a slot's tag
 	abreast     []*Node     // all nodes of the pool; set by KeepAbreast
 	seating     *sync.Mutex // shared by them: held to take a seat, and guards reached
+	arrears     *Arrears    // shared by them
 	wake        chan struct{}
 	ended       chan struct{} // closed when Run has ended
 	dialers     dialers       // for requests
@@ -75,9 +76,8 @@ type Node struct {
 	dialing         *dialing      // nil while no connection is being made
 	lookup          lookup
 	queueDoubt      queueDoubt
-	lastServer      protocol.ServerID // whose releases are on the undo list; written under mu, because Owe reads it
-	reportedLost    bool              // the operator knows that it is out of reach
-	voterDue        bool              // there is something to do for the node's vote
+	reportedLost    bool // the operator knows that it is out of reach
+	voterDue        bool // there is something to do for the node's vote
 
 	// What is in flight; only for the goroutine of Run, too.
 	flights      fifo[*flight]
@@ -113,8 +113,9 @@ type Node struct {
 // New makes node i of vs. Start Run next.
 func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), slot: vs.Slot(i), timeout: vs.Timeout, clock: vs.Clock,
-		events: ev, maxClockAge: vs.MaxClockAge(), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(), wake: make(chan struct{}, 1),
-		ended: make(chan struct{}), dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),
+		events: ev, maxClockAge: vs.MaxClockAge(), arrears: new(Arrears), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(),
+		wake: make(chan struct{}, 1), ended: make(chan struct{}),
+		dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),
 		seating: new(sync.Mutex), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
 }
 
@@ -233,19 +234,21 @@ type Counts struct {
 
 // Counts returns the node's counters.
 func (n *Node) Counts() Counts {
+	owed := n.arrears.prune(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return Counts{
 		Connected: n.live.Load() != nil, Down: n.down, Queued: n.queues.len(),
 		Requests: n.served.Load(), Pipelines: n.pipelines.Load(), Reconnects: n.reconnects.Load(),
 		Timeouts: n.timeouts.Load(), RoundTrip: time.Duration(n.roundTrip.Load()),
-		UndoPending: n.undos.len(), Undone: n.undone.Load(), UndoDropped: n.undoDropped.Load(),
+		UndoPending: n.undos.len() + owed, Undone: n.undone.Load(), UndoDropped: n.undoDropped.Load(),
 	}
 }
 
 // PutForward prepares the node for a jump of our own clock: pending undos must not look expired, and the server's clock was read that
 // much earlier.
 func (n *Node) PutForward(jump time.Duration) {
+	n.arrears.extend(n, jump)
 	n.mu.Lock()
 	n.undos.extend(jump)
 	n.mu.Unlock()

@@ -38,7 +38,6 @@ func (n *Node) noteClock(micros int64, asked time.Duration) {
 	n.mu.Lock()
 	n.server = serverClock{micros: micros, asked: asked}
 	n.undos.settle(micros / 1_000_000)
-	n.undos.arrears.expire(asked)
 	n.mu.Unlock()
 	if n.clock.Mono()-asked <= n.timeout { // otherwise our clock was put forward meanwhile
 		n.clockAtEpoch.Store(micros - asked.Microseconds())

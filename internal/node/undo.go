@@ -29,6 +29,8 @@ const (
 	undoRetry = 200 * time.Millisecond
 	// undoRepeat is the longest pause between the releases of a token in doubt. A clock reading over a slow link puts its latest second far ahead.
 	undoRepeat = time.Second
+	// maxLateness is how long after its timeout a request's latest second ends at most.
+	maxLateness = 3 * time.Second
 )
 
 // noteDoubt notes that a request without an answer may still create keys, if any of its bytes may have left.
@@ -99,6 +101,7 @@ func (n *Node) undoDueLocked() time.Duration {
 
 // sendUpkeep reads the server's clock, and in the same pipeline releases what is due on the undo list.
 func (n *Node) sendUpkeep() {
+	n.arrears.prune(n)
 	f := n.newFlight(upkeep)
 	f.asked = n.voters.Now()
 	n.clockAskedAt = f.asked.Mono // a server that refuses TIME is not asked more often for it
@@ -189,8 +192,6 @@ type undoList struct {
 	// release needs the same care. In the order in which they came, which is nearly that of their seconds.
 	uncertain map[string]int64
 	order     []string
-
-	arrears arrears
 }
 
 // doubt notes that a request for token may be applied until the given second of the server's clock.
@@ -205,6 +206,13 @@ func (l *undoList) doubt(token string, latest int64) {
 		l.order = append(l.order, token)
 	}
 	l.uncertain[token] = max(l.uncertain[token], latest)
+}
+
+// addDoubts adds those of another list.
+func (l *undoList) addDoubts(from *undoList) {
+	for _, token := range from.order {
+		l.doubt(token, from.uncertain[token])
+	}
 }
 
 // settle forgets doubts about seconds that the server's clock has left.
@@ -265,10 +273,6 @@ func (l *undoList) extend(jump time.Duration) {
 	for _, u := range l.tokens {
 		u.expiry += jump
 	}
-	for _, d := range l.arrears {
-		d.undos.extend(jump)
-		d.until += jump
-	}
 }
 
 // retry puts back an entry that is not settled yet.
@@ -278,22 +282,6 @@ func (l *undoList) retry(u *undo, due time.Duration) {
 }
 
 func (l *undoList) remove(u *undo) { delete(l.tokens, u.token) }
-
-// all returns copies of the entries, except for those of a try under way.
-func (l *undoList) all() []undo {
-	all := make([]undo, len(l.entries))
-	for i, u := range l.entries {
-		all[i] = *u
-	}
-	return all
-}
-
-// flush removes all entries, and returns them. No try may be under way.
-func (l *undoList) flush() []undo {
-	all := l.all()
-	l.entries, l.tokens = nil, nil
-	return all
-}
 
 // len counts the tokens that may still own keys, including those of a try under way.
 func (l *undoList) len() int { return len(l.tokens) }
