@@ -10,15 +10,15 @@ import (
 // its own claim to a seat. The promise is that no client of either list finds a free quorum while a holder's lock is valid. The rules:
 //
 //  1. A server counts if its marker votes, its claim is held, and no reading of the quorum has a higher record for that seat.
-//  2. A server without a seat gets a claim. Its wait has a stamp, which is bound to the record and names the witnesses: the other
-//     servers that have the record.
-//  3. After the wait, a majority of the list must be witnesses that count and have not restarted. If the claim still stands there, it
-//     becomes held, and the server gets their records.
+//  2. A server without a seat gets a claim. Its wait begins when a majority of the list are witnesses at once, which a second reading
+//     shows: other servers that count and have the record. The wait's stamp is bound to the record.
+//  3. After the wait, a majority that counts is read. If the claim still stands, it becomes held, and the server gets their records.
 //  4. If too few others count, all that answer must be witnesses, and be a majority with the claimant: the fallback. A contender, which
 //     the other list has evicted, needs every node to answer.
-//  5. A restarted server bridges a lock until any reading shows that its confirmation's seat has gone to another server. Meanwhile
-//     the holder forgets no eviction.
-//  6. A voting server counts at once if a voting majority shows a vacant seat. The record of such a founder is below all others.
+//  5. A restarted server bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
+//  6. A seat that a majority shows as vacant is taken without a wait of its own, and a voting server counts meanwhile.
+//
+// rosterLimitRuns has the settings in which these rules are not enough.
 //
 // There are no clocks. A wait outlasts a lock that rests on readings from before the wait began, and may end at any time otherwise. Only
 // the holder has a memory: every other step is that of a new process, which reads some nodes at one instant, writes to one, and dies.
@@ -27,7 +27,6 @@ import (
 const (
 	rosterSeats   = 5
 	rosterServers = 7
-	rosterFounded = 1 // the generation of every founder
 )
 
 // rosterSet is a set of servers.
@@ -90,7 +89,7 @@ type rosterClaim struct {
 	rosterPlace
 	contends  bool
 	wait      rosterWait
-	witnesses rosterSet // named by the stamp, and not restarted since
+	witnesses rosterSet // that have ever shown the record; only for rosterNoReread
 }
 
 type rosterServer struct {
@@ -110,8 +109,7 @@ type rosterClient struct {
 type rosterLock struct {
 	holder       rosterClient
 	quorum, keys rosterSet
-	under        [rosterServers]rosterPlace // the claim of each server when it last counted
-	evicted      rosterSet                  // servers whose claims are below a record that the holder has read
+	evicted      rosterSet // servers whose claims are below a record that the holder has read
 }
 
 type rosterState struct {
@@ -150,9 +148,9 @@ func (m *rosterModel) initial() []rosterState {
 		}
 	}
 	if m.evicted {
-		install(m.clients[1].list, rosterFounded)
+		install(m.clients[1].list, 1)
 	}
-	install(m.clients[0].list, rosterFounded+1)
+	install(m.clients[0].list, 2)
 	return []rosterState{s}
 }
 
@@ -209,33 +207,21 @@ func (m *rosterModel) counts(s *rosterState, r rosterReading, i int) bool {
 	case at.claim.wait == rosterDone:
 		return r.stands(at.claim)
 	}
-	return m.founds(s, r, i, r.list.position(i))
-}
-
-// founds returns whether server i may take a seat without a wait.
-func (m *rosterModel) founds(s *rosterState, r rosterReading, i int, seat int8) bool {
-	if r.view[seat] != 0 || s.server[i].claim.record != 0 {
-		return false
-	}
-	voting := r.heard.where(func(j int) bool { return s.server[j].marker == rosterDone })
-	return (voting.has(i) || m.flaw == rosterEmptyFounder) && (voting.size() >= m.majority() || m.flaw == rosterAnyVacancy)
+	return at.claim.record == 0 && r.view[r.list.position(i)] == 0
 }
 
 // bridges returns whether the holder may use the renewal of a server that does not count.
 func (m *rosterModel) bridges(s *rosterState, r rosterReading, i int) bool {
-	at, under := &s.server[i], s.lock.under[i]
-	taken := func(by rosterRecord) bool { return by > under.record && by.server() != i }
 	switch {
-	case s.lock.holder != r.rosterClient || !s.lock.quorum.has(i):
+	case m.noBridging || s.lock.holder != r.rosterClient || !s.lock.quorum.has(i):
 		return false
-	case r.counting&s.lock.evicted != 0 && m.flaw != rosterForgetful:
-		return false
-	case r.old, m.flaw == rosterBridgeUnclaimed && at.claim.record == 0:
+	case r.old, m.flaw == rosterBridgeEvicted:
 		return true
-	case m.flaw == rosterBridgeByView:
-		return !taken(r.view[under.seat])
+	case r.heard&s.lock.evicted != 0 && m.flaw != rosterForgetful:
+		return false
 	}
-	return r.heard.where(func(j int) bool { return taken(s.server[j].roster[under.seat]) }) == 0
+	c := s.server[i].claim
+	return c.record == 0 || r.stands(c) && (!c.contends || m.flaw == rosterBridgeContender)
 }
 
 func (set rosterSet) String() (names string) {

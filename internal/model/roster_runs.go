@@ -13,6 +13,8 @@ type rosterModel struct {
 	timeouts         rosterSet      // servers whose fallback may go on without nodes that are alive
 	anySeat          rosterSet      // servers that may claim any seat, and not only that of their position in the list
 	cutOff           rosterSet      // servers that the holder does not reach
+	idle             rosterSet      // servers that make no claim
+	noBridging       bool           // no lock is bridged
 	flaw             rosterFlaw
 }
 
@@ -29,16 +31,13 @@ const (
 	rosterAnyStamp
 	rosterOwnWitness
 	rosterAnyWitness
-	rosterAnyRun
+	rosterNoReread
 	rosterNoCopy
 	rosterContenderFallback
 	rosterContenderWitness
-	rosterBridgeUnclaimed
-	rosterBridgeByView
+	rosterBridgeEvicted
+	rosterBridgeContender
 	rosterForgetful
-	rosterEmptyFounder
-	rosterAnyVacancy
-	rosterHighFounder
 )
 
 func (m rosterModel) run(name string, flaw rosterFlaw, says string) run {
@@ -57,10 +56,12 @@ func rosterRuns() []run {
 func rosterRuleRuns() []run {
 	set, two := rosterSetOf, rosterLists("ABC", "ABD")
 	lists := rosterModel{clients: two, claims: 4, restored: set("D")}
-	restart := rosterModel{clients: two, claims: 2, restarts: 1, restarting: set("AC")}
-	restarts := rosterModel{clients: two, claims: 2, restarts: 2, restarting: set("ACD")}
-	seats := rosterModel{clients: two, claims: 2, restarts: 1, restarting: set("ABCD"), anySeat: set("ABCD")}
-	five := rosterModel{clients: rosterLists("ABCDE", "ABCDF"), claims: 2, restarts: 1, restarting: set("AE"), cutOff: set("CD")}
+	restart := rosterModel{clients: two, claims: 2, restarts: 1, restarting: set("AC"), noBridging: true}
+	bridging := rosterModel{clients: two, evicted: true, idle: set("D"), claims: 2, restarts: 2, restarting: set("AC")}
+	restarts := rosterModel{clients: two, claims: 2, restarts: 2, restarting: set("ACD"), noBridging: true}
+	seats := rosterModel{clients: two, claims: 2, restarts: 1, restarting: set("ABCD"), anySeat: set("ABCD"), noBridging: true}
+	five := rosterModel{clients: rosterLists("ABCDE", "ABCDF"), claims: 2, restarts: 1, restarting: set("AE"),
+		cutOff: set("CD"), noBridging: true}
 	twoOfFive := rosterModel{clients: rosterLists("ABCDE", "ABCFG"), claims: 2, cutOff: set("BC")}
 	contenders := twoOfFive
 	contenders.evicted, contenders.timeouts = true, set("FG")
@@ -72,12 +73,13 @@ func rosterRuleRuns() []run {
 		lists.run("no-wait", rosterNoWait, "the marker's wait is the only one"),
 		lists.run("any-stamp", rosterAnyStamp, "a new claim uses the stamp of an earlier one"),
 		lists.run("own-witness", rosterOwnWitness, "the claimant is part of its own majority"),
-		restart.run("restart", rosterSound, "a server restarts empty and bridges; all nodes answer a fallback"),
-		restart.run("any-run", rosterAnyRun, "a witness may restart during the wait"),
+		lists.run("bridge-evicted", rosterBridgeEvicted, "an evicted server bridges"),
+		lists.run("bridge-contender", rosterBridgeContender, "a contender bridges"),
+		bridging.run("bridging", rosterSound, "servers restart and bridge beside an evicted one that makes no claim"),
+		bridging.run("forgetful", rosterForgetful, "a holder forgets an eviction together with the node that bridges"),
+		restart.run("restart", rosterSound, "a server restarts empty; no lock is bridged, and all nodes answer a fallback"),
+		restart.run("no-reread", rosterNoReread, "a witness may have lost the record before the last one gets it"),
 		restart.run("no-copy", rosterNoCopy, "a server returns without the others' records"),
-		restart.run("bridge-unclaimed", rosterBridgeUnclaimed, "a server without a claim bridges, whoever has its seat"),
-		restart.run("bridge-by-view", rosterBridgeByView, "a bridging server's own claim hides the record of another"),
-		restart.run("forgetful", rosterForgetful, "a holder forgets an eviction together with the node that bridges"),
 		restarts.run("restarts", rosterSound, "two restarts, while one shared server keeps its data"),
 		seats.run("seats", rosterSound, "servers claim the seats of nodes that are empty or out of reach"),
 		five.run("five", rosterSound, "one of five addresses differs, and a server restarts"),
@@ -90,22 +92,15 @@ func rosterRuleRuns() []run {
 }
 
 func rosterFoundingRuns() []run {
-	set, two := rosterSetOf, rosterLists("ABC", "ABD")
+	set := rosterSetOf
 	all := set("ABC")
 	old := rosterModel{clients: []rosterClient{{list: all}, {list: all, old: true}},
 		claims: 2, restarts: 2, restarting: set("AB"), restored: all, timeouts: all}
 	upgrade := old
 	upgrade.vacant, upgrade.claims, upgrade.restarts = all, 3, 1
-	vacant := rosterModel{clients: two, vacant: set("C"), claims: 3}
-	initialized := rosterModel{clients: two, claims: 2, restarts: 1, restarting: set("A"), restored: set("D")}
 	return []run{
 		old.run("old-clients", rosterSound, "one list: clients of 0249fba lock and restore votes; nodes restart and time out"),
 		upgrade.run("upgrade", rosterSound, "the same, while the keyspace gets its first roster"),
-		vacant.run("vacant", rosterSound, "the voting C and the empty D meet at the last vacant seat"),
-		vacant.run("empty-founder", rosterEmptyFounder, "a server without a vote may be a founder"),
-		vacant.run("high-founder", rosterHighFounder, "a founder's generation is the time of its claim"),
-		initialized.run("init", rosterSound, "D gets its vote from init, and A restarts empty"),
-		initialized.run("any-vacancy", rosterAnyVacancy, "servers without a vote may show that a seat is vacant"),
 	}
 }
 
@@ -117,14 +112,22 @@ func rosterLimitRuns() []run {
 	return []run{
 		limit("fallback", "two lists, and a fallback without a node that is alive",
 			rosterModel{clients: two, claims: 1, timeouts: set("D")}),
+		limit("bridging-witness", "a witness restarts empty during the wait, and bridges beside the evicted server",
+			rosterModel{clients: two, claims: 1, restarts: 1, restarting: set("A")}),
+		limit("bridging-of-five", "the same with five nodes, where it takes no fallback",
+			rosterModel{clients: rosterLists("ABCDE", "ABCDF"), claims: 1, restarts: 1, restarting: set("A"), cutOff: set("CD")}),
+		limit("bridging-replaced", "the replaced server restarts empty and bridges, and no claim of it reaches a witness",
+			rosterModel{clients: two, claims: 1, restarts: 1, restarting: set("C")}),
+		limit("false-vacancy", "a restarted server and one with a vote from init are a majority without records",
+			rosterModel{clients: two, restarts: 1, restarting: set("A"), restored: set("D")}),
 		limit("forgotten", "all servers that two lists share lose their data",
-			rosterModel{clients: two, evicted: true, claims: 1, restarts: 2, restarting: set("AB"), cutOff: set("BD")}),
+			rosterModel{clients: two, evicted: true, claims: 1, restarts: 2, restarting: set("AB"), idle: set("D"), cutOff: set("BD")}),
 		limit("majority", "the lists differ in a majority",
 			rosterModel{clients: rosterLists("ABC", "ADE"), claims: 1}),
 		limit("old-list", "clients of 0249fba have another list",
 			rosterModel{clients: []rosterClient{{list: set("ABC")}, {list: set("ABD"), old: true}}, restored: set("D")}),
-		limit("founding", "the lists differ before the shared servers have their seats",
-			rosterModel{clients: two, vacant: set("ABC"), claims: 2, anySeat: set("C")}),
+		limit("founding", "the lists differ while a seat is vacant",
+			rosterModel{clients: two, vacant: set("C"), claims: 1}),
 		limit("restored", "two lists, and old clients or init give votes to a majority that has no roster",
 			rosterModel{clients: two, restarts: 1, restarting: set("A"), restored: set("AD")}),
 	}

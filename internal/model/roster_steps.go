@@ -18,7 +18,6 @@ func (m *rosterModel) next(s rosterState, step func(string, rosterState)) {
 	for i := range s.server {
 		m.mishaps(s, i, on(i))
 		m.spread(s, i, on(i))
-		m.stamp(s, i, on(i))
 	}
 	m.readings(&s, 0, func(r rosterReading) {
 		if lock, ok := m.lock(&s, r); ok {
@@ -29,8 +28,10 @@ func (m *rosterModel) next(s rosterState, step func(string, rosterState)) {
 			case r.old:
 			case !r.stands(c):
 				m.claim(s, r, i, on(i))
-			case s.server[i].marker == rosterRunning:
-			case c.wait == rosterElapsed && m.witnessed(&s, r, i), c.wait == rosterDone && s.server[i].marker != rosterDone:
+			case c.wait == rosterUnstamped:
+				m.stamp(s, r, i, on(i))
+			case s.server[i].marker == rosterRunning, r.counting.has(i):
+			case c.wait >= rosterElapsed && m.hearsEnough(r, i):
 				on(i)(" takes its seat", m.seat(s, r, i))
 			}
 		}
@@ -57,20 +58,11 @@ func (m *rosterModel) lock(s *rosterState, r rosterReading) (rosterLock, bool) {
 		c := s.server[i].claim
 		return !r.old && c.record != 0 && c.record < r.view[c.seat]
 	})
-	for i := range r.heard.all {
-		switch c := s.server[i].claim; {
-		case !r.counting.has(i):
-			if !m.bridges(s, r, i) {
-				return rosterLock{}, false
-			}
-			lock.under[i] = s.lock.under[i]
-			lock.evicted |= s.lock.evicted
-		case r.old:
-		case c.record == 0:
-			lock.under[i].seat = r.list.position(i)
-		default:
-			lock.under[i] = c.rosterPlace
+	for i := range (r.heard &^ r.counting).all {
+		if !m.bridges(s, r, i) {
+			return rosterLock{}, false
 		}
+		lock.evicted |= s.lock.evicted
 	}
 	return lock, r.heard.size() == m.majority() && r.heard&m.cutOff == 0
 }
@@ -85,11 +77,6 @@ func (m *rosterModel) mishaps(s rosterState, i int, step rosterStep) {
 		s.server[i] = rosterServer{run: s.server[i].run + 1, marker: rosterRunning}
 		s.lock.keys &^= 1 << i
 		s.restarts++
-		for j := range s.server {
-			if m.flaw != rosterAnyRun {
-				s.server[j].claim.witnesses &^= 1 << i
-			}
-		}
 		step(" restarts empty", s)
 	}
 }
@@ -115,13 +102,13 @@ func (m *rosterModel) spread(s rosterState, i int, step rosterStep) {
 
 // claim takes a seat that none of the servers heard has.
 func (m *rosterModel) claim(s rosterState, r rosterReading, i int, step rosterStep) {
-	if s.claims == m.claims {
+	if s.claims == m.claims || m.idle.has(i) {
 		return
 	}
 	s.claims++
 	for seat := range int8(m.seats()) {
 		taken := r.heard.where(func(j int) bool { return s.server[j].claim.seat == seat && r.stands(s.server[j].claim) }) != 0
-		if taken || seat != r.list.position(i) && !m.anySeat.has(i) {
+		if taken || r.view[seat] == 0 && !m.hearsEnough(r, i) || seat != r.list.position(i) && !m.anySeat.has(i) {
 			continue
 		}
 		c := m.newClaim(&s, r, i, seat)
@@ -134,12 +121,10 @@ func (m *rosterModel) claim(s rosterState, r rosterReading, i int, step rosterSt
 }
 
 func (m *rosterModel) newClaim(s *rosterState, r rosterReading, i int, seat int8) (c rosterClaim) {
-	was, generation := s.server[i].claim, max(r.view[seat].generation(), rosterFounded)+1
-	switch founds := m.founds(s, r, i, seat); {
-	case founds && m.flaw == rosterHighFounder:
-		c.wait, generation = rosterDone, generation+1
-	case founds:
-		c.wait, generation = rosterDone, rosterFounded
+	was, generation := s.server[i].claim, r.view[seat].generation()+1
+	switch {
+	case r.view[seat] == 0:
+		c.wait = rosterDone
 	case m.flaw == rosterAnyStamp && was.wait != rosterDone:
 		c = was
 	default:
@@ -149,31 +134,30 @@ func (m *rosterModel) newClaim(s *rosterState, r rosterReading, i int, seat int8
 	return c
 }
 
-// stamp begins the wait of a claim, or begins it anew with other witnesses.
-func (m *rosterModel) stamp(s rosterState, i int, step rosterStep) {
-	c := &s.server[i].claim
-	if c.record == 0 || c.wait == rosterDone {
-		return
-	}
-	witnesses := m.peers(i).where(func(j int) bool { return s.server[j].roster[c.seat] == c.record })
-	need := m.majority()
-	if m.timeouts.has(i) || m.flaw == rosterOwnWitness {
-		need--
-	}
-	if witnesses&^c.witnesses == 0 || witnesses.size() < need {
-		return
-	}
-	c.wait, c.witnesses = rosterRunning, witnesses
-	if s.lock.quorum == 0 || m.flaw == rosterNoWait {
-		c.wait = rosterElapsed
-	}
-	step(" gets a stamp", s)
+// hearsEnough returns whether a majority counts, or all nodes have answered or timed out.
+func (m *rosterModel) hearsEnough(r rosterReading, i int) bool {
+	return r.counting.size() >= m.majority() || r.heard == r.list || m.timeouts.has(i)
 }
 
-// witnessed returns whether enough servers have had the record of server i for the whole wait.
-func (m *rosterModel) witnessed(s *rosterState, r rosterReading, i int) bool {
-	c, others := s.server[i].claim, r.heard&^(1<<i)
-	witnesses := c.witnesses & others
+// stamp begins the wait of a claim that has enough witnesses.
+func (m *rosterModel) stamp(s rosterState, r rosterReading, i int, step rosterStep) {
+	c := &s.server[i].claim
+	witnesses := r.heard.where(func(j int) bool { return j != i && s.server[j].roster[c.seat] == c.record }) | c.witnesses
+	switch {
+	case m.witnessed(r, i, *c, witnesses):
+		c.wait, c.witnesses = rosterRunning, 0
+		if s.lock.quorum == 0 || m.flaw == rosterNoWait {
+			c.wait = rosterElapsed
+		}
+		step(" gets a stamp", s)
+	case m.flaw == rosterNoReread:
+		c.witnesses = witnesses
+		step(" finds a witness", s)
+	}
+}
+
+func (m *rosterModel) witnessed(r rosterReading, i int, c rosterClaim, witnesses rosterSet) bool {
+	others := r.heard &^ (1 << i)
 	switch {
 	case m.flaw == rosterOwnWitness:
 		return (witnesses&r.counting).size()+1 >= m.majority()
@@ -186,7 +170,7 @@ func (m *rosterModel) witnessed(s *rosterState, r rosterReading, i int) bool {
 	case c.contends && m.flaw != rosterContenderFallback:
 		return witnesses == others && r.heard == r.list
 	}
-	return witnesses == others && (r.heard == r.list || m.timeouts.has(i))
+	return witnesses == others && m.hearsEnough(r, i)
 }
 
 func (m *rosterModel) seat(s rosterState, r rosterReading, i int) rosterState {
