@@ -64,7 +64,7 @@ func (c check) validate(root string) error {
 	if c.assertion == "" {
 		return fmt.Errorf("name the assertion of %s that must fail", c.test)
 	}
-	files, err := filepath.Glob(filepath.Join(root, c.dir, "*_test.go"))
+	files, err := filepath.Glob(filepath.Join(root, c.dir, "*.go"))
 	if err != nil {
 		return err
 	}
@@ -74,12 +74,15 @@ func (c check) validate(root string) error {
 	if transcript != nil && !strings.Contains(string(transcript), "== "+name+"\n") {
 		return fmt.Errorf("%s.txt has no case %q", subtest, name)
 	}
+	hasFunction, hasSubtest := false, transcript != nil // a table of subtests may be in another file
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		if strings.Contains(string(text), "\nfunc "+function+"(") && (transcript != nil || strings.Contains(string(text), subtest)) {
+		hasFunction = hasFunction || strings.Contains(string(text), "\nfunc "+function+"(")
+		hasSubtest = hasSubtest || strings.Contains(string(text), subtest)
+		if hasFunction && hasSubtest {
 			return nil
 		}
 	}
