@@ -22,9 +22,6 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 			return protocol.Failed(reasonNameMoved)
 		}
 	}
-	if g := &a.grants[i]; g.holds() && g.server != v.Server && r.q.nodes[i].WasShared() {
-		g.keys = keysUnproven // this may be no restart, but a corrected name: then the confirmation is another server's
-	}
 	if v.Absent && !v.Revoked && r.q.arrears().HasMoved(r.q.nodes[i], r.epoch) {
 		v.Absent = false // this very release may have reached it under its last name
 	}
@@ -36,11 +33,14 @@ func (r *round) attribute(i int, v protocol.Answer) protocol.Answer {
 		case a.phase == asking && (renamed || replaced): // both halves of an acquire are one vote
 			return protocol.Failed(reasonNameMoved)
 		case renamed:
-			a.grants[i].keys, a.grants[i].confirmedAt = g.keys, g.confirmedAt
+			a.grants[i].keys, a.grants[i].confirmedAt, a.grants[i].seat = g.keys, g.confirmedAt, g.seat
 			a.grants[i].inDoubt = a.grants[i].inDoubt || g.inDoubt
 			g.server, g.keys = protocol.UnknownServer, keysUnproven
 		}
 	}
-	a.grants[i].server = v.Server
+	if v.Kind == protocol.NoVoteOurs && a.grants[i].seat != v.Seat {
+		a.grants[i].keys = keysUnproven // this is no restart, but a moved name: the server that has confirmed the lock may still vote
+	}
+	a.grants[i].server, a.grants[i].seat = v.Server, v.Seat
 	return v
 }

@@ -34,6 +34,10 @@ type NodeHealth struct {
 
 	Disagrees bool // it belongs to clients with another list of nodes or other settings; Problem names both
 
+	// With three or more nodes, each server has one of as many seats. A server that replaces another one takes its seat.
+	Seat      int  // that it has or claims, counted from 1; 0 if there is none
+	Contended bool // another server has claimed it, too: clients list different addresses, or did so within the last two waits
+
 	// Zero if the node does not answer.
 	RoundTrip time.Duration
 	Clock     time.Duration // how far its clock is ahead of this machine's
@@ -85,6 +89,7 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 		case f.Why != nil:
 			n.Problem = f.Why.Error()
 		}
+		n.Seat, n.Contended = f.Seat, f.Contended
 		for _, advice := range f.Advice {
 			n.Advice = append(n.Advice, advice.Error())
 		}

@@ -10,6 +10,7 @@ type grant struct {
 	keys        keyState
 	everHeld    bool          // it held our keys at some time
 	inDoubt     bool          // a request that may create them was never answered, and may still be applied
+	seat        protocol.Seat // of the server that has answered last
 	unanswered  int32         // such requests that are under way
 	confirmedAt clock.Instant // read before the request left that confirmed the keys, or set them again; zero: none did
 

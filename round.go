@@ -161,6 +161,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
+	v = r.discountEvicted(req, v)
 	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
 		v.Kind = protocol.Granted

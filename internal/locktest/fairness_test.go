@@ -152,11 +152,13 @@ func TestFairCallersOfSeveralProcessesDoNotPause(t *testing.T) {
 // Two callers of which each is the first on two of four nodes would keep each other out.
 func TestAFairCallThatTooFewNodesKnowKeepsNobodyOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		ps, away := NewPeers(t, 4), NewPeers(t, 4)
+		ps := NewPeers(t, 4)
 		slowly(ps)
-		p, cutOff := warmPool(t, ps), warmPool(t, append(ps[:2:2], away[2:]...))
-		away[2].Refuse()
-		away[3].Refuse()
+		z := newZone(ps)
+		p, cutOff := warmPool(t, ps), z.pool(t)
+		warm(t, cutOff)
+		z.move(2, noSuchHost)
+		z.move(3, noSuchHost)
 		ctx, cancel := context.WithCancel(bg)
 		ended := make(chan error, 1)
 		go func() { _, err := cutOff.Lock(ctx, "a", WithFair()); ended <- err }()

@@ -98,12 +98,13 @@ func TestAMarkerThatNeverTakesIsTriedSlowly(t *testing.T) {
 		lockAndUnlock(t, p, "a")
 		ps[0].Do(func() { ps[0].Raw["mark"] = "$3\r\nold\r\n" })
 		ps[0].Reboot(true)
-		infos := ps[0].Count("hget")
+		tries := func() int { return ps[0].Count("mark") + ps[0].Count("info") }
+		before := tries()
 		for range 100 {
 			lockAndUnlock(t, p, "a")
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.Less(t, ps[0].Count("hget")-infos, 100)
+		require.Less(t, tries()-before, 60)
 	})
 }
 

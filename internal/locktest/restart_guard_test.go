@@ -266,13 +266,12 @@ func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
 // What looks after markers must not cost the hot path anything.
 func TestASteadyNodeIsRarelyLookedAt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		p := guarded(t, ps)
-		lockAndUnlock(t, p, "a")
+		p := warmPool(t, ps)
 		before := ps[0].Count("hget")
 		for range 600 {
 			lockAndUnlock(t, p, "a")
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.LessOrEqual(t, ps[0].Count("hget")-before, 2*7, "the marker and its note, once in ten seconds")
+		require.LessOrEqual(t, ps[0].Count("hget")-before, 3*7+12, "an inspection every ten seconds, and the roster every five")
 	})
 }

@@ -126,9 +126,9 @@ func TestALaterProcessWaitsForTheRestAndSaysSo(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := restartedPeers(t, 3)
 		markPeers(ps[:1], 3, guard, "votes")
-		require.ErrorContains(t, oneShot(guarded(t, ps)), "2 of 3 nodes restarted, failed over or lost their data: next lock in 30.31s")
+		require.ErrorContains(t, oneShot(guarded(t, ps)), "2 of 3 nodes restarted, failed over or lost their data: next lock in 30.32s")
 		time.Sleep(20 * time.Second)
-		require.ErrorContains(t, oneShot(guarded(t, ps)), "next lock in 12.31s", "the rest, and the skew")
+		require.ErrorContains(t, oneShot(guarded(t, ps)), "next lock in 12.32s", "the rest, and the skew")
 
 		h, err := guarded(t, ps).Check(bg)
 		require.NoError(t, err)

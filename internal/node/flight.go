@@ -19,11 +19,12 @@ type flight struct {
 	load   int           // the work in flight when it left, with its own
 
 	requests []*Request
-	calls    []*scriptCall   // for them; those beyond its length are kept for their memory
-	marker   protocol.Marker // that they ask for
-	probe    probe           // runs behind them
-	voided   bool            // no probe can vouch for them
-	undos    []*undo         // upkeep: one for each request
+	calls    []*scriptCall    // for them; those beyond its length are kept for their memory
+	marker   protocol.Marker  // that they ask for
+	roster   *redis.StringCmd // runs before them; nil if the last reading will do
+	probe    probe            // runs behind them
+	voided   bool             // no probe can vouch for them
+	undos    []*undo          // upkeep: one for each request
 }
 
 // cargo is what a flight is for.
@@ -135,6 +136,9 @@ func (n *Node) sendRequests() {
 			r.latest = n.server.latestSecond(f.asked.Mono, r.Timeout)
 		}
 	}
+	if f.roster = n.voter.AskRoster(f.asked); f.roster != nil {
+		n.add(f, f.roster)
+	}
 	n.pack(f)
 	n.addProbe(f)
 	n.launch(f, 0)
@@ -216,7 +220,7 @@ func (n *Node) deliver(answers []answer, e evidence, asked time.Duration) {
 		if a.to.Op.Releases() {
 			n.settleRelease(a.to, a.Kind)
 		}
-		a.Server = server
+		a.Server, a.Seat = server, e.seat
 		a.to.Handler.Answered(n.proven(a, e))
 	}
 	if e.micros > 0 { // only now: this reading must not vouch for releases that ran before it

@@ -56,9 +56,7 @@ type Node struct {
 	closeBy time.Duration
 	undos   undoList
 
-	reached     protocol.ServerID // where its name has last led; guarded by seating
-	sharedUntil time.Duration     // see WasShared; monotonic, and guarded by seating
-	formerSeats []formerSeat      // within the restart guard; guarded by seating
+	reached protocol.ServerID // where its name has last led; guarded by seating
 
 	// Only for the goroutine of Run.
 	voter           *voters.Voter

@@ -17,8 +17,10 @@ import (
 
 // evidence is what a flight has shown of its server.
 type evidence struct {
-	master   bool  // no replica can have replaced it while it answered
-	outdated bool  // the voter asks for another marker by now; then master is false
+	master   bool // no replica can have replaced it while it answered
+	outdated bool // the voter asks for another marker by now; then master is false
+	seated   bool // no other server votes in its place
+	seat     protocol.Seat
 	trusted  bool  // its clock has kept pace with ours
 	micros   int64 // its time by the last grant of an acquire; 0 without one
 }
@@ -78,6 +80,11 @@ func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evid
 		}
 		n.clockStale = n.clockStale || a.Kind == protocol.TooLate
 	}
+	if f.roster != nil && f.roster.Err() != errUnanswered {
+		n.voter.HeardRoster(f.roster, f.asked)
+	}
+	seat := n.voter.Seat()
+	e.seated, e.seat = seat.Counts(), protocol.Seat(seat.Seat)
 	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
 	e.outdated = f.marker != n.voter.Marker()
 	e.master = n.isProven(f) && !e.outdated
@@ -125,6 +132,22 @@ func (n *Node) proven(a *answer, e evidence) protocol.Answer {
 		return protocol.Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
+	case op.MayCreate() && !e.seated:
+		return withoutVote(op, a.Answer, cmp.Or(n.voters.Why(n.index), n.voters.Doubt()))
 	}
 	return a.Answer
+}
+
+// withoutVote returns the answer of a server whose marker votes, but that has no seat. A renewal is answered as by any waiting server. An
+// acquire counts as unanswered, so that its key and its place in the queue are undone.
+func withoutVote(op protocol.Op, a protocol.Answer, why error) protocol.Answer {
+	switch {
+	case !op.Renews():
+		return protocol.Failed(why)
+	case a.Kind == protocol.Granted, a.Kind == protocol.Refilled:
+		a.Kind, a.Why = protocol.NoVoteOurs, why
+	case a.Kind == protocol.Denied && !a.Revoked:
+		a.Kind, a.Why = protocol.NoVote, why
+	}
+	return a
 }

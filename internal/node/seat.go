@@ -2,8 +2,6 @@ package node
 
 import (
 	"hash/maphash"
-	"slices"
-	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -39,14 +37,6 @@ func (n *Node) Namesake() error {
 	return nil
 }
 
-// WasShared returns whether this node's name and another's have led to one server, at once or in turn, within the restart guard, which no TTL
-// exceeds.
-func (n *Node) WasShared() bool {
-	n.seating.Lock()
-	defer n.seating.Unlock()
-	return n.clock.Mono() < n.sharedUntil
-}
-
 // TwinError returns why another node that reaches this node's server does not count.
 func (n *Node) TwinError() error {
 	return reason.Text("it is the same server as " + n.name + ": one server must not vote twice")
@@ -61,29 +51,11 @@ func (n *Node) takeSeat(id protocol.ServerID) error {
 	}
 	n.leaveSeatLocked()
 	n.reached = id
-	now, speaker := n.clock.Mono(), n.speakerFor(id)
-	for _, other := range n.abreast {
-		if other == speaker || other != n && other.hadSeat(id, now) {
-			n.sharedUntil = now + n.voters.Guard
-			other.sharedUntil = n.sharedUntil
-		}
-	}
-	if speaker != nil {
+	if speaker := n.speakerFor(id); speaker != nil {
 		return speaker.TwinError()
 	}
 	n.seat.Store(uint64(id))
 	return nil
-}
-
-// formerSeat is a server for which a node has spoken. It is remembered for a restart guard.
-type formerSeat struct {
-	server protocol.ServerID
-	until  time.Duration // monotonic
-}
-
-// hadSeat returns whether the node has spoken for a server within the restart guard. n.seating must be held.
-func (n *Node) hadSeat(id protocol.ServerID, now time.Duration) bool {
-	return slices.ContainsFunc(n.formerSeats, func(s formerSeat) bool { return s.server == id && now < s.until })
 }
 
 // leaveSeat lets other nodes have the server. A cut connection is no reason: its requests are about to be sent again.
@@ -99,13 +71,11 @@ func (n *Node) leaveSeatLocked() {
 	if id == protocol.UnknownServer {
 		return
 	}
-	now := n.clock.Mono()
-	n.formerSeats = slices.DeleteFunc(n.formerSeats, func(s formerSeat) bool { return s.server == id || now >= s.until })
-	n.formerSeats = append(n.formerSeats, formerSeat{id, now + n.voters.Guard})
 	n.reached = protocol.UnknownServer // or two nodes would pass a dead server back and forth
 	n.seat.Store(uint64(protocol.UnknownServer))
 	for _, other := range n.abreast {
 		if other.reached == id {
+			n.voters.Expect(other.index)
 			other.inherit(id)
 			return
 		}

@@ -9,6 +9,7 @@ type Answer struct {
 	Absent   bool            // Granted, of Unlock: the node votes, and a key did not hold the token
 	NoQueues bool            // the server refuses queues or messages for waiting calls
 	Try      Try             // Denied, of Adopt
+	Seat     Seat            // that the server has or claims
 	Why      error           // why it is no grant, unless it is Denied
 	Key      int             // Denied: index of the key that is in the way, -1 if unknown
 	Left     time.Duration   // Denied: how long it is in the way at most; negative: no expiry or unknown
@@ -21,6 +22,9 @@ type Answer struct {
 
 // ServerID tells server processes apart, whatever their names. It has no meaning outside this process.
 type ServerID uint64
+
+// Seat is a place in the roster. Without one, all servers have the first.
+type Seat uint8
 
 // UnknownServer stands for no server, and for one that shows no run_id.
 const UnknownServer ServerID = 0

@@ -3,12 +3,13 @@
 -- KEYS[1]  the hash with this server's marker and fence counters
 -- ARGV[1]  the marker that is expected; empty: none
 -- ARGV[2]  the new one
--- ARGV[3]  ... pairs of a stripe and what its counter must not be below, of FENCE_DIGITS. A field of any other length is overwritten:
+-- ARGV[3]  ... if the roster is replaced, too: ROSTER_FIELD, the one that is expected, and the new one
+--          ... pairs of a stripe and what its counter must not be below, of FENCE_DIGITS. A field of any other length is overwritten:
 --          a damaged counter, or the marker's note
 --
 -- Replies
 --   REPLACED
---   text      the marker that is there now: another one, and nothing was written; or the new one with its salt
+--   text      the marker that is there now: it or the roster is another one, and nothing was written; or the new one with its salt
 --
 -- A flush makes the marker missing again, so a copy of a request that expects none could be applied twice. If it wrote the same nonce, no
 -- client would see the flush. So the last digits of such a nonce are replaced by a salt, which depends on the server's time.
@@ -17,7 +18,15 @@ local marker = redis.call('HGET', KEYS[1], MARKER_FIELD) or ''
 if marker ~= ARGV[1] then
   return marker
 end
-for i = 3, #ARGV, 2 do
+local first = 3
+if ARGV[3] == ROSTER_FIELD then
+  if (redis.call('HGET', KEYS[1], ROSTER_FIELD) or '') ~= ARGV[4] then
+    return marker
+  end
+  redis.call('HSET', KEYS[1], ROSTER_FIELD, ARGV[5])
+  first = 6
+end
+for i = first, #ARGV, 2 do
   local counter = redis.call('HGET', KEYS[1], ARGV[i])
   if not counter or #counter ~= FENCE_DIGITS or counter < ARGV[i + 1] then
     redis.call('HSET', KEYS[1], ARGV[i], ARGV[i + 1])

@@ -20,18 +20,25 @@ const (
 
 	SinceField     = "since"     // the Stamp of a nonce
 	ContestedField = "contested" // the same, by clients with other settings
+
+	RosterField  = "roster"  // see package roster
+	ClaimedField = "claimed" // the Stamp of the server's claim to a seat
 )
 
 // State is what the hash says about a node's vote.
 type State struct {
 	Marker Marker
+	Roster string
 	note   string
 }
 
 // ReadState returns the commands that read the hash with this key.
 func ReadState(key string) []redis.Cmder {
-	return []redis.Cmder{readField(key, MarkerField), readField(key, NoteField)}
+	return []redis.Cmder{readField(key, MarkerField), readField(key, NoteField), ReadRoster(key)}
 }
+
+// ReadRoster returns a command that reads only the roster.
+func ReadRoster(key string) *redis.StringCmd { return readField(key, RosterField) }
 
 func readField(key, field string) *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "hget", key, field)
@@ -51,7 +58,11 @@ func ParseState(replies []redis.Cmder) (State, error) {
 	if err != nil && err != redis.Nil {
 		return State{}, err
 	}
-	return State{Marker(marker), replies[1].(*redis.StringCmd).Val()}, nil
+	roster, err := replies[2].(*redis.StringCmd).Result()
+	if err != nil && err != redis.Nil {
+		return State{}, err
+	}
+	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val()}, nil
 }
 
 // Note is what a marker has no room for. It counts only for the marker that it names:
@@ -72,7 +83,7 @@ func (m Marker) With(n Note) State {
 	if n == (Note{}) {
 		return State{Marker: m}
 	}
-	return State{m, fmt.Sprintf(noteLayout, n.Nodes, (n.Quarantine+time.Millisecond-1).Milliseconds()) + noteInfix + string(m)}
+	return State{Marker: m, note: fmt.Sprintf(noteLayout, n.Nodes, (n.Quarantine+time.Millisecond-1).Milliseconds()) + noteInfix + string(m)}
 }
 
 // Note returns the marker's note; none if the stored one is about another marker.
@@ -91,7 +102,11 @@ type Mark struct {
 	Key      string // of the hash
 	From, To State
 	Counters map[string]string // by stripe: what the fence counters are raised to first
+	Roster   Swap
 }
+
+// Swap is a compare-and-set of a text. The zero value compares and sets nothing.
+type Swap struct{ From, To string }
 
 // markReplaced is the reply of a Mark that found the expected marker. Any other is the marker that is there afterwards.
 const markReplaced = 1
@@ -99,22 +114,30 @@ const markReplaced = 1
 // Commands returns the call, and a read of what its reply leaves out. The script must be loaded.
 func (m Mark) Commands() []redis.Cmder {
 	args := []any{"evalsha", MarkScript.Digest, 1, m.Key, string(m.From.Marker), string(m.To.Marker)}
+	if m.Roster != (Swap{}) {
+		args = append(args, RosterField, m.Roster.From, m.Roster.To)
+	}
 	for stripe, counter := range m.Counters {
 		args = append(args, stripe, counter)
 	}
 	if m.To.note != m.From.note {
 		args = append(args, NoteField, m.To.note)
 	}
-	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField)}
+	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField), ReadRoster(m.Key)}
 }
 
 // Result reads the replies to Commands. It returns the state after the call, and whether the call wrote it.
 func (m Mark) Result(replies []redis.Cmder) (now State, replaced bool, err error) {
 	reply, err := replies[0].(*redis.Cmd).Result()
+	roster, unread := replies[2].(*redis.StringCmd).Result()
+	if unread != redis.Nil {
+		err = cmp.Or(err, unread)
+	}
 	if err == nil && reply == int64(markReplaced) {
+		m.To.Roster = roster
 		return m.To, true, nil
 	}
 	there, _ := reply.(string)
-	now = State{Marker(there), replies[1].(*redis.StringCmd).Val()}
+	now = State{Marker: Marker(there), Roster: roster, note: replies[1].(*redis.StringCmd).Val()}
 	return now, now.Marker.isSalted(m.To.Marker), err
 }

@@ -30,6 +30,7 @@ var luaConstants = map[string]any{
 
 	// The state.
 	"MARKER_FIELD": MarkerField,
+	"ROSTER_FIELD": RosterField,
 	"CLEARED":      clearedSettings,
 	"NEW_PATTERN":  " " + stateNew + "%x+$",
 	"SALT_LEN":     saltLen,

@@ -105,9 +105,11 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 		args = append(args, stripe)
 	}
 	now, all := redis.NewTimeCmd(ctx, "time"), redis.NewSliceCmd(ctx, args...)
-	if !c.Exchange(now, all) {
+	seats, asked := protocol.ReadRoster(v.keys.State()), v.vs.Now() // a node that returns needs the latest records, too
+	if !c.Exchange(seats, now, all) {
 		return nil, 0, false
 	}
+	v.HeardRoster(seats, asked)
 	fields := all.Val()
 	if err := cmp.Or(all.Err(), now.Err()); err != nil || len(fields) != 1+fence.Stripes {
 		if v.dueAt = v.vs.Clock.Mono() + inspectOthers; !v.vs.Votes(v.index) {

@@ -7,15 +7,25 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/roster"
 )
 
-// dating is a voter's progress in finding the age of its node's nonce, by the rules of stamp.go.
+// dating is a voter's progress in finding the age of its node's nonce or claim, by the rules of stamp.go.
 type dating struct {
 	watch  protocol.Watch
 	phase  datingPhase
 	stored string        // the stamp, once our own node's clock is read
 	credit time.Duration // for how long the nonce had been there when we first saw it
 }
+
+// waitKind is what a node waits for.
+type waitKind uint8
+
+const (
+	forMarker waitKind = iota
+	forSeat
+	waitKinds
+)
 
 type datingPhase uint8
 
@@ -70,36 +80,69 @@ func (vs *Voters) stampUse(i int, s standing) stampUse {
 	return useStamp
 }
 
-// date takes the next step towards the age of the node's nonce, and lends its clock to the others. It returns false if the connection broke.
+// date takes the next step towards the age of the node's nonce and claim, and lends its clock to the others. It returns false if the
+// connection broke.
 func (v *Voter) date(c Conn) bool {
-	vs, d := v.vs, &v.dating
-	use := vs.stampUse(v.index, vs.standingOf(v.found.Marker, v.server.run))
-	switch {
-	case use == eraseStamp && d.phase != erased:
-		return v.writeStamp(c, "", erased)
-	case use == useStamp && (d.phase == undated || d.phase == erased):
-		d.phase = readingClocks
-		vs.update(v.index, func(n *status) { n.readings = newReadings(len(vs.nodes)) })
-		vs.wake()
+	vs := v.vs
+	uses := [waitKinds]stampUse{forMarker: vs.stampUse(v.index, vs.standingOf(v.found.Marker, v.server.run))}
+	if v.seat.dating.watch.Claim != "" {
+		uses[forSeat] = useStamp
+	}
+	for kind := range waitKinds {
+		switch d, _ := v.datingOf(kind); {
+		case uses[kind] == eraseStamp && d.phase != erased:
+			return v.writeStamp(c, kind, "", erased)
+		case uses[kind] == useStamp && (d.phase == undated || d.phase == erased):
+			d.phase = readingClocks
+			vs.update(v.index, func(n *status) { n.readings[kind] = newReadings(len(vs.nodes)) })
+			vs.wake()
+		}
 	}
 	if !v.sendTime(c) {
 		return false
 	}
-	if use != useStamp || d.phase != readingClocks {
+	for kind := range waitKinds {
+		if uses[kind] == useStamp && !v.takeAge(c, kind) {
+			return false
+		}
+	}
+	return true
+}
+
+// takeAge credits a wait with the age of its stamp, or writes one, once the clocks are read. It returns false if the connection broke.
+func (v *Voter) takeAge(c Conn, kind waitKind) bool {
+	vs := v.vs
+	d, since := v.datingOf(kind)
+	if d.phase != readingClocks {
 		return true
 	}
-	now, ok := vs.timeFor(v.index)
+	now, ok := vs.timeFor(v.index, kind)
 	if !ok {
 		return true
 	}
 	age, ok := now.age(d.watch, d.stored)
 	if !ok {
-		return v.writeStamp(c, d.watch.Format(now.stamp()), dated)
+		return v.writeStamp(c, kind, d.watch.Format(now.stamp()), dated)
 	}
-	d.credit = max(0, age-(vs.Clock.Mono()-v.since))
+	d.credit = max(0, age-(vs.Clock.Mono()-since))
 	vs.backdate(v.index, v.waitBegan())
-	v.endDating(dated)
+	v.endDating(kind, dated)
 	return true
+}
+
+// datingOf returns the dating of a wait, and when this pool saw that it had begun; monotonic.
+func (v *Voter) datingOf(kind waitKind) (_ *dating, since time.Duration) {
+	if kind == forSeat {
+		return &v.seat.dating, v.seat.since
+	}
+	return &v.dating, v.since
+}
+
+// resetDating begins the dating of another nonce or claim.
+func (v *Voter) resetDating(kind waitKind, w protocol.Watch) {
+	d, _ := v.datingOf(kind)
+	*d = dating{watch: w}
+	v.vs.update(v.index, func(n *status) { n.readings[kind] = nil })
 }
 
 // waitBegan returns since when the node is known to have its marker; monotonic.
@@ -108,8 +151,9 @@ func (v *Voter) waitBegan() time.Duration { return v.since - v.dating.credit }
 // awaitsAge returns whether the node's wait may turn out to be shorter in a moment.
 func (v *Voter) awaitsAge() bool {
 	vs := v.vs
-	return v.fault == nil && v.dating.phase < dated && vs.Clock.Mono() < v.since+2*vs.Timeout &&
-		vs.standingOf(v.found.Marker, v.server.run) == watched
+	nonce := v.dating.phase < dated && vs.standingOf(v.found.Marker, v.server.run) == watched
+	claim := v.seat.dating.phase < dated && v.Seat().Stage == roster.Claiming
+	return v.fault == nil && (nonce || claim) && vs.Clock.Mono() < v.since+2*vs.Timeout
 }
 
 // sendTime reads the node's clock for the nonces that were seen before, and its own stamp with it. It returns false if the connection broke.
@@ -119,14 +163,14 @@ func (v *Voter) sendTime(c Conn) bool {
 	if len(lacking) == 0 {
 		return true
 	}
-	now, stamp := vs.timeAndStamp(v.index, v.dating.watch)
-	if !c.Exchange(now, stamp) {
+	now, stamps := vs.timeAndStamps(v.index, v.dating.watch)
+	if !c.Exchange(now, stamps[forMarker], stamps[forSeat]) {
 		return false
 	}
 	if now.Err() != nil || now.Val().UnixMicro() == 0 {
 		return true
 	}
-	v.dating.stored = stamp.Val()
+	v.dating.stored, v.seat.dating.stored = stamps[forMarker].Val(), stamps[forSeat].Val()
 	vs.mu.Lock()
 	for _, r := range lacking {
 		r.add(v.index, v.server.process, now.Val().UnixMicro())
@@ -136,10 +180,13 @@ func (v *Voter) sendTime(c Conn) bool {
 	return true
 }
 
-// timeAndStamp returns the commands that read node i's clock and the stamp of w.
-func (r *rules) timeAndStamp(i int, w protocol.Watch) (*redis.TimeCmd, *redis.StringCmd) {
-	ctx := context.Background()
-	return redis.NewTimeCmd(ctx, "time"), redis.NewStringCmd(ctx, "hget", r.KeysOf(i).State(), w.Field())
+// timeAndStamps returns the commands that read node i's clock, and the stamps of this nonce and of its claim.
+func (r *rules) timeAndStamps(i int, nonce protocol.Watch) (*redis.TimeCmd, [waitKinds]*redis.StringCmd) {
+	ctx, key := context.Background(), r.KeysOf(i).State()
+	return redis.NewTimeCmd(ctx, "time"), [...]*redis.StringCmd{
+		forMarker: redis.NewStringCmd(ctx, "hget", key, nonce.Field()),
+		forSeat:   redis.NewStringCmd(ctx, "hget", key, protocol.ClaimedField),
+	}
 }
 
 // watchOf returns what our stamp on this marker counts for.
@@ -152,19 +199,21 @@ func (vs *Voters) lackingTime(i int) (lacking []*readings) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	for j := range vs.nodes {
-		if r := vs.nodes[j].readings; r != nil && r.micros[i] == 0 {
-			lacking = append(lacking, r)
+		for _, r := range vs.nodes[j].readings {
+			if r != nil && r.micros[i] == 0 {
+				lacking = append(lacking, r)
+			}
 		}
 	}
 	return lacking
 }
 
 // timeFor returns the time by the readings for node i. ok is false while they are too few, or disagree and more are to come.
-func (vs *Voters) timeFor(i int) (now timeOfDay, ok bool) {
+func (vs *Voters) timeFor(i int, kind waitKind) (now timeOfDay, ok bool) {
 	wall := vs.Clock.Wall()
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	read := vs.nodes[i].readings.micros
+	read := vs.nodes[i].readings[kind].micros
 	now, ok = timeBy(read, wall)
 	for j := range vs.nodes {
 		if s := vs.nodes[j].state; read[j] == 0 && (j == i || !now.isAgreed() && s != away && s != unfit) {
@@ -175,16 +224,18 @@ func (vs *Voters) timeFor(i int) (now timeOfDay, ok bool) {
 }
 
 // writeStamp stores a stamp. If that is refused, or late, the next process waits in full. It returns false if the connection broke.
-func (v *Voter) writeStamp(c Conn, text string, next datingPhase) bool {
-	if !c.Exchange(redis.NewCmd(context.Background(), "hset", v.keys.State(), v.dating.watch.Field(), text)) {
+func (v *Voter) writeStamp(c Conn, kind waitKind, text string, next datingPhase) bool {
+	d, _ := v.datingOf(kind)
+	if !c.Exchange(redis.NewCmd(context.Background(), "hset", v.keys.State(), d.watch.Field(), text)) {
 		return false
 	}
-	v.endDating(next)
+	v.endDating(kind, next)
 	return true
 }
 
-func (v *Voter) endDating(next datingPhase) {
-	v.dating.phase = next
-	v.vs.update(v.index, func(n *status) { n.readings = nil })
+func (v *Voter) endDating(kind waitKind, next datingPhase) {
+	d, _ := v.datingOf(kind)
+	d.phase = next
+	v.vs.update(v.index, func(n *status) { n.readings[kind] = nil })
 	v.vs.wake()
 }

@@ -35,8 +35,8 @@ func (c timeConn) Exchange(cmds ...redis.Cmder) bool {
 func TestATimeCountsOnlyForNoncesThatWereSeenBeforeItWasAskedFor(t *testing.T) {
 	vs := New(Options{Nodes: []string{"a", "b", "c"}, Need: 2, Guard: time.Minute, Clock: clock.New(), Pool: noPool{}})
 	before, after := newReadings(3), newReadings(3)
-	vs.nodes[1].readings = before
-	vs.Voter(0).sendTime(timeConn{meanwhile: func() { vs.nodes[2].readings = after }})
+	vs.nodes[1].readings[forMarker] = before
+	vs.Voter(0).sendTime(timeConn{meanwhile: func() { vs.nodes[2].readings[forMarker] = after }})
 	require.EqualValues(t, 7, before.micros[0])
 	require.Zero(t, after.micros[0], "a time from before the nonce")
 }

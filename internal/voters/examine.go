@@ -10,12 +10,15 @@ import (
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/roster"
 )
 
 // Finding is what a server looks like to an operator.
 type Finding struct {
-	Why       error   // why it has no vote, and what to do; nil if it votes. Set by Judge, like the next one
+	Why       error   // why it has no vote, and what to do; nil if it votes. Set by Judge, like the next three
 	Disagrees bool    // it belongs to clients with other settings
+	Seat      int     // counted from 1; 0 if it has none
+	Contended bool    // another server has claimed its seat
 	Advice    []error // what to change although it votes
 
 	Version   string // "redis 7.0.15"
@@ -26,9 +29,9 @@ type Finding struct {
 	Uptime    time.Duration
 
 	view
-	micros  int64  // its time; 0 if it is not read
-	stamp   string // of its nonce
-	stamped bool   // that stamp counts. Set by Judge
+	micros  int64 // its time; 0 if it is not read
+	stamps  [waitKinds]string
+	stamped bool // the stamp of its nonce counts. Set by Judge
 }
 
 // Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
@@ -42,9 +45,9 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	if vs.needsMandate(f.server) {
 		vs.examineReplicas(i, c, f)
 	}
-	now, stamp := vs.timeAndStamp(i, vs.watchOf(f.stored.Marker, f.server))
-	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamp) && now.Err() == nil {
-		f.micros, f.stamp = now.Val().UnixMicro(), stamp.Val()
+	now, stamps := vs.timeAndStamps(i, vs.watchOf(f.stored.Marker, f.server))
+	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
+		f.micros, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
 	}
 	f.describe(inspection[0].(*redis.StringCmd).Val())
 	f.Advice = append(f.Advice, vs.adviceFor(f.server)...)
@@ -100,7 +103,11 @@ func (vs *Voters) Judge(findings []*Finding) {
 		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
 			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
 		}
-		f.Why = cmp.Or(f.Why, fresh.explain(i, f), fresh.explainQuarantine())
+		unseated := fresh.explainSeat(i, findings)
+		if f.Contended {
+			f.Why = cmp.Or(f.fault, unseated)
+		}
+		f.Why = cmp.Or(f.Why, fresh.explain(i, f), unseated, fresh.explainQuarantine())
 		if advice := vs.sharedMaster(i, func(j int) string { return fresh.nodes[j].process }); advice != nil {
 			f.Advice = append(f.Advice, advice)
 		}
@@ -116,6 +123,9 @@ func (vs *Voters) newcomer(findings []*Finding) *Voters {
 		if fresh.nodes[i].state = away; f != nil {
 			fresh.nodes[i] = status{state: waiting, process: f.server.process}
 			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono()-ages[i])
+			if r := vs.readingOf(f.stored, f.server, vs.Now()); r.Run != 0 && f.extent == readAll {
+				fresh.roster.Read(i, r, r.Asked)
+			}
 		}
 	}
 	for i, f := range findings {
@@ -137,19 +147,46 @@ func (vs *Voters) newcomer(findings []*Finding) *Voters {
 
 // ages returns for how long each node has had its nonce at least, by the stamps.
 func (vs *Voters) ages(findings []*Finding) []time.Duration {
-	read, ages := make([]int64, len(findings)), make([]time.Duration, len(findings))
+	ages := make([]time.Duration, len(findings))
+	now, ok := vs.timeOf(findings)
+	for i, f := range findings {
+		if ok && f != nil && !vs.stampless.Load() {
+			ages[i], f.stamped = now.age(vs.watchOf(f.stored.Marker, f.server), f.stamps[forMarker])
+		}
+	}
+	return ages
+}
+
+// timeOf returns the time by the findings. ok is false without a majority.
+func (vs *Voters) timeOf(findings []*Finding) (_ timeOfDay, ok bool) {
+	read := make([]int64, len(findings))
 	for i, f := range findings {
 		if f != nil {
 			read[i] = f.micros
 		}
 	}
-	now, ok := timeBy(read, vs.Clock.Wall())
-	for i, f := range findings {
-		if ok && f != nil && !vs.stampless.Load() {
-			ages[i], f.stamped = now.age(vs.watchOf(f.stored.Marker, f.server), f.stamp)
-		}
+	return timeBy(read, vs.Clock.Wall())
+}
+
+// explainSeat notes node i's seat in its finding, and returns why it has no vote by the roster; nil if it has one, or gets one without a wait.
+func (vs *Voters) explainSeat(i int, findings []*Finding) error {
+	if vs.roster == nil {
+		return nil
 	}
-	return ages
+	f, left := findings[i], vs.seatWait()
+	s := vs.roster.Status(i, roster.IDOf(f.server.run))
+	if s.Stage == roster.Claiming || s.Stage == roster.Seated || s.Contends {
+		f.Seat = s.Seat + 1
+	}
+	if now, ok := vs.timeOf(findings); ok && s.Stage == roster.Claiming {
+		age, _ := now.age(vs.seatWatch(s.Record, f.server), f.stamps[forSeat])
+		left -= age
+	}
+	if s.Counts() || s.Stage == roster.Unread || left <= 0 {
+		return nil
+	}
+	f.Contended = s.Contends
+	return seatError(s, hasVote, left)
 }
 
 // explain returns why node i has no vote by the markers; nil if it has one, or gets one without a wait.

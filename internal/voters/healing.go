@@ -8,9 +8,9 @@ import (
 // Nodes get their nonces, stamps and votes in the background. A process that ends after its first answer would never finish that. So an
 // acquire without a quorum waits for it, and so does Close.
 
-// healingExchanges is how many exchanges in a row may lie between the last connection and a quorum: for nonce, clocks, stamp, counters and
-// vote, and again for nodes that need the counters of those before them.
-const healingExchanges = 10
+// healingExchanges is how many exchanges in a row may lie between the last connection and a quorum: for nonce, clocks and stamp; for
+// claim, witnesses, their second reading, clocks and stamp; for counters and vote; and again for nodes that need those before them.
+const healingExchanges = 20
 
 // Healing returns whether a node may come nearer to its vote without waiting for time to pass.
 func (vs *Voters) Healing() bool {

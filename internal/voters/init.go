@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/roster"
 )
 
 // Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
@@ -36,18 +38,37 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 
 	// 2. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
 	// write that is late finds something else.
+	r.Nodes = names
+	rosters := r.firstRosters(found)
 	for i, client := range clients {
 		run, keys := found[i].server.run, r.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
 		nonce, err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
-			_, err = replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: nonce, To: done})
+			mark := protocol.Mark{Key: keys.State(), From: nonce, To: done}
+			if rosters != nil {
+				mark.Roster = protocol.Swap{From: nonce.Roster, To: rosters[i].String()}
+			}
+			_, err = replaceAlone(ctx, client, mark)
 		}
 		if err != nil {
 			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], err, i, len(clients))
 		}
 	}
 	return nil
+}
+
+// firstRosters seats these servers together; it returns nil if they have no seats. So Init ends no wait in another list of nodes.
+func (r *rules) firstRosters(found []view) []roster.Roster {
+	if !r.hasRoster() {
+		return nil
+	}
+	var runs []roster.ID
+	var stored []string
+	for _, got := range found {
+		runs, stored = append(runs, roster.IDOf(got.server.run)), append(stored, got.stored.Roster)
+	}
+	return roster.Found(r.Nodes, runs, stored, time.Now())
 }
 
 // lookAlone inspects node i of n. It returns an error if that cannot get a new keyspace.

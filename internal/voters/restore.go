@@ -38,13 +38,14 @@ func (v *Voter) restore(c Conn, s standing) {
 		v.dueAt = min(v.dueAt, v.since+vs.Timeout)
 	case forgot:
 		over = now + vs.watch
-	case s == cleared:
+	case s >= cleared:
 		over = now
 	}
 	isNew := s == unmarked || s == watched && v.found.Marker.IsNew()
 	vs.update(v.index, func(n *status) { n.isNew = isNew })
-	over = max(over, r.until)
-	v.setState(waiting, r.why, over)
+	seatedAt, unseated := v.seatedAt(s)
+	over = max(over, r.until, seatedAt)
+	v.setState(waiting, cmp.Or(r.why, unseated), over)
 
 	// 3. Take the next step.
 	switch {
@@ -60,13 +61,13 @@ func (v *Voter) restore(c Conn, s standing) {
 		v.dueAt = min(v.dueAt, now+inspectOthers, over)
 	case r.action == nonceOnly:
 		v.dueAt = min(v.dueAt, now+inspectOthers)
-	case s == cleared:
+	case s == cleared && seatedAt == 0:
 		v.writeVote(c, nil)
 	case vs.check.Load() != nil || vs.Barred() > 0: // a guard cannot be measured by a clock in doubt
 		v.dueAt = min(v.dueAt, now+inspectOthers)
 	default:
 		v.dueAt = min(v.dueAt, now+vs.Timeout)
-		counters, byClock, ok := vs.collected(v.index, v.since)
+		counters, byClock, ok := vs.collected(v.index, max(v.since, v.seat.since))
 		if ok && byClock && len(vs.nodes) > 1 { // the only node has done so with its nonce
 			counters, ok = v.leap(c, counters)
 		}
@@ -110,15 +111,19 @@ func (v *Voter) writeVote(c Conn, counters map[string]string) {
 
 // replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
 func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
-	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
 	mark := protocol.Mark{Key: v.keys.State(), From: v.found, To: to, Counters: counters}
-	cmds := mark.Commands()
-	if !c.Exchange(append([]redis.Cmder{load}, cmds...)...) { // together, or a SCRIPT FLUSH could come between
+	if to.Marker.IsVote() && v.vs.roster != nil {
+		w, stands := v.vs.roster.Serve(v.index, v.seat.witnessed)
+		if mark.Roster = protocol.Swap(w); !stands {
+			return
+		}
+	}
+	now, replaced, ok, err := v.mark(c, mark)
+	if !ok {
 		return
 	}
-	now, replaced, err := mark.Result(cmds)
 	if err != nil {
-		v.markUnfit("its marker cannot be written", cmp.Or(load.Err(), err))
+		v.markUnfit("its marker cannot be written", err)
 		return
 	}
 	if !replaced { // another client was first: write again soon; if that goes on, once a second
@@ -127,6 +132,20 @@ func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 	}
 	v.setMarker(now)
 	v.decide(c)
+}
+
+// mark sends m, and returns its result. ok is false if the connection broke.
+func (v *Voter) mark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
+	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
+	cmds, asked := m.Commands(), v.vs.Now()
+	if !c.Exchange(append([]redis.Cmder{load}, cmds...)...) { // together, or a SCRIPT FLUSH could come between
+		return now, false, false, nil
+	}
+	if now, replaced, err = m.Result(cmds); err != nil {
+		return now, false, true, cmp.Or(load.Err(), err)
+	}
+	v.setRoster(now, asked)
+	return now, replaced, true, nil
 }
 
 // markUnfit takes the vote of a server that refuses what its vote needs.

@@ -18,7 +18,8 @@ const thisRun = "a-" + noPromotion
 // replies returns an inspection of a healthy master in thisRun. info overrides fields of its INFO.
 func replies(info string, m protocol.Marker, infoErr, markerErr error) []redis.Cmder {
 	info = "role:master\nrun_id:a\nmaxmemory:0\nmaster_replid2:" + noPromotion + "\n" + info
-	return []redis.Cmder{redis.NewStringResult(info, infoErr), redis.NewStringResult(string(m), markerErr), redis.NewStringResult("", redis.Nil)}
+	missing := redis.NewStringResult("", redis.Nil)
+	return []redis.Cmder{redis.NewStringResult(info, infoErr), redis.NewStringResult(string(m), markerErr), missing, missing}
 }
 
 func guardedAndNot() (guarded, unguarded rules) {

@@ -47,6 +47,7 @@ type Voter struct {
 	advised      map[string]bool
 	mandate      mandate // of this run
 	slot         slotState
+	seat         seat
 
 	clocks baselines     // readings of this run's clock
 	missed time.Duration // by our own, when they were made
@@ -81,7 +82,7 @@ func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
 	v.inspectedAt = v.vs.Clock.Mono()
 	v.provenAt, v.waits = s.Asked.Mono, false
-	v.readInspection(inspection)
+	v.readInspection(inspection, s.Asked)
 	v.fault = cmp.Or(v.fault, v.vs.twins(v.index)) // a request that is sent again leaves before the first step
 	v.chooseMarker()
 	v.Compare(s)
@@ -179,11 +180,11 @@ func (v *Voter) Step(c Conn) {
 			c.Redial()
 			return
 		}
-		inspection, run := v.vs.Inspection(v.index), v.server.run
+		inspection, run, asked := v.vs.Inspection(v.index), v.server.run, v.vs.Now()
 		if !c.Exchange(inspection...) {
 			return
 		}
-		if v.readInspection(inspection); v.fault != nil || v.server.run != run {
+		if v.readInspection(inspection, asked); v.fault != nil || v.server.run != run {
 			v.chooseMarker() // at once, for requests go on during the rest of this step
 		}
 	}
@@ -195,7 +196,10 @@ func (v *Voter) Step(c Conn) {
 		}
 	}
 
-	// 3. Find out how old its nonce is, and those of the others.
+	// 3. Keep its roster. Find out how old its nonce and its claim are, and those of the others.
+	if !v.keepRoster(c) {
+		return
+	}
 	if v.fault == nil && !v.date(c) {
 		return
 	}
@@ -213,7 +217,7 @@ func (v *Voter) Step(c Conn) {
 }
 
 // readInspection stores what an inspection has shown.
-func (v *Voter) readInspection(inspection []redis.Cmder) {
+func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
 	got := v.vs.read(v.index, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
 	if v.dueAt = v.vs.Clock.Mono() + inspectVoting; v.vs.Guard == 0 {
@@ -229,6 +233,7 @@ func (v *Voter) readInspection(inspection []redis.Cmder) {
 		v.setSlot(got)
 	}
 	if got.extent == readAll {
+		v.setRoster(got.stored, asked)
 		v.setMarker(got.stored)
 	}
 	if got.shard.id != "" {
@@ -242,6 +247,7 @@ func (v *Voter) setServer(s server) {
 	v.server = s
 	if other {
 		v.clocks = baselines{}
+		v.seat.last.Run = 0
 		v.mandate = mandate{}
 	}
 	v.mandate.replicas = s.replicas
@@ -259,8 +265,7 @@ func (v *Voter) setMarker(s protocol.State) {
 		v.vs.update(v.index, func(n *status) { n.revoked = n.revoked && s.Marker.IsVote() }) // only a new wait makes up for it
 	}
 	if w := v.vs.watchOf(s.Marker, v.server); w != v.dating.watch {
-		v.dating = dating{watch: w}
-		v.vs.update(v.index, func(n *status) { n.readings = nil })
+		v.resetDating(forMarker, w)
 	}
 	v.found = s
 	v.checkWitnesses()
@@ -281,7 +286,7 @@ func (v *Voter) decide(c Conn) {
 		v.dueAt = min(v.dueAt, vs.Clock.Mono()+inspectOthers)
 		v.setState(unfit, fault, 0)
 		v.void(c, s)
-	case s == hasVote && !vs.isRevoked(v.index):
+	case s == hasVote && !vs.isRevoked(v.index) && v.Seat().Counts():
 		v.fails = 0
 		v.setState(voting, nil, 0)
 		for _, what := range vs.adviceFor(v.server) {

@@ -14,8 +14,8 @@
 // an old master may go on granting locks after its replica was promoted: the new master does not know these.
 //
 // rules.go says what a node's replies mean. A pool acts on that in voter.go and restore.go; examine.go only explains it, for Check. A marker
-// also has the settings of its clients. founding.go has the rules for markers of clients with other settings, and slot.go
-// those for a Redis Cluster.
+// also has the settings of its clients. founding.go has the rules for markers of clients with other settings, seat.go
+// those for clients with other addresses, and slot.go those for a Redis Cluster.
 package voters
 
 import (
@@ -28,6 +28,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/roster"
 )
 
 // Options are what all voters of a pool share.
@@ -78,8 +79,9 @@ const (
 
 // Voters decides which nodes of a pool vote.
 type Voters struct {
-	rules   // set by New, then read-only, like the next two
+	rules   // set by New, then read-only, like the others of this group
 	voters  []*Voter
+	roster  *roster.Table // nil if the nodes have no seats. Its mutex comes after mu
 	updated chan struct{} // gets a signal after each update
 
 	started    atomic.Bool   // an acquire waits for the nodes
@@ -118,13 +120,13 @@ type status struct {
 	stepping bool   // its voter is in Step
 	handled  uint64 // the generation of its last Step
 
-	readings   *readings     // the times that its nonce needs
-	wanted     *collection   // waiting: the counters that it needs
-	excluded   time.Duration // until then this pool does not count its vote, whatever its marker says; monotonic
-	clockFault error         // why: how its clock went wrong
-	revoked    bool          // its clock is wrong, or its slot may have lost keys: take its vote away for all clients
-	compare    bool          // read its clock at once, as the first reading of a new series
-	quietUntil time.Duration // until then another step of its clock is not reported
+	readings   [waitKinds]*readings // the times that its stamps need
+	wanted     *collection          // waiting: the counters that it needs
+	excluded   time.Duration        // until then this pool does not count its vote, whatever its marker says; monotonic
+	clockFault error                // why: how its clock went wrong
+	revoked    bool                 // its clock is wrong, or its slot may have lost keys: take its vote away for all clients
+	compare    bool                 // read its clock at once, as the first reading of a new series
+	quietUntil time.Duration        // until then another step of its clock is not reported
 }
 
 type state uint8
@@ -141,6 +143,9 @@ const (
 func New(o Options) *Voters {
 	vs := &Voters{rules: newRules(o), known: make(chan struct{}), nodes: make([]status, len(o.Nodes)), claims: make(claims, len(o.Nodes))}
 	vs.updated = make(chan struct{}, 1)
+	if vs.hasRoster() {
+		vs.roster = roster.NewTable(o.Nodes, vs.rosterTerm(), o.Guard)
+	}
 	for i := range o.Nodes {
 		vs.voters = append(vs.voters, newVoter(vs, i))
 	}
@@ -208,11 +213,18 @@ func (vs *Voters) MayDisconnect() bool {
 	defer vs.mu.Unlock()
 	now := vs.Clock.Mono()
 	for i := range vs.nodes {
-		if n := &vs.nodes[i]; n.state == waiting && now < n.until+inspectVoting {
+		if n := &vs.nodes[i]; n.state == waiting && now < n.until+inspectVoting && !isOpenEnded(n.why) {
 			return false
 		}
 	}
 	return true
+}
+
+// Expect says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.
+func (vs *Voters) Expect(i int) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	vs.nodes[i].reconnecting = true
 }
 
 // ExpectReconnect makes acquires wait for voting nodes whose connections are about to be replaced: those for which is returns true.

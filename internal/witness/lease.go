@@ -47,6 +47,14 @@ func (l Lease) Left(term time.Duration, now clock.Instant) time.Duration {
 	return max(0, term-clock.Elapsed(l.from, now))
 }
 
+// End returns when the term is over; long ago if the server was never named.
+func (l Lease) End(term time.Duration) clock.Instant {
+	if !l.named {
+		return clock.Instant{Mono: -clock.Forever, Boot: -clock.Forever}
+	}
+	return clock.Instant{Mono: l.from.Mono + term, Boot: l.from.Boot + term}
+}
+
 // compare orders instants. Only Boot tells apart two that a suspension separates.
 func compare(a, b clock.Instant) int {
 	return cmp.Or(cmp.Compare(a.Mono, b.Mono), cmp.Compare(a.Boot, b.Boot))

@@ -138,6 +138,10 @@ func (r *doctorRun) conclude(h *redlock.Health) error {
 		r.wrapped(fmt.Sprintf("%d of %d nodes vote, but the nodes disagree about their settings: find the clients with the other settings, and stop them",
 			votes, len(h.Nodes)))
 		return &cli.ExitError{Code: cli.ExitFailed}
+	case votes >= h.Need && slices.ContainsFunc(h.Nodes, func(n *redlock.NodeHealth) bool { return n.Contended }):
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and locks work, but two servers contend for one seat: give all clients the same list of nodes",
+			votes, len(h.Nodes)))
+		return &cli.ExitError{Code: cli.ExitFailed}
 	case votes >= h.Need:
 		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and %d are needed: locks work", votes, len(h.Nodes), h.Need))
 		return &cli.ExitError{Code: cli.ExitFailed}
@@ -163,6 +167,9 @@ func health(n *redlock.NodeHealth) string {
 	text += fmt.Sprintf(" | up %s | clock %+v | memory %s", age(n.Uptime), n.Clock.Round(time.Millisecond), size(n.Memory))
 	if n.MaxMemory > 0 {
 		text += " of " + size(n.MaxMemory)
+	}
+	if n.Seat > 0 {
+		text += fmt.Sprintf(" | seat %d", n.Seat)
 	}
 	return text
 }

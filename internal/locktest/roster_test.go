@@ -1,0 +1,307 @@
+package locktest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/stretchr/testify/require"
+)
+
+// replaced returns the list in which an empty server takes the place of the last one.
+func replaced(t *testing.T, ps Peers) Peers {
+	x := NewPeer(t, 50)
+	x.Flush()
+	return append(slices.Clone(ps[:len(ps)-1]), x)
+}
+
+// busy keeps a pool connected, by a lock that must last until the test ends.
+func busy(t *testing.T, p *Pool) *Pool {
+	l := mustAcquire(t, p, fmt.Sprintf("%p", p))
+	t.Cleanup(func() { require.NoError(t, l.Err(), "a held lock is lost") })
+	synctest.Wait()
+	return p
+}
+
+func lastVotes(p *Pool) bool {
+	nodes := p.Stats().Nodes
+	return nodes[len(nodes)-1].Votes
+}
+
+func allVote(p *Pool) bool {
+	return !slices.ContainsFunc(p.Stats().Nodes, func(n NodeStats) bool { return !n.Votes })
+}
+
+// requireWholeWait checks that the last node of a busy pool votes after a wait from now, and no sooner.
+func requireWholeWait(t *testing.T, p *Pool) {
+	t.Helper()
+	time.Sleep(guard + failover)
+	require.False(t, lastVotes(p), "it votes before its wait is over")
+	time.Sleep(time.Second)
+	require.True(t, allVote(p), "%+v", p.Stats().Nodes)
+}
+
+func runInit(t *testing.T, ps Peers) {
+	var clients []*redis.Client
+	for _, x := range ps {
+		x.Do(func() { x.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" })
+		c := redis.NewClient(&redis.Options{Addr: x.Name, Dialer: x.Dial, Protocol: 2})
+		defer c.Close()
+		clients = append(clients, c)
+	}
+	require.NoError(t, voters.Init(bg, clients, "lock:"))
+}
+
+// voteAsOlderClient gives x the vote that like has, without a seat.
+func voteAsOlderClient(x, like *peer.Faulty) {
+	settings, _, _ := strings.Cut(like.Marker(), " run=")
+	x.Do(func() { x.Fields["marker"] = settings + " run=" + x.Run + "-" + x.Promoted + " votes" })
+}
+
+func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {
+	for _, n := range []int{3, 4, 5} {
+		for _, end := range []string{"rolled out", "rolled back"} {
+			runOnPeers(t, fmt.Sprint(n, " nodes, ", end), n, func(t *testing.T, ps Peers) {
+				var events scenario.Recorder
+				leaves, stays := warmPool(t, ps, WithObserver(events.Observer())), testPool(t, replaced(t, ps))
+				if end == "rolled back" {
+					leaves, stays = stays, leaves
+				}
+				busy(t, stays)
+				for range 30 {
+					lockAndUnlock(t, leaves, "a")
+					require.False(t, lastVotes(leaves) && lastVotes(stays), "both vote")
+					time.Sleep(4 * time.Second)
+				}
+				require.ErrorContains(t, events.Of("vote_lost")[0].Err, "two servers contend for its seat")
+				h, err := stays.Check(bg)
+				require.NoError(t, err)
+				for i, node := range h.Nodes {
+					require.Equal(t, i+1, node.Seat)
+					require.Equal(t, i == n-1, node.Contended)
+				}
+				require.NoError(t, leaves.Close())
+				time.Sleep(2 * wait)
+				require.True(t, allVote(stays))
+			})
+		}
+	}
+}
+
+// The holder reaches the first server and the replaced one. Its rival has the other two.
+func TestAnEvictedServerKeepsNoLockAlive(t *testing.T) {
+	inBubbles(t, map[string]time.Duration{"a witness is in reach": 0, "a witness returns just before the deadline": 29 * time.Second},
+		func(t *testing.T, _ string, alone time.Duration) {
+			ps := NewPeers(t, 3)
+			z := newZone(ps)
+			l := mustLock(t, z.pool(t))
+			if z.move(1, noSuchHost); alone > 0 {
+				z.move(0, noSuchHost)
+			}
+			require.NoError(t, testPool(t, replaced(t, ps)).Ready(bg))
+			time.Sleep(alone - time.Second)
+			z.point(0, ps[0].Dial)
+			time.Sleep(min(alone, time.Second))
+			_ = l.Extend(bg)
+			time.Sleep(guard + failover - alone)
+			require.False(t, l.Valid(), "the lock outlasts the wait of the new server")
+		})
+}
+
+// With an F of 0, no inspection comes in time. The evicted server answers before the witness that shows its eviction.
+func TestAGrantIsTakenBackWhenTheSameRoundShowsAnEviction(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		opts := []Option{WithFailover(0), WithRestartGuard(3 * time.Second), WithTTL(3 * time.Second)}
+		p := warmPool(t, ps, opts...)
+		z := newZone(replaced(t, ps))
+		rival := z.pool(t, opts...)
+		warm(t, rival)
+		time.Sleep(4 * time.Second)
+		z.move(0, noSuchHost)
+		mustTryLock(t, rival, "a")
+		ps[:2].stagger(time.Millisecond, time.Millisecond)
+		_, err := p.TryLock(bg, "a")
+		require.Error(t, err, "two owners")
+	})
+}
+
+func TestAnEvictedServerNeedsAllWitnessesToReturn(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		requireWholeWait(t, warmPool(t, replaced(t, ps)))
+		z := newZone(ps)
+		z.point(1, noSuchHost)
+		p := z.pool(t)
+		_, err := lockWithin(p, 2*wait)
+		require.ErrorContains(t, err, "two servers contend", "it has returned behind the back of a witness")
+		z.point(1, ps[1].Dial)
+		requireWholeWait(t, busy(t, p))
+	})
+}
+
+func TestAnIdlePoolStopsToContend(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		warmPool(t, ps)
+		p := busy(t, testPool(t, replaced(t, ps)))
+		time.Sleep(restAfter + 2*wait)
+		require.True(t, allVote(p))
+	})
+}
+
+func TestAVoteWithoutASeatEndsNoWait(t *testing.T) {
+	inBubbles(t, map[string]func(*testing.T, Peers){
+		"init on it alone":      func(t *testing.T, ps Peers) { runInit(t, ps[2:]) },
+		"init with two others":  func(t *testing.T, ps Peers) { runInit(t, append(blankPeers(t, 2), ps[2])) },
+		"an older client":       func(_ *testing.T, ps Peers) { voteAsOlderClient(ps[2], ps[0]) },
+		"it served another set": func(t *testing.T, ps Peers) { ps[2].Clear(); _ = warmPool(t, append(NewPeers(t, 2), ps[2])).Close() },
+	}, func(t *testing.T, _ string, vote func(*testing.T, Peers)) {
+		ps := NewPeers(t, 3)
+		require.NoError(t, warmPool(t, ps).Close())
+		time.Sleep(time.Hour)
+		ps = replaced(t, ps)
+		vote(t, ps)
+		ps[:2].stagger(time.Millisecond, 20*time.Millisecond)
+		p := testPool(t, ps)
+		mustTryLock(t, p, "a")
+		time.Sleep(100 * time.Millisecond)
+		require.NotContains(t, ps[2].Marker(), "nonce", "older clients go by the marker")
+		requireWholeWait(t, p)
+	})
+}
+
+func TestAServerThatGetsItsSeatBackHasTheCountersThatItMissed(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		other := warmPool(t, replaced(t, ps))
+		requireWholeWait(t, other)
+		require.NoError(t, other.Close())
+		ahead := fmt.Sprintf("%016d", time.Now().Add(time.Hour).UnixMicro())
+		ps[0].Do(func() { ps[0].Fields["7"] = ahead })
+		requireWholeWait(t, busy(t, testPool(t, ps)))
+		_, fields := ps[2].Snapshot()
+		require.Equal(t, ahead, fields["7"])
+	})
+}
+
+func TestShortLivedClientsSeatANewServer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		ps = replaced(t, ps)
+		ps.delay(20 * time.Millisecond)
+		for range 2 {
+			require.NoError(t, oneShot(testPool(t, ps)))
+			time.Sleep(time.Minute)
+		}
+		ps[0].Refuse()
+		require.NoError(t, oneShot(testPool(t, ps)))
+	})
+}
+
+func TestTheFirstRosterPausesNobody(t *testing.T) {
+	for _, dead := range []int{0, 2} {
+		runOnPeers(t, fmt.Sprint(dead, " dead"), 5, func(t *testing.T, ps Peers) {
+			var events scenario.Recorder
+			observer := WithObserver(events.Observer())
+			markFounded(t, ps, nil)
+			ps.stagger(time.Millisecond, time.Millisecond)
+			ps[:dead].refuse()
+			var pools []*Pool
+			for i := range ps { // each has another order, and so wants other seats
+				p := testPool(t, slices.Concat(ps[i:], ps[:i]), observer)
+				pools = append(pools, p)
+				go func() { _ = p.Ready(bg) }()
+			}
+			time.Sleep(time.Second)
+			ps.accept()
+			time.Sleep(15 * time.Second)
+			require.Empty(t, events.Of("vote_lost"))
+			h, err := pools[0].Check(bg)
+			require.NoError(t, err)
+			var seats []int
+			for _, n := range h.Nodes {
+				seats = append(seats, n.Seat)
+			}
+			require.ElementsMatch(t, []int{1, 2, 3, 4, 5}, seats)
+		})
+	}
+}
+
+func TestARestartBesideADeadNodeHealsAndLeavesThatItsSeat(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		ps[1].Refuse()
+		ps[2].Reboot(false)
+		p := testPool(t, Peers{ps[0], ps[2], ps[1]})
+		warmOthers(t, p)
+		time.Sleep(wait)
+		_, err := p.TryLock(bg, "a")
+		require.NoError(t, err, "the restart does not heal")
+		ps[1].Accept()
+		time.Sleep(time.Second)
+		require.True(t, allVote(p), "the dead node was evicted")
+	})
+}
+
+func TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		p, stale := busy(t, testPool(t, replaced(t, ps))), testPool(t, ps)
+		time.AfterFunc(failover-time.Second, func() { _ = oneShot(stale) })
+		requireWholeWait(t, p)
+	})
+}
+
+func TestAnUnreadableRosterCostsOneWait(t *testing.T) {
+	for text, advice := range map[string]string{
+		"garbage":               "Let nothing else write",
+		"roster/1 0.0 12345678": "Let nothing else write",
+		"roster/2 unknown":      "Upgrade this client",
+	} {
+		for _, first := range []int{0, 2} {
+			runOnPeers(t, fmt.Sprint(text, " from node ", first), 3, func(t *testing.T, ps Peers) {
+				require.NoError(t, warmPool(t, ps).Close())
+				ps[first:].locked(func(x *peer.Faulty) { x.Fields["roster"] = text })
+				var events scenario.Recorder
+				p := testPool(t, ps, WithObserver(events.Observer()))
+				h, err := p.Check(bg)
+				require.NoError(t, err)
+				require.Contains(t, h.Nodes[2].Problem, advice)
+				warmOthers(t, p)
+				require.Contains(t, fmt.Sprint(events.Of("warning")), advice)
+				requireWholeWait(t, p)
+			})
+		}
+	}
+}
+
+// The name of a live server leads to another node's restarted one, whose own name does not resolve yet.
+func TestAServerOfAnotherSeatBridgesNoLock(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z, other := newZone(ps), warmPool(t, ps)
+		l := mustLock(t, z.pool(t))
+		z.move(1, noSuchHost)
+		ps[1].Reboot(false)
+		lockAndUnlock(t, other, "b")
+		z.move(2, ps[1].Dial)
+		time.Sleep(defaultTTL)
+		require.False(t, l.Valid(), "the lock outlasts its key on the server that has confirmed it")
+	})
+}
+
+func TestAWitnessThatRefusesWritesKeepsNoServerOut(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		ps[:1].fail("mark", "OOM command not allowed when used memory > 'maxmemory'.")
+		ps[2].Reboot(false)
+		requireWholeWait(t, busy(t, testPool(t, ps)))
+		require.Less(t, ps[0].Count("mark"), 60)
+	})
+}

@@ -1,0 +1,98 @@
+package roster
+
+import (
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A roster is stored as one line. All numbers are hexadecimal.
+//
+//	roster/1 <own seat>.<served>.<own record> <record of seat 0> ... <CRC-32>
+//	a record: <generation>.<run>.<name>.<entry>
+const (
+	anyFormat = "roster/"
+	format    = anyFormat + "1 "
+
+	recordLen     = 4
+	claimLen      = 2 + recordLen
+	maxGeneration = 1 << 62
+)
+
+// Why a stored roster cannot be read.
+const (
+	ErrDamaged = reason.Text("its roster is damaged: this client replaces it, and the server waits as after a restart. " +
+		"Let nothing else write under the key prefix")
+	ErrNewer = reason.Text("a newer version has written its roster: this client replaces it, and the server waits as after a restart. " +
+		"Upgrade this client")
+)
+
+// String returns the text to store.
+func (r Roster) String() string {
+	served := 0
+	if r.Own.Served {
+		served = 1
+	}
+	text := r.Own.append(fmt.Appendf(nil, "%s%x.%x.", format, r.Own.Seat, served))
+	for _, each := range r.Seats {
+		text = each.append(append(text, ' '))
+	}
+	return string(text) + checksum(string(text))
+}
+
+func (r Record) String() string { return string(r.append(nil)) }
+
+func (r Record) append(text []byte) []byte {
+	return fmt.Appendf(text, "%x.%x.%x.%x", r.Generation, r.Run, r.Name, r.Entry)
+}
+
+func checksum(text string) string { return fmt.Sprintf(" %08x", crc32.ChecksumIEEE([]byte(text))) }
+
+// Parse reads a stored roster. One with another number of seats is left from earlier settings, and counts as none.
+func Parse(text string, seats int) (Roster, error) {
+	if text == "" {
+		return Roster{}, nil
+	}
+	numbers, err := parseNumbers(text)
+	if err != nil || len(numbers) != claimLen+seats*recordLen {
+		return Roster{}, err
+	}
+	records := make(Seats, 0, 1+seats)
+	for n := numbers[claimLen-recordLen:]; len(n) > 0; n = n[recordLen:] {
+		r := Record{int64(n[0]), ID(n[1]), ID(n[2]), Entry(n[3])}
+		if n[0] >= maxGeneration || n[3] > uint64(Contender) || min(n[0], n[1], n[3]) == 0 && !r.isVacant() {
+			return Roster{}, ErrDamaged
+		}
+		records = append(records, r)
+	}
+	if numbers[0] >= uint64(seats) {
+		return Roster{}, ErrDamaged
+	}
+	return Roster{records[1:], Claim{records[0], int(numbers[0]), numbers[1] == 1}}, nil
+}
+
+// parseNumbers checks the format and the checksum, and returns all numbers between them.
+func parseNumbers(text string) (numbers []uint64, _ error) {
+	if strings.HasPrefix(text, anyFormat) && !strings.HasPrefix(text+" ", format) {
+		return nil, ErrNewer
+	}
+	end := max(0, strings.LastIndexByte(text, ' '))
+	fields, ok := strings.CutPrefix(text[:end], format)
+	if !ok || text[end:] != checksum(text[:end]) {
+		return nil, ErrDamaged
+	}
+	for field := range strings.FieldsFuncSeq(fields, func(r rune) bool { return r == ' ' || r == '.' }) {
+		n, err := strconv.ParseUint(field, 16, 64)
+		if err != nil {
+			return nil, ErrDamaged
+		}
+		numbers = append(numbers, n)
+	}
+	if len(numbers) < claimLen+MinSeats*recordLen || (len(numbers)-claimLen)%recordLen != 0 {
+		return nil, ErrDamaged
+	}
+	return numbers, nil
+}

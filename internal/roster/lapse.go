@@ -1,0 +1,57 @@
+package roster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// Lapse is a time in which a pool has counted a server that may have been evicted more than a term before.
+//
+//	a majority is read        evicted, unseen               the pool reads that
+//	        |<-------------- term ------------>|<----- lapse ----->|
+//
+// Its answers made no quorum then, for that takes a witness, whose roster is read first. But they must not add to later answers. So a lack
+// of witnesses costs nothing unless it has hidden an eviction.
+type Lapse struct {
+	Node  int
+	From  clock.Instant
+	until time.Duration // monotonic
+}
+
+// Covers returns whether a request that left at this time falls into the lapse.
+func (l Lapse) Covers(sent clock.Instant) bool {
+	return clock.Elapsed(l.From, sent) > 0 && sent.Mono <= l.until
+}
+
+// Lapses returns those that may still concern a lock. The result is read-only. A nil table has none.
+func (t *Table) Lapses() []Lapse {
+	if t != nil {
+		if all := t.lapses.Load(); all != nil {
+			return *all
+		}
+	}
+	return nil
+}
+
+// renewLeaseLocked takes all readings as witnesses for the servers that none of them evicts. t.mu must be held.
+func (t *Table) renewLeaseLocked() {
+	asked := make([]clock.Instant, 0, len(t.nodes))
+	for i := range t.nodes {
+		if n := &t.nodes[i]; n.Run != 0 {
+			asked = append(asked, n.Asked)
+		}
+	}
+	t.lease.Renew(asked, t.majority)
+}
+
+// noteLapseLocked notes a lapse of node i, if the lease has ended before now. t.mu must be held.
+func (t *Table) noteLapseLocked(i int, now clock.Instant) {
+	if t.lease.Left(t.term, now) > 0 {
+		return
+	}
+	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono-l.until > t.guard })
+	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono})
+	t.lapses.Store(&all)
+}

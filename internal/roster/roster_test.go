@@ -1,0 +1,164 @@
+package roster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	term  = 15 * time.Second
+	guard = 30 * time.Second
+
+	a, b, c, d ID = 0xa, 0xb, 0xc, 0xd // runs
+)
+
+var (
+	names   = []string{"a:1", "b:1", "c:1"}
+	founded = time.UnixMilli(1_700_000_000_000)
+	later   = founded.Add(time.Hour)
+	first   = Found(names, []ID{a, b, c}, nil, founded)
+)
+
+func at(d time.Duration) clock.Instant { return clock.Instant{Mono: d, Boot: d} }
+
+// tableOf returns a table that has read the first rosters of a and b, and this text on the third server.
+func tableOf(run ID, text string) *Table {
+	t := NewTable(names, term, guard)
+	t.Read(0, Reading{Run: a, Text: first[0].String()}, at(0))
+	t.Read(1, Reading{Run: b, Text: first[1].String()}, at(0))
+	t.Read(2, Reading{Run: run, Text: text}, at(0))
+	return t
+}
+
+// step writes what node i lacks, if anything, and reads it.
+func (t *Table) step(i int, present []Presence, now time.Duration) {
+	r := t.nodes[i].Reading
+	if w := t.Next(i, present, later); w != (Write{}) {
+		r.Text = w.To
+	}
+	r.Asked = at(now)
+	t.Read(i, r, r.Asked)
+}
+
+// eviction returns the roster of a after d has claimed the seat of c.
+func eviction() string {
+	t, present := tableOf(d, ""), []Presence{Votes, Votes, Waits}
+	t.step(2, present, 0)
+	return t.Next(0, present, later).To
+}
+
+func TestTheStoredFormatStays(t *testing.T) {
+	const stored = "roster/1 1.0.18bcfe56800.b.ffbaf31912cd9294.1 " +
+		"18bcfe56800.a.e661e41904a09e69.1 18bcfe56800.b.ffbaf31912cd9294.1 18bcfe56800.c.f69742190d7ddbeb.1 1e609ddf"
+	require.Equal(t, stored, first[1].String())
+	got, err := Parse(stored, 3)
+	require.NoError(t, err)
+	require.Equal(t, first[1], got)
+
+	got, err = Parse(stored, 5)
+	require.NoError(t, err)
+	require.Zero(t, got, "it is of other settings")
+}
+
+func TestEveryChangedByteAndEveryCutIsNoticed(t *testing.T) {
+	text := first[0].String()
+	for i := 1; i < len(text); i++ {
+		for _, bad := range []string{text[:i], text[:i] + string(text[i]^1) + text[i+1:]} {
+			_, err := Parse(bad, 3)
+			require.Error(t, err, bad)
+		}
+	}
+}
+
+// Whatever has a valid checksum, the server gets a claim that can be read again.
+func FuzzNoRosterShutsAServerOut(f *testing.F) {
+	f.Add("0.0.0.0.0.0 0.0.0.0 0.0.0.0 0.0.0.0")
+	f.Add("9.1.1.d.1.2 1.a.1.1 1.b.1.1 1.d.1.2")
+	f.Add("2.1.1.d.1.2 1.a.1.1 1.a.1.1 ffffffffffffffff.c.1.9")
+	f.Add("2.1.1.d.1.2 1.a.1.1 1.b.1.1 fffffffffffffff.c.1.2")
+	f.Fuzz(func(t *testing.T, fields string) {
+		table := tableOf(d, format+fields+checksum(format+fields))
+		table.step(2, []Presence{Votes, Votes, Waits}, 0)
+		require.Greater(t, table.Status(2, d).Stage, Unseated)
+	})
+}
+
+func TestAWaitBeginsWhenAMajorityOfOthersWasReadAgain(t *testing.T) {
+	table, present := tableOf(d, ""), []Presence{Votes, Votes, Waits}
+	table.step(2, present, 1)
+	claim := table.Status(2, d).Record
+	table.step(0, present, 2)
+	require.Equal(t, Spreading, table.Follow(2, claim, present, 3), "one witness is enough")
+	require.Equal(t, Spreading, table.Follow(2, claim, []Presence{Votes, Unheard, Waits}, 3), "the fallback does not wait for a slow node")
+	table.step(1, present, 3)
+	require.Equal(t, Spread, table.Follow(2, claim, present, 4))
+	for i := range 2 {
+		require.Equal(t, Spreading, table.Follow(2, claim, present, 5), "a witness is not read again")
+		require.True(t, table.ToReread(i))
+		table.step(i, present, 5)
+	}
+	require.Equal(t, Witnessed, table.Follow(2, claim, present, 6))
+}
+
+func TestAPoolThatIsCutOffBeginsNoWait(t *testing.T) {
+	table, alone := tableOf(d, ""), []Presence{Silent, Silent, Waits}
+	require.Zero(t, table.Next(2, alone, later))
+	table.step(2, []Presence{Votes, Votes, Waits}, 0)
+	require.Equal(t, Spreading, table.Follow(2, table.Status(2, d).Record, alone, 1), "no witness is enough")
+}
+
+func TestAWaitServesOnlyItsOwnClaim(t *testing.T) {
+	table := tableOf(d, "")
+	table.step(2, []Presence{Votes, Votes, Waits}, 0)
+	claim := table.Status(2, d).Record
+	_, ok := table.Serve(2, claim)
+	require.True(t, ok)
+	claim.Generation--
+	_, ok = table.Serve(2, claim)
+	require.False(t, ok, "the wait for an earlier claim counts")
+}
+
+func TestAPoolRemembersAnEvictionThatTheServersForget(t *testing.T) {
+	table := tableOf(c, first[2].String())
+	table.Read(0, Reading{Run: a, Text: eviction()}, at(1))
+	table.Read(0, Reading{Run: a}, at(2))
+	require.False(t, table.Status(2, c).Counts(), "the eviction is forgotten")
+}
+
+// Seat by seat, the later records would let a and the stranger count together, and evict b.
+func TestTheRosterOfAnotherSetIsNotMerged(t *testing.T) {
+	foreign := Found(names, []ID{1, 2, d}, nil, later)[2]
+	foreign.Seats[0].Generation = 1
+	table := NewTable(names, term, guard)
+	table.Read(2, Reading{Run: d, Text: foreign.String(), Votes: true}, at(0))
+	table.Read(0, Reading{Run: a, Text: first[0].String(), Votes: true}, at(0))
+	require.False(t, table.Status(0, a).Counts() && table.Status(2, d).Counts(), "a stranger makes a quorum")
+	table.Read(1, Reading{Run: b, Text: first[1].String(), Votes: true}, at(0))
+	require.Equal(t, []Stage{Seated, Seated, Unseated}, []Stage{table.Status(0, a).Stage, table.Status(1, b).Stage, table.Status(2, d).Stage})
+}
+
+func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
+	table, present := NewTable(names, term, guard), []Presence{Votes, Votes, Waits}
+	for i, run := range []ID{a, b, d} {
+		table.Read(i, Reading{Run: run, Votes: run != d}, at(0))
+	}
+	table.step(0, present, 0)
+	table.step(2, present, 0)
+	require.Equal(t, Record{1, a, IDOf(names[0]), Founder}, table.Status(0, a).Record)
+	require.Equal(t, Claiming, table.Status(2, d).Stage, "a server without a vote is a founder")
+}
+
+func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
+	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{2, at(term), term + 5}}} {
+		table := tableOf(c, first[2].String())
+		table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(seen)}, at(seen))
+		require.Equal(t, want, table.Lapses())
+	}
+	lapse := Lapse{2, at(10), 20}
+	for sent, want := range map[time.Duration]bool{10: false, 11: true, 20: true, 21: false} {
+		require.Equal(t, want, lapse.Covers(at(sent)))
+	}
+}

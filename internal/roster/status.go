@@ -1,0 +1,98 @@
+package roster
+
+import "slices"
+
+// Status is how far a server is from its seat.
+type Status struct {
+	Stage    Stage
+	Seat     int    // that it has, or would claim
+	Record   Record // its own, from Claiming on
+	Contends bool   // it was evicted by a server that we do not list, and has not got its seat back yet
+	Damage   error  // why its roster cannot be read
+
+	guessed bool // a node that has not answered may have that seat
+}
+
+// Stage is a step on the way to a seat.
+//
+//	Unseated --claim--> Claiming --(wait)--> Seated <--claim-- Founding
+//	    ^------------------+------eviction------+
+type Stage uint8
+
+// The stages.
+const (
+	Unread   Stage = iota
+	Unseated       // another run has the seat
+	Claiming
+	Founding // the seat is vacant
+	Seated
+)
+
+// Counts returns whether the roster lets the server vote.
+func (s Status) Counts() bool { return s.Stage >= Founding }
+
+// statusOf derives node i's status from the view. t.mu must be held, as for all methods in this file.
+func (t *Table) statusOf(i int) Status {
+	n := &t.nodes[i]
+	own := n.stored.Own
+	if n.Run == 0 {
+		return Status{}
+	}
+
+	// 1. A record names its run.
+	if k := t.view.of(n.Run); k != NoSeat {
+		r := t.view[k]
+		s, stored := Status{Seat: k, Record: r, Damage: n.damage}, own.Seat == k && own.Record == r
+		switch {
+		case r.Entry == Founder && n.damage == nil, stored && own.Served:
+			s.Stage = Seated
+		case stored:
+			s.Stage, s.Contends = Claiming, r.Entry == Contender
+		default: // it has lost its claim, or our reading is older than that
+			s.Stage, s.Contends = Unseated, r.Entry == Contender && own.Run == n.Run
+		}
+		return s
+	}
+
+	// 2. None does. Founders that have chosen the same seat do not evict each other, as long as one is vacant.
+	claimed, rival := own.Run == n.Run, t.view[own.Seat]
+	mayFound := n.Votes && n.damage == nil && (!claimed || own.Entry == Founder && (rival.Entry <= Founder || t.isListed(rival.Run)))
+	s := Status{Stage: Unseated, Damage: n.damage}
+	if s.Seat, s.guessed = t.choose(i, mayFound); mayFound && t.view[s.Seat].isVacant() {
+		s.Stage = Founding
+	} else {
+		s.Contends = claimed && (own.Entry == Contender && !own.Served || !n.stranger && !t.isListed(rival.Run))
+	}
+	return s
+}
+
+// choose returns the seat that node i should claim: one that no other of our nodes has. Any such seat is safe, but the wrong one evicts a
+// node that is only out of reach. So hints narrow the choice, the best one first.
+func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
+	n := &t.nodes[i]
+	var free []int
+	for k, r := range t.view {
+		if !t.isListed(r.Run) || t.view.of(r.Run) != k {
+			free = append(free, k)
+		}
+	}
+	narrow := func(hint func(k int) bool) {
+		if slices.ContainsFunc(free, hint) {
+			free = slices.DeleteFunc(free, func(k int) bool { return !hint(k) })
+		}
+	}
+	isVacant := func(k int) bool { return t.view[k].isVacant() }
+	if vacantFirst {
+		narrow(isVacant)
+	}
+	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.stranger && k == n.stored.Own.Seat })
+	narrow(func(k int) bool { return t.view[k].Name == n.name })
+	narrow(func(k int) bool { return k == t.view.of(n.former) })
+	narrow(isVacant)
+	narrow(func(k int) bool {
+		return !slices.ContainsFunc(t.nodes, func(other node) bool { return other.name == t.view[k].Name })
+	})
+	guessed = len(free) > 1 && !isVacant(free[0])
+	narrow(func(k int) bool { return k == i })
+	return free[0], guessed
+}

@@ -1,0 +1,147 @@
+package roster
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/witness"
+)
+
+// Table is what one pool has read of its nodes' rosters, and what follows from that. It calls nothing while it holds its mutex.
+type Table struct {
+	term, guard time.Duration // set by NewTable, then read-only, like majority
+	majority    int
+
+	lapses atomic.Pointer[[]Lapse] // written under mu
+
+	mu         sync.Mutex // guards the fields below
+	nodes      []node
+	kept       Seats         // the last view that seated a majority, and so was no stranger's. It outlives the servers' data
+	view       Seats         // the latest record of each seat
+	lease      witness.Lease // of every server that the view does not evict
+	rereadFrom time.Duration // a claim needs readings that are no older; monotonic
+}
+
+// node is the last reading of one node, also if that is out of reach by now.
+type node struct {
+	Reading
+	name   ID
+	stored Roster
+	damage error
+
+	stranger bool // see isStranger
+	refuses  bool // see Refuses
+	status   Status
+	former   ID // the run to which its name led before
+	spread   spread
+}
+
+// Reading is a roster as a server has shown it.
+type Reading struct {
+	Run   ID
+	Text  string
+	Asked clock.Instant
+	Votes bool // by its marker: then it has not just restarted
+}
+
+// NewTable returns the table for nodes with these names. No lock outlasts its last confirmation by more than guard.
+func NewTable(names []string, term, guard time.Duration) *Table {
+	t := &Table{term: term, guard: guard, majority: len(names)/2 + 1, nodes: make([]node, len(names)),
+		view: make(Seats, len(names)), kept: make(Seats, len(names))}
+	for i, name := range names {
+		t.nodes[i].name = IDOf(name)
+	}
+	return t
+}
+
+// Read enters a reading of node i. It returns whether any node may have a step to take because of it.
+func (t *Table) Read(i int, r Reading, now clock.Instant) (news bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := &t.nodes[i]
+	awaited, changed := n.Asked.Mono < t.rereadFrom, n.Run != r.Run || n.Text != r.Text || n.Votes != r.Votes
+	if n.Run != r.Run {
+		t.moveLocked(i, r.Run)
+	}
+	if n.Reading = r; changed {
+		n.stored, n.damage = Parse(r.Text, len(t.nodes))
+		t.judgeLocked(now)
+	}
+	t.renewLeaseLocked()
+	return changed || awaited
+}
+
+// moveLocked drops the readings of node i and of the run to which its name leads now: a server counts for one node. t.mu must be held.
+func (t *Table) moveLocked(i int, run ID) {
+	for j := range t.nodes {
+		if n := &t.nodes[j]; n.Run == run || j == i && n.Run != 0 {
+			n.former, n.Reading, n.stored, n.damage = n.Run, Reading{}, Roster{}, nil
+		}
+	}
+}
+
+// judgeLocked derives the view and each node's status from the readings. t.mu must be held.
+func (t *Table) judgeLocked(now clock.Instant) {
+	copy(t.view, t.kept)
+	for i := range t.nodes {
+		n := &t.nodes[i]
+		if n.stranger = t.isStranger(i); !n.stranger {
+			t.view.merge(n.stored.Seats)
+		}
+	}
+	seated := 0
+	for i := range t.nodes {
+		n := &t.nodes[i]
+		before := n.status
+		if n.status = t.statusOf(i); before.Counts() && !n.status.Counts() || !before.Contends && n.status.Contends {
+			t.noteLapseLocked(i, now)
+		}
+		if n.status.Stage == Seated || n.status.Stage == Claiming {
+			seated++
+		}
+	}
+	if seated >= t.majority {
+		copy(t.kept, t.view)
+	}
+}
+
+// isStranger returns whether node i's roster is that of another set of servers, whose records would evict ours. Of two rosters that have
+// nothing in common, ours is the one that names more of our servers, or else the later one. t.mu must be held.
+func (t *Table) isStranger(i int) bool {
+	n := &t.nodes[i]
+	theirs := n.stored.Seats
+	isFounded := func(s Seats) bool { return s.count(func(run ID) bool { return run != 0 }) >= t.majority }
+	return isFounded(theirs) && slices.ContainsFunc(t.nodes, func(other node) bool {
+		ours := other.stored.Seats
+		if !isFounded(ours) || ours.count(func(run ID) bool { return run != n.Run && theirs.has(run) }) > 0 {
+			return false
+		}
+		return cmp.Or(ours.count(t.isListed)-theirs.count(t.isListed), ours.latest().compare(theirs.latest())) > 0
+	})
+}
+
+// Status returns node i's status, if its server is in this run.
+func (t *Table) Status(i int, run ID) Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := &t.nodes[i]; n.Run == run {
+		return n.status
+	}
+	return Status{Seat: NoSeat}
+}
+
+// HasClaimant returns whether some node has to wait for its seat.
+func (t *Table) HasClaimant() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.nodes, func(n node) bool { return n.status.Stage == Unseated || n.status.Stage == Claiming })
+}
+
+// isListed returns whether a run is that of one of our nodes. t.mu must be held.
+func (t *Table) isListed(run ID) bool {
+	return run != 0 && slices.ContainsFunc(t.nodes, func(n node) bool { return n.Run == run })
+}
