@@ -251,9 +251,12 @@ func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
 		p := testPool(t, ps, WithRestartGuard(0))
 		lockAndUnlock(t, p, "a")
 		time.Sleep(time.Minute)
+		synctest.Wait()
 		for _, x := range ps {
 			require.Zero(t, x.Count("hget")+x.Count("mark"))
-			require.Equal(t, 1, x.Count("info"), "at first, for one server must not vote twice")
+			var dials int
+			x.Do(func() { dials = x.Dials })
+			require.Equal(t, dials, x.Count("info"), "once for each connection, for one server must not vote twice")
 		}
 		for _, n := range p.Stats().Nodes {
 			require.True(t, n.Votes)

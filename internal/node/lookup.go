@@ -3,11 +3,13 @@ package node
 import (
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 )
 
-// A connection outlives the DNS record by which it was made. So a node with a host name dials again now and then, beside the connection
-// that works, and moves if the name leads to another server. It asks no resolver: only the user's dialer knows what a name means.
+// A connection outlives whatever led it to its server: a DNS record, a Sentinel's answer, a virtual IP, a proxy's choice. An address does
+// not show which of these is behind it. So every node dials again now and then, beside the connection that works, and moves if that leads
+// to another server.
 //
 // A server that lives on after its name has moved is like a replaced master: its successor bridges locks and gets its vote on the
 // assumption that the old one serves nobody for longer than F.
@@ -15,14 +17,16 @@ import (
 const (
 	longestLookupPause = 30 * time.Second
 	lookUpInDoubt      = 5 * time.Second // between lookups of a node that does not vote, or that may have another node's server
+	lookUpAfterFailure = 2 * time.Second // a whole pause more would outlast F
 )
 
-// lookupPause returns the time between lookups of a node that votes. It leaves a third of F for the dial and for DNS caches.
+// lookupPause returns the time between lookups of a node that votes. It leaves a third of F for the dial and for DNS caches, and at least
+// 2 s: a quiet node may take a second to begin a lookup, and another to see its result.
 func lookupPause(failover time.Duration) time.Duration {
 	if failover == 0 {
 		return longestLookupPause
 	}
-	return min(max(failover/3*2, time.Second), longestLookupPause)
+	return min(max(failover-max(failover/3, 2*time.Second), time.Second), longestLookupPause)
 }
 
 // lookup is the state of those dials.
@@ -30,6 +34,9 @@ type lookup struct {
 	enabled bool          // the node's address has a host name
 	last    time.Duration // when the name was last used; monotonic
 	dialing *dialing      // nil: none is under way
+	failed  bool          // the last one has reached no server
+
+	found atomic.Value // the address that the finder gave last; dialers use it
 }
 
 func hasHostName(addr string) bool {
@@ -45,7 +52,7 @@ func (n *Node) followName() {
 	if n.cluster != nil && n.conn != nil {
 		n.followSlot()
 	}
-	if !l.enabled || n.cluster != nil {
+	if n.cluster != nil {
 		return
 	}
 	if l.dialing == nil {
@@ -56,7 +63,8 @@ func (n *Node) followName() {
 	}
 	select {
 	case d := <-l.dialing.done:
-		if l.stop(); d.err == nil {
+		l.stop()
+		if l.failed = d.err != nil; !l.failed {
 			n.moveTo(d)
 		}
 	default:
@@ -65,7 +73,8 @@ func (n *Node) followName() {
 
 func (n *Node) lookupDue() bool {
 	age := n.clock.Mono() - n.lookup.last
-	return age >= lookupPause(n.voters.Failover) || age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
+	return age >= lookupPause(n.voters.Failover) || age >= lookUpAfterFailure && n.lookup.failed ||
+		age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
 }
 
 // moveTo replaces the connection by d, if that leads to a server which may vote and for which no node speaks.
