@@ -47,11 +47,10 @@ func (r *rotation) targets() ([]target.Target, error) {
 		if e.Sentinel == nil {
 			continue
 		}
-		all[i].Options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) { // the Sentinels' own login has no provider
-			o, now := *e.Sentinel, r.login(i).Sentinel
-			o.SentinelUsername, o.SentinelPassword = now.SentinelUsername, now.SentinelPassword
-			return sentinel.Options(&o).Dialer(ctx, network, addr)
-		}
+		all[i].Options.Dialer = sentinel.OptionsWithLogin(e.Sentinel, func() (string, string) {
+			now := r.login(i).Sentinel
+			return now.SentinelUsername, now.SentinelPassword
+		}).Dialer
 	}
 	return all, nil
 }

@@ -29,6 +29,9 @@ func (n *Node) find(ctx context.Context, d *dialing) (*redis.Options, error) {
 		if err != nil {
 			return ticket{}, defused(err)
 		}
+		if last := n.lookup.found.Swap(addr); last != nil && last != addr {
+			n.Abort() // the old master is replaced, even if we cannot reach the new one
+		}
 		return ticket{opts: ClientOptions(n.finder.Options(addr), n.timeout)}, nil
 	})
 	return found.opts, err

@@ -17,27 +17,41 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-const (
-	// defaultDialTimeout is that of go-redis.
-	defaultDialTimeout = 5 * time.Second
-	// stragglerWait is how long the other Sentinels get after the first answer, which may come from one that missed a failover.
-	stragglerWait = 50 * time.Millisecond
-)
+// defaultDialTimeout is that of go-redis.
+const defaultDialTimeout = 5 * time.Second
 
-// Options returns options whose Dialer asks o's Sentinels for the master, and dials it. Nothing is kept between dials, so nothing needs
-// closing. Their Addr is only a name: master@first-sentinel. They always lead to the master, whatever o says about replicas.
+// Options returns options whose Dialer asks o's Sentinels for the master, and dials it. A dial that finds the master replaced, or cut off,
+// closes the earlier connections. Nothing runs between dials, so nothing needs closing. Their Addr is only a name: master@first-sentinel.
+// They always lead to the master, whatever o says about replicas.
 func Options(o *redis.FailoverOptions) *redis.Options {
+	username, password := o.SentinelUsername, o.SentinelPassword
+	return OptionsWithLogin(o, func() (string, string) { return username, password })
+}
+
+// OptionsWithLogin is Options with a provider of the Sentinels' credentials, which each dial calls.
+func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password string)) *redis.Options {
 	g := group{*o}
-	g.SentinelAddrs = slices.Clone(o.SentinelAddrs)
+	g.SentinelAddrs = nil
+	for _, addr := range o.SentinelAddrs {
+		if !slices.Contains(g.SentinelAddrs, addr) { // one Sentinel must not vote twice
+			g.SentinelAddrs = append(g.SentinelAddrs, addr)
+		}
+	}
 	if g.DialTimeout <= 0 {
 		g.DialTimeout = defaultDialTimeout
+	}
+	open := new(connections)
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		g := g
+		g.SentinelUsername, g.SentinelPassword = login()
+		return g.dialMaster(ctx, open)
 	}
 	name := g.MasterName
 	if len(g.SentinelAddrs) > 0 {
 		name += "@" + g.SentinelAddrs[0]
 	}
 	return &redis.Options{
-		Network: "tcp", Addr: name, Dialer: g.dialMaster, DialTimeout: g.DialTimeout, TLSConfig: g.TLSConfig,
+		Network: "tcp", Addr: name, Dialer: dial, DialTimeout: g.DialTimeout, TLSConfig: g.TLSConfig,
 		ReadTimeout: g.ReadTimeout, WriteTimeout: g.WriteTimeout,
 		ClientName: g.ClientName, OnConnect: g.OnConnect, DB: g.DB, Username: g.Username, Password: g.Password,
 		CredentialsProvider: g.CredentialsProvider, CredentialsProviderContext: g.CredentialsProviderContext,
@@ -54,23 +68,32 @@ func noNotifications() *maintnotifications.Config {
 // group is a master and the Sentinels that watch it.
 type group struct{ redis.FailoverOptions }
 
-func (g *group) dialMaster(ctx context.Context, _, _ string) (net.Conn, error) {
+func (g *group) dialMaster(ctx context.Context, open *connections) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.DialTimeout)
 	defer cancel()
-	addr, err := g.master(ctx)
+	p, decided := g.poll(ctx)
+	if !decided {
+		return nil, g.failure(p)
+	}
+	addr := p.master()
+	track := open.keepOnly(addr)
+	if addr == "" {
+		return nil, g.failure(p)
+	}
+	nc, err := g.dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return g.dial(ctx, addr)
+	return track(nc), nil
 }
 
-// master asks all Sentinels at once. It returns the address that a majority names, or else the one named most often within stragglerWait
-// of the first answer. Its goroutines have ended by then.
-func (g *group) master(ctx context.Context) (string, error) {
+// poll asks all Sentinels at once, and returns as soon as a majority agrees. Without one, it decides by the views that it has after half
+// of the dial timeout; the master needs the other half. It decides nothing if ctx ends first, or if no Sentinel has a view. Its
+// goroutines have ended when it returns.
+func (g *group) poll(ctx context.Context) (p poll, decided bool) {
 	type answer struct {
 		sentinel int
-		master   string
-		err      error
+		view     view
 	}
 	answers := make(chan answer, len(g.SentinelAddrs))
 	ctx, cancel := context.WithCancel(ctx)
@@ -78,38 +101,31 @@ func (g *group) master(ctx context.Context) (string, error) {
 	defer asking.Wait()
 	defer cancel()
 	for i, addr := range g.SentinelAddrs {
+		p = append(p, view{err: context.DeadlineExceeded})
 		asking.Go(func() {
-			master, err := g.ask(ctx, addr)
-			answers <- answer{i, master, err}
+			v, err := g.ask(ctx, addr)
+			if err != nil {
+				v = view{err: err}
+			}
+			answers <- answer{i, v}
 		})
 	}
 
-	votes, best := map[string]int{}, ""
-	failures := make([]string, len(g.SentinelAddrs))
-	for range g.SentinelAddrs {
-		a := <-answers
-		if a.err != nil {
-			failures[a.sentinel] = g.SentinelAddrs[a.sentinel] + ": " + g.explain(a.err)
-			continue
-		}
-		if best == "" {
-			defer time.AfterFunc(stragglerWait, cancel).Stop()
-		}
-		if votes[a.master]++; votes[a.master] > votes[best] {
-			best = a.master
-		}
-		if votes[best] > len(g.SentinelAddrs)/2 {
-			break
+	patience, late := time.After(g.DialTimeout/2), false
+	for pending := len(p); pending > 0 && p.majority() == "" && !(late && p.answered()); {
+		select {
+		case a := <-answers:
+			p[a.sentinel] = a.view
+			pending--
+		case <-patience:
+			late = true
 		}
 	}
-	if best == "" {
-		return "", reason.Format("no Sentinel names the master %q (%s)", g.MasterName, cmp.Or(strings.Join(failures, "; "), "none is given"))
-	}
-	return best, nil
+	return p, p.answered() && ctx.Err() == nil
 }
 
-// ask returns the master's address according to one Sentinel.
-func (g *group) ask(ctx context.Context, addr string) (master string, err error) {
+// ask returns the view of one Sentinel.
+func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 	defer func() {
 		if recover() != nil { // a parser fed with nonsense
 			err = reason.Unexpected
@@ -120,37 +136,50 @@ func (g *group) ask(ctx context.Context, addr string) (master string, err error)
 	}()
 	nc, err := g.dial(ctx, addr)
 	if err != nil {
-		return "", err
+		return view{}, err
 	}
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })() // go-redis does not heed cancellation
-	c := redis.NewSentinelClient(&redis.Options{
+	c := redis.NewClient(&redis.Options{
 		Addr: addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return nc, nil },
-		Username: g.SentinelUsername, Password: g.SentinelPassword, Protocol: 2, DisableIdentity: true,
+		Username: g.SentinelUsername, Password: g.SentinelPassword, Protocol: 2, DisableIdentity: true, PipelinePoolSize: -1,
 		MaxRetries: -1, PoolSize: 1, ReadTimeout: -1, ReadBufferSize: 4096, WriteBufferSize: 4096, MaintNotificationsConfig: noNotifications(),
 	})
 	defer c.Close()
-	hostPort, err := c.GetMasterAddrByName(context.WithoutCancel(ctx), g.MasterName).Result()
-	switch {
-	case err != nil:
-		return "", err
-	case len(hostPort) != 2 || hostPort[0] == "":
-		return "", reason.Unexpected
-	}
-	return net.JoinHostPort(hostPort[0], hostPort[1]), nil
+	return readView(context.WithoutCancel(ctx), c, g.MasterName)
 }
 
-// explain says why a Sentinel named no master, and what to do.
-func (g *group) explain(err error) string {
-	switch text := err.Error(); {
-	case errors.Is(err, redis.Nil):
+// failure returns the error of a poll that has found no master.
+func (g *group) failure(p poll) error {
+	var each []string
+	for i, v := range p {
+		each = append(each, g.SentinelAddrs[i]+": "+g.explain(v))
+	}
+	who := "no Sentinel"
+	if p.answered() {
+		who = "no majority of the Sentinels"
+	}
+	return reason.Format("%s names the master %q (%s)", who, g.MasterName, cmp.Or(strings.Join(each, "; "), "none is given"))
+}
+
+// explain says why a Sentinel's view has led to no master, and what to do.
+func (g *group) explain(v view) string {
+	if v.isCutOff() {
+		return "it hears neither most Sentinels nor all replicas, so it may have missed a failover; list all Sentinels, and bring them back " +
+			"or, if they are gone for good, send it SENTINEL RESET"
+	}
+	if v.err == nil {
+		return "it names " + v.master
+	}
+	switch text := v.err.Error(); {
+	case errors.Is(v.err, redis.Nil):
 		return "it watches no master of that name; check master_name"
 	case strings.Contains(text, "NOAUTH"), strings.Contains(text, "WRONGPASS"):
 		return "it refuses the login; the Sentinels' user and password go before the @ of the URL, and the master's into ?username= and ?password="
 	case strings.HasPrefix(text, "ERR unknown command"):
 		return "it is not a Sentinel; give the Sentinels' addresses, usually with port 26379"
 	}
-	return reason.WithoutSecrets(reason.Of(err), g.SentinelPassword).Error()
+	return reason.WithoutSecrets(reason.Of(v.err), g.SentinelPassword).Error()
 }
 
 // dial connects to a Sentinel or the master. Unlike go-redis' dialer, it heeds ctx during the TLS handshake.
