@@ -1,17 +1,29 @@
 package redlock
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/target"
 )
 
 var errNoNodes = usageError("no nodes: give at least one, better five, independent Redis servers")
+
+// NewFailoverClient returns a client for New or NewUniversal that leads to the master which a majority of o's Sentinels names, as a
+// redis+sentinel URL does in Open. Prefer it to redis.NewFailoverClient, which trusts one Sentinel, even one that has missed a failover.
+//
+// List all Sentinels: it discovers none. It takes only those options that a pool honours, so it is not meant for other commands. A Dialer
+// must return when its ctx ends.
+func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
+	return redis.NewClient(sentinel.Options(cmp.Or(o, new(redis.FailoverOptions))))
+}
 
 // parseURLs returns the nodes of Open, and adds the warnings about them to o.
 func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {

@@ -89,6 +89,9 @@ var clientKinds = map[string]clientKind{
 	"failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
 		return closedAtTheEnd(t, redis.NewFailoverClient(o.(*redis.FailoverOptions)))
 	}},
+	"our failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
+		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))
+	}},
 	"Sentinel URL": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
 		nodes, err := targets.FromURLs([]nodeurl.Node{{Sentinel: o.(*redis.FailoverOptions)}}, "lock:", 0)
 		require.NoError(t, err)
