@@ -1,5 +1,36 @@
 package mutants
 
-var sentinelMutants = []mutant{}
+var (
+	onlyNamesLookedUp = one("internal/node/lookup.go", "if n.lookupDue() {", "if n.lookupDue() && n.opts.Addr[0] > '9' {")
+	nearestSentinel   = one("internal/sentinel/sentinel.go", "time.After(g.DialTimeout/2)", "time.After(50*time.Millisecond)")
+)
 
-var simulatedSentinelMutants = []mutant{}
+var sentinelMutants = []mutant{
+	{"lookup: an IP address is never dialled again", onlyNamesLookedUp,
+		check{locktest, "TestEveryKindOfNodeLeavesAMasterThatWasNotDemoted/plain", "two owners"}},
+	{"lookup: a failure costs a whole pause",
+		one("internal/node/lookup.go", "&& n.lookup.failed", "&& false"),
+		check{locktest, "TestAFailedLookupIsRepeatedWithinF", "voted for too long"}},
+	{"lookup: a finder's old master stays until the new one is reached",
+		one("internal/node/finder.go", "n.Abort()", ""),
+		check{locktest, "TestAPoolLeavesAMasterWhoseSuccessorItCannotReach/ClusterSlots", "two owners"}},
+	{"sentinel: the nearest decides", nearestSentinel,
+		check{locktest, "TestANearStaleSentinelMakesNoSecondOwner/60ms", "two owners"}},
+	{"sentinel: one that is cut off counts",
+		one("internal/sentinel/view.go", "v.silent > v.heard && v.lacksReplica", "false"),
+		check{locktest, "TestAPoolLeavesAMasterThatIsCutOffWithAMinorityOfSentinels", "two owners"}},
+	{"sentinel: the old master stays until the new one is reached",
+		one("internal/sentinel/connections.go", "cs.end()", ""),
+		check{locktest, "TestAPoolLeavesAMasterWhoseSuccessorItCannotReach/Sentinel URL", "two owners"}},
+	{"sentinel: epochs are ignored",
+		one("internal/sentinel/poll.go", "cmp.Compare(a.epoch, b.epoch)", "0"),
+		check{"internal/sentinel", "TestADialReachesTheMasterThatMostSentinelsName/one stale and one dead", "*dialled"}},
+	{"sentinel: a poll that is cut short decides",
+		one("internal/sentinel/sentinel.go", "p.answered() && ctx.Err() == nil", "p.answered()"),
+		check{"internal/sentinel", "TestAShortDialDoesNotSettleForTheNearestSentinel", "require.Empty"}},
+}
+
+var simulatedSentinelMutants = []mutant{
+	{"simulated: lookup: an IP address is never dialled again", onlyNamesLookedUp, simulatedOwner("virtual-ip")},
+	{"simulated: sentinel: the nearest decides", nearestSentinel, simulatedOwner("stale-sentinel")},
+}

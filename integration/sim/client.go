@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // client is a process with a pool and some goroutines that use it.
@@ -14,6 +16,7 @@ type client struct {
 	name    string
 	machine *machine
 	links   []*link
+	via     func(*link) *redis.Client // how its next pool finds a node
 	pool    atomic.Pointer[pool]
 	calls   atomic.Int64  // acquiring calls under way
 	dead    atomic.Bool   // killed: cut off for good
@@ -29,7 +32,7 @@ type config struct {
 func (c config) majority() int { return c.nodes/2 + 1 }
 
 func newClient(w *world, i int, cfg config) *client {
-	c := &client{config: cfg, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w)}
+	c := &client{config: cfg, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w), via: (*link).redis}
 	for _, h := range w.hosts {
 		c.links = append(c.links, newLink(c, h))
 	}

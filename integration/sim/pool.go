@@ -81,7 +81,7 @@ func (c *client) servers() (all []redis.UniversalClient, _ []redlock.Option) {
 		return append(all, r), []redlock.Option{redlock.WithClusterVotes(c.nodes)}
 	}
 	for _, l := range c.links[:c.nodes] {
-		all = append(all, l.redis())
+		all = append(all, c.via(l))
 	}
 	return all, nil
 }

@@ -1,3 +1,73 @@
 package sim
 
-var sentinelScenarios = []*scenario{}
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+)
+
+var sentinelScenarios = []*scenario{
+	{"virtual-ip", amnesia, unboundedMaster, virtualIP},
+	{"stale-sentinel", amnesia, unboundedMaster, staleSentinel},
+}
+
+// unboundedMaster is a single node without min-replicas-to-write.
+func unboundedMaster(p *plan, _ *rand.Rand) { p.Nodes, p.Bounded = 1, false }
+
+// virtualIP moves an address that has no host name to a promoted replica.
+func virtualIP(s *stage) {
+	s.holder.via = func(l *link) *redis.Client {
+		return redis.NewClient(&redis.Options{Addr: "10.9.9.9:6379", Dialer: l.dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
+	}
+	s.neverDemote(func(*process) {})
+}
+
+// staleSentinel lets the holder's nearest Sentinel miss a failover.
+func staleSentinel(s *stage) {
+	const first, second = "first:6379", "second:6379"
+	farther := between(s.r, 60*time.Millisecond, 200*time.Millisecond)
+	toFirst := newLink(s.holder, s.nodes[0].host)
+	s.holder.via = func(l *link) *redis.Client {
+		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			state := peer.Sentinel{Master: first}
+			switch {
+			case addr == first:
+				return toFirst.dial(ctx, network, addr)
+			case addr == second:
+				return l.dial(ctx, network, addr)
+			case strings.HasPrefix(addr, "far") && toFirst.old.Load() != nil:
+				state = peer.Sentinel{Master: second, Epoch: 1, Delay: farther}
+			}
+			return peer.DialSentinel(ctx, func() peer.Sentinel { return state })
+		}
+		return redlock.NewFailoverClient(&redis.FailoverOptions{MasterName: "locks", Dialer: dial,
+			SentinelAddrs: []string{"near:26379", "far1:26379", "far2:26379"}})
+	}
+	s.neverDemote(toFirst.old.Store)
+}
+
+// neverDemote promotes a replica that lacks the holder's key. The old master keeps its connections and accepts writes, while a rival
+// asks the new one until it votes.
+func (s *stage) neverDemote(promoted func(old *process)) {
+	n := s.nodes[0]
+	s.holder.begin()
+	s.visit(s.holder)
+	keys, fields := n.Snapshot()
+	s.hold(s.holder, exclusive(), func(*hold) {
+		s.pass(0, s.plan.Failover)
+		old := n.promote(replica{keys: keys, fields: fields})
+		defer n.retire(old, false)
+		promoted(old)
+		ctx, cancel := context.WithTimeout(s.ctx, 2*s.plan.wait())
+		defer cancel()
+		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
+	})
+	s.visit(s.holder)
+}
