@@ -176,7 +176,7 @@ func TestNobodySubscribesWhereNobodyWaits(t *testing.T) {
 
 		// And after somebody has waited.
 		waitsFor(t, mustLock(t, p), other)
-		time.Sleep(10 * time.Second)
+		time.Sleep(15 * time.Second) // between two lookups
 		for _, x := range ps {
 			x.Do(func() { require.Empty(t, x.Subscribers); require.Equal(t, 2, x.Connections(), "one for each pool") })
 		}
@@ -205,7 +205,7 @@ func TestOneSubscriptionConnectionServesAllWaiters(t *testing.T) {
 				_ = next.Unlock(bg)
 			}()
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(15 * time.Second) // between two lookups
 		for _, x := range ps {
 			x.Do(func() { require.Equal(t, 3, x.Connections()); require.Len(t, x.Subscribers, 1) })
 		}
