@@ -31,6 +31,8 @@ var sentinelMutants = []mutant{
 }
 
 var simulatedSentinelMutants = []mutant{
-	{"simulated: lookup: an IP address is never dialled again", onlyNamesLookedUp, simulatedOwner("virtual-ip")},
-	{"simulated: sentinel: the nearest decides", nearestSentinel, simulatedOwner("stale-sentinel")},
+	{"simulated: lookup: an IP address is never dialled again", onlyNamesLookedUp,
+		check{"integration/sim", simScenario + "virtual-ip", "a majority does not vouch"}},
+	{"simulated: sentinel: the nearest decides", nearestSentinel,
+		check{"integration/sim", simScenario + "stale-sentinel", "a majority does not vouch"}},
 }
