@@ -14,6 +14,7 @@ type side int
 const (
 	fromMembers side = iota
 	fromClients
+	fromOtherHalf // the members that do not have this cut
 )
 
 // clientSource is the address from which clients dial. Each member dials from one of its own.
@@ -49,6 +50,7 @@ func (b *switchboard) heal(member string) {
 	defer b.mu.Unlock()
 	delete(b.cuts, cut{member, fromMembers})
 	delete(b.cuts, cut{member, fromClients})
+	delete(b.cuts, cut{member, fromOtherHalf})
 	for w := range b.wires {
 		if w.broken && !w.cutLocked() {
 			delete(b.wires, w)
@@ -134,5 +136,6 @@ func (w *wire) cutLocked() bool {
 	if w.from == clientSource {
 		return w.board.cuts[cut{w.to, fromClients}]
 	}
-	return w.board.cuts[cut{w.from, fromMembers}] || w.board.cuts[cut{w.to, fromMembers}]
+	return w.board.cuts[cut{w.from, fromMembers}] || w.board.cuts[cut{w.to, fromMembers}] ||
+		w.board.cuts[cut{w.from, fromOtherHalf}] != w.board.cuts[cut{w.to, fromOtherHalf}]
 }

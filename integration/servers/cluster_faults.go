@@ -37,7 +37,14 @@ func (m *Member) CutOff() { m.board().cut(m.source, fromMembers) }
 // CutOffClients silently drops the traffic between this member and clients. Other members still reach it. It needs Cuts.
 func (m *Member) CutOffClients() { m.board().cut(m.source, fromClients) }
 
-// Rejoin ends both kinds of cut. Connections that have lost bytes are closed.
+// Split is CutOff for several members that still reach each other.
+func (c *Cluster) Split(half ...*Member) {
+	for _, m := range half {
+		m.board().cut(m.source, fromOtherHalf)
+	}
+}
+
+// Rejoin ends all cuts of this member. Connections that have lost bytes are closed.
 func (m *Member) Rejoin() { m.board().heal(m.source) }
 
 func (m *Member) board() *switchboard {

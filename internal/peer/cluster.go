@@ -16,7 +16,7 @@ import (
 const Slots = 16384
 
 // Cluster is a fake Redis Cluster for virtual time. Each member has its own view of the topology, and learns only from the members that
-// it reaches. Replication is asynchronous. As on a real cluster, nothing is served while a slot has no live master.
+// it reaches. Replication is asynchronous. By default, nothing is served while a slot has no live master.
 //
 // A command holds the Mu of its member. Whatever concerns several members holds the Mu of all.
 type Cluster struct {
@@ -27,6 +27,7 @@ type Cluster struct {
 	nodeTimeout time.Duration
 	pingEvery   time.Duration
 	epoch       int
+	partial     bool // see AllowPartialCoverage
 
 	stop, stopped chan struct{}
 }
@@ -103,6 +104,9 @@ func (c *Cluster) SetNodeTimeout(d time.Duration) { c.change(func() { c.nodeTime
 
 // SetPingInterval sets how old a pong may be before the next ping. The default is a second; Redis waits up to half the node timeout.
 func (c *Cluster) SetPingInterval(d time.Duration) { c.change(func() { c.pingEvery = d }) }
+
+// AllowPartialCoverage sets cluster-require-full-coverage to no: a member serves its slots while it reaches most masters.
+func (c *Cluster) AllowPartialCoverage() { c.change(func() { c.partial = true }) }
 
 // SetDown makes all members answer CLUSTERDOWN, whatever their views.
 func (c *Cluster) SetDown(down bool) {

@@ -57,8 +57,8 @@ func (m *ClusterNode) majority(f func(*ClusterNode) bool) bool {
 }
 
 func (m *ClusterNode) isDown() bool {
-	return m.down || slices.ContainsFunc(m.view.owners, func(x *ClusterNode) bool { return x == nil || m.about(x).failed }) ||
-		!m.majority(func(x *ClusterNode) bool { return !m.suspects(x) })
+	uncovered := slices.ContainsFunc(m.view.owners, func(x *ClusterNode) bool { return x == nil || m.about(x).failed })
+	return m.down || uncovered && !m.cluster.partial || !m.majority(func(x *ClusterNode) bool { return !m.suspects(x) })
 }
 
 type slotRange struct {
