@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"cmp"
+	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -18,30 +20,38 @@ const memory = time.Minute
 // An address may pass to a server of another cluster. So ours is the one to which most seeds lead, as for a new process, and a report
 // counts only if it is about that cluster.
 type census struct {
-	seeds   []string
-	servers map[string]*server // by address: the seeds, and those that a report has named
-	members map[string]string  // of our cluster: addresses by ID. Empty until a seed has answered
-	inUse   bool               // a location in that cluster was returned: from then on a tie of the seeds changes nothing
+	seeds   []*server
+	servers []*server // sorted by address: the seeds, and those that a report has named
+	members members   // of our cluster. Empty until a seed has answered
+	inUse   bool      // a location in that cluster was returned: from then on a tie of the seeds changes nothing
 }
 
 // server is what is known of one address.
 type server struct {
-	addr    string
-	busy    bool          // its answer is outstanding
-	askedAt time.Duration // last
-	report  *report       // nil: none yet, or err
-	err     error
+	addr               string
+	isSeed             bool
+	isMaster, isMember bool          // by some report of our cluster
+	busy               bool          // its answer is outstanding
+	askedAt            time.Duration // last
+	report             *report       // nil: none yet, or err
+	ours               bool          // the report is about our cluster
+	err                error
 }
 
-func newCensus(seeds []string) census {
-	return census{seeds: slices.Compact(slices.Sorted(slices.Values(seeds))), servers: map[string]*server{}}
+func newCensus(seeds []string) (c census) {
+	for _, addr := range seeds {
+		c.server(addr).isSeed = true
+	}
+	c.seeds = slices.Clone(c.servers)
+	return c
 }
 
 func (c *census) server(addr string) *server {
-	if c.servers[addr] == nil {
-		c.servers[addr] = &server{addr: addr, askedAt: -clock.Forever}
+	i, found := slices.BinarySearchFunc(c.servers, addr, func(s *server, addr string) int { return cmp.Compare(s.addr, addr) })
+	if !found {
+		c.servers = slices.Insert(c.servers, i, &server{addr: addr, askedAt: -clock.Forever})
 	}
-	return c.servers[addr]
+	return c.servers[i]
 }
 
 // forget drops old reports. If that leaves none, the seeds decide again: known masters may have left and formed a cluster of their own.
@@ -57,29 +67,29 @@ func (c *census) forget(before time.Duration) {
 	}
 }
 
-// wanted returns whom to ask: the seeds and the masters. If widely is set, or there is only one master, also the replicas.
-func (c *census) wanted(since time.Duration, widely bool) (all []*server) {
-	addrs := slices.Clone(c.seeds)
-	reports := c.reports(since)
-	if len(reports) == 0 {
-		reports = c.reports(-clock.Forever)
+// wanted returns whom to ask: the seeds and, once there is a report, the masters. If widely is set, or there is only one master, it
+// returns all members.
+func (c *census) wanted(widely bool) (all []*server) {
+	informed := false
+	for r := range c.reports(-clock.Forever) {
+		informed, widely = true, widely || len(r.masters) == 1
 	}
-	for _, r := range reports {
-		for _, m := range r.Masters {
-			addrs = append(addrs, r.addrs[m.ID])
-		}
-		widely = widely || len(r.Masters) == 1
-	}
-	if widely {
-		addrs = slices.AppendSeq(addrs, maps.Values(c.members))
-	}
-	slices.Sort(addrs)
-	for _, addr := range slices.Compact(addrs) {
-		if addr != "" {
-			all = append(all, c.server(addr))
+	for _, s := range c.servers {
+		if s.isSeed || s.isMaster && informed || s.isMember && widely {
+			all = append(all, s)
 		}
 	}
 	return all
+}
+
+// mayStayConnected returns whether the connection that has brought a report can serve the next census. A connection outlives the DNS
+// record or the virtual address by which it was made, and a seed must lead where it would lead a new process.
+func (c *census) mayStayConnected(s *server, r *report) bool {
+	if !s.isSeed {
+		return c.members.match(r.directory)
+	}
+	_, notAnIP := netip.ParseAddrPort(s.addr)
+	return notAnIP == nil && r.addrs[r.self] == s.addr && r.key.host == ""
 }
 
 // add takes a server's answer.
@@ -87,53 +97,42 @@ func (c *census) add(s *server, r report, err error) {
 	if s.busy, s.report, s.err = false, &r, err; err != nil {
 		s.report = nil
 	}
+	s.ours = err == nil && c.members.match(r.directory)
 	if ours, others := c.countSeeds(); len(others) > ours {
-		c.members, c.inUse = others[0].addrs, false
+		c.members, c.inUse = membersOf(others[0].directory), false
+		c.classify()
 	}
-	if s.report == nil || !c.isOurs(s.report) {
+	if !s.ours {
 		return
 	}
-
-	// Remember the servers that the reports name, and forget the rest. An ID may have several addresses: one that is forgotten while a
-	// report names it would be asked again at once.
-	members, named := map[string]string{}, map[string]bool{}
-	for _, r := range append(c.reports(-clock.Forever), &r) {
-		for id, addr := range r.addrs {
-			members[id], named[addr] = addr, true
-		}
+	sources := map[*directory]bool{}
+	for r := range c.reports(-clock.Forever) {
+		sources[r.directory] = true
 	}
-	c.members = members
-	maps.DeleteFunc(c.servers, func(addr string, s *server) bool {
-		return !s.busy && !named[addr] && !slices.Contains(c.seeds, addr)
-	})
+	if !maps.Equal(sources, c.members.sources) {
+		c.members.set(sources)
+		c.classify()
+	}
 }
 
-// isOurs returns whether most of a report's masters are members, or it names most members, as after the cluster has grown. One is too
-// few: a server keeps its ID when it joins another cluster.
-func (c *census) isOurs(r *report) bool {
-	known, kept := 0, 0
-	for _, m := range r.Masters {
-		if c.members[m.ID] != "" || r.addrs[m.ID] == "" {
-			known++
-		}
+// classify brings the servers into line with the members, and forgets the rest.
+func (c *census) classify() {
+	for addr := range c.members.addrs {
+		c.server(addr)
 	}
-	if known > len(r.Masters)/2 {
-		return true
+	for _, s := range c.servers {
+		s.isMember, s.isMaster = c.members.addrs[s.addr] > 0, c.members.masterAddrs[s.addr] > 0
+		s.ours = s.report != nil && c.members.match(s.report.directory)
 	}
-	for id := range c.members {
-		if r.addrs[id] != "" {
-			kept++
-		}
-	}
-	return kept > len(c.members)/2
+	c.servers = slices.DeleteFunc(c.servers, func(s *server) bool { return !s.busy && !s.isMember && !s.isSeed })
 }
 
 // countSeeds returns how many seeds lead to our cluster, and the reports of those that lead to others.
 func (c *census) countSeeds() (ours int, others []*report) {
-	for _, addr := range c.seeds {
-		switch r := c.server(addr).report; {
+	for _, s := range c.seeds {
+		switch r := s.report; {
 		case r == nil:
-		case c.isOurs(r):
+		case s.ours:
 			ours++
 		default:
 			others = append(others, r)
@@ -149,66 +148,72 @@ func (c *census) lead() int {
 	if ours+len(others) == 0 {
 		return 0
 	}
-	for _, addr := range c.seeds {
-		if s := c.server(addr); s.busy && s.report == nil {
+	for _, s := range c.seeds {
+		if s.busy && s.report == nil {
 			ours--
 		}
 	}
 	return ours - len(others)
 }
 
-// reports returns those of our cluster that have arrived since then, the oldest first.
-func (c *census) reports(since time.Duration) (all []*report) {
-	for _, s := range c.servers {
-		if r := s.report; r != nil && r.arrived >= since && c.isOurs(r) {
-			all = append(all, r)
+// reports yields those of our cluster that have arrived since then.
+func (c *census) reports(since time.Duration) iter.Seq[*report] {
+	return func(yield func(*report) bool) {
+		for _, s := range c.servers {
+			if s.report != nil && s.ours && s.report.arrived >= since && !yield(s.report) {
+				return
+			}
 		}
 	}
-	slices.SortFunc(all, func(a, b *report) int {
-		return cmp.Or(cmp.Compare(a.asked.Mono, b.asked.Mono), cmp.Compare(a.Self, b.Self))
-	})
-	return all
 }
 
-func (c *census) hasReport(since time.Duration) bool { return len(c.reports(since)) > 0 }
+func (c *census) hasReport(since time.Duration) bool {
+	for range c.reports(since) {
+		return true
+	}
+	return false
+}
 
 // locate returns the owner that most other masters have named since then, and whether those are half of all. Between equals the
-// cluster's own rule decides: the higher epoch.
+// cluster's own rule decides: the higher epoch. The location has no Witnesses yet.
 func (c *census) locate(slot int, since time.Duration) (at Location, enough bool, _ error) {
 	if ours, others := c.countSeeds(); len(others) > 0 && len(others) >= ours && !c.inUse {
 		return Location{}, false, reason.Text("its seeds lead to different clusters: list the servers of one")
 	}
-	fresh := c.reports(since)
-	all, masters := c.reports(-clock.Forever), 0
-	for _, r := range all {
-		masters = max(masters, len(r.Masters))
+	masters := 0
+	for r := range c.reports(-clock.Forever) {
+		masters = max(masters, len(r.masters))
 	}
 	most, epoch := -1, int64(0)
-	for _, r := range fresh {
-		owner, ok := r.Owner(slot)
-		if !ok || r.addrs[owner.ID] == "" {
+	var weighed []Master
+	for r := range c.reports(since) {
+		owner, ok := r.owners[slot]
+		if !ok || slices.Contains(weighed, owner) || r.addrs[owner.ID] == "" {
 			continue
 		}
-		if n := len(witnesses(fresh, slot, owner.ID)); cmp.Or(cmp.Compare(n, most), cmp.Compare(owner.epoch, epoch)) > 0 {
+		weighed = append(weighed, owner)
+		if n := len(c.witnesses(since, slot, owner.ID)); cmp.Or(cmp.Compare(n, most), cmp.Compare(owner.epoch, epoch)) > 0 {
 			at, most, epoch, enough = Location{Addr: r.addrs[owner.ID], ID: owner.ID}, n, owner.epoch, n >= masters/2
 		}
 	}
 	switch {
-	case len(fresh) == 0:
+	case !c.hasReport(since):
 		return Location{}, false, c.silence()
 	case at.ID == "":
 		return Location{}, false, reason.Format("no master serves slot %d: check the cluster with redis-cli --cluster check", slot)
 	}
-	at.Witnesses = witnesses(all, slot, at.ID)
 	return at, enough, nil
 }
 
-// witnesses returns the other masters that name a server as the owner of a slot. reports has the oldest first.
-func witnesses(reports []*report, slot int, id string) map[string]clock.Instant {
+// witnesses returns the other masters that have named a server as the owner of a slot since then, and when each was last asked.
+func (c *census) witnesses(since time.Duration, slot int, id string) map[string]clock.Instant {
 	all := map[string]clock.Instant{}
-	for _, r := range reports {
-		if owner, _ := r.Owner(slot); owner.ID == id && r.Self != id && r.isMaster() {
-			all[r.Self] = r.asked
+	for r := range c.reports(since) {
+		if owner, ok := r.owners[slot]; !ok || owner.ID != id || r.self == id || !r.isWitness {
+			continue
+		}
+		if other, twice := all[r.self]; !twice || other.Mono < r.asked.Mono { // a server may have several addresses
+			all[r.self] = r.asked
 		}
 	}
 	return all
@@ -216,9 +221,9 @@ func witnesses(reports []*report, slot int, id string) map[string]clock.Instant 
 
 // silence returns why there is no report.
 func (c *census) silence() error {
-	for _, addr := range c.seeds {
-		if err := c.server(addr).err; err != nil {
-			return reason.Format("the cluster's servers cannot be asked for its master: %s: %v", addr, err)
+	for _, s := range c.seeds {
+		if s.err != nil {
+			return reason.Format("the cluster's servers cannot be asked for its master: %s: %v", s.addr, s.err)
 		}
 	}
 	return reason.Text("the cluster's servers cannot be asked for its master")

@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reportOf returns what a server says at a time, if the masters have 100 slots each. A server's address is its ID.
+// reportOf returns what a server says at a time, if the first master has slot 0. A server's address is its ID.
 func reportOf(self string, at time.Duration, masters ...string) report {
-	r := report{View: View{Self: self}, addrs: map[string]string{}, arrived: at}
+	r := report{directory: &directory{masters: masters, addrs: map[string]string{}}, self: self, isWitness: true,
+		owners: map[int]Master{0: {ID: masters[0]}}, arrived: at}
 	r.asked.Mono = at
-	for i, id := range masters {
-		r.addrs[id], r.Masters = id, append(r.Masters, Master{ID: id, ranges: [][2]int{{100 * i, 100*i + 99}}})
+	for _, id := range masters {
+		r.addrs[id] = id
 	}
 	return r
 }
@@ -23,7 +24,7 @@ func TestAMasterThatHasJoinedAnotherClusterDoesNotLeadThere(t *testing.T) {
 	c.add(c.server("a"), reportOf("a", 1, "a", "b", "c", "x"), nil)
 	c.add(c.server("x"), reportOf("x", 2, "p", "q", "r", "x"), nil)
 	for range 3 {
-		for _, s := range c.wanted(2, false) {
+		for _, s := range c.wanted(false) {
 			if s.addr > "c" {
 				c.add(s, reportOf(s.addr, 2, "p", "q", "r", "x"), nil)
 			} else {

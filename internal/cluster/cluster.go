@@ -10,6 +10,7 @@ package cluster
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,13 +20,19 @@ import (
 // Description is what the user says about a cluster.
 type Description struct {
 	Seeds       []string
+	Slots       []int                            // those that can be located
 	Options     func(addr string) *redis.Options // how to connect to one of its servers; the result is read-only
 	DialTimeout time.Duration                    // to find a master and connect to it
 }
 
-// Send sends commands on a connection of their own. It returns in bounded time, and soon after ctx ends. A server's error stays with its
-// command.
-type Send func(ctx context.Context, addr string, cmds ...redis.Cmder) error
+// Transport reaches the servers of a cluster. The calls for one address do not overlap.
+type Transport interface {
+	// Send sends commands in one pipeline, and may keep the connection. It returns in bounded time, and soon after ctx ends. A server's
+	// error stays with its reply.
+	Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error)
+	// HangUp makes the next Send to this address dial again.
+	HangUp(addr string)
+}
 
 // Query says how good a census has to be.
 type Query struct {
@@ -41,19 +48,23 @@ type Location struct {
 
 // Locator finds masters in one cluster. Its methods are safe for concurrent use.
 type Locator struct {
-	send     Send // set by NewLocator, then read-only, like the others of this group
-	clock    clock.Clock
-	patience time.Duration // for an answer, before we look elsewhere
-	forSeeds time.Duration // how long after the first report silent seeds are waited for, if they could outvote it
-	ctx      context.Context
-	cancel   context.CancelFunc
+	transport Transport // set by NewLocator, then read-only, like the others of this group
+	slots     []int
+	clock     clock.Clock
+	patience  time.Duration // for an answer, before we look elsewhere
+	forSeeds  time.Duration // how long after the first report silent seeds are waited for, if they could outvote it
+	ctx       context.Context
+	cancel    context.CancelFunc
 
-	mu      sync.Mutex // guards the fields below
-	census  census
-	asking  int           // goroutines: one for each server whose answer is outstanding
-	changed chan struct{} // closed and replaced with each answer
-	read    clock.Instant // the clock's last reading
-	elapsed time.Duration // until then
+	memberIDs atomic.Pointer[counts] // those of the census, for IsMember
+
+	mu          sync.Mutex // guards the fields below
+	census      census
+	directories directories
+	asking      int           // goroutines: one for each server whose answer is outstanding
+	changed     chan struct{} // closed and replaced with each answer
+	read        clock.Instant // the clock's last reading
+	elapsed     time.Duration // until then
 }
 
 const (
@@ -64,8 +75,9 @@ const (
 )
 
 // NewLocator makes a locator. It sends nothing yet.
-func NewLocator(d *Description, send Send, c clock.Clock, patience time.Duration) *Locator {
-	l := &Locator{send: send, clock: c, patience: patience, forSeeds: d.DialTimeout / 2, census: newCensus(d.Seeds), changed: make(chan struct{})}
+func NewLocator(d *Description, t Transport, c clock.Clock, patience time.Duration) *Locator {
+	l := &Locator{transport: t, slots: d.Slots, clock: c, patience: patience, forSeeds: d.DialTimeout / 2,
+		census: newCensus(d.Seeds), directories: directories{}, changed: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -95,6 +107,7 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	l.mu.Lock()
 	began := l.nowLocked()
 	l.census.forget(began - memory)
+	l.directories.forget(began - memory)
 	l.mu.Unlock()
 	since, seedsDue, giveUp := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever, clock.Forever
 	for {
@@ -102,9 +115,9 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 		l.mu.Lock()
 		now := l.nowLocked()
 		impatient := now-began >= l.patience
-		pending := l.askLocked(l.census.wanted(since, false), since)
-		if !l.census.hasReport(since) && (impatient || !pending) {
-			pending = l.askLocked(l.census.wanted(since, true), since)
+		pending := l.askLocked(l.census.wanted(false), since)
+		if (impatient || !pending) && !l.census.hasReport(since) {
+			pending = l.askLocked(l.census.wanted(true), since)
 		}
 		at, enough, err := l.census.locate(slot, since)
 		changed, lead := l.changed, l.census.lead()
@@ -119,6 +132,7 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 		}
 		if enough && settled && !q.All || !pending || now >= giveUp {
 			l.census.inUse = l.census.inUse || err == nil
+			at.Witnesses = l.census.witnesses(-clock.Forever, slot, at.ID)
 			l.mu.Unlock()
 			return at, err
 		}
@@ -137,6 +151,12 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	}
 }
 
+// IsMember returns whether the server with this ID belongs to the cluster to which the seeds lead. It does not wait for a census.
+func (l *Locator) IsMember(id string) bool {
+	ids := l.memberIDs.Load()
+	return ids != nil && (*ids)[id] > 0
+}
+
 // nowLocked returns a time that counts suspensions and never falls, even if the wall clock is set back. l.mu must be held.
 func (l *Locator) nowLocked() time.Duration {
 	now := l.clock.Now()
@@ -150,20 +170,31 @@ func (l *Locator) askLocked(servers []*server, since time.Duration) (pending boo
 	for _, s := range servers {
 		if !s.busy && s.askedAt < since && l.ctx.Err() == nil {
 			s.busy, s.askedAt = true, l.nowLocked()
-			asked := l.read
 			l.asking++
-			go func() {
-				r, err := l.ask(l.ctx, s.addr)
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				r.asked, r.arrived = asked, l.nowLocked()
-				l.asking--
-				l.census.add(s, r, err)
-				close(l.changed)
-				l.changed = make(chan struct{})
-			}()
+			go l.hear(s, l.read, len(l.directories) == 0) // Close ends it, and waits
 		}
 		pending = pending || s.busy
 	}
 	return pending
+}
+
+// hear asks a server, and enters its answer in the census.
+func (l *Locator) hear(s *server, asked clock.Instant, withAddrs bool) {
+	r, err := l.ask(s.addr, withAddrs)
+	l.mu.Lock()
+	keep := err == nil && l.census.mayStayConnected(s, &r)
+	l.mu.Unlock()
+	if !keep {
+		l.transport.HangUp(s.addr)
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r.asked, r.arrived = asked, l.nowLocked()
+	l.asking--
+	l.census.add(s, r, err)
+	ids := l.census.members.ids
+	l.memberIDs.Store(&ids)
+	close(l.changed)
+	l.changed = make(chan struct{})
 }

@@ -1,47 +1,81 @@
 package cluster
 
 import (
-	"context"
-	"net"
-	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// report is what one server says about its cluster.
+// report is what one server says about its cluster. It keeps no part of the reply, which is as large as the cluster.
 type report struct {
-	View
-	addrs map[string]string // of masters and replicas, by ID
+	*directory
+	self      string
+	isWitness bool           // it is a master, and has no reason to abstain
+	owners    map[int]Master // of the locator's slots
 
 	asked   clock.Instant // read before the question left
 	arrived time.Duration // see Locator.nowLocked
 }
 
+var clusterNodes, clusterSlots = []any{"cluster", "nodes"}, []any{"cluster", "slots"}
+
 // ask gets the report of a server. CLUSTER NODES has the view, but only CLUSTER SLOTS has the addresses that clients are meant to use.
-func (l *Locator) ask(ctx context.Context, addr string) (report, error) {
-	slots, nodes := redis.NewCmd(ctx, "cluster", "slots"), redis.NewStringCmd(ctx, "cluster", "nodes")
-	if err := l.send(ctx, addr, slots, nodes); err != nil {
+// Unless withAddrs is set, it asks for those only if the cache lacks them.
+func (l *Locator) ask(addr string, withAddrs bool) (report, error) {
+	cmds := [][]any{clusterNodes}
+	if withAddrs {
+		cmds = append(cmds, clusterSlots)
+	}
+	replies, err := l.transport.Send(l.ctx, addr, cmds...)
+	if err != nil {
 		return report{}, err
 	}
-	for _, err := range []error{slots.Err(), nodes.Err()} {
-		if err != nil {
-			return report{}, Refusal(err)
+	for _, reply := range replies {
+		if reply.Err() != nil {
+			return report{}, Refusal(reply.Err())
 		}
 	}
-	view, err := ParseView(nodes.Val())
-	if err == nil && len(view.Masters) == 0 {
-		err = reason.Text("it knows no master with slots: create the cluster first")
+	nodes, _ := replies[0].Text()
+	view, err := ParseView(nodes)
+	if err != nil {
+		return report{}, err
+	} else if len(view.Masters) == 0 {
+		return report{}, reason.Text("it knows no master with slots: create the cluster first")
 	}
-	addrs := parseAddrs(slots.Val(), addr)
-	if len(view.Masters) == 1 && view.Masters[0].ID == view.Self && addrs[view.Self] == "" {
-		addrs[view.Self] = addr // miniredis has another ID in each reply
+
+	r := newReport(view, nodes, l.slots)
+	if withAddrs {
+		r.directory = l.share(newDirectory(view, replies[1].Val(), addr), addr)
+	} else if r.directory = l.shared(view, addr); r.directory == nil {
+		return l.ask(addr, true)
 	}
-	return report{View: view, addrs: addrs}, err
+	return r, nil
+}
+
+// newReport returns a report without a directory. v was parsed from nodes.
+func newReport(v View, nodes string, slots []int) report {
+	abstains := v.anySilent && maySplit(nodes)
+	r := report{self: strings.Clone(v.Self), isWitness: v.isMaster() && !abstains, owners: map[int]Master{}}
+	for _, slot := range slots {
+		if m, ok := v.Owner(slot); ok {
+			r.owners[slot] = Master{ID: strings.Clone(m.ID), epoch: m.epoch}
+		}
+	}
+	return r
+}
+
+func (l *Locator) share(d *directory, origin string) *directory {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.directories.put(d, origin, l.nowLocked())
+}
+
+func (l *Locator) shared(v View, origin string) *directory {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.directories.get(v, origin, l.nowLocked())
 }
 
 // Refusal returns what to do about a server's error in reply to CLUSTER.
@@ -54,38 +88,4 @@ func Refusal(err error) error {
 		return reason.Text("it is no cluster node (" + text + "): give a redis:// URL, or a plain client")
 	}
 	return reason.Text("CLUSTER failed: " + text)
-}
-
-// parseAddrs reads the reply of the server at origin to CLUSTER SLOTS: a list of {first slot, last slot, {host, port, ID}, ...}.
-func parseAddrs(reply any, origin string) map[string]string {
-	addrs := map[string]string{}
-	spans, _ := reply.([]any)
-	for _, span := range spans {
-		servers, _ := span.([]any)
-		for _, server := range servers {
-			if f, _ := server.([]any); len(f) >= 3 {
-				host, _ := f[0].(string)
-				port, _ := f[1].(int64)
-				if id, _ := f[2].(string); id != "" && port > 0 {
-					addrs[id] = net.JoinHostPort(seenFrom(origin, host), strconv.FormatInt(port, 10))
-				}
-			}
-		}
-	}
-	return addrs
-}
-
-// seenFrom returns what a host means that the server at origin has named. As for go-redis, an empty one is origin's, and so is a
-// loopback address from a remote server.
-func seenFrom(origin, host string) string {
-	originHost, _, _ := net.SplitHostPort(origin)
-	if host == "" || isLoopback(host) && !isLoopback(originHost) {
-		return originHost
-	}
-	return host
-}
-
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost")
 }

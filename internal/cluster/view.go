@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"hash/maphash"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,48 +9,40 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// View is the cluster as one server sees it: its reply to CLUSTER NODES.
+// View is the cluster as one server sees it: its reply to CLUSTER NODES. Its strings share the memory of that reply.
 type View struct {
 	Self      string   // the server's ID
 	Masters   []Master // those that own slots
 	migrating []int    // slots that the server is giving away
+	digest    uint64   // of the servers' IDs and addresses, and of which are Masters
+	anySilent bool     // one of the Masters does not answer the server
 }
 
 // Master is a server that owns slots.
 type Master struct {
-	ID     string
-	epoch  int64 // the higher one wins a slot
-	ranges [][2]int
+	ID    string
+	epoch int64  // the higher one wins a slot
+	slots string // as in its row
 }
 
 const errNoView = reason.Text("its CLUSTER NODES is not that of a cluster node: connect to the cluster itself, not to a proxy")
 
-// ParseView reads rows such as
-//
-//	<id> 10.0.0.1:6379@16379 myself,master - <ping-sent> <pong-recv> <epoch> connected 0-5460 7000 [42->-<id>]
+var digestSeed = maphash.MakeSeed()
+
+// ParseView reads a reply to CLUSTER NODES. It allocates nothing for a row, because a census reads every master's row for every server.
 func ParseView(text string) (v View, err error) {
-	const id, flags, epoch, slots = 0, 2, 6, 8
-	for row := range strings.Lines(text) {
-		f := strings.Fields(row)
-		if len(f) < slots {
-			continue
+	v.Masters = make([]Master, 0, strings.Count(text, "\n"))
+	for r := range rows(text) {
+		if r.has("myself") {
+			v.Self, v.migrating = r.id, parseMigrations(r.slots)
 		}
-		flagged, m := strings.Split(f[flags], ","), Master{ID: strings.Clone(f[id])}
-		self := slices.Contains(flagged, "myself")
-		if self {
-			v.Self = m.ID
+		hash := maphash.String(digestSeed, r.idAndAddr)
+		if r.ownsSlots() {
+			epoch, _ := strconv.ParseInt(r.epoch, 10, 64)
+			v.Masters = append(v.Masters, Master{r.id, epoch, r.slots})
+			v.anySilent, hash = v.anySilent || r.isSilent(), ^hash
 		}
-		for _, word := range f[slots:] {
-			if span, ok := parseRange(word); ok {
-				m.ranges = append(m.ranges, span)
-			} else if slot, ok := parseMigration(word); ok && self {
-				v.migrating = append(v.migrating, slot)
-			}
-		}
-		if len(m.ranges) > 0 && slices.Contains(flagged, "master") {
-			m.epoch, _ = strconv.ParseInt(f[epoch], 10, 64)
-			v.Masters = append(v.Masters, m)
-		}
+		v.digest += hash // each server has its own order of rows
 	}
 	if v.Self == "" {
 		return View{}, errNoView
@@ -57,37 +50,46 @@ func ParseView(text string) (v View, err error) {
 	return v, nil
 }
 
-func parseRange(word string) (span [2]int, ok bool) {
+func parseMigrations(words string) (slots []int) {
+	for word := range strings.SplitSeq(words, " ") {
+		number, _, found := strings.Cut(strings.TrimPrefix(word, "["), "->-")
+		if slot, err := strconv.Atoi(number); found && err == nil {
+			slots = append(slots, slot)
+		}
+	}
+	return slots
+}
+
+// Owner returns the master of a slot. ok is false if it has none.
+func (v View) Owner(slot int) (_ Master, ok bool) {
+	for _, m := range v.Masters {
+		for word := range strings.SplitSeq(m.slots, " ") {
+			if covers(word, slot) {
+				return m, true
+			}
+		}
+	}
+	return Master{}, false
+}
+
+// covers returns whether a word is the slot's number, or a range that includes it.
+func covers(word string, slot int) bool {
 	first, last, isRange := strings.Cut(word, "-")
 	if !isRange {
 		last = first
 	}
 	from, errFrom := strconv.Atoi(first)
 	to, errTo := strconv.Atoi(last)
-	return [2]int{from, to}, errFrom == nil && errTo == nil
-}
-
-func parseMigration(word string) (slot int, ok bool) {
-	number, _, found := strings.Cut(strings.TrimPrefix(word, "["), "->-")
-	slot, err := strconv.Atoi(number)
-	return slot, found && err == nil
-}
-
-// Owner returns the master of a slot. ok is false if it has none.
-func (v View) Owner(slot int) (_ Master, ok bool) {
-	for _, m := range v.Masters {
-		if slices.ContainsFunc(m.ranges, func(r [2]int) bool { return r[0] <= slot && slot <= r[1] }) {
-			return m, true
-		}
-	}
-	return Master{}, false
+	return errFrom == nil && errTo == nil && from <= slot && slot <= to
 }
 
 // IsMigrating returns whether the server is giving a slot away.
 func (v View) IsMigrating(slot int) bool { return slices.Contains(v.migrating, slot) }
 
 // isMaster returns whether the server itself owns slots.
-func (v View) isMaster() bool { return slices.Contains(v.MasterIDs(), v.Self) }
+func (v View) isMaster() bool {
+	return slices.ContainsFunc(v.Masters, func(m Master) bool { return m.ID == v.Self })
+}
 
 // MasterIDs returns the IDs of the masters.
 func (v View) MasterIDs() (ids []string) {

@@ -27,18 +27,24 @@ func TestAViewHasTheMastersThatOwnSlots(t *testing.T) {
 
 func TestAddressesAreThoseThatTheClientCanUse(t *testing.T) {
 	for _, row := range []struct {
-		origin string
-		host   any
-		want   string
+		origin     string
+		host, port any
+		want       string
 	}{
-		{"seed:1", "10.0.0.2", "10.0.0.2:7000"},
-		{"seed:1", "", "seed:7000"},
-		{"seed:1", nil, "seed:7000"},
-		{"[fd00::1]:1", "127.0.0.1", "[fd00::1]:7000"},
-		{"localhost:1", "127.0.0.2", "127.0.0.2:7000"},
+		{"seed:1", "10.0.0.2", 7000, "10.0.0.2:7000"},
+		{"seed:1", "fd00::2", 7000, "[fd00::2]:7000"},
+		{"seed:1", "", 7000, "seed:7000"},
+		{"seed:1", nil, 7000, "seed:7000"},
+		{"seed:1", "?", 7000, "?:7000"},
+		{"seed:1", "shard", 0, "shard:1"},
+		{"seed:1", "shard", "7000", "shard:7000"},
+		{"seed:1", "localhost", 7000, "localhost:7000"},
+		{"[fd00::1]:1", "127.0.0.1", 7000, "[fd00::1]:7000"},
+		{"localhost:1", "127.0.0.2", 7000, "127.0.0.2:7000"},
+		{"host.docker.internal:1", "127.0.0.1", 7000, "127.0.0.1:7000"},
 	} {
-		reply := []any{[]any{int64(0), int64(16383), []any{row.host, int64(7000), "aaa"}}}
-		require.Equal(t, map[string]string{"aaa": row.want}, parseAddrs(reply, row.origin))
+		reply := []any{[]any{0, 16383, []any{row.host, row.port, "aaa"}}}
+		require.Equal(t, map[string]string{"aaa": row.want}, newDirectory(View{}, reply, row.origin).addrs)
 	}
 }
 

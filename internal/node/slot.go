@@ -1,16 +1,12 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
-	"github.com/redlock/redlock/internal/reason"
 )
 
 // A node that is a hash slot looks for the slot's master before each connection and whenever its voter wants a census. It puts the slot's tag
@@ -19,30 +15,25 @@ import (
 // Cluster is the way to the masters of one cluster. The nodes of a pool share it.
 type Cluster struct {
 	*cluster.Locator
-	description *cluster.Description
-	timeout     time.Duration
-	strays      strays
-	nodes       atomic.Int32 // that follow a slot
-	slowness    atomic.Int64 // how long credentials took last
+	transport *censusTransport
 }
 
-// NewCluster makes a Cluster. It sends nothing yet.
+// NewCluster makes a Cluster. It sends nothing yet, and keeps connections only while a node follows one of its slots.
 func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *Cluster {
-	to := &Cluster{description: d, timeout: timeout}
 	const mostPatience = 500 * time.Millisecond // a census beside a frozen master must fit into a dial timeout, however long the node timeout is
-	to.Locator = cluster.NewLocator(d, to.send, c, min(timeout, mostPatience))
-	return to
+	t := &censusTransport{description: d, timeout: timeout, patience: min(timeout, mostPatience)}
+	return &Cluster{cluster.NewLocator(d, t, c, t.patience), t}
 }
 
 // FollowSlot makes the node connect to its slot's master. Call it before Run.
 func (n *Node) FollowSlot(c *Cluster) {
 	n.cluster = c
-	c.nodes.Add(1)
+	c.transport.kept.join()
 }
 
 // leave says that a node has ended. The last one ends the census. c may be nil.
 func (c *Cluster) leave(limit time.Duration) {
-	if c != nil && c.nodes.Add(-1) == 0 {
+	if c != nil && c.transport.kept.leave() {
 		c.Close(limit)
 	}
 }
@@ -73,7 +64,7 @@ func (n *Node) ticketFor(ctx context.Context, opts *redis.Options, at cluster.Lo
 	if n.cluster == nil {
 		return credentials(ctx, opts, &n.strays)
 	}
-	return n.cluster.ticketFor(ctx, at.Addr)
+	return n.cluster.transport.ticketFor(ctx, at.Addr)
 }
 
 // censusPause is the least time between two looks at the census.
@@ -83,7 +74,9 @@ const censusPause = 100 * time.Millisecond
 // is inspected often enough.
 func (n *Node) followSlot() {
 	l := &n.lookup
-	if l.dialing != nil {
+	if n.isInOldCluster() && n.clock.Mono()-l.last >= censusPause {
+		n.Redial()
+	} else if l.dialing != nil {
 		select {
 		case d := <-l.dialing.done:
 			if l.stop(); d.err == nil {
@@ -102,61 +95,11 @@ func (n *Node) followSlot() {
 	}
 }
 
-func (c *Cluster) ticketFor(ctx context.Context, addr string) (_ ticket, err error) {
-	defer recoverReply(&err)
-	return credentials(ctx, ClientOptions(c.description.Options(addr), c.timeout), &c.strays)
-}
-
-// send implements cluster.Send. It returns even if a user's callback never does.
-func (c *Cluster) send(ctx context.Context, addr string, cmds ...redis.Cmder) error {
-	pass, err := c.censusTicket(ctx, addr)
-	if err != nil {
-		return err
-	}
-	defer pass.close()
-	ctx, cancel := context.WithTimeout(ctx, pass.opts.DialTimeout)
-	defer cancel()
-	_, err = outlast(ctx, &c.strays, c.timeout, func() (ticket, error) { return ticket{}, sendOnce(ctx, pass.opts, cmds) })
-	switch {
-	case err == nil:
-		c.strays.inARow.Store(0)
-		return nil
-	case ctx.Err() != nil:
-		return reasonNoConnection(pass.opts.DialTimeout)
-	}
-	return withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
-}
-
-// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
-func (c *Cluster) censusTicket(ctx context.Context, addr string) (ticket, error) {
-	limit, start := min(defaultDialTimeout+time.Duration(c.slowness.Load()), slowestProvider), time.Now()
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	pass, err := outlast(limited, &c.strays, c.timeout, func() (ticket, error) { return c.ticketFor(limited, addr) })
-	if ctx.Err() == nil {
-		c.slowness.Store(int64(time.Since(start)))
-	}
-	if err != nil && limited.Err() != nil {
-		err = reasonNoCredentials
-	}
-	return pass, err
-}
-
-// sendOnce connects, logs in, sends commands and hangs up. The error of a command that the server refuses stays with the command.
-func sendOnce(ctx context.Context, opts *redis.Options, cmds []redis.Cmder) (err error) {
-	defer recoverReply(&err)
-	nc, err := shieldDialer(opts.Dialer)(ctx, opts.Network, opts.Addr)
-	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	c := wrapConn(nc, opts)
-	defer c.close()
-	err = c.send(ctx, cmds)
-	if err == nil || isServerError(err) && !errors.Is(cmds[0].Err(), errUnanswered) && !redis.IsAuthError(err) {
-		return nil
-	}
-	return cmp.Or(c.wire.rejection(), misfit(c.wire.first, opts, err), err)
+// isInOldCluster returns whether the seeds now lead to a cluster without the node's server. The node then moves at once. A seed may answer
+// after the census has ended, and the new cluster may have fewer masters than the voter wants as witnesses of a move.
+func (n *Node) isInOldCluster() bool {
+	id := n.voter.SlotMaster()
+	return id != "" && !n.cluster.IsMember(id)
 }
 
 // queueDoubt tells a server that refuses queues from a slot that migrates: a script may then use no key that is missing.

@@ -40,6 +40,9 @@ func ofCluster(o *redis.ClusterOptions) (Target, error) {
 // slotsOf returns the nodes of a cluster.
 func slotsOf(t Target, prefix string, votes int) (all []Target) {
 	const patience = 250 * time.Millisecond
+	for vote := range votes {
+		t.Cluster.Slots = append(t.Cluster.Slots, protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number)
+	}
 	masters := node.NewCluster(t.Cluster, clock.New(), patience)
 	for vote := range votes {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// censusTransport carries the questions of a census. It implements cluster.Transport.
+type censusTransport struct {
+	description *cluster.Description // read-only, like the next two
+	timeout     time.Duration
+	patience    time.Duration // of the census
+
+	kept     keptConns
+	strays   strays
+	slowness atomic.Int64 // how long credentials took last
+}
+
+// Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall may have dropped the old one, or its
+// login may have expired. Send returns even if a user's callback never does.
+func (t *censusTransport) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error) {
+	got, err := t.sendOnKept(ctx, addr, cmds)
+	if err != nil && ctx.Err() == nil {
+		got, err = t.sendOnNew(ctx, addr, cmds)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.kept.put(addr, got.censusConn)
+	return got.replies, nil
+}
+
+// HangUp closes the connection to a server.
+func (t *censusTransport) HangUp(addr string) { t.kept.take(addr).close() }
+
+func (t *censusTransport) sendOnKept(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	c := t.kept.take(addr)
+	if c == nil {
+		return censusAnswer{}, errUnanswered
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.patience+c.setUp)
+	defer cancel()
+	return outlast(ctx, &t.strays, t.timeout, func() (censusAnswer, error) {
+		got, err := c.ask(ctx, cmds)
+		if err != nil {
+			c.close()
+		}
+		return got, err
+	})
+}
+
+func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	pass, err := t.censusTicket(ctx, addr)
+	if err != nil {
+		return censusAnswer{}, err
+	}
+	defer pass.close()
+	ctx, cancel := context.WithTimeout(ctx, pass.opts.DialTimeout)
+	defer cancel()
+	got, err := outlast(ctx, &t.strays, t.timeout, func() (censusAnswer, error) { return dialAndAsk(ctx, pass.opts, cmds) })
+	switch {
+	case err == nil:
+		t.strays.inARow.Store(0)
+		return got, nil
+	case ctx.Err() != nil:
+		return got, reasonNoConnection(pass.opts.DialTimeout)
+	}
+	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
+}
+
+func (t *censusTransport) ticketFor(ctx context.Context, addr string) (_ ticket, err error) {
+	defer recoverReply(&err)
+	return credentials(ctx, ClientOptions(t.description.Options(addr), t.timeout), &t.strays)
+}
+
+// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
+func (t *censusTransport) censusTicket(ctx context.Context, addr string) (ticket, error) {
+	limit, start := min(defaultDialTimeout+time.Duration(t.slowness.Load()), slowestProvider), time.Now()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	pass, err := outlast(limited, &t.strays, t.timeout, func() (ticket, error) { return t.ticketFor(limited, addr) })
+	if ctx.Err() == nil {
+		t.slowness.Store(int64(time.Since(start)))
+	}
+	if err != nil && limited.Err() != nil {
+		err = reasonNoCredentials
+	}
+	return pass, err
+}
+
+// censusConn is a connection on which one question is asked at a time.
+type censusConn struct {
+	conn  *conn
+	setUp time.Duration // how long it took to connect and get the first answer
+}
+
+// censusAnswer is replies, and the connection that has brought them.
+type censusAnswer struct {
+	*censusConn
+	replies []*redis.Cmd
+}
+
+// dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses stays with the command.
+func dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
+	defer recoverReply(&err)
+	began := time.Now()
+	nc, err := shieldDialer(opts.Dialer)(ctx, opts.Network, opts.Addr)
+	if err != nil {
+		return censusAnswer{}, err
+	}
+	c := &censusConn{conn: wrapConn(nc, opts)}
+	got, err := c.ask(ctx, cmds)
+	if err == nil || isServerError(err) && !errors.Is(got.replies[0].Err(), errUnanswered) && !redis.IsAuthError(err) {
+		c.setUp = time.Since(began)
+		return got, nil
+	}
+	c.close()
+	return censusAnswer{}, cmp.Or(c.conn.wire.rejection(), misfit(c.conn.wire.first, opts, err), err)
+}
+
+// ask sends commands in one pipeline, and returns the first error. It cuts the connection if ctx ends meanwhile.
+func (c *censusConn) ask(ctx context.Context, cmds [][]any) (got censusAnswer, err error) {
+	defer recoverReply(&err)
+	defer context.AfterFunc(ctx, func() { _ = c.conn.wire.Close() })()
+	var pipeline []redis.Cmder
+	for _, args := range cmds {
+		cmd := redis.NewCmd(ctx, args...)
+		got.replies, pipeline = append(got.replies, cmd), append(pipeline, cmd)
+	}
+	got.censusConn = c
+	return got, c.conn.send(ctx, pipeline)
+}
+
+// close does nothing if c is nil.
+func (c *censusConn) close() {
+	if c != nil {
+		c.conn.close()
+	}
+}
