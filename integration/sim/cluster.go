@@ -26,6 +26,8 @@ type topology struct {
 	Shards, Replicas  int
 	NodeTimeout, Ping time.Duration // of its bus
 	Empty             bool          // "redlock init" has not run
+	Partial           bool          // cluster-require-full-coverage no
+	Successor         int           // the shards of a second, empty cluster. If there is one, clients have one seed: a name that can move to it
 }
 
 // settling returns how long the members' views may take to agree, once they reach each other: one ping to learn of a new master, and one to
@@ -58,8 +60,10 @@ func clusterPlan(seed uint64, r *rand.Rand) plan {
 // cluster is a fake Redis Cluster whose members are the world's hosts. The nodes are slots of it.
 type cluster struct {
 	*peer.Cluster
-	w       *world
-	founded atomic.Int64 // the time by which a quorum votes, if a fault has delayed that
+	w         *world
+	successor *peer.Cluster // nil unless the topology has one
+	moved     atomic.Bool   // the seed leads to the successor
+	founded   atomic.Int64  // the time by which a quorum votes, if a fault has delayed that
 }
 
 func newCluster(w *world) *cluster {
@@ -67,8 +71,17 @@ func newCluster(w *world) *cluster {
 	c := &cluster{Cluster: peer.NewCluster(1, t.Shards, t.Replicas), w: w}
 	c.SetNodeTimeout(t.NodeTimeout)
 	c.SetPingInterval(t.Ping)
-	for i, m := range c.Members {
-		w.addHost(m.Name, m.Server)
+	if t.Partial {
+		c.AllowPartialCoverage()
+	}
+	members := c.Members
+	if t.Successor > 0 {
+		c.successor = peer.NewCluster(2, t.Successor, 0)
+		members = slices.Concat(members, c.successor.Members)
+		w.addHost(seedName, peer.NewFaulty(seedName).Server) // nobody reaches this server: see pointSeed
+	}
+	for _, m := range members {
+		i := w.addHost(m.Name, m.Server).index
 		w.listen(m.Server, false, func() (*node, *process) {
 			n := c.nodeOf(m.StateKey())
 			return n, n.copies[i]
@@ -78,8 +91,8 @@ func newCluster(w *world) *cluster {
 		n := &node{w: w, slot: protocol.SlotOf(prefix, vote, w.plan.Nodes), votes: newRecord()}
 		n.name = fmt.Sprint("slot ", n.slot.Number)
 		w.nodes = append(w.nodes, n)
-		for _, m := range c.Members {
-			n.copies = append(n.copies, newProcess(m.Server, -time.Hour))
+		for _, h := range w.hosts {
+			n.copies = append(n.copies, newProcess(h.Server, -time.Hour))
 		}
 		m := c.master(n)
 		n.elect(n.copies[c.host(m).index])
@@ -93,11 +106,45 @@ func newCluster(w *world) *cluster {
 	return c
 }
 
-func (c *cluster) host(m *peer.ClusterNode) *host { return c.w.hosts[slices.Index(c.Members, m)] }
+// Stop ends the cluster and its successor.
+func (c *cluster) Stop() {
+	if c.Cluster.Stop(); c.successor != nil {
+		c.successor.Stop()
+	}
+}
+
+// seedName is the name of the first host, if the cluster has a successor.
+const seedName = "seed:6379"
+
+// Addrs returns the clients' seeds.
+func (c *cluster) Addrs() []string {
+	if c.successor != nil {
+		return []string{seedName}
+	}
+	return c.Cluster.Addrs()
+}
+
+// pointSeed lets the new connections of these clients to seedName lead to the present cluster.
+func (c *cluster) pointSeed(clients ...*client) {
+	for _, each := range clients {
+		each.links[0].astray.Store(each.links[c.host(c.present().Members[0]).index])
+	}
+}
+
+func (c *cluster) present() *peer.Cluster {
+	if c.moved.Load() {
+		return c.successor
+	}
+	return c.Cluster
+}
+
+func (c *cluster) host(m *peer.ClusterNode) *host {
+	return c.w.hosts[slices.IndexFunc(c.w.hosts, func(h *host) bool { return h.name == m.Name })]
+}
 
 // master returns the member with which all views of a node's slot will end up; any, at a moment in which none claims it.
 func (c *cluster) master(n *node) *peer.ClusterNode {
-	return cmp.Or(c.Master(n.slot.Number), c.Members[0])
+	return cmp.Or(c.present().Master(n.slot.Number), c.Members[0])
 }
 
 // nodeOf returns the node that has a key; the first one if none has.
@@ -148,6 +195,9 @@ func (w *world) warmUp() time.Duration {
 func (c *cluster) mustServe() {
 	guest := c.w.guest()
 	defer guest.pool.Load().end(0)
+	if c.successor != nil {
+		c.pointSeed(guest)
+	}
 	ctx, cancel := context.WithTimeout(always, 2*c.w.plan.wait())
 	defer cancel()
 	if err := guest.with(ctx, call{method: byLock, names: []string{"probe " + guest.name}}, func(*hold) {}); err != nil {

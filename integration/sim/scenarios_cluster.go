@@ -16,6 +16,8 @@ var clusterScenarios = []*scenario{
 	{"partial-takeover", amnesia, oneVote, partialTakeover},
 	{"long-work", calm, anyVotes, longWork},
 	{"short-wait", calm, anyVotes, shortWait},
+	{"two-masters-cut-off", amnesia, partialCoverage, twoMastersCutOff},
+	{"seed-moves", amnesia, smallerSuccessor, seedMoves},
 }
 
 // oneVote is a cluster in which no member ever stops by itself.
@@ -26,6 +28,18 @@ func oneVote(p *plan, _ *rand.Rand) {
 func anyVotes(p *plan, r *rand.Rand) {
 	oneVote(p, r)
 	p.Nodes = pick(r, []int{1, 3})
+}
+
+// partialCoverage is a cluster that holds elections, and in which most masters go on without the rest.
+func partialCoverage(p *plan, r *rand.Rand) {
+	anyVotes(p, r)
+	p.Cluster.Partial, p.Cluster.NodeTimeout = true, between(r, 2*time.Second, 20*time.Second)
+	p.Cluster.Ping = p.Cluster.NodeTimeout / 2
+}
+
+func smallerSuccessor(p *plan, r *rand.Rand) {
+	anyVotes(p, r)
+	p.Cluster.Successor = 1
 }
 
 // shard returns the first node's shard, and the other two masters. No check expects the cluster to be reachable from then on.
@@ -80,6 +94,38 @@ func partialTakeover(s *stage) {
 		defer cancel()
 		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
 	})
+}
+
+// twoMastersCutOff leaves a holder with two of the three masters. One TAKEOVER gives the rival's side a majority, which replaces the other.
+func twoMastersCutOff(s *stage) {
+	first, second, _ := s.shard()
+	old, d := []*peer.ClusterNode{first.master, second}, 3*s.plan.wait()
+	s.hold(s.holder, s.anyKind(), func(*hold) {
+		s.pass(time.Second, s.plan.TTL/3)
+		for _, m := range old {
+			m.Isolate(old...)
+			defer m.Rejoin()
+		}
+		first.block(s.holder, d, first.allBut(old...)...)
+		first.block(s.rival, d, old...)
+		pick(s.r, old).Replica().TakeOver()
+		s.holdWithin(d, s.rival, exclusive(), func(*hold) {})
+	})
+}
+
+// seedMoves points the only seed at an empty cluster with fewer shards, while the old one runs and a lock is held there.
+func seedMoves(s *stage) {
+	s.shard()
+	s.cluster.pointSeed(s.clients...)
+	s.hold(s.holder, s.anyKind(), func(*hold) {
+		s.pass(time.Second, s.plan.TTL)
+		s.cluster.moved.Store(true)
+		s.cluster.pointSeed(s.clients...)
+		ctx, cancel := context.WithTimeout(s.ctx, s.plan.wait()+s.plan.Failover)
+		defer cancel()
+		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
+	})
+	s.visit(s.holder)
 }
 
 // longWork runs to completion after its caller has hung up, and is renewed several times. Then a lease must give its grace: no renewal wakes
