@@ -232,8 +232,8 @@ func WithDrift(factor float64, floor time.Duration) Option {
 // votes, and an error that names both.
 //
 // The nodes of a new keyspace wait as well, because they look like nodes that forgot everything. The command "redlock init" ends that wait,
-// and redlocktest.Init does in tests. With 0, every node that answers votes. Use that only if you keep a restarted server away for a TTL
-// yourself.
+// and redlocktest.Init does in tests. With 0, a node votes as soon as it answers, so a restart, a failover or an eviction can give a lock
+// two owners. Use that only if you rule these out yourself, as by keeping a restarted server away for a TTL.
 func WithRestartGuard(d time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if d < 0 || d > longest {

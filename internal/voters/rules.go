@@ -84,10 +84,10 @@ func (r *rules) read(i int, inspection []redis.Cmder) view {
 	info, err := inspection[0].(*redis.StringCmd).Result()
 	got := view{extent: readServer, server: parseServer(info, slot, r.EvictionAllowed)}
 	switch {
-	case r.Guard == 0: // every kind of server votes, and INFO only serves to find twins
+	case r.Guard == 0 && got.server.fault != reasonGarnet: // every other kind of server votes, even one without INFO
 		got.server.fault = nil
 	case reason.IsForbidden(err):
-		return view{fault: reason.Text("may not call INFO (" + err.Error() + "): grant its user +info, or use WithRestartGuard(0)")}
+		return view{fault: reason.Text("may not call INFO (" + err.Error() + "): grant its user +info. " + withoutGuard)}
 	case err != nil:
 		return view{fault: reason.Text("INFO failed: " + err.Error())}
 	case got.server.fault != nil:

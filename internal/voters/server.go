@@ -47,10 +47,12 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	switch {
 	case isMiniredis(f):
 		s.fault, s.moved = Miniredis, false
+	case f["garnet_version"] != "":
+		s.fault = reasonGarnet
 	case slot.InCluster() && unfitForSlot(process, s) != nil:
 		s.fault = unfitForSlot(process, s)
 	case !s.run.IsValid():
-		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one, or WithRestartGuard(0)")
+		s.fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one. " + withoutGuard)
 	case mode == "sentinel":
 		s.fault = reason.Sentinel
 	case f["role"] == "":
@@ -65,6 +67,14 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 	}
 	return s
 }
+
+// withoutGuard ends the message of a check that only the restart guard needs.
+const withoutGuard = "WithRestartGuard(0) skips this check, but then a restart, a failover or an eviction can give a lock two owners"
+
+// reasonGarnet applies under any options: even a release is only safe if its script is atomic. Garnet's --lua-transaction-mode is off by
+// default, and locks only the keys that a call declares, while our scripts derive those of queues and readers.
+const reasonGarnet = reason.Text("it is Garnet, whose scripts are not atomic by default, so a lock could get two owners without any fault: " +
+	"use Redis or Valkey")
 
 // Miniredis is the fault of a miniredis that a test has not prepared. No wait would end it.
 const Miniredis = reason.Text("it looks like miniredis, whose INFO shows no run_id: call redlocktest.InitMiniredis in the test, " +
@@ -106,7 +116,8 @@ func (s server) keepRun(m protocol.Marker) server {
 
 // mayEvict returns what to do with a server that would evict locks when its memory is full; nil if it would not.
 func mayEvict(maxmemory, policy string) error {
-	const do = "set noeviction, by CONFIG SET or in your provider's parameter group, or accept the risk with WithEvictionAllowed"
+	const do = "set noeviction, by CONFIG SET or in your provider's parameter group, or accept the risk with WithEvictionAllowed: " +
+		"an evicted lock can get a second owner"
 	switch {
 	case maxmemory == "0" || policy == "noeviction":
 		return nil

@@ -48,7 +48,8 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long nodes keep the lock if nobody renews it; it is renewed every third of that time")
 	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "send signals, and the TERM before a deadline, to the command alone, so that it can stop its workers in order; KILL still ends the whole job")
-	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; 0 turns it off")
+	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; "+
+		"0 turns it off, and then a restart, a failover or an eviction can give a lock two owners")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, the same for all clients; 0: the nodes have no replicas")
 	set.IntVar(&f.quorum, "quorum", 0, "how many nodes must grant the lock, the same for all clients (default: a majority)")
 	set.BoolVar(&f.evicting, "eviction-allowed", false, "let servers vote that may evict locks when their memory is full; an evicted lock can get a second owner")
