@@ -16,6 +16,7 @@ type claim struct {
 	note     protocol.Note
 	used     bool          // its marker has replaced an earlier one
 	replica  bool          // the server only has a copy, and grants nothing
+	fit      bool          // INFO shows a kind of server that may vote
 	since    time.Duration // when this pool first saw the marker; monotonic
 }
 
@@ -42,7 +43,7 @@ func (c claim) dissents() bool { return c.kind >= foreignVote }
 // claimOf reads the marker and the note of a server. A vote of an earlier run still says whose node it is.
 func (r *rules) claimOf(stored protocol.State, s server, since time.Duration) claim {
 	m := stored.Marker
-	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, since: since}
+	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, fit: s.fault == nil, since: since}
 	terms, known := m.Agreement()
 	own := r.Guard > 0 && (c.settings == r.settings || known && r.succeeds(terms) && terms.Guard <= r.Guard)
 	switch {

@@ -199,7 +199,7 @@ func (vs *Voters) explain(i int, got *Finding) error {
 	r, c := vs.rule(i), vs.claims[i]
 	left := max(r.until, c.since+max(vs.watch, c.note.Quarantine)) - vs.Clock.Mono()
 	switch {
-	case r.action == keepOut, r.action == takeOver, s == cleared, r.why == reasonFirstSlot:
+	case r.action == keepOut, r.action == takeOver, s == cleared, r.why == reasonFirstSlot, r.why == reasonTooFew:
 		return cmp.Or(vs.objection(i, c), r.why) // the ruling would speak of a takeover, which Check does not begin
 	case s == legacy:
 		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)

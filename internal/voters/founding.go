@@ -18,6 +18,9 @@ import (
 //  3. It gives the first vote when every node in reach has its marker, and no foreign one was seen for a whole wait.
 //  4. A pool whose majority votes takes foreign nodes back.
 //  5. Where foreign locks may be held, nobody takes a new lock for the longer wait: the quarantine. The nonce's note tells other processes.
+//
+// One more rule is for availability. A founder claims no node and gives no vote while it lacks a quorum of servers that could vote. It
+// would get no lock, its list may well be wrong, and its markers would shut the right clients out.
 
 // ruling is what a voter may do with a marker that is not our vote.
 type ruling struct {
@@ -39,6 +42,7 @@ const (
 
 const (
 	reasonUnheard  = reason.Text("no node votes yet: all have to answer or time out first")
+	reasonTooFew   = reason.Text("no node votes yet: a quorum of different servers has to answer and be able to vote first")
 	reasonDisputed = reason.Text("no node votes yet, and another one may have served clients with other settings: their locks have to expire first")
 )
 
@@ -156,6 +160,8 @@ func (vs *Voters) rule(i int) ruling {
 	switch why := vs.objection(i, c); {
 	case why != nil && vs.mayTakeOverLocked(i):
 		return ruling{action: takeOver, why: why, note: protocol.Note{Quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
+	case c.kind == foreignNonce && vs.Clock.Mono() >= vs.abandonedAtLocked() && vs.foundsWithoutQuorumLocked(i):
+		return ruling{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
 	case c.kind == foreignNonce:
 		return ruling{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
 			why, Readable(vs.abandonedAtLocked()-vs.Clock.Mono()))}
@@ -188,10 +194,29 @@ func (vs *Voters) ruleFounderLocked(i int) ruling {
 			r = ruling{action: nonceOnly, why: reasonDisputed, until: other.since + vs.watch}
 		}
 	}
+	if vs.foundsWithoutQuorumLocked(i) {
+		r = ruling{action: listen, why: reasonTooFew, until: now + vs.watch}
+		if c.settings == vs.settings { // the node is ours already, and its wait may have to begin anew
+			r.action = nonceOnly
+		}
+		return r
+	}
 	if until := max(vs.disputed, time.Duration(vs.quarantined.Load())); now < until {
 		r = ruling{action: nonceOnly, why: reasonDisputed, until: until}
 	}
 	return r
+}
+
+// foundsWithoutQuorumLocked returns whether this pool is a founder for which too few nodes could vote, node i included. A second name of a
+// server is away or unfit, so each server counts once. vs.mu must be held.
+func (vs *Voters) foundsWithoutQuorumLocked(i int) bool {
+	able := 0
+	for j, c := range vs.claims {
+		if s := vs.nodes[j].state; j == i || s == waiting || s == unfit && c.kind == foreignNonce && c.fit {
+			able++
+		}
+	}
+	return vs.claims.founding() && able < vs.Need
 }
 
 // mayTakeOverLocked returns whether our nonce may replace the marker of node i, which is not ours. vs.mu must be held.
@@ -206,6 +231,8 @@ func (vs *Voters) mayTakeOverLocked(i int) bool {
 	case established:
 		return true
 	case vs.claims.dissenter() >= 0, !vs.allHeardLocked(i):
+		return false
+	case vs.foundsWithoutQuorumLocked(i):
 		return false
 	case !vs.claims.founding() && !slices.ContainsFunc(vs.claims, claim.dissents) && vs.longerWait(c) == vs.watch:
 		return true // left alone, it would become a vote together with our own nonces
