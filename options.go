@@ -12,6 +12,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // Defaults and limits of the options.
@@ -84,6 +85,7 @@ type poolOptions struct {
 	nodeTimeout time.Duration
 	guard       time.Duration
 	failover    time.Duration
+	assumed     bool // the guard is the default of a command
 	evicting    bool // servers that may evict locks are accepted
 	votes       int  // of a cluster; 0: not set
 	quorum      Quorum
@@ -315,6 +317,7 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 	for _, opt := range opts {
 		if opt != nil {
 			opt.configurePool(o)
+			o.assumed = o.assumed || voters.AssumesGuard(opt)
 		}
 	}
 	if o.lock.err != nil {

@@ -20,7 +20,7 @@ import (
 
 const (
 	// readyName names the reserved key that Ready asks for, and its fence counter. No lock shares either.
-	readyName = "ready"
+	readyName = protocol.ReadyField
 
 	// The pause between its attempts doubles from the first to the last.
 	firstReadyPause = 5 * time.Millisecond

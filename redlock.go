@@ -112,7 +112,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	q := &quorum{need: need, majority: majorityOf(len(nodes)), timeout: o.nodeTimeout, clock: c, closing: make(chan struct{}),
 		stopping: make(chan struct{}), inUse: newUseCount(), events: newEvents(o.observer, o.logger, o.silent)}
 	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: protocol.Keyspace(o.prefix), Need: need,
-		Guard: o.guard, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: poolHost{q}})
+		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.nodeTimeout,
+		Drift: o.drift, Clock: c, Pool: poolHost{q}})
 	var cluster *node.Cluster
 	for i, t := range nodes {
 		n := node.New(i, t.Options, q.voters, q.events)

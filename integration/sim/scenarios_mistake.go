@@ -2,15 +2,21 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/voters"
 )
 
 var mistakeScenarios = []*scenario{
 	{"founder-without-quorum", calm, func(p *plan, _ *rand.Rand) { p.Nodes, p.Unused = 1, 2 }, founderWithoutQuorum},
+	{"assumed-guard", calm, anySize, assumedGuard},
 }
 
 // founderWithoutQuorum lets the first client after "redlock init" for one node list three. Each further name leads to the same server, or
@@ -38,4 +44,41 @@ func founderWithoutQuorum(s *stage) {
 	_ = c.with(ctx, s.anyKind(), func(*hold) {})
 	c.pool.Load().end(0)
 	s.visit(s.holder)
+}
+
+// assumedGuard runs a command without --guard on servers that have only a fence counter, as services of an earlier release leave it if
+// they have no guard. Then a client that was given one turns it on.
+func assumedGuard(s *stage) {
+	stripe := pick(s.r, fence.StripeNames[:])
+	for _, n := range s.nodes {
+		n.Do(func() { n.Fields[stripe] = fence.Text(1) })
+	}
+	cfg := s.plan.config()
+	cfg.failover = 0 // which makes it a stranger: the checker reports all that it writes
+	c := newClient(s.world, len(s.clients), cfg)
+	if err := c.readyByDefault(); !errors.Is(err, redlock.ErrSettings) {
+		s.check.report(ruleStranger, "ready without --guard: %v", err)
+	}
+	c.pool.Load().end(0)
+	s.visit(s.holder)
+}
+
+// readyByDefault calls Ready with the pool of a command that was given no --guard.
+func (c *client) readyByDefault() error {
+	clients, options := c.servers()
+	for _, r := range clients {
+		defer r.Close()
+	}
+	c.w.check.mu.Lock() // for clock.Simulate
+	clock.Simulate = c.machine.clocks
+	p, err := redlock.NewUniversal(clients, append(options, cli.GuardOption(c.guard, false), redlock.WithFailover(c.failover), redlock.WithLogger(nil))...)
+	clock.Simulate = nil
+	c.w.check.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	ctx, cancel := context.WithTimeout(c.w.ctx, c.w.plan.wait())
+	defer cancel()
+	return p.Ready(ctx)
 }

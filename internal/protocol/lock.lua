@@ -10,12 +10,12 @@
 -- The constants are in script_constants.go. script_assemble.go inlines the functions that this file calls, so those return only at their end.
 
 local redis, KEYS, ARGV = redis, KEYS, ARGV -- locals are faster
-local micros, votes, refusal, counters, raised
+local micros, votes, refusal, counters, guard, raised
 local replies -- stays nil where the time alone is the reply
 local at, stripe, first = 2, 2, 1 -- where the next request has its arguments and its stripes in ARGV, and its keys in KEYS
 if ARGV[1] ~= '0' then
   at = 4 + ARGV[1]
-  micros, votes, refusal, counters = readState(at - 3, ARGV[at - 2], ARGV[at - 1])
+  micros, votes, refusal, counters, guard = readState(at - 3, ARGV[at - 2], ARGV[at - 1])
 end
 
 while ARGV[at] do
@@ -53,6 +53,6 @@ while ARGV[at] do
 end
 
 if raised then
-  replies = storeCounters(raised, micros, replies)
+  replies = storeCounters(raised, guard, micros, replies)
 end
 return replies or micros or 0

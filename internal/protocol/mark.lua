@@ -5,7 +5,7 @@
 -- ARGV[2]  the new one
 -- ARGV[3]  ... if the roster is replaced, too: ROSTER_FIELD, the one that is expected, and the new one
 --          ... pairs of a stripe and what its counter must not be below, of FENCE_DIGITS. A field of any other length is overwritten:
---          a damaged counter, or the marker's note
+--          a damaged counter, the marker's note, or GUARD_FIELD
 --
 -- Replies
 --   REPLACED

@@ -17,6 +17,8 @@ const (
 	MarkerField = "marker"
 	NoteField   = "note"
 	ProbeField  = "probe" // always empty: writing it advances the replication offset
+	GuardField  = "guard" // the GuardUse of the last client that wrote a marker, or counters without one
+	ReadyField  = "ready" // the fence counter of Pool.Ready
 
 	SinceField     = "since"     // the Stamp of a nonce
 	ContestedField = "contested" // the same, by clients with other settings
@@ -30,6 +32,7 @@ type State struct {
 	Marker Marker
 	Roster string
 	note   string
+	Guard  GuardUse // only if ReadGuardUse was sent, too
 }
 
 // ReadState returns the commands that read the hash with this key.
@@ -62,7 +65,7 @@ func ParseState(replies []redis.Cmder) (State, error) {
 	if err != nil && err != redis.Nil {
 		return State{}, err
 	}
-	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val()}, nil
+	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val(), Guard: ParseGuardUse(replies)}, nil
 }
 
 // Note is what a marker has no room for. It counts only for the marker that it names:
@@ -122,6 +125,9 @@ func (m Mark) Commands() []redis.Cmder {
 	}
 	if m.To.note != m.From.note {
 		args = append(args, NoteField, m.To.note)
+	}
+	if !m.To.Marker.AdmitsUnguarded() || m.From.Guard == GuardOn { // redlock init may overwrite the only other trace, see guard.lua
+		args = append(args, GuardField, string(GuardOn))
 	}
 	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField), ReadRoster(m.Key)}
 }

@@ -16,6 +16,7 @@ type Script struct{ Source, Digest string }
 var (
 	LockScript   = newScript("lock", "state", "acquire", "renew", "release", "handoff", "peek", "readers", "queue", "summons", "keys")
 	MarkScript   = newScript("mark")
+	GuardScript  = newScript("guard")
 	RevokeScript = newScript("revoke")
 
 	// SlotLockScript is LockScript for a cluster, see Slot.Messaging.

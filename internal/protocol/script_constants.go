@@ -39,6 +39,10 @@ var luaConstants = map[string]any{
 	"NO_FENCE":     strings.Repeat("0", fence.TextLen),
 	"MAX_FENCE":    int64(fence.Max),
 
+	// Whether the clients have a restart guard.
+	"GUARD_ON": string(GuardOn), "GUARD_OFF": string(GuardOff), "GUARD_UNKNOWN": string(GuardUnknown),
+	"GUARD_FIELD": GuardField, "SINCE_FIELD": SinceField, "NOTE_FIELD": NoteField, "READY_FIELD": ReadyField, "STRIPES": fence.Stripes,
+
 	// Values of keys.
 	"VALUE_END":         fmt.Sprint(MaxToken),
 	"TRY_END":           fmt.Sprint(len(GiveBackMark) + MaxToken),

@@ -13,7 +13,7 @@ import (
 // To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
 func TestScriptsHaveNoUnknownNames(t *testing.T) {
 	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs")
-	for _, script := range []Script{LockScript, MarkScript, RevokeScript} {
+	for _, script := range []Script{LockScript, MarkScript, GuardScript, RevokeScript} {
 		require.Subset(t, known, globals(t, script.Source))
 	}
 	require.Equal(t, []string{"a", "GRANTD", "n"}, globals(t, assemble(luaConstants, "a = GRANTED", "function f()\n return GRANTD, n\nend")))

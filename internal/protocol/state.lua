@@ -11,7 +11,8 @@
 --
 -- Fences and counters are decimals of FENCE_DIGITS, and are compared as text.
 
--- readState returns the time, whether the server votes, the refusal if there is one, and the counters by stripe.
+-- readState returns the time, whether the server votes, the refusal if there is one, and the counters by stripe. Last comes
+-- whether the client has a restart guard, unless the marker says so already.
 function readState(lastStripe, expected, lastSecond)
   local time = redis.call('TIME')
   local micros = time[1] * 1000000 + time[2]
@@ -26,7 +27,7 @@ function readState(lastStripe, expected, lastSecond)
   elseif expected == '' and marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
     refusal = marker
   end
-  return micros, expected == '' or marker == expected, refusal, counters
+  return micros, expected == '' or marker == expected, refusal, counters, marker ~= expected and (expected == '' and GUARD_OFF or GUARD_ON)
 end
 
 -- nextFence returns a fence above all counters of a request: the proposed one, if that is. There is none if a counter is damaged, or used up.
@@ -65,9 +66,14 @@ function raiseCounters(counters, raised, firstStripe, lastStripe, fence)
   return raised
 end
 
--- storeCounters writes what was raised. If that fails, every grant and renewal is answered with the error, so that it is undone.
--- replies is nil for a single request that is GRANTED.
-function storeCounters(raised, micros, replies)
+-- storeCounters writes what was raised, and guard if there is one. If that fails, every grant and renewal is answered with the error, so
+-- that it is undone. replies is nil for a single request that is GRANTED.
+function storeCounters(raised, guard, micros, replies)
+  if guard then
+    local n = #raised
+    raised[n + 1] = GUARD_FIELD
+    raised[n + 2] = guard
+  end
   local done = redis.pcall('HSET', KEYS[#KEYS], unpack(raised))
   if type(done) == 'table' then
     replies = replies or {micros, GRANTED}

@@ -13,6 +13,7 @@ type claim struct {
 	kind     claimKind
 	settings string             // as the marker has them
 	terms    protocol.Agreement // of a foreign vote or nonce
+	guard    protocol.GuardUse  // of its clients; never GuardOff unless our own guard is assumed
 	note     protocol.Note
 	used     bool          // its marker has replaced an earlier one
 	replica  bool          // the server only has a copy, and grants nothing
@@ -44,6 +45,9 @@ func (c claim) dissents() bool { return c.kind >= foreignVote }
 func (r *rules) claimOf(stored protocol.State, s server, since time.Duration) claim {
 	m := stored.Marker
 	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, fit: s.fault == nil, since: since}
+	if c.guard = stored.Guard; !m.AdmitsUnguarded() {
+		c.guard = protocol.GuardOn
+	}
 	terms, known := m.Agreement()
 	own := r.Guard > 0 && (c.settings == r.settings || known && r.succeeds(terms) && terms.Guard <= r.Guard)
 	switch {

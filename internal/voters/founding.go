@@ -65,6 +65,9 @@ func (vs *Voters) Quarantine() time.Duration {
 func (vs *Voters) Conflict() *Conflict {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
+	if vs.claims.unguarded() {
+		return &Conflict{Why: reasonUnguarded, Final: true}
+	}
 	if i := vs.claims.dissenter(); i >= 0 {
 		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(i, vs.claims[i])), Final: true}
 	}
@@ -90,6 +93,9 @@ func (vs *Voters) disagrees(i int) error {
 // setClaim stores what node i shows now.
 func (vs *Voters) setClaim(i int, c claim) {
 	vs.mu.Lock()
+	if vs.claims[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
+		c.guard = protocol.GuardOn
+	}
 	changed := vs.claims[i] != c
 	vs.allowForLocked(i) // the last claim may have been good until this moment
 	if changed {
@@ -158,6 +164,8 @@ func (vs *Voters) rule(i int) ruling {
 	defer vs.mu.Unlock()
 	c := vs.claims[i]
 	switch why := vs.objection(i, c); {
+	case vs.claims.unguarded():
+		return ruling{action: keepOut, why: reasonUnguarded}
 	case why != nil && vs.mayTakeOverLocked(i):
 		return ruling{action: takeOver, why: why, note: protocol.Note{Quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
 	case c.kind == foreignNonce && vs.Clock.Mono() >= vs.abandonedAtLocked() && vs.foundsWithoutQuorumLocked(i):

@@ -90,6 +90,7 @@ func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (
 	case !m.IsByInit() && terms.Nodes != n:
 		return got, reason.Format("its clients have another number of nodes than %d (%s): name all of them, for the others may vote and hold locks", n, reason.Quote(m.Settings()))
 	}
+	got.stored.Guard = r.askGuardUse(ctx, client, i) // for Mark, which keeps it
 	scan := client.Scan(ctx, 0, keys.Pattern("*"), 1000).Iterator()
 	for scan.Next(ctx) {
 		if keys.MayLock(scan.Val()) {

@@ -50,6 +50,9 @@ func (r *rules) Inspection(i int) []redis.Cmder {
 	if r.Guard > 0 { // otherwise the lock script looks at the marker
 		cmds = append(cmds, protocol.ReadState(r.KeysOf(i).State())...)
 	}
+	if r.GuardAssumed {
+		cmds = append(cmds, protocol.ReadGuardUse(r.KeysOf(i).State())...)
+	}
 	if r.Slot(i).InCluster() { // after the marker: a nonce's wait must not begin during a migration
 		cmds = append(cmds, redis.NewStringCmd(context.Background(), "cluster", "nodes"))
 	}

@@ -38,6 +38,7 @@ type Options struct {
 	Keys            protocol.Keyspace // without a slot's tag, see KeysOf
 	Need            int               // how many must grant an acquire
 	Guard           time.Duration     // no lock lives longer without a renewal; 0: every node that answers votes
+	GuardAssumed    bool              // nobody has chosen it, see unguarded.go
 	Failover        time.Duration     // F; 0: the nodes have no replicas
 	EvictionAllowed bool              // servers that may evict locks vote too
 	Timeout         time.Duration     // how long a node may take to answer

@@ -10,6 +10,8 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
 
@@ -44,7 +46,7 @@ arguments, 130 if it was interrupted.`,
 	}
 	r.register(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, or 30s); give 0 if they have turned it off, for the nodes do not know that")
+	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, 0 if they lock without a guard, or else 30s)")
 	f.DurationVar(&r.failover, "failover", 0, "your services' WithFailover (default: what they have agreed on, or 15s)")
 	f.IntVar(&r.quorum, "quorum", 0, "your services' WithQuorum, as a number of nodes (default: what they have agreed on, or a majority)")
 	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed, so servers that may evict locks vote")
@@ -95,6 +97,10 @@ func (r *doctorRun) findMasters(ctx context.Context) (all []chan string) {
 
 // serviceOptions returns the options of the services that use the nodes: as the flags say, or else as the nodes do.
 func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
+	unguarded := make(chan bool, 1)
+	go func() { // beside checkGroup, so that a node that hangs is waited for once
+		unguarded <- !r.guardGiven && voters.Unguarded(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
+	}()
 	strangers := r.checkGroup(ctx)
 	agreed := r.group
 	if !r.used {
@@ -102,6 +108,11 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	}
 	if agreed.Legacy {
 		agreed.Failover = cli.DefaultFailover
+	}
+	if <-unguarded {
+		agreed.Guard = 0
+		r.Log.Printf("the nodes' last clients had no restart guard, so this is a check with --guard 0: " +
+			"a restart, a failover or an eviction can give a lock two owners")
 	}
 	if !r.guardGiven {
 		r.guard = agreed.Guard

@@ -30,6 +30,9 @@ gives the node its vote when that is over. So give it the nodes and settings of 
 The wait is stored on the nodes, and repeated short runs count it together. With a single node it
 is not: give a --wait above --guard and --failover together, such as 1m.
 
+If your services have no restart guard, give --guard 0. Without the flag, ready refuses their nodes
+and changes nothing. Any other --guard turns the guard on, which shuts those services out.
+
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
 redlock run. List all of them, also with --node. For a cluster, --node names a slot or any of its
 servers, which is ready when it answers and the slots of its shard vote. For Sentinels, it names
@@ -170,7 +173,7 @@ func (r *readyRun) check() error {
 }
 
 func (r *readyRun) options() []redlock.Option {
-	opts := []redlock.Option{redlock.WithLogger(nil), redlock.WithRestartGuard(r.guard),
+	opts := []redlock.Option{redlock.WithLogger(nil), cli.GuardOption(r.guard, r.given("guard")),
 		redlock.WithFailover(r.failover), redlock.WithTTL(cmp.Or(r.ttl, r.guard, cli.DefaultTTL))}
 	if r.given("quorum") {
 		opts = append(opts, redlock.WithQuorum(redlock.AtLeast(r.quorum)))

@@ -36,7 +36,7 @@ type flags struct {
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
-	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven bool // which flags were given
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, guardGiven bool // which flags were given
 }
 
 // register adds the flags that run and lead share.
@@ -59,7 +59,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	cmd.PreRun = func(*cobra.Command, []string) {
 		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
 		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
-		f.onceGiven = set.Changed("once")
+		f.onceGiven, f.guardGiven = set.Changed("once"), set.Changed("guard")
 	}
 }
 
@@ -154,7 +154,7 @@ func (f *flags) options(observer redlock.Observer) []redlock.Option {
 	opts := []redlock.Option{
 		redlock.WithTTL(f.ttl),
 		redlock.WithGrace(f.grace),
-		redlock.WithRestartGuard(f.guard),
+		cli.GuardOption(f.guard, f.guardGiven),
 		redlock.WithFailover(f.failover),
 		redlock.WithLogger(nil), // the observer writes our own messages
 		redlock.WithKeyPrefix(f.prefix),

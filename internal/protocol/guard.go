@@ -1,0 +1,34 @@
+package protocol
+
+import (
+	"context"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// GuardUse is whether a server's clients have a restart guard. A missing marker does not tell: clients without a guard write none, and that
+// of the others may have been deleted.
+type GuardUse string
+
+// The values of GuardField, and the replies of GuardScript.
+const (
+	GuardUnknown GuardUse = ""
+	GuardOn      GuardUse = "on"
+	GuardOff     GuardUse = "off"
+)
+
+// ReadGuardUse returns the commands that load GuardScript, and call it for the hash with this key.
+func ReadGuardUse(key string) []redis.Cmder {
+	ctx := context.Background()
+	return []redis.Cmder{redis.NewStringCmd(ctx, "script", "load", GuardScript.Source), redis.NewStringCmd(ctx, "evalsha", GuardScript.Digest, 1, key)}
+}
+
+// ParseGuardUse finds the answer to ReadGuardUse among the replies. It returns GuardUnknown if there is none.
+func ParseGuardUse(replies []redis.Cmder) GuardUse {
+	for _, reply := range replies {
+		if reply.Name() == "evalsha" && reply.Args()[1] == GuardScript.Digest {
+			return GuardUse(reply.(*redis.StringCmd).Val())
+		}
+	}
+	return GuardUnknown
+}

@@ -1,0 +1,30 @@
+-- guard: say whether this server's clients have a restart guard. It writes nothing.
+--
+-- KEYS[1]  the hash with this server's marker and fence counters
+--
+-- Replies
+--   GUARD_ON, GUARD_OFF
+--   GUARD_UNKNOWN  no client has left a trace
+--
+-- Earlier releases do not write GUARD_FIELD. With a guard they leave a stamp, or the erased note of redlock init; without one, only counters.
+
+local fields = redis.call('HMGET', KEYS[1], MARKER_FIELD, GUARD_FIELD, SINCE_FIELD, NOTE_FIELD)
+local marker, guard, stamp, note = fields[1], fields[2], fields[3], fields[4]
+if marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
+  return GUARD_ON
+elseif guard then
+  return guard
+elseif stamp or note == '' then
+  return GUARD_ON
+end
+local stripes = {READY_FIELD}
+for i = 1, STRIPES do
+  stripes[i + 1] = string.format('%d', i - 1)
+end
+local counters = redis.call('HMGET', KEYS[1], unpack(stripes))
+for i = 1, #stripes do
+  if counters[i] then
+    return GUARD_OFF
+  end
+end
+return GUARD_UNKNOWN

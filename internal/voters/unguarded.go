@@ -1,0 +1,63 @@
+package voters
+
+import (
+	"context"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Clients without a restart guard write no marker, and the first nonce ends their locks and shuts them out. A pool that was given a guard
+// writes that nonce, for this is how the guard is turned on. A command without --guard only assumes one, so it first asks the servers
+// whether their clients have one, and writes nothing if they do not.
+
+const reasonUnguarded = reason.Text("the nodes' last clients had no restart guard, and turning it on would end their locks and refuse them " +
+	"from then on: give --guard 0 to work as they do, although a restart or failover can then give a lock two owners. " +
+	"To turn the guard on, stop them all and give --guard with a duration")
+
+// Assumption is embedded in an option that sets a restart guard which the user has not chosen.
+type Assumption struct{}
+
+func (Assumption) assumesGuard() {}
+
+// AssumesGuard returns whether an option embeds Assumption.
+func AssumesGuard(option any) bool {
+	_, ok := option.(interface{ assumesGuard() })
+	return ok
+}
+
+// unguarded returns whether the keyspace belongs to clients without a restart guard. A stray one that has used a minority of the nodes
+// after their restart does not make it so.
+func (cs claims) unguarded() bool {
+	nodes := map[protocol.GuardUse]int{}
+	for _, c := range cs {
+		nodes[c.guard]++
+	}
+	return nodes[protocol.GuardOff] >= max(1, nodes[protocol.GuardOn])
+}
+
+// Unguarded returns whether the keyspace belongs to clients without a restart guard. Its arguments are those of InitSlots.
+func Unguarded(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) bool {
+	r := newRules(Options{Slots: slots, Keys: protocol.Keyspace(prefix)})
+	answers := make(chan protocol.GuardUse, len(clients))
+	for i, c := range clients {
+		go func() { answers <- r.askGuardUse(ctx, c, i) }() // ends with the client's timeouts, or when it is closed
+	}
+	var heard claims
+	alike := map[protocol.GuardUse]int{}
+	for range clients {
+		use := <-answers
+		heard = append(heard, claim{guard: use})
+		if alike[use]++; use != protocol.GuardUnknown && alike[use] > len(clients)/2 {
+			break // a node that hangs cannot change the result
+		}
+	}
+	return heard.unguarded()
+}
+
+func (r *rules) askGuardUse(ctx context.Context, client *redis.Client, i int) protocol.GuardUse {
+	cmds := protocol.ReadGuardUse(r.KeysOf(i).State())
+	sendInTurn(ctx, client, cmds)
+	return protocol.ParseGuardUse(cmds)
+}
