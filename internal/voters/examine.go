@@ -133,7 +133,7 @@ func (vs *Voters) newcomer(findings []*Finding) *Voters {
 			continue
 		}
 		switch f.fault = cmp.Or(f.fault, fresh.twins(i)); {
-		case f.fault != nil:
+		case f.fault != nil, fresh.claims[i].kind == damaged:
 			fresh.nodes[i].state = unfit
 		case fresh.claims[i].kind == unclaimed:
 			fresh.claims[i] = claim{kind: ownNonce} // its first write

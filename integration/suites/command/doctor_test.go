@@ -68,6 +68,7 @@ func TestDoctorNoticesNodesThatAnswerAndRefuseLocks(t *testing.T) {
 		{"NOPERM this user has no permissions to run the 'evalsha' command", "grant it +evalsha", "evalsha"},
 	} {
 		ns := redlocktest.Start(t, 3)
+		look(t, ns, nil, cli.ExitOK, "ready", "--wait", "30")
 		ns.Node(0).Fail(c.says, c.command)
 		ns.Node(1).Fail(c.says, c.command)
 		out, _ := look(t, ns, nil, cli.ExitIncomplete, "doctor")
