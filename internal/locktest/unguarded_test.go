@@ -8,7 +8,6 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
 
@@ -34,11 +33,6 @@ func useAndClose(t *testing.T, p *Pool) {
 	require.NoError(t, p.Close())
 }
 
-func runInit(t *testing.T, ps Peers) {
-	ps.locked(func(x *peer.Faulty) { x.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" })
-	require.NoError(t, voters.Init(bg, newClients(t, ClientOptions(ps)), "lock:"))
-}
-
 func TestACommandLeavesServicesWithoutAGuardAlone(t *testing.T) {
 	type history struct {
 		before func(*testing.T, Peers)
@@ -51,6 +45,7 @@ func TestACommandLeavesServicesWithoutAGuardAlone(t *testing.T) {
 		"after init":                     {before: runInit},
 		"after init, an earlier release": {before: runInit, after: earlierRelease},
 		"one server has restarted":       {after: func(ps Peers) { ps[0].Reboot(false); ps[1:].delay(20 * time.Millisecond) }},
+		"a restart after init":           {before: runInit, after: func(ps Peers) { ps[0].Reboot(false) }},
 		"the guard was turned off":       {before: func(t *testing.T, ps Peers) { useAndClose(t, guarded(t, ps)); hdel(ps, "marker") }},
 	}, func(t *testing.T, _ string, h history) {
 		ps := blankPeers(t, 3)

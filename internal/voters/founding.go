@@ -30,6 +30,8 @@ type ruling struct {
 	until  time.Duration // nonceOnly: no vote before then, if that is known; monotonic
 }
 
+func (r ruling) forbidsWrites() bool { return r.action == listen || r.action == keepOut }
+
 type action uint8
 
 const (

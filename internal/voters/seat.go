@@ -151,7 +151,7 @@ func (v *Voter) keepRoster(c Conn) bool {
 func (v *Voter) writeRoster(c Conn) bool {
 	vs, s := v.vs, &v.seat
 	m := v.found.Marker
-	if !vs.mayWriteRoster(m, v.server.run) {
+	if !vs.mayWriteRoster(m, v.server.run) || m.IsCleared() && vs.rule(v.index).forbidsWrites() {
 		return true
 	}
 	w := vs.roster.Next(v.index, vs.presence(), vs.Clock.Wall())
