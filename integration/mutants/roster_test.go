@@ -1,5 +1,62 @@
 package mutants
 
-var rosterMutants = []mutant{}
+const (
+	rosterTests  = "internal/roster"
+	rosterSteps  = rosterTests + "/steps.go"
+	rosterStatus = rosterTests + "/status.go"
+	rosterTable  = rosterTests + "/table.go"
+	seatSteps    = "internal/voters/seat.go"
+)
+
+var (
+	earlySeat       = "it votes before its wait is over"
+	witnessInReach  = check{locktest, "TestAnEvictedServerKeepsNoLockAlive", "the lock outlasts the wait"}
+	evictionInRound = check{locktest, "TestAGrantIsTakenBackWhenTheSameRoundShowsAnEviction", "two owners"}
+	noRoster        = one(seatSteps, "return r.Guard > 0 && len(r.Nodes) >= roster.MinSeats &&", "return false &&")
+)
+
+func witnessRule(assertion string) check {
+	return check{rosterTests, "TestAWaitBeginsWhenAMajorityOfOthersWasReadAgain", assertion}
+}
+
+var rosterMutants = []mutant{
+	{"roster: there is none", noRoster, check{locktest, "TestTwoServersOfOneSeatNeverBothVote", "both vote"}},
+	{"roster: an evicted server's answers count",
+		one("internal/node/proof.go", "case op.MayCreate() && !e.seated:", "case false:"), witnessInReach},
+	{"roster: an evicted server bridges", one("internal/voters/renewal.go", "case v.Seat().Contends:", "case false:"), witnessInReach},
+	{"roster: a confirmation from a lapse counts", one("eviction.go", "g.confirmedAt = lapse.From", ""),
+		check{locktest, "TestAConfirmationCountsOnlyForATermWithoutWitnesses", "the lock outlasts the wait"}},
+	{"roster: a grant from a lapse counts", one("eviction.go", "if r.verdict == undecided &&", "if false &&"), evictionInRound},
+	{"roster: only inspections read it",
+		one(seatSteps, "clock.Elapsed(v.seat.readAt, now) < v.vs.rosterTerm()/readsPerTerm && ", ""), evictionInRound},
+	{"roster: a claim needs no wait", one(rosterStatus, "stored && own.Served:", "stored && n.Votes:"),
+		check{locktest, "TestAVoteWithoutASeatEndsNoWait/an older client", earlySeat}},
+	{"roster: the wait leaves the term out", one(seatSteps, "Failover: r.rosterTerm()}", "}"),
+		check{locktest, "TestAVoteWithoutASeatEndsNoWait/init on it alone", earlySeat}},
+	{"roster: one witness is enough", one(rosterSteps, "case vote >= t.majority:", "case vote+1 >= t.majority:"), witnessRule("one witness")},
+	{"roster: witnesses are read once", one(rosterSteps, "w.Asked.Mono >= since && ", ""), witnessRule("not read again")},
+	{"roster: the fallback does not hear all nodes",
+		one(rosterSteps, "case lack > 0, slices.Contains(present, Unheard):", "case lack > 0:"), witnessRule("a slow node")},
+	{"roster: the fallback needs no witness", one(rosterSteps, "return answer+1 >= t.majority", "return true"),
+		check{rosterTests, "TestAPoolThatIsCutOffBeginsNoWait", "no witness is enough"}},
+	{"roster: there is no fallback", one(rosterSteps, "return answer+1 >= t.majority", "return false"),
+		check{locktest, "TestARestartBesideADeadNodeHealsAndLeavesThatItsSeat", "the restart does not heal"}},
+	{"roster: a contender has the fallback", one(rosterSteps, "return answer+1 == len(t.nodes)", "return answer+1 >= t.majority"),
+		check{locktest, "TestAnEvictedServerNeedsAllWitnessesToReturn", "behind the back of a witness"}},
+	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
+		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
+	{"roster: a pool forgets with its servers", one(rosterTable, "copy(t.view, t.kept)", "clear(t.view)"),
+		check{rosterTests, "TestAPoolRemembersAnEvictionThatTheServersForget", "forgotten"}},
+	{"roster: a stranger's is merged", one(rosterTable, "return isFounded(theirs) &&", "return false &&"),
+		check{rosterTests, "TestTheRosterOfAnotherSetIsNotMerged", "a stranger makes a quorum"}},
+	{"roster: any server is a founder", one(rosterStatus, "mayFound := n.Votes && ", "mayFound := "),
+		check{rosterTests, "TestOnlyAServerThatVotesIsAFounder", "without a vote is a founder"}},
+	{"roster: damage leaves a vacancy", one(rosterStatus, "n.Votes && n.damage == nil &&", "n.Votes &&"),
+		check{locktest, "TestAnUnreadableRosterCostsOneWait", "Problem, advice"}},
+	{"roster: an evicted server claims at once", one(rosterSteps, "return s.Contends && max", "return false && max"),
+		check{locktest, "TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew", "allVote(p)"}},
+	{"roster: a server bridges for another seat", one("attribution.go", "a.grants[i].seat != v.Seat", "false"),
+		check{locktest, "TestAServerOfAnotherSeatBridgesNoLock", "the lock outlasts its key"}},
+}
 
 var simulatedRosterMutants = []mutant{}

@@ -98,22 +98,33 @@ func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {
 
 // The holder reaches the first server and the replaced one. Its rival has the other two.
 func TestAnEvictedServerKeepsNoLockAlive(t *testing.T) {
-	inBubbles(t, map[string]time.Duration{"a witness is in reach": 0, "a witness returns just before the deadline": 29 * time.Second},
-		func(t *testing.T, _ string, alone time.Duration) {
-			ps := NewPeers(t, 3)
-			z := newZone(ps)
-			l := mustLock(t, z.pool(t))
-			if z.move(1, noSuchHost); alone > 0 {
-				z.move(0, noSuchHost)
-			}
-			require.NoError(t, testPool(t, replaced(t, ps)).Ready(bg))
-			time.Sleep(alone - time.Second)
-			z.point(0, ps[0].Dial)
-			time.Sleep(min(alone, time.Second))
-			_ = l.Extend(bg)
-			time.Sleep(guard + failover - alone)
-			require.False(t, l.Valid(), "the lock outlasts the wait of the new server")
-		})
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		l := mustLock(t, z.pool(t))
+		z.move(1, noSuchHost)
+		require.NoError(t, testPool(t, replaced(t, ps)).Ready(bg))
+		time.Sleep(guard + failover)
+		require.False(t, l.Valid(), "the lock outlasts the wait of the new server")
+	})
+}
+
+// The evicted server confirms alone, and falls silent. A witness adds its confirmation just before the deadline.
+func TestAConfirmationCountsOnlyForATermWithoutWitnesses(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		l := mustLock(t, z.pool(t))
+		z.move(0, noSuchHost)
+		z.move(1, noSuchHost)
+		require.NoError(t, testPool(t, replaced(t, ps)).Ready(bg))
+		seated := time.After(guard + failover)
+		time.Sleep(27 * time.Second)
+		z.move(2, noSuchHost)
+		z.point(0, ps[0].Dial)
+		time.Sleep(time.Second)
+		_ = l.Extend(bg)
+		<-seated
+		require.False(t, l.Valid(), "the lock outlasts the wait of the new server")
+	})
 }
 
 // With an F of 0, no inspection comes in time. The evicted server answers before the witness that shows its eviction.

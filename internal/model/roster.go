@@ -16,7 +16,7 @@ import (
 //  4. If too few others count, all that answer must be witnesses, and be a majority with the claimant: the fallback. A contender, which
 //     the other list has evicted, needs every node to answer.
 //  5. A restarted server bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
-//  6. A seat that a majority shows as vacant is taken without a wait of its own, and a voting server counts meanwhile.
+//  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest generation, and counts meanwhile.
 //
 // rosterLimitRuns has the settings in which these rules are not enough.
 //

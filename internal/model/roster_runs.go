@@ -38,6 +38,7 @@ const (
 	rosterBridgeEvicted
 	rosterBridgeContender
 	rosterForgetful
+	rosterAnyFounder
 )
 
 func (m rosterModel) run(name string, flaw rosterFlaw, says string) run {
@@ -98,7 +99,10 @@ func rosterFoundingRuns() []run {
 		claims: 2, restarts: 2, restarting: set("AB"), restored: all, timeouts: all}
 	upgrade := old
 	upgrade.vacant, upgrade.claims, upgrade.restarts = all, 3, 1
+	vacancy := rosterModel{clients: rosterLists("ABC", "ABD"), vacant: set("C"), claims: 3}
 	return []run{
+		vacancy.run("vacancy", rosterSound, "the lists differ while a seat is vacant"),
+		vacancy.run("any-founder", rosterAnyFounder, "a server without a vote takes it without a wait"),
 		old.run("old-clients", rosterSound, "one list: clients of 0249fba lock and restore votes; nodes restart and time out"),
 		upgrade.run("upgrade", rosterSound, "the same, while the keyspace gets its first roster"),
 	}
@@ -126,8 +130,6 @@ func rosterLimitRuns() []run {
 			rosterModel{clients: rosterLists("ABC", "ADE"), claims: 1}),
 		limit("old-list", "clients of 0249fba have another list",
 			rosterModel{clients: []rosterClient{{list: set("ABC")}, {list: set("ABD"), old: true}}, restored: set("D")}),
-		limit("founding", "the lists differ while a seat is vacant",
-			rosterModel{clients: two, vacant: set("C"), claims: 1}),
 		limit("restored", "two lists, and old clients or init give votes to a majority that has no roster",
 			rosterModel{clients: two, restarts: 1, restarting: set("A"), restored: set("AD")}),
 	}

@@ -123,8 +123,10 @@ func (m *rosterModel) claim(s rosterState, r rosterReading, i int, step rosterSt
 func (m *rosterModel) newClaim(s *rosterState, r rosterReading, i int, seat int8) (c rosterClaim) {
 	was, generation := s.server[i].claim, r.view[seat].generation()+1
 	switch {
-	case r.view[seat] == 0:
+	case r.view[seat] == 0 && (s.server[i].marker == rosterDone || m.flaw == rosterAnyFounder):
 		c.wait = rosterDone
+	case r.view[seat] == 0:
+		generation++
 	case m.flaw == rosterAnyStamp && was.wait != rosterDone:
 		c = was
 	default:

@@ -27,7 +27,7 @@ func (t *Table) Next(i int, present []Presence, now time.Time) Write {
 
 	// Fewer nodes could hide a record, or a stranger.
 	vote, answer := t.countLocked(present, func(int) bool { return true })
-	if n.status.Stage == Unread || vote < t.majority && (!allHeard || answer < t.majority) {
+	if n.status.Stage == Unread || present[i] < Waits || vote < t.majority && (!allHeard || answer < t.majority) {
 		return Write{}
 	}
 	next := Roster{slices.Clone(t.view), n.stored.Own}
