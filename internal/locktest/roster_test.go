@@ -98,9 +98,14 @@ func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {
 
 // The holder reaches the first server and the replaced one. Its rival has the other two.
 func TestAnEvictedServerKeepsNoLockAlive(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
+	inBubbles(t, map[string]bool{"it votes": false, "it bridges": true}, func(t *testing.T, _ string, restarts bool) {
+		ps := NewPeers(t, 3)
 		z := newZone(ps)
 		l := mustLock(t, z.pool(t))
+		if restarts {
+			ps[2].Reboot(false)
+			time.Sleep(2 * time.Second)
+		}
 		z.move(1, noSuchHost)
 		require.NoError(t, testPool(t, replaced(t, ps)).Ready(bg))
 		time.Sleep(guard + failover)

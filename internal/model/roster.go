@@ -15,7 +15,7 @@ import (
 //  3. After the wait, a majority that counts is read. If the claim still stands, it becomes held, and the server gets their records.
 //  4. If too few others count, all that answer must be witnesses, and be a majority with the claimant: the fallback. A contender, which
 //     the other list has evicted, needs every node to answer.
-//  5. A restarted server bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
+//  5. A server whose marker waits bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
 //  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest generation, and counts meanwhile.
 //
 // rosterLimitRuns has the settings in which these rules are not enough.
@@ -217,11 +217,11 @@ func (m *rosterModel) bridges(s *rosterState, r rosterReading, i int) bool {
 		return false
 	case r.old, m.flaw == rosterBridgeEvicted:
 		return true
-	case r.heard&s.lock.evicted != 0 && m.flaw != rosterForgetful:
+	case s.server[i].marker == rosterDone, r.heard&s.lock.evicted != 0 && m.flaw != rosterForgetful:
 		return false
 	}
 	c := s.server[i].claim
-	return c.record == 0 || r.stands(c) && (!c.contends || m.flaw == rosterBridgeContender)
+	return c.record == 0 || r.stands(c) && !c.contends
 }
 
 func (set rosterSet) String() (names string) {

@@ -36,7 +36,6 @@ const (
 	rosterContenderFallback
 	rosterContenderWitness
 	rosterBridgeEvicted
-	rosterBridgeContender
 	rosterForgetful
 	rosterAnyFounder
 )
@@ -75,7 +74,6 @@ func rosterRuleRuns() []run {
 		lists.run("any-stamp", rosterAnyStamp, "a new claim uses the stamp of an earlier one"),
 		lists.run("own-witness", rosterOwnWitness, "the claimant is part of its own majority"),
 		lists.run("bridge-evicted", rosterBridgeEvicted, "an evicted server bridges"),
-		lists.run("bridge-contender", rosterBridgeContender, "a contender bridges"),
 		bridging.run("bridging", rosterSound, "servers restart and bridge beside an evicted one that makes no claim"),
 		bridging.run("forgetful", rosterForgetful, "a holder forgets an eviction together with the node that bridges"),
 		restart.run("restart", rosterSound, "a server restarts empty; no lock is bridged, and all nodes answer a fallback"),

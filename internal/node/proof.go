@@ -132,22 +132,8 @@ func (n *Node) proven(a *answer, e evidence) protocol.Answer {
 		return protocol.Failed(cmp.Or(n.voter.NoMandate(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
-	case op.MayCreate() && !e.seated:
-		return withoutVote(op, a.Answer, cmp.Or(n.voters.Why(n.index), n.voters.Doubt()))
+	case op.MayCreate() && !e.seated && !a.Revoked: // its marker votes, so it may serve other clients, and cannot bridge
+		return protocol.Failed(cmp.Or(n.voters.Why(n.index), n.voters.Doubt()))
 	}
 	return a.Answer
-}
-
-// withoutVote returns the answer of a server whose marker votes, but that has no seat. A renewal is answered as by any waiting server. An
-// acquire counts as unanswered, so that its key and its place in the queue are undone.
-func withoutVote(op protocol.Op, a protocol.Answer, why error) protocol.Answer {
-	switch {
-	case !op.Renews():
-		return protocol.Failed(why)
-	case a.Kind == protocol.Granted, a.Kind == protocol.Refilled:
-		a.Kind, a.Why = protocol.NoVoteOurs, why
-	case a.Kind == protocol.Denied && !a.Revoked:
-		a.Kind, a.Why = protocol.NoVote, why
-	}
-	return a
 }

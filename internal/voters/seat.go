@@ -75,6 +75,9 @@ func (v *Voter) Seat() roster.Status {
 	return v.vs.roster.Status(v.index, v.seat.last.Run)
 }
 
+// lacksOnlySeat returns whether the server would vote but for the roster. It bridges no lock, for it may still grant them to others.
+func (v *Voter) lacksOnlySeat() bool { return v.seat.last.Votes && !v.Seat().Counts() }
+
 // AskRoster returns a command to send in front of requests that leave now, and to pass to HeardRoster before their answers are used. It
 // returns nil if the last reading will do. A server without a seat is always asked, so that it counts as soon as any client has seated it.
 func (v *Voter) AskRoster(now clock.Instant) *redis.StringCmd {

@@ -323,8 +323,9 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
 	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout
 	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, awaited, why, until })
-	began := s == waiting && !v.waits
-	if v.waits = s == waiting; began {
+	waits := s == waiting && !v.lacksOnlySeat()
+	began := waits && !v.waits
+	if v.waits = waits; began {
 		vs.Pool.BeganToWait(v.index)
 	}
 	if awaited {
