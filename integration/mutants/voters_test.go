@@ -31,8 +31,8 @@ var voterMutants = []mutant{
 	{"counters not given to a node that lost its own",
 		one(restore, "v.writeVote(c, counters)", "v.writeVote(c, nil)"),
 		check{locktest, "TestANodeIsHealedWithTheHighestCountersOfAMajority", "any three of the four others"}},
-	{"counters that nobody can tell do not leap",
-		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()/2) {", "	if highest <= fence.Max+micros {"),
+	{"counters that nobody can tell do not advance",
+		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()) {", "	if highest <= fence.Max+micros {"),
 		check{locktest, "TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway", "last.Fence()"}},
 
 	// Clients that disagree.

@@ -239,7 +239,7 @@ func TestTheOnlyNodeKeepsALockThatOutlivesTheOldMaster(t *testing.T) {
 	}
 }
 
-// Of what the replica did not get, its clock keeps the fences apart; where the old master's was far ahead, an hour does.
+// Of what the replica did not get, its clock keeps the fences apart; where the old master's was far ahead, the counters advance.
 func TestFencesRiseOverAFailoverOfTheOnlyNode(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 10 * time.Second, time.Minute, 24 * time.Hour} {
 		onGroups(t, 1, func(t *testing.T, gs []*group) {

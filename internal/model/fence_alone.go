@@ -5,7 +5,7 @@ import "fmt"
 // The fences of a single node (N = 1). No other node can give its counters back. The servers' clocks keep the fences in order, because a
 // new run votes no sooner than a guard after the last lock of the old run. This is not enough if the counters are ahead of the clocks,
 // because some clock was once wrong. Then a fence is the counter plus one, and a replica has missed the last fences. So such counters
-// leap by an hour, in the same step that writes the nonce of a new run.
+// advance by the length of the wait, in the same step that writes the nonce of a new run.
 //
 // The model keeps each counter as its distance ahead of true time. So a tick takes one off it, and a counter behind every clock counts as
 // none. A lock adds a microsecond, so there is at most one lock in a tick. Old masters behave, and nodes vote, as the marker's model
@@ -14,13 +14,13 @@ import "fmt"
 // aloneRules are the parameters of a model, the faults that may happen in it, and the rules of the protocol that it breaks.
 type aloneRules struct {
 	guard, failover int8
-	hour            int8 // how far counters leap
 	apart           int8 // a server's clock is right, or ahead by this much
 	spoilt          int8 // how far the counters are ahead at the start; aloneNothing: there are none
 	empty           bool // a new run may begin without counters
 
-	noLeap       bool // counters never leap
-	leapWithVote bool // they leap when the node gets its vote
+	noSkip       bool // counters never advance
+	skipWithVote bool // they advance when the node gets its vote
+	leap         bool // as in older clients, they advance by much more than a wait, once they are half a guard ahead
 }
 
 type aloneState struct {
@@ -40,6 +40,7 @@ type aloneServer struct {
 
 const (
 	aloneNothing = -1
+	aloneLeap    = 24
 	aloneMost    = 100 // a node whose counters are this far ahead has no vote
 )
 
@@ -65,7 +66,7 @@ func (r aloneRules) next(s aloneState, step func(string, aloneState)) {
 	if to := s; s.serves > 0 && to.lock(&to.old) {
 		step(fmt.Sprintf("a lock of the old master with fence %d", to.newest), to)
 	}
-	if s.copied > aloneMost-r.hour {
+	if s.copied > aloneMost-aloneLeap {
 		return
 	}
 	for _, clock := range []int8{0, r.apart} {
@@ -83,16 +84,19 @@ func (r aloneRules) next(s aloneState, step func(string, aloneState)) {
 // begins returns a server at the start of a new run, with its nonce.
 func (r aloneRules) begins(count, clock int8) aloneServer {
 	at := aloneServer{count, clock, r.guard + r.failover}
-	if !r.leapWithVote {
-		at = r.leap(at)
+	if !r.skipWithVote {
+		at = r.skip(at)
 	}
 	return at
 }
 
-// leap returns the server with its counters an hour higher, if they are ahead of its clock by more than half a guard.
-func (r aloneRules) leap(at aloneServer) aloneServer {
-	if at.count > at.clock+r.guard/2 && !r.noLeap {
-		at.count += r.hour
+// skip returns the server with its counters a wait higher, if they were a guard ahead of its clock when they were copied, a tick ago.
+func (r aloneRules) skip(at aloneServer) aloneServer {
+	switch {
+	case r.leap && at.count > at.clock+r.guard/2:
+		at.count += aloneLeap
+	case !r.noSkip && at.count+1 >= at.clock+r.guard:
+		at.count += r.guard + r.failover
 	}
 	return at
 }
@@ -121,8 +125,8 @@ func (r aloneRules) tick(s aloneState) aloneState {
 // waited returns the server a tick later.
 func (r aloneRules) waited(at aloneServer) aloneServer {
 	at.count = later(at.count)
-	if at.waits == 1 && r.leapWithVote {
-		at = r.leap(at)
+	if at.waits == 1 && r.skipWithVote {
+		at = r.skip(at)
 	}
 	at.waits = max(at.waits-1, 0)
 	return at

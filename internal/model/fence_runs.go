@@ -62,7 +62,7 @@ func fenceRuns() (all []run) {
 
 // aloneRun returns a run of a single node whose counters are too far ahead at the start, unless change sets them right.
 func aloneRun(name string, convicted bool, says string, change func(*aloneRules)) run {
-	r := aloneRules{guard: 4, failover: 2, hour: 8, apart: 3, spoilt: 9}
+	r := aloneRules{guard: 6, failover: 2, apart: 5, spoilt: aloneLeap}
 	change(&r)
 	return run{"fence/alone/" + name, says, convicted, func(limit int) result { return explore(r, limit) }}
 }
@@ -73,11 +73,13 @@ func aloneRuns() []run {
 			func(*aloneRules) {}),
 		aloneRun("empty", false, "the same with counters that are right at first, and may all be lost",
 			func(r *aloneRules) { r.spoilt, r.empty = aloneNothing, true }),
-		aloneRun("no-leap", true, "counters that are ahead do not leap", func(r *aloneRules) { r.noLeap = true }),
-		aloneRun("leap-with-vote", true, "they are compared with the clock when the node gets its vote, not before",
-			func(r *aloneRules) { r.leapWithVote = true }),
+		aloneRun("leap", true, "counters that are half a guard ahead leap far, and are lost",
+			func(r *aloneRules) { r.spoilt, r.empty, r.leap = aloneNothing, true, true }),
+		aloneRun("no-skip", true, "counters that are ahead do not advance", func(r *aloneRules) { r.noSkip = true }),
+		aloneRun("skip-with-vote", true, "they are compared with the clock when the node gets its vote, not before",
+			func(r *aloneRules) { r.skipWithVote = true }),
 		aloneRun("limit/clocks", true, "an old master's clock is a guard ahead, and its last locks were long ago",
-			func(r *aloneRules) { r.apart, r.spoilt = 4, aloneNothing }),
+			func(r *aloneRules) { r.apart, r.spoilt = r.guard, aloneNothing }),
 		aloneRun("limit/spoilt-and-lost", true, "counters that were far ahead are lost",
 			func(r *aloneRules) { r.empty = true }),
 	}

@@ -164,12 +164,13 @@ func TestOnlyClocksHelpWhereNoMajorityIsSteady(t *testing.T) {
 	keepsNear(t, "heal unread, clocks agree")
 }
 
-func TestCountersOfTheOnlyNodeThatAreAheadLeap(t *testing.T) {
+func TestCountersOfTheOnlyNodeThatAreAheadSkipTheLostFences(t *testing.T) {
 	const fell = "a later owner has no higher fence"
 	holds(t, "fence/alone/safe")
 	holds(t, "fence/alone/empty")
-	breaks(t, "fence/alone/no-leap", fell)
-	breaks(t, "fence/alone/leap-with-vote", fell)
+	breaks(t, "fence/alone/leap", fell)
+	breaks(t, "fence/alone/no-skip", fell)
+	breaks(t, "fence/alone/skip-with-vote", fell)
 	breaks(t, "fence/alone/limit/clocks", fell)
 	breaks(t, "fence/alone/limit/spoilt-and-lost", fell)
 }

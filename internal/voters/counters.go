@@ -142,10 +142,11 @@ func (vs *Voters) Damaged(i int) error {
 	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.KeysOf(i).State())
 }
 
-// leap returns counters for a node that lost its own, when too few others can tell them. known are those that are known. Lost counters are
-// nearly always below the server's clock by the time it votes again. If the known ones are so far ahead of the clock that this may not be
-// true, all counters leap an hour.
-func (v *Voter) leap(c Conn, known map[string]string) (counters map[string]string, ok bool) {
+// skipLost returns counters for a node that may have lost the last fences, when too few others can tell them. known are those that are
+// known. If the clocks agree to within a guard, the server's clock passes the lost fences during the wait, and nothing is to do. Counters
+// that are further ahead stem from a wrong clock, or from an older client that has added an hour. They advance by the length of the wait:
+// more would increase their lead, and fences would fall after a later loss of all data.
+func (v *Voter) skipLost(c Conn, known map[string]string) (counters map[string]string, ok bool) {
 	counters, micros, ok := v.readCounters(c)
 	if !ok {
 		return nil, false
@@ -158,12 +159,12 @@ func (v *Voter) leap(c Conn, known map[string]string) (counters map[string]strin
 		f, _ := strconv.ParseUint(counter, 10, 64)
 		highest = max(highest, f)
 	}
-	if highest <= micros+uint64(v.vs.Guard.Microseconds()/2) {
+	if highest <= micros+uint64(v.vs.Guard.Microseconds()) {
 		return known, true
 	}
-	leapt := fence.Text(highest + uint64(time.Hour.Microseconds()))
+	skipped := fence.Text(highest + uint64(v.vs.watch.Microseconds()))
 	for _, stripe := range fence.StripeNames {
-		counters[stripe] = leapt
+		counters[stripe] = skipped
 	}
 	return counters, true
 }

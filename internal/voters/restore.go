@@ -69,7 +69,7 @@ func (v *Voter) restore(c Conn, s standing) {
 		v.dueAt = min(v.dueAt, now+vs.Timeout)
 		counters, byClock, ok := vs.collected(v.index, max(v.since, v.seat.since))
 		if ok && byClock && len(vs.nodes) > 1 { // the only node has done so with its nonce
-			counters, ok = v.leap(c, counters)
+			counters, ok = v.skipLost(c, counters)
 		}
 		if ok {
 			v.writeVote(c, counters)
@@ -97,7 +97,7 @@ func (v *Voter) writeNonce(c Conn, n protocol.Note) {
 	var counters map[string]string
 	if len(vs.nodes) == 1 {
 		var ok bool
-		if counters, ok = v.leap(c, nil); !ok {
+		if counters, ok = v.skipLost(c, nil); !ok {
 			return
 		}
 	}
