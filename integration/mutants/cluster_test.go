@@ -44,7 +44,7 @@ var clusterMutants = []mutant{
 		fewWitnessesToWait,
 		secondOwner("TestATakeoverThatReachesOnlyOneOtherMasterGetsNoVote/one process")},
 	{"cluster: a master that wins its slot back keeps its vote",
-		one(slotSteps, " || back && v.found.Marker.Run() == v.server.run", ""),
+		returnUnseen,
 		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
 	{"cluster: further slots vote without the first",
 		one(slotRules, "vs.claims.count(ownVote) > 0", "true"),

@@ -1,5 +1,68 @@
 package mutants
 
-var witnessMutants = []mutant{}
+const (
+	failback = "internal/voters/failback.go"
+	ownClock = "internal/voters/ownclock.go"
 
-var simulatedWitnessMutants = []mutant{}
+	resumedVM    = "TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects"
+	strayingName = "TestANameThatStraysCostsItsServerNoWait/"
+)
+
+// The edits that the simulator must notice as well.
+var (
+	returnUnseen    = one(failback, "if tookOver {", "if tookOver && false {")
+	resyncsIgnored  = one(mandate, "|| !unbroken &&", "|| false && !unbroken &&")
+	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(v.vs.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(v.vs.Guard.Microseconds()/2) {")
+	resumedVMWaits  = one(ownClock, "return f.brief", "return f.whole")
+	runsNotCompared = one("internal/voters/baselines.go", "j.excess > b.tolerance", "false")
+)
+
+// witnessMutants edit the rules for masters that return, and for pauses of our own clock.
+var witnessMutants = []mutant{
+	{"fail-back: a successor is forgotten", returnUnseen, secondOwner("TestAMasterThatReturnsWaitsIfThePoolSawItsSuccessorVote")},
+	{"fail-back: full resyncs are ignored", resyncsIgnored, secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
+	{"fail-back: resyncs add up",
+		one(failback, "return c.Exchange(store)", "return store != nil"),
+		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
+	{"fail-back: an unbroken mandate proves nothing",
+		one(mandate, "|| !unbroken &&", "|| (true || unbroken) &&"),
+		needlessWait("TestReplicasThatResyncWithinAMandateCostNoWait")},
+	{"fail-back: a server without a vote is a successor",
+		one(failback, "if tookOver {", "if tookOver || true {"),
+		needlessWait(strayingName + "to an empty server")},
+	{"fail-back: a server that votes at once is a successor",
+		one(failback, "now-vs.Guard", "now"),
+		needlessWait(strayingName + "to an unknown voter")},
+	{"fail-back: another node's server is a successor",
+		one(failback, "other != v &&", "false &&"),
+		needlessWait(strayingName + "to a voter, for long")},
+	{"counters leap by an hour", countersLeap, check{locktest, "TestFencesRiseOverAFailoverToASlowClockAndALossOfData", "a fence falls"}},
+
+	{"paused VM: it always costs the whole wait", resumedVMWaits, check{locktest, resumedVM, "the length of the pause"}},
+	{"paused VM: one clock is enough",
+		one(ownClock, ">= enoughClocks", ">= 1"),
+		check{locktest, resumedVM, "the length of the pause"}},
+	{"paused VM: a clock that objects is ignored",
+		one(ownClock, " && !f.disputed", ""),
+		check{locktest, resumedVM, "the length of the pause"}},
+	{"paused VM: a wrong rate passes for one",
+		one(ownClock, "f.streak >= rateStreak", "false"),
+		check{locktest, "TestOurOwnWrongRateCostsTheWholeWait", "a wrong rate passes"}},
+	{"paused VM: the correction shortens a node's wait",
+		one(ownClock, "v.ownFault.whole", "v.ownFault.brief"),
+		check{locktest, "TestAStepOfAllClocksShortensNoWait", "it votes early"}},
+	{"paused VM: restarts hide it", runsNotCompared, secondOwner("TestAPauseDuringWhichAllServersRestartEndsOurLocks")},
+	{"paused VM: a new run's clock is blamed",
+		one(clocks, "if check.jump.acrossRuns {", "if false {"),
+		check{locktest, "TestANewRunWithAnotherClockIsNotBlamedForAStep", "a clock is blamed"}},
+}
+
+func needlessWait(test string) check { return check{locktest, test, "a needless wait"} }
+
+var simulatedWitnessMutants = []mutant{
+	{"simulated: fail-back: a successor is forgotten", returnUnseen, simulatedOwner("fail-back-seen")},
+	{"simulated: fail-back: full resyncs are ignored", resyncsIgnored, simulatedOwner("fail-back-unseen")},
+	{"simulated: counters leap by an hour", countersLeap, check{"integration/sim", simScenario + "slow-successor", "fence"}},
+	{"simulated: paused VM: it always costs the whole wait", resumedVMWaits, check{"integration/sim", simScenario + "resumed", "after a pause"}},
+	{"simulated: paused VM: restarts hide it", runsNotCompared, simulatedOwner("restart-in-pause")},
+}

@@ -125,6 +125,17 @@ func (n *node) promote(r replica) (old *process) {
 	return old
 }
 
+// failBack gives the node back to an old master, in its old run and with its old data. All replicas copy these.
+func (n *node) failBack(old *process) {
+	n.w.logf("  ! %s fails back", n.name)
+	was := old.server()
+	n.crash()
+	n.keys, n.fields = was.Snapshot()
+	n.start(snapshot)
+	n.Do(func() { n.Run, n.Promoted = was.Run, was.Promoted })
+	n.Resync(2)
+}
+
 // retire ends an old master's time: it stops, or becomes a replica.
 func (n *node) retire(old *process, demoted bool) {
 	for _, c := range n.w.clients {

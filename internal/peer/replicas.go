@@ -11,6 +11,12 @@ import (
 type stream struct {
 	offset, acknowledged int64
 	written              time.Time // when offset last rose
+	fullSyncs            int
+}
+
+// Resync lets n replicas copy all of the master's data. If they had deserted it, they follow it again.
+func (s *Server) Resync(n int) {
+	s.Do(func() { s.stream.fullSyncs, s.Deserted = s.stream.fullSyncs+n, false })
 }
 
 // replicate adds a write to the stream.
@@ -41,6 +47,7 @@ func (s *Server) connectedReplicas() int { return atoi(s.Info["connected_slaves"
 func (s *Server) describeReplicas(fields map[string]string) {
 	s.acknowledge(false)
 	fields["master_repl_offset"] = strconv.FormatInt(s.stream.offset, 10)
+	fields["sync_full"] = strconv.Itoa(s.stream.fullSyncs)
 	for i := range s.connectedReplicas() {
 		fields["slave"+strconv.Itoa(i)] = fmt.Sprintf("ip=10.0.2.%d,port=6379,state=online,offset=%d,lag=0", i+1, s.stream.acknowledged)
 	}

@@ -19,6 +19,8 @@ type baselines struct {
 
 	unsettled jump        // the largest that no check has settled
 	check     *clockCheck // the last one in which that jump was counted
+
+	tolerance time.Duration // if not 0, last is of the run before, and this run's clock may be so far ahead of it
 }
 
 // horizon is how far back the history goes.
@@ -26,9 +28,14 @@ const horizon = time.Hour
 
 // compare takes a new reading, and returns whether it proves a new jump.
 func (b *baselines) compare(d clock.Drift, s Sample) (jumped bool) {
-	if b.last.Micros == 0 {
-		b.upper, b.lower, b.last = s, s, s
-		return false
+	if b.last.Micros == 0 || b.tolerance > 0 {
+		j := measure(d, ahead, b.last, s)
+		if jumped = b.last.Micros != 0 && j.excess > b.tolerance; jumped {
+			j.acrossRuns = true
+			b.unsettled = j
+		}
+		b.upper, b.lower, b.last, b.tolerance = s, s, s, 0
+		return jumped
 	}
 	up, down := measure(d, ahead, b.upper, s), measure(d, behind, b.lower, s)
 	if jumped = up.proven() || down.proven(); jumped {
@@ -99,6 +106,12 @@ func (b *baselines) oldest(limit time.Duration) Sample {
 		}
 	}
 	return b.last
+}
+
+// forNewRun returns the baselines with which the node's next run begins. If all servers restart while our VM is paused, only the last
+// readings of their earlier runs can show the pause.
+func (b *baselines) forNewRun(tolerance time.Duration) baselines {
+	return baselines{last: b.last, tolerance: tolerance}
 }
 
 // restart forgets all but the last reading.

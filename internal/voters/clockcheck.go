@@ -49,7 +49,7 @@ const (
 	undecided              // nobody is blamed
 	probablyTheirs         // the suspect is reported
 	theirs                 // and it loses its vote for all clients
-	ours                   // we correct our clock, and take no new lock for guard + F
+	ours                   // we correct our clock, and pause new locks, see ownFault
 )
 
 // clockFault says why a node is excluded.
@@ -167,13 +167,15 @@ func (vs *Voters) closeCheck(check *clockCheck) {
 	check.outcome = result
 	vs.checks.Add(1)
 	if result == ours {
-		for i := range vs.nodes {
-			n := &vs.nodes[i]
-			n.excluded, n.clockFault, n.quietUntil, n.compare = 0, nil, 0, true
-		}
 		by := check.ourError()
+		how, missed := "stood still for", by
+		if check.jump.direction == behind {
+			how, missed = "went ahead by", 0
+		}
+		vs.blameOurClockLocked(check, now, missed)
 		vs.mu.Unlock()
-		vs.correctOurClock(check.jump.direction, by)
+		vs.Pool.ClockMissed(missed)
+		vs.Pool.Report(Event{Kind: ClockWrong, Why: reason.Format("our own clock %s %v, by most of the nodes' clocks", how, by.Round(time.Millisecond))})
 	} else {
 		event, isNews := vs.settleSuspectLocked(check, now)
 		vs.mu.Unlock()
@@ -234,6 +236,10 @@ func (t testimony) outcome(majority int, repeated bool) outcome {
 // settleSuspectLocked excludes the suspect of a check that has ended, and returns what to tell the operator. vs.mu must be held.
 func (vs *Voters) settleSuspectLocked(check *clockCheck, now time.Duration) (_ Event, isNews bool) {
 	n := &vs.nodes[check.suspect]
+	if check.jump.acrossRuns { // another machine has another clock, which has expired no key
+		n.excluded, n.clockFault, n.compare = 0, nil, true
+		return Event{}, false
+	}
 	known := pending
 	if earlier, ok := n.clockFault.(clockFault); ok && now < n.quietUntil {
 		known = earlier.reported
@@ -266,16 +272,4 @@ func (check *clockCheck) ourError() time.Duration {
 		}
 	}
 	return most
-}
-
-// correctOurClock is called when our own clock stood still or ran at a wrong rate; the nodes' clocks deviated in the given direction. For
-// guard + F no new lock is taken.
-func (vs *Voters) correctOurClock(nodes direction, by time.Duration) {
-	how, missed := "stood still for", by
-	if nodes == behind {
-		how, missed = "went ahead by", 0
-	}
-	vs.barred.Store(int64(vs.Clock.Mono() + missed + vs.watch))
-	vs.Pool.ClockMissed(missed)
-	vs.Pool.Report(Event{Kind: ClockWrong, Why: reason.Format("our own clock %s %v, by most of the nodes' clocks", how, by.Round(time.Millisecond))})
 }

@@ -27,9 +27,13 @@ func (v *Voter) Compare(s Sample) bool {
 	if corrected := vs.Clock.Corrected(); corrected != v.missed {
 		b.shift(corrected - v.missed)
 		v.missed = corrected
-		return true // our clock was put forward, perhaps during this reading; the next one shows what this one would have
+		return !v.wasInFlight(s) // our clock was put forward, perhaps during this reading; the next one shows what this one would have
+	}
+	if v.wasInFlight(s) {
+		return false
 	}
 	if vs.restartsClock(v.index) {
+		v.testifyLate(s)
 		v.settleClock()
 	}
 	if clock.Elapsed(b.last.Heard, s.Asked) > vs.readingLasts() {
@@ -66,6 +70,10 @@ func (vs *Voters) readingLasts() time.Duration {
 	}
 	return max(vs.Guard, 2*vs.term())
 }
+
+// hiddenPause returns how far a new run's clock may be ahead of the last one's before we suspect a pause of ours. A node bridges a lock
+// only while more than F is left of it, so a pause of F has not expired its key.
+func (vs *Voters) hiddenPause() time.Duration { return max(vs.Failover, maxSkew) }
 
 // settleClock drops the readings that would show again what a check has settled.
 func (v *Voter) settleClock() {

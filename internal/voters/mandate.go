@@ -25,6 +25,10 @@ type mandate struct {
 	lease    witness.Lease
 	replicas replicas // as last seen
 
+	// What the last probe says of a fail-back, see failback.go.
+	returned bool             // the master may have had a successor
+	resyncs  protocol.Resyncs // the count to store; empty if there is no new one, or no mandate
+
 	nextAt    time.Duration // when the next probe is due; monotonic
 	overdue   bool          // the last probe found little left of the mandate, or nothing
 	overdueAt time.Duration // since when; monotonic
@@ -54,6 +58,9 @@ const (
 	// waitSlack is how late an idle server notices that WAIT has timed out, with the default hz of 10.
 	waitSlack = 100 * time.Millisecond
 )
+
+const reasonResynced = reason.Text("all its replicas have resynchronised in full, so one may have been the master meanwhile: it waits as " +
+	"after a failover. To avoid that, keep two replicas and restart one at a time")
 
 // term returns how long a mandate lasts.
 func (vs *Voters) term() time.Duration { return max(vs.Failover, minTerm) }
@@ -91,6 +98,8 @@ func (vs *Voters) ReplicaWait() (longest time.Duration) {
 // fault returns why the master's answers do not count now; nil if they do.
 func (m *mandate) fault(vs *Voters) error {
 	switch {
+	case m.returned:
+		return reasonResynced
 	case m.left(vs) > 0:
 		return nil
 	case m.replicas.garbled:
@@ -110,12 +119,13 @@ func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 	}
 
 	// 1. Probe. If acquires wait for the result, WAIT asks the replicas to acknowledge at once. Only their offsets are evidence.
-	before, write := replicationInfo(), m.write(vs, i)
-	cmds, after, blocks := []redis.Cmder{before, write}, before, time.Duration(0)
+	stored := redis.NewStringCmd(ctx, "hget", vs.KeysOf(i).State(), protocol.ResyncsField) // first, so that it is not newer than INFO
+	before, write := redis.NewStringCmd(ctx, "info"), m.write(vs, i)
+	cmds, after, blocks := []redis.Cmder{stored, before, write}, before, time.Duration(0)
 	var wait *redis.Cmd
 	if !m.hurried && m.noWait == nil && len(m.replicas.online) > 0 && (m.overdue || m.left(vs) <= 0) {
 		limit := max(time.Millisecond, vs.Timeout/4)
-		wait, after = redis.NewCmd(ctx, "wait", m.replicas.needed(), limit.Milliseconds()), replicationInfo()
+		wait, after = redis.NewCmd(ctx, "wait", m.replicas.needed(), limit.Milliseconds()), redis.NewStringCmd(ctx, "info")
 		cmds, blocks, m.hurried = append(cmds, wait, after), limit+waitSlack, true
 	}
 	m.nextAt = began.Mono
@@ -134,12 +144,22 @@ func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 	if offset := parseCount(infoFields(before.Val())["master_repl_offset"]); offset != unreadable {
 		m.probes = append(m.probes[:min(len(m.probes), maxProbes-1)], probe{began, offset})
 	}
-	m.replicas = parseReplicas(infoFields(after.Val()))
+	s, unbroken := parseInfo(after.Val(), true), m.left(vs) > 0
+	m.replicas = s.replicas
 	m.lease.Renew(m.replicas.witnesses(m.probes), m.replicas.needed())
 	left := m.lease.Left(vs.term(), began)
 	m.probes = slices.DeleteFunc(m.probes, func(p probe) bool { return vs.term()-clock.Elapsed(p.began, began) <= left })
 
-	// 3. Plan the next probe.
+	// 3. Look for a fail-back.
+	m.resyncs = ""
+	if then := protocol.Resyncs(stored.Val()); m.left(vs) > 0 {
+		m.returned = m.returned || !unbroken && then.Since(m.replicas.fullSyncs, s.process) >= max(1, m.replicas.present(vs.term()))
+		if count := protocol.NewResyncs(m.replicas.fullSyncs, s.process); count != then {
+			m.resyncs = count
+		}
+	}
+
+	// 4. Plan the next probe.
 	now := vs.Clock.Mono()
 	switch ample := m.left(vs) >= 2*every; {
 	case ample:
@@ -186,7 +206,7 @@ func (v *Voter) keepMandate(c Conn) bool {
 		return true
 	}
 	lapsed := v.fault == nil && !m.overdue && m.left(vs) <= 0 // a suspend does not show in nextAt
-	if (lapsed || vs.Clock.Mono() >= m.nextAt) && !m.renew(vs, v.index, c) {
+	if (lapsed || vs.Clock.Mono() >= m.nextAt) && (!m.renew(vs, v.index, c) || !v.checkResyncs(c)) {
 		return false
 	}
 	v.adviseOnce(m.noWait)

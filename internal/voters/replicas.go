@@ -16,6 +16,8 @@ type replicas struct {
 	good      int64     // those that count for min-replicas-to-write
 	offset    int64     // the end of the master's replication stream
 	online    []replica // those that have the data, and follow the stream
+	copying   int64     // those that are getting the data
+	fullSyncs int64     // how often one has begun to; 0 if INFO does not say
 	garbled   bool      // a field that we need is missing or unreadable
 }
 
@@ -35,13 +37,16 @@ func parseReplicas(f map[string]string) replicas {
 	if good, ok := f["min_slaves_good_slaves"]; ok {
 		r.required, r.good = true, parseCount(good)
 	}
+	r.fullSyncs = max(0, parseCount(f["sync_full"]))
 	r.garbled = r.connected == unreadable || r.offset == unreadable
 	for i := range min(r.connected, maxReplicas) {
 		row := f["slave"+strconv.FormatInt(i, 10)]
 		state, offset := rowField(row, "state"), parseCount(rowField(row, "offset"))
 		lag, err := strconv.ParseInt(rowField(row, "lag"), 10, 32) // negative after the clock was set back
 		switch {
-		case state != "" && state != "online": // it is copying the data
+		case rowField(row, "type") == "rdb-channel": // Valkey's second connection to a replica that is copying
+		case state != "" && state != "online":
+			r.copying++
 		case state == "" || offset == unreadable || offset > r.offset || err != nil:
 			r.garbled = true
 		default:
@@ -92,6 +97,17 @@ func (r replicas) witnesses(probes []probe) (asked []clock.Instant) {
 		}
 	}
 	return asked
+}
+
+// present returns how many replicas copy the data, or were heard within limit. A master lists one that is cut off until repl-timeout.
+func (r replicas) present(limit time.Duration) int64 {
+	n := r.copying
+	for _, each := range r.online {
+		if each.lag <= limit {
+			n++
+		}
+	}
+	return n
 }
 
 // silence returns the least lag of a replica. ok is false if INFO shows none.

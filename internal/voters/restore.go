@@ -63,7 +63,7 @@ func (v *Voter) restore(c Conn, s standing) {
 		v.dueAt = min(v.dueAt, now+inspectOthers)
 	case s == cleared && seatedAt == 0:
 		v.writeVote(c, nil)
-	case vs.check.Load() != nil || vs.Barred() > 0: // a guard cannot be measured by a clock in doubt
+	case v.doubtsOurClock(): // a guard cannot be measured by a clock in doubt
 		v.dueAt = min(v.dueAt, now+inspectOthers)
 	default:
 		v.dueAt = min(v.dueAt, now+vs.Timeout)
@@ -111,7 +111,7 @@ func (v *Voter) writeVote(c Conn, counters map[string]string) {
 
 // replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
 func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
-	mark := protocol.Mark{Key: v.keys.State(), From: v.found, To: to, Counters: counters}
+	mark := protocol.Mark{Key: v.keys.State(), From: v.found, To: to, Counters: v.withResyncs(counters)}
 	if to.Marker.IsVote() && v.vs.roster != nil {
 		w, stands := v.vs.roster.Serve(v.index, v.seat.witnessed)
 		if mark.Roster = protocol.Swap(w); !stands {

@@ -51,6 +51,7 @@ type jump struct {
 	from, to    Sample
 	least, most time.Duration // the bounds that the round trips leave
 	excess      time.Duration // of least over the allowance
+	acrossRuns  bool          // from is of the run before, so the readings may be of two clocks
 }
 
 // measure returns the jump from a to b. Its bounds hold at any round-trip time: a long one only widens them.
@@ -59,7 +60,7 @@ func measure(d clock.Drift, dir direction, a, b Sample) jump {
 	if dir == behind {
 		least, most = -most, -least
 	}
-	return jump{dir, a, b, least, most, least - allowance(d, clock.Elapsed(a.Asked, b.Heard))}
+	return jump{direction: dir, from: a, to: b, least: least, most: most, excess: least - allowance(d, clock.Elapsed(a.Asked, b.Heard))}
 }
 
 // proven returns whether neither the drift nor the round trips explain the jump: that clock or ours is wrong.

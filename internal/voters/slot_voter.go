@@ -15,7 +15,6 @@ const (
 	inspectSlot   = time.Second      // between inspections of a slot, unless F is short
 	longestCensus = 30 * time.Second // between censuses
 	censusesPerF  = 3
-	maxReplaced   = 8
 )
 
 // slotState is a voter's progress with the rules of slot.go.
@@ -25,9 +24,6 @@ type slotState struct {
 	censusAt clock.Instant    // when it came
 	fresh    bool             // it has led to this connection, which is not inspected yet
 	reign    reign
-	left     protocol.Run   // the first with witnesses that we have left, until one is confirmed
-	replaced []protocol.Run // those after which another was
-	seenAt   time.Duration  // the last inspection; monotonic
 
 	// paused is why the node's answers are none. Unlike a denial that erases no confirmation, so holders can bridge their locks afterwards.
 	paused  error
@@ -92,29 +88,16 @@ func (s *slotState) weigh() {
 	}
 	r.lease.Renew(asked, s.shard.toCount())
 	r.confirmed = r.confirmed || len(asked) >= s.shard.toBegin()
-	if r.confirmed && s.left != "" && s.left != r.run {
-		s.replaced = append(s.replaced[max(0, len(s.replaced)-maxReplaced+1):], s.left)
-	}
-	if r.confirmed {
-		s.left = ""
-	}
 }
 
 // setSlot stores what an inspection has shown of a slot. It runs between setServer and setMarker.
 func (v *Voter) setSlot(got view) {
 	s, now := &v.slot, v.vs.Clock.Mono()
 	if s.reign.run != v.server.run {
-		if s.reign.lease != (witness.Lease{}) {
-			s.left = cmp.Or(s.left, s.reign.run)
-		}
 		if s.reign = (reign{run: v.server.run, seen: v.vs.Clock.Now()}); s.fresh {
 			s.reign.slack = v.vs.Failover
 		}
 	}
-	if now-s.seenAt > v.vs.watch { // the slot may have moved back, and waited, while this pool was idle
-		s.left, s.replaced = "", nil
-	}
-	s.seenAt = now
 	s.shard, s.fresh = got.shard, false
 	if s.weigh(); s.reign.unbegun {
 		v.since, v.dating, s.reign.unbegun = now, dating{}, false
@@ -123,18 +106,6 @@ func (v *Voter) setSlot(got view) {
 	s.mayVoid, s.voided = got.shard.migrating && got.extent == readAll, got.shard.migrating && s.voided
 	if v.dueAt = now + min(inspectSlot, v.vs.censusEvery()/2); got.pause != nil && !got.shard.migrating {
 		v.dueAt = 0 // a failover is often over in a moment
-	}
-}
-
-// checkSlot makes a slot wait anew that migrates, or is back in a run that another had replaced. It runs after setMarker.
-func (v *Voter) checkSlot() {
-	s := &v.slot
-	back := v.fault == nil && slices.Contains(s.replaced, v.server.run)
-	if back {
-		s.replaced = slices.DeleteFunc(s.replaced, func(r protocol.Run) bool { return r == v.server.run })
-	}
-	if s.shard.migrating || back && v.found.Marker.Run() == v.server.run {
-		v.revoke()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/witness"
 )
 
 const (
@@ -52,6 +53,10 @@ type Voter struct {
 	clocks baselines     // readings of this run's clock
 	missed time.Duration // by our own, when they were made
 	stats  atomic.Pointer[ClockStats]
+
+	// Guarded by Voters.mu, for other nodes use them, too.
+	succession witness.Succession
+	ownFault   *ownFault // the last one; nil if our clock was never wrong
 }
 
 // Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
@@ -236,17 +241,17 @@ func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
 		v.setRoster(got.stored, asked)
 		v.setMarker(got.stored)
 	}
-	if got.shard.id != "" {
-		v.checkSlot()
+	if got.shard.migrating {
+		v.revoke()
 	}
 }
 
-// setServer stores which server an inspection has shown. Clocks can be compared only within one run.
+// setServer stores which server an inspection has shown.
 func (v *Voter) setServer(s server) {
 	other := s.run != v.server.run
 	v.server = s
 	if other {
-		v.clocks = baselines{}
+		v.clocks = v.clocks.forNewRun(v.vs.hiddenPause())
 		v.seat.last.Run = 0
 		v.mandate = mandate{}
 	}
@@ -269,6 +274,7 @@ func (v *Voter) setMarker(s protocol.State) {
 	}
 	v.found = s
 	v.checkWitnesses()
+	v.checkSuccession()
 	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.waitBegan()))
 }
 
@@ -305,7 +311,7 @@ func (v *Voter) decide(c Conn) {
 func (v *Voter) chooseMarker() {
 	until := v.vs.excludedUntil(v.index)
 	switch {
-	case v.fault != nil:
+	case v.fault != nil, v.found.Marker.IsVote() && v.vs.isRevoked(v.index):
 		v.wantedMarker = protocol.Unmatched
 	case v.vs.Clock.Mono() < until:
 		v.wantedMarker = protocol.Unmatched

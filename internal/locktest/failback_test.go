@@ -1,0 +1,166 @@
+package locktest
+
+import (
+	"maps"
+	"strconv"
+	"testing"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// leadTo moves the group's name, and cuts the connections to the server that had it.
+func (g *group) leadTo(p *peer.Faulty) {
+	g.mu.Lock()
+	old := g.master
+	g.master = p
+	g.mu.Unlock()
+	old.Cut()
+}
+
+// resync leaves a master with so many replicas, after so many more full resynchronisations.
+func resync(p *peer.Faulty, replicas, full int) {
+	p.Do(func() {
+		p.Info = maps.Clone(p.Info)
+		p.Info["connected_slaves"], p.Info["min_slaves_good_slaves"] = strconv.Itoa(replicas), strconv.Itoa(replicas)
+	})
+	p.Resync(full)
+}
+
+// requireWaitsFor checks that a pool gets "a" only after l has ended, and within a wait.
+func requireWaitsFor(t *testing.T, p *Pool, l *Lock) {
+	t.Helper()
+	require.True(t, l.Valid())
+	_, err := lockWithin(p, wait+3*time.Second)
+	require.NoError(t, err)
+	require.False(t, l.Valid(), "two owners")
+}
+
+func TestAMasterThatReturnsWaitsIfThePoolSawItsSuccessorVote(t *testing.T) {
+	inBubbles(t, map[string]bool{"replicated": true, "standalone": false}, func(t *testing.T, _ string, replicated bool) {
+		gs := newGroups(t, 1)
+		if !replicated {
+			gs[0].now().Info = nil
+		}
+		p := groupPool(t, gs)
+		warm(t, p)
+		old := gs[0].promote(func(*peer.Faulty) {})
+		old.Cut()
+		lockAndUnlock(t, p, "a")
+		l := mustLock(t, pinned(t, gs[0].now()), WithLease(20*time.Second))
+		gs[0].leadTo(old)
+		requireWaitsFor(t, p, l)
+	})
+}
+
+func TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced(t *testing.T) {
+	type row struct {
+		replicas int
+		newPool  bool
+	}
+	inBubbles(t, map[string]row{
+		"a new pool": {2, true}, "a pool that stayed": {2, false}, "the first replica is back": {1, true},
+	}, func(t *testing.T, _ string, r row) {
+		gs := newGroups(t, 1)
+		p := pinned(t, gs[0].now())
+		warm(t, p)
+		old := gs[0].promote(desert)
+		l := mustLock(t, groupPool(t, gs), WithLease(20*time.Second))
+		if r.newPool {
+			require.NoError(t, p.Close())
+			p = pinned(t, old)
+		}
+		resync(old, r.replicas, r.replicas)
+		requireWaitsFor(t, p, l)
+		mustTryLock(t, pinned(t, old), "it waits only once")
+	})
+}
+
+func TestCheckSeesAMasterThatMayHaveReturned(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		warm(t, groupPool(t, gs))
+		resync(gs[0].now(), 2, 2)
+		h, err := groupPool(t, gs).Check(bg)
+		require.NoError(t, err)
+		require.Contains(t, h.Nodes[0].Problem, "resynchronised in full")
+	})
+}
+
+func TestReplicasThatResyncInTurnCostNoWait(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		for range 4 {
+			p := groupPool(t, gs)
+			require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
+			require.NoError(t, p.Close())
+			resync(gs[0].now(), 2, 1)
+		}
+	})
+}
+
+func TestReplicasThatResyncWithinAMandateCostNoWait(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		warm(t, groupPool(t, gs))
+		resync(gs[0].now(), 2, 2)
+		time.Sleep(failover / 3)
+		require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
+	})
+}
+
+func TestANameThatStraysCostsItsServerNoWait(t *testing.T) {
+	type row struct {
+		toNode, known bool // it leads to another node's server, which the pool has seen under that node's name
+		lasts         time.Duration
+	}
+	inBubbles(t, map[string]row{
+		"to an empty server":   {false, true, 40 * time.Second},
+		"to an unknown voter":  {true, false, 10 * time.Second},
+		"to a voter, for long": {true, true, 50 * time.Second},
+	}, func(t *testing.T, _ string, r row) {
+		gs := newGroups(t, 3)
+		founder := groupPool(t, gs)
+		warm(t, founder)
+		require.NoError(t, founder.Close())
+		own, other, dead := gs[0].now(), gs[1].now(), NewPeer(t, 101)
+		dead.Refuse()
+		if !r.toNode {
+			other = NewPeer(t, 102)
+			other.Flush()
+		}
+		p := groupPool(t, gs)
+		if r.known {
+			warm(t, p)
+		}
+		gs[1].leadTo(dead)
+		warm(t, p)
+		time.Sleep(2 * time.Second)
+		gs[0].leadTo(other)
+		time.Sleep(r.lasts)
+		require.Equal(t, r.toNode, p.Stats().Nodes[0].Votes)
+		gs[0].leadTo(own)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
+	})
+}
+
+func TestFencesRiseOverAFailoverToASlowClockAndALossOfData(t *testing.T) {
+	for _, behind := range []time.Duration{guard * 9 / 10, guard * 11 / 10} {
+		onGroups(t, 1, func(t *testing.T, gs []*group) {
+			last := uint64(0)
+			visit := func() {
+				p := groupPool(t, gs)
+				l := mustLock(t, p)
+				require.Greater(t, l.Fence(), last, "a fence falls")
+				last = l.Fence()
+				require.NoError(t, p.Close())
+			}
+			visit()
+			gs[0].promote(desert)
+			gs[0].now().Step(-behind)
+			visit()
+			gs[0].now().Reboot(false)
+			visit()
+		})
+	}
+}
