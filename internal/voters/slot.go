@@ -2,6 +2,7 @@ package voters
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,7 +26,7 @@ import (
 //  4. A further slot gets its vote only once some slot votes under our settings.
 //
 // A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that voids the
-// marker. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
+// marker, see failback.go. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
 //
 // This file has the rules, and slot_voter.go the steps.
 
@@ -33,10 +34,12 @@ import (
 const minSlotVersion = 7
 
 const (
-	reasonMigrating   = reason.Text("its slot is migrating: no vote until that is finished or abandoned, and a wait after it")
-	reasonSlotMoved   = reason.Text("its slot has moved to another master")
-	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others")
-	reasonFirstSlot   = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
+	reasonSlotMoved = reason.Text("its slot has moved to another master, which votes after a wait (restart guard + failover time)")
+	reasonMigrating = reason.Text("its slot is migrating, which can lose locks: no vote until that is finished or abandoned, and for a wait " +
+		"(restart guard + failover time) after it. When you reshard, leave the votes' slots in place, or move one at a time and run redlock ready in between")
+	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others. " +
+		"No vote until that ends: bring the master back, or promote its replica")
+	reasonFirstSlot = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
 
 // shard is what an inspection has shown of a slot's master.
@@ -127,8 +130,13 @@ func (r *rules) unwitnessed(s shard, have int, st standing) error {
 	if !r.needsWitnesses(s) || have >= need {
 		return nil
 	}
-	return reason.Format("%d of the %d other masters must confirm within %v that its master owns the slot: check that they can be reached",
-		need, len(s.masters)-1, r.Failover)
+	lacks := fmt.Sprintf("%d of the %d other masters must confirm within %v that its master owns the slot", need, len(s.masters)-1, r.Failover)
+	const repair = "bring back each dead master or promote its replica, and check that this client reaches all masters"
+	if st < cleared {
+		return reason.Format("it is new, restarted or failed over, and its wait cannot begin while an earlier master may still count: %s. "+
+			"It votes %v after they have: %s", lacks, Readable(r.watch), repair)
+	}
+	return reason.Format("%s, for that master may have been replaced. No vote until they do: %s", lacks, repair)
 }
 
 // IsWitnessed returns whether a census is enough for the server that has answered node i's Inspection.
