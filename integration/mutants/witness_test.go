@@ -29,7 +29,7 @@ var witnessMutants = []mutant{
 		needlessWait("TestReplicasThatResyncWithinAMandateCostNoWait")},
 	{"fail-back: a server without a vote is a successor",
 		one(failback, "if tookOver {", "if tookOver || true {"),
-		needlessWait(strayingName + "to an empty server")},
+		needlessWait("TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait")},
 	{"fail-back: a server that votes at once is a successor",
 		one(failback, "now-vs.Guard", "now"),
 		needlessWait(strayingName + "to an unknown voter")},

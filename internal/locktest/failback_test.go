@@ -108,15 +108,28 @@ func TestReplicasThatResyncWithinAMandateCostNoWait(t *testing.T) {
 	})
 }
 
+func TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		p, own, empty := groupPool(t, gs), gs[0].now(), NewPeer(t, 101)
+		empty.Flush()
+		warm(t, p)
+		gs[0].leadTo(empty)
+		time.Sleep(40 * time.Second)
+		requireNoQuorum(t, p, "a")
+		gs[0].leadTo(own)
+		time.Sleep(2 * time.Second)
+		require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
+	})
+}
+
 func TestANameThatStraysCostsItsServerNoWait(t *testing.T) {
 	type row struct {
-		toNode, known bool // it leads to another node's server, which the pool has seen under that node's name
-		lasts         time.Duration
+		known bool // it leads to another node's server, which the pool has seen under that node's name
+		lasts time.Duration
 	}
 	inBubbles(t, map[string]row{
-		"to an empty server":   {false, true, 40 * time.Second},
-		"to an unknown voter":  {true, false, 10 * time.Second},
-		"to a voter, for long": {true, true, 50 * time.Second},
+		"to an unknown voter":  {false, 10 * time.Second},
+		"to a voter, for long": {true, 50 * time.Second},
 	}, func(t *testing.T, _ string, r row) {
 		gs := newGroups(t, 3)
 		founder := groupPool(t, gs)
@@ -124,10 +137,6 @@ func TestANameThatStraysCostsItsServerNoWait(t *testing.T) {
 		require.NoError(t, founder.Close())
 		own, other, dead := gs[0].now(), gs[1].now(), NewPeer(t, 101)
 		dead.Refuse()
-		if !r.toNode {
-			other = NewPeer(t, 102)
-			other.Flush()
-		}
 		p := groupPool(t, gs)
 		if r.known {
 			warm(t, p)
@@ -137,7 +146,7 @@ func TestANameThatStraysCostsItsServerNoWait(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		gs[0].leadTo(other)
 		time.Sleep(r.lasts)
-		require.Equal(t, r.toNode, p.Stats().Nodes[0].Votes)
+		require.True(t, p.Stats().Nodes[0].Votes)
 		gs[0].leadTo(own)
 		time.Sleep(2 * time.Second)
 		require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
