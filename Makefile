@@ -87,10 +87,11 @@ TURNS := 10
 bench-release: ## throughput and p50 as ratios to a release, 11 s a turn; make bench-release RELEASE=675668d TURNS=10
 	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
-fuzz: ## each fuzz test for a while; make fuzz FUZZTIME=10m
+# The limit is a count: when a duration ends, Go's fuzzer now and then reports its own deadline as a failure.
+fuzz: ## each fuzz test with half a million inputs; make fuzz INPUTS=10000000
 	@grep -ro --include='*_test.go' 'func Fuzz[A-Za-z]*' . | sed -E 's|(.*)/.*:func (.*)|\1 \2|' | while read -r package test; do \
-		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${FUZZTIME:-30s} $$package || exit 1; done
-	@echo "RESULT: No fuzz test fails in $${FUZZTIME:-30s}."
+		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${INPUTS:-500000}x $$package || exit 1; done
+	@echo "RESULT: No fuzz test fails on $${INPUTS:-500000} inputs."
 
 image: ## build the container image for tests from this machine's redis-server; integration/image.sh has others
 	integration/image.sh

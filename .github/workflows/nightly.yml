@@ -21,7 +21,7 @@ jobs:
           - cluster FAULTS=1000 SEED=${{ github.run_number }}
           - compat
           - failover
-          - fuzz FUZZTIME=2m
+          - fuzz INPUTS=2000000
           - model STATES=100000000
           - mutants
           - payments SEED=${{ github.run_number }}
