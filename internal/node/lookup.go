@@ -1,8 +1,6 @@
 package node
 
 import (
-	"net"
-	"net/netip"
 	"sync/atomic"
 	"time"
 )
@@ -31,18 +29,11 @@ func lookupPause(failover time.Duration) time.Duration {
 
 // lookup is the state of those dials.
 type lookup struct {
-	enabled bool          // the node's address has a host name
 	last    time.Duration // when the name was last used; monotonic
 	dialing *dialing      // nil: none is under way
 	failed  bool          // the last one has reached no server
 
 	found atomic.Value // the address that the finder gave last; dialers use it
-}
-
-func hasHostName(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	_, notAnIP := netip.ParseAddr(host)
-	return err == nil && notAnIP != nil && host != "" && host != "localhost"
 }
 
 // followName starts a lookup if one is due, or acts on its result. It never waits, and needs no timer: a connected node reads its

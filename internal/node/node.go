@@ -114,7 +114,7 @@ func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
 		events: ev, maxClockAge: vs.MaxClockAge(), arrears: new(Arrears), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(),
 		wake: make(chan struct{}, 1), ended: make(chan struct{}),
 		dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),
-		seating: new(sync.Mutex), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork, lookup: lookup{enabled: hasHostName(client.Addr)}}
+		seating: new(sync.Mutex), pace: pacer{timeout: vs.Timeout, limit: firstWork}, room: firstWork}
 }
 
 // Wake wakes the node's goroutine, if there is something to send.
