@@ -63,7 +63,7 @@ func ExampleNew() {
 		TLSConfig: &tls.Config{}, CredentialsProviderContext: iamToken})
 
 	// Sentinel: the client follows the master.
-	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "locks",
+	sentinel := redlock.NewFailoverClient(&redis.FailoverOptions{MasterName: "locks",
 		SentinelAddrs: []string{"10.0.0.1:26379", "10.0.0.2:26379", "10.0.0.3:26379"}})
 
 	// A tunnel: any dialer works, here that of a golang.org/x/crypto/ssh client.
