@@ -2,7 +2,7 @@
 MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -52,7 +52,7 @@ test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share
 
 verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
-		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' compat
+		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace compat
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
@@ -106,6 +106,10 @@ acceptance: rolling ## faults, restarts and schedules on five real nodes, with d
 rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 20m -v ./suites/presets \
 		-run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames'
+
+replace: ## replace an address by a rolling deploy under 100 held locks, and roll back, with default settings; six minutes. RTT=70ms for distant nodes
+	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 30m -v ./suites/presets \
+		-run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'
 
 FAILOVERS := 20
 

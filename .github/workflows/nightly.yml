@@ -26,6 +26,7 @@ jobs:
           - mutants
           - payments SEED=${{ github.run_number }}
           - rolling RTT=70ms
+          - replace
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
