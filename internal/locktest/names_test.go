@@ -361,3 +361,15 @@ func TestInspectCountsAServerWithTwoNamesOnce(t *testing.T) {
 		require.ErrorContains(t, err, "it is the same server as redis-0.test:6379")
 	})
 }
+
+func TestASubscriptionFollowsItsNodeToAnotherServer(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z, next := newZone(ps), replaced(t, ps)[2]
+		holder, waiter := z.pool(t), z.pool(t)
+		mustLock(t, holder)
+		go func() { _, _ = waiter.Lock(t.Context(), "a") }()
+		z.point(2, next.Dial)
+		time.Sleep(lookedUp + 5*time.Second)
+		require.Positive(t, next.Count("subscribe"), "it listens on the old server")
+	})
+}

@@ -21,7 +21,7 @@ const (
 	refusedPause = 30 * time.Second
 )
 
-const errSlotMoved = reason.Text("its slot has moved")
+const errMoved = reason.Text("its node has moved to another server")
 
 // Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection breaks
 // or ctx ends.
@@ -65,8 +65,8 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 		if c.login.isOutdated() {
 			return errNewToken
 		}
-		if seat := n.Server(); n.cluster != nil && seat != server && seat != protocol.UnknownServer {
-			return errSlotMoved // an old master keeps the subscription, but the new one would not count it
+		if seat := n.Server(); seat != server && seat != protocol.UnknownServer {
+			return errMoved // an old master keeps the subscription, but the new one would not count it
 		}
 		if silent {
 			if asked {
@@ -102,7 +102,7 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 		case reply[0] == "message", reply[0] == "smessage":
 			message(n.slot.Untag(reply[2]))
 		case reply[0] == "sunsubscribe":
-			return errSlotMoved
+			return errMoved
 		case !confirmed:
 			confirmed = true
 			ready()
