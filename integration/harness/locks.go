@@ -25,11 +25,15 @@ type Locks struct {
 	Clients   int            // processes
 	Workers   int            // goroutines in each
 	Resources int
-	Calm      bool // they only take, hold and give back, and rarely meet
+	Calm      bool     // they only take, hold and give back, and rarely meet
+	Held      int      // if positive, each is a service that keeps so many locks; see [worker.Assignment]
+	URLs      []string // their first list of nodes; nil: all of the site's, through proxies of their own
 
 	world     *World // this group is set by Start
 	store     *servers.Server
 	processes []*Process
+
+	lists [][]string // by client: the nodes of its next process. Only the schedule changes them
 
 	mu      sync.Mutex       // guards the field below
 	tallies [][]worker.Tally // by client and run
@@ -42,13 +46,16 @@ func (l *Locks) Start(w *World) {
 	w.note(func(n *judge.Notes) { n.Foreign = l.Library == worker.Redsync })
 	for i := range l.Clients {
 		name := fmt.Sprint("c", i)
+		if l.lists = append(l.lists, l.URLs); l.URLs == nil {
+			l.lists[i] = w.Connect(name)
+		}
 		a := worker.Assignment{
-			Name: name, Index: i, Library: l.Library, Nodes: w.Connect(name), Store: l.store.Addr(), Seed: w.Seed + uint64(i),
+			Name: name, Index: i, Library: l.Library, Store: l.store.Addr(), Seed: w.Seed + uint64(i),
 			TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.nodeTimeout(),
-			Workers: l.Workers, Resources: l.Resources, Calm: l.Calm,
+			Workers: l.Workers, Resources: l.Resources, Calm: l.Calm, Held: l.Held,
 		}
 		l.processes = append(l.processes, w.Spawn(name, func(run int) *exec.Cmd {
-			a.Run, a.History = run, filepath.Join(w.Dir, fmt.Sprintf("%s.%d.jsonl", name, run))
+			a.Nodes, a.Run, a.History = l.lists[i], run, filepath.Join(w.Dir, fmt.Sprintf("%s.%d.jsonl", name, run))
 			cmd := a.Command()
 			cmd.Stdout = l.listen(i, run)
 			return cmd
@@ -63,6 +70,27 @@ func (l *Locks) Ready(since time.Duration) (err error) {
 	for i, runs := range l.tallies {
 		if runs[len(runs)-1].Probed < since {
 			err = errors.Join(err, fmt.Errorf("%s gets no lock; its log: %q", l.processes[i].Name, l.processes[i].Log()))
+		}
+	}
+	return err
+}
+
+// Redeploy stops a client's process, and starts its successor with another list of nodes.
+func (l *Locks) Redeploy(client int, urls []string) error {
+	l.lists[client] = urls
+	if err := l.processes[client].Stop(); err != nil {
+		return err
+	}
+	return l.processes[client].Start()
+}
+
+// AllVote returns nil if each client counts the votes of all nodes in its list.
+func (l *Locks) AllVote() (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, runs := range l.tallies {
+		if voting := runs[len(runs)-1].Voting; voting < len(l.lists[i]) {
+			err = errors.Join(err, fmt.Errorf("%d of %d nodes vote for %s", voting, len(l.lists[i]), l.processes[i].Name))
 		}
 	}
 	return err

@@ -37,6 +37,7 @@ type Assignment struct {
 
 	Workers, Resources int
 	Calm               bool // no special cases: take, hold, give back
+	Held               int  // if positive, the client is a service: it keeps so many locks, and none of its calls should fail
 }
 
 // Command returns a command that starts this program again, as a client. The program must call Main.
@@ -51,6 +52,7 @@ type Tally struct {
 	Acquired, Failed, Lost, Writes, Refused int64
 
 	Probed time.Duration // when its last successful probe began, on the history's clock
+	Voting int           // how many nodes have a vote in its pool; 0 for another library
 }
 
 // Main returns at once, unless this process was started by [Assignment.Command]. Then it works as a client, and exits.
@@ -92,8 +94,15 @@ func client(config string) error {
 	measuring.Go(func() { rec.MeasureDelay(work) })
 	measuring.Go(func() { c.tell(work) })
 	working.Go(func() { c.probe(ctx, rand.New(rand.NewPCG(a.Seed, uint64(a.Run*1000+999)))) })
+	run := c.run
+	if a.Held > 0 {
+		run = c.serve
+	}
 	for i := range a.Workers {
-		working.Go(func() { c.run(ctx, rand.New(rand.NewPCG(a.Seed, uint64(a.Run*1000+i)))) })
+		working.Go(func() { run(ctx, rand.New(rand.NewPCG(a.Seed, uint64(a.Run*1000+i)))) })
+	}
+	for i := range a.Held {
+		working.Go(func() { c.keep(ctx, fmt.Sprintf("held:%s:%d", a.Name, i)) })
 	}
 	working.Wait()
 	// close records that this client has ended. While servers are away, it cannot give back all keys. These expire; if
@@ -116,7 +125,12 @@ type worker struct {
 }
 
 func (c *worker) tally() Tally {
-	return Tally{c.acquired.Load(), c.failed.Load(), c.lost.Load(), c.writes.Load(), c.refused.Load(), time.Duration(c.probed.Load())}
+	t := Tally{Acquired: c.acquired.Load(), Failed: c.failed.Load(), Lost: c.lost.Load(), Writes: c.writes.Load(), Refused: c.refused.Load(),
+		Probed: time.Duration(c.probed.Load())}
+	if ours, ok := c.lock.(*redlockLocker); ok {
+		t.Voting = ours.voting()
+	}
+	return t
 }
 
 // tell prints the tally five times a second, and once at the end.

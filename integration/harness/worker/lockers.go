@@ -85,6 +85,15 @@ func (l *redlockLocker) acquire(ctx context.Context, p plan) (hold, error) {
 	return h, nil
 }
 
+func (l *redlockLocker) voting() (nodes int) {
+	for _, n := range l.pool.Stats().Nodes {
+		if n.Connected && n.Votes {
+			nodes++
+		}
+	}
+	return nodes
+}
+
 func (l *redlockLocker) store(c *redis.Client) redlocktest.Store { return fencedStore{c} }
 
 func (l *redlockLocker) close() error { return l.rec.Close(l.pool) }
