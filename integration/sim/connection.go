@@ -158,7 +158,7 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, refusal s
 	}
 	for _, args := range packet {
 		n, data := l.addressee(p, args)
-		c, before, marker := false, len(reply), n.marker(p.server())
+		c, before, marker, roster := false, len(reply), n.marker(p.server()), n.roster(p.server())
 		if refusal != "" && args[0] == "evalsha" && args[1] == n.slot.LockScript().Digest {
 			reply = append(reply, "-"+refusal+"\r\n"...)
 		} else {
@@ -171,6 +171,9 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, refusal s
 		if n.marker(p.server()) != marker {
 			data.marking.Store(&args)
 			l.c.w.check.remarked(l, n, data, marker)
+		}
+		if n.roster(p.server()) != roster {
+			l.c.w.check.reseated(l, n, data, roster)
 		}
 	}
 	return reply, cut

@@ -38,6 +38,7 @@ type process struct {
 	at       atomic.Pointer[peer.Server] // its data; a failover gives the node's own server to the promoted replica
 	marking  atomic.Pointer[[]string]    // the request that has last changed its marker
 	marked   moment                      // it has last got a nonce
+	claimed  moment                      // it has last claimed a seat
 	replaced moment                      // a replica was promoted in its place
 	frozen   gate                        // it alone stands still
 	over     atomic.Bool

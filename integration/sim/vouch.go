@@ -163,7 +163,7 @@ func (k *checker) kept() {
 	lower := map[string]int{}
 	for _, n := range k.w.nodes {
 		s := n.voter()
-		if s == nil {
+		if s == nil || k.w.plan.Unused > 0 && n.lacksSeat(s) { // more servers than seats may have a marker that votes
 			continue
 		}
 		s.Do(func() {
