@@ -84,16 +84,15 @@ func (l *Locks) Redeploy(client int, urls []string) error {
 	return l.processes[client].Start()
 }
 
-// AllVote returns nil if each client counts the votes of all nodes in its list.
-func (l *Locks) AllVote() (err error) {
+// AllVote returns nil if a client counts the votes of all nodes in its list.
+func (l *Locks) AllVote(client int) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for i, runs := range l.tallies {
-		if voting := runs[len(runs)-1].Voting; voting < len(l.lists[i]) {
-			err = errors.Join(err, fmt.Errorf("%d of %d nodes vote for %s", voting, len(l.lists[i]), l.processes[i].Name))
-		}
+	runs, nodes := l.tallies[client], len(l.lists[client])
+	if voting := runs[len(runs)-1].Voting; voting < nodes {
+		return fmt.Errorf("%d of %d nodes vote for %s", voting, nodes, l.processes[client].Name)
 	}
-	return err
+	return nil
 }
 
 // Stop ends the processes, and reads the store. So the last update of each counter is checked, too.
