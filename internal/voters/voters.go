@@ -276,6 +276,9 @@ func (vs *Voters) Why(i int) error {
 		return reason.Text("it waits for the others' fence counters: no vote until a majority of the nodes is in reach")
 	case n.state == waiting && n.isNew:
 		return reason.Format("it is new, or lost its data: no vote for another %v", Readable(n.until-now))
+	case n.state == waiting && vs.Slot(i).InCluster():
+		return reason.Format("its slot has moved, or it restarted, failed over or had its clock set: no vote for another %v. "+
+			"Change one vote's master at a time, and run redlock ready in between", Readable(n.until-now))
 	case n.state == waiting:
 		return reason.Format("it restarted, failed over or had its clock set: no vote for another %v", Readable(n.until-now))
 	}
