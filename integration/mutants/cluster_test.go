@@ -53,7 +53,7 @@ var clusterMutants = []mutant{
 		one(slotRules, "vs.claims.count(ownVote) > 0", "vs.claims.count(ownVote) > 0 || vs.claims[0].kind == ownNonce"),
 		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
 	{"cluster: a pool in use follows the first seed that answers after an outage",
-		one(slotCensus, "c.members, c.inUse = others[0].addrs, false", "c.members = others[0].addrs"),
+		one(slotCensus, "c.members, c.inUse = membersOf(others[0].directory), false", "c.members = membersOf(others[0].directory)"),
 		secondOwner("TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthersAfterAnOutage/in use")},
 	{"cluster: a seed that has failed once is not awaited",
 		one(slotCensus, "s.busy && s.report == nil", "s.busy && s.report == nil && s.err == nil"),

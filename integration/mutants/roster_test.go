@@ -43,6 +43,8 @@ var rosterMutants = []mutant{
 		check{locktest, "TestARestartBesideADeadNodeHealsAndLeavesThatItsSeat", "the restart does not heal"}},
 	{"roster: a contender has the fallback", one(rosterSteps, "return answer+1 == len(t.nodes)", "return answer+1 >= t.majority"),
 		check{locktest, "TestAnEvictedServerNeedsAllWitnessesToReturn", "behind the back of a witness"}},
+	{"roster: a new address has the fallback", one(rosterSteps, "r.Entry = Newcomer", ""),
+		check{locktest, "TestANewAddressGetsNoVoteBehindTheBackOfAWitness", "taken for a restart"}},
 	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
 		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
 	{"roster: a pool forgets with its servers", one(rosterTable, "copy(t.view, t.kept)", "clear(t.view)"),

@@ -275,6 +275,6 @@ func TestASteadyNodeIsRarelyLookedAt(t *testing.T) {
 			lockAndUnlock(t, p, "a")
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.LessOrEqual(t, ps[0].Count("hget")-before, 3*7+12, "an inspection every ten seconds, and the roster every five")
+		require.LessOrEqual(t, ps[0].Count("hget")-before, 3*(7+6)+12, "an inspection and a lookup every ten seconds, and the roster every five")
 	})
 }

@@ -321,3 +321,40 @@ func TestAWitnessThatRefusesWritesKeepsNoServerOut(t *testing.T) {
 		require.Less(t, ps[0].Count("mark"), 60)
 	})
 }
+
+// The node that the new list's client cannot reach may serve the old list, together with the old server.
+func TestANewAddressGetsNoVoteBehindTheBackOfAWitness(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		ps[1].Refuse()
+		p := testPool(t, replaced(t, ps))
+		_, err := lockWithin(p, 2*wait)
+		require.ErrorContains(t, err, "have to record its seat", "a new address is taken for a restart")
+		ps[1].Accept()
+		requireWholeWait(t, busy(t, p))
+	})
+}
+
+func TestARestartHealsBesideADeadNodeForAClientWithOtherNames(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		ps[1].Refuse()
+		ps[2].Reboot(false)
+		_, err := lockWithin(newZone(ps).pool(t), wait+time.Second)
+		require.NoError(t, err)
+	})
+}
+
+func TestANameThatStraysAndReturnsHealsBesideADeadNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		p := z.pool(t)
+		warm(t, p)
+		ps[1].Refuse()
+		z.move(2, replaced(t, ps)[2].Dial)
+		time.Sleep(5 * time.Second)
+		z.move(2, ps[2].Dial)
+		_, err := lockWithin(p, wait+2*time.Second)
+		require.NoError(t, err)
+	})
+}

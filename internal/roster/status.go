@@ -61,7 +61,7 @@ func (t *Table) statusOf(i int) Status {
 	if s.Seat, s.guessed = t.choose(i, mayFound); mayFound && t.view[s.Seat].isVacant() {
 		s.Stage = Founding
 	} else {
-		s.Contends = claimed && (own.Entry == Contender && !own.Served || !n.stranger && !t.isListed(rival.Run))
+		s.Contends = claimed && (own.Entry == Contender && !own.Served || !n.stranger && !t.isListed(rival.Run) && rival.Run != n.former)
 	}
 	return s
 }
@@ -89,10 +89,20 @@ func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
 	narrow(func(k int) bool { return t.view[k].Name == n.name })
 	narrow(func(k int) bool { return k == t.view.of(n.former) })
 	narrow(isVacant)
-	narrow(func(k int) bool {
-		return !slices.ContainsFunc(t.nodes, func(other node) bool { return other.name == t.view[k].Name })
-	})
+	narrow(func(k int) bool { return !t.hasOurName(t.view[k]) })
 	guessed = len(free) > 1 && !isVacant(free[0])
 	narrow(func(k int) bool { return k == i })
 	return free[0], guessed
+}
+
+// hasOurName returns whether a record was made for a node that we know by the same name.
+func (t *Table) hasOurName(r Record) bool {
+	return slices.ContainsFunc(t.nodes, func(n node) bool { return n.name == r.Name })
+}
+
+// isNewAddress returns whether a node's claim replaces an address. Only a pool can tell that names the nodes as the roster does.
+func (t *Table) isNewAddress(n *node) bool {
+	last := t.view[n.status.Seat]
+	sameServer := last.Run == n.Run || last.Run == n.former || last.Run == n.stored.Own.Run
+	return !last.isVacant() && !sameServer && !t.hasOurName(last) && slices.ContainsFunc(t.view, t.hasOurName)
 }

@@ -37,7 +37,7 @@ func (t *Table) Next(i int, present []Presence, now time.Time) Write {
 				return Write{} // its claim depends on that
 			}
 		} else {
-			next.Seats[s.Seat] = n.claim(t.view[s.Seat], now)
+			next.Seats[s.Seat] = t.claimLocked(n, now)
 			next.Own = Claim{Record: next.Seats[s.Seat], Seat: s.Seat}
 		}
 	}
@@ -66,15 +66,18 @@ func (n *node) write(next Roster) Write {
 	return Write{n.Text, next.String()}
 }
 
-// claim returns the node's record for a seat that has this one now.
-func (n *node) claim(last Record, now time.Time) Record {
+// claimLocked returns a node's record for the seat that it should claim. t.mu must be held.
+func (t *Table) claimLocked(n *node, now time.Time) Record {
+	r := Record{t.view[n.status.Seat].next(now), n.Run, n.name, Successor}
 	switch {
 	case n.status.Stage == Founding:
-		return Record{1, n.Run, n.name, Founder}
+		r.Generation, r.Entry = 1, Founder
 	case n.status.Contends:
-		return Record{last.next(now), n.Run, n.name, Contender}
+		r.Entry = Contender
+	case t.isNewAddress(n):
+		r.Entry = Newcomer
 	}
-	return Record{last.next(now), n.Run, n.name, Successor}
+	return r
 }
 
 // yieldsLocked returns whether an evicted server leaves the seat alone for now. A replaced master may be in use for another term, and must
@@ -145,7 +148,8 @@ func (t *Table) isWitnessedLocked(i int, present []Presence, since time.Duration
 		return true
 	case lack > 0, slices.Contains(present, Unheard):
 		return false
-	case s.Contends: // this is no restart, and the other side may still reach the nodes that we do not
+	case s.Contends, s.Record.Entry == Newcomer && s.Record.Name == t.nodes[i].name:
+		// This is no restart, and the other list's clients may still reach the nodes that we do not.
 		return answer+1 == len(t.nodes)
 	}
 	return answer+1 >= t.majority

@@ -229,9 +229,9 @@ func (v *Voter) seatedAt(marked standing) (at time.Duration, why error) {
 }
 
 const (
-	reasonUnwitnessed = reason.Text("the other nodes have to record its seat before its wait begins: no vote until a majority of the nodes is in reach")
+	reasonUnwitnessed = reason.Text("the other nodes have to record its seat before its wait begins: repair or replace those that are out of reach")
 	reasonContended   = reason.Text("two servers contend for its seat, because clients list different addresses: it votes within two waits after " +
-		"all clients have the same list, if the other nodes are in reach")
+		"all clients have the same list; repair or replace nodes that are out of reach")
 )
 
 // isOpenEnded returns whether a wait with this reason may last for any time. An idle pool does not stay for it, and so evicts nobody.
