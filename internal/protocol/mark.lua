@@ -23,6 +23,9 @@ if ARGV[3] == ROSTER_FIELD then
   if (redis.call('HGET', KEYS[1], ROSTER_FIELD) or '') ~= ARGV[4] then
     return marker
   end
+  if marker == ARGV[2] then -- a full server still renews locks, so it must be a witness. A script that has written may go on writing
+    redis.pcall('PEXPIRE', KEYS[1] .. ':probe', '1')
+  end
   redis.call('HSET', KEYS[1], ROSTER_FIELD, ARGV[5])
   first = 6
 end

@@ -133,6 +133,15 @@ func TestScriptRefillsAKeyOnAFullServer(t *testing.T) {
 	})
 }
 
+func TestScriptStoresARosterOnAFullServer(t *testing.T) {
+	inRealShell(t, func(t *testing.T, s shell) {
+		s.expect(`mark redlock:node "" m roster "" r1`, "1")
+		require.NoError(t, s.c.ConfigSet(bg, "maxmemory", "1").Err())
+		defer s.c.ConfigSet(bg, "maxmemory", "0")
+		require.Contains(t, s.expect("mark redlock:node m m roster r1 r2", "1"), "= r2")
+	})
+}
+
 // A server may refuse the commands that queues need. It then has no queues, but grants and releases as usual.
 func TestScriptNeedsNoQueues(t *testing.T) {
 	for _, refused := range []string{"-zadd", "-zrange", "-zrem", "-publish", "-pexpire", "-zadd -zrange -zrem -publish"} {
