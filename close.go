@@ -54,6 +54,8 @@ func (p *Pool) Close() error {
 	giveUp := q.clock.Mono() + 2*q.timeout
 	firstHalf, cancel := context.WithTimeout(context.Background(), q.timeout)
 	defer cancel()
+	most, cancel := context.WithTimeout(context.Background(), 2*q.timeout-q.timeout/4)
+	defer cancel()
 	whole, cancel := context.WithTimeout(context.Background(), 2*q.timeout)
 	defer cancel()
 
@@ -76,7 +78,7 @@ func (p *Pool) Close() error {
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.
-	q.voters.FinishHealing(firstHalf.Done()) // or else short-lived clients would leave a restarted node without its vote
+	q.voters.FinishHealing(most.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
 	if left := p.endNodes(giveUp); left > 0 {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)

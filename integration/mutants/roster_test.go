@@ -47,7 +47,7 @@ var rosterMutants = []mutant{
 		check{locktest, "TestANewAddressGetsNoVoteBehindTheBackOfAWitness", "taken for a restart"}},
 	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
 		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
-	{"roster: a pool forgets with its servers", one(rosterTable, "copy(t.view, t.kept)", "clear(t.view)"),
+	{"roster: a pool forgets with its servers", one(rosterTable, "if t.isRefounded() {", "if true {"),
 		check{rosterTests, "TestAPoolRemembersAnEvictionThatTheServersForget", "forgotten"}},
 	{"roster: a stranger's is merged", one(rosterTable, "return isFounded(theirs) &&", "return false &&"),
 		check{rosterTests, "TestTheRosterOfAnotherSetIsNotMerged", "a stranger makes a quorum"}},

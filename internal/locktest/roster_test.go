@@ -12,6 +12,7 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/locktest/scenario"
 	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
@@ -315,7 +316,7 @@ func TestAServerOfAnotherSeatBridgesNoLock(t *testing.T) {
 func TestAWitnessThatRefusesWritesKeepsNoServerOut(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		require.NoError(t, warmPool(t, ps).Close())
-		ps[:1].fail("mark", "OOM command not allowed when used memory > 'maxmemory'.")
+		ps[:1].fail("mark", "MISCONF Errors writing to the AOF file")
 		ps[2].Reboot(false)
 		requireWholeWait(t, busy(t, testPool(t, ps)))
 		require.Less(t, ps[0].Count("mark"), 60)
@@ -357,4 +358,84 @@ func TestANameThatStraysAndReturnsHealsBesideADeadNode(t *testing.T) {
 		_, err := lockWithin(p, wait+2*time.Second)
 		require.NoError(t, err)
 	})
+}
+
+// inUseForLong makes all servers successors of earlier runs.
+func inUseForLong(t *testing.T, ps Peers) {
+	p := warmPool(t, ps)
+	ps.each(func(x *peer.Faulty) { x.Reboot(true) })
+	time.Sleep(wait + 2*time.Second)
+	require.NoError(t, oneShot(p))
+}
+
+func TestAnInterruptedInitCostsOneWait(t *testing.T) {
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps[0].Fields["marker"] = string(protocol.Clearing(protocol.NewRun(ps[0].Run, ps[0].Promoted)))
+		p := foundingPool(t, ps)
+		warmOthers(t, p)
+		requireWholeWait(t, p)
+	})
+}
+
+func TestInitEndsTheWaitOfARunningPool(t *testing.T) {
+	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := foundingPool(t, ps)
+		warmOthers(t, p)
+		runInit(t, ps)
+		time.Sleep(2 * time.Second)
+		require.True(t, allVote(p))
+	})
+}
+
+func TestTheOnlyServerThatKeptItsDataKeepsItsVote(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		inUseForLong(t, ps)
+		ps[2].Refuse()
+		ps[:2].each(func(x *peer.Faulty) { x.Reboot(false) })
+		p := testPool(t, ps)
+		warmOthers(t, p)
+		ps[2].Accept()
+		time.Sleep(time.Second)
+		require.True(t, lastVotes(p))
+	})
+}
+
+func TestWhatAnIdlePoolRemembersEvictsNoLaterServers(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		inUseForLong(t, ps)
+		idle := warmPool(t, ps)
+		time.Sleep(2 * restAfter)
+		ps.each(func(x *peer.Faulty) { x.Reboot(false); x.Clear() })
+		p := busy(t, testPool(t, ps))
+		lockAndUnlock(t, idle, "a")
+		time.Sleep(guard)
+		require.True(t, allVote(p))
+	})
+}
+
+func TestAServerThatAnotherClientsNameHasEvictedHealsBesideADeadNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z := newZone(ps)
+		require.NoError(t, oneShot(z.pool(t)))
+		require.NoError(t, oneShot(newZone(replaced(t, ps)).pool(t)))
+		ps[1].Refuse()
+		_, err := lockWithin(z.pool(t), 2*wait)
+		require.NoError(t, err)
+	})
+}
+
+func TestAFewShortRunsHealADistantServer(t *testing.T) {
+	for trips, runs := range map[[2]time.Duration]int{{1, 40}: 2, {1, 70}: 2, {70, 70}: 2, {150, 150}: 3} {
+		runOnPeers(t, fmt.Sprintf("%d and %d ms", trips[0], trips[1]), 3, func(t *testing.T, ps Peers) {
+			require.NoError(t, warmPool(t, ps).Close())
+			ps[:2].delay(trips[0] * time.Millisecond)
+			ps[2:].delay(trips[1] * time.Millisecond)
+			ps[2].Reboot(false)
+			for range runs {
+				require.NoError(t, oneShot(testPool(t, ps)))
+				time.Sleep(time.Minute)
+			}
+			require.Contains(t, ps[2].Marker(), " votes")
+		})
+	}
 }

@@ -56,7 +56,7 @@ func (t *Table) statusOf(i int) Status {
 
 	// 2. None does. Founders that have chosen the same seat do not evict each other, as long as one is vacant.
 	claimed, rival := own.Run == n.Run, t.view[own.Seat]
-	mayFound := n.Votes && n.damage == nil && (!claimed || own.Entry == Founder && (rival.Entry <= Founder || t.isListed(rival.Run)))
+	mayFound := n.Votes && n.damage == nil && (!claimed || (own.Entry == Founder || own.Served) && (rival.Entry <= Founder || t.isListed(rival.Run)))
 	s := Status{Stage: Unseated, Damage: n.damage}
 	if s.Seat, s.guessed = t.choose(i, mayFound); mayFound && t.view[s.Seat].isVacant() {
 		s.Stage = Founding

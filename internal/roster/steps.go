@@ -72,7 +72,7 @@ func (t *Table) claimLocked(n *node, now time.Time) Record {
 	switch {
 	case n.status.Stage == Founding:
 		r.Generation, r.Entry = 1, Founder
-	case n.status.Contends:
+	case n.status.Contends && t.view[n.status.Seat].Name != n.name: // or else the name has strayed, as in a fail-back
 		r.Entry = Contender
 	case t.isNewAddress(n):
 		r.Entry = Newcomer
@@ -114,7 +114,7 @@ func (t *Table) Follow(i int, r Record, present []Presence, now time.Duration) P
 			return Witnessed
 		}
 	case t.isWitnessedLocked(i, present, 0):
-		n.spread, t.rereadFrom = spread{r, now}, max(t.rereadFrom, now)
+		n.spread = spread{r, now}
 		return Spread
 	}
 	return Spreading
@@ -124,10 +124,19 @@ func (t *Table) Follow(i int, r Record, present []Presence, now time.Duration) P
 func (t *Table) ToReread(i int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.nodes[i].Asked.Mono < t.rereadFrom
+	return t.toRereadLocked(i)
 }
 
-// Refuses says whether node i has refused the last write, as a server does whose memory is full. Then no claim waits for it.
+func (t *Table) toRereadLocked(i int) bool {
+	for j := range t.nodes {
+		if j != i && t.nodes[i].Asked.Mono < t.nodes[j].spread.at {
+			return true
+		}
+	}
+	return false
+}
+
+// Refuses says whether node i has refused the last write, as after a failed snapshot. It renews no lock either, so no claim waits for it.
 func (t *Table) Refuses(i int, refuses bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

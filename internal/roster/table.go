@@ -18,12 +18,11 @@ type Table struct {
 
 	lapses atomic.Pointer[[]Lapse] // written under mu
 
-	mu         sync.Mutex // guards the fields below
-	nodes      []node
-	kept       Seats         // the last view that seated a majority, and so was no stranger's. It outlives the servers' data
-	view       Seats         // the latest record of each seat
-	lease      witness.Lease // of every server that the view does not evict
-	rereadFrom time.Duration // a claim needs readings that are no older; monotonic
+	mu    sync.Mutex // guards the fields below
+	nodes []node
+	kept  Seats         // the last view that seated a majority, and so was no stranger's. It outlives the servers' data
+	view  Seats         // the latest record of each seat
+	lease witness.Lease // of every server that the view does not evict
 }
 
 // node is the last reading of one node, also if that is out of reach by now.
@@ -63,7 +62,7 @@ func (t *Table) Read(i int, r Reading, now clock.Instant) (news bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := &t.nodes[i]
-	awaited, changed := n.Asked.Mono < t.rereadFrom, n.Run != r.Run || n.Text != r.Text || n.Votes != r.Votes
+	awaited, changed := t.toRereadLocked(i), n.Run != r.Run || n.Text != r.Text || n.Votes != r.Votes
 	if n.Run != r.Run {
 		t.moveLocked(i, r.Run)
 	}
@@ -86,6 +85,9 @@ func (t *Table) moveLocked(i int, run ID) {
 
 // judgeLocked derives the view and each node's status from the readings. t.mu must be held.
 func (t *Table) judgeLocked(now clock.Instant) {
+	if t.isRefounded() {
+		clear(t.kept)
+	}
 	copy(t.view, t.kept)
 	for i := range t.nodes {
 		n := &t.nodes[i]
@@ -107,6 +109,18 @@ func (t *Table) judgeLocked(now clock.Instant) {
 	if seated >= t.majority {
 		copy(t.kept, t.view)
 	}
+}
+
+// isRefounded returns whether a majority has its seats by rosters that have nothing in common with the one that we have kept. All servers
+// have then lost their data while this pool was away. t.mu must be held.
+func (t *Table) isRefounded() bool {
+	anew := 0
+	for i := range t.nodes {
+		if n := &t.nodes[i]; n.Votes && n.stored.Seats.has(n.Run) && n.stored.Seats.count(t.kept.has) == 0 {
+			anew++
+		}
+	}
+	return anew >= t.majority
 }
 
 // isStranger returns whether node i's roster is that of another set of servers, whose records would evict ours. Of two rosters that have

@@ -108,13 +108,19 @@ func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark)
 	if err := client.ScriptLoad(ctx, protocol.MarkScript.Source).Err(); err != nil {
 		return protocol.State{}, err
 	}
-	cmds := mark.Commands()
-	sendInTurn(ctx, client, cmds)
-	now, replaced, err := mark.Result(cmds)
-	if err == nil && !replaced {
-		err = reason.Text("its marker has just been changed: a client is at work")
+	for range maxRosterWrites { // a waiting pool may write the roster meanwhile
+		cmds := mark.Commands()
+		sendInTurn(ctx, client, cmds)
+		now, replaced, err := mark.Result(cmds)
+		if err != nil || replaced {
+			return now, err
+		}
+		if now.Marker != mark.From.Marker || mark.Roster.To == "" {
+			break
+		}
+		mark.Roster.From = now.Roster
 	}
-	return now, err
+	return protocol.State{}, reason.Text("its marker has just been changed: a client is at work")
 }
 
 // sendInTurn sends commands until one fails. The error stays with that command.

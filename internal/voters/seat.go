@@ -154,7 +154,7 @@ func (v *Voter) keepRoster(c Conn) bool {
 func (v *Voter) writeRoster(c Conn) bool {
 	vs, s := v.vs, &v.seat
 	m := v.found.Marker
-	if !vs.mayWriteRoster(m, v.server.run) || m.IsCleared() && vs.rule(v.index).forbidsWrites() {
+	if !vs.mayWriteRoster(m, v.server.run) || m.IsByInit() && vs.rule(v.index).forbidsWrites() {
 		return true
 	}
 	w := vs.roster.Next(v.index, vs.presence(), vs.Clock.Wall())
@@ -188,7 +188,7 @@ func (v *Voter) writeRoster(c Conn) bool {
 // mayWriteRoster returns whether a server with this marker is ready for a roster: the rules of founding.go have made it ours. Init's marker
 // is about to become a vote, and a write would delay that: only a claim is worth it.
 func (vs *Voters) mayWriteRoster(m protocol.Marker, run protocol.Run) bool {
-	return m.Run() == run && (m.Settings() == vs.settings || m.IsCleared() && vs.roster.HasClaimant())
+	return m.Run() == run && (m.Settings() == vs.settings || m.IsByInit() && vs.roster.HasClaimant())
 }
 
 // followClaim begins the wait for a seat once the claim has its witnesses.
@@ -230,7 +230,7 @@ func (v *Voter) seatedAt(marked standing) (at time.Duration, why error) {
 
 const (
 	reasonUnwitnessed = reason.Text("the other nodes have to record its seat before its wait begins: repair or replace those that are out of reach")
-	reasonContended   = reason.Text("two servers contend for its seat, because clients list different addresses: it votes within two waits after " +
+	reasonContended   = reason.Text("two servers contend for its seat, because clients list different addresses, or one name has led to both: it votes within two waits after " +
 		"all clients have the same list; repair or replace nodes that are out of reach")
 )
 

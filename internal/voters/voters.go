@@ -301,6 +301,9 @@ func (vs *Voters) NotYet() string {
 		case voting:
 			lacking--
 		case waiting:
+			if isOpenEnded(n.why) {
+				continue
+			}
 			if ends = append(ends, n.until); n.isNew {
 				fresh++
 			}
