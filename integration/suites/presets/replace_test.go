@@ -86,19 +86,23 @@ func (r *replacement) run(script harness.Script) {
 	r.service = &harness.Locks{Clients: 4, Workers: 2, Resources: 4, Held: 25, URLs: r.before}
 	evidence := harness.Record(r.t, r, script, r.service)
 	summary := harness.Judge(r.t, evidence, judge.All())
-	var lost, failed []string
+	var lost, failed, timedOut []string
 	for _, rec := range evidence.Records {
 		switch text := fmt.Sprint(rec.Client, rec.Resources, " at ", rec.At-evidence.Began, ": ", rec.Text); {
 		case rec.Kind == redlocktest.Lost:
 			lost = append(lost, text)
-		case rec.Kind == redlocktest.Failed && !strings.Contains(rec.Text, context.Canceled.Error()): // a process that stops cancels its calls
+		case rec.Kind != redlocktest.Failed, strings.Contains(rec.Text, context.Canceled.Error()): // a process that stops cancels its calls
+		case strings.HasPrefix(rec.Resources[0], judge.ProbePrefix) && strings.Contains(rec.Text, "no answer"): // TryLock does not ask again
+			timedOut = append(timedOut, text)
+		default:
 			failed = append(failed, text)
 		}
 	}
 	assert.Empty(r.t, lost[:min(5, len(lost))], "%d locks were lost", len(lost))
 	assert.Empty(r.t, failed[:min(5, len(failed))], "%d calls have failed", len(failed))
+	assert.Empty(timing.Sensitive(r.t), timedOut[:min(5, len(timedOut))], "%d calls of TryLock have missed a node timeout", len(timedOut))
 	r.t.Logf("RESULT: one of %d addresses replaced: %s; %d calls failed beside %d held locks; all nodes voted %v after the last old process.",
-		len(r.before), summary.Result(), len(failed), r.service.Clients*r.service.Held, r.healed.Round(100*time.Millisecond))
+		len(r.before), summary.Result(), len(failed)+len(timedOut), r.service.Clients*r.service.Held, r.healed.Round(100*time.Millisecond))
 }
 
 // listsDiffer marks a deploy in the history. It may cost the vote of one node.
