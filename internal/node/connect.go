@@ -158,9 +158,7 @@ func (n *Node) dialInBackground(slots dialers) *dialing {
 				again.Reset(n.timeout)
 			}
 		})
-		if r.err == nil {
-			again.Stop() // a lookup takes its result only later
-		}
+		again.Stop() // a lookup takes its result only later
 		d.deliver(r)
 	})
 	return d
