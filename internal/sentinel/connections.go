@@ -31,8 +31,14 @@ func (cs *connections) keepOnly(master string) (track func(net.Conn) net.Conn) {
 		if nc == nil { // from a faulty dialer; the node reports it
 			return nil
 		}
-		return &tracked{nc, context.AfterFunc(term, func() { _ = nc.Close() })}
+		return &tracked{nc, context.AfterFunc(term, func() { hangUp(nc) })}
 	}
+}
+
+// hangUp closes a user's connection in a goroutine of which nobody would recover a panic.
+func hangUp(nc net.Conn) {
+	defer func() { _ = recover() }()
+	_ = nc.Close()
 }
 
 type tracked struct {

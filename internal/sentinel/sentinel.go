@@ -139,7 +139,7 @@ func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 		return view{}, err
 	}
 	defer nc.Close()
-	defer context.AfterFunc(ctx, func() { _ = nc.Close() })() // go-redis does not heed cancellation
+	defer context.AfterFunc(ctx, func() { hangUp(nc) })() // go-redis does not heed cancellation
 	c := redis.NewClient(&redis.Options{
 		Addr: addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return nc, nil },
 		Username: g.SentinelUsername, Password: g.SentinelPassword, Protocol: 2, DisableIdentity: true, PipelinePoolSize: -1,
