@@ -24,11 +24,11 @@ func ReadGuardUse(key string) []redis.Cmder {
 }
 
 // ParseGuardUse finds the answer to ReadGuardUse among the replies. It returns GuardUnknown if there is none.
-func ParseGuardUse(replies []redis.Cmder) GuardUse {
+func ParseGuardUse(replies []redis.Cmder) (GuardUse, error) {
 	for _, reply := range replies {
 		if reply.Name() == "evalsha" && reply.Args()[1] == GuardScript.Digest {
-			return GuardUse(reply.(*redis.StringCmd).Val())
+			return GuardUse(reply.(*redis.StringCmd).Val()), reply.Err()
 		}
 	}
-	return GuardUnknown
+	return GuardUnknown, nil
 }

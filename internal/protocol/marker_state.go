@@ -65,7 +65,11 @@ func ParseState(replies []redis.Cmder) (State, error) {
 	if err != nil && err != redis.Nil {
 		return State{}, err
 	}
-	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val(), Guard: ParseGuardUse(replies)}, nil
+	guard, err := ParseGuardUse(replies)
+	if marker == "" && err != nil { // it must not pass for a new server
+		return State{}, err
+	}
+	return State{Marker: Marker(marker), Roster: roster, note: replies[1].(*redis.StringCmd).Val(), Guard: guard}, nil
 }
 
 // Note is what a marker has no room for. It counts only for the marker that it names:

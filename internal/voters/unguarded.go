@@ -59,5 +59,6 @@ func Unguarded(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 func (r *rules) askGuardUse(ctx context.Context, client *redis.Client, i int) protocol.GuardUse {
 	cmds := protocol.ReadGuardUse(r.KeysOf(i).State())
 	sendInTurn(ctx, client, cmds)
-	return protocol.ParseGuardUse(cmds)
+	use, _ := protocol.ParseGuardUse(cmds)
+	return use
 }
