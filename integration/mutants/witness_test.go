@@ -10,7 +10,7 @@ const (
 
 // The edits that the simulator must notice as well.
 var (
-	returnUnseen    = one(failback, "if tookOver {", "if tookOver && false {")
+	returnUnseen    = one(failback, "|| overlaps) &&", "|| overlaps) && false &&")
 	resyncsIgnored  = one(mandate, "|| !unbroken &&", "|| false && !unbroken &&")
 	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(v.vs.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(v.vs.Guard.Microseconds()/2) {")
 	resumedVMWaits  = one(ownClock, "return f.brief", "return f.whole")
@@ -24,6 +24,8 @@ var witnessMutants = []mutant{
 	{"fail-back: resyncs add up",
 		one(failback, "return c.Exchange(store)", "return store != nil"),
 		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
+	{"fail-back: only a known master can return", one(failback, "overlaps := len(vs.nodes) == 1", "overlaps := false"),
+		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
 	{"fail-back: an unbroken mandate proves nothing",
 		one(mandate, "|| !unbroken &&", "|| (true || unbroken) &&"),
 		needlessWait("TestReplicasThatResyncWithinAMandateCostNoWait")},

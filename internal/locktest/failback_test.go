@@ -55,6 +55,25 @@ func TestAMasterThatReturnsWaitsIfThePoolSawItsSuccessorVote(t *testing.T) {
 	})
 }
 
+func TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor(t *testing.T) {
+	inBubbles(t, map[string]bool{"it began after the failover": true, "it was idle since": false}, func(t *testing.T, _ string, young bool) {
+		gs := newGroups(t, 1)
+		gs[0].now().Info = nil
+		p := groupPool(t, gs)
+		warm(t, p)
+		old := gs[0].promote(func(*peer.Faulty) {})
+		old.Cut()
+		lockAndUnlock(t, p, "a")
+		if time.Sleep(3 * restAfter); young {
+			p = groupPool(t, gs)
+		}
+		warm(t, p)
+		l := mustLock(t, pinned(t, gs[0].now()), WithLease(20*time.Second))
+		gs[0].leadTo(old)
+		requireWaitsFor(t, p, l)
+	})
+}
+
 func TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced(t *testing.T) {
 	type row struct {
 		replicas int

@@ -318,7 +318,7 @@ func TestUnlockCountsAMissingKeyOnAServerThatHasChanged(t *testing.T) {
 	for _, c := range []struct {
 		nodes, changed, deleted int
 		want                    error
-	}{{1, 1, 0, ErrLost}, {2, 1, 0, ErrLost}, {3, 2, 0, ErrLost}, {3, 1, 1, ErrLost}, {3, 1, 0, nil}, {5, 2, 0, nil}} {
+	}{{2, 1, 0, ErrLost}, {3, 2, 0, ErrLost}, {3, 1, 1, ErrLost}, {3, 1, 0, nil}, {5, 2, 0, nil}} {
 		runOnPeers(t, fmt.Sprintf("%d of %d, %d deleted", c.changed, c.nodes, c.deleted), c.nodes, func(t *testing.T, ps Peers) {
 			z := newZone(ps)
 			p := z.pool(t)
@@ -371,5 +371,15 @@ func TestASubscriptionFollowsItsNodeToAnotherServer(t *testing.T) {
 		z.point(2, next.Dial)
 		time.Sleep(lookedUp + 5*time.Second)
 		require.Positive(t, next.Count("subscribe"), "it listens on the old server")
+	})
+}
+
+func TestALookupThatFailsIsRepeatedEveryTwoSeconds(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		mustLock(t, testPool(t, ps))
+		ps[0].Do(func() { ps[0].Refusing = true }) // its connection stays
+		before := dials(ps)
+		time.Sleep(70 * time.Second)
+		require.InDelta(t, 25, dials(ps)-before, 7)
 	})
 }

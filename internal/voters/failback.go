@@ -10,7 +10,8 @@ import (
 // A master that was replaced may return in the same run, with its vote but without the locks of its successor. So it must wait again. A
 // pool learns of such a fail-back in two ways, and then voids the marker for all clients:
 //
-//  1. It has seen the successor take over, see witness.Succession.
+//  1. It has seen the successor take over, see witness.Succession. For the only node it is enough that another run has counted within
+//     a guard: no other node's server can be meant, and no other node covers for it.
 //  2. It gets a mandate after having none, and all replicas have resynchronised in full since the count that is stored with the marker. A
 //     replica that was promoted, or has followed one that was, cannot continue the old master's stream.
 
@@ -35,11 +36,21 @@ func (v *Voter) checkSuccession() {
 			return
 		}
 	}
-	if v.succession.Serve(run, now) && v.found.Marker.Run() == run {
+	overlaps := len(vs.nodes) == 1 && !v.server.sharded && tookOver && v.succession.Overlaps(run, unseenAfter)
+	if (v.succession.Serve(run, now) || overlaps) && v.found.Marker.Run() == run {
 		vs.nodes[v.index].revoked = true
 	}
 	if tookOver {
 		v.succession.Replace(run, unseenAfter)
+	}
+}
+
+// noteCounted tells the succession that the node votes.
+func (v *Voter) noteCounted() {
+	if v.NoMandate() == nil {
+		v.vs.mu.Lock()
+		defer v.vs.mu.Unlock()
+		v.succession.Count(v.server.run, v.inspectedAt)
 	}
 }
 

@@ -60,7 +60,7 @@ const (
 )
 
 const reasonResynced = reason.Text("all its replicas have resynchronised in full, so one may have been the master meanwhile: it waits as " +
-	"after a failover. To avoid that, keep two replicas and restart one at a time")
+	"after a failover. To avoid that, keep two replicas, restart one at a time, and run redlock ready after each")
 
 // term returns how long a mandate lasts.
 func (vs *Voters) term() time.Duration { return max(vs.Failover, minTerm) }

@@ -294,6 +294,7 @@ func (v *Voter) decide(c Conn) {
 		v.void(c, s)
 	case s == hasVote && !vs.isRevoked(v.index) && v.Seat().Counts():
 		v.fails = 0
+		v.noteCounted()
 		v.setState(voting, nil, 0)
 		for _, what := range vs.adviceFor(v.server) {
 			v.adviseOnce(what)

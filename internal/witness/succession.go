@@ -15,6 +15,7 @@ const maxRuns = 8
 type Succession struct {
 	runs    []served      // the latest last
 	watched time.Duration // the last call of Watch
+	counted served        // the last call of Count
 }
 
 type served struct {
@@ -40,6 +41,16 @@ func (s *Succession) Replace(successor protocol.Run, unseenAfter time.Duration) 
 			s.runs[i].replaced = true
 		}
 	}
+}
+
+// Count notes that a run's grants count now.
+func (s *Succession) Count(run protocol.Run, now time.Duration) {
+	s.counted = served{run: run, seen: now}
+}
+
+// Overlaps returns whether a run that does not serve the node yet follows one whose grants have counted after the given time.
+func (s *Succession) Overlaps(run protocol.Run, after time.Duration) bool {
+	return s.counted.run != "" && s.counted.run != run && s.counted.seen > after && (len(s.runs) == 0 || s.find(run) != len(s.runs)-1)
 }
 
 // Watch notes that the node is inspected now. After a gap of more than limit it forgets all replacements: a master may have returned, and
