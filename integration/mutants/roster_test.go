@@ -61,4 +61,8 @@ var rosterMutants = []mutant{
 		check{locktest, "TestAServerOfAnotherSeatBridgesNoLock", "the lock outlasts its key"}},
 }
 
-var simulatedRosterMutants = []mutant{}
+var simulatedRosterMutants = []mutant{
+	simulated("roster: there is none", "replaced-under-partition", "two owners"),
+	simulated("roster: a new address has the fallback", "deployed-into-partition", "two owners"),
+	simulated("roster: the wait leaves the term out", "init-alone", simEarlyVote),
+}

@@ -177,7 +177,7 @@ func (k *checker) kept() {
 	for r, nodes := range lower {
 		switch {
 		case nodes < k.w.plan.Nodes/2+1:
-		case k.w.plan.Class == alone, k.w.plan.Class == rollout: // the node's clock, or a leap of an hour, makes the next fence higher
+		case k.w.plan.Class == alone, k.w.plan.Class == rollout: // the node's clock, or the advance of its counters, makes the next fence higher
 		case k.w.plan.gentle():
 			k.violate(ruleKept, "%q: %d nodes have lower counters than %v", r, nodes, k.last[r])
 		case !k.w.clocksAgree():
