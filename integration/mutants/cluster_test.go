@@ -36,7 +36,7 @@ var clusterMutants = []mutant{
 		secondOwner("TestAMasterThatIsCutOffCountsForFAtMost")},
 	{"cluster: a replaced master is a witness",
 		one(slotRules, " && slices.Contains(s.masters, id)", ` && id != ""`),
-		secondOwner("TestAReplacedMasterOfAnotherShardIsNoWitness")},
+		check{"internal/voters", "TestOnlyMastersThatTheOwnerKnowsAreWitnesses", "a replaced master"}},
 	{"cluster: a wait begins without witnesses",
 		one(slotRules, "need = s.toBegin()", "need = 0"),
 		secondOwner("TestAReplicaThatTookOverWhileCutOffBeginsItsWaitWhenItIsKnown/one process")},

@@ -56,7 +56,7 @@ var rosterMutants = []mutant{
 	{"roster: damage leaves a vacancy", one(rosterStatus, "n.Votes && n.damage == nil &&", "n.Votes &&"),
 		check{locktest, "TestAnUnreadableRosterCostsOneWait", "Problem, advice"}},
 	{"roster: an evicted server claims at once", one(rosterSteps, "return s.Contends && max", "return false && max"),
-		check{locktest, "TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew", "allVote(p)"}},
+		check{locktest, "TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew", "no vote after the wait"}},
 	{"roster: a server bridges for another seat", one("attribution.go", "a.grants[i].seat != v.Seat", "false"),
 		check{locktest, "TestAServerOfAnotherSeatBridgesNoLock", "the lock outlasts its key"}},
 }

@@ -203,6 +203,7 @@ func TestOneOfTwoFoundersWins(t *testing.T) {
 
 func TestAFounderWaitsAgainWhereAForeignNonceVanishes(t *testing.T) {
 	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
+		runInit(t, ps) // for the seats, whose wait would hide that of the markers
 		markPeers(ps[:1], 1, guard, "new=1")
 		markPeers(ps[1:], 3, guard, "new=2")
 		p := guarded(t, ps)

@@ -84,6 +84,8 @@ func TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthersAfterAnOutage(t *testin
 		require.Equal(t, inUse, unlocked(p.TryLock(bg, "another")) == nil)
 		link.dial.Store(noRoute)
 		c.master(0).Cut()
+		c.bystander(1).Cut()
+		c.bystander(2).Cut()
 		game := newContest(t, mustLock(t, c.pool()))
 		game.enter(p)
 		time.Sleep(3010 * time.Millisecond) // between two censuses

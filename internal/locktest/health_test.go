@@ -139,11 +139,11 @@ func TestCheckKnowsOfAQuarantineWhoseNodeIsDown(t *testing.T) {
 
 // Two databases of one server, which has forgotten the promotion that one of the markers names. A proxy has switched to it within a connection.
 func TestTwinsWithMarkersOfDifferentRunsHaveNoVote(t *testing.T) {
-	onPeers(t, 3, func(t *testing.T, ps Peers) {
+	onPeers(t, 2, func(t *testing.T, ps Peers) { // with more, the roster would take that vote, too
 		p := warmPool(t, ps)
 		ps[0].Do(func() {
 			ps[0].Run = ps[1].Run
-			ps[0].Fields["marker"] = defaultSettings + " run=" + ps[0].Run + "-forgotten votes"
+			ps[0].Fields["marker"] = strings.Replace(defaultSettings, "n=3", "n=2", 1) + " run=" + ps[0].Run + "-forgotten votes"
 		})
 		time.Sleep(10*time.Second + 100*time.Millisecond) // one inspection
 		require.False(t, p.Stats().Nodes[0].Votes, "one server votes twice")

@@ -138,19 +138,21 @@ func TestANodeThatForgotDoesNotLetARivalIn(t *testing.T) {
 }
 
 func TestAFlushOfAMajorityIsNotAFirstUse(t *testing.T) {
-	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := guarded(t, ps)
-		lockAndUnlock(t, p, "a")
-		ps.flush()
-		_, err := p.TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
-		_, err = guarded(t, ps).TryLock(bg, "a")
-		require.ErrorIs(t, err, ErrNoQuorum)
-		require.ErrorContains(t, err, "first lock in 30.3")
-		require.Zero(t, steadies(ps))
-		time.Sleep(guardOver + time.Second)
-		require.Equal(t, 5, steadies(ps))
-	})
+	for _, n := range []int{2, 5} { // without a roster, and with one
+		onPeers(t, n, func(t *testing.T, ps Peers) {
+			p := guarded(t, ps)
+			lockAndUnlock(t, p, "a")
+			ps.flush()
+			_, err := p.TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			_, err = guarded(t, ps).TryLock(bg, "a")
+			require.ErrorIs(t, err, ErrNoQuorum)
+			require.ErrorContains(t, err, "first lock in 30.3")
+			require.Zero(t, steadies(ps))
+			time.Sleep(guardOver + time.Second)
+			require.Equal(t, n, steadies(ps))
+		})
+	}
 }
 
 // A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A alive.

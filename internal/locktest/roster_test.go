@@ -47,7 +47,7 @@ func requireWholeWait(t *testing.T, p *Pool) {
 	time.Sleep(guard + failover)
 	require.False(t, lastVotes(p), "it votes before its wait is over")
 	time.Sleep(time.Second)
-	require.True(t, allVote(p), "%+v", p.Stats().Nodes)
+	require.True(t, allVote(p), "no vote after the wait: %+v", p.Stats().Nodes)
 }
 
 func runInit(t *testing.T, ps Peers) {
