@@ -33,11 +33,13 @@ func BenchmarkAgainstRelease(b *testing.B) {
 		}
 		return perSecond, p50
 	}
-	var throughput, ofDo, latency []float64
+	var throughput, ofDo, latency, ofFirst []float64
 	for b.Loop() {
 		perSecond, _ := measure("-callers", "64")
 		calls, _ := measure("-callers", "64", "-do")
 		ofDo = append(ofDo, calls[1]/calls[0])
+		_, first := measure("-first")
+		ofFirst = append(ofFirst, first[1]/first[0])
 		_, p50 := measure("-callers", "1")
 		fmt.Printf("checkout / %s: 64 callers %.0f / %.0f pairs/s, one caller's p50 %.0f / %.0f µs\n", old.revision, perSecond[1], perSecond[0], p50[1], p50[0])
 		throughput, latency = append(throughput, perSecond[1]/perSecond[0]), append(latency, p50[1]/p50[0])
@@ -46,6 +48,7 @@ func BenchmarkAgainstRelease(b *testing.B) {
 	printRatios("throughput (higher is better)", throughput)
 	printRatios("throughput of Do", ofDo)
 	printRatios("p50 (lower is better)", latency)
+	printRatios("p50 of a new pool's first pair", ofFirst)
 	b.ReportMetric(0, "ns/op")
 }
 

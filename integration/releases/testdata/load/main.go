@@ -20,14 +20,23 @@ var byDo = flag.Bool("do", false, "call Do in place of Lock and Unlock")
 func main() {
 	prefix := flag.String("prefix", "lock:", "the key prefix")
 	callers := flag.Int("callers", 1, "how many goroutines lock")
+	first := flag.Bool("first", false, "open a new pool for each pair")
 	flag.Parse()
-	pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithKeyPrefix(*prefix))
-	check(err)
-	defer pool.Close()
+	open := func() *redlock.Pool {
+		pool, err := redlock.Open(strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithKeyPrefix(*prefix))
+		check(err)
+		return pool
+	}
+	measure := func(d time.Duration) []time.Duration { return firstPairs(open, d) }
+	if !*first {
+		pool := open()
+		defer pool.Close()
+		measure = func(d time.Duration) []time.Duration { return load(pool, *callers, d) }
+	}
 
-	load(pool, *callers, 300*time.Millisecond) // connect and warm up
+	measure(300 * time.Millisecond) // connect and warm up
 	began := time.Now()
-	times := load(pool, *callers, 1500*time.Millisecond)
+	times := measure(1500 * time.Millisecond)
 	perSecond := float64(len(times)) / time.Since(began).Seconds()
 	slices.Sort(times)
 	fmt.Println(perSecond, times[len(times)/2].Seconds()*1e6)
@@ -49,6 +58,18 @@ func load(pool *redlock.Pool, callers int, d time.Duration) []time.Duration {
 	}
 	wg.Wait()
 	return slices.Concat(times...)
+}
+
+// firstPairs returns how long it took each time to open a pool, and for its first pair.
+func firstPairs(open func() *redlock.Pool, d time.Duration) (times []time.Duration) {
+	end := time.Now().Add(d)
+	for began := time.Now(); began.Before(end); began = time.Now() {
+		pool := open()
+		check(pair(context.Background(), pool, "account"))
+		times = append(times, time.Since(began))
+		check(pool.Close())
+	}
+	return times
 }
 
 func pair(ctx context.Context, pool *redlock.Pool, resource string) error {
