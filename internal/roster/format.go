@@ -84,6 +84,7 @@ func parseNumbers(text string) (numbers []uint64, _ error) {
 	if !ok || text[end:] != checksum(text[:end]) {
 		return nil, ErrDamaged
 	}
+	numbers = make([]uint64, 0, claimLen+recordLen*strings.Count(fields, " "))
 	for field := range strings.FieldsFuncSeq(fields, func(r rune) bool { return r == ' ' || r == '.' }) {
 		n, err := strconv.ParseUint(field, 16, 64)
 		if err != nil {

@@ -131,7 +131,7 @@ func (t *Table) isStranger(i int) bool {
 	isFounded := func(s Seats) bool { return s.count(func(run ID) bool { return run != 0 }) >= t.majority }
 	return isFounded(theirs) && slices.ContainsFunc(t.nodes, func(other node) bool {
 		ours := other.stored.Seats
-		if !isFounded(ours) || ours.count(func(run ID) bool { return run != n.Run && theirs.has(run) }) > 0 {
+		if slices.Equal(ours, theirs) || !isFounded(ours) || ours.count(func(run ID) bool { return run != n.Run && theirs.has(run) }) > 0 {
 			return false
 		}
 		return cmp.Or(ours.count(t.isListed)-theirs.count(t.isListed), ours.latest().compare(theirs.latest())) > 0

@@ -123,8 +123,11 @@ func (v *Voter) enterRoster() {
 			n.state, n.until = waiting, vs.Clock.Mono()+vs.seatWait()
 		}
 	}
+	first := vs.nodes[v.index].state == unseen // its first decision will wake the others
 	vs.mu.Unlock()
-	vs.wake()
+	if !first {
+		vs.wake()
+	}
 }
 
 // keepRoster brings the node's roster up to date, and its claim one step further. It returns false if the connection broke.
