@@ -6,7 +6,7 @@ go 1.26.0
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0-20261227204124-0f3ef6d5240e
+	github.com/redlock/redlock v0.0.0-20261228085006-8ef675ff3f84
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
