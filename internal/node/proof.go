@@ -119,7 +119,8 @@ func movedAway(why error) bool {
 func (n *Node) proven(a *answer, e evidence) protocol.Answer {
 	switch op := a.to.Op; {
 	case op.Releases():
-		if !e.master || a.to.mayRunTwice() { // its first copy may have removed the token
+		a.Absent = a.Absent && (e.seated || a.Revoked) // a name may have strayed from the server that has the keys
+		if !e.master || a.to.mayRunTwice() {           // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
 	case a.Kind == protocol.NoVote, a.Kind == protocol.NoVoteOurs && e.master: // the latter may count, see round.bridge
