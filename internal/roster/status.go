@@ -87,9 +87,9 @@ func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
 	}
 	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.stranger && k == n.stored.Own.Seat })
 	narrow(func(k int) bool { return t.view[k].Name == n.name })
+	narrow(func(k int) bool { return !t.hasOurName(t.view[k]) })
 	narrow(func(k int) bool { return k == t.view.of(n.former) })
 	narrow(isVacant)
-	narrow(func(k int) bool { return !t.hasOurName(t.view[k]) })
 	guessed = len(free) > 1 && !isVacant(free[0])
 	narrow(func(k int) bool { return k == i })
 	return free[0], guessed

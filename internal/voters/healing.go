@@ -26,6 +26,7 @@ func (vs *Voters) healingLocked() bool {
 	for i := range vs.nodes {
 		n, c := &vs.nodes[i], vs.claims[i]
 		needed = needed || n.state == waiting || n.state != away && (c.kind == ownNonce || c.isForeign())
+		needed = needed || n.state == voting && vs.isFoundingLocked(i)
 		switch {
 		case n.state == unseen, n.reconnecting:
 			connecting = true

@@ -253,6 +253,11 @@ func seatError(s roster.Status, marked standing, left time.Duration) error {
 	return nil
 }
 
+// isFoundingLocked returns whether node i has yet to take its vacant seat. vs.mu must be held.
+func (vs *Voters) isFoundingLocked(i int) bool {
+	return vs.roster != nil && vs.roster.Status(i, roster.IDOf(vs.nodes[i].run)).Stage == roster.Founding
+}
+
 // presence returns what the roster needs to know of each node.
 func (vs *Voters) presence() []roster.Presence {
 	vs.mu.Lock()
