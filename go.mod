@@ -1,10 +1,10 @@
 module github.com/redlock/redlock
 
-go 1.26.0
+go 1.25.0
 
 require (
-	github.com/redis/go-redis/v9 v9.23.0
-	golang.org/x/sync v0.25.0
+	github.com/redis/go-redis/v9 v9.21.0
+	golang.org/x/sync v0.22.0
 )
 
 // Only redlocktest, cmd/redlock and tests import these.
@@ -16,11 +16,11 @@ require (
 	github.com/stretchr/testify v1.12.1
 	github.com/yuin/gopher-lua v1.1.1
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/sys v0.48.0
+	golang.org/x/sys v0.47.0
 )
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
-	go.uber.org/atomic v1.12.0 // indirect
+	go.uber.org/atomic v1.11.0 // indirect
 )

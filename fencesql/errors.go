@@ -38,7 +38,8 @@ func commitUnknown(cause string) error {
 
 // withoutDSN replaces the errors in which lib/pq quotes a malformed DSN, password included.
 func withoutDSN(err error) error {
-	if u, ok := errors.AsType[*url.Error](err); ok && u.Op == "parse" || strings.Contains(err.Error(), "in connection info string") {
+	var u *url.Error
+	if errors.As(err, &u) && u.Op == "parse" || strings.Contains(err.Error(), "in connection info string") {
 		return errors.New("the DSN of sql.Open is malformed; check its form, and escape special characters in the password")
 	}
 	return err

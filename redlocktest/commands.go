@@ -2,8 +2,6 @@ package redlocktest
 
 import (
 	"cmp"
-	"crypto/sha1"
-	"encoding/hex"
 	"fmt"
 	"maps"
 	"net"
@@ -14,6 +12,7 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // redisVersion is the version that INFO shows. The embedded server's HELLO shows the same.
@@ -141,8 +140,7 @@ func scriptError(reply, cmd string, args []string) string {
 	}
 	sha := args[0]
 	if !strings.HasPrefix(cmd, "EVALSHA") {
-		sum := sha1.Sum([]byte(args[0])) // Redis names scripts by their SHA-1
-		sha = hex.EncodeToString(sum[:])
+		sha = sha1hex.Sum(args[0])
 	}
 	return "-" + text + " script: " + sha + ", on " + at + ".\r\n"
 }

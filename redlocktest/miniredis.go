@@ -2,13 +2,12 @@ package redlocktest
 
 import (
 	"bufio"
-	"crypto/sha1"
-	"fmt"
 	"io"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // InitMiniredis lets a running miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
@@ -18,7 +17,7 @@ import (
 // remove the hook: call InitMiniredis again after them. For tests of faults, use [Start].
 func InitMiniredis(m *miniredis.Miniredis) {
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.
-	process := fmt.Sprintf("%x", sha1.Sum([]byte(m.Addr())))
+	process := sha1hex.Sum(m.Addr())
 	info := "redis_version:" + redisVersion + "\r\nrun_id:" + process + "\r\nmaxmemory:0\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid2:" + noID + "\r\n"
 	cleared := protocol.Cleared(protocol.NewRun(process, noID))
 

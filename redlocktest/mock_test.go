@@ -53,9 +53,12 @@ func TestHeldLockIsHeldUntilItIsUnlocked(t *testing.T) {
 }
 
 func TestNoMethodOfTheZeroLockPanics(t *testing.T) {
-	for method, call := range reflect.ValueOf(&redlock.Lock{}).Methods() {
+	lock := reflect.ValueOf(&redlock.Lock{})
+	for i := range lock.NumMethod() {
+		method, call := lock.Type().Method(i), lock.Method(i)
 		var args []reflect.Value
-		for in := range call.Type().Ins() {
+		for j := range call.Type().NumIn() {
+			in := call.Type().In(j)
 			arg := reflect.New(in).Elem()
 			if in == reflect.TypeFor[context.Context]() {
 				arg.Set(reflect.ValueOf(t.Context()))

@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/target"
 )
@@ -83,7 +83,7 @@ func (l NodeList) Parse() ([]nodeurl.Node, error) {
 	}
 	for i, n := range nodes {
 		if n.Server != nil { // or NewClient waits for a DNS lookup
-			n.Server.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+			n.Server.MaintNotificationsConfig = goredis.NoNotifications()
 		}
 		switch c := tlsOf(n); {
 		case l.TLS == TLSFiles{}:

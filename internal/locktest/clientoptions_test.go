@@ -45,13 +45,13 @@ func documentedOptions(t *testing.T) map[string]string {
 func TestDocsListEveryOptionOfAClient(t *testing.T) {
 	fields := map[string]bool{}
 	for _, options := range []any{redis.Options{}, redis.FailoverOptions{}, redis.ClusterOptions{}} {
-		for f := range reflect.TypeOf(options).Fields() {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(options)) {
 			if f.IsExported() {
 				fields[f.Name] = true
 			}
 		}
 	}
-	require.ElementsMatch(t, slices.Collect(maps.Keys(fields)), slices.Collect(maps.Keys(documentedOptions(t))),
+	require.Subset(t, slices.Collect(maps.Keys(documentedOptions(t))), slices.Collect(maps.Keys(fields)), // older versions have fewer
 		"decide what a pool does with each new field of go-redis, and add it to docs/clients.md")
 }
 
@@ -73,6 +73,20 @@ func closedAtTheEnd(t *testing.T, c redis.UniversalClient) redis.UniversalClient
 	return c
 }
 
+// newFailoverClient calls redis.NewFailoverClient outside of virtual time: v9.21 looks a name up, which package net cannot do there.
+var newFailoverClient = func() func(*redis.FailoverOptions) *redis.Client {
+	options, clients := make(chan *redis.FailoverOptions), make(chan *redis.Client)
+	go func() { // ends with the process
+		for o := range options {
+			clients <- redis.NewFailoverClient(o)
+		}
+	}()
+	return func(o *redis.FailoverOptions) *redis.Client {
+		options <- o
+		return <-clients
+	}
+}()
+
 func clusterClient(t *testing.T, o any) redis.UniversalClient {
 	return closedAtTheEnd(t, redis.NewClusterClient(o.(*redis.ClusterOptions)))
 }
@@ -87,7 +101,7 @@ var clientKinds = map[string]clientKind{
 		},
 	},
 	"failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		return closedAtTheEnd(t, redis.NewFailoverClient(o.(*redis.FailoverOptions)))
+		return closedAtTheEnd(t, newFailoverClient(o.(*redis.FailoverOptions)))
 	}},
 	"our failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
 		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))
@@ -313,9 +327,8 @@ func TestReplacedAndIgnoredOptionsChangeNothing(t *testing.T) {
 	effects := documentedOptions(t)
 	for name, k := range clientKinds {
 		runInBubble(t, name, func(t *testing.T) {
-			hostile := fields{"Protocol": 3, "Limiter": openBreaker{}, "IdentitySuffix": "x", "NodeAddress": "10.9.9.9:1",
-				"AutoPipelineOptions": &redis.AutoPipelineOptions{}}
-			for f := range reflect.TypeOf(k.options("")).Elem().Fields() {
+			hostile := fields{"Protocol": 3, "Limiter": openBreaker{}, "IdentitySuffix": "x", "NodeAddress": "10.9.9.9:1"}
+			for _, f := range reflect.VisibleFields(reflect.TypeOf(k.options("")).Elem()) {
 				if effects[f.Name] != "replaced" && effects[f.Name] != "ignored" || hostile[f.Name] != nil {
 					continue
 				}

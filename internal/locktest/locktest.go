@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -72,7 +72,7 @@ func StartPool[P io.Closer, O any](t *testing.T, newPool func([]*redis.Client, .
 func newClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 	var clients []*redis.Client
 	for _, o := range nodes {
-		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient looks Addr up in the DNS
+		o.MaintNotificationsConfig = goredis.NoNotifications() // or NewClient looks Addr up in the DNS
 		client := redis.NewClient(o)
 		t.Cleanup(func() { _ = client.Close() })
 		clients = append(clients, client)

@@ -1,9 +1,12 @@
 package locktest
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"io"
 	"log"
+	"net"
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
@@ -16,5 +19,8 @@ func TestMain(m *testing.M) {
 		log.SetOutput(io.Discard)
 		logging.Disable()
 	}
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.New("these tests ask no name server")
+	}}
 	m.Run()
 }

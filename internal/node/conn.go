@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
@@ -23,7 +23,6 @@ import (
 type conn struct {
 	wire   *wire
 	client *redis.Client
-	sticky *redis.Conn
 	pipe   redis.Pipeliner
 	time   *redis.TimeCmd // reused by every exchange
 	login  *login
@@ -32,7 +31,7 @@ type conn struct {
 // ClientOptions turns the options of a user's client into those of our own connection. It connects as the client would, and its
 // answers have the node timeout. Nothing is retried, and what belongs to a shared client (hooks, limiter, caches) is left out.
 func ClientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
-	o := *user
+	o := goredis.Connection(user)
 	o.Protocol = 2 // our replies look the same in both; RESP3 adds frames that nobody asked for
 	o.MaxRetries = -1
 	o.DialerRetries = 1
@@ -41,16 +40,11 @@ func ClientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 	}
 	o.ReadTimeout, o.WriteTimeout, o.PoolTimeout = timeout, timeout, timeout
 	o.ContextTimeoutEnabled = true
-	o.PoolSize, o.PipelinePoolSize = 1, -1
+	o.PoolSize = 1
 	o.ReadBufferSize, o.WriteBufferSize = bufferSize, bufferSize
-	o.MinIdleConns, o.MaxIdleConns, o.MaxActiveConns = 0, 0, 0
-	o.ConnMaxIdleTime, o.ConnMaxLifetime = -1, 0
+	o.ConnMaxIdleTime = -1
 	o.DisableIdentity = true
-	o.Limiter = nil
-	o.PushNotificationProcessor = nil
-	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	o.ClientSideCacheConfig, o.ClientSideCache = nil, nil
-	return &o
+	return o
 }
 
 // defaultDialTimeout is that of go-redis.
@@ -78,8 +72,8 @@ func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script *prot
 func wrapConn(nc net.Conn, opts *redis.Options) *conn {
 	w := &wire{Conn: nc, connecting: true}
 	c := &conn{wire: w, client: redis.NewClient(handOver(w, opts)), time: redis.NewTimeCmd(context.Background(), "time")}
-	c.sticky = c.client.EphemeralConn()
-	c.pipe = c.sticky.Pipeline()
+	// Closing the client ends this Conn. Its own Close would return the socket to the client, which logs unread replies.
+	c.pipe = c.client.Conn().Pipeline()
 	return c
 }
 
@@ -183,7 +177,6 @@ func (c *conn) send(ctx context.Context, cmds []redis.Cmder) error {
 // close ends the connection; safe to call more than once and from any goroutine.
 func (c *conn) close() {
 	_ = c.wire.Close()
-	_ = c.sticky.Close()
 	_ = c.client.Close()
 	c.login.close()
 }

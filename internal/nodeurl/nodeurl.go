@@ -43,7 +43,8 @@ func clone[T any](p *T) *T {
 	if p == nil {
 		return nil
 	}
-	return new(*p)
+	v := *p
+	return &v
 }
 
 const (

@@ -1,15 +1,13 @@
 package peer
 
 import (
-	"crypto/fips140"
-	"crypto/sha1"
-	"encoding/hex"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // Execute runs one command and appends the reply to out. If cut is set, the caller must close the connection instead of replying.
@@ -103,9 +101,7 @@ func compileFailure(err error) resp.Value {
 }
 
 func digest(text string) string {
-	var sum [sha1.Size]byte
-	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(text)) })
-	return hex.EncodeToString(sum[:])
+	return sha1hex.Sum(text)
 }
 
 func (s *Server) evalsha(sha string, keys, args []string) resp.Value {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 )
@@ -45,7 +46,7 @@ func (p *Faulty) Stop() { close(p.stopped); p.Cut() }
 
 // Options returns the options that a user's client of this server has.
 func (p *Faulty) Options() *redis.Options {
-	c := redis.NewClient(&redis.Options{Addr: p.Name, Dialer: p.Dial})
+	c := redis.NewClient(&redis.Options{Addr: p.Name, Dialer: p.Dial, MaintNotificationsConfig: goredis.NoNotifications()})
 	defer c.Close()
 	return c.Options()
 }

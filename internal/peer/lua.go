@@ -63,7 +63,7 @@ func newInterpreter(execute func(args []string) resp.Value) *interpreter {
 		l.Pop(open(l))
 	}
 	l.SetField(l.GetGlobal("string"), "byte", l.NewFunction(stringByte))
-	l.SetGlobal("redis", l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"call": in.call, "pcall": in.pcall, "sha1hex": sha1hex}))
+	l.SetGlobal("redis", l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"call": in.call, "pcall": in.pcall, "sha1hex": luaDigest}))
 	l.SetMetatable(l.G.Global, l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"__index": refuseGlobal, "__newindex": refuseGlobal}))
 	return in
 }
@@ -74,7 +74,8 @@ func (in *interpreter) run(s script, keys, args []string) resp.Value {
 	l.G.Global.RawSetString("KEYS", in.list(keys))
 	l.G.Global.RawSetString("ARGV", in.list(args))
 	l.Push(l.NewFunctionFromProto(s.code))
-	if err, failed := errors.AsType[*lua.ApiError](l.PCall(0, 1, nil)); failed {
+	var err *lua.ApiError
+	if errors.As(l.PCall(0, 1, nil), &err) {
 		if reply := fromLua(err.Object); reply.Kind == resp.Error {
 			return reply
 		}
@@ -113,7 +114,7 @@ func (in *interpreter) command() resp.Value {
 	return in.execute(in.args)
 }
 
-func sha1hex(l *lua.LState) int {
+func luaDigest(l *lua.LState) int {
 	l.Push(lua.LString(digest(l.CheckString(1))))
 	return 1
 }

@@ -1,12 +1,11 @@
 package protocol
 
 import (
-	"crypto/fips140"
-	"crypto/sha1"
 	"embed"
-	"encoding/hex"
 	"io/fs"
 	"strings"
+
+	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // Script is a Lua script as SCRIPT LOAD takes it, and the digest by which EVALSHA calls it.
@@ -40,7 +39,5 @@ func newScript(files ...string) Script {
 }
 
 func withDigest(source string) Script {
-	var sum [sha1.Size]byte
-	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(source)) }) // Redis names scripts so: it protects nothing
-	return Script{source, hex.EncodeToString(sum[:])}
+	return Script{source, sha1hex.Sum(source)}
 }

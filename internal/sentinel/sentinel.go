@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -50,19 +50,10 @@ func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password
 	if len(g.SentinelAddrs) > 0 {
 		name += "@" + g.SentinelAddrs[0]
 	}
-	return &redis.Options{
-		Network: "tcp", Addr: name, Dialer: dial, DialTimeout: g.DialTimeout, TLSConfig: g.TLSConfig,
-		ReadTimeout: g.ReadTimeout, WriteTimeout: g.WriteTimeout,
-		ClientName: g.ClientName, OnConnect: g.OnConnect, DB: g.DB, Username: g.Username, Password: g.Password,
-		CredentialsProvider: g.CredentialsProvider, CredentialsProviderContext: g.CredentialsProviderContext,
-		StreamingCredentialsProvider: g.StreamingCredentialsProvider,
-		MaintNotificationsConfig:     noNotifications(),
-	}
-}
-
-// noNotifications also keeps go-redis from looking Addr up in the DNS.
-func noNotifications() *maintnotifications.Config {
-	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	master := goredis.Connection(&g.FailoverOptions)
+	master.Network, master.Addr, master.Dialer = "tcp", name, dial
+	master.ReadTimeout, master.WriteTimeout = g.ReadTimeout, g.WriteTimeout
+	return master
 }
 
 // group is a master and the Sentinels that watch it.
@@ -140,11 +131,11 @@ func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 	}
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { hangUp(nc) })() // go-redis does not heed cancellation
-	c := redis.NewClient(&redis.Options{
-		Addr: addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return nc, nil },
-		Username: g.SentinelUsername, Password: g.SentinelPassword, Protocol: 2, DisableIdentity: true, PipelinePoolSize: -1,
-		MaxRetries: -1, PoolSize: 1, ReadTimeout: -1, ReadBufferSize: 4096, WriteBufferSize: 4096, MaintNotificationsConfig: noNotifications(),
-	})
+	o := goredis.SentinelLogin(&g.FailoverOptions)
+	o.Addr, o.Dialer = addr, func(context.Context, string, string) (net.Conn, error) { return nc, nil }
+	o.Protocol, o.DisableIdentity, o.MaxRetries, o.ReadTimeout = 2, true, -1, -1
+	o.PoolSize, o.ReadBufferSize, o.WriteBufferSize = 1, 4096, 4096
+	c := redis.NewClient(o)
 	defer c.Close()
 	return readView(context.WithoutCancel(ctx), c, g.MasterName)
 }

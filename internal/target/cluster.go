@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -103,11 +104,9 @@ func soleMaster(ctx context.Context, o *redis.ClusterOptions) (addr string, _ er
 
 // sharedOptions returns what decides how a ClusterClient connects to a server.
 func sharedOptions(o *redis.ClusterOptions, addr string) redis.Options {
-	return redis.Options{
-		Addr: addr, Dialer: o.Dialer, DialTimeout: o.DialTimeout, TLSConfig: o.TLSConfig, OnConnect: o.OnConnect, ClientName: o.ClientName,
-		Username: o.Username, Password: o.Password, CredentialsProvider: o.CredentialsProvider,
-		CredentialsProviderContext: o.CredentialsProviderContext, StreamingCredentialsProvider: o.StreamingCredentialsProvider,
-	}
+	shared := goredis.Connection(o)
+	shared.Addr = addr
+	return *shared
 }
 
 // serverOptions has the options for each server of a cluster. The user's NewClient may change them. It is called once for an address,

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/protocol"
@@ -124,17 +124,16 @@ func finish(listed []Target, prefix string, votes int) (all []Target, _ error) {
 	return all, nil
 }
 
-// withDefaults returns a copy of o as a client would have it.
+// withDefaults returns how o connects, with the defaults that a client would have.
 func withDefaults(o *redis.Options) *redis.Options {
 	return optionsOf(redis.NewClient, *o)
 }
 
 // optionsOf returns the options of a client that never connects.
 func optionsOf(newClient func(*redis.Options) *redis.Client, o redis.Options) *redis.Options {
-	o.PoolSize, o.MinIdleConns, o.MaxIdleConns, o.MaxActiveConns = 0, 0, 0, 0 // go-redis panics at some values
-	o.DialTimeout, o.ClientSideCacheConfig, o.ClientSideCache = max(0, o.DialTimeout), nil, nil
-	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled} // or NewClient waits for a DNS lookup
-	c := newClient(&o)
+	idle := goredis.Connection(&o) // at some sizes of its pools, go-redis dials at once or panics
+	idle.DialTimeout = max(0, o.DialTimeout)
+	c := newClient(idle)
 	defer c.Close()
 	return c.Options()
 }

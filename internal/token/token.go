@@ -8,16 +8,14 @@
 package token
 
 import (
-	"crypto/fips140"
 	"crypto/rand"
-	"crypto/sha1"
 	"encoding/base64"
-	"encoding/hex"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // New makes a token for an acquire that begins now. crypto/rand does not fail.
@@ -74,7 +72,5 @@ func ID(token string) string {
 	if strings.HasPrefix(token, protocol.RevokedPrefix) {
 		return token[len(protocol.RevokedPrefix):protocol.TokenBitsLen]
 	}
-	var sum [sha1.Size]byte
-	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(token)) }) // it protects nothing: scripts have no other hash
-	return hex.EncodeToString(sum[:])[:protocol.TokenIDLen]
+	return sha1hex.Sum(token)[:protocol.TokenIDLen] // scripts have no other hash
 }

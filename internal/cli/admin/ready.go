@@ -144,7 +144,7 @@ func (r *readyRun) wanted(ctx context.Context) (nodes []int, err error) {
 	for {
 		nodes, err = nodesOfServer(ctx, r.nodes, r.node)
 		r.wait = max(0, time.Until(end))
-		if _, isUsage := errors.AsType[*cli.ExitError](err); err == nil || isUsage {
+		if isUsage := errors.As(err, new(*cli.ExitError)); err == nil || isUsage {
 			return nodes, err
 		}
 		if r.wait == 0 || ctx.Err() != nil {

@@ -138,7 +138,7 @@ func askAny(ctx context.Context, c *cluster.Description, addrs []string) (text s
 			return text, nil
 		}
 	}
-	if _, refused := errors.AsType[redis.Error](err); refused {
+	if errors.As(err, new(redis.Error)) {
 		return "", cluster.Refusal(err)
 	}
 	return "", reason.Of(err)

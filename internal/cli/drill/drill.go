@@ -92,7 +92,8 @@ Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be f
 			o.names = args
 			o.settleGiven = cmd.Flags().Changed("settle")
 			if f := cmd.Flags().Lookup("nodes-file"); f.Changed {
-				o.nodesFile = new(f.Value.String())
+				path := f.Value.String()
+				o.nodesFile = &path
 			}
 			ctx, stop := cli.Interruptible()
 			defer stop()

@@ -16,8 +16,9 @@ func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) erro
 		return err // Close would store the --min-hold, so the lock is left to expire after its TTL, as if redlock had crashed
 	}
 	unreleased := pool.Close()
-	switch exit, ok := errors.AsType[*cli.ExitError](err); {
-	case !ok, !r.onceGiven:
+	var exit *cli.ExitError
+	switch {
+	case !errors.As(err, &exit), !r.onceGiven:
 	case lock != nil:
 		return cli.Exitf(exit.Code, "%v; the job has not run, but its --once hold keeps all hosts out for %v. To run it sooner, end the hold, "+
 			"with the same nodes: %s", exit, r.once, r.releaseCommand(lock))

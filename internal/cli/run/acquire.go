@@ -26,7 +26,8 @@ func (r *runner) acquire(pool *redlock.Pool, keys []string, signals <-chan os.Si
 
 // notAcquired returns the error with redlock's exit code; nil if there is none. A signal that has ended ctx comes first.
 func (r *runner) notAcquired(ctx context.Context, err error) error {
-	if by, ok := errors.AsType[signalError](context.Cause(ctx)); ok {
+	var by signalError
+	if errors.As(context.Cause(ctx), &by) {
 		number, _ := by.Signal.(syscall.Signal)
 		return cli.Exitf(cli.ExitSignal+int(number), "not acquired: %v while waiting", by.Signal)
 	}
@@ -51,10 +52,12 @@ func (r *runner) notAcquired(ctx context.Context, err error) error {
 
 // holderOf returns who was in the way of an acquire; nil if that is not known.
 func holderOf(err error) *redlock.Holder {
-	if denial, ok := errors.AsType[*redlock.QuorumError](err); ok {
+	var denial *redlock.QuorumError
+	if errors.As(err, &denial) {
 		return denial.Holder
 	}
-	if found, ok := errors.AsType[foundHold](err); ok {
+	var found foundHold
+	if errors.As(err, &found) {
 		return found.Holder
 	}
 	return nil

@@ -32,13 +32,15 @@ var errStartedLate = cli.Exitf(cli.ExitLost, "the command was not started, becau
 
 // startError returns an error with the exit code that a shell would use.
 func startError(name string, err error) error {
-	if wrapped, ok := errors.AsType[*exec.Error](err); ok {
+	var wrapped *exec.Error
+	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
 	}
-	if path, ok := errors.AsType[*fs.PathError](err); ok {
+	var path *fs.PathError
+	if errors.As(err, &path) {
 		err = path.Err
 	}
 	return cli.Exitf(cli.ExitCannotExec, "%s: cannot execute: %v", name, err)

@@ -70,7 +70,8 @@ func (r *runner) lead(name string, args []string) error {
 	err = c.run()
 
 	// 3. The exit code is the command's, or says what ended the campaign.
-	if exit, ok := errors.AsType[*cli.ExitError](err); ok {
+	var exit *cli.ExitError
+	if errors.As(err, &exit) {
 		return exit
 	}
 	return r.notAcquired(c.ctx, err)

@@ -77,9 +77,9 @@ func (o *observer) obstacle(nodes []redlock.NodeStats) string {
 			votes++
 		}
 	}
-	denial, _ := errors.AsType[*redlock.QuorumError](o.denial)
+	var denial *redlock.QuorumError
 	switch {
-	case votes <= len(nodes)/2, denial == nil, !errors.Is(denial, redlock.ErrHeld):
+	case votes <= len(nodes)/2, !errors.As(o.denial, &denial), !errors.Is(denial, redlock.ErrHeld):
 		return cmp.Or(cli.DescribeVotes(nodes), "no quorum yet")
 	case denial.Holder == nil, denial.Holder.Label == "":
 		return "held by another"

@@ -107,8 +107,8 @@ func (r *runner) reason(lock *redlock.Lock) string {
 
 // isMaxHold returns whether err says that --max-hold is over.
 func isMaxHold(err error) bool {
-	lost, ok := errors.AsType[*redlock.LostError](err)
-	return ok && lost.Reason == redlock.LossMaxHold
+	var lost *redlock.LostError
+	return errors.As(err, &lost) && lost.Reason == redlock.LossMaxHold
 }
 
 // release unlocks, and returns an error if the lock was lost. The answers to the release show a loss since the last renewal.

@@ -159,7 +159,8 @@ func (s *supervisor) deadline() time.Time {
 
 // loss returns nil unless the lock is lost.
 func (s *supervisor) loss() *redlock.LostError {
-	lost, _ := errors.AsType[*redlock.LostError](s.lock.Err())
+	var lost *redlock.LostError
+	errors.As(s.lock.Err(), &lost)
 	return lost
 }
 
