@@ -86,6 +86,7 @@ type poolOptions struct {
 	guard       time.Duration
 	failover    time.Duration
 	assumed     bool // the guard is the default of a command
+	bestEffort  bool // no guard is allowed
 	evicting    bool // servers that may evict locks are accepted
 	votes       int  // of a cluster; 0: not set
 	quorum      Quorum
@@ -235,7 +236,7 @@ func WithDrift(factor float64, floor time.Duration) Option {
 //
 // The nodes of a new keyspace wait as well, because they look like nodes that forgot everything. The command "redlock init" ends that wait,
 // and redlocktest.Init does in tests. With 0, a node votes as soon as it answers, so a restart, a failover or an eviction can give a lock
-// two owners. Use that only if you rule these out yourself, as by keeping a restarted server away for a TTL.
+// two owners; see WithBestEffort.
 func WithRestartGuard(d time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if d < 0 || d > longest {
@@ -243,6 +244,19 @@ func WithRestartGuard(d time.Duration) Option {
 		}
 		o.guard = wholeMillis(d)
 	})
+}
+
+// WithBestEffort makes the pool lock whenever its servers answer, as other Redis lock libraries do. It is meant for one Redis that holds
+// other data too: a plain server, a master under Sentinels, a cluster, or miniredis. The pool does not wait after a first start, a restart,
+// a flush or a failover, accepts any eviction policy, and needs neither "redlock init" nor INFO. Default off.
+//
+// In return, a server that loses a lock's key can give the lock a second owner. The first one learns that at its next renewal. Fencing
+// tokens may then repeat or fall. Package fencesql keeps transactions apart even so; see docs/safety.md.
+//
+// It is a name for WithRestartGuard(0) and WithEvictionAllowed, and shares a keyspace with pools that have those. A keyspace that has a
+// restart guard refuses it with ErrSettings. It cannot be combined with a guard, or with several votes of a cluster.
+func WithBestEffort() Option {
+	return poolOption(func(o *poolOptions) { o.bestEffort, o.evicting = true, true })
 }
 
 // WithFailover sets for how long the old master of a replicated node may go on granting locks after its replica was promoted. Default 15 s,
@@ -313,15 +327,23 @@ func WithObserver(o Observer) Option {
 
 // newPoolOptions applies opts over the defaults, and checks what does not depend on the nodes.
 func newPoolOptions(opts []Option) (*poolOptions, error) {
-	o := &poolOptions{drift: clock.Drift{Factor: defaultFactor, Floor: defaultFloor}, prefix: defaultPrefix, guard: defaultGuard, failover: defaultFailover}
+	const unset = -1
+	o := &poolOptions{drift: clock.Drift{Factor: defaultFactor, Floor: defaultFloor}, prefix: defaultPrefix, guard: unset, failover: defaultFailover}
 	for _, opt := range opts {
 		if opt != nil {
 			opt.configurePool(o)
 			o.assumed = o.assumed || voters.AssumesGuard(opt)
 		}
 	}
-	if o.lock.err != nil {
+	switch {
+	case o.lock.err != nil:
 		return nil, o.lock.err
+	case o.bestEffort && o.guard > 0:
+		return nil, usageError("WithBestEffort and WithRestartGuard(%v) exclude each other: best effort means no restart guard; leave one out", o.guard)
+	case o.bestEffort:
+		o.guard = 0
+	case o.guard == unset:
+		o.guard = defaultGuard
 	}
 	t, _, err := o.settings(nil)
 	if err != nil {
@@ -343,6 +365,7 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 func (o *poolOptions) advice(nodes []target.Target, need int) (all []error) {
 	all = append(all, o.warnings...)
 	switch n := len(nodes); {
+	case o.guard == 0: // best effort is a choice to do with what there is
 	case n == 1 && nodes[0].Slot.InCluster():
 		all = append(all, usageError("a cluster with one vote grants no lock for a while after its shard fails over: with three or more shards, "+
 			"use WithClusterVotes(3), or votes=3 in its URL"))

@@ -15,6 +15,7 @@ var flagOf = map[string]string{
 	"WithLabel":           "--label",
 	"WithQuorum":          "--quorum",
 	"WithRestartGuard":    "--guard",
+	"WithBestEffort":      "--best-effort",
 	"WithFailover":        "--failover",
 	"WithEvictionAllowed": "--eviction-allowed",
 	"WithKeyPrefix":       "--prefix",

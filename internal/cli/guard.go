@@ -1,11 +1,45 @@
 package cli
 
 import (
+	"os"
+	"strconv"
 	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/voters"
+	"github.com/spf13/pflag"
 )
+
+// EnvBestEffort is the environment variable with the default of --best-effort.
+const EnvBestEffort = "REDLOCK_BEST_EFFORT"
+
+const flagBestEffort, flagGuard = "best-effort", "guard"
+
+// RegisterBestEffort adds --best-effort to f.
+func RegisterBestEffort(f *pflag.FlagSet) {
+	f.Bool(flagBestEffort, false, "no restart guard, as with WithBestEffort: nodes never wait, but a restart, a failover or an eviction "+
+		"can give a lock two owners (default: "+EnvBestEffort+")")
+}
+
+// ApplyBestEffort returns whether the parsed flags, or else the environment, ask for best effort. If so, it gives f a --guard of 0.
+// Another --guard does not override the environment, because it would shut out the clients that the variable describes.
+func ApplyBestEffort(f *pflag.FlagSet) (bool, error) {
+	on, err := f.GetBool(flagBestEffort)
+	source, remedy := "--best-effort", "leave one out"
+	if text := os.Getenv(EnvBestEffort); text != "" && !f.Changed(flagBestEffort) {
+		source, remedy = EnvBestEffort, "leave out --guard, or give --best-effort=false"
+		if on, err = strconv.ParseBool(text); err != nil {
+			return false, Usagef("%s must be 1, true, 0 or false", EnvBestEffort)
+		}
+	}
+	if !on || f.Lookup(flagGuard) == nil {
+		return on, err
+	}
+	if guard, _ := f.GetDuration(flagGuard); f.Changed(flagGuard) && guard != 0 {
+		return false, Usagef("%s and --guard %v exclude each other: best effort means no restart guard; %s", source, guard, remedy)
+	}
+	return true, f.Set(flagGuard, "0")
+}
 
 // GuardOption returns the option for --guard. Unless the flag was given, the pool refuses nodes whose clients have no restart guard.
 func GuardOption(guard time.Duration, given bool) redlock.Option {

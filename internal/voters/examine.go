@@ -3,7 +3,6 @@ package voters
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -37,10 +36,10 @@ type Finding struct {
 // Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
 // a few seconds, or until c breaks.
 func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
-	if marker := protocol.ReadMarker(vs.Keys.State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
-		inspection = append(slices.Clip(inspection), marker)
-	}
 	f := &Finding{view: vs.read(i, inspection)}
+	if marker := protocol.ReadMarker(vs.KeysOf(i).State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
+		f.view = f.withState(protocol.ParseState([]redis.Cmder{marker}))
+	}
 	f.fault = cmp.Or(f.fault, vs.unwitnessedBy(f.view, at))
 	if vs.needsMandate(f.server) {
 		vs.examineReplicas(i, c, f)

@@ -96,22 +96,30 @@ func (r *rules) read(i int, inspection []redis.Cmder) view {
 	case got.server.fault != nil:
 		got.fault, got.redial = got.server.fault, got.server.moved
 	}
-	if len(inspection) == 1 {
+	if r.Guard == 0 {
+		if slot.InCluster() {
+			got = readSlot(got, slot, inspection[1].(*redis.StringCmd), nil).despiteMigration()
+		}
 		return got
 	}
-	got.stored, err = protocol.ParseState(inspection[1:])
+	stored, err := protocol.ParseState(inspection[1:])
 	if slot.InCluster() {
 		got = readSlot(got, slot, inspection[len(inspection)-1].(*redis.StringCmd), err)
 	}
-	if r.Guard > 0 && got.fault == nil {
+	if got.fault == nil {
 		got.fault = got.server.abandoned(r.Failover)
 		got.redial = got.fault != nil
 	}
+	return got.withState(stored, err)
+}
+
+// withState completes a view by the result of protocol.ParseState.
+func (got view) withState(stored protocol.State, err error) view {
 	if err != nil {
 		got.fault = cmp.Or(got.fault, error(reason.Text("its marker cannot be read: "+err.Error())))
 		return got
 	}
-	got.extent, got.server = readAll, got.server.keepRun(got.stored.Marker)
+	got.extent, got.stored, got.server = readAll, stored, got.server.keepRun(stored.Marker)
 	return got
 }
 

@@ -28,6 +28,8 @@ import (
 // A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that voids the
 // marker, see failback.go. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
 //
+// Without a restart guard none of the rules applies: the node only follows the slot's master.
+//
 // This file has the rules, and slot_voter.go the steps.
 
 // minSlotVersion is the first Redis with SPUBLISH.
@@ -75,6 +77,14 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 	return got
 }
 
+// despiteMigration takes back rule 1. The server itself refuses the requests for which it lacks a key.
+func (got view) despiteMigration() view {
+	if got.shard.migrating = false; got.fault == reasonMigrating {
+		got.fault, got.pause = nil, nil
+	}
+	return got
+}
+
 // slotError returns why a server refuses a slot's keys for now; nil for other errors.
 func slotError(err error) error {
 	if err == nil {
@@ -119,7 +129,9 @@ func (s shard) toCount() int { return len(s.masters) / 2 }
 func (s shard) toBegin() int { return (len(s.masters) + 1) / 2 }
 
 // needsWitnesses returns whether other masters are our evidence that this one has not been replaced.
-func (r *rules) needsWitnesses(s shard) bool { return len(s.masters) > 1 && r.Failover > 0 }
+func (r *rules) needsWitnesses(s shard) bool {
+	return r.Guard > 0 && r.Failover > 0 && len(s.masters) > 1
+}
 
 // unwitnessed returns an error if so many witnesses are too few for a master that has this standing.
 func (r *rules) unwitnessed(s shard, have int, st standing) error {

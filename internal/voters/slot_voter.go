@@ -167,7 +167,7 @@ func (v *Voter) DoubtSlot(err error) error {
 	if v.fault == nil {
 		v.dueAt = 0
 	}
-	if why == reasonMigrating { // it may be abandoned before the inspection
+	if why == reasonMigrating && v.vs.Guard > 0 { // it may be abandoned before the inspection
 		v.revoke()
 		v.pause(why)
 		v.chooseMarker()

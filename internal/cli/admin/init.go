@@ -47,6 +47,11 @@ Exit codes: 0 if it is done, 2 if not, 125 for wrong arguments, 130 if it was in
 }
 
 func (r *initRun) run(ctx context.Context) error {
+	if r.bestEffort {
+		fmt.Fprintln(r.Out, "best effort needs no init: nothing was changed")
+		return nil
+	}
+
 	// 1. Ask whether no lock is held. Only the user knows.
 	if !r.yes {
 		question := fmt.Sprintf("Init is safe only if nobody holds a lock on these %d nodes (keys that begin with %q). Is that so?", r.nodes.Len(), r.prefix)

@@ -25,8 +25,9 @@ func Commands(s cli.Streams) []*cobra.Command {
 // operator is what the commands share: their flags for the nodes, and the way to these nodes.
 type operator struct {
 	cli.Streams
-	sources cli.NodeFlags
-	prefix  string
+	sources    cli.NodeFlags
+	prefix     string
+	bestEffort bool
 
 	nodes *cli.Nodes         // set by withNodes
 	group protocol.Agreement // what the services that use the nodes have agreed on; set by checkGroup
@@ -39,6 +40,11 @@ func (o *operator) register(cmd *cobra.Command) {
 	o.sources.UseEnv = true
 	o.sources.Register(f)
 	f.StringVar(&o.prefix, "prefix", cli.DefaultPrefix, "text before each key in Redis, as in WithKeyPrefix")
+	cli.RegisterBestEffort(f)
+	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
+		o.bestEffort, err = cli.ApplyBestEffort(f)
+		return err
+	}
 	cmd.DisableFlagsInUseLine = true
 }
 
@@ -103,6 +109,9 @@ func (o *operator) warnOfClusterServer(ctx context.Context) {
 // newPool makes a pool that takes no part in locks. People wait longer for an answer than locks.
 func (o *operator) newPool(opts ...redlock.Option) (*redlock.Pool, error) {
 	base := []redlock.Option{redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}
+	if o.bestEffort {
+		base = append(base, redlock.WithBestEffort())
+	}
 	return o.nodes.NewPool(o.nodes.Targets, append(base, opts...)...)
 }
 

@@ -48,6 +48,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long nodes keep the lock if nobody renews it; it is renewed every third of that time")
 	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "send signals, and the TERM before a deadline, to the command alone, so that it can stop its workers in order; KILL still ends the whole job")
+	cli.RegisterBestEffort(set)
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "how long a restarted node has no vote: at least the longest TTL, and the same for all clients; "+
 		"0 turns it off, and then a restart, a failover or an eviction can give a lock two owners")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, the same for all clients; 0: the nodes have no replicas")
@@ -56,10 +57,12 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.BoolVarP(&f.quiet, "quiet", "q", false, "print no warnings and nothing about a wait; errors and a loss of the lock are still printed")
 	set.StringVar(&f.label, "label", "", "tells operators who holds the lock (default: host:pid)")
 	set.StringVar(&f.prefix, "prefix", cli.DefaultPrefix, "text before each key in Redis")
-	cmd.PreRun = func(*cobra.Command, []string) {
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		_, err := cli.ApplyBestEffort(set)
 		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
 		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
 		f.onceGiven, f.guardGiven = set.Changed("once"), set.Changed("guard")
+		return err
 	}
 }
 
@@ -130,7 +133,7 @@ func (f *flags) checkHold() error {
 	case hold > longestHold:
 		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
 	case f.onceGiven && f.guard == 0 && f.ttl > cli.DefaultTTL:
-		return cli.Usagef("with --guard 0 and --ttl %v, redlock release could not end the hold of --once after a crash: give a --ttl of at most %v",
+		return cli.Usagef("with --best-effort or --guard 0 and --ttl %v, redlock release could not end the hold of --once after a crash: give a --ttl of at most %v",
 			f.ttl, cli.DefaultTTL)
 	}
 	return nil
