@@ -37,10 +37,10 @@ func (h poolHost) BeganToWait(i int) {
 	q := h.q
 	for _, a := range q.watchdog.all() {
 		a.mu.Lock()
-		due, confirmed := !a.fixed && q.mayBridge(a, i, q.clock.Now()), a.grants[i].confirmedAt
+		due, at := !a.fixed && q.mayBridge(a, i, q.clock.Now()), a.grants[i].confirmedAt.Mono+a.ttl/maxRenewalsPerTTL
 		a.mu.Unlock()
 		if due {
-			q.watchdog.renewBy(a, confirmed.Mono+a.ttl/maxRenewalsPerTTL)
+			q.watchdog.renewBy(a, at)
 		}
 	}
 }

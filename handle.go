@@ -120,7 +120,7 @@ func (q *quorum) releaseUnkept(a *acquisition) bool {
 // warnIfDropped warns of a lock that is held although its handle is gone: once, and from then on once for each line of code that takes such
 // locks. The lock is still renewed, because the work that it protects may go on without the handle.
 func (q *quorum) warnIfDropped(a *acquisition) {
-	if a.isLease() { // it ends by itself
+	if a.currentTerms().isLease() { // it ends by itself
 		return
 	}
 	a.mu.Lock()

@@ -29,6 +29,8 @@ type tenure struct {
 	hold      holdState
 	workLost  bool   // the hold has begun with a loss, see loseHandles
 	firstHold *round // the round of the Unlock that has begun the minimum hold, while that call lasts
+
+	resizing *resizing // nil before ExtendFor
 }
 
 func newTenure(r *request) *tenure {
@@ -63,7 +65,7 @@ func (r *round) adaptExpiry() {
 	switch a := r.acq; {
 	case a.kind == inTransit && r.Op.MayCreate():
 		r.limitExpiry()
-	case r.Op == protocol.Renew && (a.minHold > 0 || a.longLease > 0):
+	case r.Op == protocol.Renew && (a.minHold > 0 || a.isLease()):
 		r.Op = protocol.Lengthen
 	}
 }
@@ -73,6 +75,9 @@ func (r *round) isSuperseded() bool { return r.acq.hold() != holdNotBegun && r.O
 
 // longestExpiry returns for how long a node may keep the keys if it misses their release. a.mu must be held.
 func (a *acquisition) longestExpiry(d clock.Drift) time.Duration {
+	if s := a.resized(); s != nil {
+		return s.longest + d.Allowance(s.longest)
+	}
 	if !a.term().isSet() && !a.once {
 		return a.ttl
 	}
@@ -194,10 +199,10 @@ func (q *quorum) startEarlyHolds() (rounds []*round) {
 	for _, a := range q.watchdog.all() {
 		a.mu.Lock()
 		now := q.clock.Now()
-		due, rest := a.needsEarlyHold(now), a.keep().left(now)
+		due, expiry := a.needsEarlyHold(now), max(a.ttl, a.keep().left(now))
 		a.mu.Unlock()
 		if due {
-			rounds = append(rounds, q.startRenewal(a, max(a.ttl, rest)))
+			rounds = append(rounds, q.startRenewal(a, expiry))
 		}
 	}
 	return rounds
@@ -244,20 +249,6 @@ func (holdNotStoredError) Error() string {
 	return "redlock: the minimum hold is not stored on enough nodes, and may end early"
 }
 func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
-
-// extendTerm begins a long lease anew with a renewal that a majority has confirmed. It returns false if the lock has ended meanwhile.
-func (q *quorum) extendTerm(r *round) bool {
-	a := r.acq
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.hold() != holdNotBegun || a.remaining(q.clock.Now()) <= 0 {
-		return false
-	}
-	if a.longLease > 0 && r.start.Mono > a.term().from.Mono {
-		a.tenure.term.from = r.start
-	}
-	return true
-}
 
 // keptFor returns for how long handles keep the keys at most, unless they are renewed. A long lease that silent nodes have ended keeps
 // them for its whole term: its work may count on that, and they most likely still keep others out. a.mu must be held.

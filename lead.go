@@ -58,7 +58,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		if l.knownLoss() == nil && l.graceError() == nil || ctx.Err() != nil {
 			return result
 		}
-		longest := max(firstPause, l.acq.ttl)
+		longest := max(firstPause, l.TTL())
 		if p.quorum.clock.Mono()-began >= longest {
 			pause = firstPause
 		}

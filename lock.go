@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +77,7 @@ func (l *Lock) TTL() time.Duration {
 	if l.isZero() {
 		return 0
 	}
-	return l.acq.ttl
+	return l.acq.currentTerms().ttl
 }
 
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
@@ -179,22 +178,4 @@ func (l *Lock) Margin() int {
 	defer l.acq.mu.Unlock()
 	q := l.q
 	return margin(l.acq.holding(q.clock.Now(), q.voters.VotesApart), q.need, len(q.nodes))
-}
-
-// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if
-// nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than before. It returns ErrNotExtended while the lock is
-// still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or ErrUnlocked.
-func (l *Lock) Extend(ctx context.Context) error {
-	if ctx == nil {
-		return errNilContext
-	}
-	if err := l.Err(); err != nil {
-		return err
-	}
-	r := l.q.startRenewal(l.acq, max(l.acq.ttl, l.acq.longLease))
-	_, err := l.q.awaitRenewal(ctx, r, l.q.closing)
-	if err == nil && l.q.extendTerm(r) {
-		return nil
-	}
-	return cmp.Or(l.Err(), err)
 }

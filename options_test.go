@@ -45,7 +45,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
-	require.Equal(t, terms{ttl: time.Minute, validity: 59398 * time.Millisecond, fixed: true}, d.terms)
+	require.Equal(t, terms{ttl: time.Minute, validity: 59398 * time.Millisecond, fixed: true, confirmedFor: defaultTTL}, d.terms)
 	require.Equal(t, policy{nodeTimeout: 250 * time.Millisecond, label: "pool"}, d.policy)
 	require.Equal(t, retry{1, 2}, pause.retry)
 

@@ -210,7 +210,7 @@ func (q *quorum) awaitRenewal(ctx context.Context, r *round, enough <-chan struc
 func (q *quorum) topUp(a *acquisition) {
 	start := q.clock.Now()
 	a.mu.Lock()
-	began := a.began
+	began := a.confirmedAt
 	left := a.ttl - clock.Elapsed(began, start)
 	free := make([]bool, len(a.grants))
 	for i, s := range a.grants {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/protocol"
 )
 
 // ReserveFence makes every later owner of the lock's resources get a fence above f, so that this owner may write with f. Fence does not
@@ -26,7 +25,7 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	if err := l.Err(); err != nil || f <= a.fence {
 		return err
 	}
-	now, most := q.fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, a.ttl)/2
+	now, most := q.fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, l.TTL())/2
 	if f > uint64(now.Add(most).UnixMicro()) {
 		ahead := time.UnixMicro(int64(min(f, fence.Max))).Sub(now).Round(time.Millisecond)
 		return usageError("ReserveFence(%d): that is %v ahead of the nodes' clocks, at most %v; give the Fence of another lock, "+
@@ -43,16 +42,13 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 
 // newRenewalWithinLease makes a renewal that moves neither the deadline of a fixed lease nor the expiry of its keys.
 func (q *quorum) newRenewalWithinLease(a *acquisition) *round {
-	if !a.fixed {
-		return q.newRenewal(a, a.ttl)
-	}
 	a.mu.Lock()
-	confirmed := a.confirmedAt
+	t, confirmed := a.terms, a.confirmedAt
 	a.mu.Unlock()
-	r := q.newRenewal(a, max(time.Millisecond, a.ttl-clock.Elapsed(confirmed, q.clock.Now())))
-	r.countsFrom = &confirmed
-	if r.Op == protocol.Renew {
-		r.Op = protocol.Lengthen // it may be applied after an Extend
+	if !t.fixed {
+		return q.newRenewal(a, t.ttl)
 	}
+	r := q.newRenewal(a, max(time.Millisecond, t.ttl-clock.Elapsed(confirmed, q.clock.Now())))
+	r.countsFrom = &confirmed
 	return r
 }

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -161,6 +160,7 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 		r.q.fences.Saw(v.Fence)
 	}
 	a.mu.Lock()
+	v = r.discountCut(req, v)
 	v = r.discountEvicted(req, v)
 	v = r.attribute(req.node, v)
 	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(req.node) {
@@ -214,7 +214,7 @@ func (r *round) record(req *nodeRequest, v protocol.Answer) {
 	if req.sent {
 		g.noteReturned(v.Kind, req.Resent)
 	}
-	g.note(v.Kind, *cmp.Or(r.countsFrom, &req.sentAt))
+	g.note(v.Kind, r.confirms(req))
 	if b := a.bid; b != nil {
 		if r.kind == acquiring {
 			b.pending--

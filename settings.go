@@ -83,9 +83,9 @@ func (o *lockOptions) override(call *lockOptions) {
 
 // terms returns for how long a lock with these options lasts.
 func (o *poolOptions) terms(l *lockOptions) (terms, error) {
-	t := terms{ttl: wholeMillis(l.life()), fixed: l.lease > 0, maxHold: l.maxHold}
-	if o.guard > 0 && l.lease > o.guard {
-		t = terms{ttl: min(wholeMillis(cmp.Or(l.ttl, defaultTTL)), o.guard), longLease: l.lease}
+	t := terms{ttl: wholeMillis(cmp.Or(l.ttl, defaultTTL)), maxHold: l.maxHold}
+	if l.lease > 0 {
+		t = leaseTerms(l.lease, min(t.ttl, o.guard), o.guard, o.drift)
 	}
 	if o.guard > 0 && t.ttl > o.guard {
 		return t, usageError("a TTL of %v is more than the restart guard of %v: a node that forgot such a lock would vote again "+
@@ -115,9 +115,6 @@ func (o *lockOptions) checkHold(t *terms) error {
 	}
 	return nil
 }
-
-// life returns the TTL or lease.
-func (o *lockOptions) life() time.Duration { return cmp.Or(o.lease, o.ttl, defaultTTL) }
 
 // who returns the label.
 func (o *lockOptions) who() string {

@@ -131,6 +131,12 @@ func (w *watchdog) schedule(a *acquisition) {
 	if !t.on {
 		return
 	}
+	if a.resized() != nil { // it was planned under other terms
+		w.tick = tickFor(w.tick, a.ttl)
+		if !a.fixed {
+			t.renewAt = min(t.renewAt, now.Mono+a.ttl/3)
+		}
+	}
 	t.next = t.renewAt
 	if t.round != nil {
 		t.next = t.round.answersDue
@@ -287,7 +293,7 @@ func (w *watchdog) attend(a *acquisition) {
 	// 2. Nodes that have not answered a renewal in time are counted as silent.
 	now := w.q.clock.Now()
 	w.mu.Lock()
-	r, due, first := a.watch.round, a.watch.renewAt, a.watch.onlyTopUp
+	r, due, first, fixed := a.watch.round, a.watch.renewAt, a.watch.onlyTopUp, a.fixed
 	soon := now.Mono + w.slack()
 	w.mu.Unlock()
 	switch {
@@ -299,7 +305,7 @@ func (w *watchdog) attend(a *acquisition) {
 
 	// 3. A renewal is due.
 	case due <= soon && first && w.isOnAllNodes(a, now):
-	case due <= soon && a.fixed:
+	case due <= soon && fixed:
 		w.q.topUp(a)
 		w.plan(a, clock.Forever)
 	case due <= soon:
@@ -323,16 +329,17 @@ func (w *watchdog) isOnAllNodes(a *acquisition, now clock.Instant) bool {
 // nextRenewal returns when to renew a lock that was confirmed at the given time: a third of the TTL later, less a random part, so that
 // locks taken together spread out.
 func (w *watchdog) nextRenewal(a *acquisition, confirmed time.Duration) time.Duration {
-	if a.fixed {
+	t := a.currentTerms()
+	if t.fixed {
 		return clock.Forever
 	}
-	third := a.ttl / 3
+	third := t.ttl / 3
 	return confirmed + third - rand.N(third/8+1)
 }
 
 // nextTry returns when to repeat a renewal that has just failed.
 func (w *watchdog) nextTry(a *acquisition) time.Duration {
-	soon := min(time.Second, a.ttl/10)
+	soon := min(time.Second, a.currentTerms().ttl/10)
 	return w.q.clock.Mono() + soon/2 + rand.N(soon/2+1)
 }
 
@@ -351,7 +358,7 @@ func (w *watchdog) plan(a *acquisition, at time.Duration) {
 // renew starts a renewal. renewalDone ends it, in the goroutine that brings the deciding answer.
 func (w *watchdog) renew(a *acquisition, late time.Duration) {
 	w.q.warnIfDropped(a)
-	r := w.q.newRenewal(a, a.ttl)
+	r := w.q.newRenewal(a, a.currentTerms().ttl)
 	r.watchdog, r.lateness = w, late
 	for {
 		seen := w.q.counters.maxLateness.Load()

@@ -112,11 +112,12 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 	returned := make(chan struct{})
 	defer close(returned)
 	defer context.AfterFunc(ctx, func() {
+		ttl := l.TTL()
 		select {
 		case <-returned:
-		case <-time.After(l.acq.ttl):
+		case <-time.After(ttl):
 			l.q.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
-				"pass that ctx to everything that can block", reason.Names(l.acq.resources()), l.acq.ttl, context.Cause(ctx))))
+				"pass that ctx to everything that can block", reason.Names(l.acq.resources()), ttl, context.Cause(ctx))))
 		}
 	})()
 	return fn(ctx)

@@ -9,7 +9,7 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// RecordedLock is a lock whose events are recorded. Call its own Unlock and Extend, not those of the Lock inside. Renewals and losses are
+// RecordedLock is a lock whose events are recorded. Call its own Unlock, Extend and ExtendFor, not those of the Lock inside. Renewals and losses are
 // recorded by themselves.
 type RecordedLock struct {
 	*redlock.Lock
@@ -40,6 +40,13 @@ func (l *RecordedLock) Check() bool {
 // Extend is [redlock.Lock.Extend]. It records the new deadline.
 func (l *RecordedLock) Extend(ctx context.Context) error {
 	err := l.Lock.Extend(ctx)
+	l.recordDeadline()
+	return err
+}
+
+// ExtendFor is [redlock.Lock.ExtendFor]. It records the new deadline.
+func (l *RecordedLock) ExtendFor(ctx context.Context, d time.Duration) error {
+	err := l.Lock.ExtendFor(ctx, d)
 	l.recordDeadline()
 	return err
 }

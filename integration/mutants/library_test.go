@@ -58,7 +58,7 @@ var rootMutants = []mutant{
 		one("watchdog.go", "return h[i].watch.next < h[j].watch.next", "return h[i].watch.next > h[j].watch.next"),
 		check{locktest, "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewed too late",
-		one("watchdog.go", "third := a.ttl / 3", "third := 2 * a.ttl"),
+		one("watchdog.go", "third := t.ttl / 3", "third := 2 * t.ttl"),
 		check{locktest, "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewal counted after the deadline",
 		one("clockdrift.go", " && l.remaining(now()) > 0", ""),

@@ -18,6 +18,9 @@ type Instant struct {
 	Boot time.Duration // counts suspension (Linux: CLOCK_BOOTTIME; elsewhere the wall clock)
 }
 
+// Earlier returns the instant d before i.
+func (i Instant) Earlier(d time.Duration) Instant { return Instant{i.Mono - d, i.Boot - d} }
+
 // Elapsed is the time from a to b by whichever clock saw more of it, so that a suspend or a stepped clock can only
 // shorten a lock.
 func Elapsed(a, b Instant) time.Duration {

@@ -17,6 +17,9 @@ type Request struct {
 	unrun   bool  // the first copy had no effect: it never left, or the server lacked the script
 }
 
+// LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was never sent. It is for Answered.
+func (r *Request) LastSecond() int64 { return r.latest }
+
 // bytesPerKey is the length of a name that costs a server as much as one more key.
 const bytesPerKey = 1 << 10
 

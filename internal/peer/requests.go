@@ -27,6 +27,7 @@ var operations = map[string]operation{
 	protocol.Renew.String():    {protocol.Renew, 3, "renew"},
 	protocol.Lengthen.String(): {protocol.Lengthen, 3, "renew"},
 	protocol.Hold.String():     {protocol.Hold, 3, "renew"},
+	protocol.Shorten.String():  {protocol.Shorten, 4, "renew"},
 	protocol.Prolong.String():  {protocol.Prolong, 3, "prolong"},
 	protocol.Release.String():  {protocol.Release, 2, "release"},
 	protocol.Unlock.String():   {protocol.Unlock, 2, "release"},

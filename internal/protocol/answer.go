@@ -14,7 +14,7 @@ type Answer struct {
 	Key      int             // Denied: index of the key that is in the way, -1 if unknown
 	Left     time.Duration   // Denied: how long it is in the way at most; negative: no expiry or unknown
 	Owner    string          // Denied, of an acquire: the beginning of what the key holds
-	Micros   int64           // Granted, of an acquire: the server's time, in microseconds since 1970
+	Micros   int64           // Granted or NoVoteOurs, of an acquire or a renewal: the server's time, in microseconds since 1970
 	Fence    uint64          // Granted, of an acquire: the node's fence
 	TTLs     []time.Duration // Granted, of Peek: how long each key will last
 	Server   ServerID        // who has answered

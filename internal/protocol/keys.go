@@ -9,6 +9,7 @@ const (
 	QueuePart   = "queue:"
 	ReadersPart = "readers:"
 	TryPart     = "adopting:"
+	CutPart     = "shortened:"
 	ChannelPart = "turn:"
 )
 

@@ -29,9 +29,9 @@ while ARGV[at] do
     fence = nextFence(counters, stripe, stripe + more, ARGV[at + 3])
     reply, fence = acquire(op, at, first, last, micros, votes, refusal, fence)
     at, stripe = at + 5, stripe + more + 1
-  elseif op == RENEW or op == PROLONG or op == LENGTHEN or op == HOLD then
+  elseif op == RENEW or op == PROLONG or op == LENGTHEN or op == HOLD or op == SHORTEN then
     reply, fence = renew(op, at, first, last, micros, votes, refusal)
-    at, stripe = at + 4, stripe + more + 1
+    at, stripe = at + (op == SHORTEN and 5 or 4), stripe + more + 1
   elseif op == UNLOCK or op == RELEASE then
     reply = release(op, at, first, last)
     at = at + 3

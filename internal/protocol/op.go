@@ -17,6 +17,7 @@ const (
 	Prolong  // extends keys, but never sets a missing one
 	Lengthen // a Renew that never shortens an expiry
 	Hold     // the Renew of a lock whose work is over: it may shorten the key of readers, too
+	Shorten  // a Hold that work relies on: a second copy of it shortens nothing
 
 	Release // frees the keys that hold the token, and offers them to the next waiter
 	Unlock  // a Release that also reports whether the keys held the token
@@ -27,7 +28,7 @@ const (
 
 var opNames = [...]string{
 	Acquire: "acquire", Adopt: "adopt", Handoff: "handoff",
-	Renew: "renew", Prolong: "prolong", Lengthen: "lengthen", Hold: "hold",
+	Renew: "renew", Prolong: "prolong", Lengthen: "lengthen", Hold: "hold", Shorten: "shorten",
 	Release: "release", Unlock: "unlock",
 	Pass: "release", Peek: "peek",
 }
@@ -40,7 +41,7 @@ func (o Op) Family() Op {
 	switch o {
 	case Adopt, Handoff:
 		return Acquire
-	case Prolong, Lengthen, Hold:
+	case Prolong, Lengthen, Hold, Shorten:
 		return Renew
 	case Unlock:
 		return Release

@@ -16,9 +16,10 @@ type Question struct {
 	Fence    string   // acquires: the proposal; renewals: what the counters must not be below
 	Proposed uint64   // acquires: the same as a number; 0: none
 
-	Place Place  // Acquire
-	From  string // Adopt, Handoff: the token that the keys must hold
-	Next  Action // Release, Unlock, Pass
+	Place  Place  // Acquire
+	From   string // Adopt, Handoff: the token that the keys must hold
+	Next   Action // Release, Unlock, Pass
+	Serial int64  // Shorten: tells it from others of the same token
 }
 
 // KeysWord and a count stand in front of a question with several keys.
@@ -76,6 +77,8 @@ func (q *Question) appendArgs(args []any) []any {
 		args = append(args, &q.Token, &q.Millis, &q.Fence, &q.From)
 	case Renew, Prolong, Lengthen, Hold:
 		args = append(args, &q.Token, &q.Millis, &q.Fence)
+	case Shorten:
+		args = append(args, &q.Token, &q.Millis, &q.Fence, &q.Serial)
 	case Release, Unlock, Pass:
 		args = append(args, &q.Token, &q.Next.text)
 	}

@@ -1,6 +1,7 @@
 -- RENEW    token ttl fence: give all keys the TTL anew, or none, and raise their counters to the fence.
 -- LENGTHEN token ttl fence: the same, but keys that have more keep it: applied late, it must not cut a long lease or a minimum hold short.
 -- HOLD     token ttl fence: the same as RENEW, but the key of readers may get shorter, too.
+-- SHORTEN  token ttl fence serial: HOLD for the first copy of this request, and LENGTHEN for any other: the lease may be longer again by then.
 --
 -- Replies, besides the refusals of state.lua
 --   GRANTED       still ours: every key held the token
@@ -16,6 +17,9 @@
 -- renew returns the reply, and the fence if the keys are ours. It also serves PROLONG, see handoff.lua.
 function renew(op, at, first, last, micros, votes, refusal)
   local token, ttl, fence, refilled = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3], false
+  if op == SHORTEN and not refusal then
+    op, refusal = noteCut(token, ARGV[at + 4], micros)
+  end
   if not refusal then
     if op == PROLONG then
       refusal = prolong(first, last, token, ttl, votes)
@@ -33,6 +37,16 @@ function renew(op, at, first, last, micros, votes, refusal)
   end
   local vote = refilled and REFILLED or GRANTED
   return refusal or (votes and vote or NO_VOTE_OURS), not refusal and fence
+end
+
+-- noteCut remembers a SHORTEN until the call's last second is over. It returns the operation to apply, and an error if it cannot.
+function noteCut(token, serial, micros)
+  local note, lastSecond = own .. CUT .. serial .. ':' .. token, ARGV[3 + ARGV[1]]
+  local lasts = decimal((lastSecond + 1 - math.floor(micros / 1000000)) * 1000)
+  if redis.pcall('PEXPIRE', note, lasts) == 1 then -- a write, see extend
+    return LENGTHEN
+  end
+  return HOLD, redis.pcall('SET', note, '1', 'PX', lasts).err
 end
 
 -- extend returns the reply that refuses the request; or nil, and whether it has set a key again.

@@ -95,7 +95,7 @@ func (q *Question) decodeNumber(code, micros int64) Answer {
 	case code == ReplyNoVote:
 		return Answer{Kind: NoVote}
 	case q.Op.Renews():
-		return decodeRenewal(code)
+		return decodeRenewal(code, micros)
 	case code == ReplyDamaged:
 		return Answer{Kind: NoAnswer, Fence: fence.Max + 1} // the round treats it like any fence that is too high
 	case code >= ReplyGranted && uint64(code) <= fence.Max && micros > 0 && micros <= MaxMicros:
@@ -111,14 +111,14 @@ func decodeRelease(code int64) Answer {
 	return Answer{Kind: Granted, NoQueues: code == ReplyNoQueues}
 }
 
-func decodeRenewal(code int64) Answer {
+func decodeRenewal(code, micros int64) Answer {
 	switch code {
 	case ReplyGranted:
-		return Answer{Kind: Granted}
+		return Answer{Kind: Granted, Micros: micros}
 	case ReplyRefilled:
 		return Answer{Kind: Refilled, Why: reasonGone}
 	case ReplyNoVoteOurs:
-		return Answer{Kind: NoVoteOurs}
+		return Answer{Kind: NoVoteOurs, Micros: micros}
 	case ReplyNotOurs, ReplyRevoked:
 		return Answer{Kind: Denied, Key: -1, Left: -1, Revoked: code == ReplyRevoked}
 	}

@@ -13,7 +13,7 @@ import (
 var luaConstants = map[string]any{
 	// Requests.
 	"ACQUIRE": Acquire.String(), "ADOPT": Adopt.String(), "HANDOFF": Handoff.String(),
-	"RENEW": Renew.String(), "PROLONG": Prolong.String(), "LENGTHEN": Lengthen.String(), "HOLD": Hold.String(),
+	"RENEW": Renew.String(), "PROLONG": Prolong.String(), "LENGTHEN": Lengthen.String(), "HOLD": Hold.String(), "SHORTEN": Shorten.String(),
 	"RELEASE": Release.String(), "UNLOCK": Unlock.String(),
 	"PEEK": Peek.String(), "SEVERAL_KEYS": KeysWord,
 	"STAY": StayMark, "LEAVE": LeaveMark, "JOIN": JoinMark, "RETAKE": RetakeMark, "GIVE_BACK": GiveBackMark,
@@ -26,7 +26,7 @@ var luaConstants = map[string]any{
 	"TTL_MISSING": TTLMissing, "REPLACED": markReplaced,
 
 	// Names of keys and channels.
-	"STATE": StatePart, "QUEUE": QueuePart, "READERS": ReadersPart, "TRY": TryPart, "CHANNEL": ChannelPart,
+	"STATE": StatePart, "QUEUE": QueuePart, "READERS": ReadersPart, "TRY": TryPart, "CUT": CutPart, "CHANNEL": ChannelPart,
 
 	// The state.
 	"MARKER_FIELD": MarkerField,

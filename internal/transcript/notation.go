@@ -53,6 +53,7 @@ var (
 	ofRelease = map[int64]string{-1: " no queues", 0: " released"}
 	meanings  = map[string]map[int64]string{
 		"acquire": ofAcquire, "adopt": ofAcquire, "handoff": ofAcquire, "renew": ofRenew, "prolong": ofRenew, "lengthen": ofRenew, "hold": ofRenew,
+		"shorten": ofRenew,
 		"release": ofRelease, "unlock": ofRelease,
 	}
 )

@@ -100,7 +100,7 @@ type request struct {
 var arguments = map[string]string{
 	"acquire": "token ttl fence place", "adopt": "token ttl fence from", "handoff": "token ttl fence from",
 	"renew": "token ttl fence", "prolong": "token ttl fence", "lengthen": "token ttl fence", "hold": "token ttl fence",
-	"release": "token action", "unlock": "token action", "peek": "",
+	"shorten": "token ttl fence serial", "release": "token action", "unlock": "token action", "peek": "",
 }
 
 func (s *Session) parse(line string) request {
@@ -151,6 +151,7 @@ func (s *Session) lock(lines []string) (replies []string) {
 	}
 	reply := s.eval(protocol.LockScript, append(keys, "redlock:node"), append(head, args...))
 	s.stalled = s.stalled || sent.Unix() == last && s.now().Unix() > last
+	s.stalled = s.stalled || slices.Contains(ops, "shorten") && s.now().Unix() > sent.Unix() // its note lasts for whole seconds
 
 	usual := int64(min(len(stripes), 1))
 	list, isList := reply.([]any)
