@@ -91,6 +91,7 @@ func (h poolHost) ClockMissed(missed time.Duration) {
 }
 
 func (h poolHost) Report(e voters.Event) {
-	kinds := [...]kind{voters.VoteLost: evVoteLost, voters.VoteBack: evVoteBack, voters.ClockWrong: evClockStepped, voters.Advice: evWarning}
+	kinds := [...]kind{voters.VoteLost: evVoteLost, voters.VoteAwaited: evVoteAwaited, voters.VoteBack: evVoteBack,
+		voters.ClockWrong: evClockStepped, voters.Advice: evWarning}
 	h.q.events.emit(kinds[e.Kind], Event{Node: e.Node, Err: e.Why})
 }

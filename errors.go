@@ -84,6 +84,10 @@ type QuorumError struct {
 	Nodes     []*NodeError // the others, in the pool's order
 	Holder    *Holder      // who is in the way, by what most of them say that denied; nil if none did
 
+	// RetryAfter is how long until enough nodes vote, if that is only a matter of time, as after a restart. A service can answer 503 with it.
+	// It is 0 if that is unknown, and with ErrHeld: see Holder.Left.
+	RetryAfter time.Duration
+
 	verdict error
 	cause   error // what else the error matches; nil if nothing
 	ctxErr  error // the caller's ctx error, nil while that ctx was alive
@@ -95,6 +99,8 @@ type QuorumError struct {
 	outvoted bool // too few nodes denied the acquire to refuse it, but it would have a quorum with them
 	unfenced bool // a minority failed while the fence was raised; the others could carry another one
 
+	isNew bool // the note says that the keyspace is, so the text leaves out the nodes that wait
+
 	spent, contested bool // of Adopt, see judgeAdoption
 }
 
@@ -105,7 +111,7 @@ func (e *QuorumError) Error() string {
 	if e.ctxErr != nil {
 		fmt.Fprintf(&b, "%v: ", e.ctxErr)
 	}
-	said, nodes := strings.TrimPrefix(e.verdict.Error(), "redlock: "), e.Nodes
+	said, nodes := strings.TrimPrefix(e.verdict.Error(), "redlock: "), e.unexplained()
 	if e.verdict == ErrHeld && e.Holder != nil { // said once, and not again for each node
 		said = e.Holder.String()
 		if len(e.Resources) > 1 {
@@ -131,6 +137,14 @@ func (e *QuorumError) Error() string {
 	return b.String()
 }
 
+// unexplained returns the nodes whose reasons add something to the note.
+func (e *QuorumError) unexplained() []*NodeError {
+	if !e.isNew {
+		return e.Nodes
+	}
+	return slices.DeleteFunc(slices.Clone(e.Nodes), func(n *NodeError) bool { return n.Err == reasonPending || errors.As(n.Err, new(reason.Wait)) })
+}
+
 // Unwrap returns the verdict, the ctx's error if there is one, and the nodes' errors.
 func (e *QuorumError) Unwrap() []error {
 	errs := []error{e.verdict}
@@ -147,9 +161,13 @@ func (e *QuorumError) Unwrap() []error {
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	c := *e
 	c.Resources, c.Nodes, c.ctxErr = slices.Clone(e.Resources), slices.Clone(e.Nodes), ctxErr
+	c.at = time.Now()
+	age := c.at.Sub(e.at).Truncate(time.Millisecond)
 	if e.Holder != nil {
-		c.at = time.Now()
-		c.Holder = e.Holder.after(c.at.Sub(e.at).Truncate(time.Millisecond))
+		c.Holder = e.Holder.after(age)
+	}
+	if e.RetryAfter > 0 {
+		c.RetryAfter = max(time.Millisecond, e.RetryAfter-age)
 	}
 	return &c
 }
@@ -185,12 +203,20 @@ func (e *NodeError) Error() string { return "redlock: node " + e.Node + ": " + e
 // Unwrap returns the reason.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// listNodes returns the end of an error: what each node said.
+// listNodes returns the end of an error: what each node said. Nodes with the same reason share it.
 func listNodes(nodes []*NodeError) string {
 	var b strings.Builder
-	for i, n := range nodes {
-		b.WriteString([]string{": ", "; "}[min(i, 1)])
-		b.WriteString(strings.TrimPrefix(n.Error(), "redlock: "))
+	for rest := slices.Clone(nodes); len(rest) > 0; {
+		why, separator := rest[0].Err, []string{": ", "; "}[min(b.Len(), 1)]
+		rest = slices.DeleteFunc(rest, func(n *NodeError) bool {
+			if !reason.Alike(n.Err, why) {
+				return false
+			}
+			b.WriteString(separator + "node " + n.Node)
+			separator = ", "
+			return true
+		})
+		b.WriteString(": " + why.Error())
 	}
 	return b.String()
 }

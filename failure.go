@@ -36,6 +36,7 @@ func (r *round) failure() *QuorumError {
 	if r.Op.Acquires() && !r.begun && queued >= r.tally.need {
 		e.verdict = errQueued
 	}
+	refusals := make([]error, len(r.votes))
 	for i, b := range r.votes {
 		why := b.Why
 		switch {
@@ -48,6 +49,7 @@ func (r *round) failure() *QuorumError {
 		case why == nil:
 			why = reason.Unexpected
 		}
+		refusals[i] = why
 		e.Nodes = append(e.Nodes, &NodeError{Node: r.q.voters.Nodes[i], Err: why})
 	}
 	if r.Op.NeedsKey() {
@@ -63,9 +65,25 @@ func (r *round) failure() *QuorumError {
 	case r.verdict == refused:
 		e.expiry = r.nextExpiry(r.tally.nodes)
 	default:
-		e.expiry, e.note = r.nextExpiry(r.tally.nodes-r.tally.silent), r.q.voters.NotYet()
+		e.expiry = r.nextExpiry(r.tally.nodes - r.tally.silent)
+		outlook := r.q.voters.Outlook(refusals)
+		if outlook.IsNew && r.Op.NeedsKey() { // the servers have had this very lock
+			outlook = voters.Outlook{In: outlook.In}
+		}
+		e.explainWait(outlook)
 	}
 	return e
+}
+
+// explainWait adds to the error of an acquire when enough nodes will vote.
+func (e *QuorumError) explainWait(o voters.Outlook) {
+	e.note, e.isNew, e.RetryAfter, e.at = o.Text, o.IsNew, o.In, time.Now()
+}
+
+// explainBar adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
+func (e *QuorumError) explainBar(bar time.Duration) {
+	bar = voters.Readable(bar)
+	e.explainWait(voters.Outlook{In: max(e.RetryAfter, bar), Text: "our own clock was wrong: no new lock for another " + bar.String()})
 }
 
 // isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.
@@ -116,10 +134,11 @@ func (q *quorum) explainConflict(e *QuorumError) {
 	if c == nil {
 		return
 	}
+	e.explainWait(voters.Outlook{In: max(e.RetryAfter, q.voters.Outlook(nil).In, q.voters.Quarantine())})
 	if c.Final {
-		e.cause = ErrSettings
+		e.cause, e.RetryAfter = ErrSettings, 0
 	}
-	if e.note = ""; !strings.Contains(listNodes(e.Nodes), c.Why.Error()) {
+	if !strings.Contains(listNodes(e.Nodes), c.Why.Error()) {
 		e.note = c.Why.Error()
 	}
 }

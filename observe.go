@@ -83,6 +83,7 @@ const (
 	evNodeLost
 	evNodeBack
 	evVoteLost
+	evVoteAwaited
 	evVoteBack
 	evClockStepped
 	evUndoPending
@@ -107,6 +108,7 @@ var kinds = [evCount]struct {
 	evNodeLost:      {"node_lost", slog.LevelWarn, func(o *Observer) func(Event) { return o.NodeLost }},
 	evNodeBack:      {"node_back", slog.LevelInfo, func(o *Observer) func(Event) { return o.NodeBack }},
 	evVoteLost:      {"vote_lost", slog.LevelWarn, func(o *Observer) func(Event) { return o.VoteLost }},
+	evVoteAwaited:   {"vote_lost", slog.LevelInfo, func(o *Observer) func(Event) { return o.VoteLost }},
 	evVoteBack:      {"vote_back", slog.LevelInfo, func(o *Observer) func(Event) { return o.VoteBack }},
 	evClockStepped:  {"clock_stepped", slog.LevelWarn, func(o *Observer) func(Event) { return o.ClockStepped }},
 	evUndoPending:   {"undo_pending", slog.LevelWarn, func(o *Observer) func(Event) { return o.UndoPending }},
@@ -354,7 +356,7 @@ func (ev Event) attrs() []slog.Attr {
 	span("wait", ev.Wait)
 	span("hold", ev.Hold)
 	span("lateness", ev.Lateness)
-	if ev.Nodes > 0 {
+	if ev.Nodes > 0 && len(ev.Resources) > 0 {
 		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes),
 			slog.Int("margin", ev.Margin))
 	}

@@ -103,8 +103,10 @@ func (q *quorum) acquire(ctx context.Context, req *request) (*acquisition, error
 func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 	q.ensureConnected(ctx)
 	if bar := q.voters.Barred(); bar > 0 {
-		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need, verdict: ErrNoQuorum,
-			note: "our own clock was wrong: no new lock for another " + voters.Readable(bar).String()}
+		err := &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need, verdict: ErrNoQuorum}
+		err.explainWait(q.voters.Outlook(nil))
+		err.explainBar(bar)
+		return nil, err
 	}
 	if q.isQuarantined(req.predecessor) {
 		err := &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need, verdict: ErrNoQuorum}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -15,7 +14,6 @@ import (
 	"github.com/redlock/redlock/internal/readiness"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 const (
@@ -87,6 +85,7 @@ func (q *quorum) canvass(ctx context.Context, probe *readiness.Probe) *QuorumErr
 	if probe != nil { // only the other nodes can show that a stale name has led to one of their servers
 		e.Need, enough = len(probe.Nodes), len(q.nodes)
 	}
+	refusals := make([]error, len(q.nodes))
 	for i, answer := range q.collectVotes(ctx, enough) {
 		var why error
 		switch {
@@ -97,7 +96,7 @@ func (q *quorum) canvass(ctx context.Context, probe *readiness.Probe) *QuorumErr
 		case probe != nil:
 			why = q.nodes[i].Namesake()
 		}
-		if why == nil {
+		if refusals[i] = why; why == nil {
 			e.Granted++
 		} else {
 			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})
@@ -106,14 +105,14 @@ func (q *quorum) canvass(ctx context.Context, probe *readiness.Probe) *QuorumErr
 	bar := q.voters.Barred()
 	switch {
 	case e.Granted < e.Need:
-		e.note = q.voters.NotYet()
+		e.explainWait(q.voters.Outlook(refusals))
 	case bar <= 0 && q.voters.Quarantine() <= 0:
 		return nil
 	default:
 		e.Nodes = nil // they are not the obstacle
 	}
 	if bar > 0 {
-		e.note = "our own clock was wrong: no new lock for another " + voters.Readable(bar).String()
+		e.explainBar(bar)
 	}
 	q.explainConflict(e)
 	return e
@@ -175,19 +174,5 @@ func (e notReadyError) Error() string {
 	if e.note != "" {
 		text += " (" + e.note + ")"
 	}
-	return text + listReasons(e.Nodes)
-}
-
-// listReasons is listNodes, but gives a reason only once if all nodes share it.
-func listReasons(nodes []*NodeError) string {
-	var names []string
-	for _, n := range nodes {
-		if n.Err.Error() == nodes[0].Err.Error() {
-			names = append(names, n.Node)
-		}
-	}
-	if len(nodes) < 2 || len(names) < len(nodes) {
-		return listNodes(nodes)
-	}
-	return ": nodes " + strings.Join(names, ", ") + ": " + nodes[0].Err.Error()
+	return text + listNodes(e.unexplained())
 }

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/examples/payments/ledger"
 )
 
@@ -91,12 +92,21 @@ func (a api) handle(e endpoint) http.HandlerFunc {
 			status, body = a.explain(r, err)
 		}
 		if status == http.StatusServiceUnavailable {
-			w.Header().Set("Retry-After", "1")
+			w.Header().Set("Retry-After", retryAfter(err))
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(body) // a client that misses its response repeats the request
 	}
+}
+
+// retryAfter returns the seconds after which a request is worth repeating. After a restart of most Redis servers the pool knows that.
+func retryAfter(err error) string {
+	var wait time.Duration
+	if failed, ok := errors.AsType[*redlock.QuorumError](err); ok {
+		wait = failed.RetryAfter
+	}
+	return fmt.Sprint(int(wait.Seconds()) + 1)
 }
 
 // explain turns an error into a response. Whatever is not the client's mistake is a 503: the outcome is open, and it is safe to repeat the

@@ -238,3 +238,7 @@ func TestShutdownLetsATransferFinish(t *testing.T) {
 	require.Contains(t, string(answer), "201 Created")
 	require.NoError(t, <-result)
 }
+
+func TestRetryAfterCoversTheWaitOfRestartedServers(t *testing.T) {
+	require.Equal(t, "45", retryAfter(errors.Join(&redlock.QuorumError{RetryAfter: 44100 * time.Millisecond})))
+}

@@ -89,7 +89,12 @@ func TestALateAnswerToExtendDoesNotConfirmALongerLease(t *testing.T) {
 
 func TestAnAnswerFromBeforeACutConfirmsNoLongerLease(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithLease(20*time.Second))
+		resources := []string{"a"}
+		for i := range 64 { // so that each request has a script call to itself
+			resources = append(resources, fmt.Sprint(i))
+		}
+		l, err := warmPool(t, ps, WithLogger(nil)).MultiLock(bg, resources, WithLease(20*time.Second))
+		require.NoError(t, err)
 		ps[0].Do(func() {
 			ps[0].Lag = 50 * time.Millisecond
 			ps[0].Asked = func(_ string, op protocol.Op) {
@@ -102,10 +107,7 @@ func TestAnAnswerFromBeforeACutConfirmsNoLongerLease(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		go l.ExtendFor(bg, 2*time.Second)
 		time.Sleep(10 * time.Millisecond)
-		gone, cancel := context.WithCancel(bg)
-		cancel()
-		_ = l.ExtendFor(gone, 10*time.Second) // another cut, which the first answer would cover
-		time.Sleep(time.Second)
+		require.ErrorIs(t, l.ExtendFor(bg, 20*time.Second), ErrNotExtended)
 		requireCovered(t, ps, l)
 	})
 }

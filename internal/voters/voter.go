@@ -329,7 +329,10 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 	vs := v.vs
 	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
 	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout
-	vs.update(v.index, func(n *status) { n.state, n.reconnecting, n.why, n.until = s, awaited, why, until })
+	vs.update(v.index, func(n *status) {
+		n.state, n.reconnecting, n.why, n.until = s, awaited, why, until
+		n.announced = n.announced && s != voting
+	})
 	waits := s == waiting && !v.lacksOnlySeat()
 	began := waits && !v.waits
 	if v.waits = waits; began {
@@ -347,7 +350,7 @@ func (v *Voter) setState(s state, why error, until time.Duration) {
 		vs.Pool.Report(Event{Kind: VoteBack, Node: vs.Nodes[v.index]})
 	case s != voting && !v.reportedLost && !soon && vs.IsKnown():
 		v.reportedLost = true
-		vs.Pool.Report(Event{Kind: VoteLost, Node: vs.Nodes[v.index], Why: cmp.Or(why, vs.Why(v.index))})
+		vs.Pool.Report(Event{Kind: vs.kindOfLoss(v.index), Node: vs.Nodes[v.index], Why: cmp.Or(why, vs.Why(v.index))})
 	}
 }
 

@@ -19,15 +19,12 @@
 package voters
 
 import (
-	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
 )
 
@@ -72,10 +69,11 @@ type Event struct {
 type Kind uint8
 
 const (
-	VoteLost   Kind = iota // the node has no vote; Why says for how long, or what to do
-	VoteBack               // it has it again
-	ClockWrong             // a clock went wrong by more than the drift allows
-	Advice                 // it votes, but promises less than it seems
+	VoteLost    Kind = iota // the node has no vote; Why says for how long, or what to do
+	VoteAwaited             // the same in a new keyspace, of which the operator has been told
+	VoteBack                // it has it again
+	ClockWrong              // a clock went wrong by more than the drift allows
+	Advice                  // it votes, but promises less than it seems
 )
 
 // Voters decides which nodes of a pool vote.
@@ -116,6 +114,7 @@ type status struct {
 	until        time.Duration // waiting: when it may vote; monotonic
 	why          error         // unfit: why; waiting: what it waits for, if not for time or counters
 	isNew        bool          // waiting: it had no marker
+	announced    bool          // the operator knows that the keyspace is new, and it has not voted since
 	acksDue      time.Duration // until then acquires may wait for its replicas; monotonic
 
 	stepping bool   // its voter is in Step
@@ -186,9 +185,7 @@ func (vs *Voters) Decide() {
 	if vs.IsKnown() {
 		return
 	}
-	if why := vs.NotYet(); why != "" {
-		vs.Pool.Report(Event{Kind: Advice, Why: reason.Text(why)})
-	}
+	vs.announce()
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	vs.decided.Store(true)
@@ -260,69 +257,6 @@ func (vs *Voters) Unfit(i int) error {
 		return n.why
 	}
 	return nil
-}
-
-// Why returns why node i has no vote now; nil if no reason is known.
-func (vs *Voters) Why(i int) error {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	n, now := &vs.nodes[i], vs.Clock.Mono()
-	switch {
-	case n.clockFault != nil && now < n.excluded:
-		return reason.Format("%v; no vote for another %v", n.clockFault, Readable(n.excluded-now))
-	case n.state == unfit, n.state == waiting && n.why != nil:
-		return n.why
-	case n.state == waiting && n.until <= now:
-		return reason.Text("it waits for the others' fence counters: no vote until a majority of the nodes is in reach")
-	case n.state == waiting && n.isNew:
-		return reason.Format("it is new, or lost its data: no vote for another %v", Readable(n.until-now))
-	case n.state == waiting && vs.Slot(i).InCluster():
-		return reason.Format("its slot has moved, or it restarted, failed over or had its clock set: no vote for another %v. "+
-			"Change one vote's master at a time, and run redlock ready in between", Readable(n.until-now))
-	case n.state == waiting:
-		return reason.Format("it restarted, failed over or had its clock set: no vote for another %v", Readable(n.until-now))
-	}
-	return nil
-}
-
-// Doubt returns the reason for a node whose server says that it has no vote, before anybody knows why.
-func (vs *Voters) Doubt() error {
-	return reason.Format("it restarted, failed over or lost its data: no vote for at most another %v", Readable(vs.watch))
-}
-
-// NotYet returns when the next lock can be taken, if too few nodes vote and enough of them will; otherwise "".
-func (vs *Voters) NotYet() string {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	var ends []time.Duration
-	lacking, fresh := vs.Need, 0
-	for i := range vs.nodes {
-		switch n := &vs.nodes[i]; n.state {
-		case voting:
-			lacking--
-		case waiting:
-			if isOpenEnded(n.why) {
-				continue
-			}
-			if ends = append(ends, n.until); n.isNew {
-				fresh++
-			}
-		}
-	}
-	if lacking <= 0 || len(ends) < lacking {
-		return ""
-	}
-	slices.Sort(ends)
-	switch left := ends[lacking-1] - vs.Clock.Mono(); {
-	case left <= 0:
-		return ""
-	case fresh == len(ends) && lacking == vs.Need:
-		return "new keyspace: first lock in " + Readable(left).String() + "; redlock init ends the wait, but only for servers that never had a lock"
-	case len(ends) == len(vs.nodes):
-		return "all nodes restarted or failed over: first lock in " + Readable(left).String()
-	default:
-		return fmt.Sprintf("%d of %d nodes restarted, failed over or lost their data: next lock in %v", len(ends), len(vs.nodes), Readable(left))
-	}
 }
 
 // Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
@@ -413,10 +347,4 @@ func (vs *Voters) twins(i int) error {
 		}
 		return vs.nodes[j].process
 	})
-}
-
-// Readable returns a remaining time as messages show it, rounded up.
-func Readable(d time.Duration) time.Duration {
-	const step = 10 * time.Millisecond
-	return max(step, (d + step - 1).Truncate(step))
 }
