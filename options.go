@@ -293,6 +293,9 @@ func WithClusterVotes(k int) Option {
 // WithKeyPrefix sets what stands before a resource's name in its Redis key. Default "lock:". With "" the key is the bare name, as in other
 // Redlock libraries, and both exclude each other. A prefix has at most 256 bytes.
 //
+// Each prefix needs its own pool, and its own "redlock init --prefix" or first wait. So to keep tenants apart, use one prefix, and put
+// the tenant into the resource's name, as in "acme:account:42".
+//
 // In a Redis Cluster the prefix chooses the hash slots, and each key begins with a hash tag. So there no prefix excludes other libraries.
 func WithKeyPrefix(s string) Option {
 	return poolOption(func(o *poolOptions) {

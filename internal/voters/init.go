@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -12,14 +13,26 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
+	"github.com/redlock/redlock/internal/token"
 )
 
 // Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
 // two clients can own one lock, and no server can notice it: a server that lost its data looks like a new one. So Init changes nothing if
 // one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
 // its vote without a wait. A client with fewer nodes than Init was given is refused.
+//
+// A repeated call changes nothing. It returns a *UsedError once a client has taken the markers over, or a server has restarted with one.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	return InitSlots(ctx, clients, nil, prefix)
+}
+
+// UsedError says that the keyspace exists already, with as many nodes as Init was given.
+type UsedError struct {
+	Waits []bool // by node: it may have forgotten a lock, so it has to sit out the restart guard
+}
+
+func (*UsedError) Error() string {
+	return "redlock: the nodes were used before: each has its vote, or gets it back by itself when its wait is over; no node was changed"
 }
 
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
@@ -28,17 +41,38 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	r := newRules(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
 	var names []string
 	var found []view
+	refusal := func(i int, why error) error {
+		return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], why)
+	}
 	for i, client := range clients {
 		got, err := r.lookAlone(ctx, client, i, len(clients))
 		names, found = append(names, client.Options().Addr), append(found, got)
 		if err = cmp.Or(err, twinError(names, i, func(j int) string { return found[j].server.process })); err != nil {
-			return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], err)
+			return refusal(i, err)
+		}
+	}
+	r.Nodes = names
+
+	// 2. Leave a keyspace alone that exists, or may have locks.
+	switch {
+	case slices.ContainsFunc(found, view.wasUsed):
+		used := new(UsedError)
+		for _, got := range found {
+			used.Waits = append(used.Waits, got.waits())
+		}
+		return used
+	case r.areClearedTogether(found): // clients without a guard leave them so
+		return nil
+	}
+	for i, client := range clients {
+		found[i].stored.Guard = r.askGuardUse(ctx, client, i) // for Mark, which keeps it
+		if err := searchLocks(ctx, client, r.KeysOf(i), prefix == ""); err != nil {
+			return refusal(i, err)
 		}
 	}
 
-	// 2. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
+	// 3. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
 	// write that is late finds something else.
-	r.Nodes = names
 	rosters := r.firstRosters(found)
 	for i, client := range clients {
 		run, keys := found[i].server.run, r.KeysOf(i)
@@ -71,36 +105,96 @@ func (r *rules) firstRosters(found []view) []roster.Roster {
 	return roster.Found(r.Nodes, runs, stored, time.Now())
 }
 
-// lookAlone inspects node i of n. It returns an error if that cannot get a new keyspace.
+// lookAlone inspects node i of n. It returns an error if that cannot be one of n nodes.
 func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (view, error) {
-	inspection, keys := r.Inspection(i), r.KeysOf(i)
+	inspection := r.Inspection(i)
 	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
 		return view{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
 	got := r.read(i, inspection)
-	m := got.stored.Marker
-	terms, _ := m.Agreement()
-	switch s := r.standingOf(m, got.server.run); {
+	switch m := got.stored.Marker; {
 	case got.fault != nil:
 		return got, got.fault
-	case s == unmarked, s == cleared:
-	case s != watched || !m.IsNew():
-		return got, reason.Text("it was used before: it has its vote, or gets it back by itself when its wait is over")
-	case !m.IsByInit() && terms.Nodes != n:
-		return got, reason.Format("its clients have another number of nodes than %d (%s): name all of them, for the others may vote and hold locks", n, reason.Quote(m.Settings()))
+	case m == "", got.listed() == n, m.IsByInit() && !got.wasUsed():
+		return got, nil
+	case got.listed() == 0:
+		return got, reason.Text("it was used before: redlock doctor says what it needs to vote")
 	}
-	got.stored.Guard = r.askGuardUse(ctx, client, i) // for Mark, which keeps it
-	scan := client.Scan(ctx, 0, keys.Pattern("*"), 1000).Iterator()
-	for scan.Next(ctx) {
-		if keys.MayLock(scan.Val()) {
-			return got, reason.Text("it has the key " + reason.Quote(scan.Val()) + ", which may be a lock: wait until it has run out")
+	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks", got.listed(), n)
+}
+
+// listed returns how many nodes the writer of the marker had; 0 if that is unknown.
+func (v view) listed() int {
+	if v.stored.Marker.IsByInit() {
+		return v.stored.Note().Nodes
+	}
+	terms, _ := v.stored.Marker.Agreement()
+	return terms.Nodes
+}
+
+// wasUsed returns whether the marker shows that the server may have had a vote.
+func (v view) wasUsed() bool {
+	m := v.stored.Marker
+	return m != "" && (m.IsLegacy() || m.Run() != v.server.run || !m.IsCleared() && !m.IsNew())
+}
+
+// waits returns whether the marker keeps the server from voting, under whichever settings.
+func (v view) waits() bool {
+	m := v.stored.Marker
+	return m.Run() != v.server.run || !m.IsVote() && !m.IsCleared()
+}
+
+// areClearedTogether returns whether Init has marked exactly these servers.
+func (r *rules) areClearedTogether(found []view) bool {
+	for _, got := range found {
+		first, _ := roster.Parse(found[0].stored.Roster, len(found))
+		own, _ := roster.Parse(got.stored.Roster, len(found))
+		seated := own.Own.Run == roster.IDOf(got.server.run) && slices.Equal(own.Seats, first.Seats)
+		if !got.stored.Marker.IsCleared() || got.listed() != len(found) || r.hasRoster() && !seated {
+			return false
 		}
 	}
-	if reason.IsForbidden(scan.Err()) {
-		return got, reason.Format("it cannot be searched for locks (%v): grant its user +scan, and run this again", scan.Err())
+	return true
+}
+
+// searchLocks returns an error if a server may have a lock. Under a prefix any key may be one. Bare names are shared with all other data.
+func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keyspace, bare bool) error {
+	for cursor := uint64(0); ; {
+		keys, next, err := client.Scan(ctx, cursor, space.Pattern("*"), 1000).Result()
+		if reason.IsForbidden(err) {
+			return reason.Format("it cannot be searched for locks (%v): grant its user +scan, and run this again", err)
+		}
+		keys = slices.DeleteFunc(keys, func(key string) bool { return !space.MayLock(key) })
+		if err == nil && bare {
+			keys, err = ownLocks(ctx, client, keys)
+		}
+		if len(keys) > 0 {
+			return reason.Text("it has the key " + reason.Quote(keys[0]) + ", which may be a lock: wait until it has run out")
+		}
+		if cursor = next; err != nil || cursor == 0 {
+			return err
+		}
 	}
-	return got, scan.Err()
+}
+
+// ownLocks returns the keys whose values are those of this library's locks.
+func ownLocks(ctx context.Context, client *redis.Client, keys []string) (locks []string, _ error) {
+	pipe := client.Pipeline()
+	for _, key := range keys {
+		pipe.GetRange(ctx, key, 0, protocol.MaxToken)
+	}
+	replies, _ := pipe.Exec(ctx) // each has its own error
+	for i, reply := range replies {
+		value, err := reply.(*redis.StringCmd).Result()
+		if err != nil && !redis.HasErrorPrefix(err, "WRONGTYPE") {
+			return nil, reason.Format("it cannot be searched for locks: %v", err)
+		}
+		if _, isToken := token.Read(value); isToken || value == protocol.SharedValue {
+			locks = append(locks, keys[i])
+		}
+	}
+	return locks, nil
 }
 
 // replaceAlone returns the state that mark has written.

@@ -57,7 +57,7 @@ func TestDoctorSaysForEachNodeWhatToDo(t *testing.T) {
 	out, _ = look(t, ns, nil, cli.ExitIncomplete, "doctor")
 	require.Contains(t, out, "connection refused")
 	require.Contains(t, out, "nobody gets a new lock")
-	require.Equal(t, 4, strings.Count(out, "\n"), "a line for each node, and one for all")
+	require.Equal(t, 5, strings.Count(out, "\n"), "a line for the prefix, one for each node, and one for all")
 }
 
 func TestDoctorNoticesNodesThatAnswerAndRefuseLocks(t *testing.T) {

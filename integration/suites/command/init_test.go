@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/redlocktest"
@@ -93,4 +94,97 @@ func TestAfterInitAPartOfTheListRunsNothing(t *testing.T) {
 	require.NotEqual(t, cli.ExitOK, r.Code(), r.Stderr.String())
 	require.Contains(t, r.Stderr.String(), "redlock init was given 3 nodes, this pool has 1")
 	require.Equal(t, before, markerOf(t, ns.Node(0)))
+}
+
+// votingState returns what init could change.
+func votingState(t *testing.T, ns *redlocktest.Nodes) (all [][]any) {
+	for _, n := range ns.All() {
+		fields, err := n.Client().HMGet(t.Context(), stateKey, "marker", "roster").Result()
+		require.NoError(t, err)
+		all = append(all, fields)
+	}
+	return all
+}
+
+// holdEverywhere takes a lock on all nodes.
+func holdEverywhere(t *testing.T, ns *redlocktest.Nodes, opts ...redlock.Option) *redlock.Lock {
+	pool, err := redlock.Open(ns.URLs(), append(opts, redlock.WithLogger(nil), redlock.WithQuorum(redlock.All), redlock.WithMaxWait(clitest.Patience))...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = pool.Close() })
+	l, err := pool.Lock(t.Context(), "held")
+	require.NoError(t, err)
+	return l
+}
+
+func TestARepeatedInitChangesNothingWhileALockIsHeld(t *testing.T) {
+	for _, guard := range []time.Duration{cli.DefaultGuard, 0} {
+		ns := clitest.EmptyNodes(t, 3)
+		look(t, ns, nil, cli.ExitOK, "init", "--yes")
+		l := holdEverywhere(t, ns, redlock.WithRestartGuard(guard))
+		before := votingState(t, ns)
+		out, _ := look(t, ns, l, cli.ExitOK, "init", "--yes")
+		require.NotContains(t, out, "restarted")
+		require.Equal(t, before, votingState(t, ns))
+		require.NoError(t, l.Extend(t.Context()))
+	}
+}
+
+func TestARepeatedInitEndsNoWait(t *testing.T) {
+	restart := func(n *redlocktest.Node) { n.SetInfo("run_id", "after"+n.RunID()) }
+	for name, c := range map[string]struct {
+		fault func(*redlocktest.Node)
+		nodes int
+	}{
+		"two lose their data":         {(*redlocktest.Node).FlushAll, 2},
+		"all restart with their data": {restart, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := clitest.EmptyNodes(t, 3)
+			look(t, ns, nil, cli.ExitOK, "init", "--yes")
+			look(t, ns, nil, cli.ExitOK, "ready", "--wait", "20s")
+			for _, n := range ns.All()[:c.nodes] {
+				c.fault(n)
+			}
+			before := votingState(t, ns)
+			out, _ := look(t, ns, nil, cli.ExitOK, "init", "--yes")
+			require.Equal(t, c.nodes, strings.Count(out, "restarted"), out)
+			require.Equal(t, before, votingState(t, ns))
+			tryOnce(t, ns, "").RequireExit(cli.ExitNoQuorum)
+		})
+	}
+}
+
+func TestInitCorrectsAListThatNobodyHasUsed(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 4)
+	right, wrong := strings.Join(ns.URLs()[:3], ","), strings.Join(ns.URLs()[1:], ",")
+	for _, list := range []string{right, wrong, right} {
+		clitest.Execute(t, cli.ExitOK, "init", "--yes", "--nodes", list)
+	}
+	clitest.Execute(t, cli.ExitOK, "ready", "--wait", "20s", "--nodes", right)
+}
+
+func TestWithoutAPrefixOtherDataIsNoLock(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 1)
+	ns.Node(0).Set("session:1", "a secret", time.Minute)
+	require.NoError(t, ns.Node(0).Client().HSet(t.Context(), "user:1", "name", "x").Err())
+	l := holdEverywhere(t, ns, redlock.WithKeyPrefix(""), redlock.WithRestartGuard(0))
+	out, _ := look(t, ns, l, cli.ExitOK, "list", "--prefix=")
+	require.Contains(t, out, "held")
+	require.NotRegexp(t, "session|user:", out)
+	_, errs := look(t, ns, l, cli.ExitIncomplete, "init", "--yes", "--prefix=")
+	require.Contains(t, errs, `the key "held"`)
+
+	require.NoError(t, l.Unlock(t.Context()))
+	look(t, ns, nil, cli.ExitOK, "init", "--yes", "--prefix=")
+	look(t, ns, nil, cli.ExitOK, "doctor", "--prefix=")
+}
+
+func TestCommandsNameTheirPrefix(t *testing.T) {
+	ns := clitest.EmptyNodes(t, 1)
+	out, _ := look(t, ns, nil, cli.ExitOK, "init", "--yes")
+	require.Contains(t, out, `key prefix "lock:"`)
+	out, _ = look(t, ns, nil, cli.ExitIncomplete, "doctor", "--prefix=")
+	require.Contains(t, out, `key prefix ""`)
+	_, errs := look(t, ns, nil, cli.ExitOK, "list", "--prefix=other:")
+	require.Contains(t, errs, `key prefix "other:"`)
 }

@@ -43,6 +43,7 @@ func TestComposeStartsFiveHealthyServers(t *testing.T) {
 	}
 	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
 	require.Contains(t, mustRun(t, nodesEnv(urls), command(t), "run", "--wait=30s", "job", "--", "echo", "it ran"), "it ran")
+	mustRun(t, nodesEnv(urls), command(t), "init", "--yes")
 	requireHealthy(t, urls)
 }
 
@@ -58,7 +59,7 @@ func TestTheDockerfileAddsTheCommand(t *testing.T) {
 // requireHealthy checks that doctor finds five voting nodes, and has no advice.
 func requireHealthy(t *testing.T, urls []string) {
 	t.Helper()
-	require.NoError(t, awaitOutput(t, `^(node \d \S+: votes \|.*\n){5}all 5 nodes vote\n$`, func() (string, error) {
+	require.NoError(t, awaitOutput(t, `^key prefix "lock:"\n(node \d \S+: votes \|.*\n){5}all 5 nodes vote\n$`, func() (string, error) {
 		return run(time.Minute, nodesEnv(urls), command(t), "doctor")
 	}))
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -32,10 +33,14 @@ lost its data. redlock ready --wait 1m sits that time out, and is always safe.
 Use init only if nobody can hold a lock there: the nodes are new, or all services that use them
 are stopped. It refuses if a node has the key of a lock.
 
+You can repeat it: if the keyspace exists, it changes nothing, and ends no node's wait. But
+servers that have all lost their data look new.
+
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
 redlock run.
 
-Exit codes: 0 if it is done, 2 if not, 125 for wrong arguments, 130 if it was interrupted.`,
+Exit codes: 0 if it is done or was done before, 2 if not, 125 for wrong arguments, 130 if it was
+interrupted.`,
 		Example: `  redlock init --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379`,
 		Args:    cobra.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return r.withNodes(r.run) },
@@ -64,11 +69,23 @@ func (r *initRun) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
 	r.Log.BeginWait(cli.Wait{For: "the nodes to be searched for locks", Limit: initTimeout})
-	if err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix); err != nil {
+	err := voters.InitSlots(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
+	var used *voters.UsedError
+	if err != nil && !errors.As(err, &used) {
 		return cli.Exitf(cli.ExitIncomplete, "%s", r.nodes.Redact(cli.Reason(err)))
 	}
+
+	// 3. Say what has become of each.
+	r.wrapped(r.keyspace())
 	for i := range r.nodes.Len() {
-		fmt.Fprintf(r.Out, "node %d (%s): grants locks as soon as the first client connects\n", i+1, r.nodes.Addr(i))
+		state := "grants locks as soon as the first client connects"
+		switch {
+		case used != nil && used.Waits[i]:
+			state = "not changed: it restarted or may have lost locks, so it has to wait; redlock ready --wait 2m returns when it votes"
+		case used != nil:
+			state = "not changed: it is initialised already"
+		}
+		r.wrapped(fmt.Sprintf("node %d (%s): %s", i+1, r.nodes.Addr(i), state))
 	}
 	return nil
 }

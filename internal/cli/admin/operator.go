@@ -128,11 +128,14 @@ func (o *operator) checkGroup(ctx context.Context) error {
 	return nil
 }
 
+// keyspace names what the command looks at. With another prefix than the services', all that it says is about other locks.
+func (o *operator) keyspace() string { return fmt.Sprintf("key prefix %q", o.prefix) }
+
 // hint says what the user may have meant if there is no lock.
 func (o *operator) hint(ctx context.Context, key string) {
 	switch {
 	case !o.used && !o.hasMarker(ctx):
-		o.Log.Printf("nothing shows that a service has ever taken a lock on these nodes: are they the right ones?")
+		o.Log.Printf("nothing shows that a service has ever taken a lock with the %s on these nodes: are they the right ones?", o.keyspace())
 	case strings.ContainsAny(key, "*?["):
 		o.Log.Printf("this is the lock of exactly %q: for patterns use redlock list", key)
 	case o.prefix != "" && strings.HasPrefix(key, o.prefix):
