@@ -14,6 +14,7 @@ import (
 //
 // If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease. It refuses an f
 // that is more than half the restart guard ahead of the nodes' clocks, because only these keep fences rising after a loss of data.
+// Without a guard there is no such promise, and the limit is half a year.
 func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	if l.isZero() {
 		return errZeroLock
@@ -25,7 +26,7 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	if err := l.Err(); err != nil || f <= a.fence {
 		return err
 	}
-	now, most := q.fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, l.TTL())/2
+	now, most := q.fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, longest)/2
 	if f > uint64(now.Add(most).UnixMicro()) {
 		ahead := time.UnixMicro(int64(min(f, fence.Max))).Sub(now).Round(time.Millisecond)
 		return usageError("ReserveFence(%d): that is %v ahead of the nodes' clocks, at most %v; give the Fence of another lock, "+

@@ -24,6 +24,7 @@ func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
 	err := s.claimIn(ctx, queryRowOf(tx))
 	if err != nil {
 		_ = tx.Rollback()
+		s.catchUp(ctx, err)
 	}
 	return err
 }
@@ -51,6 +52,7 @@ func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
 	}
 	if err != nil {
 		_ = tx.Rollback(ctx) // if ctx has ended, pgx closes the connection
+		s.catchUp(ctx, err)
 	}
 	return err
 }

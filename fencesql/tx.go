@@ -33,6 +33,7 @@ func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error)
 	}
 	t, err := s.begin(ctx, c)
 	if err != nil {
+		s.catchUp(ctx, err)
 		return err
 	}
 	defer t.rollback() // after a panic

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
@@ -189,6 +190,27 @@ func TestAWaitForTheRowEndsWithTheContext(t *testing.T) {
 			require.ErrorIs(t, waiter(), context.Canceled)
 		})))
 		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
+		require.EqualValues(t, 102, s.balance())
+	})
+}
+
+// The table is as a master with a clock an hour ahead has left it, and its successor has no counters.
+func TestBestEffortGoesOnAfterItsTokensHaveFallen(t *testing.T) {
+	on(t, dialects, func(t *testing.T, s *site) {
+		pay := func(ctx context.Context) error { return s.store.Tx(ctx, add(1)) }
+		inNewProcess := func(fn func(context.Context) error) error {
+			return s.newPool(redlock.WithBestEffort()).Do(t.Context(), resource, fn)
+		}
+		require.NoError(t, inNewProcess(pay))
+		s.exec("UPDATE redlock_fence SET fence = fence + %d", time.Hour.Microseconds())
+		require.NoError(t, s.node.Client().FlushAll(t.Context()).Err())
+
+		require.NoError(t, inNewProcess(func(ctx context.Context) error {
+			require.ErrorIs(t, pay(ctx), fencesql.ErrStale)
+			require.ErrorIs(t, pay(ctx), fencesql.ErrStale, "a refused token stays refused")
+			return nil
+		}))
+		require.NoError(t, inNewProcess(pay), "the next lock is still behind the table")
 		require.EqualValues(t, 102, s.balance())
 	})
 }
