@@ -15,7 +15,14 @@ const (
 	GuardUnknown GuardUse = ""
 	GuardOn      GuardUse = "on"
 	GuardOff     GuardUse = "off"
+
+	// GuardTentative goes with the nonce that a command without --guard has written on an empty server. That server may belong to clients
+	// without a guard, and have lost their traces. So until the wait is over, the first of them removes the nonce.
+	GuardTentative GuardUse = "tentative"
 )
+
+// ReadGuardField returns a command that reads only GuardField.
+func ReadGuardField(key string) *redis.StringCmd { return readField(key, GuardField) }
 
 // ReadGuardUse returns the commands that load GuardScript, and call it for the hash with this key.
 func ReadGuardUse(key string) []redis.Cmder {

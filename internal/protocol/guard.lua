@@ -3,14 +3,16 @@
 -- KEYS[1]  the hash with this server's marker and fence counters
 --
 -- Replies
---   GUARD_ON, GUARD_OFF
+--   GUARD_ON, GUARD_OFF, GUARD_TENTATIVE
 --   GUARD_UNKNOWN  no client has left a trace
 --
 -- Earlier releases do not write GUARD_FIELD. With a guard they leave a stamp, or the erased note of redlock init; without one, only counters.
 
 local fields = redis.call('HMGET', KEYS[1], MARKER_FIELD, GUARD_FIELD, SINCE_FIELD, NOTE_FIELD)
 local marker, guard, stamp, note = fields[1], fields[2], fields[3], fields[4]
-if marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
+if guard == GUARD_TENTATIVE then -- earlier releases leave it there when they replace the nonce
+  return string.find(marker or '', NEW_PATTERN) and guard or GUARD_ON
+elseif marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
   return GUARD_ON
 elseif guard then
   return guard

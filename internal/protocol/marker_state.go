@@ -35,6 +35,9 @@ type State struct {
 	Guard  GuardUse // only if ReadGuardUse was sent, too
 }
 
+// IsTentative returns whether the marker yields to a client without a restart guard.
+func (s State) IsTentative() bool { return s.Guard == GuardTentative && s.Marker.IsNew() }
+
 // ReadState returns the commands that read the hash with this key.
 func ReadState(key string) []redis.Cmder {
 	return []redis.Cmder{readField(key, MarkerField), readField(key, NoteField), ReadRoster(key)}
@@ -47,15 +50,20 @@ func readField(key, field string) *redis.StringCmd {
 	return redis.NewStringCmd(context.Background(), "hget", key, field)
 }
 
-// ReadMarker returns a command that reads only the marker, as the lock script does. So it needs no further ACL permission.
+// ReadMarker returns a command that reads the marker as the lock script does for a pool without a guard, with the same ACL permission.
 func ReadMarker(key string) redis.Cmder {
-	return redis.NewStringSliceCmd(context.Background(), "hmget", key, MarkerField)
+	return redis.NewStringSliceCmd(context.Background(), "hmget", key, MarkerField, GuardField)
 }
 
 // ParseState reads the replies to ReadState, or that to ReadMarker. It returns an error if the marker cannot be read.
 func ParseState(replies []redis.Cmder) (State, error) {
 	if fields, ok := replies[0].(*redis.StringSliceCmd); ok {
-		return State{Marker: Marker(cmp.Or(fields.Val()...))}, fields.Err()
+		var values [2]string
+		copy(values[:], fields.Val())
+		if s := (State{Marker: Marker(values[0]), Guard: GuardUse(values[1])}); !s.IsTentative() {
+			return State{Marker: s.Marker}, fields.Err()
+		}
+		return State{}, nil
 	}
 	marker, err := replies[0].(*redis.StringCmd).Result()
 	if err != nil && err != redis.Nil {
@@ -130,7 +138,11 @@ func (m Mark) Commands() []redis.Cmder {
 	if m.To.note != m.From.note {
 		args = append(args, NoteField, m.To.note)
 	}
-	if !m.To.Marker.AdmitsUnguarded() || m.From.Guard == GuardOn { // redlock init may overwrite the only other trace, see guard.lua
+	switch {
+	case m.To.IsTentative() && m.From.Marker == "":
+		args = append(args, GuardField, string(GuardTentative))
+	case m.To.IsTentative(): // only the roster changes
+	case !m.To.Marker.AdmitsUnguarded() || m.From.Guard == GuardOn: // redlock init may overwrite the only other trace, see guard.lua
 		args = append(args, GuardField, string(GuardOn))
 	}
 	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField), ReadRoster(m.Key)}
@@ -149,5 +161,8 @@ func (m Mark) Result(replies []redis.Cmder) (now State, replaced bool, err error
 	}
 	there, _ := reply.(string)
 	now = State{Marker: Marker(there), Roster: roster, note: replies[1].(*redis.StringCmd).Val()}
+	if m.To.IsTentative() { // ours, or perhaps another command's: the next inspection tells
+		now.Guard = GuardTentative
+	}
 	return now, now.Marker.isSalted(m.To.Marker), err
 }

@@ -40,7 +40,7 @@ var luaConstants = map[string]any{
 	"MAX_FENCE":    int64(fence.Max),
 
 	// Whether the clients have a restart guard.
-	"GUARD_ON": string(GuardOn), "GUARD_OFF": string(GuardOff), "GUARD_UNKNOWN": string(GuardUnknown),
+	"GUARD_ON": string(GuardOn), "GUARD_OFF": string(GuardOff), "GUARD_UNKNOWN": string(GuardUnknown), "GUARD_TENTATIVE": string(GuardTentative),
 	"GUARD_FIELD": GuardField, "SINCE_FIELD": SinceField, "NOTE_FIELD": NoteField, "READY_FIELD": ReadyField, "STRIPES": fence.Stripes,
 
 	// Values of keys.

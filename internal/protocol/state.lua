@@ -7,7 +7,7 @@
 --
 -- Every acquire and renewal of the call may be refused with
 --   LATE   the last second has passed
---   text   the marker, where none was expected
+--   text   the marker, where none was expected, unless it is tentative: see guard.go
 --
 -- Fences and counters are decimals of FENCE_DIGITS, and are compared as text.
 
@@ -25,7 +25,11 @@ function readState(lastStripe, expected, lastSecond)
   if micros >= (lastSecond + 1) * 1000000 then
     refusal = LATE
   elseif expected == '' and marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
-    refusal = marker
+    if string.find(marker, NEW_PATTERN) and redis.call('HMGET', KEYS[#KEYS], GUARD_FIELD)[1] == GUARD_TENTATIVE then
+      redis.call('DEL', KEYS[#KEYS]) -- the server is as empty as the command has found it
+    else
+      refusal = marker
+    end
   end
   return micros, expected == '' or marker == expected, refusal, counters, marker ~= expected and (expected == '' and GUARD_OFF or GUARD_ON)
 end

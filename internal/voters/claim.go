@@ -45,7 +45,7 @@ func (c claim) dissents() bool { return c.kind >= foreignVote }
 func (r *rules) claimOf(stored protocol.State, s server, since time.Duration) claim {
 	m := stored.Marker
 	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, fit: s.fault == nil, since: since}
-	if c.guard = stored.Guard; !m.AdmitsUnguarded() {
+	if c.guard = stored.Guard; !m.AdmitsUnguarded() && !stored.IsTentative() {
 		c.guard = protocol.GuardOn
 	}
 	terms, known := m.Agreement()

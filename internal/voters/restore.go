@@ -101,7 +101,11 @@ func (v *Voter) writeNonce(c Conn, n protocol.Note) {
 			return
 		}
 	}
-	v.replace(c, vs.terms.Nonce(v.server.run, v.found.Marker).With(n), counters)
+	nonce := vs.terms.Nonce(v.server.run, v.found.Marker).With(n)
+	if vs.guessesGuard() {
+		nonce.Guard = protocol.GuardTentative
+	}
+	v.replace(c, nonce, counters)
 }
 
 // writeVote gives the node its vote, after its fence counters are raised to the given ones.
@@ -138,11 +142,18 @@ func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 func (v *Voter) mark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
 	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
 	cmds, asked := m.Commands(), v.vs.Now()
-	if !c.Exchange(append([]redis.Cmder{load}, cmds...)...) { // together, or a SCRIPT FLUSH could come between
+	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
+	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {
+		first = append(first, lastUse)
+	}
+	if !c.Exchange(append(first, cmds...)...) { // together, or a SCRIPT FLUSH could come between
 		return now, false, false, nil
 	}
 	if now, replaced, err = m.Result(cmds); err != nil {
 		return now, false, true, cmp.Or(load.Err(), err)
+	}
+	if replaced && protocol.GuardUse(lastUse.Val()) == protocol.GuardOff {
+		v.adviseOnce(turnedGuardOn(m.Key))
 	}
 	v.setRoster(now, asked)
 	return now, replaced, true, nil

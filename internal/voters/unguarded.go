@@ -2,6 +2,7 @@ package voters
 
 import (
 	"context"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
@@ -10,11 +11,17 @@ import (
 
 // Clients without a restart guard write no marker, and the first nonce ends their locks and shuts them out. A pool that was given a guard
 // writes that nonce, for this is how the guard is turned on. A command without --guard only assumes one, so it first asks the servers
-// whether their clients have one, and writes nothing if they do not.
+// whether their clients have one, and writes nothing if they do not. Empty servers cannot tell, so there its nonce is tentative.
 
 const reasonUnguarded = reason.Text("the nodes' last clients had no restart guard, and turning it on would end their locks and refuse them " +
-	"from then on: give --guard 0 to work as they do, although a restart or failover can then give a lock two owners. " +
+	"from then on: give --guard 0 or --best-effort to work as they do, although a restart or failover can then give a lock two owners. " +
 	"To turn the guard on, stop them all and give --guard with a duration")
+
+// turnedGuardOn is the advice for a pool that may merely lack an option. state is the key of the hash.
+func turnedGuardOn(state string) error {
+	return reason.Format("this pool turns the restart guard on, so the best-effort clients that have used this node are refused from now on. "+
+		"If that is a mistake, restart it with WithBestEffort, and run HDEL %s %s on every node", state, protocol.MarkerField)
+}
 
 // Assumption is embedded in an option that sets a restart guard which the user has not chosen.
 type Assumption struct{}
@@ -25,6 +32,13 @@ func (Assumption) assumesGuard() {}
 func AssumesGuard(option any) bool {
 	_, ok := option.(interface{ assumesGuard() })
 	return ok
+}
+
+// guessesGuard returns whether neither the user nor any node has said that the keyspace has a restart guard.
+func (vs *Voters) guessesGuard() bool {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	return vs.GuardAssumed && !slices.ContainsFunc(vs.claims, func(c claim) bool { return c.guard == protocol.GuardOn })
 }
 
 // unguarded returns whether the keyspace belongs to clients without a restart guard. A stray one that has used a minority of the nodes
