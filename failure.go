@@ -130,6 +130,9 @@ func (q *quorum) explainConflict(e *QuorumError) {
 	if e.verdict != ErrNoQuorum {
 		return
 	}
+	if q.isShutOut(e) {
+		e.cause = ErrSettings
+	}
 	c := q.voters.Conflict()
 	if c == nil {
 		return

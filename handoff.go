@@ -28,7 +28,7 @@ import (
 // Only voting nodes take part. While the lock rests on nodes that have restarted, Handoff keeps it and waits for their votes (45 s by
 // default), unless ctx or the lock ends sooner.
 //
-// Handoff refuses read locks, locks with WithOnce or other handles (see WithNested), and pools with WithRestartGuard(0). Then, and after a
+// Handoff refuses read locks, locks with WithOnce or other handles (see WithNested), and pools without a restart guard. Then, and after a
 // mistake in the arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches
 // ErrLost.
 func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error) {
@@ -209,7 +209,7 @@ func (l *Lock) lostInHandoff(err error) *LostError {
 	return lost
 }
 
-var errUnguardedHandoff = usageError("with WithRestartGuard(0) a lock cannot be handed over: a restarted node could give it to two processes")
+var errUnguardedHandoff = usageError("with WithBestEffort or WithRestartGuard(0) a lock cannot be handed over: a restarted node could give it to two processes")
 
 // outlive returns a ctx that ends when the given one does, unless that ends for this reason.
 func outlive(ctx context.Context, reason error) (context.Context, context.CancelFunc) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // After a split vote all calls release their nodes, and ask again by a timetable. Its step is about a round trip:
@@ -24,14 +25,16 @@ const (
 
 	shortestStep  = 2 * time.Millisecond // on a fast network, scheduling takes longer than a round trip
 	roundTimeouts = 2                    // node timeouts that a round lasts at most, see timeLeftFor
-	tryForAtMost  = 4                    // node timeouts after which a split vote is not repeated
+	tryForAtMost  = 4                    // node timeouts after which a try is not repeated
 	tryForSteps   = 10 * winnerReturns   // or so many first steps, if that is longer: distant contenders need several timetables, too
 	busyAfter     = 2                    // changes of hands that show a busy lock, of which each node may name another holder
 )
 
-// try acquires without waiting for a holder. That is one round, unless the vote is split or a node fails while the fence is raised.
+// try acquires without waiting for a holder. That is one round, unless the vote is split, a node fails while the fence is raised, or
+// there is an outage.
 func (q *quorum) try(ctx context.Context, req *request) (*acquisition, error) {
 	t, spare := tiebreak{q: q}, len(q.nodes)-q.need
+	var out outage
 	for ; ; req.attempt++ {
 		r, err := q.begin(ctx, req)
 		if err != nil {
@@ -47,6 +50,16 @@ func (q *quorum) try(ctx context.Context, req *request) (*acquisition, error) {
 		if ok && failed.unfenced && spare > 0 && ctx.Err() == nil {
 			spare--
 			continue
+		}
+		if ok && q.isOutage(failed) && out.isRecent(q.clock.Mono(), r.Timeout) {
+			select {
+			case <-time.After(voters.OutagePause):
+				continue
+			case <-ctx.Done():
+				return nil, failed.withContext(ctx.Err())
+			case <-q.stopping:
+				return nil, ErrClosed
+			}
 		}
 		if !ok || r.verdict == won { // it has failed for another reason than the vote
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/internal/waiting"
 )
 
@@ -137,6 +138,9 @@ func (w *waiter) pause(failed *QuorumError) time.Duration {
 		return 0
 	}
 	w.limit = min(max(min(w.limit, clock.Forever)*2, w.retry.min), w.retry.max, clock.Forever)
+	if w.q.isOutage(failed) {
+		w.limit = min(w.limit, max(w.retry.min, 2*voters.OutagePause))
+	}
 	return rand.N(w.limit + 1)
 }
 

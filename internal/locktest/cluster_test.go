@@ -228,8 +228,8 @@ func TestAClusterThatCannotKeepThePromiseIsRefusedWithTheReason(t *testing.T) {
 		c.peers().fail("cluster nodes", "NOPERM this user has no permissions to run the 'cluster|nodes' command")
 		require.ErrorContains(t, unlocked(c.pool().TryLock(bg, "a")), "+cluster|nodes")
 	})
-	runInBubble(t, "a guard of 0", func(t *testing.T) {
-		c := newShards(t, 3, 1)
+	runInBubble(t, "three votes and a guard of 0", func(t *testing.T) {
+		c := newShards(t, 3, 3)
 		_, err := c.open(c.Dial, c.Addrs(), WithRestartGuard(0))
 		require.ErrorContains(t, err, "WithRestartGuard")
 	})

@@ -122,7 +122,7 @@ func TestReadyRefusesMismatchedSettings(t *testing.T) {
 		err := testPool(t, ps, WithFailover(time.Second)).Ready(timeout(t, time.Second))
 		require.ErrorIs(t, err, ErrSettings)
 		require.NotErrorIs(t, err, context.DeadlineExceeded)
-		requireNotReady(t, testPool(t, ps, WithRestartGuard(0)), "WithRestartGuard")
+		require.ErrorIs(t, testPool(t, ps, WithRestartGuard(0)).Ready(timeout(t, time.Second)), ErrSettings)
 	})
 }
 

@@ -248,7 +248,7 @@ func TestAnotherRestartBeginsTheGuardAnew(t *testing.T) {
 	})
 }
 
-func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
+func TestWithoutAGuardNoMarkerIsLookedAt(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps, WithRestartGuard(0))
 		lockAndUnlock(t, p, "a")
@@ -258,7 +258,7 @@ func TestWithoutAGuardNothingIsLookedAt(t *testing.T) {
 			require.Zero(t, x.Count("hget")+x.Count("mark"))
 			var dials int
 			x.Do(func() { dials = x.Dials })
-			require.Equal(t, dials, x.Count("info"), "once for each connection, for one server must not vote twice")
+			require.LessOrEqual(t, x.Count("info"), dials+6, "once for each connection, and every 10 s to count its replicas")
 		}
 		for _, n := range p.Stats().Nodes {
 			require.True(t, n.Votes)

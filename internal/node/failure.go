@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // Each request that has left ends in one of these ways:
@@ -102,6 +103,9 @@ func (n *Node) markDown(why error, probeIn time.Duration) {
 	switch {
 	case !connecting:
 		n.voter.Away()
+		if n.voters.IsOutage(why) && !n.voters.MaySuffice() {
+			n.probeAt = min(n.probeAt, n.clock.Mono()+voters.OutagePause)
+		}
 	case wasUp:
 		n.voter.Connecting()
 	}

@@ -64,7 +64,7 @@ func (n *Node) followName() {
 
 func (n *Node) lookupDue() bool {
 	age := n.clock.Mono() - n.lookup.last
-	return age >= lookupPause(n.voters.Failover) || age >= lookUpAfterFailure && n.lookup.failed ||
+	return age >= lookupPause(n.voters.Failover) || age >= lookUpAfterFailure && n.lookup.failed || n.voter.WantsLookup(age) ||
 		age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
 }
 

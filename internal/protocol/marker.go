@@ -122,9 +122,15 @@ func (m Marker) AdmitsUnguarded() bool {
 }
 
 // UnguardedError returns the reason for a pool without a restart guard that m does not admit.
-func (m Marker) UnguardedError() error {
-	return reason.Text("its clients have agreed on " + reason.Quote(m.Settings()) +
-		", this pool is set to WithRestartGuard(0): use the same guard for all clients, or another key prefix")
+func (m Marker) UnguardedError() error { return GuardedError{m.Settings()} }
+
+// GuardedError says that a server's clients have a restart guard, and that we have none.
+type GuardedError struct{ settings string }
+
+func (e GuardedError) Error() string {
+	return "its clients have agreed on " + reason.Quote(e.settings) + ", this pool is set to WithBestEffort or WithRestartGuard(0): " +
+		"use the same guard for all clients, or another key prefix. To turn the guard off, stop the clients that have it, " +
+		"and run HDEL <prefix>" + Keyspace("").State() + " " + MarkerField + " on every node (in a cluster that key begins with a hash tag)"
 }
 
 // Run is a server's process since its last promotion.

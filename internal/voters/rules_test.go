@@ -52,7 +52,7 @@ func TestWhichServersMustNotVote(t *testing.T) {
 		require.ErrorContains(t, got.fault, fault)
 		require.Equal(t, row.extent, got.extent, fault)
 		require.Equal(t, row.redial, got.redial, fault)
-		require.Equal(t, row.markerErr != nil, unguarded.read(0, inspection).fault != nil, "without a guard: %s", fault)
+		require.NoError(t, unguarded.read(0, inspection[:1]).fault, "without a guard: %s", fault)
 	}
 }
 

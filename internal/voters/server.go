@@ -69,7 +69,7 @@ func parseServer(text string, slot protocol.Slot, evictionAllowed bool) server {
 }
 
 // withoutGuard ends the message of a check that only the restart guard needs.
-const withoutGuard = "WithRestartGuard(0) skips this check, but then a restart, a failover or an eviction can give a lock two owners"
+const withoutGuard = "WithBestEffort or WithRestartGuard(0) skips this check, but then a restart, a failover or an eviction can give a lock two owners"
 
 // reasonGarnet applies under any options: even a release is only safe if its script is atomic. Garnet's --lua-transaction-mode is off by
 // default, and locks only the keys that a call declares, while our scripts derive those of queues and readers.
@@ -78,7 +78,7 @@ const reasonGarnet = reason.Text("it is Garnet, whose scripts are not atomic by 
 
 // Miniredis is the fault of a miniredis that a test has not prepared. No wait would end it.
 const Miniredis = reason.Text("it looks like miniredis, whose INFO shows no run_id: call redlocktest.InitMiniredis in the test, " +
-	"and again after SetError or Restart")
+	"and again after SetError or Restart; or use WithBestEffort")
 
 // isMiniredis returns whether INFO has just the fields that miniredis shows.
 func isMiniredis(f map[string]string) bool {

@@ -36,7 +36,7 @@ import (
 const minSlotVersion = 7
 
 const (
-	reasonSlotMoved = reason.Text("its slot has moved to another master, which votes after a wait (restart guard + failover time)")
+	reasonSlotMoved = reason.Text("its slot has moved to another master, which votes after a wait (restart guard + failover time) if there is a guard")
 	reasonMigrating = reason.Text("its slot is migrating, which can lose locks: no vote until that is finished or abandoned, and for a wait " +
 		"(restart guard + failover time) after it. When you reshard, leave the votes' slots in place, or move one at a time and run redlock ready in between")
 	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others. " +

@@ -167,7 +167,10 @@ func (v *Voter) DoubtSlot(err error) error {
 	if v.fault == nil {
 		v.dueAt = 0
 	}
-	if why == reasonMigrating && v.vs.Guard > 0 { // it may be abandoned before the inspection
+	if v.vs.Guard == 0 { // our reasons speak of its waits
+		return err
+	}
+	if why == reasonMigrating { // it may be abandoned before the inspection
 		v.revoke()
 		v.pause(why)
 		v.chooseMarker()

@@ -48,6 +48,7 @@ type Voter struct {
 	advised      map[string]bool
 	mandate      mandate // of this run
 	slot         slotState
+	promotion    promotion // only without a guard
 	seat         seat
 
 	clocks baselines     // readings of this run's clock
@@ -165,10 +166,13 @@ func (v *Voter) Next() time.Duration {
 
 // nextInspection returns when to inspect the server again. It is never at once, so nothing can make us ask without end.
 func (v *Voter) nextInspection() time.Duration {
-	if v.fault != nil {
-		return max(v.dueAt, v.inspectedAt+inspectOthers/4)
+	switch {
+	case v.fault == nil:
+		return max(v.dueAt, v.inspectedAt+pauseBetween)
+	case v.vs.IsOutage(v.fault):
+		return max(v.dueAt, v.inspectedAt+OutagePause)
 	}
-	return max(v.dueAt, v.inspectedAt+pauseBetween)
+	return max(v.dueAt, v.inspectedAt+inspectOthers/4)
 }
 
 // Step brings the node one step nearer to its vote.
@@ -226,7 +230,8 @@ func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
 	got := v.vs.read(v.index, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
 	if v.dueAt = v.vs.Clock.Mono() + inspectVoting; v.vs.Guard == 0 {
-		v.dueAt = clock.Forever
+		v.promotion.note(v.server, got.server, asked.Mono)
+		v.dueAt = v.promotion.nextInspection(got.server, asked.Mono)
 	}
 	if got.extent == readServer {
 		got.server = got.server.keepRun(v.found.Marker)

@@ -1,0 +1,63 @@
+package voters
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// Without a restart guard, a server votes as soon as it answers. No wait hides how long we take to find it, or to leave the one that it has
+// replaced. So both have to be about as quick as in a plain Redis client.
+
+const (
+	// OutagePause is the time between attempts during an outage, see IsOutage.
+	OutagePause = 50 * time.Millisecond
+
+	// After a replica has left, its master's name is looked up this often, and for this long.
+	promotionPause = 250 * time.Millisecond
+	promotionTime  = 10 * time.Second
+)
+
+// lastingErrors begin the replies that only an operator can end.
+var lastingErrors = []string{"ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
+
+// IsOutage returns whether a node that has failed for this reason may vote at any moment.
+func (r *rules) IsOutage(why error) bool {
+	return r.Guard == 0 && !slices.ContainsFunc(lastingErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
+}
+
+// promotion is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
+// meanwhile grants the locks that other clients take on the new one.
+type promotion struct {
+	until time.Duration // monotonic
+}
+
+// note takes two successive inspections.
+func (p *promotion) note(before, after server, now time.Duration) {
+	switch {
+	case after.run != before.run:
+		p.until = 0
+	case after.replicas.connected < before.replicas.connected:
+		p.until = now + promotionTime
+	}
+}
+
+// nextInspection returns when to count a server's replicas again.
+func (p *promotion) nextInspection(s server, now time.Duration) time.Duration {
+	switch {
+	case now < p.until:
+		return now + promotionPause
+	case s.replicas.connected > 0:
+		return now + inspectOthers
+	case s.replicas.connected == unreadable:
+		return clock.Forever
+	}
+	return now + inspectVoting
+}
+
+// WantsLookup returns whether the node's name, which was last looked up so long ago, may lead to a promoted replica by now.
+func (v *Voter) WantsLookup(age time.Duration) bool {
+	return v.promotion.until > 0 && age >= promotionPause && v.vs.Clock.Mono() < v.promotion.until
+}
