@@ -141,7 +141,7 @@ func (q *quorum) explainConflict(e *QuorumError) {
 	if c.Final {
 		e.cause, e.RetryAfter = ErrSettings, 0
 	}
-	if !strings.Contains(listNodes(e.Nodes), c.Why.Error()) {
+	if !slices.ContainsFunc(e.Nodes, func(n *NodeError) bool { return strings.Contains(n.Error(), c.Why.Error()) }) {
 		e.note = c.Why.Error()
 	}
 }

@@ -240,5 +240,5 @@ func TestShutdownLetsATransferFinish(t *testing.T) {
 }
 
 func TestRetryAfterCoversTheWaitOfRestartedServers(t *testing.T) {
-	require.Equal(t, "45", retryAfter(errors.Join(&redlock.QuorumError{RetryAfter: 44100 * time.Millisecond})))
+	require.Equal(t, "45", retryAfter(&redlock.QuorumError{RetryAfter: 44100 * time.Millisecond}))
 }

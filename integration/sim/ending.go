@@ -109,7 +109,7 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	rivals := strings.Contains(lost.Error(), "is not ours there any more") || strings.Contains(lost.Error(), "did not hold the key")
 	switch {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
-	case lost.Reason == redlock.LossLease && k.w.now()-h.began < h.root.lease*98/100-2*time.Millisecond-h.root.grace:
+	case lost.Reason == redlock.LossLease && k.w.now()-h.began < h.root.shortestLease()*98/100-2*time.Millisecond-h.root.grace:
 		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner

@@ -17,7 +17,8 @@ type hold struct {
 	c        *client
 	pool     *pool
 	began    time.Duration // when the call began; of a nested handle, the outermost call
-	extended moment        // Extend was last called
+	extended moment        // Extend or ExtendFor was last called
+	resized  leaseRange    // of the outermost handle
 
 	// Set by checker.took, then read-only.
 	root      *hold // the outermost handle of its lock: nested handles are one owner
@@ -57,7 +58,7 @@ func (h *hold) valid(now time.Time) bool {
 // leaseLeft returns how much of a lease may be left, at most. Extend begins it anew.
 func (h *hold) leaseLeft() time.Duration {
 	root := h.root
-	return root.lease - min(h.c.w.now()-root.got, root.extended.ago().Abs())
+	return root.longestLease() - min(h.c.w.now()-root.got, root.extended.ago().Abs())
 }
 
 // isOpen returns whether the handle still has a part in its lock. It may after its caller is done, while Handoff is under way.

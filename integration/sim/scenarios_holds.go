@@ -7,6 +7,7 @@ var holdScenarios = []*scenario{
 	{"min-hold-in-rollout", rollout, anySize, minHoldInRollout},
 	{"long-lease", rollout, anySize, longLease},
 	{"long-lease-ends-early", operator, anySize, longLeaseEndsEarly},
+	{"resized-lease", isolation, anySize, resizedLease},
 }
 
 // minHold ends a process long before its minimum hold is over: after its work, which WithMaxHold may end, or with WithOnce in the middle of it.

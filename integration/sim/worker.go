@@ -111,6 +111,10 @@ func (c *client) use(r *rand.Rand, h *hold) {
 		limit := between(r, p.NodeTimeout/4, 2*p.NodeTimeout)
 		c.w.callers.Go(func() { c.extend(h, after, limit) })
 	}
+	if h.root.lease > 0 && r.IntN(4) == 0 {
+		r := fork(r)
+		c.w.callers.Go(func() { c.resize(r, h, 1+r.IntN(3)) })
+	}
 	if !c.stay(h, d) && h.works {
 		sleep(c.w.ctx, between(r, 0, pick(r, []time.Duration{0, p.TTL / 4, 2 * p.TTL})))
 	}

@@ -131,7 +131,7 @@ func TestReadyGivesASharedReasonOnce(t *testing.T) {
 		requireReady(t, guarded(t, ps), time.Minute)
 		synctest.Wait()
 		err := guarded(t, ps, WithRestartGuard(time.Hour)).Ready(timeout(t, time.Second))
-		require.Regexp(t, `needed: nodes \S+, \S+, \S+: its clients have agreed on`, err)
+		require.Regexp(t, `needed: node \S+, node \S+, node \S+: its clients have agreed on`, err)
 	})
 }
 

@@ -72,7 +72,7 @@ func TestANewKeyspaceWaitsOnceAndSaysSoFirst(t *testing.T) {
 				ps[n-1].Refuse()
 			}
 			var log strings.Builder
-			p := testPool(t, ps, WithRestartGuard(guard), WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+			p := testPool(t, ps, WithRestartGuard(guard), WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, ErrNoQuorum)
 			require.ErrorContains(t, err, "new keyspace")

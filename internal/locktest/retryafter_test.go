@@ -22,9 +22,12 @@ func retryAfter(t *testing.T, err error) time.Duration {
 
 func TestRetryAfterIsWhenTheNextCallSucceeds(t *testing.T) {
 	faults := map[string]func(*testing.T, Peers) *Pool{
-		"new": func(t *testing.T, ps Peers) *Pool { return foundingPool(t, ps, WithLogger(nil)) },
+		"new": func(t *testing.T, ps Peers) *Pool {
+			ps.flush()
+			return testPool(t, ps, WithLogger(nil))
+		},
 		"flushed": func(t *testing.T, ps Peers) *Pool {
-			defer ps.each(func(x *peer.Faulty) { x.Flush() })
+			defer ps.flush()
 			return warmPool(t, ps, WithLogger(nil))
 		},
 		"a majority restarted": func(t *testing.T, ps Peers) *Pool {
@@ -34,8 +37,10 @@ func TestRetryAfterIsWhenTheNextCallSucceeds(t *testing.T) {
 	}
 	calls := map[string]func(context.Context, *Pool) error{
 		"TryLock": func(_ context.Context, p *Pool) error { return unlocked(p.TryLock(bg, "a")) },
-		"Lock":    func(ctx context.Context, p *Pool) error { return unlocked(p.Lock(ctx, "a", WithRetry(time.Hour, time.Hour))) },
-		"Ready":   func(ctx context.Context, p *Pool) error { return p.Ready(ctx) },
+		"Lock": func(ctx context.Context, p *Pool) error {
+			return unlocked(p.Lock(ctx, "a", WithRetry(time.Hour, time.Hour)))
+		},
+		"Ready": func(ctx context.Context, p *Pool) error { return p.Ready(ctx) },
 	}
 	for fault, begin := range faults {
 		for name, call := range calls {
@@ -67,6 +72,7 @@ func TestRetryAfterIsZeroWhereTimeAloneDoesNotHelp(t *testing.T) {
 func TestANewKeyspaceIsExplainedOnce(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		log := &lineLog{}
+		ps.flush()
 		p := foundingPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))))
 		require.Regexp(t, `^redlock: acquire "a": no quorum \(granted by 0, needed 2\): new keyspace: first lock in [\d.]+s; if the servers never had a lock, `+
 			`redlock init ends the wait, or in a test redlocktest.Init$`, unlocked(p.TryLock(bg, "a")))
@@ -74,7 +80,7 @@ func TestANewKeyspaceIsExplainedOnce(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, 1, strings.Count(log.text.String(), "\n"), log.text.String())
 
-		ps.each(func(x *peer.Faulty) { x.Flush() })
+		ps.flush()
 		for range 2 { // before and after the inspections
 			require.Equal(t, 1, strings.Count(unlocked(p.TryLock(bg, "a")).Error(), "redlocktest.Init"))
 			time.Sleep(11 * time.Second)
@@ -104,7 +110,6 @@ func TestAnErrorGroupsNodesWithTheSameReason(t *testing.T) {
 func TestALoneNodeIsNotSaidToWaitForOthers(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		log := &lineLog{}
-		ps[0].Clear()
 		ps.delay(10 * time.Millisecond)
 		p := foundingPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(log, nil))))
 		var said string

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+)
+
+// leaseRange has the extremes of what ExtendFor was given; 0 before the first call. The checker's mutex is held to write it.
+type leaseRange struct{ shortest, longest atomic.Int64 }
+
+func (h *hold) shortestLease() time.Duration {
+	return cmp.Or(time.Duration(h.resized.shortest.Load()), h.lease)
+}
+func (h *hold) longestLease() time.Duration {
+	return max(time.Duration(h.resized.longest.Load()), h.lease)
+}
+
+// resize calls ExtendFor several times, for leases on both sides of the guard, beside whatever else happens to the lock.
+func (c *client) resize(r *rand.Rand, h *hold, calls int) {
+	p := c.w.plan
+	for range calls {
+		if !c.stay(h, between(r, 0, pick(r, []time.Duration{0, 2 * p.NodeTimeout, p.TTL / 8}))) {
+			return
+		}
+		c.machine.thaw()
+		d := between(r, p.TTL/4, pick(r, []time.Duration{p.TTL / 2, p.TTL, 2 * p.TTL}))
+		c.w.check.resizing(h, d)
+		ctx, cancel := context.WithTimeout(always, between(r, 0, 4*p.NodeTimeout))
+		_ = h.ExtendFor(ctx, d)
+		cancel()
+	}
+}
+
+// resizing notes that a lock's lease is about to be d. Its work then has no right to a later deadline that it has seen before.
+func (k *checker) resizing(h *hold, d time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.w.logf("%s extends %v for %v", h.c.name, h.resources, d)
+	root := h.root
+	root.extended.in(0)
+	root.resized.shortest.Store(int64(min(root.shortestLease(), d)))
+	root.resized.longest.Store(int64(max(root.longestLease(), d)))
+	for _, other := range k.held {
+		if other.root == root {
+			other.deadline = min(other.deadline, h.c.machine.now()+d*98/100)
+		}
+	}
+}
+
+// resizedLease makes a lease longer and shorter while its requests are lost, late and replayed.
+func resizedLease(s *stage) {
+	k := s.anyKind()
+	k.lease = s.plan.TTL
+	s.hold(s.holder, k, func(h *hold) {
+		const calls = 200
+		for i, l := range s.holder.links {
+			l.worse.Store(2500)
+			s.check.troubled(s.nodes[i], calls*s.plan.TTL/8)
+			defer l.mend()
+		}
+		s.holder.resize(s.r, h, calls)
+	})
+}
