@@ -27,6 +27,7 @@ type policy struct {
 	minHold     time.Duration // others are kept out for so long, however early Unlock comes
 	grace       time.Duration // the work's ctx ends so long before the deadline
 	label       string
+	permits     int // of the semaphore; 0: it is none
 }
 
 // settingsCache lets locks with equal settings point to one copy. Most calls have the pool's defaults, or the options of the call before.

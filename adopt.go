@@ -13,7 +13,8 @@ import (
 )
 
 // Adopt takes the lock that another process has passed on with Lock.Handoff. Its fence is higher than that of the other process. The options of
-// the other process do not go along: give your own. Both pools need the same nodes and WithKeyPrefix.
+// the other process do not go along: give your own. A permit stays the same permit, with or without WithPermits.
+// Both pools need the same nodes and WithKeyPrefix.
 //
 // A string works once. If several processes adopt it, one gets the lock. The others get ErrHandoffSpent, and so does a call that comes too late,
 // or for a message that comes twice. That is final. ErrHeld means that another process has begun to adopt it, and may still fail: after that,
@@ -34,7 +35,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 	if q.voters.Guard == 0 {
 		return nil, errUnguardedHandoff
 	}
-	token, resources, err := readHandoff(q.voters.Keys.State(), handoff)
+	from, err := readHandoff(q.voters.Keys, handoff)
 	if err != nil {
 		return nil, err
 	}
@@ -42,13 +43,14 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		return nil, ErrClosed
 	}
 	defer p.calls.Done()
-	req := request{settings: p.settings.share(t), names: newNames(resources, q.voters.Keys), predecessor: token, since: q.clock.Mono(), attempt: 1}
+	t.permits = from.permits
+	req := request{settings: p.settings.share(t), names: from.names, predecessor: from.token, since: q.clock.Mono(), attempt: 1}
 	defer func() { q.reportGaveUp(ctx, &req, err) }()
 	for {
 		began := q.clock.Mono()
 		a, err := q.acquire(ctx, &req)
 		if err == nil {
-			q.releaseToken(token, req.keys()) // closes our try, and frees the nodes that have not granted
+			q.releaseToken(from.token, req.keys()) // closes our try, and frees the nodes that have not granted
 			l := p.newHandle(ctx, a, &req)
 			if t.longLease > 0 && l.discardIfLost() {
 				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)

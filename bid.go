@@ -46,3 +46,10 @@ func (a *acquisition) useTicket() ending {
 	a.bid.ticket = ticket{}
 	return end
 }
+
+// forgetPlace keeps the release of a new lock from taking its place out of the queues, in which later calls wait under the same name.
+func (a *acquisition) forgetPlace() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.bid.ticket = ticket{served: true}
+}

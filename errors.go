@@ -157,6 +157,9 @@ func (e *QuorumError) Unwrap() []error {
 	return withNodes(errs, e.Nodes)
 }
 
+// isTaken returns whether an acquire has failed for others' keys, and not for too few answers alone.
+func (e *QuorumError) isTaken() bool { return e.verdict == ErrHeld || e.outvoted }
+
 // withContext returns a copy of e that also unwraps to the error of a ctx. The caller may sort its slices.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	c := *e
@@ -246,8 +249,9 @@ type Holder struct {
 	Revoked  bool          // an operator has revoked the lock, so it is not renewed any more
 
 	// Only Inspect and Holdings set these.
-	Nodes int    // how many nodes name it
-	ID    string // names the lock for "redlock release"
+	Nodes  int    // how many nodes name it
+	Permit int    // which permit of a semaphore it holds; 0 for other locks
+	ID     string // names the lock for "redlock release"
 }
 
 // identify sets what the value of a key says. now is the nodes' time; zero: Held is known.

@@ -5,12 +5,15 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -99,7 +102,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 
 	// 4. Keep them for the other process.
 	q.watchdog.add(kept)
-	return writeHandoff(q.voters.Keys.State(), kept.token, kept.resources()), nil
+	return handedOver{kept.token, kept.names, kept.permits}.write(q.voters.Keys), nil
 }
 
 // confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.
@@ -235,40 +238,57 @@ func notHandedOver(err error) error {
 	return usageError("not handed over, and released: the pool is closed")
 }
 
-// A handed-over string has the keyspace, the token and the resources, with a checksum in front.
+// handedOver is what a string from Handoff says. That has the keyspace, the token and the resources, with a checksum in front.
+type handedOver struct {
+	token string
+	names
+	permits int
+}
 
-func writeHandoff(keyspace, token string, resources []string) string {
-	body := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE([]byte(keyspace)))
-	for _, text := range append([]string{token}, resources...) {
+// handedPermit follows the name of a semaphore. Older clients take it for a reserved name, and refuse the string.
+const handedPermit = protocol.Reserved + protocol.PermitPart + "%d/%d"
+
+func (h handedOver) write(keyspace protocol.Keyspace) string {
+	texts := append([]string{h.token}, h.resources()...)
+	if h.permits > 0 {
+		texts = append(texts, fmt.Sprintf(handedPermit, h.permit(keyspace), h.permits))
+	}
+	body := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE([]byte(keyspace.State())))
+	for _, text := range texts {
 		body = append(binary.AppendUvarint(body, uint64(len(text))), text...)
 	}
 	return base64.RawURLEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body)), body...))
 }
 
-func readHandoff(keyspace, handoff string) (value string, resources []string, err error) {
+func readHandoff(keyspace protocol.Keyspace, handoff string) (h handedOver, err error) {
 	damaged := usageError("this is no string from Handoff, or it was damaged on the way: it has %d bytes", len(handoff))
 	all, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(handoff))
 	if err != nil || len(all) < 8 || binary.BigEndian.Uint32(all) != crc32.ChecksumIEEE(all[4:]) {
-		return "", nil, damaged
+		return h, damaged
 	}
-	if binary.BigEndian.Uint32(all[4:]) != crc32.ChecksumIEEE([]byte(keyspace)) {
-		return "", nil, usageError("the string from Handoff is of a pool with another WithKeyPrefix")
+	if binary.BigEndian.Uint32(all[4:]) != crc32.ChecksumIEEE([]byte(keyspace.State())) {
+		return h, usageError("the string from Handoff is of a pool with another WithKeyPrefix")
 	}
 	var texts []string
 	for rest := all[8:]; len(rest) > 0; {
 		size, n := binary.Uvarint(rest)
 		if n <= 0 || size > uint64(len(rest)-n) {
-			return "", nil, damaged
+			return h, damaged
 		}
 		texts = append(texts, string(rest[n:n+int(size)]))
 		rest = rest[n+int(size):]
 	}
 	if len(texts) < 2 {
-		return "", nil, damaged
+		return h, damaged
 	}
 	if _, ok := token.Read(texts[0]); !ok {
-		return "", nil, damaged
+		return h, damaged
 	}
-	resources, err = checkResources(texts[1:])
-	return texts[0], resources, err
+	var i, n int
+	if _, err := fmt.Sscanf(texts[len(texts)-1], handedPermit, &i, &n); err == nil && len(texts) == 3 && 0 <= i && i < n && n <= permit.Most {
+		_, err = checkResources(texts[1:2])
+		return handedOver{texts[0], permitNames(texts[1], i, keyspace), n}, err
+	}
+	resources, err := checkResources(texts[1:])
+	return handedOver{token: texts[0], names: newNames(resources, keyspace)}, err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/token"
@@ -17,7 +18,7 @@ import (
 // Holding is what the nodes say about one resource. It is a snapshot, and no permission: when you read it, the lock may have another owner.
 type Holding struct {
 	Resource   string
-	Holders    []*Holder    // who holds it: one process, or several that read; none if it is free
+	Holders    []*Holder    // who holds it: one process, several that read, or one for each permit; none if it is free
 	Stragglers []*Holder    // those on too few nodes: calls under way, or what a dead process has left. They expire by themselves
 	Waiting    []*Waiter    // processes that wait for it, the next one first; at most 100
 	Silent     []*NodeError // nodes that did not answer, and why
@@ -32,6 +33,8 @@ type Waiter struct {
 
 // Inspect returns who holds a resource, since when, and who waits for it. It works while no node has a vote, and on connections of its own, so
 // it delays no lock. If fewer than a majority of the nodes answer, it returns what they say, with an error that matches ErrNoQuorum.
+//
+// Any name may be that of a semaphore, so Inspect asks each node about 1 024 keys.
 func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	if _, err := checkResources([]string{resource}); err != nil {
 		return nil, err
@@ -42,6 +45,7 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	}
 	defer s.Close()
 	h := p.look(s, []string{resource})[0]
+	p.addPermits(s, h, s.FindPermits(resource))
 	return h, p.tooFew(ctx, s, resource)
 }
 
@@ -58,18 +62,12 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 			return
 		}
 		defer s.Close()
-		seen := map[string]bool{}
-		for i := range s.Nodes {
-			for names := range s.Scan(i, pattern) {
-				names = slices.DeleteFunc(names, func(name string) bool { return seen[name] })
-				for _, h := range p.look(s, names) {
-					if seen[h.Resource] {
-						continue
-					}
-					seen[h.Resource] = true
-					if (h.isOurs() || p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0) && !yield(h, nil) {
-						return
-					}
+		permits := s.ScanPermits(pattern)
+		for names := range s.Resources(pattern, slices.Collect(maps.Keys(permits))) {
+			for _, h := range p.look(s, names) {
+				p.addPermits(s, h, permits[h.Resource])
+				if (h.isOurs() || p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0) && !yield(h, nil) {
+					return
 				}
 			}
 		}
@@ -136,6 +134,16 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 	return all
 }
 
+// addPermits adds the holders of a semaphore's other permits to the holding of permit 0. Those who wait stand in that one's queue, too.
+func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
+	for some := range slices.Chunk(permits, survey.Batch) {
+		for _, other := range p.look(s, some) {
+			h.Holders, h.Stragglers = append(h.Holders, other.Holders...), append(h.Stragglers, other.Stragglers...)
+		}
+	}
+	h.Silent = p.silent(s)
+}
+
 // candidate is a process that some nodes name.
 type candidate struct {
 	*Holder
@@ -145,7 +153,8 @@ type candidate struct {
 // note adds what one node says to found, by the IDs of the tokens. Values of other libraries have none.
 func (h *Holding) note(k survey.Key, now time.Time, found map[string]*candidate) {
 	add := func(value string, left time.Duration) {
-		named := Holder{Resource: h.Resource}
+		var named Holder
+		named.Resource, named.Permit = permit.Parse(h.Resource)
 		if named.identify(value, now); !named.Since.IsZero() {
 			named.ID = token.ID(value)
 		}

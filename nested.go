@@ -87,6 +87,9 @@ func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
 		return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources()))
 	case l.acq.kind == shared && r.kind != shared:
 		return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources()))
+	case l.acq.permits > r.permits:
+		return nil, fmt.Errorf("%w: its ctx holds one of %d permits of %s, which keeps fewer callers out than this call asks for; give it the same "+
+			"WithPermits", ErrWithin, l.acq.permits, reason.Names(r.resources()))
 	case !r.nested:
 		return nil, fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
 			ErrWithin, reason.Names(r.resources()))

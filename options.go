@@ -35,8 +35,8 @@ const (
 	timeoutShare = 4 // a node timeout is at most this part of a TTL
 )
 
-// Option configures a pool. Every LockOption is also an Option: given to New or Open, it is the pool's default. No duration may be longer
-// than a year.
+// Option configures a pool. Every LockOption but WithPermits is also an Option: given to New or Open, it is the pool's default. No duration
+// may be longer than a year.
 type Option interface {
 	configurePool(*poolOptions)
 }
@@ -67,6 +67,7 @@ type lockOptions struct {
 	label              string
 	labelled           bool
 	fair, nested       bool
+	permits            int
 	toCompletion       bool
 	kind               lockKind // set by RLock
 	leads              bool     // set by Lead
@@ -347,6 +348,9 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 		o.guard = 0
 	case o.guard == unset:
 		o.guard = defaultGuard
+	}
+	if o.lock.permits > 0 {
+		return nil, errPermitsByDefault
 	}
 	t, _, err := o.settings(nil)
 	if err != nil {

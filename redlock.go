@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
@@ -135,6 +136,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
 	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
+	q.semaphores = permit.New(q, q.lines, q.stopping)
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
@@ -192,11 +194,17 @@ func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption
 // of the resources is held, other calls can take the rest, so the wait can be long if they are busy in turn. If a majority of nodes loses
 // one of the resources, the whole lock is lost.
 func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
+	if err := p.opts.checkSingle(opts); err != nil {
+		return nil, err
+	}
 	return p.acquire(ctx, resources, true, opts)
 }
 
 // TryMultiLock is TryLock for all of the resources. Its error names one that was held.
 func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
+	if err := p.opts.checkSingle(opts); err != nil {
+		return nil, err
+	}
 	return p.acquire(ctx, resources, false, opts)
 }
 
@@ -217,7 +225,11 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 // A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
 // Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	return p.MultiDo(ctx, []string{resource}, fn, opts...)
+	l, err := p.Lock(ctx, resource, opts...)
+	if err != nil {
+		return err
+	}
+	return p.runUnder(ctx, l, fn, opts)
 }
 
 // MultiDo is Do for all of the resources, which it takes together as MultiLock does.
@@ -226,6 +238,11 @@ func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx cont
 	if err != nil {
 		return err
 	}
+	return p.runUnder(ctx, l, fn, opts)
+}
+
+// runUnder runs the function of Do or MultiDo, and unlocks.
+func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
 	if p.opts.runsToCompletion(opts) {
 		return l.runToCompletion(ctx, fn)
 	}
@@ -243,6 +260,9 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	}
 	sorted, err := checkResources(resources)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.checkPermits(sorted[0]); err != nil {
 		return nil, err
 	}
 	q := p.quorum
@@ -263,7 +283,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
 	if !wait || waits.isOver(0) {
-		a, err := q.try(ctx, &req)
+		a, err := q.tryAny(ctx, &req)
 		if err != nil {
 			q.reportDenied(err, &req)
 			return nil, err
@@ -276,8 +296,8 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	}
 	for {
 		l, err := p.awaitLock(ctx, &req, waits)
-		over := waits.isOver(q.clock.Mono() - req.since) // then it may have ended with a try
-		if err != nil || t.longLease == 0 && !over || !l.discardIfLost() {
+		over := waits.isOver(q.clock.Mono() - req.since) // then it may have ended with a try, like any call for a permit
+		if err != nil || t.longLease == 0 && !over && t.permits <= 1 || !l.discardIfLost() {
 			return l, err
 		}
 		if over {

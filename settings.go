@@ -16,7 +16,7 @@ func (o *poolOptions) settings(opts []LockOption) (settings, patience, error) {
 		return settings{}, patience{}, err
 	}
 	p := policy{kind: l.kind, fair: l.fair, nested: l.nested, leads: l.leads, once: l.once, minHold: l.minHold, label: l.who(),
-		nodeTimeout: t.ttl / timeoutShare}
+		permits: l.permits, nodeTimeout: t.ttl / timeoutShare}
 	if o.nodeTimeout > 0 {
 		p.nodeTimeout = min(p.nodeTimeout, o.nodeTimeout)
 	}
@@ -78,7 +78,7 @@ func (o *lockOptions) override(call *lockOptions) {
 	}
 	o.grace, o.maxWait = cmp.Or(call.grace, o.grace), cmp.Or(call.maxWait, o.maxWait)
 	o.fair, o.nested, o.toCompletion = o.fair || call.fair, o.nested || call.nested, o.toCompletion || call.toCompletion
-	o.kind, o.leads = call.kind, call.leads
+	o.kind, o.leads, o.permits = call.kind, call.leads, call.permits
 }
 
 // terms returns for how long a lock with these options lasts.

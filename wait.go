@@ -61,6 +61,9 @@ func (w *waiter) Contended() time.Duration {
 // wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
 // no acquisition. One that has its own must call Won.
 func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
+	if w.permits > 1 {
+		return q.awaitPermit(ctx, w)
+	}
 	want := waiting.Want{Keys: w.keys(), Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
@@ -150,16 +153,7 @@ func (w *waiter) pause(failed *QuorumError) time.Duration {
 func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	last, ends, behind := w.Last()
 	w.Leave()
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources(), Need: w.q.need, verdict: errQueued}
-	switch known := last.(type) {
-	case *QuorumError:
-		e = known
-	case *acquisition:
-		e.verdict, e.Holder, e.at = ErrHeld, known.holder(w.q.clock.Now(), w.resources()[0]), time.Now()
-	default:
-		e = cmp.Or(cut, e)
-	}
-	e = e.withContext(ctxErr)
+	e := w.knownFrom(last, cut).withContext(ctxErr)
 	if _, denied := last.(*QuorumError); denied && e.Holder != nil && e.Holder.Left >= 0 && ends > 0 && ends < clock.Forever {
 		e.Holder.Left = max(0, ends-w.q.clock.Mono()).Truncate(time.Millisecond) // it may have been renewed since that round
 	}
@@ -168,6 +162,20 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	}
 	if w.attempt == 1 {
 		w.reportDenied(e)
+	}
+	return e
+}
+
+// knownFrom returns why the call has no lock, by the last refusal or lock of its line. Other calls may have the same error.
+func (w *waiter) knownFrom(last any, cut *QuorumError) *QuorumError {
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources(), Need: w.q.need, verdict: errQueued}
+	switch known := last.(type) {
+	case *QuorumError:
+		e = known
+	case *acquisition:
+		e.verdict, e.Holder, e.at = ErrHeld, known.holder(w.q.clock.Now(), w.resources()[0]), time.Now()
+	default:
+		e = cmp.Or(cut, e)
 	}
 	return e
 }

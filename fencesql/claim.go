@@ -15,7 +15,7 @@ import (
 
 // claim is what the locks of a ctx write into the table.
 type claim struct {
-	locks     []*redlock.Lock // read locks, too
+	locks     []*redlock.Lock // read locks and permits, too
 	resources []string        // of the write locks
 	rows      []row           // sorted, so that two claims cannot deadlock
 	idleLimit time.Duration   // 0: none
@@ -49,7 +49,7 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle}
 	holders := map[string][]*redlock.Lock{}
 	for _, l := range c.locks {
-		if l.Reads() {
+		if l.Reads() || l.Permits() > 0 {
 			continue
 		}
 		c.idleLimit = min(c.idleLimit, l.TTL())

@@ -21,7 +21,7 @@ var (
 var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
-		"(a read lock does not count)")
+		"(a read lock does not count, nor does a permit of a semaphore: they keep no other writer out)")
 	errNested = errors.New("fencesql: this call is inside the function of a Tx, and a second transaction could wait for the first; use its *sql.Tx")
 )
 

@@ -204,7 +204,7 @@ func (c *Call) Leave() {
 func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.find(place.Waiter(), keys[0]) != nil {
+	if ls.waitsAs(place.Waiter(), keys[0]) {
 		ls.Nodes.PassOn(node, keys, protocol.Join(place))
 	}
 }
@@ -214,7 +214,7 @@ func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
 func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.find(place.Waiter(), keys[0]) == nil {
+	if !ls.waitsAs(place.Waiter(), keys[0]) {
 		ls.Nodes.PassOn(node, keys, protocol.Leave(place))
 	}
 }

@@ -129,7 +129,7 @@ func (ls *Lines) poll() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.listening = false
-	if len(ls.lines) > 0 { // a call has come just now
+	if len(ls.lines)+len(ls.listeners) > 0 { // a call has come just now
 		ls.listen()
 	}
 }
@@ -152,7 +152,7 @@ func (ls *Lines) toPoll() (lines []*line, keys []string, wanted bool) {
 		}
 		l.next(ls) // also corrects its place
 	}
-	return lines, keys, wanted
+	return lines, keys, wanted || len(ls.listeners) > 0
 }
 
 // refresh puts a line back into queues that may have lost it. ls.mu must be held.

@@ -80,6 +80,7 @@ type Lines struct {
 	// are queued. So the acquire of a new call is sent after them, and its place is not removed.
 	mu         sync.Mutex
 	lines      map[lineID]*line
+	listeners  map[protocol.Waiter]Listener
 	crowd      map[string]int  // number of waiting calls by key; only if Most limits it
 	names      int             // number of lines with a name of their own so far
 	listening  bool            // the poll and the subscriptions run
@@ -93,7 +94,7 @@ func New(o Options) *Lines {
 	_, _ = rand.Read(bits[:]) // does not fail
 	patience := protocol.Patience(o.Nodes.Timeout())
 	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
-		crowd: map[string]int{}, subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
+		listeners: map[protocol.Waiter]Listener{}, crowd: map[string]int{}, subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
 	ls.ctx, ls.cancel = context.WithCancel(context.Background())
 	return ls
 }

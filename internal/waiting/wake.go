@@ -152,10 +152,11 @@ func (ls *Lines) subscribe(ctx context.Context, node int) {
 	for again := false; ctx.Err() == nil; again = true {
 		_ = ls.Nodes.Subscribe(ctx, node, ls.Keyspace.Channel(ls.name), func() {
 			ls.setSubscribed(node, 0)
+			ls.announce(node)
 			if again {
 				ls.queueAgain(node)
 			}
-		}, func(text string) { ls.offered(node, protocol.ParseWakeUp(text)) })
+		}, func(text string) { ls.deliver(node, protocol.ParseWakeUp(text)) })
 		ls.setSubscribed(node, clock.Forever)
 		select {
 		case <-time.After(reconnect/2 + rand.N(reconnect/2)):

@@ -1,0 +1,242 @@
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/permit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// occupyPermits gives permits of "a" to a holder that sends nothing.
+func occupyPermits(ps Peers, from, to int, ttl time.Duration) {
+	for i := from; i < to; i++ {
+		ps.setFor("lock:"+permit.Name("a", i), "theirs", ttl)
+	}
+}
+
+func TestPermitsStayBusyBesideAFrozenNode(t *testing.T) {
+	inBubbles(t, map[string]LockOption{"default": nil, "fair": WithFair()}, func(t *testing.T, _ string, option LockOption) {
+		ps := NewPeers(t, 5)
+		var takers []scenario.TakePermit
+		for range 4 {
+			takers = append(takers, scenario.PermitOf(warmPool(t, ps, WithLogger(nil)), "a", WithPermits(5), option))
+		}
+		ps.delay(time.Millisecond)
+		ps[0].Freeze()
+		defer ps[0].Thaw()
+		use := scenario.SharePermits(takers, 20, 50*time.Millisecond, 2*time.Second)
+		t.Log(use)
+		require.Equal(t, 5, use.MostHolders)
+		require.Greater(t, use.MeanHolders, 0.9*5)
+		require.Less(t, use.LongestWait, time.Second)
+	})
+}
+
+func TestAmongManyFreePermitsACallTakesAboutOneRoundTrip(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		const calls, trip = 200, 10 * time.Millisecond
+		p := warmPool(t, ps)
+		occupyPermits(ps, 0, 100, time.Hour)
+		ps.delay(trip)
+		var took time.Duration
+		for range calls {
+			began := time.Now()
+			l := mustLock(t, p, WithPermits(1000))
+			took += time.Since(began)
+			require.NoError(t, l.Unlock(bg))
+		}
+		require.Less(t, took/calls, trip*13/10)
+	})
+}
+
+func TestTheCostOfWaitingForAPermitIsBounded(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		const permits, calls = 1000, 500
+		p := warmPool(t, ps, WithLogger(nil))
+		occupyPermits(ps, 1, permits, time.Hour)
+		held := mustTryLock(t, p, "a", WithPermits(permits))
+		ps.delay(time.Millisecond)
+		requests := func() int { return counts(ps, "acquire") + counts(ps, "release") + counts(ps, "peek") }
+		heap := func() int {
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&m)
+			return int(m.HeapAlloc)
+		}
+
+		// 1. The first call searches, and joins the queues.
+		sent, goroutines := requests(), runtime.NumGoroutine()
+		first := awaitPermit(t, p, permits)
+		require.LessOrEqual(t, requests()-sent, 9)
+		require.Equal(t, permits, places(ps))
+
+		// 2. Others add nothing but themselves, and share a scan a second.
+		sent, bytes := requests(), heap()
+		var rest sync.WaitGroup
+		for range calls {
+			rest.Go(func() { assert.NoError(t, p.Do(bg, "a", lasts(0), WithPermits(permits), WithMaxWait(time.Minute))) })
+		}
+		time.Sleep(4 * time.Second)
+		require.LessOrEqual(t, requests()-sent, 6)
+		require.Less(t, runtime.NumGoroutine()-goroutines, calls+20)
+		require.Less(t, (heap()-bytes)/calls, 4<<10)
+
+		// 3. Each turn is an acquire, a new place and a release.
+		sent = requests()
+		require.NoError(t, held.Unlock(bg))
+		require.NoError(t, requireServed(t, first, 5*time.Millisecond).Unlock(bg))
+		rest.Wait()
+		require.Less(t, requests()-sent, 3*calls+50)
+		require.Zero(t, places(ps))
+	})
+}
+
+func TestSimultaneousCallsShareTheirScans(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		occupyPermits(ps, 0, 100, time.Hour)
+		ps.delay(time.Millisecond)
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() { assert.ErrorIs(t, unlocked(p.TryLock(bg, "a", WithPermits(100))), ErrHeld) })
+		}
+		calls.Wait()
+		require.Less(t, counts(ps, "peek"), 10)
+	})
+}
+
+func TestPermitsThatAreFreedTogetherReachAllWaiters(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		holder, a, b := warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)
+		takeAll(t, holder, 4)
+		ps.delay(10 * time.Millisecond)
+		waiting := []<-chan *Lock{awaitPermit(t, a, 4), awaitPermit(t, b, 4), awaitPermit(t, a, 4), awaitPermit(t, b, 4)}
+		require.NoError(t, holder.Close())
+		time.Sleep(60 * time.Millisecond)
+		for _, got := range waiting {
+			requireServed(t, got, 1)
+		}
+	})
+}
+
+func TestFairCallsGetPermitsInTheirOrder(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		pools := []*Pool{warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)}
+		held := takeAll(t, pools[0], 3)
+		ps.delay(time.Millisecond)
+		var waiting []<-chan *Lock
+		for _, i := range []int{0, 1, 2, 0, 0, 2, 1, 0} {
+			waiting = append(waiting, awaitPermit(t, pools[i], 3, WithFair()))
+		}
+		for i, got := range waiting {
+			require.NoError(t, held[i].Unlock(bg))
+			held = append(held, requireServed(t, got, 15*time.Millisecond))
+		}
+	})
+}
+
+func TestAFairNewcomerLeavesAVanishedPermitToAWaiter(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p, late := warmPool(t, ps), warmPool(t, ps)
+		occupyPermits(ps, 0, 2, time.Hour)
+		got := awaitPermit(t, p, 2, WithFair())
+		ps.del("lock:a")
+		awaitPermit(t, late, 2, WithFair())
+		requireServed(t, got, 1)
+	})
+}
+
+func TestAWaiterFindsAPermitThatNoOfferAnnounces(t *testing.T) {
+	faults := map[string]func(Peers){
+		"no fault":        func(Peers) {},
+		"cut connections": Peers.cut,
+		"an empty node":   func(ps Peers) { ps[0].Reboot(false) },
+		"an outage":       func(ps Peers) { ps.refuse(); time.Sleep(5 * time.Second); ps.accept() },
+	}
+	inBubbles(t, faults, func(t *testing.T, _ string, fault func(Peers)) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, WithLogger(nil))
+		occupyPermits(ps, 0, 9, time.Hour)
+		occupyPermits(ps, 9, 10, 70*time.Second)
+		expires, asked := time.Now().Add(70*time.Second), counts(ps, "acquire")
+		got := awaitPermit(t, p, 10)
+		fault(ps)
+		require.Equal(t, 9, requireServed(t, got, time.Until(expires)+50*time.Millisecond).Permit())
+		require.LessOrEqual(t, counts(ps, "acquire")-asked, 2*len(ps), "a guess, and the permit")
+	})
+}
+
+func TestPermitsAreHandedOnWithoutMessages(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps.fail("subscribe", "NOPERM no permissions to access a channel")
+		all := takeAll(t, warmPool(t, ps), 3)
+		got := awaitPermit(t, testPool(t, ps, WithLogger(nil)), 3)
+		require.NoError(t, all[1].Unlock(bg))
+		requireServed(t, got, 101*time.Millisecond)
+	})
+}
+
+func TestACallForAPermitOutlastsAnOutage(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil), WithRetry(time.Hour, time.Hour))
+		ps[:2].refuse()
+		require.ErrorIs(t, unlocked(p.TryLock(bg, "a", WithPermits(3))), ErrNoQuorum)
+		first, second := awaitPermit(t, p, 3), awaitPermit(t, p, 3)
+		assertGaveUp(t, unlocked(p.Lock(bg, "a", WithPermits(3), WithMaxWait(time.Second))), ErrNoQuorum)
+		ps[:2].accept()
+		requireServed(t, first, 5*time.Second)
+		requireServed(t, second, 100*time.Millisecond)
+	})
+}
+
+func TestTheLastFreePermitIsTakenHoweverShortTheWait(t *testing.T) {
+	for _, limit := range limits {
+		runOnPeers(t, fmt.Sprint(limit), 3, func(t *testing.T, ps Peers) {
+			occupyPermits(ps, 0, 29, time.Hour)
+			ps.delay(100 * time.Millisecond)
+			p := testPool(t, ps, WithMaxWait(limit))
+			require.Equal(t, 29, mustLock(t, p, WithPermits(30)).Permit())
+			err := unlocked(p.Lock(bg, "a", WithPermits(30)))
+			assertGaveUp(t, err, ErrHeld)
+			require.ErrorContains(t, err, "all 30 permits are taken")
+		})
+	}
+}
+
+func TestASearchThatIsCutShortIsNotErrHeld(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		occupyPermits(ps, 0, 5, time.Hour)
+		ps.delay(100 * time.Millisecond)
+		_, err := p.TryLock(timeout(t, 150*time.Millisecond), "a", WithPermits(5))
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+func TestAWaitForAPermitEndsLikeAnyOther(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithMaxWaiters(1))
+		occupyPermits(ps, 0, 3, time.Hour)
+		_, err := p.Lock(timeout(t, time.Second), "a", WithPermits(3))
+		require.ErrorIs(t, err, ErrHeld)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+
+		ended := make(chan error, 1)
+		go func() { ended <- unlocked(p.Lock(bg, "a", WithPermits(3))) }()
+		synctest.Wait()
+		require.ErrorIs(t, unlocked(p.Lock(bg, "a", WithPermits(3))), ErrTooManyWaiters)
+		require.NoError(t, p.Shutdown(bg))
+		require.Equal(t, ErrClosed, <-ended)
+		require.Zero(t, places(ps))
+	})
+}

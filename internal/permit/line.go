@@ -1,0 +1,264 @@
+package permit
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/waiting"
+)
+
+const (
+	scanEvery   = time.Second            // finds what no offer announces: expired keys, and offers that another process has left unused
+	scanUnheard = 100 * time.Millisecond // the same while too few nodes can send us offers
+	scanSoonest = 25 * time.Millisecond  // after the last scan, however soon a key expires
+	joinAgain   = time.Minute            // nodes may forget their queues
+)
+
+// line is the calls of a process that wait for any permit of a semaphore. It has one name, under which it stands in the queues of all permits.
+//
+// Nobody starves: a place in a queue has the arrival time of a call, and is good for one lock. So only calls that came earlier, or the places
+// that these have left behind, can pass a call. Nobody waits for what is free: an offer for which no call is left is passed on at once.
+//
+// The semaphore's mu guards it, and must be held for its unexported methods.
+type line struct {
+	sem    *Semaphore
+	ls     *waiting.Lines
+	name   protocol.Waiter
+	calls  []*Call // by arrival
+	queues []queue // by permit
+	last   any     // see Call.Last
+
+	restUntil time.Duration // no round begins before
+	scanAt    time.Duration // clock.Forever while a scan is under way
+	joinAt    time.Duration // the first scan with a quorum after this time repeats all places
+	timer     *time.Timer
+}
+
+func newLine(s *Semaphore) *line {
+	l := &line{sem: s, ls: s.pool.lines, queues: make([]queue, s.permits)}
+	for i := range l.queues {
+		l.queues[i] = queue{permit: i, due: clock.Forever}
+	}
+	l.name, l.joinAt, l.scanAt = l.ls.Listen(l), l.ls.Clock.Mono()+joinAgain, clock.Forever
+	l.planScan()
+	l.timer = time.AfterFunc(clock.Forever, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		l.advance()
+	})
+	return l
+}
+
+// Offered implements waiting.Listener.
+func (l *line) Offered(node int, m protocol.WakeUp) {
+	l.sem.mu.Lock()
+	defer l.sem.mu.Unlock()
+	_, i := Parse(strings.TrimPrefix(m.Key, string(l.ls.Keyspace)))
+	if len(l.calls) == 0 || i >= len(l.queues) || l.sem.keys()[i] != m.Key {
+		return
+	}
+	switch q, now := &l.queues[i], l.ls.Clock.Mono(); {
+	case q.place == protocol.NoPlace: // it has crossed the request with which we left
+	case m.Probe:
+		l.join(node, []*queue{q})
+	default:
+		if q.offered(node, m.From == m.To, l.ls.K, now); q.due == clock.Forever {
+			l.scanAt = min(l.scanAt, now+protocol.OfferLasts+scanSoonest) // the nodes may have split their offers among processes
+		}
+		l.advance()
+	}
+}
+
+// Subscribed implements waiting.Listener.
+func (l *line) Subscribed(node int) {
+	l.sem.mu.Lock()
+	defer l.sem.mu.Unlock()
+	if len(l.calls) > 0 {
+		l.join(node, l.joined())
+	}
+}
+
+// add returns false if too many calls wait.
+func (l *line) add(c *Call) bool {
+	if l.ls.Most > 0 && len(l.calls) >= l.ls.Most {
+		return false
+	}
+	c.line, c.turns = l, make(chan Turn, 1)
+	l.calls = slices.Insert(l.calls, sort.Search(len(l.calls), func(i int) bool { return l.calls[i].Since > c.Since }), c)
+	l.advance()
+	return true
+}
+
+// remove ends the line with its last call.
+func (l *line) remove(c *Call) {
+	if l.calls = slices.DeleteFunc(l.calls, func(other *Call) bool { return other == c }); len(l.calls) > 0 {
+		return
+	}
+	l.sem.line = nil
+	l.timer.Stop()
+	l.ls.Unlisten(l.name)
+	l.leave(l.sem.keys())
+}
+
+// retry has the line ask for a permit again after a pause.
+func (l *line) retry(q *queue, pause time.Duration) { q.due, l.restUntil = 0, l.ls.Clock.Mono()+pause }
+
+// scanned takes as many free permits out of a view as calls wait.
+func (l *line) scanned(v *view) {
+	now := l.ls.Clock.Mono()
+	l.planScan()
+	switch {
+	case !v.quorate:
+		l.joinAt = now // requests may have been lost
+	case now >= l.joinAt:
+		l.joinAt = now + joinAgain
+		for _, q := range l.joined() {
+			q.place = protocol.NoPlace
+		}
+	}
+	if v.quorate && l.restUntil > now+scanEvery {
+		l.restUntil = now + scanEvery
+	}
+	for c := l.firstIdle(); c != nil && now >= l.restUntil; c = l.firstIdle() {
+		permit, ok := v.takeFree()
+		if !ok {
+			break
+		}
+		if q := &l.queues[permit]; !q.asked {
+			l.giveTurn(c, q)
+		}
+	}
+	l.advance()
+}
+
+func (l *line) planScan() {
+	pause := scanEvery
+	if !l.ls.HearsOffers() {
+		pause = scanUnheard
+	}
+	now := l.ls.Clock.Mono()
+	l.scanAt = min(l.scanAt, now+pause-rand.N(pause/5), max(l.sem.freeAt, now+scanSoonest, l.restUntil))
+}
+
+// advance does what is due, and sets the timer. It is called after every change.
+func (l *line) advance() {
+	if len(l.calls) == 0 {
+		return
+	}
+	now, next := l.ls.Clock.Mono(), l.restUntil
+	if now >= l.restUntil {
+		next = l.serve(now)
+		l.joinMissing()
+	}
+	if now >= l.scanAt {
+		l.scanAt = clock.Forever
+		l.sem.wantScan()
+	}
+	l.timer.Reset(min(next, l.scanAt) - now)
+}
+
+// serve gives the permits that are due to the earliest calls, and passes the rest on. It returns when the next one is due.
+func (l *line) serve(now time.Duration) (next time.Duration) {
+	next = clock.Forever
+	var spare []string
+	for i := range l.queues {
+		switch q := &l.queues[i]; {
+		case q.asked:
+		case q.due > now:
+			next = min(next, q.due)
+		case l.firstIdle() != nil:
+			l.giveTurn(l.firstIdle(), q)
+		default:
+			q.reset()
+			spare = append(spare, l.sem.keys()[i])
+		}
+	}
+	if len(spare) > 0 {
+		l.leave(spare)
+	}
+	return next
+}
+
+// giveTurn has a call ask for a permit. The line's place may be that of an earlier call, which has got another permit. A fair call asks with
+// its own, and the nodes then offer the permit to whoever came between. That saves moving the line in all queues after each lock.
+func (l *line) giveTurn(c *Call, q *queue) {
+	place := q.place
+	if c.Fair || place == protocol.NoPlace {
+		place = l.placeOf(c)
+	}
+	q.begin(place)
+	c.asks = q
+	c.turns <- Turn{q.permit, place.As(protocol.Queued)}
+}
+
+// firstIdle returns the earliest call without a turn; nil if there is none.
+func (l *line) firstIdle() *Call {
+	if i := slices.IndexFunc(l.calls, func(c *Call) bool { return c.asks == nil }); i >= 0 {
+		return l.calls[i]
+	}
+	return nil
+}
+
+func (l *line) placeOf(c *Call) protocol.Place {
+	micros, _ := l.ls.Nodes.Micros(c.Since)
+	if micros == 0 {
+		micros = max(0, l.ls.Clock.Wall().UnixMicro()) // a guess, until the nodes' time is known
+	}
+	return protocol.NewPlace(uint64(micros), l.name)
+}
+
+// joinMissing puts the line into all queues that lack it, if a call is left to take an offer.
+func (l *line) joinMissing() {
+	var missing []*queue
+	for i := range l.queues {
+		if q := &l.queues[i]; q.place == protocol.NoPlace {
+			missing = append(missing, q)
+		}
+	}
+	c := l.firstIdle()
+	if c == nil || len(missing) == 0 {
+		return
+	}
+	place := l.placeOf(c)
+	for _, q := range missing {
+		q.place = place
+	}
+	for node := range l.ls.N {
+		if l.ls.Subscribed(node) { // another would drop us with its first offer
+			l.join(node, missing)
+		}
+	}
+}
+
+// joined returns the queues in which the line stands and has no round.
+func (l *line) joined() (all []*queue) {
+	for i := range l.queues {
+		if q := &l.queues[i]; q.place != protocol.NoPlace && !q.asked {
+			all = append(all, q)
+		}
+	}
+	return all
+}
+
+// join tells a node the line's places. The node offers those of the permits that are free.
+func (l *line) join(node int, queues []*queue) {
+	keys := map[protocol.Place][]string{}
+	for _, q := range queues {
+		keys[q.place] = append(keys[q.place], l.sem.keys()[q.permit])
+	}
+	for _, place := range slices.Sorted(maps.Keys(keys)) {
+		l.ls.Nodes.PassOn(node, keys[place], protocol.Join(place))
+	}
+}
+
+func (l *line) leave(keys []string) {
+	for node := range l.ls.N {
+		l.ls.Nodes.PassOn(node, keys, protocol.Leave(protocol.NewPlace(0, l.name)))
+	}
+}

@@ -1,0 +1,126 @@
+package permit
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// view is what the nodes that have answered a scan say about the permits.
+type view struct {
+	free    []int         // on a quorum
+	unknown []int         // neither free nor held: the other nodes decide
+	full    bool          // enough nodes to refuse an acquire have seen all permits taken, each at one instant
+	quorate bool          // a quorum has answered
+	freeIn  time.Duration // until the first permit has expired on a quorum
+}
+
+// newView judges answers, which say for each permit how long its key lasts. An acquire needs k of n nodes.
+func newView(answers [][]time.Duration, permits, k, n int) view {
+	v := view{quorate: len(answers) >= k, freeIn: clock.Forever}
+	left := make([]time.Duration, len(answers))
+	for i := range permits {
+		taken := 0
+		for node, answer := range answers {
+			if left[node] = answer[i]; answer[i] > 0 {
+				taken++
+			}
+		}
+		switch {
+		case len(answers)-taken >= k:
+			v.free = append(v.free, i)
+		case taken <= n-k:
+			v.unknown = append(v.unknown, i)
+		}
+		if v.quorate {
+			slices.Sort(left)
+			v.freeIn = min(v.freeIn, left[k-1])
+		}
+	}
+	full := 0
+	for _, answer := range answers {
+		if !slices.Contains(answer, 0) {
+			full++
+		}
+	}
+	v.full = full > n-k
+	return v
+}
+
+// isEnough returns whether a scan need not wait for slower nodes.
+func (v *view) isEnough() bool { return v.quorate && (len(v.free) > 0 || len(v.unknown) == 0) }
+
+// takeFree removes a free permit. It draws at random, so that processes seldom ask for the same one.
+func (v *view) takeFree() (permit int, ok bool) {
+	if len(v.free) == 0 {
+		return 0, false
+	}
+	i, last := rand.N(len(v.free)), len(v.free)-1
+	permit = v.free[i]
+	v.free[i] = v.free[last]
+	v.free = v.free[:last]
+	return permit, true
+}
+
+// scan is one request to each node about all permits.
+type scan struct {
+	view
+	done chan struct{} // closed when view is set
+}
+
+// wantScan returns a scan that has yet to begin. One goroutine runs them in turn, for as long as any is wanted. s.mu must be held.
+func (s *Semaphore) wantScan() *scan {
+	if s.nextScan == nil {
+		s.nextScan = &scan{done: make(chan struct{})}
+	}
+	if !s.scanning {
+		s.scanning = true
+		s.pool.scanners.Go(s.runScans)
+	}
+	return s.nextScan
+}
+
+func (s *Semaphore) runScans() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.nextScan != nil {
+		sc := s.nextScan
+		s.nextScan = nil
+		s.mu.Unlock()
+		v := s.askNodes()
+		s.mu.Lock()
+		sc.view, s.freeAt = v, s.pool.lines.Clock.Mono()+v.freeIn
+		if s.line != nil { // calls that wait come before those that search
+			s.line.scanned(&sc.view)
+		}
+		close(sc.done)
+	}
+	s.scanning = false
+}
+
+// askNodes waits for answers as long as a round does.
+func (s *Semaphore) askNodes() view {
+	ls := s.pool.lines
+	arriving := make(chan []time.Duration, ls.N)
+	for node := range ls.N {
+		s.pool.nodes.Peek(node, s.keys(), func(left []time.Duration) { arriving <- left })
+	}
+	var answers [][]time.Duration
+	v, late := newView(nil, s.permits, ls.K, ls.N), time.After(2*ls.Nodes.Timeout())
+	for pending := ls.N; pending > 0 && !v.isEnough(); pending-- {
+		select {
+		case left := <-arriving:
+			if left != nil {
+				answers = append(answers, left)
+				v = newView(answers, s.permits, ls.K, ls.N)
+			}
+		case <-late:
+			return v
+		case <-s.pool.stopping:
+			return v
+		}
+	}
+	return v
+}

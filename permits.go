@@ -1,0 +1,233 @@
+package redlock
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/waiting"
+)
+
+// WithPermits makes the resource a semaphore: up to n callers hold it at once, over all processes. Lock, TryLock, Do and Lead take one of its
+// permits, and Lock.Permit says which. n is from 1 to 1 024, and the name has at most 256 bytes.
+//
+// A permit is a lock of its own, with its own fencing token, and the other options apply to it as to any lock. It does not exclude the holders
+// of other permits, so package fencesql does not accept it. Clients that disagree about n get the larger limit. A call without the option
+// counts as one with n = 1: it takes permit 0, and does not keep others from the rest.
+//
+// The option is refused by MultiLock, MultiDo and RLock, and as a default of the pool.
+func WithPermits(n int) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if n < 1 || n > permit.Most {
+			o.fail("WithPermits(%d): a semaphore has from 1 to %d permits", n, permit.Most)
+		}
+		o.permits = n
+	})
+}
+
+// Permit returns which permit of a semaphore the lock is, from 0 to n-1. No other holder has that number meanwhile. It is 0 for other locks.
+func (l *Lock) Permit() int {
+	if l.isZero() {
+		return 0
+	}
+	return l.acq.permit(l.q.voters.Keys)
+}
+
+// Permits returns the n of WithPermits; 0 if the lock was taken without that option.
+func (l *Lock) Permits() int {
+	if l.isZero() {
+		return 0
+	}
+	return l.acq.permits
+}
+
+var (
+	errPermitsByDefault = usageError("WithPermits cannot be a default of the pool, for then none of its locks would be exclusive: " +
+		"give it to the calls for the semaphore")
+	errPermitsOfSeveral = usageError("WithPermits does not fit MultiLock or MultiDo: take the permit with Lock or Do, and the other resources within it")
+)
+
+// checkSingle returns an error if the options of a call for several resources are for one only.
+func (o *poolOptions) checkSingle(opts []LockOption) error {
+	if l, _ := o.merge(opts); l.permits > 0 {
+		return errPermitsOfSeveral
+	}
+	return nil
+}
+
+// checkPermits returns an error if WithPermits does not fit a call for this name.
+func (p *policy) checkPermits(name string) error {
+	switch {
+	case p.permits == 0:
+	case p.kind == shared:
+		return usageError("WithPermits does not fit a read lock, which any number of callers share: to limit their number, use Lock")
+	case len(name) > permit.LongestName:
+		return usageError("semaphore %s: at most %d bytes; use a hash of the name", reason.Quote(name), permit.LongestName)
+	}
+	return nil
+}
+
+// seeker is a call for any permit of a semaphore. internal/permit decides for which one it asks, and when.
+type seeker struct {
+	*waiter
+	sem    *permit.Semaphore
+	permit int // of its last round
+}
+
+// tryAny is try for a resource that may be a semaphore.
+func (q *quorum) tryAny(ctx context.Context, req *request) (*acquisition, error) {
+	if req.permits <= 1 {
+		return q.try(ctx, req)
+	}
+	s := seeker{waiter: &waiter{request: *req, q: q}, sem: q.semaphores.Open(req.resources()[0], req.permits)}
+	defer s.sem.Close()
+	a, err := s.try(ctx)
+	req.attempt = s.attempt
+	return a, err
+}
+
+// awaitPermit is wait for a semaphore.
+func (q *quorum) awaitPermit(ctx context.Context, w *waiter) (*acquisition, error) {
+	s := seeker{waiter: w, sem: q.semaphores.Open(w.resources()[0], w.permits)}
+	defer s.sem.Close()
+	call := &permit.Call{Since: w.since, Fair: w.fair}
+	if !s.sem.Follow(call) {
+		a, err := s.search(ctx, permit.Brief)
+		if ctx.Err() != nil {
+			err = s.verdict(ctx, err)
+		}
+		failed, ok := err.(*QuorumError)
+		if !ok || failed.isOnMiniredis() || ctx.Err() != nil {
+			q.reportDenied(err, &w.request)
+			return a, err
+		}
+		if !s.sem.Enter(call, s.permit, s.refused(failed)) {
+			return nil, tooManyWaiters(q.lines.Most, w.resources()[0])
+		}
+	}
+	defer call.Leave()
+	return s.wait(ctx, call)
+}
+
+// try takes a permit if one is free.
+func (s *seeker) try(ctx context.Context) (*acquisition, error) {
+	a, err := s.search(ctx, permit.Thorough)
+	return a, s.verdict(ctx, err)
+}
+
+// search returns the result of the last permit that it has tried, and notes whether another one may be free.
+func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *acquisition, err error) {
+	s.unsure = !s.sem.Search(ctx, effort, func(i int) (taken bool) {
+		s.aimAt(i, ticket{})
+		if s.fair { // a key that has expired is offered to nobody yet
+			for node := range s.q.nodes {
+				s.q.PassOn(node, s.keys(), protocol.Action{})
+			}
+		}
+		a, err = s.q.try(ctx, &s.request)
+		failed, ok := err.(*QuorumError)
+		return ok && failed.isTaken()
+	})
+	return a, err
+}
+
+func (s *seeker) aimAt(i int, t ticket) {
+	s.permit, s.ticket, s.names = i, t, permitNames(s.resources()[0], i, s.q.voters.Keys)
+}
+
+// verdict returns the error of a search as that of the call. ErrHeld promises that no permit was free.
+func (s *seeker) verdict(ctx context.Context, err error) error {
+	failed, ok := err.(*QuorumError)
+	if !ok {
+		return err
+	}
+	select {
+	case <-s.q.stopping:
+		return ErrClosed
+	default:
+	}
+	if failed = failed.withContext(ctx.Err()); s.unsure && failed.verdict == ErrHeld {
+		failed.verdict, failed.note = ErrNoQuorum, "the permits that it asked for were taken, but another may be free: try again"
+	}
+	return s.ofAll(failed)
+}
+
+// ofAll makes the denial of one permit that of the semaphore.
+func (s *seeker) ofAll(e *QuorumError) *QuorumError {
+	if e.verdict == ErrHeld {
+		e.note = fmt.Sprintf("all %d permits are taken", s.permits)
+	}
+	return e
+}
+
+// wait runs a round for each turn of the call.
+func (s *seeker) wait(ctx context.Context, call *permit.Call) (*acquisition, error) {
+	limited, cancel := s.limitWait(ctx, s.q.clock.Mono()-s.since)
+	defer cancel()
+	for {
+		turn, err := call.Turn(limited)
+		if err == waiting.ErrClosed {
+			return nil, ErrClosed
+		} else if err != nil {
+			return s.giveUp(ctx, call)
+		}
+		s.aimAt(turn.Permit, ticket{place: turn.Place})
+		a, err := s.q.acquire(limited, &s.request)
+		switch failed, ok := err.(*QuorumError); {
+		case err == nil:
+			a.forgetPlace()
+			call.Report(permit.Result{Outcome: permit.Won, Why: a})
+			return a, nil
+		case !ok:
+			return nil, err
+		case limited.Err() != nil:
+			return s.giveUp(ctx, call)
+		default:
+			call.Report(s.refused(failed))
+		}
+	}
+}
+
+// refused reports a failed attempt, and returns what it means for the calls that wait.
+func (s *seeker) refused(failed *QuorumError) permit.Result {
+	s.reportDenied(failed)
+	if s.holder = failed.Holder; failed.isTaken() {
+		return permit.Result{Outcome: permit.Taken, Why: failed}
+	}
+	return permit.Result{Outcome: permit.Failed, Why: failed, Pause: s.pause(failed)}
+}
+
+// giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
+func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*acquisition, error) {
+	call.Leave()
+	if s.unsure && ctx.Err() == nil {
+		a, err := s.try(ctx)
+		s.q.reportDenied(err, &s.request)
+		return a, err
+	}
+	e := s.ofAll(s.knownFrom(call.Last(), nil).withContext(ctx.Err()))
+	if s.attempt == 1 {
+		s.reportDenied(e)
+	}
+	return nil, e
+}
+
+// Peek implements permit.Nodes.
+func (q *quorum) Peek(i int, keys []string, answered func(left []time.Duration)) {
+	if !q.voters.Votes(i) {
+		answered(nil)
+		return
+	}
+	q.nodes[i].Submit(&node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}, Handler: peekHandler(answered)})
+	q.nodes[i].Wake()
+}
+
+type peekHandler func(left []time.Duration)
+
+func (peekHandler) Sending(clock.Instant) bool   { return true }
+func (h peekHandler) Answered(v protocol.Answer) { h(v.TTLs) }
