@@ -21,6 +21,7 @@ type policy struct {
 	kind        lockKind
 	nested      bool // the call shares a lock that its ctx already holds
 	fair        bool // served in the order in which calls came, over all processes
+	polls       bool // see WithPolling
 	nodeTimeout time.Duration
 	leads       bool          // it is a term of Lead
 	once        bool          // the minimum hold is stored before the work, see once.go

@@ -47,6 +47,8 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 		return usageError("%w", wrong)
 	case len(nodes) == 0:
 		return errNoNodes
+	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
+		return errPollingOnCluster
 	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Vote > 0 }):
 		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote, because clients with different numbers of votes " +
 			"would go unnoticed and not exclude each other: leave out WithClusterVotes, or votes= in its URL")

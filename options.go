@@ -64,6 +64,7 @@ type lockOptions struct {
 	once               bool // minHold is from WithOnce
 	grace, maxWait     optional
 	retryMin, retryMax time.Duration
+	polling            retry // only a pool sets it
 	label              string
 	labelled           bool
 	fair, nested       bool
@@ -292,7 +293,7 @@ func WithClusterVotes(k int) Option {
 }
 
 // WithKeyPrefix sets what stands before a resource's name in its Redis key. Default "lock:". With "" the key is the bare name, as in other
-// Redlock libraries, and both exclude each other. A prefix has at most 256 bytes.
+// Redlock libraries, and both exclude each other; see WithPolling. A prefix has at most 256 bytes.
 //
 // Each prefix needs its own pool, and its own "redlock init --prefix" or first wait. So to keep tenants apart, use one prefix, and put
 // the tenant into the resource's name, as in "acme:account:42".

@@ -30,7 +30,9 @@ type retry struct{ min, max time.Duration }
 
 func (o *lockOptions) patience() patience {
 	p := patience{retry: retry{o.retryMin, o.retryMax}}
-	if o.retryMax == 0 {
+	if o.polls() {
+		p.retry = o.polling
+	} else if o.retryMax == 0 {
 		p.retry = retry{defaultRetryMin, defaultRetryMax}
 	}
 	if !o.leads {

@@ -121,7 +121,11 @@ func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 func (q *quorum) newAcquire(req *request) *round {
 	now := q.clock.Mono()
 	q.lastUse.Store(int64(now))
-	a := newAcquisition(req, token.New(q.fences.Time(now), req.label), len(q.nodes))
+	value := token.New(q.fences.Time(now), req.label)
+	if req.polls {
+		value = token.Polling(value)
+	}
+	a := newAcquisition(req, value, len(q.nodes))
 	kind := lockKinds[a.kind].acquire
 	if kind == acquiring && a.bid.predecessor != "" {
 		kind = adopting

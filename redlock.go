@@ -135,7 +135,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	q.watchdog = newWatchdog(q)
 	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, ended: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
-	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c, Label: o.lock.who()})
+	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c,
+		Label: o.lock.who(), Polls: o.lock.polls()})
 	q.semaphores = permit.New(q, q.lines, q.stopping)
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
@@ -151,9 +152,9 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 }
 
 // Lock waits until it has the resource, ctx ends, or the pool closes. Calls of one pool are served in the order in which they came; for the
-// order between processes see WithFair. If ctx ends first, Lock returns a *QuorumError. It matches ctx's error, and says who holds the
-// resource, or why that is unknown. WithMaxWait limits the wait without a ctx. Other errors are ErrTooManyWaiters, ErrClosed, and errors about
-// the arguments.
+// order between processes see WithFair. WithPolling gives up both orders. If ctx ends first, Lock returns a *QuorumError. It matches ctx's
+// error, and says who holds the resource, or why that is unknown. WithMaxWait limits the wait without a ctx. Other errors are
+// ErrTooManyWaiters, ErrClosed, and errors about the arguments.
 func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, true, opts)
 }

@@ -16,7 +16,10 @@ func (o *poolOptions) settings(opts []LockOption) (settings, patience, error) {
 		return settings{}, patience{}, err
 	}
 	p := policy{kind: l.kind, fair: l.fair, nested: l.nested, leads: l.leads, once: l.once, minHold: l.minHold, label: l.who(),
-		permits: l.permits, nodeTimeout: t.ttl / timeoutShare}
+		permits: l.permits, polls: l.polls(), nodeTimeout: t.ttl / timeoutShare}
+	if p.polls && p.fair {
+		return settings{}, patience{}, errPollingAndFair
+	}
 	if o.nodeTimeout > 0 {
 		p.nodeTimeout = min(p.nodeTimeout, o.nodeTimeout)
 	}

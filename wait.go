@@ -123,7 +123,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
 		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
-			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed)})
+			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed), NeedsQueue: w.polls && r != nil && r.needsQueue()})
 	}
 }
 
@@ -133,12 +133,15 @@ func (w *waiter) reportDenied(err error) {
 	w.attempt++
 }
 
-// pause returns how long to wait after a failed round if no message will say when to ask. It is drawn from 0 to a limit that doubles.
-// As in try, each node that a quorum can spare may fail one raise of the fence without a pause.
+// pause returns how long to wait after a failed round if no message will say when to ask. It is drawn from 0 to a limit that doubles, or
+// from the range of WithPolling. As in try, each node that a quorum can spare may fail one raise of the fence without a pause.
 func (w *waiter) pause(failed *QuorumError) time.Duration {
 	if failed.unfenced && w.hurried < len(w.q.nodes)-w.q.need {
 		w.hurried++
 		return 0
+	}
+	if w.polls {
+		return w.retry.min + rand.N(w.retry.max-w.retry.min+1)
 	}
 	w.limit = min(max(min(w.limit, clock.Forever)*2, w.retry.min), w.retry.max, clock.Forever)
 	if w.q.isOutage(failed) {

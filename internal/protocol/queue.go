@@ -13,6 +13,7 @@ import (
 //	@Jk3tN0p8RsY~700.host-7:4211&     its calls that read
 //	@Jk3tN0p8RsY~700.host-7:4211/3    one of its calls for several keys
 //	@Jk3tN0p8RsY~700.host-7:4211/4&   some of its calls that read
+//	@Jk3tN0p8RsY~700?.host-7:4211     a process with WithPolling
 type Waiter string
 
 // The separators in a Waiter, besides ReaderMark.
@@ -20,6 +21,7 @@ const (
 	WaiterMark   = "@"
 	CallMark     = "/"
 	patienceMark = "~"
+	pollingMark  = "?"
 	labelMark    = "."
 )
 
@@ -44,6 +46,17 @@ func NewWaiter(random [8]byte, patience time.Duration, label string) Waiter {
 func (w Waiter) IsLegacy() bool {
 	process, _, _ := strings.Cut(string(w), labelMark)
 	return !strings.Contains(process, patienceMark)
+}
+
+// Polling returns the name of a process whose calls queue only where polling would starve them.
+func (w Waiter) Polling() Waiter {
+	return Waiter(strings.Replace(string(w), labelMark, pollingMark+labelMark, 1))
+}
+
+// Polls returns whether w is of such a process.
+func (w Waiter) Polls() bool {
+	process, _, _ := strings.Cut(string(w), labelMark)
+	return strings.HasSuffix(process, pollingMark)
 }
 
 // WaiterLabel returns a label as a Waiter has it: short, printable, and without separators.

@@ -38,6 +38,18 @@ func RecordsTries(token string) bool {
 	return len(token) >= protocol.TokenBitsLen && !strings.Contains("AQgw", token[protocol.TokenBitsLen-1:protocol.TokenBitsLen])
 }
 
+// Polling marks a new token as that of a call with WithPolling. It sets the second of the spare bits, see RecordsTries.
+func Polling(token string) string {
+	b := []byte(token)
+	b[protocol.TokenBitsLen-1] += 2
+	return string(b)
+}
+
+// Polls returns whether a writer's token has that mark.
+func Polls(token string) bool {
+	return len(token) >= protocol.TokenBitsLen && strings.Contains("DTjz", token[protocol.TokenBitsLen-1:protocol.TokenBitsLen])
+}
+
 // Owner is what a token says to people.
 type Owner struct {
 	Since   time.Time // when its acquire began, by the nodes' clocks

@@ -58,7 +58,8 @@ type Call struct {
 	lines    *Lines
 	line     *line
 	asker    Asker
-	fair     bool // it has a place of its own
+	aside    *Want // nil once it is in its real line, see aside.go
+	fair     bool  // it has a place of its own
 	maxPause time.Duration
 	expires  bool
 	came     arrival
@@ -95,6 +96,18 @@ func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
 			ls.crowd[k]++
 		}
 	}
+	c.lines, c.asker, c.fair, c.expires, c.came = ls, asker, want.Fair, want.Expires, ls.arrivalAt(want.Since)
+	if ls.Polls {
+		c.standAside(want)
+	} else {
+		c.lineUp(want)
+	}
+	return -1
+}
+
+// lineUp appends a call to the line for its keys. ls.mu must be held.
+func (c *Call) lineUp(want Want) {
+	ls, keys := c.lines, want.Keys
 	id := lineID{ls.name, keys[0]}
 	switch {
 	case want.Reads:
@@ -109,14 +122,12 @@ func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
 	if want.Fair && len(keys) > 1 {
 		l.reserved.lasts = firstReservation
 	}
-	l.calls = append(l.calls, c)
-	c.lines, c.line, c.asker, c.fair, c.expires, c.came = ls, l, asker, want.Fair, want.Expires, ls.arrivalAt(want.Since)
+	c.line, l.calls = l, append(l.calls, c)
 	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
 	if soon := want.Since + c.maxPause; l.rest > soon {
 		l.rest, l.due = soon, soon
 		l.next(ls)
 	}
-	return -1
 }
 
 // open makes l a new line. ls.mu must be held.

@@ -64,6 +64,7 @@ type Options struct {
 	Keyspace protocol.Keyspace
 	Label    string // tells operators who waits
 	Most     int    // calls that may wait for one key; 0: no limit
+	Polls    bool   // calls stand aside, see aside.go
 	Clock    clock.Clock
 }
 
@@ -95,6 +96,9 @@ func New(o Options) *Lines {
 	patience := protocol.Patience(o.Nodes.Timeout())
 	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
 		listeners: map[protocol.Waiter]Listener{}, crowd: map[string]int{}, subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
+	if o.Polls {
+		ls.name = ls.name.Polling()
+	}
 	ls.ctx, ls.cancel = context.WithCancel(context.Background())
 	return ls
 }

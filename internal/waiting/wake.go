@@ -28,6 +28,9 @@ const firstAwait = 20 * time.Millisecond
 // Turn waits until a round has begun for the call, or it shares the lock of another one. If ctx or the pool ends first, it returns ctx's error
 // or ErrClosed, and the call must Leave.
 func (c *Call) Turn(ctx context.Context) error {
+	if c.aside != nil {
+		return c.turnAside(ctx)
+	}
 	ls := c.lines
 	for {
 		ls.mu.Lock()
@@ -72,6 +75,8 @@ type Refusal struct {
 	Behind   bool          // if held: it is kept for an earlier waiter
 	Left     time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
 	Pause    time.Duration // before the next round, if no message will tell us when to ask
+
+	NeedsQueue bool // a call that stands aside may never find the key free
 }
 
 // Refused notes that the call's round has failed. Call Turn next.
@@ -80,6 +85,10 @@ func (c *Call) Refused(r Refusal) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.Clock.Mono()
+	if c.aside != nil {
+		c.refusedAside(r, now)
+		return
+	}
 	moved := l.queued && r.Key != l.denied
 	if r.Held {
 		l.recall = 0
