@@ -12,9 +12,11 @@ help: ## list the targets
 # instant share one of its contexts.
 race := -race -cpu 1 -gcflags='github.com/yuin/gopher-lua/...=-race=false'
 
-# Tests with thousands of callers, locks or cases take ten seconds and more under the detector. Only make test-race uses it for these.
+# Tests with thousands of callers, locks or cases take many seconds under the detector. Only make test-race uses it for these.
 large := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment|InACrowd
 large := $(large)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew|FairCallersOfSeveral|^TestRandom|Porcupine
+large := $(large)|UnlockRacingARenewal|OneGroupOfThree|AWrongNameCosts|DoNotLivelock|AtMost700Bytes|AllocateLittle|At(Every|Any)Distance|AboutARoundTrip
+large := $(large)|FencesRiseOverAFailover|CutOffTogether|AsManyRestarts|RunsOnceHowever|GrantsEveryTryLock|FounderWithoutAQuorum|ExtremeDurations
 with-large := ./internal/locktest ./redlocktest
 
 # These start no goroutines, so the detector would find nothing.

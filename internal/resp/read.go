@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
-	"io"
 	"strconv"
 	"strings"
 )
@@ -135,8 +134,14 @@ func readBody(r *bufio.Reader, size int) (string, error) {
 		return text, err
 	}
 	var long strings.Builder
-	if _, err := io.CopyN(&long, r, int64(size)); err != nil {
-		return "", err
+	long.Grow(min(size, 64<<10)) // enough for a script; a header alone must not claim more
+	for long.Len() < size {
+		p, err := r.Peek(min(size-long.Len(), r.Size()))
+		if err != nil {
+			return "", err
+		}
+		long.Write(p)
+		_, _ = r.Discard(len(p))
 	}
 	if text, ok := strings.CutSuffix(long.String(), crlf); ok {
 		return text, nil
