@@ -89,11 +89,11 @@ func (r *Rig) NoKeys() (found error) {
 }
 
 // KeysOn returns the keys on one server, without its state and its queues. A call that one node denied may get the lock from the others;
-// it then stays in that node's queue until the next release there.
+// it then stays in that node's queue until the next release there. The notes of ExtendFor are left out too: they expire within seconds.
 func (r *Rig) KeysOn(i int) ([]string, error) {
 	keys, err := r.Server(i).Client().Keys(bg, "*").Result()
 	return slices.DeleteFunc(keys, func(key string) bool {
-		return strings.HasSuffix(key, "redlock:node") || strings.Contains(key, "redlock:queue:")
+		return strings.HasSuffix(key, "redlock:node") || strings.Contains(key, "redlock:queue:") || strings.Contains(key, "redlock:shortened:")
 	}), err
 }
 

@@ -23,6 +23,7 @@ type link struct {
 	lag    atomic.Int64            // an exact extra delay of replies
 	far    atomic.Int64            // an exact extra delay, each way
 	worse  atomic.Int64            // how many of 10 000 packets have an accident
+	echo   atomic.Int64            // every packet arrives again so much later
 	asked  atomic.Int64            // packets under way whose reply has not come back
 	old    atomic.Pointer[process] // new connections lead to this old master, while it goes on
 	astray atomic.Pointer[link]    // new connections take this link instead: the name leads to the wrong server
@@ -43,6 +44,7 @@ func (l *link) mend() {
 	l.slow.Store(0)
 	l.lag.Store(0)
 	l.worse.Store(0)
+	l.echo.Store(0)
 }
 
 // fate says what happens to one packet.
@@ -67,6 +69,7 @@ func (l *link) fate() (f fate) {
 	}
 	f.there += time.Duration(r.Int64N(int64(slow)+1) + l.far.Load())
 	f.back += time.Duration(r.Int64N(int64(slow)+1) + l.far.Load() + l.lag.Load())
+	f.again = time.Duration(l.echo.Load())
 	if l.c.w.quiet.Load() || r.Int64N(10_000) >= l.worse.Load() {
 		return f
 	}

@@ -56,8 +56,10 @@ func resizedLease(s *stage) {
 	k.lease = s.plan.TTL
 	s.hold(s.holder, k, func(h *hold) {
 		const calls = 200
+		echo := pick(s.r, []time.Duration{0, time.Second})
 		for i, l := range s.holder.links {
 			l.worse.Store(2500)
+			l.echo.Store(int64(echo))
 			s.check.troubled(s.nodes[i], calls*s.plan.TTL/8)
 			defer l.mend()
 		}

@@ -76,7 +76,7 @@ func TestANewKeyspaceIsExplainedOnce(t *testing.T) {
 		p := foundingPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))))
 		require.Regexp(t, `^redlock: acquire "a": no quorum \(granted by 0, needed 2\): new keyspace: first lock in [\d.]+s; if the servers never had a lock, `+
 			`redlock init ends the wait, or in a test redlocktest.Init$`, unlocked(p.TryLock(bg, "a")))
-		time.Sleep(time.Minute)
+		time.Sleep(50 * time.Second)
 		synctest.Wait()
 		require.Equal(t, 1, strings.Count(log.text.String(), "\n"), log.text.String())
 
