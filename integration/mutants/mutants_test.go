@@ -14,9 +14,10 @@ const checkout = "../.."
 
 var (
 	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
-		sentinelMutants, censusMutants, mistakeMutants, rosterMutants)
+		sentinelMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants)
 	all = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
-		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants, simulatedRosterMutants)
+		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants,
+		simulatedBestEffortMutants, simulatedRosterMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }

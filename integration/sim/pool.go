@@ -46,7 +46,10 @@ func (m *moment) ago() time.Duration {
 func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
 
 // begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps its locks.
-func (c *client) begin() {
+func (c *client) begin() { c.beginWith(redlock.WithRestartGuard(c.guard)) }
+
+// beginWith is begin with another option for the restart guard.
+func (c *client) beginWith(guard redlock.Option) {
 	clients, options := c.servers()
 	for _, r := range clients {
 		defer r.Close() // the pool makes its own connections
@@ -58,7 +61,7 @@ func (c *client) begin() {
 	defer func() { clock.Simulate = nil }()
 	var err error
 	p.Pool, err = redlock.NewUniversal(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
-		redlock.WithQuorum(redlock.AtLeast(c.need)), redlock.WithRestartGuard(c.guard), redlock.WithFailover(c.failover),
+		redlock.WithQuorum(redlock.AtLeast(c.need)), guard, redlock.WithFailover(c.failover),
 		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(fmt.Sprintf("%s#%d", c.name, len(w.pools))), redlock.WithLogger(nil),
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
 			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/cli"
+)
+
+var bestEffortScenarios = []*scenario{
+	{"best-effort", amnesia, func(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{1, 1, 3}) }, bestEffort},
+}
+
+// bestEffort is the life of a keyspace that begins without a guard. Whatever all its servers have been through, the next try locks. Then a
+// client turns the guard on under a held lock. The checker's rules for owners assume a guard, so the scenario judges that pool itself.
+func bestEffort(s *stage) {
+	p := s.uncheckedPool(redlock.WithBestEffort())
+	defer p.end(0)
+	var last *redlock.Lock
+	for i, event := range s.r.Perm(len(bestEffortEvents)) {
+		bestEffortEvents[event](s)
+		l, err := p.TryLock(s.ctx, fmt.Sprint("unguarded-", i))
+		if err != nil {
+			s.check.report(ruleRefused, "best effort, after event %d: %v", event, err)
+			return
+		}
+		last = l
+		s.pass(time.Second, s.plan.TTL)
+	}
+	s.holdWithin(2*s.plan.wait(), s.holder, exclusive(), func(*hold) {
+		if last.Valid() {
+			s.check.report(ruleStranger, "a best-effort lock has outlived the wait for the guard")
+		}
+		s.pass(time.Second, 2*time.Second)
+		if _, err := p.TryLock(s.ctx, "unguarded"); !errors.Is(err, redlock.ErrSettings) {
+			s.check.report(ruleStranger, "best effort, in a keyspace with a guard: %v", err)
+		}
+	})
+}
+
+var bestEffortEvents = []func(*stage){flushAll, restartAll, probeEmptyServers}
+
+func flushAll(s *stage) {
+	for _, n := range s.nodes {
+		n.flush()
+	}
+}
+
+func restartAll(s *stage) {
+	for _, n := range s.nodes {
+		n.crash()
+	}
+	s.pass(time.Millisecond, 5*time.Second)
+	for _, n := range s.nodes {
+		n.start(nothing)
+	}
+}
+
+// probeEmptyServers is an operator's "redlock ready" without flags.
+func probeEmptyServers(s *stage) {
+	flushAll(s)
+	p := s.uncheckedPool(cli.GuardOption(s.plan.TTL, false))
+	defer p.end(0)
+	ctx, cancel := context.WithTimeout(s.ctx, between(s.r, time.Second, s.plan.TTL))
+	defer cancel()
+	_ = p.Ready(ctx)
+}
+
+// uncheckedPool starts a process whose calls bypass the checker, which therefore lets its keys be.
+func (s *stage) uncheckedPool(guard redlock.Option) *pool {
+	c := newClient(s.world, len(s.clients), s.plan.config())
+	c.pool.Load().end(0)
+	c.beginWith(guard)
+	p := c.pool.Load()
+	p.unconfirmed.Store(true)
+	return p
+}
