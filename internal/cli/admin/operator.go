@@ -134,7 +134,7 @@ func (o *operator) keyspace() string { return fmt.Sprintf("key prefix %q", o.pre
 // hint says what the user may have meant if there is no lock.
 func (o *operator) hint(ctx context.Context, key string) {
 	switch {
-	case !o.used && !o.hasMarker(ctx):
+	case !o.used && !o.hasMarker(ctx) && !voters.Unguarded(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix):
 		o.Log.Printf("nothing shows that a service has ever taken a lock with the %s on these nodes: are they the right ones?", o.keyspace())
 	case strings.ContainsAny(key, "*?["):
 		o.Log.Printf("this is the lock of exactly %q: for patterns use redlock list", key)

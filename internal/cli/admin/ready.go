@@ -30,8 +30,8 @@ gives the node its vote when that is over. So give it the nodes and settings of 
 The wait is stored on the nodes, and repeated short runs count it together. With a single node it
 is not: give a --wait above --guard and --failover together, such as 1m.
 
-If your services have no restart guard, give --guard 0. Without the flag, ready refuses their nodes
-and changes nothing. Any other --guard turns the guard on, which shuts those services out.
+If your services have no restart guard, give --best-effort. Without it, ready refuses their nodes
+and changes nothing. A --guard above 0 turns the guard on, which shuts those services out.
 
 The nodes come from --nodes, --nodes-file or the environment variable REDLOCK_NODES, as for
 redlock run. List all of them, also with --node. For a cluster, --node names a slot or any of its
