@@ -9,6 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/redlock/redlock/internal/permit"
 )
 
 // The rules that a history must keep.
@@ -62,6 +64,9 @@ func (r Record) describe(zero time.Duration) string {
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
 	if len(r.Resources) > 0 {
 		add("%s", quoted(r.Resources))
+	}
+	if r.Permits > 0 {
+		add("permit %d of %d", r.Permit, r.Permits)
 	}
 	if r.Fence > 0 {
 		add("fence %d", r.Fence)
@@ -153,7 +158,8 @@ func (h *History) Check(opts ...CheckOption) error {
 	return h.run(opts, (*analysis).exclusive, (*analysis).fences, (*analysis).store, (*analysis).honest, (*analysis).clean)
 }
 
-// CheckExclusive checks that no two clients had a lock of the same resource at the same time.
+// CheckExclusive checks that no two clients had a lock of the same resource at the same time. Of a semaphore, each holder must have a
+// permit to itself whose number is below its limit, so that there are never more holders than permits.
 //
 // A lock begins when Lock returns. It ends at the first of these: the call of Unlock, the last known deadline, the report of its loss, the
 // end of its process. If there is no such record, it ends with the last record of its client or at its deadline, whichever is earlier. So
@@ -209,12 +215,13 @@ func (h *History) run(opts []CheckOption, checks ...func(*analysis) *Violation) 
 }
 
 // byResource returns the spans of each resource, in the order of their acquisition. It also returns the resources' names in order, so that
-// results are always the same.
+// results are always the same. Each permit of a semaphore is a resource.
 func (c *analysis) byResource() (map[string][]*span, []string) {
 	all := map[string][]*span{}
 	var names []string
 	for _, s := range c.spans {
 		for _, name := range s.acquired.Resources {
+			name = permit.Name(name, s.acquired.Permit)
 			if all[name] == nil {
 				names = append(names, name)
 			}

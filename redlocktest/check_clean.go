@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -58,7 +59,8 @@ func (h *History) findLeftoversOn(ctx context.Context, prefix string, server *re
 	count := 0
 	for keys.Next(ctx) {
 		key := keys.Val()
-		if strings.HasPrefix(key, protocol.Keyspace(prefix).Own("")) || seen[key] {
+		resource, _ := permit.Parse(strings.TrimPrefix(key, prefix))
+		if strings.HasPrefix(resource, protocol.Reserved) || seen[key] {
 			continue
 		}
 		seen[key] = true
@@ -66,7 +68,7 @@ func (h *History) findLeftoversOn(ctx context.Context, prefix string, server *re
 		if errors.Is(err, redis.Nil) {
 			continue // it has expired meanwhile
 		}
-		r := Record{Kind: Leftover, Node: server.Options().Addr, Resources: []string{strings.TrimPrefix(key, prefix)}, Hold: token}
+		r := Record{Kind: Leftover, Node: server.Options().Addr, Resources: []string{resource}, Hold: token}
 		var refused redis.Error
 		switch {
 		case errors.As(err, &refused):

@@ -3,10 +3,15 @@ package redlocktest
 import (
 	"fmt"
 	"time"
+
+	"github.com/redlock/redlock/internal/permit"
 )
 
 // exclusive returns the overlap that needs the shortest piece of the history to show.
 func (c *analysis) exclusive() *Violation {
+	if v := c.beyondLimit(); v != nil {
+		return v
+	}
 	var worst *Violation
 	var shortest time.Duration
 	count := 0
@@ -38,11 +43,30 @@ func (c *analysis) exclusive() *Violation {
 	return worst
 }
 
+// beyondLimit returns a violation for the first holder of a permit that its semaphore does not have.
+func (c *analysis) beyondLimit() *Violation {
+	for _, s := range c.spans {
+		if r := s.acquired; r.Permit < 0 || r.Permit >= max(1, r.Permits) {
+			text := fmt.Sprintf("%s got permit %d of %s, which has only %d", r.Client, r.Permit, quoted(r.Resources), max(1, r.Permits))
+			return &Violation{Rule: RuleExclusive, Text: text, Records: []Record{r}}
+		}
+	}
+	return nil
+}
+
+// lockName returns a name from byResource as a violation shows it.
+func lockName(resource string) string {
+	if semaphore, i := permit.Parse(resource); i > 0 {
+		return fmt.Sprintf("%q (permit %d)", semaphore, i)
+	}
+	return fmt.Sprintf("%q", resource)
+}
+
 // overlap returns the violation for two locks of one resource at the same time.
 func overlap(resource string, a, b *span) *Violation {
 	records := a.records()
 	zero := a.acquired.At
-	text := fmt.Sprintf("two clients had the lock of %q at the same time: %s until %s, %s from %s", resource,
+	text := fmt.Sprintf("two clients had the lock of %s at the same time: %s until %s, %s from %s", lockName(resource),
 		a.acquired.Client, relativeTime(zero, a.end()), b.acquired.Client, relativeTime(zero, b.acquired.At))
 	return &Violation{Rule: RuleExclusive, Text: text, Records: append(records, b.acquired)}
 }

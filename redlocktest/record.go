@@ -42,6 +42,8 @@ type Record struct {
 	Resources []string      `json:"resources,omitempty"`
 	Fence     uint64        `json:"fence,omitempty"`
 	Reads     bool          `json:"reads,omitempty"`    // Acquired: by RLock, so others may read at the same time
+	Permit    int           `json:"permit,omitempty"`   // Acquired: which permit of a semaphore
+	Permits   int           `json:"permits,omitempty"`  // Acquired: how many that has; 0: it is none
 	Began     time.Duration `json:"began,omitempty"`    // when the call began; At is when it returned
 	Deadline  time.Duration `json:"deadline,omitempty"` // of the lock, as known at At
 	Late      time.Duration `json:"late,omitempty"`     // Delayed: how late timers were

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/permit"
 )
 
 // RecordedLock is a lock whose events are recorded. Call its own Unlock, Extend and ExtendFor, not those of the Lock inside. Renewals and losses are
@@ -64,9 +65,10 @@ func (l *RecordedLock) Unlock(ctx context.Context) error {
 }
 
 // Write adds one to the store's counter for each of the lock's resources, with the lock's fence. It writes even if the lock was lost,
-// because the store must refuse a late writer. It returns the first error.
+// because the store must refuse a late writer. It returns the first error. Each permit of a semaphore has a counter of its own.
 func (l *RecordedLock) Write(ctx context.Context, store Store) error {
 	for _, resource := range l.resources {
+		resource = permit.Name(resource, l.Permit())
 		rec := Record{Began: l.recorder.history.Now(), Resources: []string{resource}}
 		value, err := store.Increment(ctx, resource, l.Fence())
 		switch {

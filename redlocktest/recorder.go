@@ -116,7 +116,8 @@ func (r *Recorder) AddLock(lock *redlock.Lock, began time.Duration) *RecordedLoc
 	}
 	at, deadline := l.readDeadline()
 	l.deadline = deadline
-	r.Add(Record{At: at, Kind: Acquired, Hold: l.hold, Resources: l.resources, Fence: lock.Fence(), Reads: reads, Began: began, Deadline: deadline})
+	r.Add(Record{At: at, Kind: Acquired, Hold: l.hold, Resources: l.resources, Fence: lock.Fence(), Reads: reads,
+		Permit: lock.Permit(), Permits: lock.Permits(), Began: began, Deadline: deadline})
 	key := resourcesKey(l.resources)
 	r.mu.Lock()
 	r.locks[key] = append(r.locks[key], l)
