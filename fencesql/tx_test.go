@@ -31,6 +31,19 @@ func TestTxRefusesAContextWithoutAWriteLock(t *testing.T) {
 	require.Empty(t, f.sent)
 }
 
+func TestAPermitIsNoWriteLock(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	pool := newPool(t)
+	for range 2 {
+		permit, err := pool.Lock(t.Context(), "exports", redlock.WithPermits(2))
+		require.NoError(t, err)
+		f.sent = nil
+		require.ErrorContains(t, s.Tx(permit.Context(), nothing), "nor does a permit")
+		require.Empty(t, f.sent)
+		require.NoError(t, s.Tx(locked(permit.Context(), t, "a"), nothing))
+	}
+}
+
 func TestTxRefusesATxInsideATx(t *testing.T) {
 	_, s := newFake(t, Postgres)
 	_, other := newFake(t, Postgres)
