@@ -11,6 +11,7 @@ var flagOf = map[string]string{
 	"WithMaxHold":         "--max-hold",
 	"WithMinHold":         "--min-hold",
 	"WithOnce":            "--once",
+	"WithPermits":         "--permits",
 	"WithGrace":           "--grace",
 	"WithLabel":           "--label",
 	"WithQuorum":          "--quorum",

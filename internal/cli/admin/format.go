@@ -75,7 +75,11 @@ func (r row) cells() []string {
 	if r.holder.Revoked {
 		id = "revoked"
 	}
-	return []string{printable(r.Resource), holderName(r.holder), held, age(r.holder.Left), fmt.Sprintf("%d/%d", r.holder.Nodes, r.answered),
+	name := holderName(r.holder)
+	if isSemaphore(r.Holding) {
+		name += fmt.Sprintf(" (permit %d)", r.holder.Permit)
+	}
+	return []string{printable(r.Resource), name, held, age(r.holder.Left), fmt.Sprintf("%d/%d", r.holder.Nodes, r.answered),
 		fmt.Sprint(len(r.Waiting)), id}
 }
 
@@ -90,7 +94,8 @@ func (r *listRun) printJSON(row row) {
 		Majority bool       `json:"majority"`
 		Waiting  []string   `json:"waiting"`
 		ID       string     `json:"id"`
-	}{Resource: row.Resource, Label: row.holder.Label, Held: row.holder.Held.Seconds(),
+		Permit   int        `json:"permit"`
+	}{Resource: row.Resource, Label: row.holder.Label, Held: row.holder.Held.Seconds(), Permit: row.holder.Permit,
 		Nodes: row.holder.Nodes, Majority: slices.Contains(row.Holders, row.holder), Waiting: []string{}, ID: row.holder.ID}
 	if !row.holder.Since.IsZero() {
 		since := row.holder.Since.UTC().Truncate(time.Second) // jq reads no fractions
@@ -113,18 +118,20 @@ func describe(h *redlock.Holding, nodes int) (lines []string) {
 	straggles := "on too few nodes to keep anybody out: "
 	switch {
 	case len(h.Holders) > 0:
+	case isSemaphore(h):
+		lines = append(lines, printable(h.Resource)+" has no holder")
 	case blockTogether(h.Stragglers, nodes):
 		straggles = "on a minority: "
 		lines = append(lines, printable(h.Resource)+" has no holder, but these entries together keep it locked: if they stay, use redlock release")
 	default:
 		lines = append(lines, printable(h.Resource)+" is free")
 	}
-	verb := "held"
-	if len(h.Holders) > 1 {
-		verb = "read"
-	}
 	for _, holder := range h.Holders {
-		lines = append(lines, printable(h.Resource)+" is "+verb+" by "+sentence(holder, answered))
+		verb := "held"
+		if holder.Reads && len(h.Holders) > 1 {
+			verb = "read"
+		}
+		lines = append(lines, lockName(h, holder)+" is "+verb+" by "+sentence(holder, answered))
 	}
 	for _, holder := range h.Stragglers {
 		lines = append(lines, straggles+sentence(holder, answered))
@@ -137,6 +144,20 @@ func describe(h *redlock.Holding, nodes int) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s %s, for %s", printable(w.Label), what, age(max(0, time.Since(w.Since)))))
 	}
 	return lines
+}
+
+// isSemaphore returns whether the nodes show that. Permit 0 alone looks like any lock.
+func isSemaphore(h *redlock.Holding) bool {
+	hasPermit := func(who *redlock.Holder) bool { return who.Permit > 0 }
+	return slices.ContainsFunc(h.Holders, hasPermit) || slices.ContainsFunc(h.Stragglers, hasPermit)
+}
+
+// lockName returns what a holder has: the resource, or one of its permits.
+func lockName(h *redlock.Holding, who *redlock.Holder) string {
+	if isSemaphore(h) {
+		return fmt.Sprintf("permit %d of %s", who.Permit, printable(h.Resource))
+	}
+	return printable(h.Resource)
 }
 
 // blockTogether returns whether entries leave no majority free. Readers do not count, as several may be on one node.

@@ -38,7 +38,8 @@ stop for 45 s.
 
 A lock is held if a majority of the nodes names the same holder: "5/5" says how many of the
 nodes that answered do. An entry on fewer nodes keeps nobody out by itself. It is a call under way,
-or was left by a process that died, and it expires after LEFT.
+or was left by a process that died, and it expires after LEFT. A semaphore has a line for each
+permit that is held.
 
 Exit codes: 0, or 2 if too few nodes answered to know, 125 for wrong arguments, 130 if it was
 interrupted.`,
@@ -82,7 +83,7 @@ interrupted.`,
 func (r *listRun) register(cmd *cobra.Command) {
 	r.operator.register(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&r.format, "output", "o", "text", "text or json: one object on each line, with resource, label, since, held and left (seconds), nodes, majority, waiting and id")
+	f.StringVarP(&r.format, "output", "o", "text", "text or json: one object on each line, with resource, label, since, held and left (seconds), nodes, majority, waiting, id and permit")
 	f.BoolVar(&r.watch, "watch", false, "look again every 2s, until Ctrl-C")
 }
 

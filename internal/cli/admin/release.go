@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/spf13/cobra"
 )
@@ -42,6 +43,7 @@ stop for 45 s.
 
 If several processes read, all of them lose the lock. If the lock has several keys, all of them
 are lost. redlock run sends its command TERM, and KILL after --grace or before the lock expires.
+Of a semaphore, only the permit with that ID is revoked.
 
 If the holder locks again after the loss, as redlock lead does, it may get the lock back. So stop it.
 
@@ -92,8 +94,9 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 
 	// 2. Ask.
 	question := fmt.Sprintf("Take the lock away from %s?", holderName(h.Holders[i]))
-	if len(h.Holders) > 1 {
-		question = fmt.Sprintf("Take the lock away from all %d readers?", len(h.Holders))
+	losers := slices.DeleteFunc(slices.Clone(h.Holders), func(who *redlock.Holder) bool { return who.Permit != h.Holders[i].Permit })
+	if len(losers) > 1 {
+		question = fmt.Sprintf("Take the lock away from all %d readers?", len(losers))
 	}
 	if !r.yes && !h.Holders[i].Revoked {
 		if err := r.confirm(ctx, question, "look at the holder above, and give --yes"); err != nil {
@@ -104,14 +107,14 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	// 3. Revoke it on all nodes, also if that was done before: an earlier run may have been interrupted. With fewer than a majority, its holder
 	// would keep it.
 	left := time.Duration(0)
-	for _, holder := range h.Holders {
+	for _, holder := range losers {
 		left = max(left, holder.Left)
 	}
 	done, left := r.revoke(ctx, h, h.Holders[i], left)
 	if done <= count/2 {
 		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is no majority: its holder may keep it, so look again", done, count)
 	}
-	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: %s is free in at most %s", done, count, printable(key), age(left)))
+	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: %s is free in at most %s", done, count, lockName(h, h.Holders[i]), age(left)))
 	return nil
 }
 
@@ -132,8 +135,9 @@ func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who 
 
 // revoke returns on how many nodes at least the lock is revoked, and when they are free of it.
 func (r *releaseRun) revoke(ctx context.Context, h *redlock.Holding, who *redlock.Holder, left time.Duration) (int, time.Duration) {
+	resource := permit.Name(h.Resource, who.Permit)
 	keys := func(i int) (string, string) {
-		return r.nodes.Keys(i).Lock(h.Resource), r.nodes.Keys(i).Readers(h.Resource)
+		return r.nodes.Keys(i).Lock(resource), r.nodes.Keys(i).Readers(resource)
 	}
 	done, lasts, errs := token.RevokeEach(ctx, r.nodes.Clients, keys, r.id, left, r.longestTrust(ctx, who))
 	for i, err := range errs {

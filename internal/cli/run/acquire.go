@@ -81,25 +81,39 @@ func (r *runner) warnOfSkip(holder *redlock.Holder) {
 	}
 }
 
-// lockKeys calls the pool as --shared, --wait, --once and --min-hold say.
+// lockKeys calls the pool as --wait, --once and --min-hold say.
 func (r *runner) lockKeys(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
-	lock := func(ctx context.Context) (*redlock.Lock, error) { return pool.MultiLock(ctx, keys) }
-	tryLock := func() (*redlock.Lock, error) { return pool.TryMultiLock(ctx, keys) }
-	if r.shared {
-		lock = func(ctx context.Context) (*redlock.Lock, error) { return pool.RLock(ctx, keys[0]) }
-		tryLock = func() (*redlock.Lock, error) { return pool.TryRLock(ctx, keys[0]) }
-	}
 	switch _, hold := r.hold(); {
 	case r.triesOnce():
-		return tryLock()
+		return r.tryLock(ctx, pool, keys)
 	case r.waitGiven:
 		ctx, cancel := context.WithTimeout(ctx, r.wait)
 		defer cancel()
-		return lock(ctx)
+		return r.lock(ctx, pool, keys)
 	case hold > 0:
 		return r.tryUntilDecided(ctx, pool, keys, hold)
 	}
-	return lock(ctx)
+	return r.lock(ctx, pool, keys)
+}
+
+func (r *runner) lock(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
+	switch {
+	case r.shared:
+		return pool.RLock(ctx, keys[0])
+	case len(keys) > 1:
+		return pool.MultiLock(ctx, keys)
+	}
+	return pool.Lock(ctx, keys[0], r.lockOptions()...)
+}
+
+func (r *runner) tryLock(ctx context.Context, pool *redlock.Pool, keys []string) (*redlock.Lock, error) {
+	switch {
+	case r.shared:
+		return pool.TryRLock(ctx, keys[0])
+	case len(keys) > 1:
+		return pool.TryMultiLock(ctx, keys)
+	}
+	return pool.TryLock(ctx, keys[0], r.lockOptions()...)
 }
 
 // showWait shows on a terminal what keeps us from the lock.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/survey"
 )
 
 // minLookInterval bounds how often a standby asks who leads, because it connects anew each time.
@@ -45,7 +46,7 @@ func (c *campaign) run() (err error) {
 				return c.ctx.Err() // a signal came just before
 			}
 			return c.term(redlock.FromContext(term))
-		})
+		}, c.lockOptions()...)
 	}
 	return err
 }
@@ -78,7 +79,7 @@ func (c *campaign) followLeader(ctx context.Context) {
 		if !c.states.isQueued() {
 			continue
 		}
-		if h, err := c.pool.Inspect(ctx, c.name); ctx.Err() == nil {
+		if h, err := c.pool.Inspect(survey.UpToPermits(ctx, 1), c.name); ctx.Err() == nil {
 			c.states.inspected(h, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/token"
 )
 
@@ -18,6 +19,7 @@ const (
 	envKeys     = "REDLOCK_KEYS"     // the keys, sorted, one a line
 	envToken    = "REDLOCK_TOKEN"    // what the nodes store for this acquisition
 	envFence    = "REDLOCK_FENCE"    // rises with every owner; a store can refuse a lower one
+	envPermit   = "REDLOCK_PERMIT"   // with --permits N: from 0 to N-1
 	envDeadline = "REDLOCK_DEADLINE" // when the lock ends if it is not renewed after the start
 )
 
@@ -33,12 +35,15 @@ func environment(ours []string, lock *redlock.Lock) []string {
 	var env []string
 	for _, entry := range ours {
 		name, _, _ := strings.Cut(entry, "=")
-		if _, replaced := set[name]; !replaced && name != cli.EnvNodes {
+		if _, replaced := set[name]; !replaced && name != cli.EnvNodes && name != envPermit {
 			env = append(env, entry)
 		}
 	}
 	for _, name := range []string{envKeys, envToken, envFence, envDeadline, cli.EnvOuter} {
 		env = append(env, name+"="+set[name])
+	}
+	if lock.Permits() > 0 {
+		env = append(env, envPermit+"="+strconv.Itoa(lock.Permit()))
 	}
 	return env
 }
@@ -65,6 +70,9 @@ func checkOuter(pool *redlock.Pool, keys []string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outerTimeout)
 	defer cancel()
+	if len(keys) > 1 { // none is a semaphore
+		ctx = survey.UpToPermits(ctx, 1)
+	}
 	for _, key := range keys {
 		h, err := pool.Inspect(ctx, key)
 		if err != nil {

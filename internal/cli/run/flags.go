@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 )
 
@@ -31,12 +32,13 @@ type flags struct {
 	label    string
 	prefix   string
 	quorum   int  // if quorumGiven
+	permits  int  // if permitsGiven
 	evicting bool // servers that may evict locks vote
 	quiet    bool
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
-	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, guardGiven bool // which flags were given
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool // which flags were given
 }
 
 // register adds the flags that run and lead share.
@@ -45,6 +47,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.SortFlags = false
 	f.sources.UseEnv = true
 	f.sources.Register(set)
+	set.IntVar(&f.permits, "permits", 0, "let up to this many commands run at once, as a semaphore; each gets its number in "+envPermit+"; for one key")
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long nodes keep the lock if nobody renews it; it is renewed every third of that time")
 	set.DurationVar(&f.grace, "grace", 0, "how long before the deadline the command gets TERM (default: a third of the TTL, at most 5s)")
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "send signals, and the TERM before a deadline, to the command alone, so that it can stop its workers in order; KILL still ends the whole job")
@@ -61,6 +64,7 @@ func (f *flags) register(cmd *cobra.Command) {
 		_, err := cli.ApplyBestEffort(set)
 		f.labelGiven, f.waitGiven, f.graceGiven = set.Changed("label"), set.Changed("wait"), set.Changed("grace")
 		f.maxHoldGiven, f.minHoldGiven, f.quorumGiven = set.Changed("max-hold"), set.Changed("min-hold"), set.Changed("quorum")
+		f.permitsGiven = set.Changed("permits")
 		f.onceGiven, f.guardGiven = set.Changed("once"), set.Changed("guard")
 		return err
 	}
@@ -95,6 +99,10 @@ func (f *flags) check() error {
 	switch {
 	case f.nonblock && f.waitGiven:
 		return cli.Usagef("-n tries once, and -w waits: give one of them")
+	case f.permitsGiven && (f.permits < 1 || f.permits > permit.Most):
+		return cli.Usagef("--permits %d: give a number from 1 to %d", f.permits, permit.Most)
+	case f.permitsGiven && f.shared:
+		return cli.Usagef("-s lets any number of commands run at once, and --permits limits that number: give one of them")
 	case f.heldExit < 0 || f.heldExit > 255:
 		return cli.Usagef("-E %d is no exit code: give one from 0 to 255", f.heldExit)
 	case f.waitGiven && f.wait < 0:
@@ -152,6 +160,14 @@ func (f *flags) hold() (flag string, d time.Duration) {
 
 // triesOnce returns whether the user does not want to wait.
 func (f *flags) triesOnce() bool { return f.nonblock || f.waitGiven && f.wait == 0 }
+
+// lockOptions returns the options that cannot be defaults of the pool.
+func (f *flags) lockOptions() []redlock.LockOption {
+	if !f.permitsGiven {
+		return nil
+	}
+	return []redlock.LockOption{redlock.WithPermits(f.permits)}
+}
 
 func (f *flags) options(observer redlock.Observer) []redlock.Option {
 	opts := []redlock.Option{

@@ -17,6 +17,8 @@ If the lock cannot be renewed, lead ends the command before the deadline, as run
 campaigns again, and starts the command once more when it leads. Each term has a higher
 REDLOCK_FENCE.
 
+With --permits N, up to N hosts lead at once, each with a REDLOCK_PERMIT of its own.
+
 HUP, USR1 and USR2 go to the command alone, and a standby ignores them, so you can send a reload
 signal to all hosts. A standby does end if the terminal on which it was started hangs up. Give
 --single-child if the command has workers of its own, or TERM cuts their tasks short.
@@ -54,7 +56,7 @@ func newLead(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 func (r *runner) lead(name string, args []string) error {
 	// 1. Check the arguments. That may block, so it is too early to catch the signals that should end us.
 	c := &campaign{runner: r, name: name, terminal: openTerminal(), signals: catchSignals(reloadSignals)}
-	r.states = &stateLog{name: name, notef: r.log.Notef}
+	r.states = &stateLog{name: name, permits: r.permits, notef: r.log.Notef}
 	defer r.states.close()
 	var err error
 	if c.cmd, c.pool, err = r.prepare([]string{name}, args); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/survey"
 )
 
 // --min-hold and --once run a job once although several hosts start it: neither twice nor never. They differ in when the nodes get the
@@ -61,14 +62,14 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 	for {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, max(left.exposed, time.Second))
-		lock, err := pool.TryMultiLock(attempt, keys)
+		lock, err := r.tryLock(attempt, pool, keys)
 		cancel()
 		if !errors.Is(err, redlock.ErrNoQuorum) {
 			return lock, err
 		}
 		nodes := pool.Stats().Nodes
 		if !looked && slices.ContainsFunc(nodes, func(n redlock.NodeStats) bool { return n.VotesIn > 0 }) {
-			held := findHold(ctx, pool, keys[0], len(nodes)/2+1)
+			held := findHold(ctx, pool, keys[0], max(1, r.permits), len(nodes)/2+1)
 			if errors.Is(held, redlock.ErrHeld) {
 				return nil, held
 			}
@@ -80,16 +81,21 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 	}
 }
 
-// findHold returns ErrHeld if so many nodes have a key, and nil if they do not. Waiting nodes deny no acquire, but they may have the hold
-// of a host that came before their restart, and the wait for their votes could outlast it.
-func findHold(ctx context.Context, pool *redlock.Pool, key string, need int) error {
+// findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not. Waiting nodes deny no acquire, but they may
+// have the hold of a host that came before their restart, and the wait for their votes could outlast it.
+func findHold(ctx context.Context, pool *redlock.Pool, key string, permits, need int) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	h, err := pool.Inspect(ctx, key)
-	if err == nil && len(h.Holders) > 0 && h.Holders[0].Nodes >= need {
-		return foundHold{h.Holders[0]}
+	h, err := pool.Inspect(survey.UpToPermits(ctx, permits), key)
+	if err != nil {
+		return err
 	}
-	return err
+	for i := range permits {
+		if !slices.ContainsFunc(h.Holders, func(who *redlock.Holder) bool { return who.Permit == i && who.Nodes >= need }) {
+			return nil
+		}
+	}
+	return foundHold{h.Holders[0]}
 }
 
 // foundHold is the ErrHeld of findHold.

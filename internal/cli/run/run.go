@@ -16,6 +16,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Long:  runHelp,
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run -n db:orders db:ledger -- ./backup.sh
+  redlock run --permits 2 reboot -- ./reboot.sh                    # two hosts at a time
   redlock run -E 0 --once 20h --max-hold 1h billing -- ./billing   # on several hosts: at most once`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
@@ -58,6 +59,7 @@ The command has redlock's stdin, stdout and stderr. Its environment has
   REDLOCK_TOKEN     what the nodes store as the owner
   REDLOCK_FENCE     a number that rises with every owner, so that a store can refuse a lower one
   REDLOCK_DEADLINE  when the lock ends if it is not renewed after the start (RFC 3339)
+  REDLOCK_PERMIT    with --permits N: a number from 0 to N-1 that no other holder has meanwhile
 but not REDLOCK_NODES, because that may have passwords. If COMMAND runs redlock, too, give that a
 --nodes-file and another KEY: for the same KEY it would wait for itself, so it exits with 125.
 
@@ -95,6 +97,9 @@ func (r *runner) run(keys, args []string) error {
 	// 1. Check the arguments.
 	if r.shared && len(keys) > 1 {
 		return cli.Usagef("%d keys before the --: -s takes one", len(keys))
+	}
+	if r.permitsGiven && len(keys) > 1 {
+		return cli.Usagef("%d keys before the --: --permits takes one, the name of the semaphore", len(keys))
 	}
 	cmd, pool, err := r.prepare(keys, args)
 	if err != nil {

@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/permit"
 	"github.com/spf13/cobra"
 )
 
@@ -70,11 +72,27 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		r.log.Notef("warning: with --wait, a host can outwait the --min-hold of another, and run the job again: leave out --wait, " +
 			"for --min-hold waits for restarted nodes by itself")
 	}
+	if count, ok := strayCount(keys); ok && r.nonblock {
+		r.log.Notef("warning: -n means --nonblock and takes no number, so %q is locked as a key: to let %s commands run at once, give --permits %s",
+			count, count, count)
+	}
 	if runsAsAnother(cmd.path) {
 		r.log.Notef("warning: %s runs as another user, and redlock may be unable to end it if the lock is lost: run redlock as that user, "+
 			"as in sudo redlock run KEY -- COMMAND", args[0])
 	}
 	return cmd, pool, nil
+}
+
+// strayCount returns the only number among several keys, if it could be a limit on holders, as consul lock takes it after -n.
+func strayCount(keys []string) (count string, ok bool) {
+	numbers := 0
+	for _, key := range keys {
+		if n, err := strconv.Atoi(key); err == nil {
+			numbers++
+			count, ok = key, n >= 1 && n <= permit.Most
+		}
+	}
+	return count, ok && numbers == 1 && len(keys) > 1
 }
 
 // supervise runs the command. It returns once the whole job has ended.

@@ -19,8 +19,9 @@ const (
 // stateLog writes a line for each change of state of redlock lead. A term always gets its two lines. If a standby has used up those of a
 // period, its latest state is written when the period ends.
 type stateLog struct {
-	name  string // read-only, like notef
-	notef func(format string, args ...any)
+	name    string // read-only, like permits and notef
+	permits int
+	notef   func(format string, args ...any)
 
 	mu        sync.Mutex // guards the fields below; notef does not block
 	leads     bool
@@ -35,7 +36,7 @@ type stateLog struct {
 
 // standbyState is what keeps a standby from leading.
 type standbyState struct {
-	leader  string // its label in quotes; "" if there is no quorum
+	leader  string // who leads, as a sentence; "" if there is no quorum
 	problem string // why there is none
 }
 
@@ -46,7 +47,7 @@ func (l *stateLog) denied(err error) {
 	if l.queued = errors.Is(err, redlock.ErrHeld); !l.queued {
 		l.standByLocked(standbyState{problem: cli.Explain(err)})
 	} else if holder := holderOf(err); holder != nil { // otherwise the lock is on its way to another standby
-		l.standByLocked(behind(holder))
+		l.standByLocked(l.behind(holder))
 	}
 }
 
@@ -67,15 +68,18 @@ func (l *stateLog) inspected(h *redlock.Holding, err error) {
 	case err != nil:
 		l.standByLocked(standbyState{problem: cli.Explain(err)})
 	case len(h.Holders) > 0:
-		l.standByLocked(behind(h.Holders[0]))
+		l.standByLocked(l.behind(h.Holders[0]))
 	}
 }
 
-func behind(leader *redlock.Holder) standbyState {
-	if leader.Label == "" {
-		return standbyState{leader: "another program"}
+func (l *stateLog) behind(leader *redlock.Holder) standbyState {
+	if l.permits > 1 {
+		return standbyState{leader: "all " + strconv.Itoa(l.permits) + " permits are taken"}
 	}
-	return standbyState{leader: strconv.Quote(leader.Label)}
+	if leader.Label == "" {
+		return standbyState{leader: "the leader is another program"}
+	}
+	return standbyState{leader: "the leader is " + strconv.Quote(leader.Label)}
 }
 
 // leading begins a term.
@@ -85,7 +89,11 @@ func (l *stateLog) leading(lock *redlock.Lock) {
 	l.leads, l.queued = true, false
 	l.forgetLocked()
 	owner, _ := token.Read(lock.Token())
-	l.notef("leading %q as %q, with fencing token %d", l.name, owner.Label, lock.Fence())
+	permit := ""
+	if lock.Permits() > 0 {
+		permit = "permit " + strconv.Itoa(lock.Permit()) + " and "
+	}
+	l.notef("leading %q as %q, with %sfencing token %d", l.name, owner.Label, permit, lock.Fence())
 }
 
 // ended ends a term.
@@ -152,5 +160,5 @@ func (s standbyState) String() string {
 	if s.problem != "" {
 		return s.problem
 	}
-	return "the leader is " + s.leader
+	return s.leader
 }
