@@ -49,7 +49,7 @@ func (r *round) failure() *QuorumError {
 		case why == nil:
 			why = reason.Unexpected
 		}
-		refusals[i] = why
+		refusals[i] = b.Why
 		e.Nodes = append(e.Nodes, &NodeError{Node: r.q.voters.Nodes[i], Err: why})
 	}
 	if r.Op.NeedsKey() {

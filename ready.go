@@ -96,7 +96,7 @@ func (q *quorum) canvass(ctx context.Context, probe *readiness.Probe) *QuorumErr
 		case probe != nil:
 			why = q.nodes[i].Namesake()
 		}
-		if refusals[i] = why; why == nil {
+		if refusals[i] = answer.Why; why == nil {
 			e.Granted++
 		} else {
 			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})

@@ -64,6 +64,7 @@ func TestRetryAfterIsZeroWhereTimeAloneDoesNotHelp(t *testing.T) {
 		require.Zero(t, retryAfter(t, unlocked(foundingPool(t, ps, WithLogger(nil), WithQuorum(All)).TryLock(bg, "b"))), "other settings")
 		ps[1:].refuse()
 		ps[0].Flush()
+		requireNoQuorum(t, p, "b")
 		time.Sleep(time.Second)
 		require.Zero(t, retryAfter(t, unlocked(p.TryLock(bg, "b"))), "out of reach")
 	})

@@ -50,28 +50,29 @@ type Outlook struct {
 }
 
 // Outlook returns when the next lock can be taken. refusals are the nodes' latest reasons, by node, and may be nil: a request can meet a
-// loss of data before an inspection does.
+// fault before an inspection does.
 func (vs *Voters) Outlook(refusals []error) Outlook {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	var ends []time.Duration
 	now, lacking, waits, fresh := vs.Clock.Mono(), vs.Need, 0, 0
 	for i := range vs.nodes {
-		var refusal reason.Wait
+		var refusal error
 		if refusals != nil {
-			refusal, _ = refusals[i].(reason.Wait)
+			refusal = refusals[i]
 		}
+		wait, _ := refusal.(reason.Wait)
 		switch n := &vs.nodes[i]; {
 		case n.state == waiting && !isOpenEnded(n.why):
 			if ends, waits = append(ends, max(n.until, n.excluded)), waits+1; n.isNew {
 				fresh++
 			}
 		case n.state == waiting, n.state == unfit:
-		case refusal.Unseen:
+		case wait.Unseen:
 			ends = append(ends, now+vs.watch)
 		case n.state == voting && now < n.excluded:
 			ends = append(ends, n.excluded)
-		case n.state == voting:
+		case n.state == voting && refusal == nil:
 			lacking--
 		}
 	}
