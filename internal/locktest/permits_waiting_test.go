@@ -76,7 +76,7 @@ func TestTheCostOfWaitingForAPermitIsBounded(t *testing.T) {
 		// 1. The first call searches, and joins the queues.
 		sent, goroutines := requests(), runtime.NumGoroutine()
 		first := awaitPermit(t, p, permits)
-		require.LessOrEqual(t, requests()-sent, 9)
+		require.LessOrEqual(t, requests()-sent, 15)
 		require.Equal(t, permits, places(ps))
 
 		// 2. Others add nothing but themselves, and share a scan a second.
@@ -96,6 +96,22 @@ func TestTheCostOfWaitingForAPermitIsBounded(t *testing.T) {
 		require.NoError(t, requireServed(t, first, 5*time.Millisecond).Unlock(bg))
 		rest.Wait()
 		require.Less(t, requests()-sent, 3*calls+50)
+		require.Zero(t, places(ps))
+	})
+}
+
+func TestAShortWaitJoinsFewOfManyQueues(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		occupyPermits(ps, 0, 1000, time.Hour)
+		var queues int
+		go func() {
+			time.Sleep(10 * time.Millisecond)
+			queues = places(ps)
+			ps.del("lock:a")
+		}()
+		require.NoError(t, unlocked(p.Lock(timeout(t, 30*time.Millisecond), "a", WithPermits(1000))))
+		require.Equal(t, 32, queues)
 		require.Zero(t, places(ps))
 	})
 }
@@ -238,5 +254,35 @@ func TestAWaitForAPermitEndsLikeAnyOther(t *testing.T) {
 		require.NoError(t, p.Shutdown(bg))
 		require.Equal(t, ErrClosed, <-ended)
 		require.Zero(t, places(ps))
+	})
+}
+
+func TestAnUnlockLeavesLaterCallsForAPermitInTheQueue(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		held := takeAll(t, p, 2)[0]
+		ps.delay(time.Millisecond)
+		occupyPermits(ps[:1], 0, 1, time.Hour) // this node denies each call, and queues its place
+		for _, got := range []<-chan *Lock{awaitPermit(t, p, 2), awaitPermit(t, p, 2), awaitPermit(t, p, 2)} {
+			require.NoError(t, held.Unlock(bg))
+			held = requireServed(t, got, 5*time.Millisecond)
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+func TestAsManyCallersAsPermitsAreNeverRefused(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		pools := []*Pool{warmPool(t, ps), warmPool(t, ps), warmPool(t, ps)}
+		ps.stagger(time.Millisecond, 700*time.Microsecond)
+		var callers sync.WaitGroup
+		for i := range 4 {
+			callers.Go(func() {
+				for range 30 {
+					assert.NoError(t, pools[i%3].Do(bg, "a", lasts(time.Duration(i)*time.Millisecond), WithPermits(4), WithMaxWait(0)))
+				}
+			})
+		}
+		callers.Wait()
 	})
 }

@@ -32,10 +32,11 @@ type line struct {
 	name   protocol.Waiter
 	calls  []*Call // by arrival
 	queues []queue // by permit
-	last   any     // see Call.Last
+	ramp   ramp
+	last   any // see Call.Last
 
 	restUntil time.Duration // no round begins before
-	scanAt    time.Duration // clock.Forever while a scan is under way
+	scanAt    time.Duration // when to scan next
 	joinAt    time.Duration // the first scan with a quorum after this time repeats all places
 	timer     *time.Timer
 }
@@ -47,6 +48,7 @@ func newLine(s *Semaphore) *line {
 	}
 	l.name, l.joinAt, l.scanAt = l.ls.Listen(l), l.ls.Clock.Mono()+joinAgain, clock.Forever
 	l.planScan()
+	l.ramp.step(false)
 	l.timer = time.AfterFunc(clock.Forever, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -80,7 +82,7 @@ func (l *line) Subscribed(node int) {
 	l.sem.mu.Lock()
 	defer l.sem.mu.Unlock()
 	if len(l.calls) > 0 {
-		l.join(node, l.joined())
+		l.join(node, l.where((*queue).isAwaited))
 	}
 }
 
@@ -103,7 +105,7 @@ func (l *line) remove(c *Call) {
 	l.sem.line = nil
 	l.timer.Stop()
 	l.ls.Unlisten(l.name)
-	l.leave(l.sem.keys())
+	l.leave(l.where(func(q *queue) bool { return q.used }))
 }
 
 // retry has the line ask for a permit again after a pause.
@@ -113,14 +115,13 @@ func (l *line) retry(q *queue, pause time.Duration) { q.due, l.restUntil = 0, l.
 func (l *line) scanned(v *view) {
 	now := l.ls.Clock.Mono()
 	l.planScan()
+	l.ramp.step(len(v.free) == 0)
 	switch {
 	case !v.quorate:
 		l.joinAt = now // requests may have been lost
 	case now >= l.joinAt:
 		l.joinAt = now + joinAgain
-		for _, q := range l.joined() {
-			q.place = protocol.NoPlace
-		}
+		l.joinAs(l.calls[0], l.where((*queue).isAwaited))
 	}
 	if v.quorate && l.restUntil > now+scanEvery {
 		l.restUntil = now + scanEvery
@@ -154,7 +155,7 @@ func (l *line) advance() {
 	now, next := l.ls.Clock.Mono(), l.restUntil
 	if now >= l.restUntil {
 		next = l.serve(now)
-		l.joinMissing()
+		l.joinMissing(now)
 	}
 	if now >= l.scanAt {
 		l.scanAt = clock.Forever
@@ -166,7 +167,7 @@ func (l *line) advance() {
 // serve gives the permits that are due to the earliest calls, and passes the rest on. It returns when the next one is due.
 func (l *line) serve(now time.Duration) (next time.Duration) {
 	next = clock.Forever
-	var spare []string
+	var spare []*queue
 	for i := range l.queues {
 		switch q := &l.queues[i]; {
 		case q.asked:
@@ -176,11 +177,12 @@ func (l *line) serve(now time.Duration) (next time.Duration) {
 			l.giveTurn(l.firstIdle(), q)
 		default:
 			q.reset()
-			spare = append(spare, l.sem.keys()[i])
+			spare = append(spare, q)
 		}
 	}
 	if len(spare) > 0 {
 		l.leave(spare)
+		l.ramp = ramp{}
 	}
 	return next
 }
@@ -213,33 +215,39 @@ func (l *line) placeOf(c *Call) protocol.Place {
 	return protocol.NewPlace(uint64(micros), l.name)
 }
 
-// joinMissing puts the line into all queues that lack it, if a call is left to take an offer.
-func (l *line) joinMissing() {
-	var missing []*queue
-	for i := range l.queues {
-		if q := &l.queues[i]; q.place == protocol.NoPlace {
-			missing = append(missing, q)
-		}
-	}
+// joinMissing puts the line into the queues that lack it, if a call is left to take an offer.
+func (l *line) joinMissing(now time.Duration) {
 	c := l.firstIdle()
-	if c == nil || len(missing) == 0 {
+	if c == nil {
+		return
+	}
+	missing := l.where(func(q *queue) bool { return q.place == protocol.NoPlace })
+	if n := l.ramp.take(len(missing)); n < len(missing) {
+		first := rand.N(len(missing) - n + 1)
+		missing, l.scanAt = missing[first:first+n], min(l.scanAt, now+scanSoonest)
+	}
+	l.joinAs(c, missing)
+}
+
+// joinAs gives the line the place of a call in some queues.
+func (l *line) joinAs(c *Call, queues []*queue) {
+	if len(queues) == 0 {
 		return
 	}
 	place := l.placeOf(c)
-	for _, q := range missing {
-		q.place = place
+	for _, q := range queues {
+		q.place, q.used = place, true
 	}
 	for node := range l.ls.N {
 		if l.ls.Subscribed(node) { // another would drop us with its first offer
-			l.join(node, missing)
+			l.join(node, queues)
 		}
 	}
 }
 
-// joined returns the queues in which the line stands and has no round.
-func (l *line) joined() (all []*queue) {
+func (l *line) where(is func(*queue) bool) (all []*queue) {
 	for i := range l.queues {
-		if q := &l.queues[i]; q.place != protocol.NoPlace && !q.asked {
+		if q := &l.queues[i]; is(q) {
 			all = append(all, q)
 		}
 	}
@@ -257,7 +265,14 @@ func (l *line) join(node int, queues []*queue) {
 	}
 }
 
-func (l *line) leave(keys []string) {
+func (l *line) leave(queues []*queue) {
+	if len(queues) == 0 {
+		return
+	}
+	keys := make([]string, len(queues))
+	for i, q := range queues {
+		keys[i] = l.sem.keys()[q.permit]
+	}
 	for node := range l.ls.N {
 		l.ls.Nodes.PassOn(node, keys, protocol.Leave(protocol.NewPlace(0, l.name)))
 	}

@@ -17,16 +17,21 @@ type queue struct {
 	place  protocol.Place // that the nodes have for us; NoPlace: none
 	due    time.Duration  // when to ask for the permit; clock.Forever: there is no reason to
 	offers []int          // nodes that have offered it since its last round began
+	used   bool           // some node may have a place of the line
 	asked  bool           // a round is under way
 	echoes bool           // the only offers since that round began have followed our own releases
 }
 
 // reset notes that the line is not in the queues.
-func (q *queue) reset() { *q = queue{permit: q.permit, due: clock.Forever} }
+func (q *queue) reset() { *q = queue{permit: q.permit, due: clock.Forever, used: q.used} }
+
+// isAwaited returns whether the line is in the queues, and has no round.
+func (q *queue) isAwaited() bool { return q.place != protocol.NoPlace && !q.asked }
 
 // begin notes that a round begins. Nodes that deny it queue its place.
 func (q *queue) begin(place protocol.Place) {
-	q.place, q.due, q.offers, q.asked, q.echoes = place, clock.Forever, q.offers[:0], true, true
+	q.place, q.due, q.offers = place, clock.Forever, q.offers[:0]
+	q.used, q.asked, q.echoes = true, true, true
 }
 
 // offered takes a node's offer, of which k make a quorum. own says that a request of this line has caused it. A node that merely lacks a
