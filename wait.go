@@ -122,9 +122,18 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			w.lost = r
 		}
 		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
-		w.Refused(waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
-			Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed), NeedsQueue: w.polls && r != nil && r.needsQueue()})
+		w.Refused(w.refusal(r, failed))
 	}
+}
+
+// refusal returns what a failure means for the call's line. r is nil if no node was asked.
+func (w *waiter) refusal(r *round, failed *QuorumError) waiting.Refusal {
+	refusal := waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
+		Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed), NeedsQueue: w.polls && r != nil && r.needsQueue()}
+	if failed.Holder != nil {
+		refusal.HeldSince = failed.Holder.Since
+	}
+	return refusal
 }
 
 // reportDenied counts a failed attempt, and tells the observer.

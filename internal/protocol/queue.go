@@ -160,6 +160,7 @@ const (
 	LeaveMark    = "-"
 	JoinMark     = "+"
 	RetakeMark   = ">"
+	KeepMark     = "*"
 	GiveBackMark = "<"
 )
 
@@ -174,6 +175,9 @@ func Join(p Place) Action { return Action{JoinMark + p.withoutStanding()} }
 
 // Retake leaves the key to an acquire with p that follows at once, unless another waiter has an earlier place.
 func Retake(p Place) Action { return Action{RetakeMark + p.withoutStanding()} }
+
+// Keep offers the key to p if it is free, or prolongs that offer. It wakes nobody, and leaves the queue as it is.
+func Keep(p Place) Action { return Action{KeepMark + p.withoutStanding()} }
 
 // GiveBack returns the key to the token from which Adopt took it, if that try is still open.
 func GiveBack(token string) Action { return Action{GiveBackMark + token} }

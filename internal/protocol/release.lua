@@ -7,6 +7,7 @@
 --             LEAVE place      remove our waiter from the queue
 --             JOIN place       put the place into the queue first, for we still wait
 --             RETAKE place     our next acquire follows at once: leave the key to it, unless another process has an earlier place
+--             KEEP place       only offer a missing key to the place, or prolong that offer
 --             GIVE_BACK token  undo an ADOPT, see handoff.lua
 --
 -- Replies
@@ -55,7 +56,14 @@ function releaseKey(key, value, ours, token, verb, place)
     return isWrongType(value.err) and RELEASED or value.err, NOT_OURS
   end
   local offered, refused, later
-  if verb == JOIN then
+  if verb == KEEP then
+    if isOfferTo(value, place) then
+      redis.pcall('PEXPIRE', key, OFFER_TTL)
+    else
+      redis.pcall('SET', key, place, 'NX', 'PX', OFFER_TTL)
+    end
+    return RELEASED
+  elseif verb == JOIN then
     enqueue(key, place)
   elseif verb == LEAVE then
     refused = dequeue(key, waiterOf(place))

@@ -16,7 +16,7 @@ var luaConstants = map[string]any{
 	"RENEW": Renew.String(), "PROLONG": Prolong.String(), "LENGTHEN": Lengthen.String(), "HOLD": Hold.String(), "SHORTEN": Shorten.String(),
 	"RELEASE": Release.String(), "UNLOCK": Unlock.String(),
 	"PEEK": Peek.String(), "SEVERAL_KEYS": KeysWord,
-	"STAY": StayMark, "LEAVE": LeaveMark, "JOIN": JoinMark, "RETAKE": RetakeMark, "GIVE_BACK": GiveBackMark,
+	"STAY": StayMark, "LEAVE": LeaveMark, "JOIN": JoinMark, "RETAKE": RetakeMark, "KEEP": KeepMark, "GIVE_BACK": GiveBackMark,
 
 	// Replies.
 	"GRANTED": ReplyGranted, "LATE": ReplyLate, "NO_VOTE": ReplyNoVote, "DAMAGED": ReplyDamaged,

@@ -39,12 +39,14 @@ func (c *Call) turnAside(ctx context.Context) error {
 
 // refusedAside is Refused for a call that stands aside. ls.mu must be held.
 func (c *Call) refusedAside(r Refusal, now time.Duration) {
-	if !r.NeedsQueue {
+	if !r.NeedsQueue && !c.line.starves(r, now) {
 		c.line.last, c.line.due = r.Why, now+r.Pause
 		return
 	}
+	starvation := c.line.starvation
 	c.lineUp(*c.aside)
-	if c.aside = nil; c.line.last == nil {
+	c.aside, c.line.starvation = nil, starvation
+	if c.line.last == nil {
 		c.line.last = r.Why
 	}
 }

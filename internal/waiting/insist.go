@@ -41,9 +41,14 @@ func (l *line) relent(ls *Lines, now time.Duration) time.Duration {
 }
 
 // keepsAllPlaces returns whether the line waits in the queues of all its keys. ls.mu must be held.
-func (l *line) keepsAllPlaces() bool { return l.insistsUntil > 0 || l.reserved.lasts > 0 && !l.yielded }
+func (l *line) keepsAllPlaces() bool {
+	return l.insistsUntil > 0 || l.reserved.lasts > 0 && !l.yielded || l.barrier.isUp()
+}
 
-// leaveOtherQueues leaves the queues of all keys but the one in the way. ls.mu must be held.
+// leaveOtherQueues leaves the queues of all keys but the one in the way, unless it has another reason to stay. ls.mu must be held.
 func (l *line) leaveOtherQueues(ls *Lines) {
+	if l.keepsAllPlaces() {
+		return
+	}
 	ls.tellAll(slices.Concat(l.keys[:l.denied], l.keys[l.denied+1:]), protocol.Leave(l.known))
 }

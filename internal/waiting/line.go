@@ -36,6 +36,9 @@ type line struct {
 	insistsUntil time.Duration // 0: it does not, see insist.go
 	insistsAgain time.Duration // at the earliest
 
+	starvation *starvation // nil until a call for several keys is denied
+	barrier    *barrier    // nil unless it starves
+
 	offers []int         // nodes that have offered the key since the last round began
 	spent  []int         // those that had before it
 	news   bool          // that round was not contested, see isOffered; or an offer has followed the release of another waiter or holder
@@ -273,6 +276,9 @@ func (ls *Lines) drop(l *line) {
 	delete(ls.lines, l.id)
 	if l.timer != nil {
 		l.timer.Stop()
+	}
+	if l.barrier != nil {
+		l.barrier.timer.Stop()
 	}
 }
 

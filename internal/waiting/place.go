@@ -68,7 +68,7 @@ func (ls *Lines) standing(c *Call) protocol.Standing {
 	switch {
 	case c.fair && ls.isSubscribing():
 		return protocol.FairSubscribing
-	case c.fair, c.line.insistsUntil > 0:
+	case c.fair, c.line.insistsUntil > 0, c.line.barrier.isUp():
 		return protocol.Fair
 	case c.line.queued:
 		return protocol.Queued

@@ -76,7 +76,8 @@ type Refusal struct {
 	Left     time.Duration // if held: when its keys will have expired on enough nodes; 0: unknown
 	Pause    time.Duration // before the next round, if no message will tell us when to ask
 
-	NeedsQueue bool // a call that stands aside may never find the key free
+	HeldSince  time.Time // tells one holder from the next; zero: unknown
+	NeedsQueue bool      // a call that stands aside may never find the key free
 }
 
 // Refused notes that the call's round has failed. Call Turn next.
@@ -113,6 +114,7 @@ func (c *Call) Refused(r Refusal) {
 	case r.Left > 0 && r.Left < pollEvery:
 		l.expectFree(now + r.Left)
 	}
+	l.adjustBarrier(ls, r, now)
 }
 
 // Ended must be called when a lock of this process ends. It calls release with the queue action for the releases: leave, if no other
@@ -186,11 +188,14 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 		ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(protocol.NewPlace(0, m.To))) // no call waits for it any more
 		return
 	}
+	if l.barrier.isUp() && m.Key != l.keys[l.denied] && !m.Probe {
+		return // it keeps the offer
+	}
 	if l.reserved.lasts > 0 && m.Key != l.keys[l.denied] {
 		if m.From == m.To {
 			return // the release after its own round has found a free key: no news
 		}
-		if l.yielded && !l.calls[0].asking {
+		if !l.keepsAllPlaces() && !l.calls[0].asking {
 			ls.Nodes.PassOn(node, []string{m.Key}, protocol.Leave(l.known)) // the offer has crossed our leaving, or that was lost
 			return
 		}
