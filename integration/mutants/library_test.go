@@ -3,7 +3,8 @@ package mutants
 import "slices"
 
 // libraryMutants edit the library's Go code.
-var libraryMutants = slices.Concat(rootMutants, voterMutants, transportMutants, windowMutants, holdMutants, workMutants, bridgeMutants, splitVoteMutants, orderMutants)
+var libraryMutants = slices.Concat(rootMutants, voterMutants, transportMutants, windowMutants, holdMutants, workMutants, bridgeMutants, splitVoteMutants, orderMutants,
+	turnMutants)
 
 const locktest = "internal/locktest"
 

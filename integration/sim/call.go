@@ -129,6 +129,7 @@ func (t terms) limited() bool { return t.lease > 0 || t.maxHold > 0 }
 // with makes a call, runs body under its lock, and unlocks. The checker sees every step. It returns an error only if body did not run.
 func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	check, pool, began := c.w.check, c.pool.Load(), c.w.now()
+	k.fair = k.fair && !c.polls()
 	var outerLost bool
 	if k.outer != nil {
 		pool, outerLost = k.outer.pool, k.outer.isLost()

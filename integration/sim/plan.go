@@ -31,6 +31,7 @@ type plan struct {
 	Work        time.Duration // how long a node works on each request
 	Reads       bool          // some calls only read
 	Fair        bool          // all calls are fair
+	Polling     int           // so many clients have WithPolling
 	HandsOver   bool          // some locks are handed over to other clients
 	Rate        float64       // how much faster the nodes' clocks run than the clients' clocks: less than the drift factor
 }
@@ -104,6 +105,9 @@ func newPlan(seed uint64) plan {
 		if r.IntN(4) == 0 || p.Class == clocks && r.IntN(2) == 0 {
 			p.Delay = between(r, p.Delay, p.farthest())
 		}
+		if seed%17 == 11 {
+			p.Polling = 1 + r.IntN(p.Clients)
+		}
 	}
 	if p.Class != storm && p.Class != clocks { // only one clock may go wrong during a wait
 		p.Wall = pick(r, []time.Duration{0, 0, -8 * time.Hour, 8 * time.Hour})
@@ -121,6 +125,9 @@ func (p *plan) deploy(r *rand.Rand) {
 	p.Time, p.Calm, p.Clocks, p.Ahead = 5*time.Minute, p.TTL, time.Second, false
 	p.Delay = pick(r, []time.Duration{p.Delay, between(r, p.Delay, p.farthest())})
 }
+
+// pollPause returns the longest pause of a client that polls.
+func (p plan) pollPause() time.Duration { return 10 * max(p.Retry, 2*p.Delay) }
 
 // warmUp returns how long the first use of a keyspace may take.
 func (p plan) warmUp() time.Duration { return 16 * p.NodeTimeout }

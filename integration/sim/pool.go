@@ -55,6 +55,9 @@ func (c *client) beginWith(guard redlock.Option) {
 		defer r.Close() // the pool makes its own connections
 	}
 	w, p := c.w, &pool{c: c}
+	if c.polls() {
+		options = append(options, redlock.WithPolling(w.plan.pollPause()/5, w.plan.pollPause()))
+	}
 	w.check.mu.Lock() // also for clock.Simulate
 	defer w.check.mu.Unlock()
 	clock.Simulate = c.machine.clocks
@@ -73,6 +76,8 @@ func (c *client) beginWith(guard redlock.Option) {
 	w.pools = append(w.pools, p)
 	c.pool.Store(p)
 }
+
+func (c *client) polls() bool { return c.index < c.w.plan.Polling }
 
 // servers returns the client's list, and the options that go with it.
 func (c *client) servers() (all []redis.UniversalClient, _ []redlock.Option) {

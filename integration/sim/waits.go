@@ -101,6 +101,9 @@ func (k *checker) patient() {
 		if w.polls || slices.ContainsFunc(w.resources, k.expiresUnannounced) {
 			limit += time.Second // between two polls
 		}
+		if w.c.polls() {
+			limit += 3 * k.w.plan.pollPause() // it may split the vote twice
+		}
 		switch {
 		case blocked[w] || now < k.unwell(w.c) || w.limit > 0 && now-w.began >= w.limit: // then it asks as TryLock does
 			w.free = 0
@@ -193,22 +196,36 @@ func (k *checker) blocked() map[*waiting]bool {
 	return k.withFollowers(all)
 }
 
-// withFollowers adds the calls that stand behind a fair call for several resources among these. k.mu must be held.
+// withFollowers adds the calls that stand behind a fair or starving call for several resources among these. k.mu must be held.
 func (k *checker) withFollowers(calls map[*waiting]bool) map[*waiting]bool {
 	for again := true; again; {
 		again = false
 		for ahead := range k.calls {
-			if !calls[ahead] || !ahead.fair || len(ahead.resources) == 1 {
+			if !calls[ahead] || len(ahead.resources) == 1 {
 				continue
 			}
 			for w := range k.calls {
-				if !calls[w] && ahead.meets(w) {
+				if !calls[w] && (ahead.fair && ahead.meets(w) || k.bars(ahead, w)) {
 					calls[w], again = true, true
 				}
 			}
 		}
 	}
 	return calls
+}
+
+// multiStarves is how long an unfair call for several resources waits at least before it keeps free ones from others.
+const multiStarves = time.Second
+
+// bars returns whether such a call may be doing that to w.
+func (k *checker) bars(multi, w *waiting) bool {
+	return k.w.now()-multi.began > multiStarves &&
+		slices.ContainsFunc(w.resources, func(r string) bool { return slices.Contains(multi.resources, r) && k.isOffered(r) })
+}
+
+// isOffered returns whether some node keeps a resource for a waiter.
+func (k *checker) isOffered(resource string) bool {
+	return slices.ContainsFunc(k.w.nodes, func(n *node) bool { return protocol.IsOffer(n.value(keyOf(resource))) })
 }
 
 // isWon returns whether a quorum of the nodes has one lock that is in the way of a call. It need not have a handle yet: the TryLock that wins

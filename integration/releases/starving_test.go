@@ -1,0 +1,35 @@
+package releases
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Each account has a queue of older clients that never ends.
+func TestAStarvingMultiLockGetsItsTurnAmongReleases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too long for -short")
+	}
+	forReleases(t, release.coexists, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.redlock(checkout, "init", "--yes").expect(0)
+		k.lockOnce(checkout)
+		accounts, stop := []string{"x", "y", "z"}, t.TempDir()+"/stop"
+		var callers []*process
+		for i := range 2 * len(accounts) {
+			loop := fmt.Sprintf(`for i in $(seq 100); do [ -e "$1" ] || "$0" run %s --ttl %v --guard %v --failover %v --grace 500ms -- sh -c 'echo; sleep 0.2%d' || exit; done`,
+				accounts[i/2], k.ttl, k.guard, k.failover, i)
+			callers = append(callers, start(t, k.URLs(), "sh", "-c", loop, old.command(t), stop))
+		}
+		for _, c := range callers {
+			_, err := c.stdout.ReadString('\n')
+			require.NoError(t, err)
+		}
+		k.run(checkout, append(accounts, "--wait", "20s", "--", "touch", stop)...).expect(0)
+		for _, c := range callers {
+			c.expect(0)
+		}
+	})
+}
