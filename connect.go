@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -56,8 +57,8 @@ func (q *quorum) connect(ctx context.Context) {
 		q.voters.HealingWait, // neither healing nor replicas hurry for a short dial timeout
 		q.voters.ReplicaWait,
 	} {
-		timer := time.NewTimer(patience())
-		defer timer.Stop()
+		late, cancel := overtime.WithTimeout(context.Background(), patience(), overtime.ForConnection)
+		defer cancel()
 		select {
 		case <-known:
 			return
@@ -65,7 +66,7 @@ func (q *quorum) connect(ctx context.Context) {
 			return
 		case <-q.stopping:
 			return
-		case <-timer.C:
+		case <-late.Done():
 		}
 		if !q.voters.MaySuffice() {
 			break

@@ -201,6 +201,8 @@ func WithLabel(s string) LockOption {
 // WithNodeTimeout sets how long a connected node may take to answer, from when the request leaves; up to twice as long while it keeps
 // answering the pool's earlier requests. Connecting has the client's own DialTimeout. Default 250 ms, and never more than a quarter of a
 // lock's TTL. It must be at least 1 ms, and at most a quarter of the pool's TTL.
+//
+// An answer that has arrived is no timeout, however late a busy or throttled process reads it. That delay only shortens the validity.
 func WithNodeTimeout(d time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if d < time.Millisecond {

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -146,8 +147,8 @@ func (r *round) sending(req *nodeRequest, now clock.Instant) bool {
 	return true
 }
 
-// answered counts an answer. One that comes after the node timeout cannot decide the round. But a late grant still counts for the margin,
-// and for the deadline.
+// answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant
+// still counts for the margin, and for the deadline.
 func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	a := r.acq
 	if v.Kind == protocol.Denied && r.firstKey > 0 {
@@ -172,9 +173,6 @@ func (r *round) answered(req *nodeRequest, v protocol.Answer) {
 	}
 	r.weigh(req.node, v)
 	r.outstanding--
-	if r.verdict == undecided && req.sent && r.timeLeftFor(req, r.q.clock.Mono()) < 0 {
-		v = protocol.Failed(reason.Timeout(r.Timeout))
-	}
 	decided := r.count(req.node, v)
 	unclaimed := r.unclaimedLoss()
 	complete := r.Op.MayCreate() && r.outstanding == 0
@@ -291,14 +289,24 @@ func (r *round) expireAnswers() time.Duration {
 	return next
 }
 
-// timeLeftFor returns how long the round still waits for the answer to a request. The node itself notices that its server is silent. The
-// round waits for less only if its own node timeout is shorter, and gives up by itself after twice the node timeout.
+// timeLeftFor returns how long the round still waits for the answer to a request. Only the node can tell a silent server from an answer
+// that we have not read yet. So the round leaves that to the node, and has a limit only against a user's connection that hangs, or if it
+// is hurried.
 func (r *round) timeLeftFor(req *nodeRequest, now time.Duration) time.Duration {
 	limit := r.Timeout
-	if limit == r.q.timeout {
-		limit *= 2
+	if !r.isHurried() {
+		limit = max(2*limit, min(r.acq.ttl, defaultTTL))
 	}
 	return req.sentAt.Mono + limit - now
+}
+
+// isHurried returns whether a short TTL has cut the round's node timeout below that of the nodes.
+func (r *round) isHurried() bool { return r.Timeout < r.q.timeout }
+
+func (r *round) isDecided() bool {
+	r.acq.mu.Lock()
+	defer r.acq.mu.Unlock()
+	return r.verdict != undecided
 }
 
 func (r *round) decide(v verdict) bool {
@@ -346,6 +354,9 @@ func (r *round) await(ctx context.Context, closed <-chan struct{}) error {
 		case <-r.done:
 			return nil
 		case <-timer.C:
+			if r.isHurried() {
+				overtime.Await(overtime.ForAnswer, func() bool { return r.isDecided() || ctx.Err() != nil })
+			}
 			timer.Reset(r.expireAnswers())
 		case <-ctx.Done():
 			r.abandon()

@@ -24,7 +24,7 @@ const (
 	winnerReturns = 6
 
 	shortestStep  = 2 * time.Millisecond // on a fast network, scheduling takes longer than a round trip
-	roundTimeouts = 2                    // node timeouts that a round lasts at most, see timeLeftFor
+	roundTimeouts = 2                    // node timeouts that a node gives a request at most
 	tryForAtMost  = 4                    // node timeouts after which a try is not repeated
 	tryForSteps   = 10 * winnerReturns   // or so many first steps, if that is longer: distant contenders need several timetables, too
 	busyAfter     = 2                    // changes of hands that show a busy lock, of which each node may name another holder

@@ -13,9 +13,10 @@ import (
 const checkout = "../.."
 
 var (
-	quick = slices.Concat(libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
+	quick = slices.Concat(delayMutants, libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
 		sentinelMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants)
-	all = slices.Concat(quick, simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
+	all = slices.Concat(quick, initMutants, simulatedDelayMutants,
+		simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
 		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants,
 		simulatedBestEffortMutants, simulatedRosterMutants)
 )

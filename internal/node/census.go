@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -45,7 +46,7 @@ func (t *censusTransport) sendOnKept(ctx context.Context, addr string, cmds [][]
 	if c == nil {
 		return censusAnswer{}, errUnanswered
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.patience+c.setUp)
+	ctx, cancel := overtime.WithTimeout(ctx, t.patience+c.setUp, overtime.ForAnswer)
 	defer cancel()
 	return outlast(ctx, &t.strays, t.timeout, func() (censusAnswer, error) {
 		got, err := c.ask(ctx, cmds)
@@ -62,14 +63,14 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 		return censusAnswer{}, err
 	}
 	defer pass.close()
-	ctx, cancel := context.WithTimeout(ctx, pass.opts.DialTimeout)
+	ctx, cancel := overtime.WithTimeout(ctx, pass.opts.DialTimeout, overtime.ForConnection)
 	defer cancel()
 	got, err := outlast(ctx, &t.strays, t.timeout, func() (censusAnswer, error) { return dialAndAsk(ctx, pass.opts, cmds) })
 	switch {
 	case err == nil:
 		t.strays.inARow.Store(0)
 		return got, nil
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, isTimeout(err):
 		return got, reasonNoConnection(pass.opts.DialTimeout)
 	}
 	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
@@ -111,7 +112,9 @@ type censusAnswer struct {
 func dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
 	defer recoverReply(&err)
 	began := time.Now()
-	nc, err := shieldDialer(opts.Dialer)(ctx, opts.Network, opts.Addr)
+	limited, cancel := context.WithTimeout(ctx, opts.DialTimeout)
+	defer cancel()
+	nc, err := shieldDialer(opts.Dialer)(limited, opts.Network, opts.Addr)
 	if err != nil {
 		return censusAnswer{}, err
 	}

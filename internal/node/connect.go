@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -70,17 +71,11 @@ func (n *Node) connect() {
 	n.markDown(reason.Of(err), start+n.timeout-n.clock.Mono())
 }
 
-// awaitConn waits for a new connection: for a node timeout at most, or until the closing pool gives up. A dial that takes longer goes
+// awaitConn waits for a new connection: for a node timeout, or until the closing pool gives up. A dial that takes longer goes
 // on, and the next call waits for it again. On success the node is up.
 func (n *Node) awaitConn() error {
-	patience := n.timeout
-	n.mu.Lock()
-	if n.closing {
-		patience = min(patience, n.closeBy-n.clock.Mono())
-	}
-	n.mu.Unlock()
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
+	late, cancel := overtime.WithTimeout(context.Background(), n.timeout, overtime.ForConnection)
+	defer cancel()
 	if n.dialing == nil {
 		n.dialing = n.dialInBackground(n.dialers)
 	}
@@ -100,13 +95,25 @@ func (n *Node) awaitConn() error {
 			if n.isDispensable() {
 				return reason.Closed
 			}
-		case <-timer.C:
-			if n.isConnecting() {
-				return reasonConnecting
-			}
-			return n.whyLate(n.dialing)
+			continue
+		case <-n.givenUp():
+		case <-late.Done():
 		}
+		if n.isConnecting() {
+			return reasonConnecting
+		}
+		return n.whyLate(n.dialing)
 	}
+}
+
+// givenUp returns a channel that is ready when the closing pool waits no longer; nil while the pool is open.
+func (n *Node) givenUp() <-chan time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closing {
+		return nil
+	}
+	return time.After(n.closeBy - n.clock.Mono())
 }
 
 // whyLate is the reason of a dial that has taken too long.
@@ -202,10 +209,10 @@ func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func
 	}
 	d.hasCredentials.Store(true)
 	dials()
-	ctx, cancel = context.WithTimeout(d.ctx, forConn)
+	ctx, cancel = overtime.WithTimeout(d.ctx, forConn, overtime.ForConnection)
 	defer cancel()
 	made, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (dialed, error) {
-		r := n.dialAndCheck(ctx, pass.opts)
+		r := n.dialAndCheck(ctx, pass.opts, forConn)
 		return r, r.err
 	})
 	if err != nil {
@@ -217,10 +224,13 @@ func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func
 	return made
 }
 
-// dialAndCheck makes a connection that is ready for requests, before ctx ends.
-func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options) (d dialed) {
+// dialAndCheck makes a connection that is ready for requests, before ctx ends. The dialer gets a deadline, as from go-redis: it may
+// have no other limit.
+func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options, forDial time.Duration) (d dialed) {
 	defer recoverReply(&d.err)
-	nc, err := n.reach(ctx, opts)
+	limited, cancel := context.WithTimeout(ctx, forDial)
+	defer cancel()
+	nc, err := n.reach(limited, opts)
 	if err != nil {
 		return dialed{err: err}
 	}
@@ -239,7 +249,7 @@ func (n *Node) dialAndCheck(ctx context.Context, opts *redis.Options) (d dialed)
 	case !d.conn.wire.keepsDeadlines(n.timeout):
 		d.conn.close()
 		n.timeless.Store(true)
-		return n.dialAndCheck(ctx, opts)
+		return n.dialAndCheck(ctx, opts, forDial)
 	}
 	return d
 }
@@ -277,6 +287,7 @@ func (n *Node) useConn(d dialed) error {
 	n.window, n.scriptLost, n.clockStale = openWindow(d.conn.wire, n.Wake), false, false
 	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono-d.found.clock.Asked.Mono)
 	n.live.Store(d.conn)
+	n.lastUse.Store(int64(n.clock.Now().Boot)) // the wait for it was no silence
 	n.arrears.connected(n, id)
 	n.noteClock(d.found.clock.Micros, d.found.clock.Asked.Mono)
 	n.mu.Lock()

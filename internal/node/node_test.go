@@ -437,7 +437,7 @@ func TestAnAnswerThatCameInTimeIsReadByAProcessThatComesLate(t *testing.T) {
 		synctest.Wait()
 
 		w, reply := &wire{Conn: near}, make([]byte, 5)
-		require.NoError(t, w.SetReadDeadline(time.Now().Add(-maxBehind/2)))
+		require.NoError(t, w.SetReadDeadline(time.Now().Add(-time.Minute)))
 		_, err := near.Read(reply)
 		require.True(t, isTimeout(err), "a pipe does that as a socket does: %v", err)
 		_, err = io.ReadFull(w, reply)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
@@ -30,8 +31,8 @@ type Session struct {
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
 	d := n.dialInBackground(n.visitors)
 	defer d.cancel()
-	timer := time.NewTimer(n.opts.DialTimeout)
-	defer timer.Stop()
+	late, cancel := overtime.WithTimeout(context.Background(), n.opts.DialTimeout, overtime.ForConnection)
+	defer cancel()
 	select {
 	case made := <-d.done:
 		switch {
@@ -43,7 +44,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		runID, _ := n.voters.Identify(n.index, made.found.inspection)
 		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID),
 			Slot: n.slot, Location: made.at, Keys: n.voters.KeysOf(n.index), conn: made.conn, node: n}, nil
-	case <-timer.C:
+	case <-late.Done():
 		return nil, n.whyLate(d)
 	case <-ctx.Done():
 		return nil, reasonConnecting

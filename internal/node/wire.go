@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -47,11 +48,17 @@ type wire struct {
 	first      string        // the beginning of the first reply
 	deadline   time.Time     // of reading
 	longer     time.Duration // added to it, for a command that blocks
+	looks      int           // last looks since it was set
+
+	writeBy time.Time // of the writer alone
+	writes  writeLimit
 }
 
 func (w *wire) Write(p []byte) (int, error) {
+	w.writes.begin(w.Conn, w.writeBy)
+	defer w.writes.end()
 	n, err := w.Conn.Write(p)
-	if err != nil && w.first == "" && !isTimeout(err) {
+	if err = w.writes.explain(err); err != nil && w.first == "" && !isTimeout(err) {
 		err = cmp.Or(w.tlsAlert(), err)
 	}
 	return n, err
@@ -74,11 +81,11 @@ func (w *wire) tlsAlert() error {
 	return nil
 }
 
-// A busy process may come too late to read what the server said in time. So at the deadline, and up to maxBehind after it, what
-// is there already is read all the same.
+// A busy process may come too late to read what the server said in time. So what is there already is read all the same, however long
+// ago the deadline has passed.
 const (
-	lastLook  = time.Millisecond // how long that may take; the deadline is set as much earlier
-	maxBehind = time.Second
+	lastLook = time.Millisecond // how long that may take; the deadline is set as much earlier
+	maxLooks = 1000             // for one deadline, so that a reply that trickles in has an end
 )
 
 // allow gives replies so much longer, until undo is called.
@@ -94,7 +101,7 @@ func (w *wire) SetReadDeadline(t time.Time) error {
 	} else if w.longer > 0 && !t.IsZero() {
 		t = t.Add(w.longer)
 	}
-	w.deadline = t
+	w.deadline, w.looks = t, 0
 	if !t.IsZero() {
 		t = t.Add(-lastLook)
 	}
@@ -106,9 +113,13 @@ func (w *wire) Read(p []byte) (int, error) {
 		return 0, errReplyShape
 	}
 	n, err := w.Conn.Read(p)
-	if n == 0 && isTimeout(err) && time.Since(w.deadline) < maxBehind {
-		_ = w.Conn.SetReadDeadline(time.Now().Add(max(lastLook, time.Until(w.deadline))))
-		n, err = w.Conn.Read(p)
+	if n == 0 && isTimeout(err) && !w.deadline.IsZero() && w.looks < maxLooks {
+		overtime.Await(overtime.ForAnswer, func() bool {
+			w.looks++
+			_ = w.Conn.SetReadDeadline(time.Now().Add(max(lastLook, time.Until(w.deadline))))
+			n, err = w.Conn.Read(p)
+			return n > 0 || !isTimeout(err)
+		})
 	}
 	if w.first == "" {
 		w.first = string(p[:min(n, maxGreeting)])
@@ -117,7 +128,7 @@ func (w *wire) Read(p []byte) (int, error) {
 		w.broken = true
 		return 0, errReplyShape
 	}
-	return n, err
+	return n, w.writes.explain(err)
 }
 
 // replies takes the reading over from go-redis, for readReply, which has its own bounds.
@@ -128,10 +139,10 @@ func (w *wire) replies() *bufio.Reader {
 
 // SetWriteDeadline is for the writer.
 func (w *wire) SetWriteDeadline(t time.Time) error {
-	if w.connecting {
-		t = time.Time{}
+	if w.writeBy = (time.Time{}); !w.connecting && !t.IsZero() {
+		w.writeBy = t.Add(-lastLook)
 	}
-	return w.Conn.SetWriteDeadline(t)
+	return nil
 }
 
 // keepsDeadlines says whether a read ends at its deadline. It is asked while nothing is to be read.
@@ -145,12 +156,12 @@ func (w *wire) keepsDeadlines(limit time.Duration) bool {
 		var p [1]byte
 		_, err = w.Conn.Read(p[:])
 	}()
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
+	late, cancel := overtime.WithTimeout(context.Background(), limit, overtime.ForAnswer)
+	defer cancel()
 	select {
 	case <-ended:
 		return true // the reader sets the next one
-	case <-timer.C:
+	case <-late.Done():
 		return false
 	}
 }

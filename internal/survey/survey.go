@@ -13,6 +13,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -58,7 +59,8 @@ func Open(ctx context.Context, nodes []*node.Node, c clock.Clock, patience time.
 			return nil
 		}
 		if s.clocks.Clocks = append(s.clocks.Clocks, c); len(s.clocks.Clocks) == len(nodes)/2+1 {
-			time.AfterFunc(patience, stop)
+			late, cancel := overtime.WithTimeout(connecting, patience, overtime.ForAnswer)
+			context.AfterFunc(late, func() { cancel(); stop() })
 		}
 		return nil
 	})

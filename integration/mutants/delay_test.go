@@ -1,0 +1,28 @@
+package mutants
+
+var roundTimesOut = one("round.go", "max(2*limit, min(r.acq.ttl, defaultTTL))", "2 * limit")
+
+var delayMutants = []mutant{
+	{"own delay: a round times out before its answers are read", roundTimesOut,
+		check{locktest, "TestAnAnswerThatHasArrivedIsNoTimeout", "the node is blamed"}},
+	{"own delay: it excuses silence for ever",
+		one("internal/overtime/overtime.go", "turns == 0 ||", "turns == -20 ||"),
+		check{locktest, "TestABusyProcessStillNoticesSilence", "silence is excused"}},
+	{"own delay: a slow connection is replaced before its first use",
+		one("internal/node/connect.go", "n.lastUse.Store(int64(n.clock.Now().Boot))", ""),
+		check{locktest, "TestABusyProcessConnectsBeyondTheDialTimeout", "the node is blamed"}},
+}
+
+var simulatedDelayMutants = []mutant{
+	{"simulated: own delay: a round times out before its answers are read", roundTimesOut,
+		check{"integration/sim", simScenario + "late-reader", "no answer within"}},
+}
+
+var initMutants = []mutant{
+	{"init: a repeat ends the wait after a restart",
+		one("internal/voters/init.go", "slices.ContainsFunc(found, view.wasUsed)", "false"),
+		check{"integration/suites/command", "TestARepeatedInitEndsNoWait", "grants locks as soon as"}},
+	{"init: a lock without a prefix is overlooked",
+		one("internal/voters/init.go", "isToken || value", "isToken && value"),
+		check{"integration/suites/command", "TestWithoutAPrefixOtherDataIsNoLock", "ExitIncomplete"}},
+}

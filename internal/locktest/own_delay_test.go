@@ -1,0 +1,126 @@
+package locktest
+
+import (
+	"context"
+	"net"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/overtime"
+	"github.com/stretchr/testify/require"
+)
+
+// scheduler keeps goroutines waiting for a processor: when they yield, and before they read or write.
+type scheduler struct{ yields, reads, writes atomic.Int64 }
+
+func standStill(d *atomic.Int64) { time.Sleep(time.Duration(d.Load())) }
+
+type scheduledConn struct {
+	net.Conn
+	s     *scheduler
+	asked *atomic.Bool
+}
+
+// Read is woken late for the first bytes of an answer.
+func (c scheduledConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && c.asked.Swap(false) {
+		standStill(&c.s.reads)
+	}
+	return n, err
+}
+
+func (c scheduledConn) Write(p []byte) (int, error) {
+	standStill(&c.s.writes)
+	c.asked.Store(true)
+	return c.Conn.Write(p)
+}
+
+// onBusyProcess gives f a new pool of one node. It must not run in parallel with other tests.
+func onBusyProcess(t *testing.T, f func(*testing.T, Peers, *Pool, *scheduler)) {
+	s := new(scheduler)
+	overtime.Yield = func() { standStill(&s.yields) }
+	defer func() { overtime.Yield = runtime.Gosched }()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // for goroutines that still stand
+		ps := NewPeers(t, 1)
+		opts := ps[0].Options()
+		opts.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			nc, err := ps[0].Dial(ctx, network, addr)
+			return scheduledConn{nc, s, new(atomic.Bool)}, err
+		}
+		f(t, ps, poolOf(t, []*redis.Options{opts}), s)
+	})
+}
+
+func TestAnAnswerThatHasArrivedIsNoTimeout(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.reads.Store(int64(1500 * time.Millisecond))
+		asked := time.Now()
+		l, err := p.TryLock(bg, "a")
+		require.NoError(t, err, "the node is blamed")
+		require.Less(t, l.ValidUntil().Sub(asked), defaultTTL, "the delay counts as validity")
+		require.NoError(t, l.Extend(bg))
+		time.Sleep(2 * defaultTTL)
+		require.NoError(t, l.Unlock(bg))
+		require.Zero(t, p.Stats().Nodes[0].Timeouts)
+	})
+}
+
+func TestAGrantThatIsReadAfterItsValidityGivesNoLock(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.reads.Store(int64(1990 * time.Millisecond))
+		_, err := p.TryLock(bg, "a", WithTTL(2*time.Second))
+		require.ErrorContains(t, err, "the round took")
+	})
+}
+
+func TestARequestThatLeavesLateIsNoTimeout(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.yields.Store(int64(600 * time.Millisecond))
+		s.writes.Store(int64(600 * time.Millisecond))
+		require.NoError(t, unlocked(p.TryLock(bg, "a")), "the node is blamed")
+	})
+}
+
+func TestABusyProcessConnectsBeyondTheDialTimeout(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		s.yields.Store(int64(3 * time.Second))
+		s.reads.Store(int64(3 * time.Second))
+		_, err := p.Inspect(bg, "a")
+		require.NoError(t, err, "the node is blamed")
+		require.NoError(t, unlocked(p.TryLock(timeout(t, time.Minute), "a")), "the node is blamed")
+	})
+}
+
+func TestABusyProcessStillNoticesSilence(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, ps Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.yields.Store(int64(time.Second))
+		ps.blackHole(true)
+		began := time.Now()
+		requireNoQuorum(t, p, "a")
+		require.Less(t, time.Since(began), (overtime.ForAnswer+1)*time.Second, "silence is excused")
+
+		began = time.Now()
+		_ = p.Close()
+		require.LessOrEqual(t, time.Since(began), 2*defaultNodeTimeout)
+	})
+}
+
+func TestAShortLockOutlastsOurOwnDelay(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.yields.Store(int64(50 * time.Millisecond))
+		s.reads.Store(int64(220 * time.Millisecond))
+		require.NoError(t, unlocked(p.TryLock(bg, "a", WithLease(800*time.Millisecond))), "the node is blamed")
+	})
+}
