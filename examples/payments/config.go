@@ -43,7 +43,7 @@ func parseConfig(args []string, getenv func(string) string, help io.Writer) (con
 	webhook := flags.String("webhook", "", "`URL` that gets the booked transfers, instead of the log (default $PAYMENTS_WEBHOOK)")
 	flags.DurationVar(&c.lockTTL, "lock-ttl", 5*time.Second, "how long a crashed process keeps accounts locked, from 1s to 30s")
 	flags.DurationVar(&c.lockWait, "lock-wait", 500*time.Millisecond, "how long each of a transfer's three attempts waits for a locked account")
-	flags.DurationVar(&c.guard, "restart-guard", 30*time.Second, "how long a Redis node has no vote after it lost its data; at least -lock-ttl")
+	flags.DurationVar(&c.guard, "restart-guard", 30*time.Second, "how long a Redis node has no vote after it lost its data; at least -lock-ttl, or 0 for best effort")
 	flags.DurationVar(&c.failover, "failover", 15*time.Second, "how long an old Redis master may accept writes after a failover")
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		flags.SetOutput(help)
@@ -76,8 +76,8 @@ func (c config) validate() error {
 		return errors.New("-redis must be URLs like redis://:password@host:port, with special characters percent-encoded")
 	case c.lockTTL < time.Second || c.lockTTL > 30*time.Second:
 		return errors.New("-lock-ttl must be from 1s to 30s")
-	case c.guard < c.lockTTL:
-		return errors.New("-restart-guard must be at least -lock-ttl")
+	case c.guard != 0 && c.guard < c.lockTTL:
+		return errors.New("-restart-guard must be at least -lock-ttl, or 0 for best effort")
 	case c.failover < 0:
 		return errors.New("-failover must not be negative")
 	case c.lockWait < 0 || c.lockWait > requestTimeout:

@@ -21,7 +21,7 @@ func TestMistakesAreRefusedWithoutShowingAPassword(t *testing.T) {
 		"-lock-ttl 1m":  "from 1s to 30s",
 		"-lock-wait 1m": "from 0s to 10s",
 
-		"-restart-guard 0s": "at least -lock-ttl",
+		"-restart-guard 1s": "at least -lock-ttl",
 		"-failover -1s":     "not be negative",
 
 		database + redis + "redis://:secret@127.0.0.1:2":        "by commas",

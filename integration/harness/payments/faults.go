@@ -77,6 +77,34 @@ func (s *Service) UntilDamaged() harness.Script {
 	}
 }
 
+// UnderOwners returns a schedule in which each fault hits all nodes, while an owner is frozen at each moment of its transaction. Without a
+// restart guard that makes two owners. It goes on until the fence has refused one.
+func (s *Service) UnderOwners(faults ...*harness.Fault) harness.Script {
+	return func(_ context.Context, w *harness.World) {
+		refused := func() bool { return s.witnessed()[fenceRefused].Load() > 0 }
+		for pass := 0; pass == 0 || pass < maxPasses && !refused(); pass++ {
+			for _, f := range faults {
+				for _, at := range []moment{beforeFence, afterRead, afterWrite} {
+					s.underOwner(f, at)
+					w.AwaitCalm()
+					s.progress(0)
+					require.NoError(w.T, s.AuditMoney())
+				}
+			}
+		}
+		require.True(w.T, refused(), "no fault has made two owners")
+	}
+}
+
+func (s *Service) underOwner(f *harness.Fault, at moment) {
+	in, _ := s.catch(at)
+	heal, err := s.w.Begin(harness.Step{Fault: f})
+	require.NoError(s.w.T, err)
+	s.awaitNextOwner(in)
+	s.thaw(in)
+	require.NoError(s.w.T, heal())
+}
+
 func (s *Service) inject(f fault) {
 	in, locks := s.catch(f.at)
 	inject := func(*harness.World, harness.Step) (func() error, error) {
