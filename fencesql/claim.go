@@ -49,7 +49,7 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle}
 	holders := map[string][]*redlock.Lock{}
 	for _, l := range c.locks {
-		if l.Reads() || l.Permits() > 0 {
+		if !excludesWriters(l) {
 			continue
 		}
 		c.idleLimit = min(c.idleLimit, l.TTL())
@@ -76,6 +76,8 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	slices.SortFunc(c.rows, func(a, b row) int { return bytes.Compare(a.resource[:], b.resource[:]) })
 	return c, nil
 }
+
+func excludesWriters(l *redlock.Lock) bool { return !l.Reads() && l.Permits() == 0 }
 
 // locksOf returns each lock of ctx once. Of a reentrant lock's handles the innermost one counts: it keeps the lock after the others are unlocked.
 func locksOf(ctx context.Context) (locks []*redlock.Lock) {

@@ -31,7 +31,7 @@ func (s *Store) catchUp(ctx context.Context, err error) {
 		return
 	}
 	for _, l := range c.locks {
-		if !l.Reads() {
+		if excludesWriters(l) {
 			_ = l.ReserveFence(ctx, stored)
 		}
 	}

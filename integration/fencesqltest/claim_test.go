@@ -101,6 +101,7 @@ func TestNoUpdateIsLostAmongOwnersThatOverlap(t *testing.T) {
 					for range 3 {
 						err := s.store.Tx(ctx, add(1))
 						if errors.Is(err, fencesql.ErrStale) || !assert.NoError(t, err) {
+							_ = redlock.FromContext(ctx).Unlock(ctx) // its renewal may have set a deleted key again
 							break
 						}
 						mu.Lock()
