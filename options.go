@@ -169,7 +169,8 @@ func WithMinHold(d time.Duration) LockOption {
 
 // WithRetry limits the random pauses after which a waiting Lock asks the nodes again. It pauses only if too few nodes answer, or too few
 // can send it a message when it is its turn. Each pause is drawn from 0 to a limit that doubles from min to max. Default 20 ms and 1 s. min
-// must be positive, and max at least min. A pause of more than a second ends early when a quorum answers again.
+// must be positive, and max at least min. A pause of more than a second ends early when a quorum answers again. Without a
+// restart guard, the limit stops doubling at 100 ms while servers restart or fail over.
 func WithRetry(min, max time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if min <= 0 || max < min || max > longest {
@@ -257,7 +258,9 @@ func WithRestartGuard(d time.Duration) Option {
 // In return, a server that loses a lock's key can give the lock a second owner. The first one learns that at its next renewal. Fencing
 // tokens may then repeat or fall. Package fencesql keeps transactions apart even so; see docs/safety.md.
 //
-// It is a name for WithRestartGuard(0) and WithEvictionAllowed, and shares a keyspace with pools that have those. A keyspace that has a
+// While its servers restart or fail over, TryLock asks again for four node timeouts (1 s by default) before it fails. Handoff is refused.
+//
+// The option stands for WithRestartGuard(0) and WithEvictionAllowed, and shares a keyspace with such pools. A keyspace that has a
 // restart guard refuses it with ErrSettings. It cannot be combined with a guard, or with several votes of a cluster.
 func WithBestEffort() Option {
 	return poolOption(func(o *poolOptions) { o.bestEffort, o.evicting = true, true })
