@@ -82,7 +82,7 @@ func TestAReloadSignalOnAllHostsHarmsNothing(t *testing.T) {
 	standby := clitest.Launch(t, ns, asLeader("k", "probe", "successor"), withProbes(ws), toLog)
 	log.await("standby")
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
-		standby.Signal(s)
+		require.NoError(t, standby.Cmd.Process.Signal(s), "the standby has exited")
 		leader.Signal(s)
 		require.Equal(t, s.String(), clitest.Await(t, "the signal", worker.said))
 	}
