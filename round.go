@@ -85,7 +85,7 @@ func (q *quorum) newRound(kind roundKind, a *acquisition, ttl time.Duration) *ro
 		r.tally.need = q.majority
 	}
 	if r.Op.MayCreate() {
-		r.Stripes = fence.StripesOf(a.resources())
+		r.Stripes = fence.StripesOf(a.stored(q.voters.Keys))
 		if a.fence > 0 { // an acquire proposes one when it leaves
 			r.Fence = fence.Text(a.fence)
 		}
