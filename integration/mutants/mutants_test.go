@@ -14,11 +14,12 @@ const checkout = "../.."
 
 var (
 	quick = slices.Concat(delayMutants, libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
-		sentinelMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants)
+		sentinelMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants, permitMutants)
 	all = slices.Concat(quick, initMutants, simulatedDelayMutants,
 		simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
 		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants,
-		simulatedBestEffortMutants, simulatedRosterMutants)
+		simulatedBestEffortMutants, simulatedRosterMutants,
+		simulatedPermitMutants)
 )
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }

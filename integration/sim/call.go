@@ -17,6 +17,7 @@ type call struct {
 	method  method
 	names   []string
 	reads   bool
+	permits int      // 0: the resource is no semaphore
 	works   bool     // the caller works inside Lock.Do; Pool.Do and Pool.Lead imply it
 	insists bool     // it calls Unlock again after ErrNotReleased
 	outer   *hold    // the lock in the call's ctx, which it shares by WithNested
@@ -53,6 +54,8 @@ func (p plan) drawCall(r *rand.Rand, names []string) call {
 		if r.IntN(4) == 0 {
 			k.method = byDo
 		}
+	case names[0] == semaphore: // clients disagree about its limit
+		k.permits, k.method = pick(r, []int{1, 2, 2, 2, 2, 3}), pick(r, []method{k.method, k.method, byDo, byLead})
 	case p.Reads && r.IntN(2) == 0:
 		k.reads = true
 	case r.IntN(3) == 0:
@@ -114,6 +117,7 @@ func (k call) options() (all []redlock.LockOption) {
 	add(t.maxWait != 0, redlock.WithMaxWait(max(0, t.maxWait)))
 	add(t.toCompletion, redlock.WithRunToCompletion())
 	add(t.retry > 0, redlock.WithRetry(t.retry, 5*t.retry))
+	add(k.permits > 0, redlock.WithPermits(k.permits))
 	add(t.fair, redlock.WithFair())
 	add(t.nested, redlock.WithNested())
 	return all
@@ -134,7 +138,11 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	if k.outer != nil {
 		pool, outerLost = k.outer.pool, k.outer.isLost()
 	}
-	answered := check.asks(ctx, c, k)
+	asks := check.asks
+	if k.permits > 0 {
+		asks = check.asksForPermit
+	}
+	answered := asks(ctx, c, k)
 
 	// 1. What happens under the lock. Lead may do it several times.
 	var h *hold
@@ -163,7 +171,11 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	var err error
 	switch k.method {
 	case byDo:
-		err = pool.MultiDo(ctx, k.names, fn, k.options()...)
+		if len(k.names) == 1 {
+			err = pool.Do(ctx, k.names[0], fn, k.options()...)
+		} else {
+			err = pool.MultiDo(ctx, k.names, fn, k.options()...)
+		}
 	case byLead:
 		defer check.campaigns(k.names[0])()
 		err = pool.Lead(ctx, k.names[0], fn, k.options()...)
@@ -210,6 +222,10 @@ func (k call) acquire(ctx context.Context, p *redlock.Pool) (*redlock.Lock, erro
 		return p.TryRLock(ctx, k.names[0], opts...)
 	case k.reads:
 		return p.RLock(ctx, k.names[0], opts...)
+	case k.permits > 0 && k.method == byTry:
+		return p.TryLock(ctx, k.names[0], opts...)
+	case k.permits > 0:
+		return p.Lock(ctx, k.names[0], opts...)
 	case k.method == byTry:
 		return p.TryMultiLock(ctx, k.names, opts...)
 	default:

@@ -23,6 +23,7 @@ func (v Violation) String() string {
 // The rules.
 const (
 	ruleOwners   = "two owners"
+	rulePermits  = "more holders than permits"
 	ruleFence    = "fence does not rise"
 	ruleHanded   = "handed out, but not valid"
 	ruleTold     = "loss not told by the deadline"
@@ -101,7 +102,7 @@ func (k *checker) took(h *hold) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h.root, h.got, h.missed = h, k.w.now(), h.c.machine.missed.Load().Load()
-	h.fence, h.resources = h.Fence(), h.Resources()
+	h.fence, h.resources = h.Fence(), lockedBy(h)
 	if h.ended = h.c.gone(); h.ended {
 		return false
 	}
@@ -130,6 +131,7 @@ func (k *checker) took(h *hold) bool {
 	case !h.ValidUntil().After(now) && disturbed != h.got && !h.clouded() && !h.pool.isClosed():
 		k.violate(ruleHanded, "%v", h)
 	}
+	k.counted()
 	k.overlaps(h)
 	k.vouched(h, now)
 	k.carried(h)
@@ -217,6 +219,7 @@ func (k *checker) look() {
 		k.leased(h, now)
 		k.vouched(h, now)
 	}
+	k.counted()
 	k.kept()
 	k.suspects()
 	k.patient()

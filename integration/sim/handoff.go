@@ -83,8 +83,8 @@ func (c *client) handOff(h *hold, limit time.Duration) *handoff {
 // adopt calls Adopt with any options, runs body if it gets the lock, and checks the verdict.
 func (c *client) adopt(r *rand.Rand, o *handoff, body func(*hold)) {
 	p, check := c.w.plan, c.w.check
-	k := p.drawCall(r, o.from.resources)
-	k.method, k.reads, k.handoff = byAdopt, false, o
+	k := p.drawCall(r, o.from.Resources())
+	k.method, k.reads, k.handoff, k.permits = byAdopt, false, o, o.from.permits
 	spent, used, expired := o.spent.ago(), o.adopted.ago(), o.expires.ago() // before the call
 	pool := c.pool.Load()
 	err := c.with(always, k, func(h *hold) {

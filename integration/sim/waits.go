@@ -41,6 +41,9 @@ func (k *checker) asks(ctx context.Context, c *client, what call) (answered func
 	if w.fair && k.w.plan.Class == calm {
 		w.blur = c.blur()
 	}
+	if what.permits > 1 {
+		w.backoff = k.searchTime()
+	}
 	shares := what.outer != nil && what.outer.valid(time.Now())
 	if what.method != byTry && what.method != byAdopt && w.limit != noWait && !shares && !c.isStranger() {
 		k.calls[w] = true

@@ -44,6 +44,8 @@ func (c *client) contend(r *rand.Rand) {
 		names = append(names, pick(r, shared), pick(r, shared))[:2+r.IntN(2)]
 	case n == 8:
 		names = []string{pick(r, rare)}
+	case n < 27 && p.Seed%4 == 0: // in few schedules, and there often enough to fill it
+		names = []string{semaphore}
 	}
 	ctx, cancel := context.WithTimeout(c.w.ctx, between(r, p.NodeTimeout/4, 2*p.TTL))
 	defer cancel()
@@ -79,8 +81,8 @@ func (c *client) useFully(r *rand.Rand, h *hold) {
 // nest asks for resources that the call's ctx holds already. The ctx does not end with the outer lock.
 func (c *client) nest(r *rand.Rand, outer *hold) {
 	c.machine.thaw()
-	k := c.w.plan.drawCall(r, outer.resources[r.IntN(len(outer.resources)):])
-	k.outer, k.nested = outer, true
+	k := c.w.plan.drawCall(r, outer.Resources()[r.IntN(len(outer.resources)):])
+	k.outer, k.nested, k.permits = outer, true, outer.permits
 	if outer.reads {
 		k.method, k.reads = pick(r, []method{byLock, byTry}), true
 	}
