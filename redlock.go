@@ -28,7 +28,7 @@ const (
 )
 
 // Pool locks resources by the votes of N independent Redis nodes. Its methods are safe for concurrent use. Make one Pool for a process with
-// New, NewUniversal or Open, share it, and Close it at the end.
+// New, NewUniversal, NewFunc or Open, share it, and Close it at the end.
 type Pool struct {
 	opts       *poolOptions // set by New, then read-only, like the fields below
 	settings   *settingsCache
@@ -65,13 +65,31 @@ func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 }
 
 // NewUniversal is New for plain, Sentinel and cluster clients, in any mix. Each is one node. A Redis Cluster needs version 7, and votes
-// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. Other clients, such as a Ring, are refused.
+// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. A struct that embeds a client counts as that
+// client. Others, such as a Ring or a mock, are refused.
 func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
 		return nil, err
 	}
 	nodes, err := target.FromClients(clients, o.prefix, o.votes)
+	return newPool(nodes, err, o)
+}
+
+// A ClientFunc returns the current client of one node, which the caller still owns. It must be safe for concurrent use, and should
+// return when ctx ends. A pool calls it for each new connection, so it should not make a new client each time.
+type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
+
+// NewFunc is NewUniversal for a service that replaces its clients, for example with each IAM token. A replaced client may be closed.
+//
+// NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients must be of the same kind, and for the
+// same address and database. While a function fails, hangs or returns any other client, its node keeps its connections, but cannot replace them.
+func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := target.FromFuncs(clients, o.prefix, o.votes)
 	return newPool(nodes, err, o)
 }
 
@@ -94,7 +112,7 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 	return newPool(nodes, err, o)
 }
 
-// newPool must be called directly by New, NewUniversal and Open. wrong is their error about the nodes, if any.
+// newPool must be called directly by New, NewUniversal, NewFunc and Open. wrong is their error about the nodes, if any.
 func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
 	if err := checkNodes(nodes, wrong, o); err != nil {
 		return nil, err
@@ -117,11 +135,10 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 		Drift: o.drift, Clock: c, Pool: poolHost{q}})
 	var cluster *node.Cluster
 	for i, t := range nodes {
-		n := node.New(i, t.Options, q.voters, q.events)
-		n.FollowFinder(t.Finder)
+		n := node.New(i, t.Route, q.voters, q.events)
 		if t.Cluster != nil {
 			if i == 0 || t.Cluster != nodes[i-1].Cluster { // a cluster's slots are neighbours
-				cluster = node.NewCluster(t.Cluster, c, o.nodeTimeout)
+				cluster = node.NewCluster(t.Route, c, o.nodeTimeout)
 			}
 			n.FollowSlot(cluster)
 		}

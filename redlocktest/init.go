@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
@@ -49,7 +50,7 @@ func InitUniversal(t testing.TB, prefix string, votes int, clients ...redis.Univ
 	for i, n := range nodes {
 		client, plain := clients[min(i, len(clients)-1)].(*redis.Client)
 		if !plain {
-			client = redis.NewClient(n.Options)
+			client = redis.NewClient(goredis.Connection(n.Options))
 			defer client.Close()
 		}
 		k.clients = append(k.clients, client)

@@ -14,7 +14,7 @@ const checkout = "../.."
 
 var (
 	quick = slices.Concat(delayMutants, libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
-		sentinelMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants, permitMutants)
+		sentinelMutants, clientMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants, permitMutants)
 	all = slices.Concat(quick, initMutants, simulatedDelayMutants,
 		simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
 		simulatedWitnessMutants, simulatedSentinelMutants, simulatedCensusMutants, simulatedMistakeMutants,

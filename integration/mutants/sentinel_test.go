@@ -33,6 +33,8 @@ var sentinelMutants = []mutant{
 var simulatedSentinelMutants = []mutant{
 	{"simulated: lookup: an IP address is never dialled again", onlyNamesLookedUp,
 		check{"integration/sim", simScenario + "virtual-ip", "a majority does not vouch"}},
+	{"simulated: clients: a poll leaves the connections of a replaced client", connectionsOfEachClient,
+		check{"integration/sim", simScenario + "replaced-client", "a majority does not vouch"}},
 	{"simulated: sentinel: the nearest decides", nearestSentinel,
 		check{"integration/sim", simScenario + "stale-sentinel", "a majority does not vouch"}},
 }

@@ -63,7 +63,7 @@ func (c *client) beginWith(guard redlock.Option) {
 	clock.Simulate = c.machine.clocks
 	defer func() { clock.Simulate = nil }()
 	var err error
-	p.Pool, err = redlock.NewUniversal(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
+	p.Pool, err = c.newPool(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
 		redlock.WithQuorum(redlock.AtLeast(c.need)), guard, redlock.WithFailover(c.failover),
 		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(fmt.Sprintf("%s#%d", c.name, len(w.pools))), redlock.WithLogger(nil),
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
@@ -75,6 +75,20 @@ func (c *client) beginWith(guard redlock.Option) {
 	}
 	w.pools = append(w.pools, p)
 	c.pool.Store(p)
+}
+
+func (c *client) newPool(clients []redis.UniversalClient, opts ...redlock.Option) (*redlock.Pool, error) {
+	if !c.rotates {
+		return redlock.NewUniversal(clients, opts...)
+	}
+	var funcs []redlock.ClientFunc
+	for _, l := range c.links[:c.nodes] {
+		funcs = append(funcs, func(context.Context) (redis.UniversalClient, error) {
+			r := c.via(l)
+			return r, r.Close()
+		})
+	}
+	return redlock.NewFunc(funcs, opts...)
 }
 
 func (c *client) polls() bool { return c.index < c.w.plan.Polling }

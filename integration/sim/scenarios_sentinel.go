@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -16,6 +17,7 @@ import (
 var sentinelScenarios = []*scenario{
 	{"virtual-ip", amnesia, unboundedMaster, virtualIP},
 	{"stale-sentinel", amnesia, unboundedMaster, staleSentinel},
+	{"replaced-client", amnesia, unboundedMaster, replacedClient},
 }
 
 // unboundedMaster is a single node without min-replicas-to-write.
@@ -51,6 +53,29 @@ func staleSentinel(s *stage) {
 			SentinelAddrs: []string{"near:26379", "far1:26379", "far2:26379"}})
 	}
 	s.neverDemote(toFirst.old.Store)
+}
+
+// replacedClient gives the holder a new Sentinel client for each connection. It reaches the new master only after that votes.
+func replacedClient(s *stage) {
+	const first, second = "first:6379", "second:6379"
+	var promoted moment
+	s.holder.rotates = true
+	s.holder.via = func(l *link) *redis.Client {
+		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			state := peer.Sentinel{Master: first}
+			switch {
+			case addr == second && promoted.ago() < s.plan.wait()*5/4:
+				return nil, errors.New("no route to " + addr)
+			case addr == first, addr == second:
+				return l.dial(ctx, network, addr)
+			case promoted.ago() >= 0:
+				state = peer.Sentinel{Master: second, Epoch: 1}
+			}
+			return peer.DialSentinel(ctx, func() peer.Sentinel { return state })
+		}
+		return redlock.NewFailoverClient(&redis.FailoverOptions{MasterName: "locks", Dialer: dial, SentinelAddrs: []string{"sentinel:26379"}})
+	}
+	s.neverDemote(func(*process) { promoted.in(0) })
 }
 
 // neverDemote promotes a replica that lacks the holder's key. The old master keeps its connections and accepts writes, while a rival

@@ -61,7 +61,19 @@ const sentinelAddr, masterName = "10.9.0.1:26379", "locks"
 type clientKind struct {
 	options   func(addr string) any // a pointer to them
 	inCluster bool
+	replaced  bool // each connection gets another client, in a wrapper
 	client    func(t *testing.T, options any) redis.UniversalClient
+}
+
+func (k clientKind) pool(t *testing.T, options any, opts ...Option) (*Pool, error) {
+	if !k.replaced {
+		return NewUniversal([]redis.UniversalClient{k.client(t, options)}, opts...)
+	}
+	return NewFunc([]ClientFunc{func(context.Context) (redis.UniversalClient, error) {
+		fresh := reflect.New(reflect.TypeOf(options).Elem()) // a ClusterClient keeps the pointer, and writes to it
+		fresh.Elem().Set(reflect.ValueOf(options).Elem())
+		return struct{ redis.UniversalClient }{k.client(t, fresh.Interface())}, nil
+	}}, opts...)
 }
 
 func failoverOptions(string) any {
@@ -117,6 +129,17 @@ var clientKinds = map[string]clientKind{
 			return []redis.ClusterSlot{{End: peer.Slots - 1, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil
 		}}
 	}},
+}
+
+// replaceableKinds are the clientKinds that are clients.
+var replaceableKinds = []string{"plain", "failover", "our failover", "cluster", "ClusterSlots"}
+
+func init() {
+	for _, name := range replaceableKinds {
+		k := clientKinds[name]
+		k.replaced = true
+		clientKinds["replaced "+name] = k
+	}
 }
 
 type fields map[string]any
@@ -212,7 +235,7 @@ func (k clientKind) connect(t *testing.T, fs fields) (toMaster, toSentinel strin
 		}}, nil
 	}}.set(options)
 
-	p, err := NewUniversal([]redis.UniversalClient{k.client(t, options)}, WithLogger(nil))
+	p, err := k.pool(t, options, WithLogger(nil))
 	require.NoError(t, err)
 	defer p.Close()
 	_, err = lockWithin(p, 2*time.Minute)
@@ -250,6 +273,8 @@ func TestEveryHonouredOptionShowsOnTheWire(t *testing.T) {
 			return "joe", word, nil
 		}}},
 		"StreamingCredentialsProvider": {master: login, fields: fields{"StreamingCredentialsProvider": &tokenStream{token: word}}},
+		"AuthEmptyPassword":            {fields: fields{"Username": word, "AuthEmptyPassword": true}, master: word},
+		"SentinelAuthEmptyPassword":    {fields: fields{"SentinelUsername": word, "SentinelAuthEmptyPassword": true}, sentinel: word},
 		"NewClient": {master: word, fields: fields{"NewClient": func(o *redis.Options) *redis.Client {
 			o.Password = word
 			return redis.NewClient(o)
@@ -303,7 +328,7 @@ func TestEveryKindOfClientUsesItsTLSConfig(t *testing.T) {
 			if _, ok := options.(*redis.ClusterOptions); ok {
 				want = strings.ReplaceAll(addr, ":", "-") + "." + want
 			}
-			p, err := NewUniversal([]redis.UniversalClient{k.client(t, options)}, patient...)
+			p, err := k.pool(t, options, patient...)
 			require.NoError(t, err)
 			defer p.Close()
 			_, err = p.TryLock(bg, "a")
@@ -336,8 +361,10 @@ func TestReplacedAndIgnoredOptionsChangeNothing(t *testing.T) {
 					hostile[f.Name] = value
 				}
 			}
-			delete(hostile, "MinIdleConns") // the user's client itself would connect
-			if name == "failover" {         // go-redis panics at these
+			delete(hostile, "MinIdleConns") // with these, the user's client itself would connect, or be busy
+			delete(hostile, "PipelineMinIdleConns")
+			delete(hostile, "ConnMaxLifetimeReapInterval")
+			if strings.TrimPrefix(name, "replaced ") == "failover" { // go-redis panics at these
 				delete(hostile, "RouteByLatency")
 				delete(hostile, "RouteRandomly")
 			}

@@ -77,10 +77,10 @@ func (b *splitBrain) pool(t *testing.T, kind string, opts ...Option) *Pool {
 		b.do(func() { spans = []redis.ClusterSlot{{Nodes: []redis.ClusterNode{{Addr: b.master.Name}}}} })
 		return spans, nil
 	}}.set(options)
-	if kind != "failover" { // go-redis would race on its own fields
+	if kind != "failover" && kind != "replaced failover" { // go-redis would race on its own fields
 		fields{"SentinelAddrs": threeSentinels}.set(options)
 	}
-	p, err := NewUniversal([]redis.UniversalClient{clientKinds[kind].client(t, options)}, append(opts, WithLogger(nil))...)
+	p, err := clientKinds[kind].pool(t, options, append(opts, WithLogger(nil))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
@@ -89,7 +89,10 @@ func (b *splitBrain) pool(t *testing.T, kind string, opts ...Option) *Pool {
 // requireOneOwner replaces the master under a held lock, and lets a rival ask its successor.
 func requireOneOwner(t *testing.T, ps Peers, kind string, mishap func(*splitBrain)) {
 	b := newSplitBrain(ps)
-	p := b.pool(t, kind)
+	b.requireOneOwner(t, b.pool(t, kind), mishap)
+}
+
+func (b *splitBrain) requireOneOwner(t *testing.T, p *Pool, mishap func(*splitBrain)) {
 	l := mustLock(t, p)
 	b.promote(mishap)
 	rival := poolOf(t, []*redis.Options{{Addr: b.next.Name, Dialer: b.next.Dial}}, WithLogger(nil))

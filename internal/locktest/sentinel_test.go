@@ -30,7 +30,7 @@ func TestAPoolLeavesAMasterThatIsCutOffWithAMinorityOfSentinels(t *testing.T) {
 }
 
 func TestAPoolLeavesAMasterWhoseSuccessorItCannotReach(t *testing.T) {
-	for _, kind := range []string{"Sentinel URL", "ClusterSlots"} {
+	for _, kind := range []string{"Sentinel URL", "ClusterSlots", "replaced our failover", "replaced ClusterSlots"} {
 		runOnPeers(t, kind, 2, func(t *testing.T, ps Peers) {
 			requireOneOwner(t, ps, kind, func(b *splitBrain) { b.failing = math.MaxInt })
 		})

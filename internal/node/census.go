@@ -8,16 +8,15 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
 )
 
 // censusTransport carries the questions of a census. It implements cluster.Transport.
 type censusTransport struct {
-	description *cluster.Description // read-only, like the next two
-	timeout     time.Duration
-	patience    time.Duration // of the census
+	route    Route // read-only, like the next two
+	timeout  time.Duration
+	patience time.Duration // of the census
 
 	kept     keptConns
 	strays   strays
@@ -76,9 +75,9 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
 }
 
-func (t *censusTransport) ticketFor(ctx context.Context, addr string) (_ ticket, err error) {
+func (t *censusTransport) ticketFor(ctx context.Context, r Route, addr string) (_ ticket, err error) {
 	defer recoverReply(&err)
-	return credentials(ctx, ClientOptions(t.description.Options(addr), t.timeout), &t.strays)
+	return credentials(ctx, ClientOptions(r.Cluster.Options(addr), t.timeout), &t.strays)
 }
 
 // censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
@@ -86,10 +85,16 @@ func (t *censusTransport) censusTicket(ctx context.Context, addr string) (ticket
 	limit, start := min(defaultDialTimeout+time.Duration(t.slowness.Load()), slowestProvider), time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	pass, err := outlast(limited, &t.strays, t.timeout, func() (ticket, error) { return t.ticketFor(limited, addr) })
-	if ctx.Err() == nil {
-		t.slowness.Store(int64(time.Since(start)))
+	defer func() {
+		if ctx.Err() == nil {
+			t.slowness.Store(int64(time.Since(start)))
+		}
+	}()
+	route, err := t.route.current(limited, &t.strays, t.timeout)
+	if err != nil {
+		return ticket{}, err
 	}
+	pass, err := outlast(limited, &t.strays, t.timeout, func() (ticket, error) { return t.ticketFor(limited, route, addr) })
 	if err != nil && limited.Err() != nil {
 		err = reasonNoCredentials
 	}

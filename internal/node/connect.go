@@ -22,10 +22,11 @@ type dialing struct {
 	ctx    context.Context // ends it
 	cancel context.CancelFunc
 	slots  dialers
+	route  func(context.Context) (Route, error)
 	done   chan dialed   // the first connection that works, or why there is none
 	until  time.Duration // from then on the node counts as out of reach; monotonic since the epoch
 
-	hasCredentials atomic.Bool // a try has got that far
+	hasClient, hasCredentials atomic.Bool // a try has got that far
 }
 
 type dialed struct {
@@ -77,7 +78,7 @@ func (n *Node) awaitConn() error {
 	late, cancel := overtime.WithTimeout(context.Background(), n.timeout, overtime.ForConnection)
 	defer cancel()
 	if n.dialing == nil {
-		n.dialing = n.dialInBackground(n.dialers)
+		n.dialing = n.dialInBackground(n.dialers, n.currentRoute)
 	}
 	for {
 		select {
@@ -118,6 +119,9 @@ func (n *Node) givenUp() <-chan time.Time {
 
 // whyLate is the reason of a dial that has taken too long.
 func (n *Node) whyLate(d *dialing) error {
+	if n.route.Current != nil && !d.hasClient.Load() {
+		return ErrNoClient
+	}
 	if hasProvider(n.opts) && !d.hasCredentials.Load() {
 		return reasonNoCredentials
 	}
@@ -135,9 +139,9 @@ func (n *Node) isDispensable() bool {
 func (n *Node) isConnecting() bool { return n.dialing != nil && n.clock.Mono() < n.dialing.until }
 
 // dialInBackground starts the goroutines that make a connection. They end with their dialers; finish cancels them and waits.
-func (n *Node) dialInBackground(slots dialers) *dialing {
+func (n *Node) dialInBackground(slots dialers, route func(context.Context) (Route, error)) *dialing {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
+	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, route: route, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
 	eachTry := n.timeout + connectTrips*min(time.Duration(n.distance.Load()), n.timeout)
 	go d.dialer(func() {
 		// A packet that was lost while the node was out of reach is sent again only after seconds. So from a node timeout on a
@@ -195,15 +199,20 @@ func (d *dialing) deliver(r dialed) {
 func (n *Node) try(d *dialing, forCredentials, forConn time.Duration, dials func()) dialed {
 	ctx, cancel := context.WithTimeout(d.ctx, forCredentials)
 	defer cancel()
+	route, err := d.route(ctx)
+	if err != nil {
+		return dialed{err: err}
+	}
+	d.hasClient.Store(true)
 	at, err := n.locate(ctx, d)
 	if err != nil {
 		return dialed{err: err}
 	}
-	opts, err := n.find(ctx, d)
+	opts, err := n.find(ctx, d, route)
 	if err != nil {
 		return dialed{err: err}
 	}
-	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.ticketFor(ctx, opts, at) })
+	pass, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (ticket, error) { return n.ticketFor(ctx, route, opts, at) })
 	if err != nil {
 		return dialed{err: err}
 	}

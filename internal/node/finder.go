@@ -12,27 +12,24 @@ type Finder struct {
 	Options func(addr string) *redis.Options // the result is read-only
 }
 
-// FollowFinder makes the node ask f before each connection, unless f is nil. Call it before Run.
-func (n *Node) FollowFinder(f *Finder) { n.finder = f }
-
 // find returns the options for the next connection, within the dial timeout.
-func (n *Node) find(ctx context.Context, d *dialing) (*redis.Options, error) {
-	if n.finder == nil {
-		return n.opts, nil
+func (n *Node) find(ctx context.Context, d *dialing, r Route) (*redis.Options, error) {
+	if r.Finder == nil {
+		return ClientOptions(r.Options, n.timeout), nil
 	}
 	d.hasCredentials.Store(true) // a delay is no proof that they are missing
 	ctx, cancel := context.WithTimeout(ctx, n.opts.DialTimeout)
 	defer cancel()
 	found, err := outlast(ctx, &n.strays, n.opts.DialTimeout, func() (_ ticket, err error) {
 		defer recoverReply(&err)
-		addr, err := n.finder.Addr(ctx)
+		addr, err := r.Finder.Addr(ctx)
 		if err != nil {
 			return ticket{}, defused(err)
 		}
 		if last := n.lookup.found.Swap(addr); last != nil && last != addr {
 			n.Abort() // the old master is replaced, even if we cannot reach the new one
 		}
-		return ticket{opts: ClientOptions(n.finder.Options(addr), n.timeout)}, nil
+		return ticket{opts: ClientOptions(r.Finder.Options(addr), n.timeout)}, nil
 	})
 	return found.opts, err
 }

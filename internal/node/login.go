@@ -74,7 +74,7 @@ func credentials(ctx context.Context, opts *redis.Options, s *strays) (_ ticket,
 	case err != nil && ctx.Err() != nil:
 		return ticket{}, reasonNoCredentials
 	case err != nil:
-		return ticket{}, reason.Text("its credentials provider failed: " + err.Error())
+		return ticket{}, "its credentials provider failed: " + reason.OfCallback(err.Error())
 	}
 	o.StreamingCredentialsProvider, o.CredentialsProviderContext, o.CredentialsProvider = nil, nil, nil
 	return ticket{&o, l}, nil

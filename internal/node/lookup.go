@@ -34,6 +34,7 @@ type lookup struct {
 	failed  bool          // the last one has reached no server
 
 	found atomic.Value // the address that the finder gave last; dialers use it
+	route lookupRoute  // likewise for dialers
 }
 
 // followName starts a lookup if one is due, or acts on its result. It never waits, and needs no timer: a connected node reads its
@@ -48,7 +49,7 @@ func (n *Node) followName() {
 	}
 	if l.dialing == nil {
 		if n.lookupDue() {
-			l.last, l.dialing = n.clock.Mono(), n.dialInBackground(n.dialers)
+			l.last, l.dialing = n.clock.Mono(), n.dialInBackground(n.dialers, n.latestRoute)
 		}
 		return
 	}

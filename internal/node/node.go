@@ -31,8 +31,8 @@ type Node struct {
 	name        string // address without credentials
 	opts        *redis.Options
 	slot        protocol.Slot
-	cluster     *Cluster      // nil for a standalone server; set by FollowSlot
-	finder      *Finder       // nil if the dialer alone leads to the server; set by FollowFinder
+	cluster     *Cluster // nil for a standalone server; set by FollowSlot
+	route       Route
 	timeout     time.Duration // of every exchange, and between probes
 	clock       clock.Clock
 	maxClockAge time.Duration // how old a reading of the clock may grow
@@ -109,8 +109,9 @@ type Node struct {
 }
 
 // New makes node i of vs. Start Run next.
-func New(i int, client *redis.Options, vs *voters.Voters, ev Events) *Node {
-	return &Node{index: i, name: vs.Nodes[i], opts: ClientOptions(client, vs.Timeout), slot: vs.Slot(i), timeout: vs.Timeout, clock: vs.Clock,
+func New(i int, r Route, vs *voters.Voters, ev Events) *Node {
+	return &Node{index: i, name: vs.Nodes[i], route: r, opts: ClientOptions(r.Options, vs.Timeout),
+		slot: vs.Slot(i), timeout: vs.Timeout, clock: vs.Clock,
 		events: ev, maxClockAge: vs.MaxClockAge(), arrears: new(Arrears), voters: vs, voter: vs.Voter(i), state: vs.Keys.State(),
 		wake: make(chan struct{}, 1), ended: make(chan struct{}),
 		dialers: make(dialers, maxDialers), subscribers: make(dialers, maxDialers), visitors: make(dialers, maxDialers),

@@ -89,7 +89,7 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, Timeout: timeout,
 		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
-	n := New(0, opts, vs, nobody{})
+	n := New(0, Route{Options: opts}, vs, nobody{})
 	go n.Run()
 	t.Cleanup(func() {
 		n.Close(n.clock.Mono() + 2*timeout)

@@ -29,7 +29,7 @@ type Session struct {
 
 // Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so does ctx; not the session.
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
-	d := n.dialInBackground(n.visitors)
+	d := n.dialInBackground(n.visitors, n.currentRoute)
 	defer d.cancel()
 	late, cancel := overtime.WithTimeout(context.Background(), n.opts.DialTimeout, overtime.ForConnection)
 	defer cancel()

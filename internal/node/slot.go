@@ -19,10 +19,10 @@ type Cluster struct {
 }
 
 // NewCluster makes a Cluster. It sends nothing yet, and keeps connections only while a node follows one of its slots.
-func NewCluster(d *cluster.Description, c clock.Clock, timeout time.Duration) *Cluster {
+func NewCluster(r Route, c clock.Clock, timeout time.Duration) *Cluster {
 	const mostPatience = 500 * time.Millisecond // a census beside a frozen master must fit into a dial timeout, however long the node timeout is
-	t := &censusTransport{description: d, timeout: timeout, patience: min(timeout, mostPatience)}
-	return &Cluster{cluster.NewLocator(d, t, c, t.patience), t}
+	t := &censusTransport{route: r, timeout: timeout, patience: min(timeout, mostPatience)}
+	return &Cluster{cluster.NewLocator(r.Cluster, t, c, t.patience), t}
 }
 
 // FollowSlot makes the node connect to its slot's master. Call it before Run.
@@ -60,11 +60,11 @@ func (n *Node) witnessed(ctx context.Context, at cluster.Location, inspection []
 }
 
 // ticketFor returns what to connect with to the server that locate has found.
-func (n *Node) ticketFor(ctx context.Context, opts *redis.Options, at cluster.Location) (ticket, error) {
+func (n *Node) ticketFor(ctx context.Context, r Route, opts *redis.Options, at cluster.Location) (ticket, error) {
 	if n.cluster == nil {
 		return credentials(ctx, opts, &n.strays)
 	}
-	return n.cluster.transport.ticketFor(ctx, at.Addr)
+	return n.cluster.transport.ticketFor(ctx, r, at.Addr)
 }
 
 // censusPause is the least time between two looks at the census.

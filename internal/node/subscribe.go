@@ -39,7 +39,7 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 
 func (n *Node) listen(ctx context.Context, channel string, ready func(), message func(text string)) error {
 	// 1. Connect, in the same way as for requests.
-	d := n.dialInBackground(n.subscribers)
+	d := n.dialInBackground(n.subscribers, n.currentRoute)
 	defer d.cancel()
 	var c *conn
 	var server protocol.ServerID

@@ -4,19 +4,33 @@ import (
 	"context"
 	"net"
 	"sync"
+
+	"github.com/redis/go-redis/v9"
 )
 
-// connections are those to the master that the Sentinels named last. They end with its term, for a client that cannot reach the
+// Connections are those to the master that the Sentinels named last. They end with its term, for a client that cannot reach the
 // successor would otherwise keep using them.
-type connections struct {
+type Connections struct {
 	mu     sync.Mutex // guards the fields below
 	master string
 	term   context.Context // nil before the first poll
 	end    context.CancelFunc
 }
 
+type connectionsKey struct{}
+
+// Adopt returns a copy of o. If o is from Options, the copy's dialer adds its connections to cs. So the poll of a client also ends the
+// connections of the clients that it has replaced.
+func (cs *Connections) Adopt(o *redis.Options) *redis.Options {
+	adopted := *o
+	adopted.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return o.Dialer(context.WithValue(ctx, connectionsKey{}, cs), network, addr)
+	}
+	return &adopted
+}
+
 // keepOnly closes the connections unless they lead to this master, which may be "". track adds a new connection to it.
-func (cs *connections) keepOnly(master string) (track func(net.Conn) net.Conn) {
+func (cs *Connections) keepOnly(master string) (track func(net.Conn) net.Conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.term != nil && cs.master != master {

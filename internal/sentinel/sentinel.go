@@ -40,11 +40,12 @@ func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password
 	if g.DialTimeout <= 0 {
 		g.DialTimeout = defaultDialTimeout
 	}
-	open := new(connections)
+	own := new(Connections)
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		g := g
 		g.SentinelUsername, g.SentinelPassword = login()
-		return g.dialMaster(ctx, open)
+		shared, _ := ctx.Value(connectionsKey{}).(*Connections)
+		return g.dialMaster(ctx, cmp.Or(shared, own))
 	}
 	name := g.MasterName
 	if len(g.SentinelAddrs) > 0 {
@@ -56,10 +57,16 @@ func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password
 	return master
 }
 
+// MasterName returns the master's name if o is from Options.
+func MasterName(o *redis.Options) (name string, ok bool) {
+	name, _, ok = strings.Cut(o.Addr, "@")
+	return name, ok && o.Network == "tcp" && !strings.Contains(name, ":") // or it is a socket's path, or a login before an address
+}
+
 // group is a master and the Sentinels that watch it.
 type group struct{ redis.FailoverOptions }
 
-func (g *group) dialMaster(ctx context.Context, open *connections) (net.Conn, error) {
+func (g *group) dialMaster(ctx context.Context, open *Connections) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.DialTimeout)
 	defer cancel()
 	p, decided := g.poll(ctx)

@@ -27,13 +27,13 @@ func ofCluster(o *redis.ClusterOptions) (Target, error) {
 	if o.ClusterSlots != nil {
 		shared, finder := sharedOptions(o, sentinel.FailoverAddr), &node.Finder{Addr: rescuedMaster(o), Options: each.get}
 		shared.Dialer = dialFound(finder.Options, finder.Addr)
-		return Target{Options: withDefaults(&shared), Finder: finder}, nil
+		return Target{Route: node.Route{Options: withDefaults(&shared), Finder: finder}}, nil
 	}
 	if len(o.Addrs) == 0 {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
 	}
 	shared := sharedOptions(o, o.Addrs[0])
-	t := Target{Options: withDefaults(&shared)}
+	t := Target{Route: node.Route{Options: withDefaults(&shared)}}
 	t.Cluster = &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get, DialTimeout: t.Options.DialTimeout}
 	return t, nil
 }
@@ -44,7 +44,7 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 	for vote := range votes {
 		t.Cluster.Slots = append(t.Cluster.Slots, protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number)
 	}
-	masters := node.NewCluster(t.Cluster, clock.New(), patience)
+	masters := node.NewCluster(t.Route, clock.New(), patience)
 	for vote := range votes {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
 		o.Addr += " slot " + strconv.Itoa(slot.Number)
@@ -52,7 +52,9 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 			at, err := masters.Locate(ctx, slot.Number, cluster.Query{})
 			return at.Addr, err
 		})
-		all = append(all, Target{Identity: t.Identity, Options: &o, Slot: slot, Cluster: t.Cluster})
+		one := t
+		one.Options, one.Slot = &o, slot
+		all = append(all, one)
 	}
 	return all
 }

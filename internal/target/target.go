@@ -4,12 +4,10 @@ package target
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"slices"
 	"strconv"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/nodeurl"
@@ -20,55 +18,60 @@ import (
 
 // Target is one node.
 type Target struct {
-	Name     string         // for messages: it tells the nodes apart, and has no credentials
-	Identity string         // equal for the nodes of two pools that use the same client or address
-	Options  *redis.Options // with go-redis' defaults filled in. Its dialer leads to the node's present master; read-only
-
-	// Of a hash slot. A pool connects by Cluster, not by Options.
-	Slot    protocol.Slot
-	Cluster *cluster.Description
-
-	// Of a standalone master that a callback names. A pool connects by it, not by Options.
-	Finder *node.Finder
+	Name     string        // for messages: it tells the nodes apart, and has no credentials
+	Identity string        // equal for the nodes of two pools that use the same client or address
+	Slot     protocol.Slot // of a hash slot
+	node.Route
 }
 
 // FromClients returns the nodes of a user's clients. votes is WithClusterVotes; 0 if it is not set.
 func FromClients(clients []redis.UniversalClient, prefix string, votes int) (all []Target, err error) {
 	for i, c := range clients {
-		if v := reflect.ValueOf(c); c == nil || v.Kind() == reflect.Pointer && v.IsNil() {
-			return nil, reason.Format("client %d of %d is nil", i+1, len(clients))
-		}
-		var t Target
-		switch c := c.(type) {
-		case given:
+		if c, ok := c.(given); ok {
 			all = append(all, c.Target)
 			continue
-		case interface{ Options() *redis.Options }:
-			t = Target{Options: c.Options(), Identity: fmt.Sprintf("%p", c.Options())} // an address may mean anything to its dialer
-			if t.Options.Addr == sentinel.FailoverAddr {
-				t.Options = sentinel.OfClient(t.Options)
-			}
-		case interface{ Options() *redis.ClusterOptions }:
-			t, err = ofCluster(c.Options())
-			t.Identity = fmt.Sprintf("%p", c.Options())
-		default:
-			err = reason.Format("a %T cannot be a node: give a *redis.Client for each server, a FailoverClient or a *redis.ClusterClient", c)
 		}
+		inner, err := goredis.Unwrap(c)
+		if err != nil {
+			return nil, reason.Format("client %d of %d is %v", i+1, len(clients), err)
+		}
+		t, err := ofClient(inner)
 		if err != nil {
 			return nil, reason.Format("client %d of %d: %v", i+1, len(clients), err)
 		}
-		if t.Options.Addr == sentinel.FailoverAddr { // go-redis hides the master's name
-			t.Options.Addr = "master-of-client-" + strconv.Itoa(i+1)
+		if all, err = appendClient(all, t); err != nil {
+			return nil, err
 		}
-		if j := slices.IndexFunc(all, func(other Target) bool { return other.Identity == t.Identity }); j >= 0 {
-			return nil, reason.Format("clients %d and %d are the same: one server must not vote twice", j+1, i+1)
-		}
-		all = append(all, t)
 	}
 	if len(all) > 0 && all[0].Name != "" { // they are from AsClients
 		return all, nil
 	}
 	return finish(all, prefix, votes)
+}
+
+// ofClient returns a client as one entry of a list. Its identity is no address, which may mean anything to its dialer.
+func ofClient(c goredis.Client) (t Target, err error) {
+	switch {
+	case c.Cluster != nil:
+		t, err = ofCluster(c.Cluster)
+	case c.Server.Addr == sentinel.FailoverAddr:
+		t.Options = sentinel.OfClient(c.Server)
+	default:
+		t.Options = c.Server
+	}
+	t.Identity = fmt.Sprintf("%p %p", c.Server, c.Cluster)
+	return t, err
+}
+
+// appendClient adds the entry of the next client, unless the list has that client.
+func appendClient(all []Target, t Target) ([]Target, error) {
+	if t.Options.Addr == sentinel.FailoverAddr { // go-redis hides the master's name
+		t.Options.Addr = "master-of-client-" + strconv.Itoa(len(all)+1)
+	}
+	if i := slices.IndexFunc(all, func(other Target) bool { return other.Identity == t.Identity }); i >= 0 {
+		return nil, reason.Format("clients %d and %d are the same: one server must not vote twice", i+1, len(all)+1)
+	}
+	return append(all, t), nil
 }
 
 // FromURLs returns the nodes of a list. votes is WithClusterVotes; 0 if it is not set.

@@ -1,0 +1,95 @@
+package goredis
+
+import (
+	"reflect"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Client is the options of a user's client. Exactly one pointer is set. All wrappers of a client give an equal value.
+type Client struct {
+	Server  *redis.Options // also of a failover client
+	Cluster *redis.ClusterOptions
+}
+
+// maxWrappers ends the search in a wrapper that contains itself.
+const maxWrappers = 32
+
+const (
+	errNil     = reason.Text("nil")
+	forTesting = "in a test, give the pool the clients of redlocktest.Start"
+)
+
+// Unwrap returns the options of c, or of the client that c embeds at any depth. Its error completes the sentence "the client is ...".
+func Unwrap(c redis.UniversalClient) (Client, error) {
+	v := reflect.ValueOf(c)
+	if c == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+		return Client{}, errNil
+	}
+	for range maxWrappers {
+		found, err := optionsOf(v)
+		switch {
+		case err != nil:
+			return Client{}, reason.Format("a %T whose embedded client is nil: set it, or, %s", c, forTesting)
+		case found.isMock():
+			return Client{}, reason.Text("a mock of redismock, which cannot answer a pool's own connections: " + forTesting)
+		case found != Client{}:
+			return found, nil
+		}
+		inner := embeddedClients(reflect.Indirect(v))
+		if len(inner) != 1 {
+			break
+		}
+		v = inner[0]
+	}
+	return Client{}, reason.Format("a %T, which cannot be a node: give a *redis.Client for each server, a FailoverClient, a *redis.ClusterClient, "+
+		"or a struct that embeds exactly one of them", c)
+}
+
+// optionsOf calls v's method Options. It returns the zero Client if there is none, and errNil if a nil is in the way.
+func optionsOf(v reflect.Value) (found Client, err error) {
+	defer func() {
+		if recover() != nil { // the method was promoted through a nil pointer
+			err = errNil
+		}
+	}()
+	switch {
+	case !reflect.Indirect(v).IsValid():
+		return Client{}, errNil
+	case v.Kind() == reflect.Pointer: // reflect calls no method behind an embedded type whose name is unexported
+		v = reflect.NewAt(v.Type().Elem(), v.UnsafePointer())
+	case !v.CanInterface():
+		return Client{}, nil
+	}
+	switch c := v.Interface().(type) {
+	case interface{ Options() *redis.Options }:
+		found.Server = c.Options()
+	case interface{ Options() *redis.ClusterOptions }:
+		found.Cluster = c.Options()
+	}
+	return found, nil
+}
+
+// embeddedClients returns the values of v's embedded fields that have the commands of Redis. A named field may be any other client.
+func embeddedClients(v reflect.Value) (clients []reflect.Value) {
+	commands := reflect.TypeFor[interface{ Pipeline() redis.Pipeliner }]()
+	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
+		switch f := v.Type().Field(i); {
+		case !f.Anonymous, !f.Type.Implements(commands) && !reflect.PointerTo(f.Type).Implements(commands):
+		case f.Type.Kind() == reflect.Interface:
+			clients = append(clients, v.Field(i).Elem())
+		default:
+			clients = append(clients, v.Field(i))
+		}
+	}
+	return clients
+}
+
+// isMock recognises the clients of github.com/go-redis/redismock. They are real clients without an address of their own, and with a
+// number of retries at which go-redis sends nothing. A pool would lock on whatever listens at the default address.
+func (c Client) isMock() bool {
+	const sendsNothing, defaultAddr = -2, "localhost:6379"
+	return c.Server != nil && c.Server.MaxRetries == sendsNothing && c.Server.Addr == defaultAddr ||
+		c.Cluster != nil && c.Cluster.MaxRedirects == sendsNothing && len(c.Cluster.Addrs) == 0
+}
