@@ -1,8 +1,10 @@
 # The modules of this repository: what users get, and what only its tests need.
 MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
+# The oldest Go and go-redis that users may have. vet refuses an API that is newer than the go line of go.mod.
+FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -52,6 +54,12 @@ test-race:
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
+test-newest: ## the quick tests of clients with the newest go-redis; make test has the oldest
+	.ci/versions newest
+
+test-oldest: ## some tests of clients on real servers with the oldest go-redis; test-servers has the newest
+	.ci/versions oldest
+
 verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
 		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace compat
@@ -67,6 +75,8 @@ install-check: ## go get and go install the last commit outside the checkout, fr
 
 lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module; cross-builds what users get for macOS and Windows
 	@! grep -nE '^(replace|exclude)' go.mod || { echo "go install .../cmd/redlock@latest refuses a module with these lines"; exit 1; }
+	@for m in . otel; do test "$$(go -C $$m list -m -f '{{.Version}}' go github.com/redis/go-redis/v9 | xargs)" = "$(FLOORS)" || \
+		{ echo "$$m/go.mod must require Go and go-redis $(FLOORS): take an older version of what has raised them"; exit 1; }; done
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
 	@for m in $(MODULES); do echo "lint $$m"; \
 		(cd $$m && go vet ./... && go run $(STATICCHECK) ./... && go mod tidy -diff) || exit 1; done

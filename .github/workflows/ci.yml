@@ -23,6 +23,7 @@ jobs:
           - test RACE=1
           - test-servers SHORT=1
           - test-sim
+          - test-newest test-oldest
           - compat SHORT=1
           - lint vuln install-check
     steps:
@@ -34,3 +35,17 @@ jobs:
         with:
           target: ${{ matrix.target }}
           cache: ci-${{ strategy.job-index }}
+
+  oldest-go: # the jobs above use the Go of integration/go.mod
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    env:
+      GOTOOLCHAIN: local
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.25"
+      - run: go test -short -timeout 25m ./... && go -C otel test -short ./...
