@@ -36,7 +36,7 @@ var orderMutants = []mutant{
 		one("internal/waiting/reserve.go", "		l.forgetOffers(ls, now)\n", ""),
 		check{"internal/waiting", "TestOffersOfAKeyThatWasGivenUpBeginNoRound/one that came just before", "both asks"}},
 	{"a MultiLock that yields counts new offers of its other keys",
-		one("internal/waiting/wake.go", "if l.yielded && !l.calls[0].asking {", "if false {"),
+		one("internal/waiting/wake.go", "if !l.keepsAllPlaces() && !l.calls[0].asking {", "if false {"),
 		check{"internal/waiting", "TestOffersOfAKeyThatWasGivenUpBeginNoRound/those that were on their way", "both asks"}},
 	{"a MultiLock keeps to its first key after a tie",
 		one("obstacle.go", "first > others", "first >= others"),
