@@ -8,7 +8,7 @@ const (
 // fencesqlMutants are killed on a fake driver, in milliseconds.
 var fencesqlMutants = []mutant{
 	{"fencesql takes a read lock for a write lock",
-		one("fencesql/claim.go", "l.Reads() || ", ""),
+		one("fencesql/claim.go", "!l.Reads() && ", ""),
 		check{fencesql, "TestTxRefusesAContextWithoutAWriteLock", "pass the ctx that Pool.Do gives"}},
 	{"fencesql runs without a lock",
 		one("fencesql/claim.go", "len(holders) == 0", "false"),

@@ -18,7 +18,7 @@ var permitMutants = []mutant{
 		one("adopt.go", "t.permits = from.permits", "t.permits = 0"),
 		check{locktest, "TestAnAdoptedPermitStaysThatPermit", "adopted.Permits()"}},
 	{"permits: fencesql takes one for a write lock",
-		one("fencesql/claim.go", " || l.Permits() > 0", ""),
+		one("fencesql/claim.go", " && l.Permits() == 0", ""),
 		check{"fencesql", "TestAPermitIsNoWriteLock", "nor does a permit"}},
 	{"permits: a search ends with its guess",
 		one("internal/permit/search.go", "if !isTaken(s.guess()) {", "if !isTaken(s.guess()) || true {"),

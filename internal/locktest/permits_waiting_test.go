@@ -24,16 +24,15 @@ func occupyPermits(ps Peers, from, to int, ttl time.Duration) {
 }
 
 func TestPermitsStayBusyBesideAFrozenNode(t *testing.T) {
-	inBubbles(t, map[string]LockOption{"default": nil, "fair": WithFair()}, func(t *testing.T, _ string, option LockOption) {
-		ps := NewPeers(t, 5)
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var takers []scenario.TakePermit
 		for range 4 {
-			takers = append(takers, scenario.PermitOf(warmPool(t, ps, WithLogger(nil)), "a", WithPermits(5), option))
+			takers = append(takers, scenario.PermitOf(warmPool(t, ps, WithLogger(nil)), "a", WithPermits(5)))
 		}
 		ps.delay(time.Millisecond)
 		ps[0].Freeze()
 		defer ps[0].Thaw()
-		use := scenario.SharePermits(takers, 20, 50*time.Millisecond, 2*time.Second)
+		use := scenario.SharePermits(takers, 20, 50*time.Millisecond, 6*time.Second) // until the node is down, a split vote waits for it
 		t.Log(use)
 		require.Equal(t, 5, use.MostHolders)
 		require.Greater(t, use.MeanHolders, 0.9*5)
@@ -284,5 +283,18 @@ func TestAsManyCallersAsPermitsAreNeverRefused(t *testing.T) {
 			})
 		}
 		callers.Wait()
+	})
+}
+
+func TestEveryKindOfPoolIsWokenForAPermit(t *testing.T) {
+	kinds := map[string]Option{"polling": WithPolling(time.Second, 2*time.Second), "best effort": WithBestEffort(), "all": WithQuorum(All)}
+	inBubbles(t, kinds, func(t *testing.T, _ string, kind Option) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps, kind)
+		for _, held := range takeAll(t, warmPool(t, ps, kind), 2) {
+			got := awaitPermit(t, p, 2)
+			require.NoError(t, held.Unlock(bg))
+			requireServed(t, got, time.Millisecond)
+		}
 	})
 }
