@@ -49,7 +49,8 @@ func TestSwitchingAThrottledProcessGetsItsLocks(t *testing.T) {
 		"cluster_with_TLS": {func(t *testing.T) (_, _ []string) {
 			c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, TLS: true})
 			redlocktest.InitUniversal(t, "lock:", 1, c.NewClient())
-			return []string{c.URL(1)}, []string{"SSL_CERT_FILE=" + c.CAFile()}
+			// To parse the system's certificates would take the child longer than go-redis' dialer waits.
+			return []string{c.URL(1)}, []string{"SSL_CERT_FILE=" + c.CAFile(), "SSL_CERT_DIR=" + t.TempDir()}
 		}, lockByURLs},
 		"silent_server": {func(t *testing.T) (_, _ []string) { return start(t, 1).URLs(), nil }, timeOut},
 	} {
