@@ -2,17 +2,19 @@ package move
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
 )
 
-// This file has the three steps of docs/migration.md: the locks of a service on redsync, on both libraries, and on this one.
+// This file has the code of docs/migration.md.
 
-// OldLocks is step 1.
+// OldLocks is what the service starts with.
 type OldLocks struct{ rs *redsync.Redsync }
 
 // NewOldLocks uses the service's client.
@@ -30,14 +32,14 @@ func (l *OldLocks) Do(ctx context.Context, name string, work func(context.Contex
 	return work(ctx)
 }
 
-// Locks is step 3.
+// Locks replaces OldLocks.
 type Locks struct{ pool *redlock.Pool }
 
-// NewLocks uses the service's client. Call it once, and Shutdown at the end.
+// NewLocks is step 1. It uses the service's client. Call it once, and Shutdown at the end.
 func NewLocks(client redis.UniversalClient) (*Locks, error) {
-	var opts []redlock.Option
-	if _, ok := client.(*redis.ClusterClient); ok {
-		opts = append(opts, redlock.WithClusterVotes(3)) // needs three shards to be of use
+	opts := []redlock.Option{redlock.WithBestEffort()}
+	if _, cluster := client.(*redis.ClusterClient); !cluster { // use redsync's keys and retry delays
+		opts = append(opts, redlock.WithKeyPrefix(""), redlock.WithPolling(50*time.Millisecond, 250*time.Millisecond))
 	}
 	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, opts...)
 	if err != nil {
@@ -55,15 +57,29 @@ func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) 
 // Shutdown lets running work finish, until ctx ends. It closes the pool's connections, but not the client.
 func (l *Locks) Shutdown(ctx context.Context) error { return l.pool.Shutdown(ctx) }
 
-// BothLocks is step 2.
-type BothLocks struct {
-	*Locks
-	Old *OldLocks
+// Locker is the locks of any step.
+type Locker interface {
+	Do(ctx context.Context, name string, work func(context.Context) error) error
 }
 
-// Do takes redsync's lock second, so that work's ctx ends before redsync's key expires.
+// BothLocks is the deploy between two Lockers that do not exclude each other.
+type BothLocks struct{ New, Old Locker }
+
+// Do takes the old lock second, so that work's ctx ends before redsync's key expires.
 func (l BothLocks) Do(ctx context.Context, name string, work func(context.Context) error) error {
-	return l.Locks.Do(ctx, name, func(ctx context.Context) error {
-		return l.Old.Do(ctx, name, work)
-	})
+	return l.New.Do(ctx, name, func(ctx context.Context) error { return l.Old.Do(ctx, name, work) })
+}
+
+// Transact is step 2.
+func Transact(ctx context.Context, locks Locker, store *fencesql.Store, name string, fn func(context.Context, *sql.Tx) error) error {
+	return locks.Do(ctx, name, func(ctx context.Context) error { return store.Tx(ctx, fn) })
+}
+
+// NewQuorumLocks is step 3.
+func NewQuorumLocks(urls []string) (*Locks, error) {
+	pool, err := redlock.Open(urls, redlock.WithKeyPrefix("quorum:"))
+	if err != nil {
+		return nil, err
+	}
+	return &Locks{pool}, nil
 }

@@ -3,22 +3,26 @@ package move
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAPayoutRunsUnderItsLock(t *testing.T) {
 	mr := miniredis.RunT(t)
-	redlocktest.InitMiniredis(mr) // the only new line
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{mr.Addr()}})
+	client := redis.NewClient(&redis.Options{Addr: mr.Addr()})
 	defer client.Close()
 	locks, err := NewLocks(client)
 	require.NoError(t, err)
@@ -31,16 +35,157 @@ func TestAPayoutRunsUnderItsLock(t *testing.T) {
 	mr.CheckGet(t, "paid:42", "yes")
 }
 
-// locker is a step of the switch.
-type locker interface {
-	Do(ctx context.Context, name string, work func(context.Context) error) error
+func TestStep1NeedsNoSetUpForAClusterClientOnMiniredis(t *testing.T) {
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{miniredis.RunT(t).Addr()}})
+	defer client.Close()
+	requireExclusion(t, BothLocks{newLocks(t, client), NewOldLocks(client)}, newLocks(t, client))
+}
+
+func TestStep1ExcludesRedsyncAndNeverWaitsForTheServer(t *testing.T) {
+	t.Parallel()
+	server := startShared(t)
+	require.Contains(t, typeCommands(t, "--best-effort", server.Addr()), `key prefix ""`)
+	locks := newLocks(t, server.Client())
+	requireExclusion(t, locks, NewOldLocks(server.Client()))
+	server.Kill()
+	server.Restart()
+	requireExclusion(t, locks, NewOldLocks(server.Client()))
+}
+
+func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
+	t.Parallel()
+	client, b := startShared(t).Client(), newBooks(t)
+	err := newLocks(t, client).Do(t.Context(), "account:1", func(ctx context.Context) error {
+		require.NoError(t, client.FlushAll(ctx).Err())
+		require.NoError(t, b.pay(newLocks(t, client), "account:1"))
+		return b.store.Tx(ctx, addPayment)
+	})
+	require.ErrorIs(t, err, fencesql.ErrStale)
+	b.requirePayments(1)
+}
+
+func TestStep3MovesToServersWhoseClocksAreBehind(t *testing.T) {
+	t.Parallel()
+	old, b := newLocks(t, startShared(t).Client()), newBooks(t)
+	set := servers.Start(t, 3, servers.WithProvider(servers.Processes), servers.WithClock())
+	var addrs []string
+	for _, s := range set.All() {
+		s.StepClock(-14 * time.Second) // within half a guard
+		addrs = append(addrs, s.Addr())
+	}
+	typeCommands(t, "redlock init", addrs...)
+
+	// A resource that nobody locks during the move costs one refusal.
+	require.NoError(t, b.pay(old, "dormant"))
+	require.ErrorIs(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"), fencesql.ErrStale)
+	require.NoError(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"))
+
+	both, final := BothLocks{newQuorumLocks(t, set.URLs()), old}, newQuorumLocks(t, set.URLs())
+	requireOnlyNeighboursExclude(t, old, both, final)
+	for _, locks := range []Locker{old, both, old, both, final, both} {
+		require.NoError(t, b.pay(locks, "account:1"))
+	}
+	set.Server(0).Kill()
+	require.NoError(t, b.pay(final, "account:1"))
+	b.requirePayments(9)
+}
+
+func TestStep3TurnsTheGuardOnWithOneWait(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes 45 s")
+	}
+	t.Parallel()
+	server, b := startShared(t), newBooks(t)
+	client := server.Client()
+	old := newLocks(t, client)
+	require.NoError(t, b.pay(old, "account:1"))
+	require.NoError(t, old.Shutdown(t.Context()))
+	require.NoError(t, client.ConfigSet(t.Context(), "maxmemory-policy", "noeviction").Err())
+	typeCommands(t, "--guard", server.Addr())
+
+	pool, err := redlock.New([]*redis.Client{client}, redlock.WithKeyPrefix(""))
+	require.NoError(t, err)
+	defer pool.Close()
+	require.NoError(t, b.pay(&Locks{pool}, "account:1"))
+	require.ErrorIs(t, b.pay(newLocks(t, client), "account:1"), redlock.ErrSettings)
+	b.requirePayments(2)
+}
+
+func TestAllStepsOnACluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the cluster's election needs a quiet machine")
+	}
+	t.Parallel()
+	cluster, b := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: 2 * time.Second}), newBooks(t)
+	client, urls := cluster.NewClient(), []string{cluster.URL(3)}
+	old, first := NewOldLocks(client), newLocks(t, client)
+	shell(t, "redlock doctor --best-effort --nodes '"+cluster.URL(1)+"'")
+	requireOnlyNeighboursExclude(t, old, BothLocks{newLocks(t, client), old}, first)
+
+	shell(t, regexp.MustCompile(`=.*`).ReplaceAllLiteralString(commands(t, "redlock init"), "='"+urls[0]+"'"))
+	both, final := BothLocks{newQuorumLocks(t, urls), first}, newQuorumLocks(t, urls)
+	requireOnlyNeighboursExclude(t, first, both, final)
+	for _, locks := range []Locker{first, both, final} {
+		require.NoError(t, b.pay(locks, "account:1"))
+	}
+
+	// The lease outlasts a master.
+	rival := newQuorumLocks(t, urls)
+	require.NoError(t, final.Do(t.Context(), "payout:42", func(ctx context.Context) error {
+		lock, slot := redlock.FromContext(ctx), protocol.SlotOf("quorum:", 0, 3).Number
+		master := cluster.Master(slot)
+		master.Kill()
+		cluster.AwaitMaster(slot, master)
+		_, err := rival.pool.TryLock(t.Context(), "payout:42")
+		require.Error(t, err, "two owners")
+		require.Eventually(t, func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
+		return ctx.Err()
+	}))
+}
+
+// startShared starts a server that is also a cache.
+func startShared(t *testing.T) *servers.Server {
+	s := servers.Start(t, 1, servers.WithProvider(servers.Processes), servers.WithArgs("--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru")).Server(0)
+	require.NoError(t, s.Client().Set(t.Context(), "session:1", "data", time.Hour).Err())
+	return s
+}
+
+// commands returns the guide's shell block that contains a text. This checkout stands in for what it downloads.
+func commands(t *testing.T, containing string) string {
+	guide, err := os.ReadFile("../../docs/migration.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\n([^`]*" + containing + "[^`]*)```").FindSubmatch(guide)
+	require.NotNil(t, block, containing)
+	return regexp.MustCompile(`(?m)^go .*`).ReplaceAllString(string(block[1]), "")
+}
+
+// typeCommands runs such a block, with addrs in place of its addresses.
+func typeCommands(t *testing.T, containing string, addrs ...string) string {
+	return shell(t, regexp.MustCompile(`[\w.-]+:6379`).ReplaceAllStringFunc(commands(t, containing), func(string) (addr string) {
+		addr, addrs = addrs[0], addrs[1:]
+		return addr
+	}))
+}
+
+func shell(t *testing.T, script string) string {
+	out, err := build()
+	require.NoError(t, err, "%s", out)
+	out, err = exec.CommandContext(within(t, 3*time.Minute), "sh", "-ec", script).CombinedOutput()
+	require.NoError(t, err, "%s\n%s", script, out)
+	return string(out)
 }
 
 func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
 	l, err := NewLocks(client)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.pool.Close() })
-	require.NoError(t, l.pool.Ready(within(t, 20*time.Second)))
+	return l
+}
+
+func newQuorumLocks(t *testing.T, urls []string) *Locks {
+	l, err := NewQuorumLocks(urls)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.pool.Close() })
 	return l
 }
 
@@ -51,7 +196,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 }
 
 // overlap returns whether second gets a name that first holds. Afterwards second must get it.
-func overlap(t *testing.T, first, second locker, patience time.Duration) (both bool) {
+func overlap(t *testing.T, first, second Locker, patience time.Duration) (both bool) {
 	t.Helper()
 	name := "payout:" + rand.Text()
 	require.NoError(t, first.Do(within(t, time.Minute), name, func(context.Context) error {
@@ -62,43 +207,49 @@ func overlap(t *testing.T, first, second locker, patience time.Duration) (both b
 	return both
 }
 
-func requireOnlyNeighboursExclude(t *testing.T, client redis.UniversalClient) {
-	old, ours := NewOldLocks(client), newLocks(t, client)
-	middle := BothLocks{newLocks(t, client), old}
-	for _, neighbour := range []locker{old, ours} {
-		require.False(t, overlap(t, middle, neighbour, 200*time.Millisecond), "%T beside step 2", neighbour)
-		require.False(t, overlap(t, neighbour, middle, 200*time.Millisecond), "step 2 beside %T", neighbour)
-	}
-	require.True(t, overlap(t, old, ours, 20*time.Second), "step 2 is not needed")
+func requireExclusion(t *testing.T, a, b Locker) {
+	t.Helper()
+	require.False(t, overlap(t, a, b, 200*time.Millisecond), "%T beside %T", b, a)
+	require.False(t, overlap(t, b, a, 200*time.Millisecond), "%T beside %T", a, b)
 }
 
-func TestASwitchFromRedsyncOnAPlainServer(t *testing.T) {
-	t.Parallel()
-	client := servers.Start(t, 1).Server(0).Client()
-	redlocktest.Init(t, client)
-	requireOnlyNeighboursExclude(t, client)
+func requireOnlyNeighboursExclude(t *testing.T, before Locker, middle BothLocks, after Locker) {
+	t.Helper()
+	requireExclusion(t, middle, before)
+	requireExclusion(t, middle, after)
+	require.True(t, overlap(t, before, after, 20*time.Second), "one deploy would do")
 }
 
-func TestASwitchFromRedsyncOnACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the cluster's election needs a quiet machine")
-	}
-	t.Parallel()
-	cluster := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: 2 * time.Second})
-	client := cluster.NewClient()
-	redlocktest.InitUniversal(t, "lock:", 3, client)
-	requireOnlyNeighboursExclude(t, client)
+// books is the service's database.
+type books struct {
+	t     *testing.T
+	db    *sql.DB
+	store *fencesql.Store
+}
 
-	// The lease outlasts a master.
-	locks, rival := newLocks(t, client), newLocks(t, client)
-	require.NoError(t, locks.Do(t.Context(), "payout:42", func(ctx context.Context) error {
-		lock, slot := redlock.FromContext(ctx), protocol.SlotOf("lock:", 0, 3).Number
-		master := cluster.Master(slot)
-		master.Kill()
-		cluster.AwaitMaster(slot, master)
-		_, err := rival.pool.TryLock(t.Context(), "payout:42")
-		require.Error(t, err, "two owners")
-		require.Eventually(t, func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
-		return ctx.Err()
-	}))
+func newBooks(t *testing.T) books {
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "books.db")+"?_pragma=busy_timeout(20000)&_pragma=synchronous(off)")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	store, err := fencesql.New(db, fencesql.SQLite)
+	require.NoError(t, err)
+	require.NoError(t, store.CreateTable(t.Context()))
+	_, err = db.Exec("CREATE TABLE payment (cents INTEGER)")
+	require.NoError(t, err)
+	return books{t, db, store}
+}
+
+func addPayment(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, "INSERT INTO payment VALUES (1)")
+	return err
+}
+
+func (b books) pay(locks Locker, name string) error {
+	return Transact(b.t.Context(), locks, b.store, name, addPayment)
+}
+
+func (b books) requirePayments(want int) {
+	var got int
+	require.NoError(b.t, b.db.QueryRow("SELECT count(*) FROM payment").Scan(&got))
+	require.Equal(b.t, want, got)
 }
