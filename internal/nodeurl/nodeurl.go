@@ -5,6 +5,7 @@ package nodeurl
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,6 +66,12 @@ var (
 	hasScheme = regexp.MustCompile(`(?i)://|^(unix|rediss?):/`)
 	schemes   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(cluster|sentinel))?$`)
 
+	// tuning matches parameters that a pool does not use, and that only some versions of go-redis accept. They are dropped, so that the
+	// command takes a service's URL whichever version each was built with.
+	tuning = regexp.MustCompile(`^((pipeline_)?(pool_size|min_idle_conns|read_buffer_size|write_buffer_size)|max_(idle|active)_conns|` +
+		`route_by_latency_tolerance|conn_max_lifetime_reap_interval|dialer_retries|dialer_retry_timeout)=-?\d[\w.]*$|` +
+		`^(context_timeout_enabled|disable_identity|identity_suffix)=[\w.-]*$`)
+
 	// passwordAsHost matches the rest of host:port,password=x, as other clients write it. Messages would show it as a host name.
 	passwordAsHost = regexp.MustCompile(`(?i)^[^/]*//[^/?:@]*password=`)
 )
@@ -85,9 +92,11 @@ func Parse(text string) (Node, error) {
 		return Node{}, errEmpty
 	}
 	u, err := url.Parse(WithScheme(text))
-	switch {
-	case err != nil:
+	if err != nil {
 		return Node{}, errSyntax
+	}
+	u.RawQuery = strings.Join(slices.DeleteFunc(strings.Split(u.RawQuery, "&"), tuning.MatchString), "&")
+	switch {
 	case u.Scheme != "unix" && !schemes.MatchString(u.Scheme):
 		return Node{}, errScheme
 	case u.Fragment != "":

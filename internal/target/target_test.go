@@ -28,6 +28,16 @@ func TestAURLsPoolSizesAndDisabledDialTimeoutDoNoHarm(t *testing.T) {
 	}
 }
 
+func TestAURLMayHaveTheTuningOfANewerGoRedis(t *testing.T) {
+	for _, start := range []string{"redis://a:1?", "unix:///a?", "redis+cluster://a:1?", "redis+sentinel://a:1?master_name=m&"} {
+		n, err := nodeurl.Parse(start + "pipeline_pool_size=-1&client_name=joe&route_by_latency_tolerance=5ms&disable_identity=true")
+		require.NoError(t, err, start)
+		nodes, err := FromURLs([]nodeurl.Node{n}, "", 0)
+		require.NoError(t, err)
+		require.Equal(t, "joe", nodes[0].Options.ClientName)
+	}
+}
+
 func TestAClustersNewClientIsCalledOnceForAnAddress(t *testing.T) {
 	var calls atomic.Int32
 	each := &serverOptions{cluster: &redis.ClusterOptions{NewClient: func(o *redis.Options) *redis.Client {
