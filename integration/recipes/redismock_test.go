@@ -41,7 +41,8 @@ func TestAServiceKeepsRedismockForItsOwnCommands(t *testing.T) {
 }
 
 func TestAPoolRefusesTheClientsOfRedismock(t *testing.T) {
-	plain, _ := redismock.NewClientMock()
+	plain, mock := redismock.NewClientMock()
+	mock.ExpectPing().SetVal("PONG")
 	plain.Options().Dialer = func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("the mock's address is not this test's")
 	}

@@ -1,7 +1,9 @@
 package goredis
 
 import (
+	"context"
 	"reflect"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/reason"
@@ -32,7 +34,7 @@ func Unwrap(c redis.UniversalClient) (Client, error) {
 		switch {
 		case err != nil:
 			return Client{}, reason.Format("a %T whose embedded client is nil: set it, or, %s", c, forTesting)
-		case found.isMock():
+		case found.mayBeMock() && isMock(c):
 			return Client{}, reason.Text("a mock of redismock, which cannot answer a pool's own connections: " + forTesting)
 		case found != Client{}:
 			return found, nil
@@ -86,10 +88,18 @@ func embeddedClients(v reflect.Value) (clients []reflect.Value) {
 	return clients
 }
 
-// isMock recognises the clients of github.com/go-redis/redismock. They are real clients without an address of their own, and with a
-// number of retries at which go-redis sends nothing. A pool would lock on whatever listens at the default address.
-func (c Client) isMock() bool {
-	const sendsNothing, defaultAddr = -2, "localhost:6379"
-	return c.Server != nil && c.Server.MaxRetries == sendsNothing && c.Server.Addr == defaultAddr ||
-		c.Cluster != nil && c.Cluster.MaxRedirects == sendsNothing && len(c.Cluster.Addrs) == 0
+// mayBeMock returns whether c has the options of github.com/go-redis/redismock: no retries, and no address of its own. A pool would lock
+// on whatever listens at the default address.
+func (c Client) mayBeMock() bool {
+	return c.Server != nil && c.Server.MaxRetries <= 0 && c.Server.Addr == "localhost:6379" ||
+		c.Cluster != nil && c.Cluster.MaxRedirects <= 0 && len(c.Cluster.Addrs) == 0 && c.Cluster.ClusterSlots == nil
+}
+
+// isMock gives c a command whose ctx has ended. A real client sends nothing, and redismock complains of an unexpected call.
+func isMock(c redis.UniversalClient) bool {
+	defer func() { _ = recover() }() // a wrapper may have nothing but options
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	err := c.Process(ctx, redis.NewCmd(ctx, "redlock-is-this-a-mock"))
+	return err != nil && strings.Contains(err.Error(), "call to cmd")
 }

@@ -1,6 +1,8 @@
 package goredis
 
 import (
+	"context"
+	"net"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -56,6 +58,18 @@ func TestUnwrapFindsTheEmbeddedClient(t *testing.T) {
 			require.True(t, got == want, "%T, %s", c, name)
 		}
 	}
+}
+
+func TestARealClientWithTheOptionsOfAMockIsAcceptedAndDialsNothing(t *testing.T) {
+	c := redis.NewClient(&redis.Options{MaxRetries: -1, MaintNotificationsConfig: NoNotifications(),
+		Dialer: func(context.Context, string, string) (net.Conn, error) {
+			t.Error("it has dialled")
+			return nil, net.ErrClosed
+		}})
+	defer c.Close()
+	found, err := Unwrap(c)
+	require.NoError(t, err)
+	require.True(t, found.mayBeMock())
 }
 
 func TestUnwrapSaysWhyThereIsNoClient(t *testing.T) {
