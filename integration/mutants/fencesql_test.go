@@ -56,6 +56,9 @@ func inPostgresClaim(old, new string) []edit {
 
 // databaseMutants of fencesql need real databases, and seconds each.
 var databaseMutants = []mutant{
+	{"fencesql leaves the tokens of best effort behind",
+		one("fencesql/stale.go", "l.ReserveFence(ctx, stored)", "l.ReserveFence(ctx, 0)"),
+		check{fencesqltest, "TestBestEffortGoesOnAfterItsTokensHaveFallen", "still behind the table"}},
 	{"fencesql accepts a lower token on PostgreSQL",
 		inPostgresClaim("stored.fence < excluded.fence", "stored.fence <> excluded.fence"),
 		check{fencesqltest, "TestAFormerOwnerIsRefusedOnceALaterOneHasRead", "ErrStale"}},

@@ -33,3 +33,18 @@ func TestReadyBeginsTheWaitWhereTheMarkersOfAReleaseWereDeleted(t *testing.T) {
 		require.Contains(t, k.redlock(checkout, "ready").finish().stderr, "first lock in")
 	})
 }
+
+func TestBestEffortSharesAKeyspaceWithAReleaseWithoutAGuard(t *testing.T) {
+	forReleases(t, release.coexists, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.guard = 0
+		theirs := k.startJob(old)
+		fence := theirs.acquired()
+		k.requireRefused(checkout, exitHeld, "--best-effort")
+		theirs.expect(0)
+		ours := k.startJob(checkout, "--best-effort")
+		require.Greater(t, ours.acquired(), fence)
+		k.requireRefused(old, exitHeld)
+		ours.expect(0)
+	})
+}
