@@ -118,7 +118,7 @@ func TestPollingAndQueueingPoolsTakeTurns(t *testing.T) {
 
 		stopQueueing()
 		time.Sleep(10 * time.Second)
-		require.Zero(t, places(ps))
+		require.Zero(t, places(ps), "by themselves, all calls poll again")
 		require.False(t, polls.Stats().Nodes[0].Subscribed, "by themselves, all calls poll again")
 	})
 }
