@@ -20,6 +20,7 @@ type RecordedLock struct {
 
 	mu       sync.Mutex // guards the fields below
 	deadline time.Duration
+	resizing int // calls of ExtendFor whose deadline is not recorded
 	ended    bool
 	unlocked chan struct{} // closed when Unlock is called
 }
@@ -47,9 +48,24 @@ func (l *RecordedLock) Extend(ctx context.Context) error {
 
 // ExtendFor is [redlock.Lock.ExtendFor]. It records the new deadline.
 func (l *RecordedLock) ExtendFor(ctx context.Context, d time.Duration) error {
+	l.mu.Lock()
+	l.resizing++
+	l.mu.Unlock()
 	err := l.Lock.ExtendFor(ctx, d)
-	l.recordDeadline()
+	if l.recordDeadline() > l.recorder.history.Now() {
+		l.mu.Lock()
+		l.resizing--
+		l.mu.Unlock()
+	}
 	return err
+}
+
+// recordCut records the deadline of a lock that ends before ExtendFor could do so. Otherwise it would seem held for its old lease. l.mu
+// must be held.
+func (l *RecordedLock) recordCut(at, deadline time.Duration) {
+	if l.resizing > 0 && deadline < l.deadline-clockError {
+		l.add(Record{At: at, Kind: Extended, Deadline: deadline})
+	}
 }
 
 // Unlock is [redlock.Lock.Unlock]. It records the call and its result.
@@ -139,6 +155,7 @@ func (l *RecordedLock) recordReleasing() time.Duration {
 	first := !l.ended
 	if l.ended = true; first {
 		close(l.unlocked)
+		l.recordCut(at, deadline)
 	}
 	l.mu.Unlock()
 	l.recorder.remove(l)
@@ -244,6 +261,7 @@ func (l *RecordedLock) recordLoss(missing string) {
 	defer l.mu.Unlock()
 	if !l.ended {
 		l.ended = true
+		l.recordCut(told, deadline)
 		l.add(Record{At: told, Kind: Lost, Deadline: deadline, Text: lossText(l.Err()) + missing})
 	}
 }

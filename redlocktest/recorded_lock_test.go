@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,4 +25,17 @@ func TestALossIsRecordedAlsoIfUnlockFollowsAtOnce(t *testing.T) {
 			require.ErrorContains(t, h.CheckHonest(0), "without a cause")
 		})
 	}
+}
+
+func TestALeaseThatEndsDuringExtendForHasEndedAsAgreed(t *testing.T) {
+	record(t, func(t *testing.T, h *recording) {
+		lock, err := h.a.Lock(t.Context(), h.open(), "x", redlock.WithLease(20*time.Second))
+		require.NoError(t, err)
+		for _, n := range h.nodes {
+			n.Delay(80 * ms)
+		}
+		require.ErrorIs(t, lock.ExtendFor(t.Context(), 50*ms), redlock.ErrLost)
+		require.Len(t, h.after(time.Second, Lost), 1)
+		require.NoError(t, h.CheckHonest(0))
+	})
 }
