@@ -22,7 +22,7 @@ type evidence struct {
 	seated   bool // no other server votes in its place
 	seat     protocol.Seat
 	trusted  bool  // its clock has kept pace with ours
-	micros   int64 // its time by the last grant of an acquire; 0 without one
+	micros   int64 // its time by the last grant of an acquire or a renewal; 0 without one
 }
 
 // probe is a check that the server is still the master. It vouches for all that ran before it.

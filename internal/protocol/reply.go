@@ -94,11 +94,13 @@ func (q *Question) decodeNumber(code, micros int64) Answer {
 		return Answer{Kind: TooLate, Why: reasonLate}
 	case code == ReplyNoVote:
 		return Answer{Kind: NoVote}
+	case micros > MaxMicros:
+		return unexpected
 	case q.Op.Renews():
 		return decodeRenewal(code, micros)
 	case code == ReplyDamaged:
 		return Answer{Kind: NoAnswer, Fence: fence.Max + 1} // the round treats it like any fence that is too high
-	case code >= ReplyGranted && uint64(code) <= fence.Max && micros > 0 && micros <= MaxMicros:
+	case code >= ReplyGranted && uint64(code) <= fence.Max && micros > 0:
 		return Answer{Kind: Granted, Micros: micros, Fence: max(uint64(code), q.Proposed)}
 	}
 	return unexpected

@@ -66,6 +66,12 @@ func TestRepliesAreDecoded(t *testing.T) {
 	}
 }
 
+func TestAGrantWithAnImpossibleTimeIsNoAnswer(t *testing.T) {
+	for _, op := range []Op{Acquire, Renew} {
+		require.Equal(t, unexpected, answerTo(op, int64(MaxMicros+1)), op)
+	}
+}
+
 func TestTheTimeAloneGrantsASingleQuestion(t *testing.T) {
 	require.Equal(t, Answer{Kind: Granted, Fence: 50, Micros: 7}, answerTo(Acquire, int64(7)))
 	require.Equal(t, Answer{Kind: Granted}, answerTo(Unlock, int64(0)))
