@@ -40,7 +40,7 @@ var windowMutants = []mutant{
 		one("internal/node/failure.go", "	n.noteDoubt(r, f.wrote)\n", ""),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "are in doubt"}},
 	{"window: the newest pipeline's timeout counts",
-		one("internal/node/window.go", "		win.fail(win.read())\n", "		err := win.read()\n		for len(win.written) > 0 {\n			time.Sleep(time.Until((<-win.written).deadline(time.Time{})))\n		}\n		win.fail(err)\n"),
+		one("internal/node/window.go", "		first := win.noteFault(win.read())\n", "		err := win.read()\n		for len(win.written) > 0 {\n			time.Sleep(time.Until((<-win.written).deadline(time.Time{})))\n		}\n		first := win.noteFault(err)\n"),
 		check{transport, "TestTheOldestTimeoutFailsAllBehindIt", "with the oldest"}},
 	{"window: only the oldest pipeline is in doubt after a timeout",
 		one("internal/node/failure.go", "n.fail(r, f.wrote, why) })", "n.fail(r, f.load == f.work, why) })"),

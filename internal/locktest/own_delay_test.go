@@ -124,3 +124,28 @@ func TestAShortLockOutlastsOurOwnDelay(t *testing.T) {
 		require.NoError(t, unlocked(p.TryLock(bg, "a", WithLease(800*time.Millisecond))), "the node is blamed")
 	})
 }
+
+// lingeringConn takes leave of its peer when it is closed, as TLS and WebSockets do. That is slow if the peer is silent.
+type lingeringConn struct{ net.Conn }
+
+func (c lingeringConn) Close() error {
+	time.Sleep(5 * time.Second)
+	return c.Conn.Close()
+}
+
+func TestATimeoutDoesNotWaitForTheConnectionToClose(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // for connections that still linger
+		opts := ps[0].Options()
+		opts.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			nc, err := ps[0].Dial(ctx, network, addr)
+			return lingeringConn{nc}, err
+		}
+		l := mustLock(t, poolOf(t, []*redis.Options{opts}))
+		synctest.Wait()
+		ps.blackHole(true)
+		began := time.Now()
+		require.ErrorIs(t, l.Unlock(bg), ErrNotReleased)
+		require.LessOrEqual(t, time.Since(began), 2*defaultNodeTimeout)
+	})
+}

@@ -51,8 +51,11 @@ const errUnasked = reason.Text("sent a reply to no command")
 func openWindow(w *wire, wake func()) *window {
 	win := &window{wire: w, wake: wake, written: make(chan *pipeline, maxPipelines), ended: make(chan struct{})}
 	go func() {
-		defer close(win.ended)
-		win.fail(win.read())
+		first := win.noteFault(win.read())
+		close(win.ended) // before Close, which may wait for a silent server: the requests in flight must not
+		if first {
+			_ = w.Close()
+		}
 	}()
 	return win
 }
@@ -154,10 +157,18 @@ func defused(err error) error {
 
 // fail ends the window. It closes the connection, because the reader or the writer may be blocked in it.
 func (w *window) fail(err error) {
-	if w.fault.CompareAndSwap(nil, &err) {
-		w.wake()
+	if w.noteFault(err) {
 		_ = w.wire.Close()
 	}
+}
+
+// noteFault returns whether err is the first one. Then the caller has to close the connection.
+func (w *window) noteFault(err error) bool {
+	first := w.fault.CompareAndSwap(nil, &err)
+	if first {
+		w.wake()
+	}
+	return first
 }
 
 // err returns why the window has ended; nil while it works.
