@@ -218,16 +218,20 @@ func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*acquisition, e
 }
 
 // Peek implements permit.Nodes.
-func (q *quorum) Peek(i int, keys []string, answered func(left []time.Duration)) {
+func (q *quorum) Peek(ctx context.Context, i int, keys []string, answered func(left []time.Duration)) {
 	if !q.voters.Votes(i) {
 		answered(nil)
 		return
 	}
-	q.nodes[i].Submit(&node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}, Handler: peekHandler(answered)})
+	q.nodes[i].Submit(&node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout},
+		Handler: peekHandler{ctx, answered}})
 	q.nodes[i].Wake()
 }
 
-type peekHandler func(left []time.Duration)
+type peekHandler struct {
+	ctx      context.Context
+	answered func(left []time.Duration)
+}
 
-func (peekHandler) Sending(clock.Instant) bool   { return true }
-func (h peekHandler) Answered(v protocol.Answer) { h(v.TTLs) }
+func (h peekHandler) Sending(clock.Instant) bool { return h.ctx.Err() == nil }
+func (h peekHandler) Answered(v protocol.Answer) { h.answered(v.TTLs) }

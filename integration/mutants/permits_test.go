@@ -30,7 +30,7 @@ var permitMutants = []mutant{
 		one("permits.go", "			a.forgetPlace()\n", ""),
 		check{locktest, "TestAnUnlockLeavesLaterCallsForAPermitInTheQueue", "not served"}},
 	{"permits: a fair call uses the place of an earlier one",
-		one("internal/permit/line.go", "c.Fair || ", ""),
+		one("internal/permit/line.go", "!c.Fair && ", ""),
 		check{locktest, "TestFairCallsGetPermitsInTheirOrder", "not served"}},
 	{"permits: a fair newcomer passes the queue",
 		one("permits.go", "if s.fair {", "if false {"),

@@ -37,6 +37,7 @@ type line struct {
 
 	restUntil time.Duration // no round begins before
 	scanAt    time.Duration // when to scan next
+	scanAfter time.Duration // but not before
 	joinAt    time.Duration // the first scan with a quorum after this time repeats all places
 	timer     *time.Timer
 }
@@ -144,6 +145,7 @@ func (l *line) planScan() {
 		pause = scanUnheard
 	}
 	now := l.ls.Clock.Mono()
+	l.scanAfter = now + l.sem.scanGap
 	l.scanAt = min(l.scanAt, now+pause-rand.N(pause/5), max(l.sem.freeAt, now+scanSoonest, l.restUntil))
 }
 
@@ -157,11 +159,11 @@ func (l *line) advance() {
 		next = l.serve(now)
 		l.joinMissing(now)
 	}
-	if now >= l.scanAt {
-		l.scanAt = clock.Forever
+	if now >= max(l.scanAt, l.scanAfter) {
+		l.scanAt, l.scanAfter = clock.Forever, now+scanEvery // scanned sets both
 		l.sem.wantScan()
 	}
-	l.timer.Reset(min(next, l.scanAt) - now)
+	l.timer.Reset(min(next, max(l.scanAt, l.scanAfter)) - now)
 }
 
 // serve gives the permits that are due to the earliest calls, and passes the rest on. It returns when the next one is due.
@@ -190,9 +192,9 @@ func (l *line) serve(now time.Duration) (next time.Duration) {
 // giveTurn has a call ask for a permit. The line's place may be that of an earlier call, which has got another permit. A fair call asks with
 // its own, and the nodes then offer the permit to whoever came between. That saves moving the line in all queues after each lock.
 func (l *line) giveTurn(c *Call, q *queue) {
-	place := q.place
-	if c.Fair || place == protocol.NoPlace {
-		place = l.placeOf(c)
+	place := l.placeOf(c)
+	if !c.Fair && q.place != protocol.NoPlace {
+		place = min(place, q.place)
 	}
 	q.begin(place)
 	c.asks = q

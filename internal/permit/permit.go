@@ -11,6 +11,7 @@
 package permit
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 // Nodes is what this package needs from the nodes, besides waiting.Nodes.
 type Nodes interface {
 	// Peek asks a node how long the keys will last. It does not block, and calls answered once: with nil if the node fails or has no vote.
-	Peek(node int, keys []string, answered func(left []time.Duration))
+	// Once ctx has ended, a request that is still queued is dropped.
+	Peek(ctx context.Context, node int, keys []string, answered func(left []time.Duration))
 }
 
 // Semaphores are those for which a pool has calls under way.
@@ -59,6 +61,7 @@ type Semaphore struct {
 	nextScan *scan        // wanted, and not begun
 	scanning bool
 	freeAt   time.Duration // when a permit is free if none is renewed, by the last scan
+	scanGap  time.Duration // that a line leaves between scans, so that these take only a part of a busy node's time
 	line     *line         // nil while no call waits
 }
 

@@ -1,6 +1,7 @@
 package permit
 
 import (
+	"context"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -89,9 +90,12 @@ func (s *Semaphore) runScans() {
 		sc := s.nextScan
 		s.nextScan = nil
 		s.mu.Unlock()
+		began := s.pool.lines.Clock.Mono()
 		v := s.askNodes()
+		now := s.pool.lines.Clock.Mono()
 		s.mu.Lock()
-		sc.view, s.freeAt = v, s.pool.lines.Clock.Mono()+v.freeIn
+		sc.view, s.freeAt = v, now+v.freeIn
+		s.scanGap = min((now-began)*time.Duration(s.permits)/permitsPerGuess, scanEvery)
 		if s.line != nil { // calls that wait come before those that search
 			s.line.scanned(&sc.view)
 		}
@@ -103,9 +107,11 @@ func (s *Semaphore) runScans() {
 // askNodes waits for answers as long as a round does.
 func (s *Semaphore) askNodes() view {
 	ls := s.pool.lines
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel() // or scans would pile up for a slow node, ahead of its acquires
 	arriving := make(chan []time.Duration, ls.N)
 	for node := range ls.N {
-		s.pool.nodes.Peek(node, s.keys(), func(left []time.Duration) { arriving <- left })
+		s.pool.nodes.Peek(ctx, node, s.keys(), func(left []time.Duration) { arriving <- left })
 	}
 	var answers [][]time.Duration
 	v, late := newView(nil, s.permits, ls.K, ls.N), time.After(2*ls.Nodes.Timeout())

@@ -27,7 +27,7 @@ import (
 type semaphoreRig struct {
 	t        *testing.T
 	set      *servers.Set
-	distance time.Duration
+	distance time.Duration // of a round trip
 }
 
 func newSemaphoreRig(t *testing.T, distance time.Duration) semaphoreRig {
@@ -44,7 +44,7 @@ func (r semaphoreRig) clients() (all []*redis.Client) {
 	for _, s := range r.set.All() {
 		o := &redis.Options{Addr: s.Addr(), ContextTimeoutEnabled: true}
 		if r.distance > 0 {
-			o.Dialer = relay.Distant(new(net.Dialer).DialContext, relay.Fixed(r.distance))
+			o.Dialer = relay.Distant(new(net.Dialer).DialContext, relay.Fixed(r.distance/2))
 		}
 		c := redis.NewClient(o)
 		r.t.Cleanup(func() { _ = c.Close() })
@@ -110,7 +110,7 @@ func TestSwitchingToPermitsKeepsThemBusyBesideAFrozenNode(t *testing.T) {
 
 func TestSwitchingToAThousandPermitsCostsAboutOneRoundTrip(t *testing.T) {
 	const permits, held, calls = 1000, 100, 150
-	r := newSemaphoreRig(t, 2*time.Millisecond)
+	r := newSemaphoreRig(t, 4*time.Millisecond)
 	mean := func(take scenario.TakePermit, held int) (d time.Duration) {
 		for i := range held + calls {
 			began := time.Now()
