@@ -117,7 +117,10 @@ func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 }
 
 func TestPausesGrowToTheirLimit(t *testing.T) {
-	w := waiter{patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
+	p, err := Open([]string{"127.0.0.1:24000"}, WithLogger(nil)) // it sends nothing
+	require.NoError(t, err)
+	defer p.Close()
+	w := waiter{q: p.quorum, request: request{settings: new(settings)}, patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
 	var longest [8]time.Duration
 	for range 2000 {
 		w.limit = 0

@@ -27,7 +27,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 			{100 * time.Millisecond, 101 * time.Millisecond, unknown},
 		} {
 			terms.nodeTimeout = c.timeout
-			a := newAcquisition(&request{settings: &terms, names: names{"a", "a"}}, "token", 3)
+			a := newAcquisition(&request{settings: &terms, names: names{"a", "lock:a"}}, "token", 3)
 			r := q.newRound(acquiring, a, terms.ttl)
 			r.done = make(chan struct{})
 			r.outstanding = 3

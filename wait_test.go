@@ -36,7 +36,7 @@ func TestAMultiLockInsistsForFourRoundTripsWithinBounds(t *testing.T) {
 				terms, _, err := p.opts.settings(nil)
 				require.NoError(t, err)
 				terms.nodeTimeout = c.timeout
-				r := q.newRound(acquiring, newAcquisition(&request{settings: &terms, names: names{"b", "b"}}, "token", 3), terms.ttl)
+				r := q.newRound(acquiring, newAcquisition(&request{settings: &terms, names: names{"b", "lock:b"}}, "token", 3), terms.ttl)
 				r.start = q.clock.Now()
 				r.cast(0, protocol.Answer{Kind: protocol.Granted})
 				for i := 1; i < 3; i++ {
