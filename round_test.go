@@ -19,12 +19,14 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 		require.NoError(t, err)
 		for _, c := range []struct {
 			timeout, wait time.Duration
+			timerFires    bool // it does not while the caller is frozen, say
 			want          verdict
 		}{
-			{250 * time.Millisecond, 500 * time.Millisecond, won}, // the pool's: the nodes tell if they are silent
-			{250 * time.Millisecond, 501 * time.Millisecond, unknown},
-			{100 * time.Millisecond, 100 * time.Millisecond, won}, // that of a short TTL
-			{100 * time.Millisecond, 101 * time.Millisecond, unknown},
+			{250 * time.Millisecond, defaultTTL - time.Millisecond, true, won}, // the pool's: the nodes tell if they are silent
+			{250 * time.Millisecond, defaultTTL, true, unknown},
+			{100 * time.Millisecond, 99 * time.Millisecond, true, won}, // that of a short TTL
+			{100 * time.Millisecond, 100 * time.Millisecond, true, unknown},
+			{100 * time.Millisecond, time.Second, false, won},
 		} {
 			terms.nodeTimeout = c.timeout
 			a := newAcquisition(&request{settings: &terms, names: names{"a", "lock:a"}}, "token", 3)
@@ -36,13 +38,15 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 				reqs[i] = nodeRequest{Request: node.Request{Question: &r.Question}, round: r, node: i}
 				require.True(t, r.sending(&reqs[i], q.clock.Now()))
 			}
-			time.Sleep(c.wait) // nobody's timer fires: the caller is frozen, say
+			if time.Sleep(c.wait); c.timerFires {
+				r.expireAnswers()
+			}
 			for i := range 2 {
 				r.answered(&reqs[i], protocol.Answer{Kind: protocol.Granted})
 			}
 			<-r.done
 			require.Equal(t, c.want, r.verdict)
-			require.Equal(t, 2, a.holding(q.clock.Now(), everyNode), "late or not, they hold it")
+			require.Equal(t, 2, a.holding(r.start, everyNode), "late or not, they hold it")
 		}
 	})
 }
