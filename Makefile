@@ -4,7 +4,7 @@ MODULES := . otel examples/payments integration integration/recipes integration/
 FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace switching failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -62,7 +62,7 @@ test-oldest: ## some tests of clients on real servers with the oldest go-redis; 
 
 verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
-		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace compat
+		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
@@ -122,6 +122,9 @@ rolling: ## restart five real servers under 100 held locks, and run docs/deploy,
 replace: ## replace an address by a rolling deploy under 100 held locks, and roll back, with default settings; six minutes. RTT=70ms for distant nodes
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 30m -v ./suites/presets \
 		-run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'
+
+switching: ## best effort, mixed fleets and semaphores beside redsync, a throttled process, and the migration guide; ten minutes
+	cd integration && REDLOCK_TEST_PROVIDER=processes go test -p 1 -count=1 -timeout 1h -v ./suites/presets ./move -run '^TestSwitching|^TestStep|^TestAllSteps'
 
 FAILOVERS := 20
 

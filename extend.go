@@ -24,7 +24,7 @@ func (l *Lock) Extend(ctx context.Context) error {
 
 // ExtendFor makes a lease last for d from now, which may be longer or shorter than what is left of it. d replaces the lock's WithLease, also
 // for later calls of Extend; above the restart guard it is confirmed in the background, as described there. ExtendFor takes as long as
-// Extend, and returns the same errors.
+// Extend, and returns the same errors. After ErrNotExtended, count only on ValidUntil, and call again for more.
 //
 // If d shortens the lease, the deadline falls before any node is asked, and stays there even if the call fails. A node that has not answered
 // such a call may still apply it for some seconds, and cannot confirm a longer lease meanwhile.
