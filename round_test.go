@@ -34,6 +34,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 			r.done = make(chan struct{})
 			r.outstanding = 3
 			reqs := make([]nodeRequest, 3)
+			r.requests = reqs
 			for i := range reqs {
 				reqs[i] = nodeRequest{Request: node.Request{Question: &r.Question}, round: r, node: i}
 				require.True(t, r.sending(&reqs[i], q.clock.Now()))
