@@ -27,6 +27,7 @@ jobs:
           - payments SEED=${{ github.run_number }}
           - rolling RTT=70ms
           - replace
+          - switching
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - soak-calm
