@@ -19,6 +19,7 @@ type claim struct {
 	resources []string        // of the write locks
 	rows      []row           // sorted, so that two claims cannot deadlock
 	idleLimit time.Duration   // 0: none
+	moving    bool            // two keyspaces hold one of the resources
 }
 
 // row is a stored format.
@@ -67,6 +68,7 @@ func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 		c.idleLimit = s.idleLimit
 	}
 	for _, name := range c.resources {
+		c.moving = c.moving || len(holders[name]) > 1
 		l, err := highest(ctx, holders[name])
 		if err != nil {
 			return nil, c.failed(ctx, err)

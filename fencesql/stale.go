@@ -22,7 +22,7 @@ func (s *Store) catchUp(ctx context.Context, err error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	c, err := s.newClaim(ctx)
-	if err != nil {
+	if err != nil || c.moving { // if only one keyspace caught up, the other could reserve none of its tokens, for any resource
 		return
 	}
 	keys := literals(c.rows).join(func(r row) string { return s.dialect.literal(r.resource) })
