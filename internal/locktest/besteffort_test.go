@@ -245,3 +245,23 @@ func TestTurningTheGuardOnEndsBestEffortLocksFirst(t *testing.T) {
 		require.True(t, warned.Load())
 	})
 }
+
+func TestTurningTheGuardOnWarnsOfTokensThatAreAhead(t *testing.T) {
+	inBubbles(t, map[string]time.Duration{"a second": time.Second, "an hour": time.Hour}, func(t *testing.T, _ string, lead time.Duration) {
+		ps := blankPeers(t, 1)
+		old := mustLock(t, bestEffortPool(t, ps))
+		reserved := old.Fence() + uint64(lead.Microseconds())
+		require.NoError(t, old.ReserveFence(bg, reserved))
+		require.NoError(t, old.Unlock(bg))
+
+		var warned atomic.Bool
+		p := guarded(t, ps, WithObserver(Observer{Warning: func(e Event) {
+			warned.CompareAndSwap(false, strings.Contains(e.Err.Error(), "ahead of its clock"))
+		}}))
+		l, err := lockWithin(p, guardOver+2*time.Second)
+		require.NoError(t, err)
+		require.Greater(t, l.Fence(), reserved)
+		synctest.Wait()
+		require.Equal(t, lead > guard, warned.Load())
+	})
+}

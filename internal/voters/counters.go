@@ -142,6 +142,9 @@ func (vs *Voters) Damaged(i int) error {
 	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.KeysOf(i).State())
 }
 
+const reasonCountersAhead = reason.Text("its fence counters are more than a restart guard ahead of its clock, so fencing tokens would fall " +
+	"if a majority lost its data: check the clock, and keep the servers' data until it has caught up")
+
 // skipLost returns counters for a node that may have lost the last fences, when too few others can tell them. known are those that are
 // known. If the clocks agree to within a guard, the server's clock passes the lost fences during the wait, and nothing is to do. Counters
 // that are further ahead stem from a wrong clock, or from an older client that has added an hour. They advance by the length of the wait:
@@ -162,6 +165,7 @@ func (v *Voter) skipLost(c Conn, known map[string]string) (counters map[string]s
 	if highest <= micros+uint64(v.vs.Guard.Microseconds()) {
 		return known, true
 	}
+	v.adviseOnce(reasonCountersAhead)
 	skipped := fence.Text(highest + uint64(v.vs.watch.Microseconds()))
 	for _, stripe := range fence.StripeNames {
 		counters[stripe] = skipped
