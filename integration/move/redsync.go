@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
@@ -63,16 +64,30 @@ type Locker interface {
 }
 
 // BothLocks is the deploy between two Lockers that do not exclude each other.
-type BothLocks struct{ New, Old Locker }
+type BothLocks struct{ Outer, Inner Locker }
 
 // Do takes the old lock second, so that work's ctx ends before redsync's key expires.
 func (l BothLocks) Do(ctx context.Context, name string, work func(context.Context) error) error {
-	return l.New.Do(ctx, name, func(ctx context.Context) error { return l.Old.Do(ctx, name, work) })
+	var inner error // Do would hide an ErrHeld or ErrNoQuorum that its work returns
+	outer := l.Outer.Do(ctx, name, func(ctx context.Context) error {
+		inner = l.Inner.Do(ctx, name, work)
+		return nil
+	})
+	return errors.Join(inner, outer)
 }
 
 // Transact is step 2.
 func Transact(ctx context.Context, locks Locker, store *fencesql.Store, name string, fn func(context.Context, *sql.Tx) error) error {
-	return locks.Do(ctx, name, func(ctx context.Context) error { return store.Tx(ctx, fn) })
+	committed := false
+	err := locks.Do(ctx, name, func(ctx context.Context) error {
+		err := store.Tx(ctx, fn)
+		committed = err == nil
+		return err
+	})
+	if committed { // even if the lock was lost: the next owner has waited for this transaction
+		return nil
+	}
+	return err
 }
 
 // NewQuorumLocks is step 3.

@@ -64,6 +64,41 @@ func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
 	b.requirePayments(1)
 }
 
+func TestStep2ReportsACommitAlsoIfTheLockIsLost(t *testing.T) {
+	t.Parallel()
+	client, b := startShared(t).Client(), newBooks(t)
+	require.NoError(t, Transact(t.Context(), newLocks(t, client), b.store, "account:1", func(ctx context.Context, tx *sql.Tx) error {
+		require.NoError(t, client.FlushAll(ctx).Err())
+		return addPayment(ctx, tx)
+	}), "the caller would pay again")
+	b.requirePayments(1)
+}
+
+func TestStep3ReportsAnInnerLockThatIsHeld(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it sits out the guide's WithMaxWait")
+	}
+	t.Parallel()
+	client := startShared(t).Client()
+	both := BothLocks{newLocks(t, startShared(t).Client()), newLocks(t, client)}
+	require.NoError(t, client.Set(t.Context(), "account:1", "another owner", time.Hour).Err())
+	require.ErrorIs(t, both.Do(t.Context(), "account:1", func(context.Context) error { return nil }), redlock.ErrHeld)
+}
+
+func TestStep3GoesOnBesideATokenThatIsFarAhead(t *testing.T) {
+	t.Parallel()
+	set, b := servers.Start(t, 1, servers.WithProvider(servers.Processes)), newBooks(t)
+	shell(t, "redlock init --prefix quorum: --yes --nodes "+set.URLs()[0])
+	both := BothLocks{newLocks(t, startShared(t).Client()), newQuorumLocks(t, set.URLs())}
+	require.NoError(t, b.pay(both, "ahead"))
+	_, err := b.db.Exec("UPDATE redlock_fence SET fence = fence + ?", time.Hour.Microseconds())
+	require.NoError(t, err)
+	for range 2 {
+		require.Error(t, b.pay(both, "ahead"))
+	}
+	require.NoError(t, b.pay(both, "account:1"), "one row has stopped all resources")
+}
+
 func TestStep3MovesToServersWhoseClocksAreBehind(t *testing.T) {
 	t.Parallel()
 	old, b := newLocks(t, startShared(t).Client()), newBooks(t)
@@ -80,7 +115,7 @@ func TestStep3MovesToServersWhoseClocksAreBehind(t *testing.T) {
 	require.ErrorIs(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"), fencesql.ErrStale)
 	require.NoError(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"))
 
-	both, final := BothLocks{newQuorumLocks(t, set.URLs()), old}, newQuorumLocks(t, set.URLs())
+	both, final := BothLocks{old, newQuorumLocks(t, set.URLs())}, newQuorumLocks(t, set.URLs())
 	requireOnlyNeighboursExclude(t, old, both, final)
 	for _, locks := range []Locker{old, both, old, both, final, both} {
 		require.NoError(t, b.pay(locks, "account:1"))
@@ -123,7 +158,7 @@ func TestAllStepsOnACluster(t *testing.T) {
 	requireOnlyNeighboursExclude(t, old, BothLocks{newLocks(t, client), old}, first)
 
 	shell(t, regexp.MustCompile(`=.*`).ReplaceAllLiteralString(commands(t, "redlock init"), "='"+urls[0]+"'"))
-	both, final := BothLocks{newQuorumLocks(t, urls), first}, newQuorumLocks(t, urls)
+	both, final := BothLocks{first, newQuorumLocks(t, urls)}, newQuorumLocks(t, urls)
 	requireOnlyNeighboursExclude(t, first, both, final)
 	for _, locks := range []Locker{first, both, final} {
 		require.NoError(t, b.pay(locks, "account:1"))
