@@ -131,6 +131,29 @@ func TestSwitchingBestEffortKeepsTheBooksRight(t *testing.T) {
 	}
 }
 
+// The owners keep running, so the promoted replica lacks their locks and counters. A master that is cut off goes on granting locks.
+func TestSwitchingBestEffortKeepsTheBooksRightIfAFailoverLosesWrites(t *testing.T) {
+	rig.SkipIfShort(t)
+	t.Parallel()
+	service := lightPayments(t, buildPayments)
+	failovers := func(_ context.Context, w *harness.World) {
+		progress := func() {
+			goal := service.Transfers() + 100
+			w.Await("more transfers are settled", func() error { return rig.Is(service.Transfers() >= goal) })
+		}
+		for _, name := range []string{"failover-cut-off", "failover-killed"} {
+			progress()
+			require.NoError(w.T, w.Inject(harness.Step{Fault: harness.Find(name), For: 3 * time.Second}))
+			w.AwaitCalm()
+		}
+		progress()
+	}
+	site := oneMasterUnderSentinels(harness.Timing{TTL: 10 * time.Second, Failover: harness.Defaults.Failover})
+	summary := harness.Run(t, site, harness.Script(failovers), service, service.Checks())
+	require.Positive(t, summary.Lossy, "no failover has lost a write")
+	t.Logf("RESULT: With best effort the books are right after %d transfers and %d failovers that lost writes.", service.Transfers(), summary.Lossy)
+}
+
 // evictAll makes a server evict its locks and fence counters.
 func evictAll(w *harness.World, s harness.Step) (func() error, error) {
 	ctx, c := w.T.Context(), s.Servers[0].Client()
