@@ -15,7 +15,8 @@ type writeLimit struct {
 	mu      sync.Mutex // guards the fields below
 	due     time.Time  // of the write that is under way; zero if there is none
 	timer   *time.Timer
-	armed   time.Time // when the timer fires; zero if it does not. It is rarely set, since nearly every write ends at once
+	armed   time.Time     // when the timer fires; zero if it does not. It is rarely set, since nearly every write ends at once
+	ended   chan struct{} // closed at the end of an overdue write; nil unless check waits for that
 	expired bool
 }
 
@@ -31,6 +32,10 @@ func (l *writeLimit) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.due = time.Time{}
+	if l.ended != nil {
+		close(l.ended)
+		l.ended = nil
+	}
 }
 
 // armLocked makes the timer fire by the time that the write is due. l.mu must be held.
@@ -47,11 +52,14 @@ func (l *writeLimit) armLocked(nc net.Conn) {
 }
 
 func (l *writeLimit) check(nc net.Conn) {
-	inTime := overtime.Await(overtime.ForAnswer, func() bool {
-		if l.isOverdue() {
-			time.Sleep(lastLook)
+	ended := l.overdue()
+	inTime := ended == nil || overtime.Await(overtime.ForAnswer, func() bool {
+		select {
+		case <-ended:
+			return true
+		case <-time.After(lastLook):
+			return l.overdue() != ended
 		}
-		return !l.isOverdue()
 	})
 	l.mu.Lock()
 	if l.armed = (time.Time{}); inTime {
@@ -67,10 +75,14 @@ func (l *writeLimit) check(nc net.Conn) {
 	_ = nc.SetWriteDeadline(time.Now()) // a wrapper's Close may wait for the write
 }
 
-func (l *writeLimit) isOverdue() bool {
+// overdue returns a channel that is closed when the overdue write ends; nil if there is no such write.
+func (l *writeLimit) overdue() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.due.IsZero() && !time.Now().Before(l.due)
+	if l.ended == nil && !l.due.IsZero() && !time.Now().Before(l.due) {
+		l.ended = make(chan struct{})
+	}
+	return l.ended
 }
 
 // explain returns a timeout in place of the error of a connection that l has closed.
