@@ -238,6 +238,17 @@ func TestASearchThatIsCutShortIsNotErrHeld(t *testing.T) {
 	})
 }
 
+func TestASearchWhoseScanFailsIsNotErrHeld(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		occupyPermits(ps, 1, 100, time.Hour)
+		ps.fail("peek", "ERR out of order")
+		for range 5 {
+			require.NotErrorIs(t, unlocked(p.TryLock(bg, "a", WithPermits(100))), ErrHeld, "permit 0 is free")
+		}
+	})
+}
+
 func TestAWaitForAPermitEndsLikeAnyOther(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithMaxWaiters(1))

@@ -24,7 +24,8 @@ const (
 )
 
 // Search calls try for one permit after another, at least once, for as long as that reports it taken. It returns true if the result of the last
-// try stands for the whole semaphore. It returns false if a permit may still be free: the effort is used up, or ctx or the pool has ended.
+// try stands for the whole semaphore. It returns false if a permit may still be free: the effort is used up, too few nodes have answered a scan,
+// or ctx or the pool has ended.
 func (s *Semaphore) Search(ctx context.Context, effort Effort, try func(permit int) (taken bool)) (settled bool) {
 	isTaken := func(permit int) bool {
 		defer s.tried(permit)
@@ -53,11 +54,11 @@ func (s *Semaphore) Search(ctx context.Context, effort Effort, try func(permit i
 			return true
 		case v.quorate && empty+1 < emptyScans:
 			empty++
-		default:
-			if len(v.unknown) > 0 {
-				try(v.unknown[rand.N(len(v.unknown))]) // its error names the nodes that are missing
-			}
+		case len(v.unknown) == 0:
 			return true
+		default:
+			taken := try(v.unknown[rand.N(len(v.unknown))]) // its error names the nodes that are missing
+			return !taken || v.quorate
 		}
 	}
 	return false
