@@ -52,6 +52,14 @@ func TestNodesAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestAnIPv6AddressNeedsNoPort(t *testing.T) {
+	for _, text := range []string{"[::1]", "rediss://u:p@[::1]/2", "redis+cluster://[::1]", "redis+sentinel://[::1]?master_name=m"} {
+		n, err := Parse(text)
+		require.NoError(t, err, text)
+		require.Equal(t, []string{"[::1]:6379"}, n.Addrs(), text)
+	}
+}
+
 var refused = map[string]string{
 	" ":                                                 "empty",
 	"a,b,c":                                             "an entry of its own",
@@ -77,6 +85,8 @@ var refused = map[string]string{
 	"redis+sentinel://a?password=hunter2":               "master_name",
 	"redis+sentinel://a:0?master_name=m":                "65535",
 	"redis+sentinel://a?master_name=m&replica_only=1":   "only a master",
+	"rediss://a?skip_verify=yes":                        "query parameter",
+	"rediss+sentinel://a?master_name=m&skip_verify=T":   "query parameter",
 	"redis+sentinel://a/m":                              "database number",
 	"redis+sentinel://a?master_name=m&votes=3":          "query parameter",
 	"redis+sentinel://a?master_name=m&route_randomly=1": "only a master",
