@@ -9,10 +9,13 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Client is the options of a user's client. Exactly one pointer is set. All wrappers of a client give an equal value.
+// Client is the options of a user's client. Either Server or Cluster is set. All wrappers of a client give an equal value.
 type Client struct {
 	Server  *redis.Options // also of a failover client
 	Cluster *redis.ClusterOptions
+
+	// instance tells cluster clients apart. Those of v9.21 do not copy their options, so a new one may share them with the old.
+	instance *redis.ClusterClient
 }
 
 // maxWrappers ends the search in a wrapper that contains itself.
@@ -37,6 +40,7 @@ func Unwrap(c redis.UniversalClient) (Client, error) {
 		case found.mayBeMock() && isMock(c):
 			return Client{}, reason.Text("a mock of redismock, which cannot answer a pool's own connections: " + forTesting)
 		case found != Client{}:
+			found.instance = clusterClientIn(v)
 			return found, nil
 		}
 		inner := embeddedClients(reflect.Indirect(v))
@@ -71,6 +75,21 @@ func optionsOf(v reflect.Value) (found Client, err error) {
 		found.Cluster = c.Options()
 	}
 	return found, nil
+}
+
+// clusterClientIn returns the cluster client that v is or embeds, or nil.
+func clusterClientIn(v reflect.Value) *redis.ClusterClient {
+	for range maxWrappers {
+		if v.IsValid() && v.Type() == reflect.TypeFor[*redis.ClusterClient]() {
+			return (*redis.ClusterClient)(v.UnsafePointer())
+		}
+		inner := embeddedClients(reflect.Indirect(v))
+		if len(inner) != 1 {
+			break
+		}
+		v = inner[0]
+	}
+	return nil
 }
 
 // embeddedClients returns the values of v's embedded fields that have the commands of Redis. A named field may be any other client.

@@ -120,6 +120,37 @@ func TestEveryConnectionIsMadeByTheCurrentClient(t *testing.T) {
 	}
 }
 
+// Unlike other clients, a ClusterClient of go-redis 9.21 does not copy its options.
+func TestANewClusterClientMayReuseTheOptionsOfTheOld(t *testing.T) {
+	for _, kind := range []string{"cluster", "ClusterSlots"} {
+		runInBubble(t, kind, func(t *testing.T) {
+			r := newRotating(t, kind)
+			options := r.rotate().(*redis.ClusterClient).Options()
+			p := r.pool()
+			lockAndUnlock(t, p, "a")
+			synctest.Wait()
+
+			next := r.rotate().(*redis.ClusterClient).Options()
+			options.Password, options.Dialer = next.Password, next.Dialer
+			r.set(returning(clusterClient(t, options), nil))
+			r.servers.cut()
+			require.NoError(t, unlocked(lockWithin(p, time.Minute)))
+			require.Zero(t, r.staleDials.Load())
+		})
+	}
+}
+
+func TestAPoolOfNewKeepsTheOptionsThatItWasMadeWith(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRotating(t, "plain")
+		c := r.rotate().(*redis.Client)
+		p := StartPool(t, func(_ []*redis.Client, opts ...Option) (*Pool, error) { return New([]*redis.Client{c}, opts...) }, nil, new(Clock))
+		c.Options().DB = 1 // the locks of database 0 are free there
+		require.NoError(t, unlocked(lockWithin(p, time.Minute)))
+		require.Zero(t, counts(r.servers, "select"))
+	})
+}
+
 type funcFault struct {
 	begin func(*rotating)
 	want  string // in the error

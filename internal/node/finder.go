@@ -14,7 +14,11 @@ type Finder struct {
 
 // find returns the options for the next connection, within the dial timeout.
 func (n *Node) find(ctx context.Context, d *dialing, r Route) (*redis.Options, error) {
-	if r.Finder == nil {
+	switch {
+	case r.Finder != nil:
+	case n.route.Current == nil:
+		return n.opts, nil // a copy: the user may still write to r.Options
+	default:
 		return ClientOptions(r.Options, n.timeout), nil
 	}
 	d.hasCredentials.Store(true) // a delay is no proof that they are missing
