@@ -93,7 +93,7 @@ func (p *Pool) Close() error {
 	// 4. End the other goroutines.
 	close(q.watchdog.stop)
 	_ = p.goroutines.Wait()
-	q.semaphores.Wait()
+	p.semaphores.Wait()
 	q.events.close(max(0, giveUp-q.clock.Mono()))
 	return err
 }

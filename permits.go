@@ -80,20 +80,25 @@ type seeker struct {
 }
 
 // tryAny is try for a resource that may be a semaphore.
-func (q *quorum) tryAny(ctx context.Context, req *request) (*acquisition, error) {
+func (p *Pool) tryAny(ctx context.Context, req *request) (*acquisition, error) {
+	q := p.quorum
 	if req.permits <= 1 {
 		return q.try(ctx, req)
 	}
-	s := seeker{waiter: &waiter{request: *req, q: q}, sem: q.semaphores.Open(req.resources()[0], req.permits)}
+	s := seeker{waiter: &waiter{request: *req, q: q}, sem: p.semaphores.Open(req.resources()[0], req.permits)}
 	defer s.sem.Close()
 	a, err := s.try(ctx)
 	req.attempt = s.attempt
 	return a, err
 }
 
-// awaitPermit is wait for a semaphore.
-func (q *quorum) awaitPermit(ctx context.Context, w *waiter) (*acquisition, error) {
-	s := seeker{waiter: w, sem: q.semaphores.Open(w.resources()[0], w.permits)}
+// awaitAny is wait for a resource that may be a semaphore.
+func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*acquisition, error) {
+	q := p.quorum
+	if w.permits <= 1 {
+		return q.wait(ctx, w)
+	}
+	s := seeker{waiter: w, sem: p.semaphores.Open(w.resources()[0], w.permits)}
 	defer s.sem.Close()
 	call := &permit.Call{Since: w.since, Fair: w.fair}
 	if !s.sem.Follow(call) {

@@ -11,7 +11,6 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node"
-	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/token"
@@ -76,9 +75,8 @@ type quorum struct {
 	voters         *voters.Voters
 	watchdog       *watchdog
 	lines          *waiting.Lines // the calls that wait
-	semaphores     *permit.Semaphores
-	lastUse        atomic.Int64 // when a lock was last asked for or given back; monotonic since the epoch
-	timers         sync.Pool    // of stopped timers, for rounds last far shorter than their timers
+	lastUse        atomic.Int64   // when a lock was last asked for or given back; monotonic since the epoch
+	timers         sync.Pool      // of stopped timers, for rounds last far shorter than their timers
 
 	queueing  sync.Mutex   // held while an acquire joins the nodes' queues, so that all have the same order
 	unlocking sync.RWMutex // shared by each Unlock until its releases are queued, for Close to wait for them

@@ -33,6 +33,7 @@ type Pool struct {
 	opts       *poolOptions // set by New, then read-only, like the fields below
 	settings   *settingsCache
 	quorum     *quorum
+	semaphores *permit.Semaphores
 	keyspace   string         // under which register found it first; empty: another pool was there
 	goroutines errgroup.Group // one goroutine per node, the watchdog's
 
@@ -154,7 +155,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.leading, p.resign = context.WithCancel(context.Background())
 	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})
-	q.semaphores = permit.New(q, q.lines, q.stopping)
+	p.semaphores = permit.New(q, q.lines, q.stopping)
 	for _, n := range q.nodes {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
@@ -302,7 +303,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
 	}
 	if !wait || waits.isOver(0) {
-		a, err := q.tryAny(ctx, &req)
+		a, err := p.tryAny(ctx, &req)
 		if err != nil {
 			q.reportDenied(err, &req)
 			return nil, err
@@ -336,7 +337,7 @@ func (p *Pool) awaitLock(ctx context.Context, t *request, waits patience) (*Lock
 	q := p.quorum
 	caller := &waiter{request: *t, q: q, ctx: ctx, patience: waits}
 	q.counters.waiting.Add(1)
-	a, err := q.wait(ctx, caller)
+	a, err := p.awaitAny(ctx, caller)
 	q.counters.waiting.Add(-1)
 	if l := caller.shared; l != nil { // it has a part in another call's lock
 		q.reportAcquired(l, &caller.request)

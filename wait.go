@@ -61,9 +61,6 @@ func (w *waiter) Contended() time.Duration {
 // wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
 // no acquisition. One that has its own must call Won.
 func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
-	if w.permits > 1 {
-		return q.awaitPermit(ctx, w)
-	}
 	want := waiting.Want{Keys: w.keys(), Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
