@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 )
@@ -170,7 +171,7 @@ func pipeNode(t *testing.T, name string) (*Node, *redis.Client) {
 	require.NoError(t, err)
 	e.markedKeyspaces = map[string]bool{}
 	n.engine.Store(e)
-	client := redis.NewClient(&redis.Options{Addr: name, Dialer: func(context.Context, string, string) (net.Conn, error) {
+	client := redis.NewClient(&redis.Options{Addr: name, MaintNotificationsConfig: goredis.NoNotifications(), Dialer: func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		l := newLink(n.proxy, far)
 		n.proxy.mu.Lock()
