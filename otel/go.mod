@@ -6,7 +6,7 @@ go 1.25.0
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0-20261228085006-8ef675ff3f84
+	github.com/redlock/redlock v0.0.0-20261228113411-b4e8e7b1a343
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
