@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/protocol"
 )
 
 // stranger is a client with another list or other settings. It must get no lock and change nothing. That is promised only if it can reach
@@ -63,8 +62,7 @@ func (k *checker) unchanged(l *link, n *node, s *peer.Server) (check func()) {
 	before := state()
 	return func() {
 		if after := state(); !maps.Equal(before, after) {
-			k.report(ruleStranger, "%+v wrote to %s: its marker was %q and is %q",
-				l.c.config, l.h.name, before[protocol.MarkerField], after[protocol.MarkerField])
+			k.report(ruleStranger, "%+v wrote to %s: its state was %q and is %q", l.c.config, l.h.name, before, after)
 		}
 	}
 }

@@ -69,6 +69,9 @@ func (v *Voter) checkResyncs(c Conn) bool {
 	if m.resyncs == "" || v.fault != nil || s != hasVote && s != watched || v.vs.isRevoked(v.index) {
 		return true
 	}
+	if v.found.Marker.Settings() != v.vs.settings { // the node belongs to other clients
+		return true
+	}
 	store := redis.NewCmd(context.Background(), "hset", v.keys.State(), protocol.ResyncsField, string(m.resyncs))
 	m.resyncs = ""
 	return c.Exchange(store)
