@@ -72,7 +72,9 @@ func (n *Node) examine(f *flight, answers []answer, heard clock.Instant) (e evid
 	noVote, moved := false, false
 	for i := range answers {
 		a := &answers[i]
-		e.micros = max(e.micros, a.Micros)
+		if a.to.Op.Acquires() {
+			e.micros = max(e.micros, a.Micros)
+		}
 		noVote = noVote || a.Kind == protocol.NoVote || a.Kind == protocol.NoVoteOurs
 		moved = moved || movedAway(a.Why)
 		if a.Kind == protocol.NoAnswer {
