@@ -22,7 +22,7 @@ func (h *hold) longestLease() time.Duration {
 func (c *client) resize(r *rand.Rand, h *hold, calls int) {
 	p := c.w.plan
 	for range calls {
-		if !c.stay(h, between(r, 0, pick(r, []time.Duration{0, 2 * p.NodeTimeout, p.TTL / 8}))) {
+		if !sleep(c.w.ctx, between(r, 0, pick(r, []time.Duration{0, 2 * p.NodeTimeout, p.TTL / 8}))) || h.Context().Err() != nil {
 			return
 		}
 		c.machine.thaw()
