@@ -15,6 +15,8 @@ import (
 // Calls are then served in no order, also within the pool, and the pauses replace those of WithRetry. A call still joins the queue where
 // polling would starve it, such as behind a pool without this option. So a rolling deploy can remove the option. See docs/waiting.md.
 //
+// Unlock waits for all nodes, as redsync's does, but at most twice as long as for its quorum.
+//
 // It cannot be combined with WithFair, or with a Redis Cluster, where other libraries have other keys.
 func WithPolling(min, max time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
@@ -51,4 +53,15 @@ func (r *round) needsQueue() bool {
 		owner, isToken := token.Read(b.Owner)
 		return isToken && !owner.Revoked && (owner.Reads || !token.Polls(b.Owner))
 	})
+}
+
+// lingers returns whether the Unlock of a polling pool waits for more answers than its quorum, as other libraries do. Otherwise a caller that
+// locks again at once would leave the key free on fewer nodes than theirs, and get most locks. A slow node doubles its time at most. a.mu
+// must be held.
+func (r *round) lingers() bool {
+	if r.kind != unlocking || !r.begun || r.tally.pending() == 0 || !r.q.lines.Polls {
+		return false
+	}
+	r.decideAfter(r.q.clock.Mono()-r.start.Mono, func() bool { return r.decide(won) })
+	return true
 }

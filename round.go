@@ -39,7 +39,7 @@ type round struct {
 
 	// Guarded by acq.mu.
 	begun       bool // a request has left
-	limited     bool // see limitSplit
+	limited     bool // see decideAfter
 	verdict     verdict
 	start       clock.Instant // read before the first request left
 	votes       []ballot
@@ -259,7 +259,7 @@ func (r *round) conclude() bool {
 	case v == undecided:
 		r.limitSplit()
 		return false
-	case v == refused && r.hasHeardTooFew():
+	case v == refused && r.hasHeardTooFew(), v == won && r.lingers():
 		return false
 	}
 	return r.decide(v)
@@ -318,6 +318,22 @@ func (r *round) decide(v verdict) bool {
 		r.acq.outcome.release.confirmed = true
 	}
 	return true
+}
+
+// decideAfter limits the wait for the pending answers to d, unless it has a limit already. Then it calls decide. Both have a.mu held.
+func (r *round) decideAfter(d time.Duration, decide func() bool) {
+	if r.limited {
+		return
+	}
+	r.limited = true
+	time.AfterFunc(d, func() {
+		r.acq.mu.Lock()
+		decided := decide()
+		r.acq.mu.Unlock()
+		if decided {
+			r.announce()
+		}
+	})
 }
 
 func (r *round) announce() {

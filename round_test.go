@@ -9,6 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
 
@@ -66,3 +67,17 @@ func TestAMajorityIsMoreThanHalf(t *testing.T) {
 }
 
 func everyNode(int) bool { return true }
+
+// A new pool dates its token by the first clocks that it has read, and may know a later one when the answers come.
+func TestARivalAsYoungAsOurOwnTokenSplitsTheVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := testPool(t, locktest.NewPeers(t, 3))
+		dated := time.Now().Add(-time.Second)
+		a := newAcquisition(&request{settings: &p.opts.defaults, names: names{"a", "lock:a"}}, token.New(dated, "we"), 3)
+		r := p.quorum.newRound(acquiring, a, a.ttl)
+		r.cast(0, protocol.Answer{Kind: protocol.Granted})
+		r.cast(1, protocol.Answer{Kind: protocol.Denied, Owner: token.New(dated, "rival")})
+		r.cast(2, protocol.Answer{Kind: protocol.NoVote})
+		require.Equal(t, voteSplit, r.contest().outcome())
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -188,7 +189,11 @@ func (r *round) contest() contest {
 }
 
 func (r *round) contestLocked() contest {
-	return newContest(r.votes, r.tally.need, r.q.fences.Time(r.start.Mono), roundTimeouts*max(r.Timeout, r.q.timeout))
+	began, young := r.q.fences.Time(r.start.Mono), roundTimeouts*max(r.Timeout, r.q.timeout)
+	if own, ok := token.Read(r.Token); ok { // it may be dated by fewer clocks, and so may those of rivals
+		young += max(0, began.Sub(own.Since))
+	}
+	return newContest(r.votes, r.tally.need, began, young)
 }
 
 // hasHeardTooFew returns whether the refusal of a try waits for more answers. Fewer than a majority can refuse it, but cannot tell a new
@@ -209,15 +214,7 @@ func (r *round) limitSplit() {
 	if t := r.tally; r.limited || t.granted+t.denied < t.need || !r.isSplitTry() {
 		return
 	}
-	r.limited = true
-	time.AfterFunc(max(shortestStep, (r.q.clock.Mono()-r.start.Mono)/4), func() {
-		r.acq.mu.Lock()
-		decided := r.isSplitTry() && r.decide(refused)
-		r.acq.mu.Unlock()
-		if decided {
-			r.announce()
-		}
-	})
+	r.decideAfter(max(shortestStep, (r.q.clock.Mono()-r.start.Mono)/4), func() bool { return r.isSplitTry() && r.decide(refused) })
 }
 
 // withLateAnswers returns a round's error with the denials that came after its verdict: the first ones may have named a loser as the holder.

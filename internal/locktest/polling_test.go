@@ -163,3 +163,18 @@ func TestPollingIsRefusedWhereItCannotWork(t *testing.T) {
 		require.ErrorContains(t, unlocked(testPool(t, ps, polling).Lock(bg, "a", WithFair())), "WithFair exclude")
 	})
 }
+
+func TestUnlockOfAPollingPoolWaitsBrieflyForTheLastNode(t *testing.T) {
+	const ms = time.Millisecond
+	for last, want := range map[time.Duration]time.Duration{15 * ms: 15 * ms, 200 * ms: 20 * ms} {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			l := mustLock(t, warmPool(t, ps, WithPolling(50*ms, 250*ms)))
+			time.Sleep(ms)
+			ps.delay(10 * ms)
+			ps[2:].delay(last)
+			began := time.Now()
+			require.NoError(t, l.Unlock(bg))
+			require.Equal(t, want, time.Since(began))
+		})
+	}
+}
