@@ -125,6 +125,7 @@ func TestACommandHealsAKeyspaceThatHadAGuard(t *testing.T) {
 			ps.flush()
 			mustTryLock(t, unguardedPool(t, ps), "b")
 			synctest.Wait()
+			ps.delay(time.Millisecond) // all inspections come before the first new marker
 			return p
 		},
 	}, func(t *testing.T, _ string, history func(*testing.T, Peers) *Pool) {
