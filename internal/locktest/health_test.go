@@ -68,6 +68,10 @@ func TestCheckAgreesWithAPool(t *testing.T) {
 						for i, name := range []string{first, others, others} {
 							storeState(ps[i], name)
 						}
+						if first == "old vote" && others == "init of 2" { // the order of simultaneous answers would decide whether the pool waits
+							ps[1].Lag += time.Microsecond
+							ps[2].Lag += time.Microsecond
+						}
 						requireCheckAgrees(t, ps, opts...)
 					})
 				}
