@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
 

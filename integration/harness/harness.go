@@ -18,7 +18,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/integration/harness/worker"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 // Schedule decides which faults happen when.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 // StateKey is the hash that holds a server's marker and fence counters. It stays on every server.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 type verdict string

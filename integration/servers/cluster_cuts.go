@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 )
 
 // side is whom a member is cut off from.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/redlocktest"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // faultsOnCluster returns the faults of a class on a cluster, given those that it has elsewhere.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // A connection carries many packets at once, in three stages. Each keeps their order, so a packet that is late holds up all behind it.

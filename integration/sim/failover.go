@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // The faults of replicated nodes: the name leads to a promoted replica, and its data lack the last writes.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // host is the server that an address leads to: a single one, the master of a replicated group, or a member of a cluster.

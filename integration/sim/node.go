@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // node is what has a vote: a host of its own, or a slot of a cluster. The checks ask master for its data, so they hold for both.

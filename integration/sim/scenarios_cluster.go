@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 var clusterScenarios = []*scenario{

@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/roster"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // reseated checks a change of a process's roster: a claim is served only after a guard and F of true time.

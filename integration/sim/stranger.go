@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // stranger is a client with another list or other settings. It must get no lock and change nothing. That is promised only if it can reach

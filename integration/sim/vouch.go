@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // These checks compare the nodes' answers with the results that callers got. They find a broken rule before two owners happen to meet:

@@ -9,9 +9,9 @@ import (
 
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/cli/admin"
-	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/cli/drill"
 	"github.com/redlock/redlock/internal/cli/run"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

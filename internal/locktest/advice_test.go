@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
 

@@ -22,9 +22,9 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/nodeurl"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/resp"
 	targets "github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
 

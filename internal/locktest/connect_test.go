@@ -11,8 +11,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

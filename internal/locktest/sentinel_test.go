@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 func TestANearStaleSentinelMakesNoSecondOwner(t *testing.T) {

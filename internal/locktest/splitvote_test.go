@@ -9,7 +9,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/peer"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/peer"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/relay"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )

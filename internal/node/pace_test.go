@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 

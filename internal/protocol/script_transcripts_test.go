@@ -7,9 +7,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/transcript"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/testkit/transcript"
 )
 
 var rewrite = flag.Bool("rewrite", false, "record the transcripts in testdata anew")

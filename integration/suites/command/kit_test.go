@@ -11,9 +11,9 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli/admin"
-	"github.com/redlock/redlock/internal/cli/clitest"
 	"github.com/redlock/redlock/internal/cli/drill"
 	"github.com/redlock/redlock/internal/cli/run"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redlock/redlock/integration/suites/command/slowwatcher"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"

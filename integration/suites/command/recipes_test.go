@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"

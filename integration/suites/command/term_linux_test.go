@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )

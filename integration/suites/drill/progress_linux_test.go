@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/cli/clitest"
+	"github.com/redlock/redlock/internal/testkit/clitest"
 )
 
 func TestADrillShowsItsWaitsOnATerminal(t *testing.T) {

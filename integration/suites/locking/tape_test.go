@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	. "github.com/redlock/redlock/integration/rig"
-	"github.com/redlock/redlock/internal/relay"
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 

@@ -16,8 +16,8 @@ import (
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/cli/clitest"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

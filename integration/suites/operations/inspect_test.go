@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
-	"github.com/redlock/redlock/internal/locktest/scenario"
+	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )

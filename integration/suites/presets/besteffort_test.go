@@ -19,7 +19,7 @@ import (
 	"github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/relay"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/relay"
+	"github.com/redlock/redlock/internal/testkit/scenario"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/harness/judge"
-	"github.com/redlock/redlock/internal/relay"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/relay"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

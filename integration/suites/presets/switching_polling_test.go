@@ -21,7 +21,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/assert"

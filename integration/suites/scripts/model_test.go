@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/peer"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )

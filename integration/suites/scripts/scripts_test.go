@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/transcript"
+	"github.com/redlock/redlock/internal/testkit/transcript"
 	"github.com/stretchr/testify/require"
 )
 

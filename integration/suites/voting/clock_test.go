@@ -9,8 +9,8 @@ import (
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/locktest/scenario"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/scenario"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

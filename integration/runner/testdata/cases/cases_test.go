@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 func firstTry() bool { return os.Getenv(timing.ReportEnv) != "" }

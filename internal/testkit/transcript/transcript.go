@@ -27,7 +27,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
 // Server calls play with a client of a server that play may flush.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/timing"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
