@@ -60,10 +60,10 @@ type request struct {
 	keep        span   // Handoff: its limit
 
 	// For events and errors.
-	since   time.Duration // when the call began
-	attempt int           // number of the round that comes next, or that was won, from 1
-	holder  *Holder       // who was in the way in the last round; nil if nobody is known
-	at      site.Line     // the line of code that called; 0: unknown
+	since   clock.Mono // when the call began
+	attempt int        // number of the round that comes next, or that was won, from 1
+	holder  *Holder    // who was in the way in the last round; nil if nobody is known
+	at      site.Line  // the line of code that called; 0: unknown
 }
 
 // acquisition is the life of one lease in this process.

@@ -60,7 +60,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		q.reportDenied(err, &req)
 		failed, ok := err.(*QuorumError)
 		now := q.clock.Mono()
-		enough := now-req.since > adoptTimeouts*q.timeout
+		enough := now.Sub(req.since) > adoptTimeouts*q.timeout
 		switch {
 		case ok && failed.spent && (!failed.contested || enough):
 			return nil, fmt.Errorf("%w: %w", ErrHandoffSpent, errors.New(err.Error())) // not ErrHeld: to wait is no use
@@ -70,7 +70,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses. So
 		// does a call whose fence could not be raised.
 		select {
-		case <-time.After(rand.N((time.Millisecond + max(0, now-began)) << min(req.attempt, 5))):
+		case <-time.After(rand.N((time.Millisecond + max(0, now.Sub(began))) << min(req.attempt, 5))):
 		case <-ctx.Done():
 		case <-q.stopping:
 		}

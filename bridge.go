@@ -1,8 +1,6 @@
 package redlock
 
 import (
-	"time"
-
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
@@ -37,7 +35,7 @@ func (h poolHost) BeganToWait(i int) {
 	q := h.q
 	for _, a := range q.watchdog.all() {
 		a.mu.Lock()
-		due, at := !a.fixed && q.mayBridge(a, i, q.clock.Now()), a.grants[i].confirmedAt.Mono+a.ttl/maxRenewalsPerTTL
+		due, at := !a.fixed && q.mayBridge(a, i, q.clock.Now()), a.grants[i].confirmedAt.Mono.Add(a.ttl/maxRenewalsPerTTL)
 		a.mu.Unlock()
 		if due {
 			q.watchdog.renewBy(a, at)
@@ -55,7 +53,7 @@ func (q *quorum) mayBridge(a *acquisition, i int, now clock.Instant) bool {
 }
 
 // renewBy brings a lock's next renewal forward to a monotonic time. One that is under way is finished first.
-func (w *watchdog) renewBy(a *acquisition, at time.Duration) {
+func (w *watchdog) renewBy(a *acquisition, at clock.Mono) {
 	w.mu.Lock()
 	a.watch.renewAt = min(a.watch.renewAt, max(at, w.q.clock.Mono()))
 	w.mu.Unlock()

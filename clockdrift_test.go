@@ -86,9 +86,9 @@ func FuzzDeadlineFollowsTheMajority(f *testing.F) {
 			at := now - time.Duration(script[i]/64)
 			kind := []protocol.Kind{protocol.Granted, protocol.Granted, protocol.NoAnswer, protocol.Refilled, protocol.Denied, protocol.TooLate}[script[i+1]/8%6]
 			before := a.confirmedAt.Mono
-			over := a.remaining(clock.Instant{Mono: now, Boot: now}) <= 0
-			a.grants[int(script[i+1])%n].note(kind, clock.Instant{Mono: max(0, at), Boot: max(0, at)})
-			a.moveDeadline(majority, func() clock.Instant { return clock.Instant{Mono: now, Boot: now} })
+			over := a.remaining(clock.At(now)) <= 0
+			a.grants[int(script[i+1])%n].note(kind, clock.At(max(0, at)))
+			a.moveDeadline(majority, func() clock.Instant { return clock.At(now) })
 			require.GreaterOrEqual(t, a.confirmedAt.Mono, before)
 			if over {
 				require.Equal(t, before, a.confirmedAt.Mono)

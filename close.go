@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -51,7 +52,7 @@ func (p *Pool) Close() error {
 	defer close(p.ended)
 	firstMadeAt.Delete(p.keyspace) // another pool may take its place
 	q := p.quorum
-	giveUp := q.clock.Mono() + 2*q.timeout
+	giveUp := q.clock.Mono().Add(2 * q.timeout)
 	firstHalf, cancel := context.WithTimeout(context.Background(), q.timeout)
 	defer cancel()
 	most, cancel := context.WithTimeout(context.Background(), 2*q.timeout-q.timeout/4)
@@ -94,7 +95,7 @@ func (p *Pool) Close() error {
 	close(q.watchdog.stop)
 	_ = p.goroutines.Wait()
 	p.semaphores.Wait()
-	q.events.close(max(0, giveUp-q.clock.Mono()))
+	q.events.close(max(0, giveUp.Sub(q.clock.Mono())))
 	return err
 }
 
@@ -206,12 +207,12 @@ func (q *quorum) startEnding(a *acquisition) (r *round, released Event) {
 }
 
 // endNodes returns how many releases are left unconfirmed.
-func (p *Pool) endNodes(giveUp time.Duration) (left int) {
+func (p *Pool) endNodes(giveUp clock.Mono) (left int) {
 	q := p.quorum
 	for _, n := range q.nodes {
 		n.Close(giveUp)
 	}
-	abort := time.AfterFunc(max(0, giveUp-q.clock.Mono()), func() {
+	abort := time.AfterFunc(max(0, giveUp.Sub(q.clock.Mono())), func() {
 		for _, n := range q.nodes {
 			n.Abort()
 		}

@@ -11,7 +11,7 @@ import (
 // ensureConnected connects the nodes if necessary, and waits for it.
 func (q *quorum) ensureConnected(ctx context.Context) {
 	now := q.clock.Now()
-	q.lastUse.Store(int64(now.Mono))
+	q.lastUse.Store(now.Mono)
 	if q.areSilent(now.Boot) {
 		q.voters.ExpectReconnect(func(i int) bool { return q.nodes[i].IsSilent(now.Boot) })
 	}
@@ -36,7 +36,7 @@ const restAfter = time.Minute
 
 // isIdle returns whether nobody has used the pool for that long.
 func (q *quorum) isIdle() bool {
-	return q.clock.Mono()-time.Duration(q.lastUse.Load()) >= restAfter && q.counters.waiting.Load() == 0
+	return q.clock.Mono().Sub(q.lastUse.Load()) >= restAfter && q.counters.waiting.Load() == 0
 }
 
 // isReady returns whether a round can begin at once.

@@ -59,7 +59,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return result
 		}
 		longest := max(firstPause, l.TTL())
-		if p.quorum.clock.Mono()-began >= longest {
+		if p.quorum.clock.Mono().Sub(began) >= longest {
 			pause = firstPause
 		}
 		select {

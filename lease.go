@@ -44,7 +44,7 @@ type lease struct {
 	// Guarded by the acquisition's mu, which all methods need.
 	began       clock.Instant // read before the first request left; the earliest moment at which a node may count from
 	confirmedAt clock.Instant // the deadline is validity later
-	refilledAt  time.Duration // when the last renewal began that set a missing key again; monotonic since the epoch
+	refilledAt  clock.Mono    // when the last renewal began that set a missing key again
 	grants      []grant       // by node
 	tenure      *tenure       // nil if its keys simply last for a TTL; see hold.go
 }

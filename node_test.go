@@ -44,7 +44,7 @@ func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
 
 func TestAnOlderGrantDoesNotHideANewerOne(t *testing.T) {
 	var g grant
-	g.note(protocol.Granted, clock.Instant{Mono: 50, Boot: 50})
-	g.note(protocol.Granted, clock.Instant{Mono: 20, Boot: 20})
-	require.Equal(t, clock.Instant{Mono: 50, Boot: 50}, g.confirmedAt)
+	g.note(protocol.Granted, clock.At(50))
+	g.note(protocol.Granted, clock.At(20))
+	require.Equal(t, clock.At(50), g.confirmedAt)
 }

@@ -4,18 +4,19 @@ import (
 	"errors"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
 // outage bounds how long one try asks again while its servers restart or fail over. The retries of go-redis do that for other libraries.
 type outage struct {
-	giveUp time.Duration // monotonic since the epoch; 0 before the first failure
+	giveUp clock.Mono // monotonic since the epoch; 0 before the first failure
 }
 
 // isRecent takes a failure, and returns whether to ask again.
-func (o *outage) isRecent(now, nodeTimeout time.Duration) bool {
+func (o *outage) isRecent(now clock.Mono, nodeTimeout time.Duration) bool {
 	if o.giveUp == 0 {
-		o.giveUp = now + tryForAtMost*nodeTimeout
+		o.giveUp = now.Add(tryForAtMost * nodeTimeout)
 	}
 	return now < o.giveUp
 }

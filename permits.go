@@ -172,7 +172,7 @@ func (s *seeker) ofAll(e *QuorumError) *QuorumError {
 
 // wait runs a round for each turn of the call.
 func (s *seeker) wait(ctx context.Context, call *permit.Call) (*acquisition, error) {
-	limited, cancel := s.limitWait(ctx, s.q.clock.Mono()-s.since)
+	limited, cancel := s.limitWait(ctx, s.q.clock.Mono().Sub(s.since))
 	defer cancel()
 	for {
 		turn, err := call.Turn(limited)

@@ -62,6 +62,6 @@ func (r *round) lingers() bool {
 	if r.kind != unlocking || !r.begun || r.tally.pending() == 0 || !r.q.lines.Polls {
 		return false
 	}
-	r.decideAfter(r.q.clock.Mono()-r.start.Mono, func() bool { return r.decide(won) })
+	r.decideAfter(r.q.clock.Mono().Sub(r.start.Mono), func() bool { return r.decide(won) })
 	return true
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -74,9 +73,9 @@ type quorum struct {
 	fences         fence.Proposer
 	voters         *voters.Voters
 	watchdog       *watchdog
-	lines          *waiting.Lines // the calls that wait
-	lastUse        atomic.Int64   // when a lock was last asked for or given back; monotonic since the epoch
-	timers         sync.Pool      // of stopped timers, for rounds last far shorter than their timers
+	lines          *waiting.Lines   // the calls that wait
+	lastUse        clock.AtomicMono // when a lock was last asked for or given back
+	timers         sync.Pool        // of stopped timers, for rounds last far shorter than their timers
 
 	queueing  sync.Mutex   // held while an acquire joins the nodes' queues, so that all have the same order
 	unlocking sync.RWMutex // shared by each Unlock until its releases are queued, for Close to wait for them
@@ -118,7 +117,7 @@ func (q *quorum) begin(ctx context.Context, req *request) (*round, error) {
 
 func (q *quorum) newAcquire(req *request) *round {
 	now := q.clock.Mono()
-	q.lastUse.Store(int64(now))
+	q.lastUse.Store(now)
 	value := token.New(q.fences.Time(now), req.label)
 	if req.polls {
 		value = token.Polling(value)

@@ -316,7 +316,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	}
 	for {
 		l, err := p.awaitLock(ctx, &req, waits)
-		over := waits.isOver(q.clock.Mono() - req.since) // then it may have ended with a try, like any call for a permit
+		over := waits.isOver(q.clock.Mono().Sub(req.since)) // then it may have ended with a try, like any call for a permit
 		if err != nil || t.longLease == 0 && !over && t.permits <= 1 || !l.discardIfLost() {
 			return l, err
 		}

@@ -96,7 +96,7 @@ func (q *quorum) startRelease(a *acquisition, done chan struct{}) *round {
 	}
 	r := q.newRound(kind, a, a.longestExpiry(q.voters.Drift))
 	r.done, r.epoch = done, q.arrears().Epoch()
-	q.lastUse.Store(int64(q.clock.Mono()))
+	q.lastUse.Store(q.clock.Mono())
 
 	// 2. Count the nodes that are free already.
 	holders := make([]bool, len(a.grants))

@@ -16,7 +16,7 @@ func (q *quorum) reportAcquired(l *Lock, req *request) {
 	l.acq.mu.Lock()
 	ev := q.newEvent(evAcquired, l.acq)
 	l.acq.mu.Unlock()
-	ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, req.attempt, q.clock.Mono()-req.since, req.holder
+	ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, req.attempt, q.clock.Mono().Sub(req.since), req.holder
 	q.events.emit(evAcquired, ev)
 }
 
@@ -32,13 +32,13 @@ func (q *quorum) reportDenied(err error, req *request) {
 		q.counters.noQuorum.Add(1)
 	}
 	q.events.emit(evDenied, Event{Resources: req.resources(), Label: req.label, Attempt: req.attempt,
-		Wait: q.clock.Mono() - req.since, Granted: failed.Granted, Need: failed.Need, Nodes: len(q.nodes), Err: err})
+		Wait: q.clock.Mono().Sub(req.since), Granted: failed.Granted, Need: failed.Need, Nodes: len(q.nodes), Err: err})
 }
 
 // reportGaveUp tells the observer how a call ended that got no lock. If err is nil, it got one.
 func (q *quorum) reportGaveUp(ctx context.Context, req *request, err error) {
 	if err != nil {
-		q.events.emit(evGaveUp, Event{Context: ctx, Resources: req.resources(), Label: req.label, Wait: q.clock.Mono() - req.since, Err: err})
+		q.events.emit(evGaveUp, Event{Context: ctx, Resources: req.resources(), Label: req.label, Wait: q.clock.Mono().Sub(req.since), Err: err})
 	}
 }
 

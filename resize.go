@@ -50,7 +50,7 @@ func (l *lease) changeTerms(t *terms, now clock.Instant) {
 	trusted := remaining(l.validity, l.confirmedAt, now)
 	l.tenure.term = span{now, min(cmp.Or(l.term().left(now), trusted), t.longLease)}
 	confirmedAt := now.Earlier(max(0, t.validity-trusted))
-	l.refilledAt += confirmedAt.Mono - l.confirmedAt.Mono // only their order matters
+	l.refilledAt = l.refilledAt.Add(confirmedAt.Mono.Sub(l.confirmedAt.Mono)) // only their order matters
 	for i := range l.grants {
 		l.grants[i].confirmedAt = l.grants[i].confirmedAt.Earlier(max(0, t.ttl-l.ttl))
 	}

@@ -35,7 +35,7 @@ type round struct {
 	watchdog *watchdog     // told without acq.mu
 	lateness time.Duration // how much later than planned the watchdog began it
 
-	answersDue time.Duration // of the watchdog, guarded by its mu: when a node has had its time to answer
+	answersDue clock.Mono // of the watchdog, guarded by its mu: when a node has had its time to answer
 
 	// Guarded by acq.mu.
 	begun       bool // a request has left
@@ -292,12 +292,12 @@ func (r *round) expireAnswers() time.Duration {
 // timeLeftFor returns how long the round still waits for the answer to a request. Only the node can tell a silent server from an answer
 // that we have not read yet. So the round leaves that to the node, and has a limit only against a user's connection that hangs, or if it
 // is hurried.
-func (r *round) timeLeftFor(req *nodeRequest, now time.Duration) time.Duration {
+func (r *round) timeLeftFor(req *nodeRequest, now clock.Mono) time.Duration {
 	limit := r.Timeout
 	if !r.isHurried() {
 		limit = max(2*limit, min(r.acq.ttl, defaultTTL))
 	}
-	return req.sentAt.Mono + limit - now
+	return req.sentAt.Mono.Add(limit).Sub(now)
 }
 
 // isHurried returns whether a short TTL has cut the round's node timeout below that of the nodes.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/internal/voters"
@@ -74,8 +75,8 @@ func (q *quorum) try(ctx context.Context, req *request) (*acquisition, error) {
 // tiebreak is what one call remembers of its split votes. Times are monotonic since the epoch.
 type tiebreak struct {
 	q       *quorum
-	giveUp  time.Duration
-	splitAt time.Duration // step 0 of the timetable
+	giveUp  clock.Mono
+	splitAt clock.Mono    // step 0 of the timetable
 	step    time.Duration // 0: no vote was split
 	last    contest
 	changes int          // of hands
@@ -136,7 +137,7 @@ func (t *tiebreak) schedule(r *round) {
 	trip := t.q.roundTrip()
 	t.step = max(shortestStep, min(2*t.step, max(r.Timeout/8, 3*trip)), min(trip, r.Timeout/2))
 	if t.giveUp == 0 {
-		t.giveUp = t.splitAt + max(tryForAtMost*r.Timeout, tryForSteps*t.step)
+		t.giveUp = t.splitAt.Add(max(tryForAtMost*r.Timeout, tryForSteps*t.step))
 	}
 }
 
@@ -152,13 +153,13 @@ func (t *tiebreak) awaitFollowers(ctx context.Context, a *acquisition) {
 	if deadline, ok := ctx.Deadline(); ok {
 		spare = min(spare, time.Until(deadline)/4)
 	}
-	t.pauseUntil(ctx, min(winnerReturns*t.step, now.Mono-t.splitAt+spare))
+	t.pauseUntil(ctx, min(winnerReturns*t.step, now.Mono.Sub(t.splitAt)+spare))
 }
 
 // pauseUntil waits until d after the split. It returns false if ctx ends or the pool stops first.
 func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(t.splitAt + d - t.q.clock.Mono()):
+	case <-time.After(t.splitAt.Add(d).Sub(t.q.clock.Mono())):
 		return ctx.Err() == nil
 	case <-ctx.Done():
 	case <-t.q.stopping:
@@ -214,7 +215,7 @@ func (r *round) limitSplit() {
 	if t := r.tally; r.limited || t.granted+t.denied < t.need || !r.isSplitTry() {
 		return
 	}
-	r.decideAfter(max(shortestStep, (r.q.clock.Mono()-r.start.Mono)/4), func() bool { return r.isSplitTry() && r.decide(refused) })
+	r.decideAfter(max(shortestStep, (r.q.clock.Mono().Sub(r.start.Mono))/4), func() bool { return r.isSplitTry() && r.decide(refused) })
 }
 
 // withLateAnswers returns a round's error with the denials that came after its verdict: the first ones may have named a loser as the holder.

@@ -68,7 +68,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 	}
 	q.ensureConnected(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
 	endedEarly := ctx.Err() != nil
-	limited, cancel := w.limitWait(ctx, q.clock.Mono()-w.since)
+	limited, cancel := w.limitWait(ctx, q.clock.Mono().Sub(w.since))
 	defer cancel()
 	for roundCtx := ctx; ; roundCtx = limited { // WithMaxWait never cuts the first round short
 		switch err := w.Turn(limited); {
@@ -163,8 +163,8 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 	last, ends, behind := w.Last()
 	w.Leave()
 	e := w.knownFrom(last, cut).withContext(ctxErr)
-	if _, denied := last.(*QuorumError); denied && e.Holder != nil && e.Holder.Left >= 0 && ends > 0 && ends < clock.Forever {
-		e.Holder.Left = max(0, ends-w.q.clock.Mono()).Truncate(time.Millisecond) // it may have been renewed since that round
+	if _, denied := last.(*QuorumError); denied && e.Holder != nil && e.Holder.Left >= 0 && ends > 0 && ends < clock.Never {
+		e.Holder.Left = max(0, ends.Sub(w.q.clock.Mono())).Truncate(time.Millisecond) // it may have been renewed since that round
 	}
 	if behind {
 		e.note = "other calls of this process were before it"
@@ -205,7 +205,7 @@ func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bo
 // What follows implements waiting.Nodes.
 
 // Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
-func (q *quorum) Micros(at time.Duration) (micros int64, clocks int) {
+func (q *quorum) Micros(at clock.Mono) (micros int64, clocks int) {
 	known := make([]int64, 0, 16)
 	for _, n := range q.nodes {
 		if atEpoch := n.Micros(); atEpoch != 0 {
@@ -216,7 +216,7 @@ func (q *quorum) Micros(at time.Duration) (micros int64, clocks int) {
 		return 0, len(known)
 	}
 	slices.Sort(known)
-	return max(1, known[(len(q.nodes)-1)/2]+at.Microseconds()), len(known)
+	return max(1, known[(len(q.nodes)-1)/2]+at.SinceEpoch().Microseconds()), len(known)
 }
 
 // PassOn has a node offer the keys to the next process, if it had offered them to us.

@@ -39,22 +39,22 @@ type watchdog struct {
 	lost   int            // how many of them are draining
 	heap   watchHeap      // by when to attend to it
 	tick   time.Duration  // a tenth of the smallest TTL held
-	sleeps time.Duration  // until when run sleeps, monotonic since the epoch
+	sleeps clock.Mono     // until when run sleeps
 	due    []*acquisition // of run alone: what takeDue returned last
 	skew   time.Duration  // boot less monotonic time when all locks were last checked
-	tuned  time.Duration  // when tick was last computed, monotonic since the epoch
+	tuned  clock.Mono     // when tick was last computed
 }
 
 // watch is the watchdog's part of an acquisition.
 type watch struct {
-	on        bool          // the lock is in the list
-	lost      bool          // it is draining
-	onlyTopUp bool          // the first due is for a top-up alone
-	pos       int32         // in the list
-	index     int32         // in the heap; -1 while it is not there
-	next      time.Duration // when to attend to it, monotonic since the epoch
-	renewAt   time.Duration // when its renewal is due
-	round     *round        // the renewal under way
+	on        bool       // the lock is in the list
+	lost      bool       // it is draining
+	onlyTopUp bool       // the first due is for a top-up alone
+	pos       int32      // in the list
+	index     int32      // in the heap; -1 while it is not there
+	next      clock.Mono // when to attend to it
+	renewAt   clock.Mono // when its renewal is due
+	round     *round     // the renewal under way
 }
 
 func newWatchdog(q *quorum) *watchdog {
@@ -69,7 +69,7 @@ func (w *watchdog) add(a *acquisition) {
 		w.tick = longestTick
 	}
 	w.tick = tickFor(w.tick, a.ttl)
-	a.watch = watch{on: true, pos: int32(len(w.list)), index: -1, renewAt: a.began.Mono + a.nodeTimeout, onlyTopUp: true}
+	a.watch = watch{on: true, pos: int32(len(w.list)), index: -1, renewAt: a.began.Mono.Add(a.nodeTimeout), onlyTopUp: true}
 	w.list = append(w.list, a)
 	w.mu.Unlock()
 	w.schedule(a)
@@ -116,13 +116,13 @@ func (w *watchdog) schedule(a *acquisition) {
 	a.mu.Lock()
 	defer a.mu.Unlock() // not sooner, or an outdated end could replace that of a later call
 	now := w.q.clock.Now()
-	end := now.Mono + min(a.keptFor(now), a.graceIn(now))
+	end := now.Mono.Add(min(a.keptFor(now), a.graceIn(now)))
 	if a.users == nil {
-		end = min(end, now.Mono+a.keep().left(now))
+		end = min(end, now.Mono.Add(a.keep().left(now)))
 	}
 	renews := a.phase == held
 	if renews && a.isJudging() { // Unlock schedules it again
-		end = clock.Forever
+		end = clock.Never
 	}
 
 	w.mu.Lock()
@@ -134,7 +134,7 @@ func (w *watchdog) schedule(a *acquisition) {
 	if a.resized() != nil { // it was planned under other terms
 		w.tick = tickFor(w.tick, a.ttl)
 		if !a.fixed {
-			t.renewAt = min(t.renewAt, now.Mono+a.ttl/3)
+			t.renewAt = min(t.renewAt, now.Mono.Add(a.ttl/3))
 		}
 	}
 	t.next = t.renewAt
@@ -156,10 +156,10 @@ func (w *watchdog) schedule(a *acquisition) {
 
 // sleepUntil has run wake up at a monotonic time, or after a tick. It does not wake run now: most locks are gone before they are due. w.mu
 // must be held.
-func (w *watchdog) sleepUntil(at time.Duration) {
+func (w *watchdog) sleepUntil(at clock.Mono) {
 	now := w.q.clock.Mono()
-	wait := min(w.tick, max(0, at-now))
-	w.sleeps = now + wait
+	wait := min(w.tick, max(0, at.Sub(now)))
+	w.sleeps = now.Add(wait)
 	w.timer.Reset(wait)
 }
 
@@ -186,7 +186,7 @@ func (w *watchdog) run() {
 		if len(w.heap) > 0 {
 			w.sleepUntil(w.heap[0].watch.next)
 		} else {
-			w.sleeps = w.q.clock.Mono() + clock.Forever
+			w.sleeps = w.q.clock.Mono().Add(clock.Forever)
 		}
 		w.mu.Unlock()
 		select {
@@ -222,13 +222,13 @@ func (w *watchdog) clockJumped() bool {
 	now := w.q.clock.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Mono-w.tuned >= longestTick {
+	if now.Mono.Sub(w.tuned) >= longestTick {
 		w.tuned, w.tick = now.Mono, longestTick
 		for _, a := range w.list {
 			w.tick = tickFor(w.tick, a.ttl)
 		}
 	}
-	ahead := now.Boot - now.Mono - w.skew
+	ahead := now.Boot - now.Mono.SinceEpoch() - w.skew
 	if ahead > time.Millisecond || ahead < -time.Millisecond {
 		w.skew += ahead
 	}
@@ -251,7 +251,7 @@ func (w *watchdog) takeDue() []*acquisition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.due = w.due[:0]
-	until := w.q.clock.Mono() + w.slack()
+	until := w.q.clock.Mono().Add(w.slack())
 	for len(w.heap) > 0 && w.heap[0].watch.next <= until {
 		w.due = append(w.due, heap.Pop(&w.heap).(*acquisition))
 	}
@@ -294,22 +294,22 @@ func (w *watchdog) attend(a *acquisition) {
 	now := w.q.clock.Now()
 	w.mu.Lock()
 	r, due, first, fixed := a.watch.round, a.watch.renewAt, a.watch.onlyTopUp, a.fixed
-	soon := now.Mono + w.slack()
+	soon := now.Mono.Add(w.slack())
 	w.mu.Unlock()
 	switch {
 	case r != nil:
 		wait := r.expireAnswers()
 		w.mu.Lock()
-		r.answersDue = now.Mono + wait
+		r.answersDue = now.Mono.Add(wait)
 		w.mu.Unlock()
 
 	// 3. A renewal is due.
 	case due <= soon && first && w.isOnAllNodes(a, now):
 	case due <= soon && fixed:
 		w.q.topUp(a)
-		w.plan(a, clock.Forever)
+		w.plan(a, clock.Never)
 	case due <= soon:
-		w.renew(a, max(0, now.Mono-due))
+		w.renew(a, max(0, now.Mono.Sub(due)))
 	}
 	w.schedule(a)
 }
@@ -328,19 +328,19 @@ func (w *watchdog) isOnAllNodes(a *acquisition, now clock.Instant) bool {
 
 // nextRenewal returns when to renew a lock that was confirmed at the given time: a third of the TTL later, less a random part, so that
 // locks taken together spread out.
-func (w *watchdog) nextRenewal(a *acquisition, confirmed time.Duration) time.Duration {
+func (w *watchdog) nextRenewal(a *acquisition, confirmed clock.Mono) clock.Mono {
 	t := a.currentTerms()
 	if t.fixed {
-		return clock.Forever
+		return clock.Never
 	}
 	third := t.ttl / 3
-	return confirmed + third - rand.N(third/8+1)
+	return confirmed.Add(third - rand.N(third/8+1))
 }
 
 // nextTry returns when to repeat a renewal that has just failed.
-func (w *watchdog) nextTry(a *acquisition) time.Duration {
+func (w *watchdog) nextTry(a *acquisition) clock.Mono {
 	soon := min(time.Second, a.currentTerms().ttl/10)
-	return w.q.clock.Mono() + soon/2 + rand.N(soon/2+1)
+	return w.q.clock.Mono().Add(soon/2 + rand.N(soon/2+1))
 }
 
 // retry takes over a renewal that has failed in the caller's goroutine.
@@ -349,7 +349,7 @@ func (w *watchdog) retry(a *acquisition) {
 	w.schedule(a)
 }
 
-func (w *watchdog) plan(a *acquisition, at time.Duration) {
+func (w *watchdog) plan(a *acquisition, at clock.Mono) {
 	w.mu.Lock()
 	a.watch.renewAt, a.watch.onlyTopUp = at, false
 	w.mu.Unlock()
@@ -367,8 +367,8 @@ func (w *watchdog) renew(a *acquisition, late time.Duration) {
 		}
 	}
 	w.mu.Lock()
-	a.watch.round, a.watch.onlyTopUp, r.answersDue = r, false, w.q.clock.Mono()+r.Timeout
-	a.watch.renewAt = clock.Forever // until renewalDone, or renewBy
+	a.watch.round, a.watch.onlyTopUp, r.answersDue = r, false, w.q.clock.Mono().Add(r.Timeout)
+	a.watch.renewAt = clock.Never // until renewalDone, or renewBy
 	w.mu.Unlock()
 	r.enqueue(nil)
 }
@@ -376,7 +376,7 @@ func (w *watchdog) renew(a *acquisition, late time.Duration) {
 // renewalDone plans the next renewal: a third of the TTL after the start of one that succeeded, soon after one that failed.
 func (w *watchdog) renewalDone(r *round) {
 	alive, err := w.q.finishRenewal(r)
-	var next time.Duration
+	var next clock.Mono
 	if err == nil {
 		next = w.nextRenewal(r.acq, r.start.Mono)
 	} else {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/locktest"
 	"github.com/stretchr/testify/require"
 )
@@ -14,7 +15,7 @@ func TestAShortLockDoesNotWakeTheWatchdog(t *testing.T) {
 		p := testPool(t, locktest.NewPeers(t, 3))
 		time.Sleep(2 * longestTick)
 		w := p.quorum.watchdog
-		ranAt := func() time.Duration { // after such a pause, the first run tunes the tick
+		ranAt := func() clock.Mono { // after such a pause, the first run tunes the tick
 			synctest.Wait()
 			w.mu.Lock()
 			defer w.mu.Unlock()

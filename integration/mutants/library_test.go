@@ -26,7 +26,7 @@ var rootMutants = []mutant{
 		one("settings.go", "t.validity = validity(o.drift, t.ttl); t.validity", "t.validity = t.ttl; t.validity"),
 		check{locktest, "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"time suspended not counted",
-		one("internal/clock/clock.go", "return max(b.Mono-a.Mono, b.Boot-a.Boot)", "return b.Mono - a.Mono"),
+		one("internal/clock/clock.go", "return max(b.Mono.Sub(a.Mono), b.Boot-a.Boot)", "return b.Mono.Sub(a.Mono)"),
 		check{locktest, "TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall", "False(t, l.Valid())"}},
 	{"deadline by fewer than a majority",
 		one("clockdrift.go", "at := confirmed[majority-1]", "at := confirmed[0]"),
@@ -88,7 +88,7 @@ var rootMutants = []mutant{
 		one("round.go", "	if v.Kind == protocol.NoVoteOurs && a.phase == held", "	if v.Kind == protocol.Denied && protocol.IsOffer(v.Owner) {\n		v = protocol.Answer{Kind: protocol.Granted, Fence: r.Proposed}\n	}\n	if v.Kind == protocol.NoVoteOurs && a.phase == held"),
 		check{locktest, "TestAKeyThatIsOfferedToAnotherIsNobodysLock", "ErrorIs(t, err, ErrHeld)"}},
 	{"a fair MultiLock never yields",
-		one("internal/waiting/reserve.go", "r.ends = now + r.lasts", "r.ends = now + time.Hour"),
+		one("internal/waiting/reserve.go", "r.ends = now.Add(r.lasts)", "r.ends = now.Add(time.Hour)"),
 		check{locktest, "TestAFairMultiLockPassesOnAnOfferThatItCannotUse", "the offer was not passed on"}},
 
 	// Readers.

@@ -23,7 +23,7 @@ var turnMutants = []mutant{
 		one(barrierFile, "if s.slow {", "if s.stayed != nil {"),
 		check{locktest, "TestStarvingMultiLocksLetHoldersTakeASecondResource", "barriers grow"}},
 	{"turns: a barrier stays up",
-		one(barrierFile, "until: from + length}", "until: from + time.Hour}"),
+		one(barrierFile, "until: from.Add(length)}", "until: from.Add(time.Hour)}"),
 		check{locktest, "TestAStarvingMultiLockLetsOthersPassWhileOneHolderStays", "a barrier stays up"}},
 	{"turns: a barrier replaces a lock",
 		lua("release", "place, 'NX', 'PX', OFFER_TTL)", "place, 'PX', OFFER_TTL)"),

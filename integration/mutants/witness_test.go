@@ -33,7 +33,7 @@ var witnessMutants = []mutant{
 		one(failback, "if tookOver {", "if tookOver || true {"),
 		needlessWait("TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait")},
 	{"fail-back: a server that votes at once is a successor",
-		one(failback, "now-vs.Guard", "now"),
+		one(failback, "now.Add(-vs.Guard)", "now"),
 		needlessWait(strayingName + "to an unknown voter")},
 	{"fail-back: another node's server is a successor",
 		one(failback, "other != v &&", "false &&"),

@@ -11,20 +11,47 @@ import (
 // Forever is longer than anything waits here, and short enough for sums of it not to overflow.
 const Forever = 100 * 365 * 24 * time.Hour
 
+// Mono is a moment on a pool's monotonic clock, in nanoseconds since the pool's epoch. The comparison operators, min and max apply to it.
+type Mono int64
+
+// Never is later than any moment that a pool lives to see.
+const Never = Mono(Forever)
+
+// Add returns the moment d after m.
+func (m Mono) Add(d time.Duration) Mono { return m + Mono(d) }
+
+// Sub returns the time from earlier to m.
+func (m Mono) Sub(earlier Mono) time.Duration { return time.Duration(m - earlier) }
+
+// SinceEpoch returns the time from the pool's epoch to m.
+func (m Mono) SinceEpoch() time.Duration { return time.Duration(m) }
+
+// AtomicMono is a Mono that goroutines share without a mutex.
+type AtomicMono struct{ v atomic.Int64 }
+
+// Load returns the last moment that was stored, or the epoch.
+func (a *AtomicMono) Load() Mono { return Mono(a.v.Load()) }
+
+// Store replaces the moment.
+func (a *AtomicMono) Store(m Mono) { a.v.Store(int64(m)) }
+
 // Instant is a moment on two clocks, each since the pool's epoch. Instants are compared and never added to: sums
 // overflow at TTLs of centuries.
 type Instant struct {
-	Mono time.Duration // monotonic; may stand still while the machine is suspended
+	Mono Mono          // may stand still while the machine is suspended
 	Boot time.Duration // counts suspension (Linux: CLOCK_BOOTTIME; elsewhere the wall clock)
 }
 
+// At returns the instant d after the epoch, on a machine that was never suspended.
+func At(d time.Duration) Instant { return Instant{Mono(d), d} }
+
 // Earlier returns the instant d before i.
-func (i Instant) Earlier(d time.Duration) Instant { return Instant{i.Mono - d, i.Boot - d} }
+func (i Instant) Earlier(d time.Duration) Instant { return Instant{i.Mono.Add(-d), i.Boot - d} }
 
 // Elapsed is the time from a to b by whichever clock saw more of it, so that a suspend or a stepped clock can only
 // shorten a lock.
 func Elapsed(a, b Instant) time.Duration {
-	return max(b.Mono-a.Mono, b.Boot-a.Boot)
+	return max(b.Mono.Sub(a.Mono), b.Boot-a.Boot)
 }
 
 // Clock reads instants. Make one with New.
@@ -81,7 +108,7 @@ func (c Clock) Now() Instant {
 }
 
 // Mono is the cheap half of Now, for what only paces us: timeouts, pauses, probes.
-func (c Clock) Mono() time.Duration { return time.Since(c.epoch) + c.Missed() }
+func (c Clock) Mono() Mono { return Mono(time.Since(c.epoch) + c.Missed()) }
 
 // Wall is the machine's time of day. It may be wrong by any amount, so safety never rests on it alone.
 func (c Clock) Wall() time.Time { return c.wall() }
@@ -89,8 +116,7 @@ func (c Clock) Wall() time.Time { return c.wall() }
 // Pace is now on clocks that nobody sets: servers' clocks are compared with it.
 func (c Clock) Pace() Instant {
 	if bootIsSet {
-		m := c.Mono()
-		return Instant{Mono: m, Boot: m}
+		return At(c.Mono().SinceEpoch())
 	}
 	return c.Now()
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -11,7 +12,7 @@ import (
 func reportOf(self string, at time.Duration, masters ...string) report {
 	r := report{directory: &directory{masters: masters, addrs: map[string]string{}}, self: self, isWitness: true,
 		owners: map[int]Master{0: {ID: masters[0]}}, arrived: at}
-	r.asked.Mono = at
+	r.asked.Mono = clock.Mono(at)
 	for _, id := range masters {
 		r.addrs[id] = id
 	}

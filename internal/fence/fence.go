@@ -19,6 +19,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // Fences are microseconds since 1970, or a little more. Nodes keep them as decimals of a fixed width, so that they compare as text.
@@ -85,7 +87,7 @@ type Proposer struct {
 }
 
 // Next returns a new proposal at mono. It returns 0, which proposes nothing, while fewer than a majority of the clocks are known.
-func (p *Proposer) Next(mono time.Duration) uint64 {
+func (p *Proposer) Next(mono clock.Mono) uint64 {
 	now := p.Micros(mono)
 	if now == 0 {
 		return 0
@@ -104,7 +106,7 @@ func (p *Proposer) Next(mono time.Duration) uint64 {
 
 // Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is wrong does not move it. 0 if
 // unknown.
-func (p *Proposer) Micros(mono time.Duration) uint64 {
+func (p *Proposer) Micros(mono clock.Mono) uint64 {
 	var buf [16]int64
 	known := buf[:0]
 	for _, n := range p.Clocks {
@@ -116,11 +118,11 @@ func (p *Proposer) Micros(mono time.Duration) uint64 {
 		return 0
 	}
 	slices.Sort(known)
-	return uint64(max(1, known[(len(known)-1)/2]+mono.Microseconds()))
+	return uint64(max(1, known[(len(known)-1)/2]+mono.SinceEpoch().Microseconds()))
 }
 
 // Time returns the nodes' time, or ours while too few of their clocks are known.
-func (p *Proposer) Time(mono time.Duration) time.Time {
+func (p *Proposer) Time(mono clock.Mono) time.Time {
 	if now := p.Micros(mono); now > 0 {
 		return time.UnixMicro(int64(now))
 	}
@@ -139,7 +141,7 @@ func (p *Proposer) Saw(f uint64) {
 
 // TooFar returns whether an answer is so far ahead of the nodes' clocks that only a broken server can have given it:
 // counted, it would use up the numbers for everybody.
-func (p *Proposer) TooFar(f uint64, mono time.Duration) bool {
+func (p *Proposer) TooFar(f uint64, mono clock.Mono) bool {
 	now := p.Micros(mono)
 	return f > Max || now > 0 && TooFar(f, now)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // atOnce is a time that has passed.
-const atOnce = -clock.Forever
+const atOnce = -clock.Never
 
 // alarm wakes the node's goroutine. That sleeps twice for each request and is nearly always woken before its time, so the timer is set
 // only if it would come too late.

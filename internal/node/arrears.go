@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -29,11 +30,11 @@ type Epoch uint64
 // creditor is a server to which releases may be owed.
 type creditor struct {
 	server       protocol.ServerID
-	node         *Node         // its present or last one
-	joined, left Epoch         // when it has last got a node, and lost one
-	leftAt       time.Duration // monotonic
-	misnamed     bool          // its node went on to another node's server, which no restart or failover explains
-	owed         undoList      // while it is away; entries are due when they expire
+	node         *Node // its present or last one
+	joined, left Epoch // when it has last got a node, and lost one
+	leftAt       clock.Mono
+	misnamed     bool     // its node went on to another node's server, which no restart or failover explains
+	owed         undoList // while it is away; entries are due when they expire
 }
 
 // creditorsPerNode bounds the creditors: a server that has restarted never comes back.
@@ -68,7 +69,7 @@ func (a *Arrears) Owe(r *Request, acquired, released Epoch) {
 	defer a.mu.Unlock()
 	for _, s := range a.creditors {
 		if s.left > acquired && (s.isAway() || s.joined > released) {
-			s.owe(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), expiry: r.keysEnd(s.leftAt + r.Timeout + maxLateness)})
+			s.owe(undo{keys: r.Keys, token: r.Token, next: r.Next.Deferred(), expiry: r.keysEnd(s.leftAt.Add(r.Timeout + maxLateness))})
 			s.pay()
 		}
 	}
@@ -122,7 +123,7 @@ func (a *Arrears) extend(n *Node, jump time.Duration) {
 	for _, s := range a.creditors {
 		if s.node == n {
 			s.owed.extend(jump)
-			s.leftAt += jump
+			s.leftAt = s.leftAt.Add(jump)
 		}
 	}
 }

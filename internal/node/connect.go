@@ -23,8 +23,8 @@ type dialing struct {
 	cancel context.CancelFunc
 	slots  dialers
 	route  func(context.Context) (Route, error)
-	done   chan dialed   // the first connection that works, or why there is none
-	until  time.Duration // from then on the node counts as out of reach; monotonic since the epoch
+	done   chan dialed // the first connection that works, or why there is none
+	until  clock.Mono  // from then on the node counts as out of reach
 
 	hasClient, hasCredentials atomic.Bool // a try has got that far
 }
@@ -65,11 +65,11 @@ func (n *Node) connect() {
 		if err = n.awaitConn(); err == nil {
 			return
 		}
-		if n.again.len() == 0 || n.clock.Mono()-start >= n.timeout {
+		if n.again.len() == 0 || n.clock.Mono().Sub(start) >= n.timeout {
 			break
 		}
 	}
-	n.markDown(reason.Of(err), start+n.timeout-n.clock.Mono())
+	n.markDown(reason.Of(err), start.Add(n.timeout).Sub(n.clock.Mono()))
 }
 
 // awaitConn waits for a new connection: for a node timeout, or until the closing pool gives up. A dial that takes longer goes
@@ -114,7 +114,7 @@ func (n *Node) givenUp() <-chan time.Time {
 	if !n.closing {
 		return nil
 	}
-	return time.After(n.closeBy - n.clock.Mono())
+	return time.After(n.closeBy.Sub(n.clock.Mono()))
 }
 
 // whyLate is the reason of a dial that has taken too long.
@@ -141,7 +141,7 @@ func (n *Node) isConnecting() bool { return n.dialing != nil && n.clock.Mono() <
 // dialInBackground starts the goroutines that make a connection. They end with their dialers; finish cancels them and waits.
 func (n *Node) dialInBackground(slots dialers, route func(context.Context) (Route, error)) *dialing {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, route: route, done: make(chan dialed), until: n.clock.Mono() + n.opts.DialTimeout}
+	d := &dialing{ctx: ctx, cancel: cancel, slots: slots, route: route, done: make(chan dialed), until: n.clock.Mono().Add(n.opts.DialTimeout)}
 	eachTry := n.timeout + connectTrips*min(time.Duration(n.distance.Load()), n.timeout)
 	go d.dialer(func() {
 		// A packet that was lost while the node was out of reach is sent again only after seconds. So from a node timeout on a
@@ -149,12 +149,12 @@ func (n *Node) dialInBackground(slots dialers, route func(context.Context) (Rout
 		again := time.AfterFunc(n.opts.DialTimeout, func() {
 			d.dialer(func() {
 				for ctx.Err() == nil {
-					next := n.clock.Mono() + n.timeout
+					next := n.clock.Mono().Add(n.timeout)
 					if r := n.try(d, n.opts.DialTimeout, eachTry, func() {}); r.err == nil {
 						d.deliver(r)
 						return
 					}
-					if pause := next - n.clock.Mono(); pause > 0 {
+					if pause := next.Sub(n.clock.Mono()); pause > 0 {
 						select {
 						case <-time.After(pause):
 						case <-ctx.Done():
@@ -294,7 +294,7 @@ func (n *Node) useConn(d dialed) error {
 	n.voters.Assign(n.index, runID)
 	n.conn, n.lookup.last = d.conn, n.clock.Mono()
 	n.window, n.scriptLost, n.clockStale = openWindow(d.conn.wire, n.Wake), false, false
-	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono-d.found.clock.Asked.Mono)
+	n.pace.connected(d.found.clock.Heard.Mono, d.found.clock.Heard.Mono.Sub(d.found.clock.Asked.Mono))
 	n.live.Store(d.conn)
 	n.lastUse.Store(int64(n.clock.Now().Boot)) // the wait for it was no silence
 	n.arrears.connected(n, id)
@@ -337,7 +337,7 @@ func (n *Node) finish() {
 		n.dialing.cancel()
 	}
 	n.mu.Lock()
-	left := n.closeBy - n.clock.Mono()
+	left := n.closeBy.Sub(n.clock.Mono())
 	n.mu.Unlock()
 	timer := time.NewTimer(left)
 	defer timer.Stop()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
@@ -24,7 +25,7 @@ func (n *Node) windowFailed(fault error) {
 	case isTimeout(fault):
 		n.timeouts.Add(1)
 		if oldest := n.flights.front(); oldest.load > minWork { // less is not the cause
-			n.pace.adjust(oldest.load, now-oldest.asked.Mono)
+			n.pace.adjust(oldest.load, now.Sub(oldest.asked.Mono))
 		}
 		n.giveUp(reason.Timeout(n.timeout), 0)
 	case slices.ContainsFunc(n.flights.all(), (*flight).isVoters) && n.cuts.add(now, n.timeout) > maxCuts:
@@ -41,13 +42,13 @@ const maxCuts = 16
 
 // recentCount counts events in periods.
 type recentCount struct {
-	began time.Duration
+	began clock.Mono
 	count int
 }
 
 // add returns how many events the current period has with this one.
-func (c *recentCount) add(now, period time.Duration) int {
-	if now-c.began >= period {
+func (c *recentCount) add(now clock.Mono, period time.Duration) int {
+	if now.Sub(c.began) >= period {
 		*c = recentCount{began: now}
 	}
 	c.count++
@@ -89,7 +90,7 @@ func (n *Node) fail(r *Request, wrote bool, why error) {
 // markDown takes the node out of every round until it can be reached again. It answers what waits to be sent. Releases go to the undo list.
 func (n *Node) markDown(why error, probeIn time.Duration) {
 	n.leaveSeat()
-	n.probeAt = n.clock.Mono() + probeIn
+	n.probeAt = n.clock.Mono().Add(probeIn)
 	unsent := n.again.flush()
 	n.mu.Lock()
 	wasUp, closing, connecting := n.down == nil, n.closing, n.isConnecting()
@@ -104,7 +105,7 @@ func (n *Node) markDown(why error, probeIn time.Duration) {
 	case !connecting:
 		n.voter.Away()
 		if n.voters.IsOutage(why) && !n.voters.MaySuffice() {
-			n.probeAt = min(n.probeAt, n.clock.Mono()+voters.OutagePause)
+			n.probeAt = min(n.probeAt, n.clock.Mono().Add(voters.OutagePause))
 		}
 	case wasUp:
 		n.voter.Connecting()
@@ -121,7 +122,7 @@ func (n *Node) markDown(why error, probeIn time.Duration) {
 // sendAgain has a request of a cut connection sent once more, ahead of the queues. The first copy may still be applied. So the token is in
 // doubt until the request's latest second, whatever the answer is.
 func (n *Node) sendAgain(f *flight, r *Request, cause error) {
-	if r.Resent || n.clock.Mono()-f.asked.Mono >= r.Timeout {
+	if r.Resent || n.clock.Mono().Sub(f.asked.Mono) >= r.Timeout {
 		n.fail(r, f.wrote, reason.Of(cause))
 		return
 	}

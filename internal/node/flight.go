@@ -95,11 +95,11 @@ func (n *Node) untilSend() time.Duration {
 		return clock.Forever
 	}
 	batch, upkeep := n.due()
-	return min(batch, upkeep) - n.clock.Mono()
+	return min(batch, upkeep).Sub(n.clock.Mono())
 }
 
 // due returns when the next batch and the next upkeep may leave; monotonic since the epoch.
-func (n *Node) due() (batch, upkeep time.Duration) {
+func (n *Node) due() (batch, upkeep clock.Mono) {
 	heldBack := n.heldBack()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -180,7 +180,7 @@ func (n *Node) land() {
 			return
 		}
 		heard := n.voters.Now()
-		if took := heard.Mono - f.asked.Mono; f.cargo != blocking {
+		if took := heard.Mono.Sub(f.asked.Mono); f.cargo != blocking {
 			n.roundTrip.Store(int64(took))
 			n.pace.measure(heard.Mono, f.load, took)
 			n.distance.Store(int64(n.pace.shortest.value()))
@@ -210,7 +210,7 @@ func (n *Node) settle(f *flight, heard clock.Instant) (unanswered []*Request) {
 }
 
 // deliver gives each handler what its answer proves.
-func (n *Node) deliver(answers []answer, e evidence, asked time.Duration) {
+func (n *Node) deliver(answers []answer, e evidence, asked clock.Mono) {
 	server := n.Server()
 	for i := range answers {
 		a := &answers[i]

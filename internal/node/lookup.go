@@ -3,6 +3,8 @@ package node
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // A connection outlives whatever led it to its server: a DNS record, a Sentinel's answer, a virtual IP, a proxy's choice. An address does
@@ -29,9 +31,9 @@ func lookupPause(failover time.Duration) time.Duration {
 
 // lookup is the state of those dials.
 type lookup struct {
-	last    time.Duration // when the name was last used; monotonic
-	dialing *dialing      // nil: none is under way
-	failed  bool          // the last one has reached no server
+	last    clock.Mono // when the name was last used
+	dialing *dialing   // nil: none is under way
+	failed  bool       // the last one has reached no server
 
 	found atomic.Value // the address that the finder gave last; dialers use it
 	route lookupRoute  // likewise for dialers
@@ -64,7 +66,7 @@ func (n *Node) followName() {
 }
 
 func (n *Node) lookupDue() bool {
-	age := n.clock.Mono() - n.lookup.last
+	age := n.clock.Mono().Sub(n.lookup.last)
 	return age >= lookupPause(n.voters.Failover) || age >= lookUpAfterFailure && n.lookup.failed || n.voter.WantsLookup(age) ||
 		age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
 }

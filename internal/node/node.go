@@ -53,7 +53,7 @@ type Node struct {
 	room    int   // in the window, as Run saw it last
 	down    error // why the node gets no requests; nil while it is up
 	closing bool  // nothing new is accepted
-	closeBy time.Duration
+	closeBy clock.Mono
 	undos   undoList
 
 	reached protocol.ServerID // where its name has last led; guarded by seating
@@ -65,13 +65,13 @@ type Node struct {
 	pace            pacer
 	alarm           alarm
 	cuts            recentCount
-	server          serverClock   // written under mu, because Submit reads it
-	probeAt         time.Duration // when a node that is down is tried next, monotonic since the epoch
-	clockAskedAt    time.Duration // when the clock was last asked for, read or not, monotonic since the epoch
-	clockStale      bool          // a request came too late by the server's clock: read it at once
-	undoPausedUntil time.Duration // no undo before this instant: the server refused one; 0 if it did not. Monotonic since the epoch
-	reconnect       bool          // an idle connection broke: make a new one before the next caller needs it
-	dialing         *dialing      // nil while no connection is being made
+	server          serverClock // written under mu, because Submit reads it
+	probeAt         clock.Mono  // when a node that is down is tried next
+	clockAskedAt    clock.Mono  // when the clock was last asked for, read or not
+	clockStale      bool        // a request came too late by the server's clock: read it at once
+	undoPausedUntil clock.Mono  // no undo before this instant: the server refused one; 0 if it did not
+	reconnect       bool        // an idle connection broke: make a new one before the next caller needs it
+	dialing         *dialing    // nil while no connection is being made
 	lookup          lookup
 	queueDoubt      queueDoubt
 	reportedLost    bool // the operator knows that it is out of reach
@@ -86,7 +86,7 @@ type Node struct {
 	scriptLost   bool           // the next calls need SCRIPT LOAD before them
 	loadedBy     uint64         // the last flight that left before that
 	justAnswered int            // requests of the last flight
-	noYieldUntil time.Duration  // see letCallersCatchUp; monotonic since the epoch
+	noYieldUntil clock.Mono     // see letCallersCatchUp
 	spare        []*flight      // kept for their memory, like the next two
 	args         []any
 	answers      []answer
@@ -127,7 +127,7 @@ func (n *Node) Wake() {
 }
 
 // Close lets the node finish its queue and its undo list, until the given time. Then its goroutine ends.
-func (n *Node) Close(giveUp time.Duration) {
+func (n *Node) Close(giveUp clock.Mono) {
 	n.mu.Lock()
 	n.closing, n.closeBy = true, giveUp
 	n.mu.Unlock()
@@ -206,7 +206,7 @@ func (n *Node) untilNext() (time.Duration, bool) {
 	default:
 		due = min(due, n.upkeepDueLocked(), n.voter.Next())
 	}
-	return due - now, true
+	return due.Sub(now), true
 }
 
 // IsUp returns whether the node accepts requests.

@@ -92,7 +92,7 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	n := New(0, Route{Options: opts}, vs, nobody{})
 	go n.Run()
 	t.Cleanup(func() {
-		n.Close(n.clock.Mono() + 2*timeout)
+		n.Close(n.clock.Mono().Add(2 * timeout))
 		<-n.Done()
 	})
 	return n
@@ -300,7 +300,7 @@ func TestAGrantBringsTheServersTime(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		n.ask(v, protocol.Acquire, "k1", "t1")
 		synctest.Wait()
-		require.Equal(t, asked+100*time.Millisecond, n.server.asked)
+		require.Equal(t, asked.Add(100*time.Millisecond), n.server.asked)
 	})
 }
 
@@ -308,7 +308,7 @@ func TestTheUndoListIsBounded(t *testing.T) {
 	var l undoList
 	dropped := 0
 	for i := range maxUndoList + 100 {
-		dropped += l.add(&undo{token: fmt.Sprint(i), due: time.Duration(i)})
+		dropped += l.add(&undo{token: fmt.Sprint(i), due: clock.Mono(i)})
 		l.doubt(fmt.Sprint(i), int64(i))
 	}
 	require.Equal(t, 100, dropped)

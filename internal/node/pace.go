@@ -22,7 +22,7 @@ type pacer struct {
 	// When.
 	shortest recentMin     // round trip: the network's part
 	queueing time.Duration // what even the faster ones of the last round trips took beyond that
-	nextAt   time.Duration // before then no pipeline joins others in flight
+	nextAt   clock.Mono    // before then no pipeline joins others in flight
 
 	// How much.
 	inFlight int
@@ -44,17 +44,17 @@ const (
 )
 
 // connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
-func (p *pacer) connected(now, took time.Duration) {
+func (p *pacer) connected(now clock.Mono, took time.Duration) {
 	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
 }
 
 // due returns when the next pipeline may leave; clock.Forever: when those in flight are answered.
-func (p *pacer) due() time.Duration {
+func (p *pacer) due() clock.Mono {
 	switch {
 	case p.inFlight == 0:
 		return atOnce
 	case p.gathers():
-		return clock.Forever
+		return clock.Never
 	}
 	return p.nextAt
 }
@@ -73,10 +73,10 @@ func (p *pacer) batch() int {
 func (p *pacer) share() time.Duration { return max(1, (p.timeout-p.unloaded)/workShare) }
 
 // sent notes a pipeline, and returns the work in flight with it.
-func (p *pacer) sent(now time.Duration, work int) (load int) {
+func (p *pacer) sent(now clock.Mono, work int) (load int) {
 	if work > 0 {
 		gap := max(minGap, p.queueing)
-		p.nextAt = min(max(p.nextAt, now-maxBurst*gap), now) + gap
+		p.nextAt = min(max(p.nextAt, now.Add(-maxBurst*gap)), now).Add(gap)
 	}
 	p.inFlight += work
 	return p.inFlight
@@ -86,7 +86,7 @@ func (p *pacer) sent(now time.Duration, work int) (load int) {
 func (p *pacer) done(work int) { p.inFlight -= work }
 
 // measure takes the round trip of a pipeline that left with the given load.
-func (p *pacer) measure(now time.Duration, load int, took time.Duration) {
+func (p *pacer) measure(now clock.Mono, load int, took time.Duration) {
 	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
@@ -118,14 +118,14 @@ func scale(n int, a, b time.Duration) int {
 
 // recentMin is the least value of the last one or two periods, so that it follows a route that gets longer.
 type recentMin struct {
-	began         time.Duration // the current period
+	began         clock.Mono // the current period
 	current, last time.Duration
 }
 
 const minPeriod = time.Second
 
-func (m *recentMin) add(now, v time.Duration) {
-	if now-m.began >= minPeriod {
+func (m *recentMin) add(now clock.Mono, v time.Duration) {
+	if now.Sub(m.began) >= minPeriod {
 		m.began, m.last, m.current = now, m.current, v
 	}
 	m.current = min(m.current, v)

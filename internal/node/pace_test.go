@@ -38,28 +38,28 @@ func TestPipelinesGatherWhileTheWaitIsAProcessors(t *testing.T) {
 				p.measure(0, 100, c.recent[i%len(c.recent)])
 			}
 			require.Equal(t, atOnce, p.due(), "nothing is in flight")
-			p.sent(time.Second, 1)
-			require.Equal(t, c.gathers, p.due() == clock.Forever, "gathers")
+			p.sent(clock.Mono(time.Second), 1)
+			require.Equal(t, c.gathers, p.due() == clock.Never, "gathers")
 		})
 	}
 }
 
 func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
-	p, now, sent := pacerAt(20*ms), time.Second, 0
+	p, now, sent := pacerAt(20*ms), clock.Mono(time.Second), 0
 	for ; p.due() <= now && sent < 100; sent++ {
 		p.sent(now, 1)
 	}
 	require.Equal(t, maxBurst+1, sent)
-	require.Equal(t, now+minGap, p.due())
+	require.Equal(t, now.Add(minGap), p.due())
 }
 
 func TestARouteThatGetsLongerIsNotTakenForLoadForLong(t *testing.T) {
 	p := pacerAt(2 * ms)
 	p.sent(0, 1)
 	for now := time.Duration(0); now <= 2*minPeriod; now += 20 * ms {
-		p.measure(now, 1, 20*ms)
+		p.measure(clock.Mono(now), 1, 20*ms)
 	}
-	require.Less(t, p.due(), clock.Forever)
+	require.Less(t, p.due(), clock.Never)
 }
 
 func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {

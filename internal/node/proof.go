@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
@@ -28,7 +27,7 @@ type evidence struct {
 // probe is a check that the server is still the master. It vouches for all that ran before it.
 type probe struct {
 	cmd   redis.Cmder // nil: none is needed
-	asked time.Duration
+	asked clock.Mono
 }
 
 // addProbe ends a flight with a probe, if the voter wants one.

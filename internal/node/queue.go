@@ -91,18 +91,18 @@ func (n *Node) IsCrowded() bool {
 
 // batchDueLocked returns when the next batch may leave the queues; clock.Forever if that takes another request or an answer. n.mu must be
 // held.
-func (n *Node) batchDueLocked(heldBack int) time.Duration {
+func (n *Node) batchDueLocked(heldBack int) clock.Mono {
 	room := n.pace.room()
 	n.setRoomLocked(room)
 	switch {
 	case n.isBlocked(), n.again.len() > 0 && room+n.pace.limit <= 0:
-		return clock.Forever
+		return clock.Never
 	case n.again.len() > 0:
 		return atOnce
 	case n.clockStale: // the server would refuse them as late
-		return clock.Forever
+		return clock.Never
 	case !n.hasLanded(n.heldUntil), n.queues.next(room, n.pace.limit, heldBack) == nil:
-		return clock.Forever
+		return clock.Never
 	case n.queues.ready(room, heldBack) >= n.pace.batch(): // a full one has nothing to wait for
 		return atOnce
 	}
@@ -123,8 +123,8 @@ func (n *Node) letCallersCatchUp() {
 			return
 		}
 		runtime.Gosched()
-		if now := n.clock.Mono(); now-began > longYield {
-			n.noYieldUntil = now + pause
+		if now := n.clock.Mono(); now.Sub(began) > longYield {
+			n.noYieldUntil = now.Add(pause)
 		}
 	}
 }

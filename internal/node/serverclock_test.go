@@ -5,11 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/stretchr/testify/require"
 )
 
 func TestLatestSecond(t *testing.T) {
-	s := serverClock{micros: 1_000_000_000_000, asked: time.Minute} // second 1 000 000, read at minute 1
+	s := serverClock{micros: 1_000_000_000_000, asked: clock.Mono(time.Minute)} // second 1 000 000, read at minute 1
 	for name, c := range map[string]struct {
 		start, timeout time.Duration
 		want           int64
@@ -20,15 +21,15 @@ func TestLatestSecond(t *testing.T) {
 		"began before it":        {time.Minute - 100*time.Millisecond, 250 * time.Millisecond, 1_000_002},
 		"a node timeout of days": {time.Minute, 48 * time.Hour, 1_172_801},
 	} {
-		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, s.latestSecond(c.start, c.timeout)) })
+		t.Run(name, func(t *testing.T) { require.Equal(t, c.want, s.latestSecond(clock.Mono(c.start), c.timeout)) })
 	}
 }
 
 func TestUntilPastASecond(t *testing.T) {
-	s := serverClock{micros: 1_000_000_500_000, asked: time.Minute}
-	require.Equal(t, 500*time.Millisecond, s.untilPast(1_000_000, time.Minute))
-	require.Equal(t, 2500*time.Millisecond, s.untilPast(1_000_002, time.Minute))
-	require.Zero(t, s.untilPast(999_999, time.Minute))
-	require.Zero(t, s.untilPast(1_000_000, time.Minute+time.Second))
-	require.Positive(t, s.untilPast(math.MaxInt64/1_000_000-1, time.Minute))
+	s := serverClock{micros: 1_000_000_500_000, asked: clock.Mono(time.Minute)}
+	require.Equal(t, 500*time.Millisecond, s.untilPast(1_000_000, s.asked))
+	require.Equal(t, 2500*time.Millisecond, s.untilPast(1_000_002, s.asked))
+	require.Zero(t, s.untilPast(999_999, s.asked))
+	require.Zero(t, s.untilPast(1_000_000, s.asked.Add(time.Second)))
+	require.Positive(t, s.untilPast(math.MaxInt64/1_000_000-1, s.asked))
 }

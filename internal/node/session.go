@@ -81,4 +81,6 @@ func (s *Session) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bo
 }
 
 // Micros returns the server's time at the pool's epoch, in microseconds since 1970.
-func (s *Session) Micros() int64 { return s.Clock.Micros - s.Clock.Heard.Mono.Microseconds() }
+func (s *Session) Micros() int64 {
+	return s.Clock.Micros - s.Clock.Heard.Mono.SinceEpoch().Microseconds()
+}

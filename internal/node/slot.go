@@ -74,7 +74,7 @@ const censusPause = 100 * time.Millisecond
 // is inspected often enough.
 func (n *Node) followSlot() {
 	l := &n.lookup
-	if n.isInOldCluster() && n.clock.Mono()-l.last >= censusPause {
+	if n.isInOldCluster() && n.clock.Mono().Sub(l.last) >= censusPause {
 		n.Redial()
 	} else if l.dialing != nil {
 		select {
@@ -84,7 +84,7 @@ func (n *Node) followSlot() {
 			}
 		default:
 		}
-	} else if q, ok := n.voter.WantsCensus(); ok && n.clock.Mono()-l.last >= censusPause {
+	} else if q, ok := n.voter.WantsCensus(); ok && n.clock.Mono().Sub(l.last) >= censusPause {
 		ctx, cancel := context.WithCancel(context.Background())
 		d := &dialing{ctx: ctx, cancel: cancel, slots: n.dialers, done: make(chan dialed)}
 		l.dialing, l.last = d, n.clock.Mono()
@@ -104,7 +104,7 @@ func (n *Node) isInOldCluster() bool {
 
 // queueDoubt tells a server that refuses queues from a slot that migrates: a script may then use no key that is missing.
 type queueDoubt struct {
-	since, last time.Duration // of the present series of refusals; monotonic
+	since, last clock.Mono // of the present series of refusals
 }
 
 // refusesQueues takes a refusal, and returns whether to believe it. A migration takes the node's vote within a second or two.
@@ -114,9 +114,9 @@ func (n *Node) refusesQueues() bool {
 		return true
 	}
 	q, now := &n.queueDoubt, n.clock.Mono()
-	if q.last == 0 || now-q.last > forgetAfter || n.voter.NoMandate() != nil {
+	if q.last == 0 || now.Sub(q.last) > forgetAfter || n.voter.NoMandate() != nil {
 		q.since = now
 	}
 	q.last = now
-	return now-q.since >= believeAfter
+	return now.Sub(q.since) >= believeAfter
 }

@@ -60,11 +60,11 @@ func (n *Node) undoLaterLocked(r *Request) {
 	first := n.undos.len() == 0
 	due := now
 	if latest > 0 {
-		due += min(n.server.untilPast(latest, now), clock.Forever)
+		due = now.Add(min(n.server.untilPast(latest, now), clock.Forever))
 	}
 	dropped := n.undos.add(&undo{
 		keys: r.Keys, token: r.Token, next: r.Next.Deferred(), latest: latest,
-		due:    min(due, now+undoRetry), // once at once: most often nothing of it is left
+		due:    min(due, now.Add(undoRetry)), // once at once: most often nothing of it is left
 		expiry: r.keysEnd(due),
 	})
 	n.undoDropped.Add(uint64(dropped))
@@ -74,13 +74,13 @@ func (n *Node) undoLaterLocked(r *Request) {
 }
 
 // keysEnd returns when the keys of a release have expired, if they were last written at the given time.
-func (r *Request) keysEnd(written time.Duration) time.Duration {
-	return written + min(r.TTL, clock.Forever) + time.Second
+func (r *Request) keysEnd(written clock.Mono) clock.Mono {
+	return written.Add(min(r.TTL, clock.Forever) + time.Second)
 }
 
 // upkeepDueLocked returns when the server's clock has to be read, or something has to be undone. n.mu must be held.
-func (n *Node) upkeepDueLocked() time.Duration {
-	due := clock.Forever
+func (n *Node) upkeepDueLocked() clock.Mono {
+	due := clock.Never
 	switch {
 	case !n.hasLanded(n.lastUpkeep), n.isBlocked():
 		return due
@@ -92,11 +92,11 @@ func (n *Node) upkeepDueLocked() time.Duration {
 	return min(due, n.undoDueLocked())
 }
 
-func (n *Node) undoDueLocked() time.Duration {
+func (n *Node) undoDueLocked() clock.Mono {
 	if due, ok := n.undos.next(); ok {
 		return max(due, n.undoPausedUntil)
 	}
-	return clock.Forever
+	return clock.Never
 }
 
 // sendUpkeep reads the server's clock, and in the same pipeline releases what is due on the undo list.
@@ -132,7 +132,7 @@ func (n *Node) settleUpkeep(f *flight, heard clock.Instant) {
 	for i, u := range f.undos {
 		v, answered := f.calls[i].answer(0, f.requests[i])
 		if answered && v.Kind != protocol.Granted {
-			n.undoPausedUntil = asked + undoRetry
+			n.undoPausedUntil = asked.Add(undoRetry)
 		}
 		if isNoScript(f.calls[i].cmd.Err()) {
 			n.reloadScript(f)
@@ -142,7 +142,7 @@ func (n *Node) settleUpkeep(f *flight, heard clock.Instant) {
 }
 
 // takeUndos returns the entries to release now.
-func (n *Node) takeUndos(now time.Duration) []*undo {
+func (n *Node) takeUndos(now clock.Mono) []*undo {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	limit := undoBatch
@@ -159,7 +159,7 @@ func (n *Node) takeUndos(now time.Duration) []*undo {
 
 // settleUndo removes an entry whose release ran after its latest second, and otherwise plans the next try. second is the server's time
 // before that release; 0 if unknown.
-func (n *Node) settleUndo(u *undo, v protocol.Answer, second int64, asked time.Duration) {
+func (n *Node) settleUndo(u *undo, v protocol.Answer, second int64, asked clock.Mono) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -167,9 +167,9 @@ func (n *Node) settleUndo(u *undo, v protocol.Answer, second int64, asked time.D
 		n.undos.remove(u)
 		n.undone.Add(1)
 	case v.Kind == protocol.Granted && second > 0:
-		n.undos.retry(u, asked+min(max(n.server.untilPast(u.latest, asked), time.Millisecond), undoRepeat))
+		n.undos.retry(u, asked.Add(min(max(n.server.untilPast(u.latest, asked), time.Millisecond), undoRepeat)))
 	default: // refused or unanswered; never at once, for a server that chokes on it would be asked without end
-		n.undos.retry(u, asked+undoRetry)
+		n.undos.retry(u, asked.Add(undoRetry))
 	}
 }
 
@@ -178,9 +178,9 @@ type undo struct {
 	keys   []string
 	token  string
 	next   protocol.Action
-	latest int64         // the server's clock must have left this second when the release runs; 0: any time will do
-	due    time.Duration // when to ask next, monotonic since the epoch
-	expiry time.Duration // when the key is gone by itself, monotonic since the epoch
+	latest int64      // the server's clock must have left this second when the release runs; 0: any time will do
+	due    clock.Mono // when to ask next
+	expiry clock.Mono // when the key is gone by itself
 }
 
 // undoList holds what a node still has to undo, soonest first. It is guarded by its node's mutex.
@@ -251,7 +251,7 @@ func (l *undoList) add(u *undo) (dropped int) {
 }
 
 // take removes up to limit entries that are due, for one try. Those whose key is gone by itself are dropped.
-func (l *undoList) take(now time.Duration, limit int) []*undo {
+func (l *undoList) take(now clock.Mono, limit int) []*undo {
 	var due []*undo
 	for len(l.entries) > 0 && l.entries[0].due <= now {
 		gone := l.entries[0].expiry <= now
@@ -271,12 +271,12 @@ func (l *undoList) take(now time.Duration, limit int) []*undo {
 // extend keeps all entries for longer, so that moving our clock forward does not make them look expired.
 func (l *undoList) extend(jump time.Duration) {
 	for _, u := range l.tokens {
-		u.expiry += jump
+		u.expiry = u.expiry.Add(jump)
 	}
 }
 
 // retry puts back an entry that is not settled yet.
-func (l *undoList) retry(u *undo, due time.Duration) {
+func (l *undoList) retry(u *undo, due clock.Mono) {
 	u.due = due
 	heap.Push(&l.entries, u)
 }
@@ -287,7 +287,7 @@ func (l *undoList) remove(u *undo) { delete(l.tokens, u.token) }
 func (l *undoList) len() int { return len(l.tokens) }
 
 // next says when the first entry is due.
-func (l *undoList) next() (time.Duration, bool) {
+func (l *undoList) next() (clock.Mono, bool) {
 	if len(l.entries) == 0 {
 		return 0, false
 	}

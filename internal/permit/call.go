@@ -5,14 +5,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/waiting"
 )
 
 // Call is one waiting call. Use Enter or Follow first, then Turn and Report in a loop, and at last Leave.
 type Call struct {
-	Since time.Duration // when it began
-	Fair  bool          // it never uses the place of an earlier call of its process
+	Since clock.Mono // when it began
+	Fair  bool       // it never uses the place of an earlier call of its process
 
 	line  *line
 	turns chan Turn

@@ -35,19 +35,19 @@ type line struct {
 	ramp   ramp
 	last   any // see Call.Last
 
-	restUntil time.Duration // no round begins before
-	scanAt    time.Duration // when to scan next
-	scanAfter time.Duration // but not before
-	joinAt    time.Duration // the first scan with a quorum after this time repeats all places
+	restUntil clock.Mono // no round begins before
+	scanAt    clock.Mono // when to scan next
+	scanAfter clock.Mono // but not before
+	joinAt    clock.Mono // the first scan with a quorum after this time repeats all places
 	timer     *time.Timer
 }
 
 func newLine(s *Semaphore) *line {
 	l := &line{sem: s, ls: s.pool.lines, queues: make([]queue, s.permits)}
 	for i := range l.queues {
-		l.queues[i] = queue{permit: i, due: clock.Forever}
+		l.queues[i] = queue{permit: i, due: clock.Never}
 	}
-	l.name, l.joinAt, l.scanAt = l.ls.Listen(l), l.ls.Clock.Mono()+joinAgain, clock.Forever
+	l.name, l.joinAt, l.scanAt = l.ls.Listen(l), l.ls.Clock.Mono().Add(joinAgain), clock.Never
 	l.planScan()
 	l.ramp.step(false)
 	l.timer = time.AfterFunc(clock.Forever, func() {
@@ -71,8 +71,8 @@ func (l *line) Offered(node int, m protocol.WakeUp) {
 	case m.Probe:
 		l.join(node, []*queue{q})
 	default:
-		if q.offered(node, m.From == m.To, l.ls.K, now); q.due == clock.Forever {
-			l.scanAt = min(l.scanAt, now+protocol.OfferLasts+scanSoonest) // the nodes may have split their offers among processes
+		if q.offered(node, m.From == m.To, l.ls.K, now); q.due == clock.Never {
+			l.scanAt = min(l.scanAt, now.Add(protocol.OfferLasts+scanSoonest)) // the nodes may have split their offers among processes
 		}
 		l.advance()
 	}
@@ -110,7 +110,9 @@ func (l *line) remove(c *Call) {
 }
 
 // retry has the line ask for a permit again after a pause.
-func (l *line) retry(q *queue, pause time.Duration) { q.due, l.restUntil = 0, l.ls.Clock.Mono()+pause }
+func (l *line) retry(q *queue, pause time.Duration) {
+	q.due, l.restUntil = 0, l.ls.Clock.Mono().Add(pause)
+}
 
 // scanned takes as many free permits out of a view as calls wait.
 func (l *line) scanned(v *view) {
@@ -121,11 +123,11 @@ func (l *line) scanned(v *view) {
 	case !v.quorate:
 		l.joinAt = now // requests may have been lost
 	case now >= l.joinAt:
-		l.joinAt = now + joinAgain
+		l.joinAt = now.Add(joinAgain)
 		l.joinAs(l.calls[0], l.where((*queue).isAwaited))
 	}
-	if v.quorate && l.restUntil > now+scanEvery {
-		l.restUntil = now + scanEvery
+	if v.quorate && l.restUntil > now.Add(scanEvery) {
+		l.restUntil = now.Add(scanEvery)
 	}
 	for c := l.firstIdle(); c != nil && now >= l.restUntil; c = l.firstIdle() {
 		permit, ok := v.takeFree()
@@ -145,8 +147,8 @@ func (l *line) planScan() {
 		pause = scanUnheard
 	}
 	now := l.ls.Clock.Mono()
-	l.scanAfter = now + l.sem.scanGap
-	l.scanAt = min(l.scanAt, now+pause-rand.N(pause/5), max(l.sem.freeAt, now+scanSoonest, l.restUntil))
+	l.scanAfter = now.Add(l.sem.scanGap)
+	l.scanAt = min(l.scanAt, now.Add(pause-rand.N(pause/5)), max(l.sem.freeAt, now.Add(scanSoonest), l.restUntil))
 }
 
 // advance does what is due, and sets the timer. It is called after every change.
@@ -160,15 +162,15 @@ func (l *line) advance() {
 		l.joinMissing(now)
 	}
 	if now >= max(l.scanAt, l.scanAfter) {
-		l.scanAt, l.scanAfter = clock.Forever, now+scanEvery // scanned sets both
+		l.scanAt, l.scanAfter = clock.Never, now.Add(scanEvery) // scanned sets both
 		l.sem.wantScan()
 	}
-	l.timer.Reset(min(next, max(l.scanAt, l.scanAfter)) - now)
+	l.timer.Reset(min(next, max(l.scanAt, l.scanAfter)).Sub(now))
 }
 
 // serve gives the permits that are due to the earliest calls, and passes the rest on. It returns when the next one is due.
-func (l *line) serve(now time.Duration) (next time.Duration) {
-	next = clock.Forever
+func (l *line) serve(now clock.Mono) (next clock.Mono) {
+	next = clock.Never
 	var spare []*queue
 	for i := range l.queues {
 		switch q := &l.queues[i]; {
@@ -218,7 +220,7 @@ func (l *line) placeOf(c *Call) protocol.Place {
 }
 
 // joinMissing puts the line into the queues that lack it, if a call is left to take an offer.
-func (l *line) joinMissing(now time.Duration) {
+func (l *line) joinMissing(now clock.Mono) {
 	c := l.firstIdle()
 	if c == nil {
 		return
@@ -226,7 +228,7 @@ func (l *line) joinMissing(now time.Duration) {
 	missing := l.where(func(q *queue) bool { return q.place == protocol.NoPlace })
 	if n := l.ramp.take(len(missing)); n < len(missing) {
 		first := rand.N(len(missing) - n + 1)
-		missing, l.scanAt = missing[first:first+n], min(l.scanAt, now+scanSoonest)
+		missing, l.scanAt = missing[first:first+n], min(l.scanAt, now.Add(scanSoonest))
 	}
 	l.joinAs(c, missing)
 }

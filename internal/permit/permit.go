@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/waiting"
 )
 
@@ -60,7 +61,7 @@ type Semaphore struct {
 	trying   map[int]bool // permits that a search asks for
 	nextScan *scan        // wanted, and not begun
 	scanning bool
-	freeAt   time.Duration // when a permit is free if none is renewed, by the last scan
+	freeAt   clock.Mono    // when a permit is free if none is renewed, by the last scan
 	scanGap  time.Duration // that a line leaves between scans, so that these take only a part of a busy node's time
 	line     *line         // nil while no call waits
 }

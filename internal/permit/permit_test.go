@@ -40,15 +40,16 @@ func TestAViewOfTwoPermitsOnThreeNodes(t *testing.T) {
 }
 
 func TestTheOffersOfItsOwnReleasesMakeNoRoundDue(t *testing.T) {
+	const now = clock.Mono(time.Second)
 	var q queue
 	q.begin("a place")
-	q.offered(0, true, 2, time.Second)
-	q.offered(1, true, 2, time.Second)
-	require.Equal(t, clock.Forever, q.due)
+	q.offered(0, true, 2, now)
+	q.offered(1, true, 2, now)
+	require.Equal(t, clock.Never, q.due)
 
 	q.begin("a place")
-	q.offered(0, false, 2, time.Second)
-	require.Equal(t, time.Second+awaitOffers, q.due)
-	q.offered(1, true, 2, time.Second)
+	q.offered(0, false, 2, now)
+	require.Equal(t, now.Add(awaitOffers), q.due)
+	q.offered(1, true, 2, now)
 	require.Zero(t, q.due)
 }

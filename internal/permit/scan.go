@@ -94,8 +94,8 @@ func (s *Semaphore) runScans() {
 		v := s.askNodes()
 		now := s.pool.lines.Clock.Mono()
 		s.mu.Lock()
-		sc.view, s.freeAt = v, now+v.freeIn
-		s.scanGap = min((now-began)*time.Duration(s.permits)/permitsPerGuess, scanEvery)
+		sc.view, s.freeAt = v, now.Add(v.freeIn)
+		s.scanGap = min((now.Sub(began))*time.Duration(s.permits)/permitsPerGuess, scanEvery)
 		if s.line != nil { // calls that wait come before those that search
 			s.line.scanned(&sc.view)
 		}

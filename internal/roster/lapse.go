@@ -2,7 +2,6 @@ package roster
 
 import (
 	"slices"
-	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 )
@@ -17,7 +16,7 @@ import (
 type Lapse struct {
 	Node  int
 	From  clock.Instant
-	until time.Duration // monotonic
+	until clock.Mono
 }
 
 // Covers returns whether a request that left at this time falls into the lapse.
@@ -51,7 +50,7 @@ func (t *Table) noteLapseLocked(i int, now clock.Instant) {
 	if t.lease.Left(t.term, now) > 0 {
 		return
 	}
-	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono-l.until > t.guard })
+	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono.Sub(l.until) > t.guard })
 	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono})
 	t.lapses.Store(&all)
 }

@@ -22,7 +22,7 @@ var (
 	first   = Found(names, []ID{a, b, c}, nil, founded)
 )
 
-func at(d time.Duration) clock.Instant { return clock.Instant{Mono: d, Boot: d} }
+func at(d time.Duration) clock.Instant { return clock.At(d) }
 
 // tableOf returns a table that has read the first rosters of a and b, and this text on the third server.
 func tableOf(run ID, text string) *Table {
@@ -152,7 +152,7 @@ func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
 }
 
 func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
-	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{2, at(term), term + 5}}} {
+	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{2, at(term), clock.Mono(term + 5)}}} {
 		table := tableOf(c, first[2].String())
 		table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(seen)}, at(seen))
 		require.Equal(t, want, table.Lapses())

@@ -3,6 +3,8 @@ package roster
 import (
 	"slices"
 	"time"
+
+	"github.com/redlock/redlock/internal/clock"
 )
 
 // Presence is what a pool can expect of a node at the moment.
@@ -90,7 +92,7 @@ func (t *Table) yieldsLocked(s Status, now time.Time) bool {
 // spread is when a node's record was first seen on enough witnesses.
 type spread struct {
 	record Record
-	at     time.Duration // monotonic
+	at     clock.Mono
 }
 
 // Progress is how far a claim is known.
@@ -104,7 +106,7 @@ const (
 )
 
 // Follow returns how far this record of node i is known to the other nodes.
-func (t *Table) Follow(i int, r Record, present []Presence, now time.Duration) Progress {
+func (t *Table) Follow(i int, r Record, present []Presence, now clock.Mono) Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch n := &t.nodes[i]; {
@@ -144,7 +146,7 @@ func (t *Table) Refuses(i int, refuses bool) {
 }
 
 // isWitnessedLocked returns whether enough other nodes have shown node i's record since a monotonic time. t.mu must be held.
-func (t *Table) isWitnessedLocked(i int, present []Presence, since time.Duration) bool {
+func (t *Table) isWitnessedLocked(i int, present []Presence, since clock.Mono) bool {
 	s := t.nodes[i].status
 	shows := func(j int) bool {
 		w := &t.nodes[j]

@@ -123,8 +123,8 @@ func (b *baselines) restart() {
 func (b *baselines) shift(by time.Duration) {
 	move := func(readings ...*Sample) {
 		for _, s := range readings {
-			s.Asked = clock.Instant{Mono: s.Asked.Mono + by, Boot: s.Asked.Boot + by}
-			s.Heard = clock.Instant{Mono: s.Heard.Mono + by, Boot: s.Heard.Boot + by}
+			s.Asked = clock.Instant{Mono: s.Asked.Mono.Add(by), Boot: s.Asked.Boot + by}
+			s.Heard = clock.Instant{Mono: s.Heard.Mono.Add(by), Boot: s.Heard.Boot + by}
 		}
 	}
 	move(&b.upper, &b.lower, &b.last, &b.unsettled.from, &b.unsettled.to)

@@ -31,30 +31,30 @@ func (r *rules) IsOutage(why error) bool {
 // promotion is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
 // meanwhile grants the locks that other clients take on the new one.
 type promotion struct {
-	until time.Duration // monotonic
+	until clock.Mono
 }
 
 // note takes two successive inspections.
-func (p *promotion) note(before, after server, now time.Duration) {
+func (p *promotion) note(before, after server, now clock.Mono) {
 	switch {
 	case after.run != before.run:
 		p.until = 0
 	case after.replicas.connected < before.replicas.connected:
-		p.until = now + promotionTime
+		p.until = now.Add(promotionTime)
 	}
 }
 
 // nextInspection returns when to count a server's replicas again.
-func (p *promotion) nextInspection(s server, now time.Duration) time.Duration {
+func (p *promotion) nextInspection(s server, now clock.Mono) clock.Mono {
 	switch {
 	case now < p.until:
-		return now + promotionPause
+		return now.Add(promotionPause)
 	case s.replicas.connected > 0:
-		return now + inspectOthers
+		return now.Add(inspectOthers)
 	case s.replicas.connected == unreadable:
-		return clock.Forever
+		return clock.Never
 	}
-	return now + inspectVoting
+	return now.Add(inspectVoting)
 }
 
 // WantsLookup returns whether the node's name, which was last looked up so long ago, may lead to a promoted replica by now.

@@ -1,9 +1,8 @@
 package voters
 
 import (
-	"time"
-
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -15,10 +14,10 @@ type claim struct {
 	terms    protocol.Agreement // of a foreign vote or nonce
 	guard    protocol.GuardUse  // of its clients; never GuardOff unless our own guard is assumed
 	note     protocol.Note
-	used     bool          // its marker has replaced an earlier one
-	replica  bool          // the server only has a copy, and grants nothing
-	fit      bool          // INFO shows a kind of server that may vote
-	since    time.Duration // when this pool first saw the marker; monotonic
+	used     bool       // its marker has replaced an earlier one
+	replica  bool       // the server only has a copy, and grants nothing
+	fit      bool       // INFO shows a kind of server that may vote
+	since    clock.Mono // when this pool first saw the marker
 }
 
 type claimKind uint8
@@ -42,7 +41,7 @@ func (c claim) isForeign() bool { return c.kind >= foreignNonce }
 func (c claim) dissents() bool { return c.kind >= foreignVote }
 
 // claimOf reads the marker and the note of a server. A vote of an earlier run still says whose node it is.
-func (r *rules) claimOf(stored protocol.State, s server, since time.Duration) claim {
+func (r *rules) claimOf(stored protocol.State, s server, since clock.Mono) claim {
 	m := stored.Marker
 	c := claim{settings: m.Settings(), note: stored.Note(), used: !m.IsNew() && !m.IsLegacy(), replica: s.moved, fit: s.fault == nil, since: since}
 	if c.guard = stored.Guard; !m.AdmitsUnguarded() && !stored.IsTentative() {

@@ -13,9 +13,9 @@ type clockCheck struct {
 	number   uint64 // how many came before it; set by openCheck, then read-only, like the fields below
 	suspect  int
 	jump     jump
-	repeated bool          // the jump is small, and the suspect is still excluded by an earlier check
-	deadline time.Duration // monotonic
-	timer    *time.Timer   // ends it then, even if no node is connected
+	repeated bool // the jump is small, and the suspect is still excluded by an earlier check
+	deadline clock.Mono
+	timer    *time.Timer // ends it then, even if no node is connected
 
 	answers []answer // by node; guarded by Voters.mu
 	outcome outcome  // set before Voters.checks counts it, then read-only
@@ -76,7 +76,7 @@ func (vs *Voters) exclude(i int, j jump) {
 	defer vs.mu.Unlock()
 	if n := &vs.nodes[i]; !n.compare {
 		earlier, _ := n.clockFault.(clockFault)
-		n.excluded, n.clockFault = now+vs.watch, clockFault{j, earlier.reported}
+		n.excluded, n.clockFault = now.Add(vs.watch), clockFault{j, earlier.reported}
 	}
 }
 
@@ -87,15 +87,15 @@ func (vs *Voters) openCheck(i int, j jump) *clockCheck {
 	n := &vs.nodes[i]
 	repeated := now < n.quietUntil && vs.isSmall(j)
 	// A wrong rate jumps again and again. Checks without a pause would delay the requests to all other nodes.
-	lastCheck := n.quietUntil - vs.watch
-	if n.compare || vs.check.Load() != nil || repeated && now-lastCheck < 3*vs.MaxClockAge() {
+	lastCheck := n.quietUntil.Add(-vs.watch)
+	if n.compare || vs.check.Load() != nil || repeated && now.Sub(lastCheck) < 3*vs.MaxClockAge() {
 		vs.mu.Unlock()
 		return nil
 	}
-	check := &clockCheck{number: vs.checks.Load(), suspect: i, jump: j, repeated: repeated, deadline: now + checkTimeouts*vs.Timeout,
+	check := &clockCheck{number: vs.checks.Load(), suspect: i, jump: j, repeated: repeated, deadline: now.Add(checkTimeouts * vs.Timeout),
 		answers: make([]answer, len(vs.nodes))}
 	check.answers[i] = answer{deviates, j, true}
-	check.timer = time.AfterFunc(check.deadline-now, func() { vs.expireCheck(check) })
+	check.timer = time.AfterFunc(check.deadline.Sub(now), func() { vs.expireCheck(check) })
 	vs.check.Store(check)
 	vs.mu.Unlock()
 	vs.wake()
@@ -104,7 +104,7 @@ func (vs *Voters) openCheck(i int, j jump) *clockCheck {
 
 // expireCheck ends a check at its deadline by the pool's clock, which may lag behind a timer.
 func (vs *Voters) expireCheck(check *clockCheck) {
-	left := check.deadline - vs.Now().Mono
+	left := check.deadline.Sub(vs.Now().Mono)
 	vs.closeCheck(check)
 	if vs.check.Load() == check {
 		check.timer.Reset(left)
@@ -194,7 +194,7 @@ type testimony struct {
 }
 
 // countAnswersLocked counts the answers so far. vs.mu must be held.
-func (vs *Voters) countAnswersLocked(check *clockCheck, now time.Duration) testimony {
+func (vs *Voters) countAnswersLocked(check *clockCheck, now clock.Mono) testimony {
 	t := testimony{complete: true}
 	for i, a := range check.answers {
 		n := &vs.nodes[i]
@@ -234,7 +234,7 @@ func (t testimony) outcome(majority int, repeated bool) outcome {
 }
 
 // settleSuspectLocked excludes the suspect of a check that has ended, and returns what to tell the operator. vs.mu must be held.
-func (vs *Voters) settleSuspectLocked(check *clockCheck, now time.Duration) (_ Event, isNews bool) {
+func (vs *Voters) settleSuspectLocked(check *clockCheck, now clock.Mono) (_ Event, isNews bool) {
 	n := &vs.nodes[check.suspect]
 	if check.jump.acrossRuns { // another machine has another clock, which has expired no key
 		n.excluded, n.clockFault, n.compare = 0, nil, true
@@ -245,7 +245,7 @@ func (vs *Voters) settleSuspectLocked(check *clockCheck, now time.Duration) (_ E
 		known = earlier.reported
 	}
 	fault := clockFault{check.jump, max(known, min(check.outcome, probablyTheirs))}
-	n.excluded, n.quietUntil, n.clockFault = now+vs.watch, now+vs.watch, fault
+	n.excluded, n.quietUntil, n.clockFault = now.Add(vs.watch), now.Add(vs.watch), fault
 	n.revoked, n.compare = n.revoked || check.outcome == theirs, true
 
 	event := Event{Kind: ClockWrong, Node: vs.Nodes[check.suspect], Why: reason.Text(fault.Error())}

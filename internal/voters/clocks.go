@@ -139,7 +139,7 @@ func (vs *Voters) isRevoked(i int) bool {
 	return vs.nodes[i].revoked
 }
 
-func (vs *Voters) excludedUntil(i int) time.Duration {
+func (vs *Voters) excludedUntil(i int) clock.Mono {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	return vs.nodes[i].excluded

@@ -5,9 +5,9 @@ import (
 	"context"
 	"maps"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -15,7 +15,7 @@ import (
 
 // collection gathers the highest counters of the voting nodes, for a node that is about to vote.
 type collection struct {
-	opened time.Duration // monotonic
+	opened clock.Mono
 	top    map[string]string
 	from   map[int]bool
 }
@@ -25,7 +25,7 @@ type collection struct {
 // All must have answered or timed out, for a new process may find a wait over before it has heard the nodes that vote.
 // byClock says so. From then on the servers' clocks keep fences rising, because the first new lock comes a guard after the last old one.
 // since is when we first saw the node's nonce.
-func (vs *Voters) collected(i int, since time.Duration) (top map[string]string, byClock, ok bool) {
+func (vs *Voters) collected(i int, since clock.Mono) (top map[string]string, byClock, ok bool) {
 	vs.mu.Lock()
 	c := vs.nodes[i].wanted
 	fresh := c == nil || c.opened < since
@@ -112,7 +112,7 @@ func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64,
 	v.HeardRoster(seats, asked)
 	fields := all.Val()
 	if err := cmp.Or(all.Err(), now.Err()); err != nil || len(fields) != 1+fence.Stripes {
-		if v.dueAt = v.vs.Clock.Mono() + inspectOthers; !v.vs.Votes(v.index) {
+		if v.dueAt = v.vs.Clock.Mono().Add(inspectOthers); !v.vs.Votes(v.index) {
 			v.markUnfit("its fence counters cannot be read", cmp.Or(err, error(reason.Unexpected)))
 		}
 		return nil, 0, false

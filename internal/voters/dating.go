@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/roster"
 )
@@ -124,14 +125,14 @@ func (v *Voter) takeAge(c Conn, kind waitKind) bool {
 	if !ok {
 		return v.writeStamp(c, kind, d.watch.Format(now.stamp()), dated)
 	}
-	d.credit = max(0, age-(vs.Clock.Mono()-since))
+	d.credit = max(0, age-(vs.Clock.Mono().Sub(since)))
 	vs.backdate(v.index, v.waitBegan())
 	v.endDating(kind, dated)
 	return true
 }
 
 // datingOf returns the dating of a wait, and when this pool saw that it had begun; monotonic.
-func (v *Voter) datingOf(kind waitKind) (_ *dating, since time.Duration) {
+func (v *Voter) datingOf(kind waitKind) (_ *dating, since clock.Mono) {
 	if kind == forSeat {
 		return &v.seat.dating, v.seat.since
 	}
@@ -146,14 +147,14 @@ func (v *Voter) resetDating(kind waitKind, w protocol.Watch) {
 }
 
 // waitBegan returns since when the node is known to have its marker; monotonic.
-func (v *Voter) waitBegan() time.Duration { return v.since - v.dating.credit }
+func (v *Voter) waitBegan() clock.Mono { return v.since.Add(-v.dating.credit) }
 
 // awaitsAge returns whether the node's wait may turn out to be shorter in a moment.
 func (v *Voter) awaitsAge() bool {
 	vs := v.vs
 	nonce := v.dating.phase < dated && vs.standingOf(v.found.Marker, v.server.run) == watched
 	claim := v.seat.dating.phase < dated && v.Seat().Stage == roster.Claiming
-	return v.fault == nil && (nonce || claim) && vs.Clock.Mono() < v.since+2*vs.Timeout
+	return v.fault == nil && (nonce || claim) && vs.Clock.Mono() < v.since.Add(2*vs.Timeout)
 }
 
 // sendTime reads the node's clock for the nonces that were seen before, and its own stamp with it. It returns false if the connection broke.

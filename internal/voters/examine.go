@@ -116,12 +116,12 @@ func (vs *Voters) Judge(findings []*Finding) {
 // newcomer returns the voters of a pool with our settings that has just heard all nodes. Nobody else has them, so they need no lock.
 func (vs *Voters) newcomer(findings []*Finding) *Voters {
 	fresh := New(vs.Options)
-	fresh.foreignUntil = time.Duration(vs.quarantined.Load()) // the node that caused it may no longer show it
+	fresh.foreignUntil = vs.quarantined.Load() // the node that caused it may no longer show it
 	ages := vs.ages(findings)
 	for i, f := range findings {
 		if fresh.nodes[i].state = away; f != nil {
 			fresh.nodes[i] = status{state: waiting, process: f.server.process}
-			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono()-ages[i])
+			fresh.claims[i] = vs.claimOf(f.stored, f.server, vs.Clock.Mono().Add(-ages[i]))
 			if r := vs.readingOf(f.stored, f.server, vs.Now()); r.Run != 0 && f.extent == readAll {
 				fresh.roster.Read(i, r, r.Asked)
 			}
@@ -196,7 +196,7 @@ func (vs *Voters) explain(i int, got *Finding) error {
 	}
 	wait := vs.watch.Truncate(time.Second) + time.Second
 	r, c := vs.rule(i), vs.claims[i]
-	left := max(r.until, c.since+max(vs.watch, c.note.Quarantine)) - vs.Clock.Mono()
+	left := max(r.until, c.since.Add(max(vs.watch, c.note.Quarantine))).Sub(vs.Clock.Mono())
 	switch {
 	case r.action == keepOut, r.action == takeOver, s == cleared, r.why == reasonFirstSlot, r.why == reasonTooFew:
 		return cmp.Or(vs.objection(i, c), r.why) // the ruling would speak of a takeover, which Check does not begin

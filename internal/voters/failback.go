@@ -25,7 +25,7 @@ func (v *Voter) checkSuccession() {
 		return
 	}
 	// A successor votes no sooner than a guard after the old master last counted. A server that votes earlier is another node's.
-	tookOver, unseenAfter := vs.standingOf(v.found.Marker, run) == hasVote, now-vs.Guard
+	tookOver, unseenAfter := vs.standingOf(v.found.Marker, run) == hasVote, now.Add(-vs.Guard)
 	if v.server.sharded {
 		tookOver, unseenAfter = v.slot.reign.confirmed, now
 	}

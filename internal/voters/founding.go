@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -27,7 +28,7 @@ type ruling struct {
 	action action
 	why    error         // why not more, if an operator should know
 	note   protocol.Note // takeOver: for our nonce
-	until  time.Duration // nonceOnly: no vote before then, if that is known; monotonic
+	until  clock.Mono    // nonceOnly: no vote before then, if that is known
 }
 
 func (r ruling) forbidsWrites() bool { return r.action == listen || r.action == keepOut }
@@ -56,11 +57,11 @@ type Conflict struct {
 
 // Quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
 func (vs *Voters) Quarantine() time.Duration {
-	until := time.Duration(vs.quarantined.Load())
+	until := vs.quarantined.Load()
 	if until == 0 {
 		return 0
 	}
-	return max(0, until-vs.Clock.Mono())
+	return max(0, until.Sub(vs.Clock.Mono()))
 }
 
 // Conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
@@ -112,7 +113,7 @@ func (vs *Voters) setClaim(i int, c claim) {
 }
 
 // backdate stores that node i had its nonce before this pool saw it.
-func (vs *Voters) backdate(i int, since time.Duration) {
+func (vs *Voters) backdate(i int, since clock.Mono) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	vs.claims[i].since = since
@@ -123,24 +124,24 @@ func (vs *Voters) backdate(i int, since time.Duration) {
 func (vs *Voters) allowForLocked(i int) {
 	c := vs.claims[i]
 	if c.kind == foreignVote || c.kind == foreignNonce && vs.Clock.Mono() < vs.abandonedAtLocked() {
-		vs.disputed = max(vs.disputed, vs.Clock.Mono()+max(vs.watch, vs.foreignLocksLocked(i)))
+		vs.disputed = max(vs.disputed, vs.Clock.Mono().Add(max(vs.watch, vs.foreignLocksLocked(i))))
 	}
 	if vs.claims.isRivalQuorum(i) {
-		vs.foreignUntil = max(vs.foreignUntil, vs.Clock.Mono()+vs.longerWait(c))
+		vs.foreignUntil = max(vs.foreignUntil, vs.Clock.Mono().Add(vs.longerWait(c)))
 	}
 	until := vs.foreignUntil
 	for _, each := range vs.claims {
 		until = max(until, each.quarantineEnd())
 	}
-	vs.quarantined.Store(int64(until))
+	vs.quarantined.Store(until)
 }
 
 // quarantineEnd returns until when the note of our nonce forbids new locks; monotonic. It is 0 if there is no such note.
-func (c claim) quarantineEnd() time.Duration {
+func (c claim) quarantineEnd() clock.Mono {
 	if c.kind != ownNonce || c.note.Quarantine == 0 {
 		return 0
 	}
-	return c.since + c.note.Quarantine
+	return c.since.Add(c.note.Quarantine)
 }
 
 // foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool renews its locks under its nonce, too,
@@ -174,7 +175,7 @@ func (vs *Voters) rule(i int) ruling {
 		return ruling{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
 	case c.kind == foreignNonce:
 		return ruling{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
-			why, Readable(vs.abandonedAtLocked()-vs.Clock.Mono()))}
+			why, Readable(vs.abandonedAtLocked().Sub(vs.Clock.Mono())))}
 	case why != nil:
 		return ruling{action: keepOut, why: why}
 	case vs.claims.founding():
@@ -189,7 +190,7 @@ func (vs *Voters) ruleFounderLocked(i int) ruling {
 	partly := c.kind == clearedForUs && c.note.Nodes > 0 && c.note.Nodes < len(vs.nodes) // Init does not speak for all nodes
 
 	// A node that hangs is waited for until its dial times out. After Init, where a caller waits for a lock at once, for a node timeout.
-	if !vs.allHeardLocked(i) && (c.kind != clearedForUs || partly || now < c.since+vs.Timeout) {
+	if !vs.allHeardLocked(i) && (c.kind != clearedForUs || partly || now < c.since.Add(vs.Timeout)) {
 		return ruling{action: listen, why: reasonUnheard}
 	}
 	r := ruling{action: proceed}
@@ -201,17 +202,17 @@ func (vs *Voters) ruleFounderLocked(i int) ruling {
 		case other.kind == unclaimed: // our nonce is on its way there, and may come second
 			r.action = nonceOnly
 		case other.kind == ownNonce && partly:
-			r = ruling{action: nonceOnly, why: reasonDisputed, until: other.since + vs.watch}
+			r = ruling{action: nonceOnly, why: reasonDisputed, until: other.since.Add(vs.watch)}
 		}
 	}
 	if vs.foundsWithoutQuorumLocked(i) {
-		r = ruling{action: listen, why: reasonTooFew, until: now + vs.watch}
+		r = ruling{action: listen, why: reasonTooFew, until: now.Add(vs.watch)}
 		if c.settings == vs.settings { // the node is ours already, and its wait may have to begin anew
 			r.action = nonceOnly
 		}
 		return r
 	}
-	if until := max(vs.disputed, time.Duration(vs.quarantined.Load())); now < until {
+	if until := max(vs.disputed, vs.quarantined.Load()); now < until {
 		r = ruling{action: nonceOnly, why: reasonDisputed, until: until}
 	}
 	return r
@@ -252,7 +253,7 @@ func (vs *Voters) mayTakeOverLocked(i int) bool {
 
 // abandonedAtLocked returns when the foreign nonces count as abandoned: their clients would have made votes of them by then. Two founders
 // may wait for each other. Then the one whose settings sort first acts first, and its new nonce makes the other wait again. vs.mu must be held.
-func (vs *Voters) abandonedAtLocked() (at time.Duration) {
+func (vs *Voters) abandonedAtLocked() (at clock.Mono) {
 	for _, c := range vs.claims {
 		if c.kind != foreignNonce {
 			continue
@@ -261,7 +262,7 @@ func (vs *Voters) abandonedAtLocked() (at time.Duration) {
 		if c.settings < vs.settings {
 			grace *= 2
 		}
-		at = max(at, c.since+vs.longerWait(c)+grace)
+		at = max(at, c.since.Add(vs.longerWait(c)+grace))
 	}
 	return at
 }

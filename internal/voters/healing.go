@@ -60,7 +60,7 @@ func (vs *Voters) FinishHealing(enough <-chan struct{}) {
 	if !vs.Started() || vs.Guard == 0 || vs.MayDisconnect() {
 		return
 	}
-	timer := time.NewTimer(min(vs.Timeout, time.Duration(vs.startedAt.Load())+vs.Timeout-vs.Clock.Mono()))
+	timer := time.NewTimer(min(vs.Timeout, vs.startedAt.Load().Add(vs.Timeout).Sub(vs.Clock.Mono())))
 	defer timer.Stop()
 	for early := true; early && vs.hasUnseen() || vs.Healing(); {
 		select {

@@ -29,11 +29,11 @@ type mandate struct {
 	returned bool             // the master may have had a successor
 	resyncs  protocol.Resyncs // the count to store; empty if there is no new one, or no mandate
 
-	nextAt    time.Duration // when the next probe is due; monotonic
-	overdue   bool          // the last probe found little left of the mandate, or nothing
-	overdueAt time.Duration // since when; monotonic
-	hurried   bool          // WAIT was sent since then
-	redials   int           // for lack of a mandate, since it was last ample
+	nextAt    clock.Mono // when the next probe is due
+	overdue   bool       // the last probe found little left of the mandate, or nothing
+	overdueAt clock.Mono // since when
+	hurried   bool       // WAIT was sent since then
+	redials   int        // for lack of a mandate, since it was last ample
 
 	noPublish bool  // the server refuses PUBLISH
 	noWait    error // advice, if it refuses WAIT
@@ -81,7 +81,9 @@ func (m *mandate) isAwaited(vs *Voters) bool {
 	return m.overdue && vs.Clock.Mono() < m.acksDue(vs)
 }
 
-func (m *mandate) acksDue(vs *Voters) time.Duration { return m.overdueAt + 2*ackEvery + vs.Timeout }
+func (m *mandate) acksDue(vs *Voters) clock.Mono {
+	return m.overdueAt.Add(2*ackEvery + vs.Timeout)
+}
 
 // ReplicaWait returns for how long acquires should still wait for the replicas of masters that are connected.
 func (vs *Voters) ReplicaWait() (longest time.Duration) {
@@ -89,7 +91,7 @@ func (vs *Voters) ReplicaWait() (longest time.Duration) {
 	defer vs.mu.Unlock()
 	for i := range vs.nodes {
 		if n := &vs.nodes[i]; n.reconnecting {
-			longest = max(longest, n.acksDue-vs.Clock.Mono())
+			longest = max(longest, n.acksDue.Sub(vs.Clock.Mono()))
 		}
 	}
 	return longest
@@ -114,7 +116,7 @@ func (m *mandate) fault(vs *Voters) error {
 func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 	ctx, began := context.Background(), vs.Clock.Now()
 	every := min(vs.term()/probesPerTerm, inspectVoting)
-	if began.Mono > m.nextAt+vs.term()/2 { // nobody has looked for long: the replicas get their time again
+	if began.Mono > m.nextAt.Add(vs.term()/2) { // nobody has looked for long: the replicas get their time again
 		m.overdue, m.hurried = false, false
 	}
 
@@ -163,16 +165,16 @@ func (m *mandate) renew(vs *Voters, i int, c Exchanger) bool {
 	now := vs.Clock.Mono()
 	switch ample := m.left(vs) >= 2*every; {
 	case ample:
-		m.overdue, m.hurried, m.nextAt = false, false, began.Mono+every
+		m.overdue, m.hurried, m.nextAt = false, false, began.Mono.Add(every)
 		m.redials = 0
 	case len(m.replicas.online) == 0, m.replicas.good == 0: // there is nobody to wait for
-		m.overdue, m.hurried, m.nextAt = false, false, now+ackEvery/2
+		m.overdue, m.hurried, m.nextAt = false, false, now.Add(ackEvery/2)
 	case !m.overdue:
-		m.overdue, m.overdueAt, m.nextAt = true, now, now+probeSoon
+		m.overdue, m.overdueAt, m.nextAt = true, now, now.Add(probeSoon)
 	case m.isAwaited(vs):
-		m.nextAt = now + probeSoon
+		m.nextAt = now.Add(probeSoon)
 	default:
-		m.nextAt = now + ackEvery/2
+		m.nextAt = now.Add(ackEvery / 2)
 	}
 	return true
 }
@@ -191,9 +193,9 @@ func replicationInfo() *redis.StringCmd {
 }
 
 // nextProbe returns when the node's mandate is to be renewed; monotonic.
-func (v *Voter) nextProbe() time.Duration {
+func (v *Voter) nextProbe() clock.Mono {
 	if !v.vs.needsMandate(v.server) {
-		return clock.Forever
+		return clock.Never
 	}
 	return v.mandate.nextAt
 }

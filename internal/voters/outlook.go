@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -15,9 +16,9 @@ func (vs *Voters) Why(i int) error {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	n, now := &vs.nodes[i], vs.Clock.Mono()
-	switch left := Readable(n.until - now); {
+	switch left := Readable(n.until.Sub(now)); {
 	case n.clockFault != nil && now < n.excluded:
-		return reason.Format("%v; no vote for another %v", n.clockFault, Readable(n.excluded-now))
+		return reason.Format("%v; no vote for another %v", n.clockFault, Readable(n.excluded.Sub(now)))
 	case n.state == unfit, n.state == waiting && n.why != nil:
 		return n.why
 	case n.state != waiting:
@@ -54,7 +55,7 @@ type Outlook struct {
 func (vs *Voters) Outlook(refusals []error) Outlook {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	var ends []time.Duration
+	var ends []clock.Mono
 	now, lacking, waits, fresh := vs.Clock.Mono(), vs.Need, 0, 0
 	for i := range vs.nodes {
 		var refusal error
@@ -69,7 +70,7 @@ func (vs *Voters) Outlook(refusals []error) Outlook {
 			}
 		case n.state == waiting, n.state == unfit:
 		case wait.Unseen:
-			ends = append(ends, now+vs.watch)
+			ends = append(ends, now.Add(vs.watch))
 		case n.state == voting && now < n.excluded:
 			ends = append(ends, n.excluded)
 		case n.state == voting && refusal == nil:
@@ -80,7 +81,7 @@ func (vs *Voters) Outlook(refusals []error) Outlook {
 	if lacking <= 0 || len(ends) < lacking || ends[lacking-1] <= now {
 		return Outlook{}
 	}
-	o := Outlook{In: Readable(ends[lacking-1] - now)}
+	o := Outlook{In: Readable(ends[lacking-1].Sub(now))}
 	switch {
 	case waits < lacking:
 	case fresh == len(ends) && lacking == vs.Need:

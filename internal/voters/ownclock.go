@@ -3,6 +3,7 @@ package voters
 import (
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -11,10 +12,10 @@ import (
 // doubt, as after a pause of our VM. Then new locks pause only until a connected holder would have noticed a step: a new pool does not
 // wait either. The correction of our clock has shortened all validities and witness leases.
 type ownFault struct {
-	check        *clockCheck   // set by blameOurClockLocked, then read-only, like the next four
-	from         time.Duration // when it ended; monotonic, after the correction
-	brief, whole time.Duration // when new locks may be taken in either case
-	streak       int           // small jumps in a row, each within a wait of the last
+	check        *clockCheck // set by blameOurClockLocked, then read-only, like the next four
+	from         clock.Mono  // when it ended; monotonic, after the correction
+	brief, whole clock.Mono  // when new locks may be taken in either case
+	streak       int         // small jumps in a row, each within a wait of the last
 
 	alike    map[protocol.Run]bool // the servers that have moved; guarded by Voters.mu, like the field below
 	disputed bool                  // the whole wait applies, however many they are
@@ -26,10 +27,10 @@ const (
 )
 
 // blameOurClockLocked bars new locks after a check. Our clock is about to be put forward by missed. vs.mu must be held.
-func (vs *Voters) blameOurClockLocked(check *clockCheck, now, missed time.Duration) {
+func (vs *Voters) blameOurClockLocked(check *clockCheck, now clock.Mono, missed time.Duration) {
 	noticed := min(vs.MaxClockAge()+(checkTimeouts+1)*vs.Timeout, vs.watch)
-	from := now + missed
-	f := &ownFault{check: check, from: from, brief: from + max(noticed, vs.Barred()), whole: from + vs.watch, alike: map[protocol.Run]bool{}}
+	from := now.Add(missed)
+	f := &ownFault{check: check, from: from, brief: from.Add(max(noticed, vs.Barred())), whole: from.Add(vs.watch), alike: map[protocol.Run]bool{}}
 	if vs.isSmall(check.jump) {
 		f.streak = 1
 		if last := vs.voters[check.suspect].ownFault; last != nil && now < last.whole {
@@ -44,7 +45,7 @@ func (vs *Voters) blameOurClockLocked(check *clockCheck, now, missed time.Durati
 		n.excluded, n.clockFault, n.quietUntil, n.compare = 0, nil, 0, true
 		vs.voters[i].ownFault = f
 	}
-	vs.barred.Store(int64(f.barsUntil()))
+	vs.barred.Store(f.barsUntil())
 }
 
 func (f *ownFault) hear(run protocol.Run, said verdict) {
@@ -56,7 +57,7 @@ func (f *ownFault) hear(run protocol.Run, said verdict) {
 	}
 }
 
-func (f *ownFault) barsUntil() time.Duration {
+func (f *ownFault) barsUntil() clock.Mono {
 	if len(f.alike) >= enoughClocks && !f.disputed {
 		return f.brief
 	}
@@ -91,7 +92,7 @@ func (v *Voter) testifyLate(s Sample) {
 	case vs.Barred() > 0 && (own.proven() || measure(vs.Drift, j.direction, v.clocks.oldest(2*vs.MaxClockAge()), s).most < j.least/2):
 		f.disputed = true
 	}
-	vs.barred.Store(int64(f.barsUntil()))
+	vs.barred.Store(f.barsUntil())
 }
 
 // doubtsOurClock returns whether our clock is being checked, or was wrong within the last wait.

@@ -7,7 +7,7 @@ func (vs *Voters) VotesIn(i int) time.Duration {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	if n := &vs.nodes[i]; n.state == waiting {
-		return Readable(n.until - vs.Clock.Mono())
+		return Readable(n.until.Sub(vs.Clock.Mono()))
 	}
 	return 0
 }

@@ -19,7 +19,7 @@ func (v *Voter) restore(c Conn, s standing) {
 	// 1. Other clients may have a claim to the node, or to the whole keyspace.
 	r := vs.rule(v.index)
 	if r.action == keepOut || r.action == takeOver {
-		v.dueAt = min(v.dueAt, now+inspectOthers)
+		v.dueAt = min(v.dueAt, now.Add(inspectOthers))
 		v.setState(unfit, r.why, 0)
 		if r.action == takeOver && now >= v.writeAt {
 			v.adviseOnce(reason.Format("this pool takes it over from clients with other settings; find and stop them: %v", r.why))
@@ -31,13 +31,13 @@ func (v *Voter) restore(c Conn, s standing) {
 	// 2. Say until when it waits. A wrong clock begins a wait anew, too: it may have expired the keys that the node bridges.
 	forgot := s.needsNonce() || vs.isRevoked(v.index)
 	quarantine := v.found.Note().Quarantine
-	over := v.waitBegan() + max(vs.watch, quarantine)
+	over := v.waitBegan().Add(max(vs.watch, quarantine))
 	switch {
-	case r.action == listen && now < v.since+vs.Timeout: // acquires wait that long for the answers, too
+	case r.action == listen && now < v.since.Add(vs.Timeout): // acquires wait that long for the answers, too
 		over = now
-		v.dueAt = min(v.dueAt, v.since+vs.Timeout)
+		v.dueAt = min(v.dueAt, v.since.Add(vs.Timeout))
 	case forgot:
-		over = now + vs.watch
+		over = now.Add(vs.watch)
 	case s >= cleared:
 		over = now
 	}
@@ -50,7 +50,7 @@ func (v *Voter) restore(c Conn, s standing) {
 	// 3. Take the next step.
 	switch {
 	case r.action == listen:
-		v.dueAt = min(v.dueAt, now+inspectOthers)
+		v.dueAt = min(v.dueAt, now.Add(inspectOthers))
 	case now < v.writeAt: // another client wrote it a moment ago
 		v.dueAt = min(v.dueAt, v.writeAt)
 	case s == legacy:
@@ -58,15 +58,15 @@ func (v *Voter) restore(c Conn, s standing) {
 	case forgot:
 		v.writeNonce(c, protocol.Note{Quarantine: quarantine})
 	case now < over:
-		v.dueAt = min(v.dueAt, now+inspectOthers, over)
+		v.dueAt = min(v.dueAt, now.Add(inspectOthers), over)
 	case r.action == nonceOnly:
-		v.dueAt = min(v.dueAt, now+inspectOthers)
+		v.dueAt = min(v.dueAt, now.Add(inspectOthers))
 	case s == cleared && seatedAt == 0:
 		v.writeVote(c, nil)
 	case v.doubtsOurClock(): // a guard cannot be measured by a clock in doubt
-		v.dueAt = min(v.dueAt, now+inspectOthers)
+		v.dueAt = min(v.dueAt, now.Add(inspectOthers))
 	default:
-		v.dueAt = min(v.dueAt, now+vs.Timeout)
+		v.dueAt = min(v.dueAt, now.Add(vs.Timeout))
 		counters, byClock, ok := vs.collected(v.index, max(v.since, v.seat.since))
 		if ok && byClock && len(vs.nodes) > 1 { // the only node has done so with its nonce
 			counters, ok = v.skipLost(c, counters)
@@ -132,7 +132,7 @@ func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 	}
 	if !replaced { // another client was first: write again soon; if that goes on, once a second
 		v.fails++
-		v.writeAt = v.vs.Clock.Mono() + min(inspectOthers, pauseBetween<<min(v.fails, 10))
+		v.writeAt = v.vs.Clock.Mono().Add(min(inspectOthers, pauseBetween<<min(v.fails, 10)))
 	}
 	v.setMarker(now)
 	v.decide(c)
@@ -162,6 +162,6 @@ func (v *Voter) mark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok 
 // markUnfit takes the vote of a server that refuses what its vote needs.
 func (v *Voter) markUnfit(what string, err error) {
 	v.fault, v.redial = reason.Text(what+": "+reason.ServerText(err.Error()).Error()), true // an old master refuses writes, too
-	v.dueAt = v.vs.Clock.Mono() + inspectOthers
+	v.dueAt = v.vs.Clock.Mono().Add(inspectOthers)
 	v.setState(unfit, v.fault, 0)
 }

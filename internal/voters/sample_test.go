@@ -14,7 +14,7 @@ func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 // reading is a Sample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
 func reading(at, width, ahead time.Duration) Sample {
 	base := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	half := func(d time.Duration) clock.Instant { return clock.Instant{Mono: d, Boot: d} }
+	half := func(d time.Duration) clock.Instant { return clock.At(d) }
 	return Sample{Micros: base.Add(at + ahead).UnixMicro(), Asked: half(at - width/2), Heard: half(at + width/2)}
 }
 
@@ -69,7 +69,7 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 			read := func(start, width time.Duration, x float64) Sample {
 				when := start + time.Duration(share(x)*float64(width))
 				return Sample{Micros: 1e15 + time.Duration((1+rate)*float64(when)).Microseconds(),
-					Asked: clock.Instant{Mono: start, Boot: start}, Heard: clock.Instant{Mono: start + width, Boot: start + width}}
+					Asked: clock.At(start), Heard: clock.At(start + width)}
 			}
 			a, b := read(0, w1, at1), read(w1+gap, w2, at2)
 			j := provenJump(d, a, b)
@@ -122,7 +122,7 @@ func TestHistoryIsSmallAndHasAReadingOfEveryAge(t *testing.T) {
 	}
 	require.Less(t, len(b.history), 64)
 	for age := time.Second; age < horizon; age += age / 10 {
-		require.GreaterOrEqual(t, now-b.oldest(age).Heard.Mono, age*3/4)
+		require.GreaterOrEqual(t, now-b.oldest(age).Heard.Mono.SinceEpoch(), age*3/4)
 	}
 }
 

@@ -30,11 +30,11 @@ type seat struct {
 	readAt clock.Instant  // when the roster was last asked for, answered or not
 
 	witnessed roster.Record // the claim whose wait has begun
-	since     time.Duration // when this pool saw that; monotonic
+	since     clock.Mono    // when this pool saw that
 	dating    dating
 
 	writes     int
-	writesFrom time.Duration // monotonic
+	writesFrom clock.Mono
 }
 
 // hasRoster returns whether the nodes have seats. The slots of one cluster need none: its other masters say which server counts.
@@ -120,7 +120,7 @@ func (v *Voter) enterRoster() {
 	vs.mu.Lock()
 	for j := range vs.nodes {
 		if n := &vs.nodes[j]; n.state == voting && !vs.roster.Status(j, roster.IDOf(n.run)).Counts() {
-			n.state, n.until = waiting, vs.Clock.Mono()+vs.seatWait()
+			n.state, n.until = waiting, vs.Clock.Mono().Add(vs.seatWait())
 		}
 	}
 	first := vs.nodes[v.index].state == unseen // its first decision will wake the others
@@ -164,11 +164,11 @@ func (v *Voter) writeRoster(c Conn) bool {
 	if w == (roster.Write{}) {
 		return true
 	}
-	if now := vs.Clock.Mono(); now >= s.writesFrom+inspectOthers {
+	if now := vs.Clock.Mono(); now >= s.writesFrom.Add(inspectOthers) {
 		s.writes, s.writesFrom = 0, now
 	}
 	if s.writes++; s.writes > maxRosterWrites {
-		v.dueAt = min(v.dueAt, s.writesFrom+inspectOthers)
+		v.dueAt = min(v.dueAt, s.writesFrom.Add(inspectOthers))
 		return true
 	}
 	now, _, ok, err := v.mark(c, protocol.Mark{Key: v.keys.State(), From: v.found, To: v.found, Roster: protocol.Swap(w)})
@@ -214,21 +214,21 @@ func (v *Voter) followClaim(status roster.Status) {
 }
 
 // seatedAt returns when the node may have its seat, at the earliest; monotonic. why is what it waits for, if its marker does not tell.
-func (v *Voter) seatedAt(marked standing) (at time.Duration, why error) {
+func (v *Voter) seatedAt(marked standing) (at clock.Mono, why error) {
 	vs, s, status := v.vs, &v.seat, v.Seat()
 	now := vs.Clock.Mono()
 	switch {
 	case status.Counts():
 		return 0, nil
 	case status.Stage == roster.Claiming && status.Record == s.witnessed:
-		at = s.since - s.dating.credit + vs.seatWait()
+		at = s.since.Add(-s.dating.credit + vs.seatWait())
 	default:
-		at = now + vs.seatWait()
-		if now > v.since+vs.watch {
+		at = now.Add(vs.seatWait())
+		if now > v.since.Add(vs.watch) {
 			why = reasonUnwitnessed
 		}
 	}
-	return at, cmp.Or(seatError(status, marked, at-now), why)
+	return at, cmp.Or(seatError(status, marked, at.Sub(now)), why)
 }
 
 const (

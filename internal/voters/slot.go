@@ -172,7 +172,7 @@ func (vs *Voters) firstSlotLocked(i int, r ruling) ruling {
 	r.action = nonceOnly
 	switch first := &vs.nodes[0]; {
 	case first.state == away, first.state == unfit:
-		r.why, r.until = reasonFirstSlot, max(r.until, vs.Clock.Mono()+vs.watch)
+		r.why, r.until = reasonFirstSlot, max(r.until, vs.Clock.Mono().Add(vs.watch))
 	case vs.claims[0].kind == ownNonce && vs.claims[i].kind == clearedForUs:
 		r.why, r.until = reasonFirstSlot, max(r.until, first.until)
 	}

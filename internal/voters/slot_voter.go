@@ -104,7 +104,7 @@ func (v *Voter) setSlot(got view) {
 	}
 	s.paused = cmp.Or(got.pause, s.paused)
 	s.mayVoid, s.voided = got.shard.migrating && got.extent == readAll, got.shard.migrating && s.voided
-	if v.dueAt = now + min(inspectSlot, v.vs.censusEvery()/2); got.pause != nil && !got.shard.migrating {
+	if v.dueAt = now.Add(min(inspectSlot, v.vs.censusEvery()/2)); got.pause != nil && !got.shard.migrating {
 		v.dueAt = 0 // a failover is often over in a moment
 	}
 }

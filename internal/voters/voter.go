@@ -30,18 +30,18 @@ type Voter struct {
 	// What the last inspection has shown.
 	server    server
 	found     protocol.State
-	since     time.Duration // when its marker was first seen; monotonic
-	dating    dating        // of that marker
-	fault     error         // why the server must not vote; nil if it may
-	redial    bool          // the node's name may lead to another server by now
-	undecided bool          // decide has not run since
+	since     clock.Mono // when its marker was first seen
+	dating    dating     // of that marker
+	fault     error      // why the server must not vote; nil if it may
+	redial    bool       // the node's name may lead to another server by now
+	undecided bool       // decide has not run since
 
 	wantedMarker protocol.Marker // what requests ask for, see Marker
-	provenAt     time.Duration   // when the server was last seen to be in that run; monotonic
-	inspectedAt  time.Duration   // when the last inspection began; monotonic
-	dueAt        time.Duration   // when the next one is due; monotonic
+	provenAt     clock.Mono      // when the server was last seen to be in that run
+	inspectedAt  clock.Mono      // when the last inspection began
+	dueAt        clock.Mono      // when the next one is due
 	generation   uint64          // the last one of Voters that was handled
-	writeAt      time.Duration   // until then no marker is written; monotonic
+	writeAt      clock.Mono      // until then no marker is written
 	fails        int             // writes in a row that came after another client's
 	reportedLost bool            // the operator knows that it has no vote
 	waits        bool            // this connection has shown that the node waits for its vote
@@ -109,21 +109,23 @@ func (v *Voter) Away() {
 // Proof returns a command to send after a batch. Its reply shows that the server is still in the run that we know. A master that was a
 // replica for a moment keeps its connections, and its clients do not notice. A grant is no proof: the promoted server grants, too. Proof
 // returns nil if the server has no replicas, or if the last proof is so fresh that nothing can have happened.
-func (v *Voter) Proof(now time.Duration) redis.Cmder {
-	if !v.mayMove() || now-v.provenAt < tooShort/2 {
+func (v *Voter) Proof(now clock.Mono) redis.Cmder {
+	if !v.mayMove() || now.Sub(v.provenAt) < tooShort/2 {
 		return nil
 	}
 	return replicationInfo()
 }
 
 // NeedsProof returns whether a batch without a proof took so long that it needs one after all.
-func (v *Voter) NeedsProof(now time.Duration) bool { return v.mayMove() && now-v.provenAt >= tooShort }
+func (v *Voter) NeedsProof(now clock.Mono) bool {
+	return v.mayMove() && now.Sub(v.provenAt) >= tooShort
+}
 
 // mayMove returns whether a replica could have replaced the server.
 func (v *Voter) mayMove() bool { return v.vs.Guard > 0 && v.server.replicated }
 
 // Proven returns whether the votes of a batch count. asked is when the proof left; a nil proof means that none was needed.
-func (v *Voter) Proven(proof redis.Cmder, asked time.Duration) bool {
+func (v *Voter) Proven(proof redis.Cmder, asked clock.Mono) bool {
 	if v.NoMandate() != nil {
 		return false
 	}
@@ -157,7 +159,7 @@ func (v *Voter) DoubtServer() {
 }
 
 // Next returns when to call Step; monotonic.
-func (v *Voter) Next() time.Duration {
+func (v *Voter) Next() clock.Mono {
 	if v.undecided || v.generation != v.vs.generation.Load() {
 		return 0
 	}
@@ -165,14 +167,14 @@ func (v *Voter) Next() time.Duration {
 }
 
 // nextInspection returns when to inspect the server again. It is never at once, so nothing can make us ask without end.
-func (v *Voter) nextInspection() time.Duration {
+func (v *Voter) nextInspection() clock.Mono {
 	switch {
 	case v.fault == nil:
-		return max(v.dueAt, v.inspectedAt+pauseBetween)
+		return max(v.dueAt, v.inspectedAt.Add(pauseBetween))
 	case v.vs.IsOutage(v.fault):
-		return max(v.dueAt, v.inspectedAt+OutagePause)
+		return max(v.dueAt, v.inspectedAt.Add(OutagePause))
 	}
-	return max(v.dueAt, v.inspectedAt+inspectOthers/4)
+	return max(v.dueAt, v.inspectedAt.Add(inspectOthers/4))
 }
 
 // Step brings the node one step nearer to its vote.
@@ -229,7 +231,7 @@ func (v *Voter) Step(c Conn) {
 func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
 	got := v.vs.read(v.index, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
-	if v.dueAt = v.vs.Clock.Mono() + inspectVoting; v.vs.Guard == 0 {
+	if v.dueAt = v.vs.Clock.Mono().Add(inspectVoting); v.vs.Guard == 0 {
 		v.promotion.note(v.server, got.server, asked.Mono)
 		v.dueAt = v.promotion.nextInspection(got.server, asked.Mono)
 	}
@@ -294,7 +296,7 @@ func (v *Voter) decide(c Conn) {
 	switch {
 	case fault != nil:
 		v.fault = fault
-		v.dueAt = min(v.dueAt, vs.Clock.Mono()+inspectOthers)
+		v.dueAt = min(v.dueAt, vs.Clock.Mono().Add(inspectOthers))
 		v.setState(unfit, fault, 0)
 		v.void(c, s)
 	case s == hasVote && !vs.isRevoked(v.index) && v.Seat().Counts():
@@ -330,7 +332,7 @@ func (v *Voter) chooseMarker() {
 }
 
 // setState stores whether the node votes, and tells the operator when that changes.
-func (v *Voter) setState(s state, why error, until time.Duration) {
+func (v *Voter) setState(s state, why error, until clock.Mono) {
 	vs := v.vs
 	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
 	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout

@@ -83,50 +83,50 @@ type Voters struct {
 	roster  *roster.Table // nil if the nodes have no seats. Its mutex comes after mu
 	updated chan struct{} // gets a signal after each update
 
-	started    atomic.Bool   // an acquire waits for the nodes
-	startedAt  atomic.Int64  // since when; monotonic
-	stampless  atomic.Bool   // see IgnoreStamps
-	decided    atomic.Bool   // known is closed
-	generation atomic.Uint64 // rises with every change that each node has to check
+	started    atomic.Bool      // an acquire waits for the nodes
+	startedAt  clock.AtomicMono // since when
+	stampless  atomic.Bool      // see IgnoreStamps
+	decided    atomic.Bool      // known is closed
+	generation atomic.Uint64    // rises with every change that each node has to check
 
 	check  atomic.Pointer[clockCheck] // nil while no clock is in doubt
 	checks atomic.Uint64              // how many are over
-	barred atomic.Int64               // until then no new locks, because our own clock was wrong; monotonic
+	barred clock.AtomicMono           // until then no new locks, because our own clock was wrong
 
-	quarantined atomic.Int64 // until then no new locks, see Quarantine; monotonic. Written under mu
+	quarantined clock.AtomicMono // until then no new locks, see Quarantine. Written under mu
 
 	deciding sync.Mutex // held by Decide, before mu
 
 	mu           sync.Mutex // guards the fields below
 	nodes        []status
 	claims       claims        // the last that each node showed, also if it is away by now
-	disputed     time.Duration // until then a founder gives no vote; monotonic
-	foreignUntil time.Duration // the part of quarantined that no stamp can shorten; monotonic
+	disputed     clock.Mono    // until then a founder gives no vote
+	foreignUntil clock.Mono    // the part of quarantined that no stamp can shorten
 	known        chan struct{} // closed while acquires need not wait for the nodes
 }
 
 // status is what the other nodes' voters know about a node.
 type status struct {
 	state        state
-	reconnecting bool          // it is being connected again, and may have lost its vote
-	run          protocol.Run  // of the server that its connection leads to
-	process      string        // the same server's run_id
-	until        time.Duration // waiting: when it may vote; monotonic
-	why          error         // unfit: why; waiting: what it waits for, if not for time or counters
-	isNew        bool          // waiting: it had no marker
-	announced    bool          // the operator knows that the keyspace is new, and it has not voted since
-	acksDue      time.Duration // until then acquires may wait for its replicas; monotonic
+	reconnecting bool         // it is being connected again, and may have lost its vote
+	run          protocol.Run // of the server that its connection leads to
+	process      string       // the same server's run_id
+	until        clock.Mono   // waiting: when it may vote
+	why          error        // unfit: why; waiting: what it waits for, if not for time or counters
+	isNew        bool         // waiting: it had no marker
+	announced    bool         // the operator knows that the keyspace is new, and it has not voted since
+	acksDue      clock.Mono   // until then acquires may wait for its replicas
 
 	stepping bool   // its voter is in Step
 	handled  uint64 // the generation of its last Step
 
 	readings   [waitKinds]*readings // the times that its stamps need
 	wanted     *collection          // waiting: the counters that it needs
-	excluded   time.Duration        // until then this pool does not count its vote, whatever its marker says; monotonic
+	excluded   clock.Mono           // until then this pool does not count its vote, whatever its marker says
 	clockFault error                // why: how its clock went wrong
 	revoked    bool                 // its clock is wrong, or its slot may have lost keys: take its vote away for all clients
 	compare    bool                 // read its clock at once, as the first reading of a new series
-	quietUntil time.Duration        // until then another step of its clock is not reported
+	quietUntil clock.Mono           // until then another step of its clock is not reported
 }
 
 type state uint8
@@ -158,7 +158,7 @@ func (vs *Voters) Voter(i int) *Voter { return vs.voters[i] }
 // Start says that an acquire waits for the nodes.
 func (vs *Voters) Start() {
 	if !vs.started.Swap(true) {
-		vs.startedAt.Store(int64(vs.Clock.Mono()))
+		vs.startedAt.Store(vs.Clock.Mono())
 	}
 }
 
@@ -211,7 +211,7 @@ func (vs *Voters) MayDisconnect() bool {
 	defer vs.mu.Unlock()
 	now := vs.Clock.Mono()
 	for i := range vs.nodes {
-		if n := &vs.nodes[i]; n.state == waiting && now < n.until+inspectVoting && !isOpenEnded(n.why) {
+		if n := &vs.nodes[i]; n.state == waiting && now < n.until.Add(inspectVoting) && !isOpenEnded(n.why) {
 			return false
 		}
 	}
@@ -261,11 +261,11 @@ func (vs *Voters) Unfit(i int) error {
 
 // Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
 func (vs *Voters) Barred() time.Duration {
-	until := time.Duration(vs.barred.Load())
+	until := vs.barred.Load()
 	if until == 0 {
 		return 0
 	}
-	return max(0, until-vs.Clock.Mono())
+	return max(0, until.Sub(vs.Clock.Mono()))
 }
 
 // update changes what is known about a node, and wakes the others if that concerns them.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -20,7 +21,7 @@ func (c *Call) standAside(want Want) {
 // turnAside is Turn for a call that stands aside.
 func (c *Call) turnAside(ctx context.Context) error {
 	ls := c.lines
-	if pause := c.line.due - ls.Clock.Mono(); pause > 0 {
+	if pause := c.line.due.Sub(ls.Clock.Mono()); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -38,9 +39,9 @@ func (c *Call) turnAside(ctx context.Context) error {
 }
 
 // refusedAside is Refused for a call that stands aside. ls.mu must be held.
-func (c *Call) refusedAside(r Refusal, now time.Duration) {
+func (c *Call) refusedAside(r Refusal, now clock.Mono) {
 	if !r.NeedsQueue && !c.line.starves(r, now) {
-		c.line.last, c.line.due = r.Why, now+r.Pause
+		c.line.last, c.line.due = r.Why, now.Add(r.Pause)
 		return
 	}
 	starvation := c.line.starvation

@@ -3,6 +3,7 @@ package waiting
 import (
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -32,12 +33,12 @@ const (
 
 // starvation decides from the denials of a call for several keys when it needs a barrier, and for how long.
 type starvation struct {
-	earliest time.Duration // for a barrier
+	earliest clock.Mono // for a barrier
 	inTheWay blocker
-	since    time.Duration // when that began, or the last barrier fell
-	stayed   *blocker      // in the way when the last barrier fell; nil before the first
-	moves    int           // since then
-	slow     bool          // a holder has taken most of a barrier's length
+	since    clock.Mono // when that began, or the last barrier fell
+	stayed   *blocker   // in the way when the last barrier fell; nil before the first
+	moves    int        // since then
+	slow     bool       // a holder has taken most of a barrier's length
 	length   time.Duration
 }
 
@@ -48,20 +49,20 @@ type blocker struct {
 }
 
 // starves notes a refusal, and returns whether the line needs a barrier. ls.mu must be held.
-func (l *line) starves(r Refusal, now time.Duration) bool {
+func (l *line) starves(r Refusal, now clock.Mono) bool {
 	if len(l.keys) == 1 || !r.Held {
 		return false
 	}
 	met := blocker{r.Key, r.HeldSince}
 	if l.starvation == nil {
-		l.starvation = &starvation{earliest: now + starvesAfter, inTheWay: met, since: now, length: firstBarrier}
+		l.starvation = &starvation{earliest: now.Add(starvesAfter), inTheWay: met, since: now, length: firstBarrier}
 	}
 	s := l.starvation
 	moved := met.key != s.inTheWay.key
 	if s.inTheWay = met; !moved || l.barrier.isUp() {
 		return false
 	}
-	s.slow = s.slow || s.stayed != nil && now-s.since > s.length*3/4
+	s.slow = s.slow || s.stayed != nil && now.Sub(s.since) > s.length*3/4
 	s.since = now
 	s.moves++
 	return s.moves >= starvesMoves && now >= s.earliest
@@ -77,17 +78,17 @@ func (s *starvation) nextLength() time.Duration {
 
 // restart notes that a barrier has fallen. The same holder can outlast two if a node lacks its key, and so names others. Barriers are futile
 // until it has gone.
-func (s *starvation) restart(now time.Duration) {
+func (s *starvation) restart(now clock.Mono) {
 	stays := s.inTheWay
 	if s.stayed != nil && *s.stayed == stays && !stays.since.IsZero() {
-		s.slow, s.length, s.earliest = false, firstBarrier, now+futileRest
+		s.slow, s.length, s.earliest = false, firstBarrier, now.Add(futileRest)
 	}
 	s.stayed, s.since, s.moves = &stays, now, 0
 }
 
 // barrier is one that is planned, or up.
 type barrier struct {
-	from, until time.Duration
+	from, until clock.Mono
 	up          bool
 	timer       *time.Timer // calls tendBarrier
 }
@@ -95,7 +96,7 @@ type barrier struct {
 func (b *barrier) isUp() bool { return b != nil && b.up }
 
 // adjustBarrier plans, raises or lowers the barrier after a round has failed. ls.mu must be held.
-func (l *line) adjustBarrier(ls *Lines, r Refusal, now time.Duration) {
+func (l *line) adjustBarrier(ls *Lines, r Refusal, now clock.Mono) {
 	switch starves, b := l.starves(r, now), l.barrier; {
 	case b == nil && starves:
 		l.planBarrier(ls, now)
@@ -108,13 +109,13 @@ func (l *line) adjustBarrier(ls *Lines, r Refusal, now time.Duration) {
 }
 
 // planBarrier takes the next time of the timetable. ls.mu must be held.
-func (l *line) planBarrier(ls *Lines, now time.Duration) {
+func (l *line) planBarrier(ls *Lines, now clock.Mono) {
 	micros, _ := ls.Nodes.Micros(now)
 	length := l.starvation.nextLength()
 	period := barrierPeriod * length
-	from := now + period - time.Duration(micros%period.Microseconds())*time.Microsecond
-	b := &barrier{from: from, until: from + length}
-	l.barrier, b.timer = b, time.AfterFunc(from-now, func() {
+	from := now.Add(period - time.Duration(micros%period.Microseconds())*time.Microsecond)
+	b := &barrier{from: from, until: from.Add(length)}
+	l.barrier, b.timer = b, time.AfterFunc(from.Sub(now), func() {
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
 		if len(l.calls) > 0 && l.barrier == b {
@@ -126,7 +127,7 @@ func (l *line) planBarrier(ls *Lines, now time.Duration) {
 
 // tendBarrier raises the barrier, renews its offers or lowers it. During a round, which may take longer than an offer lasts, it only renews
 // them: the round changes the queues, so the rest is left to adjustBarrier. ls.mu must be held.
-func (l *line) tendBarrier(ls *Lines, now time.Duration) {
+func (l *line) tendBarrier(ls *Lines, now clock.Mono) {
 	b, asking := l.barrier, l.calls[0].asking
 	switch {
 	case asking:
@@ -139,12 +140,12 @@ func (l *line) tendBarrier(ls *Lines, now time.Duration) {
 	}
 	if b.up && now < b.until {
 		ls.tellAll(l.keys, protocol.Keep(l.known))
-		b.timer.Reset(min(keepEvery, b.until-now))
+		b.timer.Reset(min(keepEvery, b.until.Sub(now)))
 	}
 }
 
 // lowerBarrier ends the barrier, and passes its offers on. ls.mu must be held.
-func (l *line) lowerBarrier(ls *Lines, now time.Duration) {
+func (l *line) lowerBarrier(ls *Lines, now clock.Mono) {
 	b := l.barrier
 	b.timer.Stop()
 	if l.barrier = nil; !b.up {

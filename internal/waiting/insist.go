@@ -2,7 +2,6 @@ package waiting
 
 import (
 	"slices"
-	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
@@ -19,25 +18,25 @@ import (
 // from others, and half as long again is left to those before it insists once more.
 
 // insist begins that time if the call's last round was split. ls.mu must be held.
-func (l *line) insist(ls *Lines, c *Call, now time.Duration) {
+func (l *line) insist(ls *Lines, c *Call, now clock.Mono) {
 	if l.relent(ls, now); len(l.keys) == 1 || c.fair || now < l.insistsAgain {
 		return
 	}
 	if lasts := c.asker.Contended(); lasts > 0 {
-		l.insistsUntil, l.insistsAgain = now+lasts, now+lasts+lasts/2
+		l.insistsUntil, l.insistsAgain = now.Add(lasts), now.Add(lasts+lasts/2)
 	}
 }
 
 // relent ends that time when it is up, and returns when to call it again. ls.mu must be held.
-func (l *line) relent(ls *Lines, now time.Duration) time.Duration {
+func (l *line) relent(ls *Lines, now clock.Mono) clock.Mono {
 	if now < l.insistsUntil {
 		return l.insistsUntil
 	}
 	if l.insistsUntil > 0 {
-		l.insistsUntil, l.insistsAgain = 0, l.insistsAgain+now-l.insistsUntil // a round that was under way may have outlasted the pause
+		l.insistsUntil, l.insistsAgain = 0, l.insistsAgain.Add(now.Sub(l.insistsUntil)) // a round that was under way may have outlasted the pause
 		l.leaveOtherQueues(ls)
 	}
-	return clock.Forever
+	return clock.Never
 }
 
 // keepsAllPlaces returns whether the line waits in the queues of all its keys. ls.mu must be held.

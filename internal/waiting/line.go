@@ -22,19 +22,19 @@ type line struct {
 	queued bool           // the nodes may have the line in their queues
 	busy   bool           // one of its calls has the lock
 	locks  int            // since the place was drawn
-	since  time.Duration  // when the first of them was acquired
+	since  clock.Mono     // when the first of them was acquired
 	rivals bool           // the last offer followed another process's release
 	last   any            // why the last round failed, or who has the lock
 	denied int            // index of the key that was held in that round
 	behind bool           // it was denied for an earlier waiter, and not for a holder
-	ends   time.Duration  // when that key expires, by a poll since that round; 0: unknown
+	ends   clock.Mono     // when that key expires, by a poll since that round; 0: unknown
 
 	reserved reservation
 	yielded  bool    // it has given up its reservation since its last round
 	probes   []probe // not answered yet
 
-	insistsUntil time.Duration // 0: it does not, see insist.go
-	insistsAgain time.Duration // at the earliest
+	insistsUntil clock.Mono // 0: it does not, see insist.go
+	insistsAgain clock.Mono // at the earliest
 
 	starvation *starvation // nil until a call for several keys is denied
 	barrier    *barrier    // nil unless it starves
@@ -43,10 +43,10 @@ type line struct {
 	spent  []int         // those that had before it
 	news   bool          // that round was not contested, see isOffered; or an offer has followed the release of another waiter or holder
 	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
-	rest   time.Duration // no round begins before this time
+	rest   clock.Mono    // no round begins before this time
 	recall time.Duration // a poll may end a long rest so long after the last round; doubles each time, until a round has a quorum of answers
-	due    time.Duration // a round begins at this time, even without offers
-	asked  time.Duration // when the last round began
+	due    clock.Mono    // a round begins at this time, even without offers
+	asked  clock.Mono    // when the last round began
 	timer  *time.Timer   // for rest and due
 }
 
@@ -81,7 +81,7 @@ type Want struct {
 	Fair     bool          // the call has a place of its own
 	Reads    bool          // it shares its key with other readers
 	Expires  bool          // its keys may expire before they are released
-	Since    time.Duration // when it began
+	Since    clock.Mono    // when it began
 	MaxPause time.Duration // limits the pauses of the calls before it; 0: not at all
 }
 
@@ -127,7 +127,7 @@ func (c *Call) lineUp(want Want) {
 	}
 	c.line, l.calls = l, append(l.calls, c)
 	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
-	if soon := want.Since + c.maxPause; l.rest > soon {
+	if soon := want.Since.Add(c.maxPause); l.rest > soon {
 		l.rest, l.due = soon, soon
 		l.next(ls)
 	}
@@ -135,7 +135,7 @@ func (c *Call) lineUp(want Want) {
 
 // open makes l a new line. ls.mu must be held.
 func (ls *Lines) open(l *line, id lineID, keys []string) *line {
-	*l = line{id: id, reads: id.name.Reads(), keys: keys, await: firstAwait, due: clock.Forever}
+	*l = line{id: id, reads: id.name.Reads(), keys: keys, await: firstAwait, due: clock.Never}
 	l.calls = l.room[:0]
 	ls.lines[id] = l
 	return l
@@ -203,7 +203,7 @@ func (c *Call) Leave() {
 	if c.open {
 		l.due = 0 // the nodes may not know our place, so the next call asks at once
 	}
-	if soon := ls.Clock.Mono() + pollEvery; l.rest > soon && l.calls[0] == c {
+	if soon := ls.Clock.Mono().Add(pollEvery); l.rest > soon && l.calls[0] == c {
 		l.rest, l.due = soon, soon // the rest of the pause was for this call alone
 	}
 	ls.remove(c)
@@ -284,7 +284,7 @@ func (ls *Lines) drop(l *line) {
 
 // Last returns what is known about the lock: the Why of the last Refusal, or the holder that Won was given. ends is when its keys expire
 // if a poll has told since, else 0. behind says whether other calls of this process are ahead.
-func (c *Call) Last() (last any, ends time.Duration, behind bool) {
+func (c *Call) Last() (last any, ends clock.Mono, behind bool) {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
 	return c.line.last, c.line.ends, len(c.line.calls) > 0 && c.line.calls[0] != c

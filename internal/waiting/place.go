@@ -3,6 +3,7 @@ package waiting
 import (
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -16,22 +17,22 @@ const (
 
 // arrival is when a call began to wait.
 type arrival struct {
-	local  time.Duration // by our monotonic clock, without its corrections
-	micros int64         // by the nodes' clocks; 0: unknown
-	clocks int           // how many of them were known
+	local  clock.Mono // by our monotonic clock, without its corrections
+	micros int64      // by the nodes' clocks; 0: unknown
+	clocks int        // how many of them were known
 }
 
 // arrivalAt returns the arrival at a recent reading of our clock.
-func (ls *Lines) arrivalAt(mono time.Duration) arrival {
+func (ls *Lines) arrivalAt(mono clock.Mono) arrival {
 	micros, clocks := ls.Nodes.Micros(mono)
-	return arrival{mono - ls.Clock.Missed(), micros, clocks}
+	return arrival{mono.Add(-ls.Clock.Missed()), micros, clocks}
 }
 
 // correct converts an arrival to the nodes' time anew, and returns whether that changed it. If our clock and theirs have moved apart, we
 // cannot tell whether that was before the arrival or after it. So the later of both times counts, unless it lies in the future.
-func (ls *Lines) correct(a *arrival, now time.Duration) bool {
-	mono := a.local + ls.Clock.Missed()
-	anew, waited := ls.arrivalAt(mono), now-mono
+func (ls *Lines) correct(a *arrival, now clock.Mono) bool {
+	mono := a.local.Add(ls.Clock.Missed())
+	anew, waited := ls.arrivalAt(mono), now.Sub(mono)
 	noise := ls.patience + waited/1000 // of the readings, and drift
 	ahead := a.micros - anew.micros
 	refined := anew.clocks > a.clocks && ahead > precision.Microseconds()
@@ -44,10 +45,10 @@ func (ls *Lines) correct(a *arrival, now time.Duration) bool {
 }
 
 // draw gives a call its place, or corrects it. Calls without WithFair share one, until their process has had its turn. ls.mu must be held.
-func (ls *Lines) draw(c *Call, now time.Duration) {
+func (ls *Lines) draw(c *Call, now clock.Mono) {
 	l := c.line
 	if c.place == protocol.NoPlace && !c.fair && l.known != protocol.NoPlace {
-		if l.locks < turnLocks && (l.locks == 0 || now < l.since+turnTime) {
+		if l.locks < turnLocks && (l.locks == 0 || now < l.since.Add(turnTime)) {
 			c.place, c.came = l.known, l.came
 		} else {
 			c.came = ls.arrivalAt(now)

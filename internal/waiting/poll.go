@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -50,7 +51,7 @@ func (ls *Lines) isSubscribed() bool {
 
 // isSubscribing says whether the subscriptions are yet to be made, and not overdue. ls.mu must be held.
 func (ls *Lines) isSubscribing() bool {
-	return !ls.listening || ls.Clock.Mono() < ls.listenedAt+protocol.SubscribeFactor*ls.patience && !ls.isSubscribed()
+	return !ls.listening || ls.Clock.Mono() < ls.listenedAt.Add(protocol.SubscribeFactor*ls.patience) && !ls.isSubscribed()
 }
 
 // Subscribed says whether a node's messages reach us.
@@ -62,7 +63,7 @@ func (ls *Lines) Subscribed(node int) bool {
 
 // Refuses notes that a node refused queues or messages. Then it sends us no offers, even if we could subscribe. It may just be out of
 // memory.
-func (ls *Lines) Refuses(node int) { ls.setSubscribed(node, ls.Clock.Mono()+refusal) }
+func (ls *Lines) Refuses(node int) { ls.setSubscribed(node, ls.Clock.Mono().Add(refusal)) }
 
 // queueAgain puts us back into the queues of a node that may have taken us for dead while its subscription was broken. If too few nodes were
 // left, all calls ask again anyway.
@@ -79,7 +80,7 @@ func (ls *Lines) queueAgain(node int) {
 // setSubscribed notes from when on a node's messages reach us. When K nodes' do again, every line asks once: offers may have been lost
 // meanwhile. When they no longer do, calls have to ask after pauses. But a subscription that was cut is mostly back before that, and
 // thousands of calls would ask twice.
-func (ls *Lines) setSubscribed(node int, from time.Duration) {
+func (ls *Lines) setSubscribed(node int, from clock.Mono) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	before := ls.isSubscribed()
@@ -89,9 +90,9 @@ func (ls *Lines) setSubscribed(node int, from time.Duration) {
 	ls.subscribed[node] = from
 	if now := ls.isSubscribed(); now != before && ls.ctx.Err() == nil {
 		for _, l := range ls.lines {
-			at := time.Duration(0)
+			at := clock.Mono(0)
 			if !now {
-				at = ls.Clock.Mono() + reconnect + rand.N(pollEvery)
+				at = ls.Clock.Mono().Add(reconnect + rand.N(pollEvery))
 			}
 			l.due = min(l.due, at)
 			l.next(ls)
@@ -146,7 +147,7 @@ func (ls *Lines) toPoll() (lines []*line, keys []string, wanted bool) {
 			continue
 		}
 		lines, keys = append(lines, l), append(keys, l.keys[l.denied])
-		if (now-l.asked > askAgain || l.reads && (l.behind || now-l.asked > readAgain)) && again < askMost {
+		if (now.Sub(l.asked) > askAgain || l.reads && (l.behind || now.Sub(l.asked) > readAgain)) && again < askMost {
 			again++
 			l.refresh(ls, now)
 		}
@@ -156,7 +157,7 @@ func (ls *Lines) toPoll() (lines []*line, keys []string, wanted bool) {
 }
 
 // refresh puts a line back into queues that may have lost it. ls.mu must be held.
-func (l *line) refresh(ls *Lines, now time.Duration) {
+func (l *line) refresh(ls *Lines, now clock.Mono) {
 	if !l.yielded || now < l.rest {
 		l.due = 0
 		return
@@ -169,7 +170,7 @@ func (l *line) refresh(ls *Lines, now time.Duration) {
 type inspection struct {
 	ls      *Lines
 	lines   []*line
-	begun   time.Duration
+	begun   clock.Mono
 	votes   bool              // K nodes had their vote then
 	answers [][]time.Duration // how long each key lasts, for each node that has answered; guarded by ls.mu
 }
@@ -202,10 +203,10 @@ func (in *inspection) answered(left []time.Duration) {
 		}
 		slices.Sort(byNode)
 		free := byNode[ls.K-1]
-		if l.ends = now + free; free >= pollEvery {
+		if l.ends = now.Add(free); free >= pollEvery {
 			continue
 		}
-		if at := l.ends + rand.N(endJitter); free > 0 {
+		if at := l.ends.Add(rand.N(endJitter)); free > 0 {
 			l.expectFree(at)
 		} else {
 			l.due = min(l.due, at)
@@ -216,9 +217,9 @@ func (in *inspection) answered(left []time.Duration) {
 
 // endLongPause has a line ask that pauses for lack of a quorum, now that K nodes have answered a poll. It asks even if the key is held, for
 // it has left the queues. Nodes may answer polls and still refuse acquires, as full ones do, so this backs off, too. ls.mu must be held.
-func (l *line) endLongPause(ls *Lines, now time.Duration) {
-	if l.rest > now+pollEvery && now-l.asked >= l.recall {
-		l.rest, l.due, l.recall = 0, now+rand.N(endJitter), min(max(pollEvery, 2*l.recall), askAgain)
+func (l *line) endLongPause(ls *Lines, now clock.Mono) {
+	if l.rest > now.Add(pollEvery) && now.Sub(l.asked) >= l.recall {
+		l.rest, l.due, l.recall = 0, now.Add(rand.N(endJitter)), min(max(pollEvery, 2*l.recall), askAgain)
 		l.next(ls)
 	}
 }

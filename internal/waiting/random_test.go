@@ -147,8 +147,8 @@ func (p *process) send(node int, do func(s *server)) {
 	})
 }
 
-func (p *process) Micros(at time.Duration) (int64, int) {
-	return time.Now().Add(at - p.Clock.Mono()).UnixMicro(), n
+func (p *process) Micros(at clock.Mono) (int64, int) {
+	return time.Now().Add(at.Sub(p.Clock.Mono())).UnixMicro(), n
 }
 
 func (p *process) PassOn(node int, _ []string, next protocol.Action) {

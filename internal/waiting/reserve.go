@@ -21,30 +21,30 @@ const firstReservation = time.Second
 // reservation is that state. Its zero value is for all other calls, which reserve nothing.
 type reservation struct {
 	lasts time.Duration
-	ends  time.Duration // 0: it has not begun
-	check time.Duration // after that: when the key in the way may expire; 0: not soon
+	ends  clock.Mono // 0: it has not begun
+	check clock.Mono // after that: when the key in the way may expire; 0: not soon
 }
 
 // begin starts the time, unless that was done before.
-func (r *reservation) begin(now time.Duration) {
+func (r *reservation) begin(now clock.Mono) {
 	if r.lasts > 0 && r.ends == 0 {
-		r.ends = now + r.lasts
+		r.ends = now.Add(r.lasts)
 	}
 }
 
 // renew is begin, also after the time was up.
-func (r *reservation) renew(now time.Duration) {
+func (r *reservation) renew(now clock.Mono) {
 	if r.isOver(now) {
 		r.lasts, r.ends = 2*r.lasts, 0
 	}
 	r.begin(now)
 }
 
-func (r *reservation) isOver(now time.Duration) bool { return r.ends > 0 && now >= r.ends }
+func (r *reservation) isOver(now clock.Mono) bool { return r.ends > 0 && now >= r.ends }
 
 // expectFree has the line ask when the key in its way expires. The holder may renew it, though, and a round that meets another busy key
 // would begin a longer reservation for nothing. So a line that yields only has the nodes offer the key if it is free. ls.mu must be held.
-func (l *line) expectFree(at time.Duration) {
+func (l *line) expectFree(at clock.Mono) {
 	if l.reserved.isOver(at) {
 		l.reserved.check = at
 	} else {
@@ -54,10 +54,10 @@ func (l *line) expectFree(at time.Duration) {
 
 // yield leaves the queues of all keys but the one in the way, if the reservation is over. It returns when to call it again. ls.mu must be
 // held.
-func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
+func (l *line) yield(ls *Lines, now clock.Mono) clock.Mono {
 	r := &l.reserved
 	if !r.isOver(now) {
-		return cmp.Or(r.ends, clock.Forever)
+		return cmp.Or(r.ends, clock.Never)
 	}
 	if !l.yielded {
 		l.yielded = true
@@ -69,14 +69,14 @@ func (l *line) yield(ls *Lines, now time.Duration) time.Duration {
 			ls.tellAll(l.obstacle(), protocol.Join(l.known))
 		}
 	}
-	return cmp.Or(r.check, clock.Forever)
+	return cmp.Or(r.check, clock.Never)
 }
 
 // forgetOffers cancels the round that too few offers have made due. They may be of keys that the line has given up, and the round would find
 // one of these taken. The nodes repeat those of the key in the way. ls.mu must be held.
-func (l *line) forgetOffers(ls *Lines, now time.Duration) {
+func (l *line) forgetOffers(ls *Lines, now clock.Mono) {
 	if len(l.offers) > 0 && now >= l.rest && ls.isSubscribed() { // otherwise the round is due for its own reasons
-		l.offers, l.due = l.offers[:0], clock.Forever
+		l.offers, l.due = l.offers[:0], clock.Never
 		ls.tellAll(l.obstacle(), protocol.Join(l.known))
 	}
 }

@@ -79,13 +79,13 @@ func (p *pool) plain(action protocol.Action) string {
 	return next[:1] + strings.Replace(next[1+protocol.PlaceDigits:], string(p.name), "@us", 1)
 }
 
-func (p *pool) Micros(at time.Duration) (int64, int) {
+func (p *pool) Micros(at clock.Mono) (int64, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.micros == 0 {
 		return 0, 0
 	}
-	return int64(p.micros) + at.Microseconds(), n
+	return int64(p.micros) + at.SinceEpoch().Microseconds(), n
 }
 
 // tells runs what the test has come in between.

@@ -31,7 +31,7 @@ import (
 type Nodes interface {
 	// Micros converts an instant of our monotonic clock to the nodes' time: the median of their clocks, or 0 while too few are known.
 	// clocks is how many are. With more of them, the result can only become earlier.
-	Micros(at time.Duration) (micros int64, clocks int)
+	Micros(at clock.Mono) (micros int64, clocks int)
 	// PassOn sends a node a release without a token: it offers to the next process what it had offered to us.
 	PassOn(node int, keys []string, next protocol.Action)
 	// Timeout returns how long a node may take to answer.
@@ -82,11 +82,11 @@ type Lines struct {
 	mu         sync.Mutex
 	lines      map[lineID]*line
 	listeners  map[protocol.Waiter]Listener
-	crowd      map[string]int  // number of waiting calls by key; only if Most limits it
-	names      int             // number of lines with a name of their own so far
-	listening  bool            // the poll and the subscriptions run
-	listenedAt time.Duration   // since when
-	subscribed []time.Duration // from when on each node's messages reach us; clock.Forever: they do not
+	crowd      map[string]int // number of waiting calls by key; only if Most limits it
+	names      int            // number of lines with a name of their own so far
+	listening  bool           // the poll and the subscriptions run
+	listenedAt clock.Mono     // since when
+	subscribed []clock.Mono   // from when on each node's messages reach us; clock.Never: they do not
 }
 
 // New returns the lines of a pool. Close ends their goroutines.
@@ -95,7 +95,7 @@ func New(o Options) *Lines {
 	_, _ = rand.Read(bits[:]) // does not fail
 	patience := protocol.Patience(o.Nodes.Timeout())
 	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
-		listeners: map[protocol.Waiter]Listener{}, crowd: map[string]int{}, subscribed: slices.Repeat([]time.Duration{clock.Forever}, o.N)}
+		listeners: map[protocol.Waiter]Listener{}, crowd: map[string]int{}, subscribed: slices.Repeat([]clock.Mono{clock.Never}, o.N)}
 	if o.Polls {
 		ls.name = ls.name.Polling()
 	}

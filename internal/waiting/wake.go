@@ -108,11 +108,11 @@ func (c *Call) Refused(r Refusal) {
 	}
 	switch {
 	case !r.Held:
-		l.rest, l.due = now+r.Pause, now+r.Pause // not sooner, though nodes offer us the keys that we have just given back
+		l.rest, l.due = now.Add(r.Pause), now.Add(r.Pause) // not sooner, though nodes offer us the keys that we have just given back
 	case !ls.isSubscribed():
-		l.due = min(l.due, now+r.Pause)
+		l.due = min(l.due, now.Add(r.Pause))
 	case r.Left > 0 && r.Left < pollEvery:
-		l.expectFree(now + r.Left)
+		l.expectFree(now.Add(r.Left))
 	}
 	l.adjustBarrier(ls, r, now)
 }
@@ -146,9 +146,9 @@ func (ls *Lines) Ended(keys []string, reads bool, leave protocol.Action, release
 	stepsBack := (l.rivals || unsubscribed) && c.place != l.known && ls.standing(c) != protocol.FairSubscribing
 	if stepsBack || now < l.rest {
 		l.queued, l.news = true, true
-		l.known, l.offers, l.due = c.place, l.offers[:0], now+pollEvery // the releases may be lost, and our place with them
+		l.known, l.offers, l.due = c.place, l.offers[:0], now.Add(pollEvery) // the releases may be lost, and our place with them
 		if unsubscribed {
-			l.due = now + turnTime
+			l.due = now.Add(turnTime)
 		}
 		release(protocol.Join(c.place))
 		l.next(ls)
@@ -168,7 +168,7 @@ func (ls *Lines) subscribe(ctx context.Context, node int) {
 				ls.queueAgain(node)
 			}
 		}, func(text string) { ls.deliver(node, protocol.ParseWakeUp(text)) })
-		ls.setSubscribed(node, clock.Forever)
+		ls.setSubscribed(node, clock.Never)
 		select {
 		case <-time.After(reconnect/2 + rand.N(reconnect/2)):
 		case <-ctx.Done():
@@ -217,7 +217,7 @@ func (ls *Lines) offered(node int, m protocol.WakeUp) {
 	if !slices.Contains(l.offers, node) {
 		l.offers = append(l.offers, node)
 	}
-	l.due = min(l.due, ls.Clock.Mono()+l.awaitAfter(node, m))
+	l.due = min(l.due, ls.Clock.Mono().Add(l.awaitAfter(node, m)))
 	l.next(ls)
 }
 
@@ -239,7 +239,7 @@ type probe struct {
 
 // answerProbes confirms the places that the line still wants. It must not be in a round: if that is won, the line would be back in the
 // queue. ls.mu must be held.
-func (l *line) answerProbes(ls *Lines, now time.Duration) {
+func (l *line) answerProbes(ls *Lines, now clock.Mono) {
 	for _, p := range l.probes {
 		if now >= l.rest && (l.keepsAllPlaces() || p.key == l.keys[l.denied]) {
 			ls.Nodes.PassOn(p.node, []string{p.key}, protocol.Join(l.known))
@@ -261,7 +261,7 @@ func (l *line) next(ls *Lines) {
 
 // schedule returns true if the first call should ask now. Otherwise it sets the timer, if a time is known. It also gives the call its
 // place, and keeps that in the right queues. ls.mu must be held.
-func (l *line) schedule(ls *Lines, now time.Duration) bool {
+func (l *line) schedule(ls *Lines, now clock.Mono) bool {
 	c := l.calls[0]
 	if l.busy || c.asking || !c.ready {
 		return false // schedule is called again when that changes
@@ -273,11 +273,11 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 	at := l.yield(ls, now) // it may change l.due
 	at = min(at, l.relent(ls, now), max(l.rest, l.due))
 	l.answerProbes(ls, now)
-	if at < clock.Forever {
+	if at < clock.Never {
 		if l.timer == nil {
 			l.timer = time.AfterFunc(clock.Forever, func() { ls.mu.Lock(); defer ls.mu.Unlock(); l.next(ls) })
 		}
-		l.timer.Reset(at - now)
+		l.timer.Reset(at.Sub(now))
 	}
 	return false
 }
@@ -288,7 +288,7 @@ func (l *line) schedule(ls *Lines, now time.Duration) bool {
 func (l *line) isOffered(ls *Lines) bool { return len(l.offers) >= ls.K && l.news }
 
 // begin notes that the first call asks now, and returns the place to ask with. Later offers count for the next round. ls.mu must be held.
-func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
+func (l *line) begin(ls *Lines, now clock.Mono) protocol.Place {
 	c := l.calls[0]
 	if l.isOffered(ls) {
 		l.await = firstAwait
@@ -297,13 +297,13 @@ func (l *line) begin(ls *Lines, now time.Duration) protocol.Place {
 	}
 	l.insist(ls, c, now)
 	c.asking, c.open, l.news = true, true, false
-	l.known, l.asked, l.due = c.place, now, clock.Forever
+	l.known, l.asked, l.due = c.place, now, clock.Never
 	l.offers, l.spent = l.spent[:0], l.offers
 	return c.place.As(ls.standing(c))
 }
 
 // start begins a round for the first call, and wakes the call to wait for the answers. ls.mu must be held.
-func (l *line) start(ls *Lines, now time.Duration) {
+func (l *line) start(ls *Lines, now clock.Mono) {
 	c := l.calls[0]
 	c.asker.Ask(l.begin(ls, now))
 	c.wakeUp()

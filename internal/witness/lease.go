@@ -50,9 +50,9 @@ func (l Lease) Left(term time.Duration, now clock.Instant) time.Duration {
 // End returns when the term is over; long ago if the server was never named.
 func (l Lease) End(term time.Duration) clock.Instant {
 	if !l.named {
-		return clock.Instant{Mono: -clock.Forever, Boot: -clock.Forever}
+		return clock.At(-clock.Forever)
 	}
-	return clock.Instant{Mono: l.from.Mono + term, Boot: l.from.Boot + term}
+	return clock.Instant{Mono: l.from.Mono.Add(term), Boot: l.from.Boot + term}
 }
 
 // compare orders instants. Only Boot tells apart two that a suspension separates.

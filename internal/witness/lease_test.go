@@ -10,7 +10,7 @@ import (
 
 const term = 15
 
-func at(t time.Duration) clock.Instant { return clock.Instant{Mono: t, Boot: t} }
+func at(t time.Duration) clock.Instant { return clock.At(t) }
 
 func TestAServerCountsForATermAfterEnoughWitnessesHaveNamedIt(t *testing.T) {
 	type rounds = [][]clock.Instant

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -13,19 +14,19 @@ const maxRuns = 8
 // Succession remembers the runs that have served one node, and which of them were replaced. A replaced master that returns still has its
 // vote, and witnesses name it again, but it lacks the locks of its successor. All times are monotonic. The zero value knows no run.
 type Succession struct {
-	runs    []served      // the latest last
-	watched time.Duration // the last call of Watch
-	counted served        // the last call of Count
+	runs    []served   // the latest last
+	watched clock.Mono // the last call of Watch
+	counted served     // the last call of Count
 }
 
 type served struct {
 	run      protocol.Run
-	seen     time.Duration // last
+	seen     clock.Mono // last
 	replaced bool
 }
 
 // Serve notes that a run serves the node now. It returns true, once, if the run had been replaced: then it must wait again.
-func (s *Succession) Serve(run protocol.Run, now time.Duration) (returned bool) {
+func (s *Succession) Serve(run protocol.Run, now clock.Mono) (returned bool) {
 	if i := s.find(run); i >= 0 {
 		returned = s.runs[i].replaced
 		s.runs = slices.Delete(s.runs, i, i+1)
@@ -35,7 +36,7 @@ func (s *Succession) Serve(run protocol.Run, now time.Duration) (returned bool) 
 }
 
 // Replace notes that a successor has taken the place of all other runs that have not served the node after the given time.
-func (s *Succession) Replace(successor protocol.Run, unseenAfter time.Duration) {
+func (s *Succession) Replace(successor protocol.Run, unseenAfter clock.Mono) {
 	for i, r := range s.runs {
 		if r.run != successor && r.seen <= unseenAfter {
 			s.runs[i].replaced = true
@@ -44,19 +45,19 @@ func (s *Succession) Replace(successor protocol.Run, unseenAfter time.Duration) 
 }
 
 // Count notes that a run's grants count now.
-func (s *Succession) Count(run protocol.Run, now time.Duration) {
+func (s *Succession) Count(run protocol.Run, now clock.Mono) {
 	s.counted = served{run: run, seen: now}
 }
 
 // Overlaps returns whether a run that does not serve the node yet follows one whose grants have counted after the given time.
-func (s *Succession) Overlaps(run protocol.Run, after time.Duration) bool {
+func (s *Succession) Overlaps(run protocol.Run, after clock.Mono) bool {
 	return s.counted.run != "" && s.counted.run != run && s.counted.seen > after && (len(s.runs) == 0 || s.find(run) != len(s.runs)-1)
 }
 
 // Watch notes that the node is inspected now. After a gap of more than limit it forgets all replacements: a master may have returned, and
 // waited, in the meantime.
-func (s *Succession) Watch(now, limit time.Duration) {
-	if now-s.watched > limit {
+func (s *Succession) Watch(now clock.Mono, limit time.Duration) {
+	if now.Sub(s.watched) > limit {
 		s.runs = slices.DeleteFunc(s.runs, func(r served) bool { return r.replaced })
 	}
 	s.watched = now
