@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -24,12 +24,12 @@ var bg = context.Background()
 // testPool returns a pool over peers, in virtual time.
 func testPool(t *testing.T, ps []*peer.Faulty, opts ...Option) *Pool {
 	t.Helper()
-	return locktest.StartPool(t, New, locktest.ClientOptions(ps), new(locktest.Clock), opts...)
+	return fakepool.StartPool(t, New, fakepool.ClientOptions(ps), new(fakepool.Clock), opts...)
 }
 
 func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps := locktest.NewPeers(t, 5)
+		ps := fakepool.NewPeers(t, 5)
 		p := testPool(t, ps)
 		l, err := p.Lock(bg, "a")
 		require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
 // The inner handle ends while another call looks for it.
 func TestHandlesComeAndGoWhileOthersNest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := testPool(t, locktest.NewPeers(t, 3), WithNested())
+		p := testPool(t, fakepool.NewPeers(t, 3), WithNested())
 		outer, err := p.Lock(bg, "a")
 		require.NoError(t, err)
 		var calls sync.WaitGroup
@@ -82,7 +82,7 @@ func TestHandlesComeAndGoWhileOthersNest(t *testing.T) {
 // It is won, and not watched yet, when our own pause is found out.
 func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps := locktest.NewPeers(t, 5)
+		ps := fakepool.NewPeers(t, 5)
 		p := testPool(t, ps, WithFailover(0))
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
 		terms, _, err := p.opts.settings(nil)
@@ -99,7 +99,7 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 // not taken for run out.
 func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps := locktest.NewPeers(t, 5)
+		ps := fakepool.NewPeers(t, 5)
 		p := testPool(t, ps, WithFailover(0))
 		l, err := p.Lock(bg, "a")
 		require.NoError(t, err)

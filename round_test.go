@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
 
 func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := testPool(t, locktest.NewPeers(t, 3)).quorum
+		q := testPool(t, fakepool.NewPeers(t, 3)).quorum
 		terms, _, err := (&poolOptions{drift: clock.Drift{Factor: 0.01, Floor: 0}}).settings(nil)
 		require.NoError(t, err)
 		for _, c := range []struct {
@@ -71,7 +71,7 @@ func everyNode(int) bool { return true }
 // A new pool dates its token by the first clocks that it has read, and may know a later one when the answers come.
 func TestARivalAsYoungAsOurOwnTokenSplitsTheVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := testPool(t, locktest.NewPeers(t, 3))
+		p := testPool(t, fakepool.NewPeers(t, 3))
 		dated := time.Now().Add(-time.Second)
 		a := newAcquisition(&request{settings: &p.opts.defaults, names: names{"a", "lock:a"}}, token.New(dated, "we"), 3)
 		r := p.quorum.newRound(acquiring, a, a.ttl)

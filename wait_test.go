@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlock/redlock/internal/locktest"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
 )
@@ -20,7 +20,7 @@ func TestAMultiLockInsistsForFourRoundTripsWithinBounds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ps := locktest.NewPeers(t, 3)
+				ps := fakepool.NewPeers(t, 3)
 				p := testPool(t, ps, WithFailover(0))
 				l, err := p.Lock(bg, "a")
 				require.NoError(t, err)

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAShortLockDoesNotWakeTheWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := testPool(t, locktest.NewPeers(t, 3))
+		p := testPool(t, fakepool.NewPeers(t, 3))
 		time.Sleep(2 * longestTick)
 		w := p.quorum.watchdog
 		ranAt := func() clock.Mono { // after such a pause, the first run tunes the tick

@@ -11,14 +11,14 @@ import (
 	"github.com/go-co-op/gocron/v2"
 	"github.com/robfig/cron/v3"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/require"
 )
 
 // fleet is three nodes in virtual time, which begins at midnight, and the runs of their clients' jobs.
 type fleet struct {
 	t     *testing.T
-	nodes locktest.Peers
+	nodes fakepool.Peers
 	began time.Time
 
 	mu   sync.Mutex
@@ -27,12 +27,12 @@ type fleet struct {
 
 func inFleet(t *testing.T, test func(t *testing.T, f *fleet)) {
 	synctest.Test(t, func(t *testing.T) {
-		test(t, &fleet{t: t, nodes: locktest.NewPeers(t, 3), began: time.Now(), runs: map[string][]time.Duration{}})
+		test(t, &fleet{t: t, nodes: fakepool.NewPeers(t, 3), began: time.Now(), runs: map[string][]time.Duration{}})
 	})
 }
 
 func (f *fleet) newHost(opts ...redlock.Option) *redlock.Pool {
-	return locktest.StartPool(f.t, redlock.New, locktest.ClientOptions(f.nodes), new(locktest.Clock), append(opts, redlock.WithLogger(nil))...)
+	return fakepool.StartPool(f.t, redlock.New, fakepool.ClientOptions(f.nodes), new(fakepool.Clock), append(opts, redlock.WithLogger(nil))...)
 }
 
 func (f *fleet) newHosts(opts ...redlock.Option) []*redlock.Pool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -75,7 +76,7 @@ func TestWithBestEffortTheNextCallLocks(t *testing.T) {
 		t.Run(state, func(t *testing.T) {
 			inBubbles(t, events, func(t *testing.T, _ string, event func(*peer.Faulty, *Clock)) {
 				ps, clock := blankPeers(t, 1), new(Clock)
-				p := StartPool(t, New, ClientOptions(ps), clock, bestEffort(t)...)
+				p := fakepool.StartPool(t, New, ClientOptions(ps), clock, bestEffort(t)...)
 				require.NoError(t, unlocked(p.TryLock(bg, "a")))
 				time.Sleep(unused)
 				event(ps[0], clock)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -84,7 +85,7 @@ func (r *rotating) pool(opts ...Option) *Pool {
 	newPool := func(_ []*redis.Client, opts ...Option) (*Pool, error) {
 		return NewFunc([]ClientFunc{r.client}, opts...)
 	}
-	return StartPool(r.t, newPool, nil, new(Clock), append(opts, WithLogger(nil))...)
+	return fakepool.StartPool(r.t, newPool, nil, new(Clock), append(opts, WithLogger(nil))...)
 }
 
 func TestEveryConnectionIsMadeByTheCurrentClient(t *testing.T) {
@@ -144,7 +145,7 @@ func TestAPoolOfNewKeepsTheOptionsThatItWasMadeWith(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRotating(t, "plain")
 		c := r.rotate().(*redis.Client)
-		p := StartPool(t, func(_ []*redis.Client, opts ...Option) (*Pool, error) { return New([]*redis.Client{c}, opts...) }, nil, new(Clock))
+		p := fakepool.StartPool(t, func(_ []*redis.Client, opts ...Option) (*Pool, error) { return New([]*redis.Client{c}, opts...) }, nil, new(Clock))
 		c.Options().DB = 1 // the locks of database 0 are free there
 		require.NoError(t, unlocked(lockWithin(p, time.Minute)))
 		require.Zero(t, counts(r.servers, "select"))

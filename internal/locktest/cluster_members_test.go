@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -68,7 +69,7 @@ func dialAny(all ...shards) dialFunc {
 
 // poolWith is poolVia for a pool whose clock the test moves.
 func (c shards) poolWith(clock *Clock, dial dialFunc) *Pool {
-	return StartPool(c.t, func([]*redis.Client, ...Option) (*Pool, error) { return c.open(dial, c.Addrs()) }, nil, clock)
+	return fakepool.StartPool(c.t, func([]*redis.Client, ...Option) (*Pool, error) { return c.open(dial, c.Addrs()) }, nil, clock)
 }
 
 func TestAQuickSeedOfAnotherClusterDoesNotOutrunTheOthersAfterAnOutage(t *testing.T) {
@@ -231,7 +232,7 @@ func TestAClusterThatQuotesThePasswordDoesNotGetItIntoAnError(t *testing.T) {
 			client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs(), Dialer: c.Dial, Password: password,
 				MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}})
 			defer client.Close()
-			p := StartPool(t, func([]*redis.Client, ...Option) (*Pool, error) {
+			p := fakepool.StartPool(t, func([]*redis.Client, ...Option) (*Pool, error) {
 				return NewUniversal([]redis.UniversalClient{client}, WithLogger(nil))
 			}, nil, new(Clock))
 			err := unlocked(p.TryLock(bg, "a"))

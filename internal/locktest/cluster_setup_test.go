@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -100,7 +101,7 @@ func (c shards) poolAt(site *peer.Site, opts ...Option) *Pool {
 func (c shards) poolVia(dial func(context.Context, string, string) (net.Conn, error), seeds []string, opts ...Option) *Pool {
 	c.t.Helper()
 	newPool := func(_ []*redis.Client, opts ...Option) (*Pool, error) { return c.open(dial, seeds, opts...) }
-	return StartPool(c.t, newPool, nil, new(Clock), opts...)
+	return fakepool.StartPool(c.t, newPool, nil, new(Clock), opts...)
 }
 
 func (c shards) open(dial func(context.Context, string, string) (net.Conn, error), seeds []string, opts ...Option) (*Pool, error) {

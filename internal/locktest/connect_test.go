@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
@@ -28,7 +29,7 @@ func dialedBy(t *testing.T, ps Peers, opts func(i int) redis.Options, more ...Op
 		}
 		nodes = append(nodes, &o)
 	}
-	p, err := New(newClients(t, nodes), more...)
+	p, err := New(fakepool.NewClients(t, nodes), more...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -135,7 +136,7 @@ func TestAnIdlePoolHoldsLittleMemory(t *testing.T) {
 		return int(m.HeapAlloc)
 	}
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		clients := newClients(t, ClientOptions(ps)) // shared, because their memory is not the pools'
+		clients := fakepool.NewClients(t, ClientOptions(ps)) // shared, because their memory is not the pools'
 		idle := func(n int) int {
 			for range n {
 				p, err := New(clients)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -71,7 +72,7 @@ func newPoolAway(t *testing.T, ps Peers, roundTrip time.Duration, c *Clock, opts
 		o.Dialer = relay.Distant(o.Dialer, relay.Fixed(roundTrip/2))
 	}
 	t.Cleanup(func() { time.Sleep(time.Second + roundTrip) }) // for the relays to drain
-	return StartPool(t, New, nodes, c, opts...)
+	return fakepool.StartPool(t, New, nodes, c, opts...)
 }
 
 // Later callers are nearer, so they would win a race. The last ones arrive around the moment of the expiry.

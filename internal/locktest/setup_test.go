@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
@@ -86,7 +87,7 @@ func warmPool(t *testing.T, ps Peers, opts ...Option) *Pool {
 func newPoolAt(t *testing.T, ps Peers, c *Clock, opts ...Option) *Pool {
 	t.Helper()
 	markFounded(t, ps, opts)
-	return StartPool(t, New, ClientOptions(ps), c, opts...)
+	return fakepool.StartPool(t, New, ClientOptions(ps), c, opts...)
 }
 
 // foundingPool is like testPool, but leaves new peers as `redlock init` does: the pool has to give them their votes.
@@ -103,7 +104,7 @@ func guarded(t *testing.T, ps Peers, opts ...Option) *Pool {
 // poolOf is foundingPool for a test that sets client options.
 func poolOf(t *testing.T, nodes []*redis.Options, opts ...Option) *Pool {
 	t.Helper()
-	return StartPool(t, New, nodes, new(Clock), opts...)
+	return fakepool.StartPool(t, New, nodes, new(Clock), opts...)
 }
 
 // markFounded makes new peers vote, as if a pool with these options had used them before. It changes nothing unless all of them are new.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -42,7 +43,7 @@ func TestOneMachinesClockShortensNoWait(t *testing.T) {
 					if row.client {
 						c.Wall = ahead
 					}
-					return StartPool(t, New, ClientOptions(ps), c, WithRestartGuard(guard), WithFailover(0))
+					return fakepool.StartPool(t, New, ClientOptions(ps), c, WithRestartGuard(guard), WithFailover(0))
 				}
 				require.ErrorIs(t, oneShot(poolAt(by[0])), ErrNoQuorum)
 				requireFullWait(t, func() *Pool { return poolAt(by[1]) })

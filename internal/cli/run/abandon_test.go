@@ -7,7 +7,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,9 +17,9 @@ func TestAHoldWhoseConfirmationIsLostDoesNotSkipTheJobInSilence(t *testing.T) {
 	for name, outage := range map[string]time.Duration{"the nodes return": 2 * time.Second, "they stay away": time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				peers, r := locktest.NewPeers(t, 3), &runner{flags: flags{once: time.Hour, onceGiven: true, heldExit: cli.ExitOK}}
+				peers, r := fakepool.NewPeers(t, 3), &runner{flags: flags{once: time.Hour, onceGiven: true, heldExit: cli.ExitOK}}
 				opts := []redlock.Option{redlock.WithLogger(nil), redlock.WithOnce(r.once)}
-				pool := locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), new(locktest.Clock), opts...)
+				pool := fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), new(fakepool.Clock), opts...)
 				require.NoError(t, pool.Ready(t.Context()))
 				synctest.Wait()
 				for _, p := range peers {
@@ -39,7 +39,7 @@ func TestAHoldWhoseConfirmationIsLostDoesNotSkipTheJobInSilence(t *testing.T) {
 				require.ErrorContains(t, r.abandon(pool, lock, r.notAcquired(t.Context(), err)), "may have stored its --once hold")
 
 				time.Sleep(outage) // longer than a TTL
-				_, err = locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), new(locktest.Clock), opts...).TryLock(t.Context(), "k")
+				_, err = fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), new(fakepool.Clock), opts...).TryLock(t.Context(), "k")
 				require.ErrorIs(t, err, redlock.ErrHeld, "the hold was never stored")
 			})
 		})

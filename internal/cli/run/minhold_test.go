@@ -7,7 +7,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,10 +22,10 @@ func TestAHostDoesNotOutwaitAHoldOnRestartedNodes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				peers, r := locktest.NewPeers(t, 3), &runner{flags: flags{minHold: time.Minute, guard: cli.DefaultGuard, failover: cli.DefaultFailover}}
+				peers, r := fakepool.NewPeers(t, 3), &runner{flags: flags{minHold: time.Minute, guard: cli.DefaultGuard, failover: cli.DefaultFailover}}
 				opts := []redlock.Option{redlock.WithLogger(nil), redlock.WithMinHold(r.minHold)}
 				runJob := func() error {
-					pool := locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), new(locktest.Clock), opts...)
+					pool := fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), new(fakepool.Clock), opts...)
 					defer pool.Close()
 					_, err := r.tryUntilDecided(t.Context(), pool, []string{"k"}, r.minHold)
 					return err

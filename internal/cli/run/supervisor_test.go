@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/locktest"
+	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,8 +39,8 @@ func TestNextAction(t *testing.T) {
 // No timer runs during a suspension, so the supervisor's look at the lock has to find that the grace has begun.
 func TestASuspendedMachineNoticesTheGraceAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		peers, clock := locktest.NewPeers(t, 3), new(locktest.Clock)
-		pool := locktest.StartPool(t, redlock.New, locktest.ClientOptions(peers), clock, []redlock.Option{redlock.WithLogger(nil), redlock.WithGrace(5 * time.Second)}...)
+		peers, clock := fakepool.NewPeers(t, 3), new(fakepool.Clock)
+		pool := fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), clock, []redlock.Option{redlock.WithLogger(nil), redlock.WithGrace(5 * time.Second)}...)
 		lock, err := pool.Lock(t.Context(), "k")
 		require.NoError(t, err)
 		synctest.Wait()

@@ -1,7 +1,7 @@
-// Package locktest tests package redlock through its public API, on fake servers and in virtual time: a file for each feature.
+// Package fakepool starts a pool on fake servers, with a clock that a test can move.
 //
-// It exports the set-up that redlock's own tests need as well. That is why only its test files import redlock.
-package locktest
+// It does not import redlock, so that the tests within that package can use it too.
+package fakepool
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ import (
 )
 
 // Peers are fake servers, in the order of a pool's nodes.
-type Peers []*peer.Faulty
+type Peers = []*peer.Faulty
 
 // NewPeer starts fake server number i, until the test ends. It is as `redlock init` leaves a server.
 func NewPeer(t *testing.T, i int) *peer.Faulty {
@@ -63,13 +63,14 @@ func StartPool[P io.Closer, O any](t *testing.T, newPool func([]*redis.Client, .
 	defer starting.Unlock()
 	clock.Simulate = c.source
 	defer func() { clock.Simulate = nil }()
-	p, err := newPool(newClients(t, nodes), opts...)
+	p, err := newPool(NewClients(t, nodes), opts...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
 
-func newClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
+// NewClients returns a client for each node, and closes them when the test ends.
+func NewClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 	var clients []*redis.Client
 	for _, o := range nodes {
 		o.MaintNotificationsConfig = goredis.NoNotifications() // or NewClient looks Addr up in the DNS
