@@ -1,4 +1,4 @@
-# Prometheus alerts for the rows of "What to watch" in operations.md. telemetry.md says how to get the metrics.
+# Prometheus alerts for "What to watch" in operations.md. telemetry.md says how to get the metrics.
 # They need a scrape interval of 30 s or less. Two numbers follow the library's defaults: 3 s is a tenth of the TTL, and
 # 0.0025 a quarter of the drift factor. 900 s stands for the longest work that you expect under a lock.
 groups:
@@ -63,7 +63,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} locks of {{ $labels.instance }} are missing on a server"
-          action: One more lost key could let somebody else in. Repair the server without a vote.
+          action: These locks tolerate fewer lost keys, or none. Repair the server without a vote.
       - alert: RedlockLockHeldLong
         expr: redlock_hold_oldest_seconds > 900
         labels: {severity: ticket}
