@@ -59,7 +59,7 @@ var bridgeMutants = []mutant{
 		one("attribution.go", "a.grants[i].seat != v.Seat", "false"),
 		check{locktest, "TestACorrectedNameDoesNotBridgeByTheWrongServersConfirmation", "it has bridged"}},
 	{"bridge: a name that takes over a server is taken for a restart",
-		one("internal/node/flight.go", "server, e.seat", "server, 0"),
+		one("internal/node/verifier.go", "e.server, e.seat", "e.server, 0"),
 		check{locktest, "TestANameThatTakesOverAServerDoesNotBridgeByItsLastConfirmation", "it has bridged"}},
 	{"bridge: a server that lost its name serves for longer than F",
 		one("internal/node/lookup.go", "if failover == 0 {", "if true {"),

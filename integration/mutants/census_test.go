@@ -10,7 +10,7 @@ const (
 
 var (
 	nobodyAbstains     = one("internal/cluster/report.go", "v.anySilent && maySplit(nodes)", "false")
-	staysInOldCluster  = one("internal/node/slot.go", "!n.cluster.IsMember(id)", "false")
+	staysInOldCluster  = one("internal/node/lookup.go", "!n.cluster.IsMember(id)", "false")
 	seedStaysConnected = one("internal/cluster/cluster.go", "err == nil && l.census.mayStayConnected(s, &r)", "err == nil")
 )
 
@@ -32,10 +32,10 @@ var censusMutants = []mutant{
 	{"census: a node stays in the cluster that its seed has left", staysInOldCluster, check{locktest, seedTest, "other masters"}},
 	{"census: a seed's name is not dialed again", seedStaysConnected, secondOwner(seedTest)},
 	{"census: an idle pool keeps its connections",
-		one("internal/node/kept.go", "AfterFunc(keepUnused,", "AfterFunc(time.Hour,"),
+		one("internal/node/dial/idleconns.go", "AfterFunc(keepUnused,", "AfterFunc(time.Hour,"),
 		check{locktest, keptTest, "connections of an idle pool"}},
 	{"census: a dead connection is not replaced at once",
-		one("internal/node/census.go", "t.patience+c.setUp", "time.Minute"),
+		one("internal/node/dial/census.go", "t.patience+c.setUp", "time.Minute"),
 		check{locktest, "TestCensusConnectionsThatAFirewallDropsFailNoCall", "other masters"}},
 }
 

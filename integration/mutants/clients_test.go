@@ -15,6 +15,6 @@ var clientMutants = []mutant{
 	{"clients: a poll leaves the connections of a replaced client", connectionsOfEachClient,
 		check{locktest, "TestAPoolLeavesAMasterWhoseSuccessorItCannotReach/replaced our failover", "two owners"}},
 	{"clients: a lookup needs the current client",
-		one("internal/node/lookup.go", "n.latestRoute", "n.currentRoute"),
+		one("internal/node/dial/dialer.go", "d.latestRoute", "d.currentRoute"),
 		check{locktest, "TestAFaultyClientFuncKeepsNoPoolWithAReplacedMaster/plain/fails", "two owners"}},
 }

@@ -9,7 +9,7 @@ var delayMutants = []mutant{
 		one("internal/overtime/overtime.go", "turns == 0 ||", "turns == -20 ||"),
 		check{locktest, "TestABusyProcessStillNoticesSilence", "silence is excused"}},
 	{"own delay: a slow connection is replaced before its first use",
-		one("internal/node/connect.go", "n.lastUse.Store(int64(n.clock.Now().Boot))", ""),
+		one("internal/node/connect.go", "n.link.used(n.clock.Now().Boot)", ""),
 		check{locktest, "TestABusyProcessConnectsBeyondTheDialTimeout", "the node is blamed"}},
 }
 

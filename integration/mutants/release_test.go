@@ -1,7 +1,7 @@
 package mutants
 
 const (
-	arrears      = "internal/node/arrears.go"
+	ledger       = "internal/node/ledger.go"
 	onLeftServer = "a key stays on the server that its node has left"
 )
 
@@ -23,16 +23,16 @@ var releaseMutants = []mutant{
 		one("release.go", "holders[i] = s.mayHold()", "holders[i] = end.served || s.mayHold()"),
 		check{locktest, "TestReleasesDoNotPileUpBeforeASlowNode", "its queue grows"}},
 	{"release: a server without a node is owed nothing",
-		one(arrears, "(s.isAway() || s.joined > released)", "s.joined > released"),
+		one(ledger, "(a.isAway() || a.joined > released)", "a.joined > released"),
 		check{locktest, "TestALockRemembersAServerThatHasNoNodeForAMoment/Unlock comes first", "left behind"}},
 	{"release: a server that moves during it is owed nothing",
-		one(arrears, "(s.isAway() || s.joined > released)", "s.isAway()"),
+		one(ledger, "(a.isAway() || a.joined > released)", "a.isAway()"),
 		check{locktest, "TestAReleaseFollowsAServerThatLeavesItsNode", "require.Empty"}},
 	{"release: an undo list does not follow its server",
-		one(arrears, "s.collect(n)", ""),
+		one(ledger, "a.node.exportUndos(&a.owed, a.node == n)", ""),
 		check{locktest, "TestPendingReleasesStayWithAServerThatItsNodeHasLeft", onLeftServer}},
-	{"release: arrears are not counted",
-		one(arrears, "pending += s.owed.len()", ""),
+	{"release: what a server is owed is not counted",
+		one(ledger, "pending += a.owed.len()", ""),
 		check{locktest, "TestStatsAndCloseCountWhatAMisnamedServerIsOwed", "undoPending(p)"}},
 }
 

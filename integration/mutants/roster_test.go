@@ -22,7 +22,7 @@ func witnessRule(assertion string) check {
 var rosterMutants = []mutant{
 	{"roster: there is none", noRoster, check{locktest, "TestTwoServersOfOneSeatNeverBothVote", "both vote"}},
 	{"roster: an evicted server's answers count",
-		one("internal/node/proof.go", "!e.seated &&", "false &&"), witnessInReach},
+		one("internal/node/verifier.go", "!e.seated &&", "false &&"), witnessInReach},
 	{"roster: an evicted server bridges", one("internal/voters/renewal.go", "case v.Seat().Contends:", "case false:"), witnessInReach},
 	{"roster: a confirmation from a lapse counts", one("eviction.go", "g.confirmedAt = lapse.From", ""),
 		check{locktest, "TestAConfirmationCountsOnlyForATermWithoutWitnesses", "the lock outlasts the wait"}},

@@ -3,7 +3,7 @@ package mutants
 // transportMutants edit how requests reach a server, and how waiters are woken.
 var transportMutants = []mutant{
 	{"undone before its latest second",
-		one("internal/node/undo.go", "case v.Kind == protocol.Granted && second > u.latest:", "case v.Kind == protocol.Granted && second > 0:"),
+		one("internal/node/undo.go", "case try.released && second > try.latest:", "case try.released && second > 0:"),
 		check{"internal/node", "TestAnUndoOfADoubtfulRequestOutlivesItsSecond", `Empty(t, p.Owner("a"))`}},
 	{"renewals wait behind acquires",
 		one("internal/node/queue.go", "	case q.Op == protocol.Acquire:", "	case !q.Op.Releases():"),
@@ -15,7 +15,7 @@ var transportMutants = []mutant{
 		one("internal/waiting/poll.go", "			ls.inspect(lines[:n], keys[:n])\n", ""),
 		check{locktest, "TestALostMessageCostsOnePollNotATTL", "onePoll"}},
 	{"a resent release proves a loss",
-		one("internal/node/proof.go", "a.to.mayRunTwice()", "false"),
+		one("internal/node/verifier.go", "a.to.mayRunTwice()", "false"),
 		check{locktest, "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
 
 	// One server under two names.
@@ -26,18 +26,18 @@ var transportMutants = []mutant{
 		one("attribution.go", "j != i && r.votes[j].Server == v.Server", "j < 0"),
 		check{locktest, "TestAServerThatChangesNamesAnswersARoundOnce", "one server votes twice"}},
 	{"a second dial gets no time for the distance",
-		one("internal/node/connect.go", "n.timeout + connectTrips*", "n.timeout + 0*"),
+		one("internal/node/dial/dialer.go", "Timeout + connectTrips*", "Timeout + 0*"),
 		check{locktest, "TestADialThatHangsDoesNotKeepADistantNodeAway", "it waits for the first dial"}},
 	{"a subscription takes the dialers of requests",
-		one("internal/node/subscribe.go", "(n.subscribers,", "(n.dialers,"),
+		one("internal/node/subscribe.go", "(dial.ForSubscription,", "(dial.ForRequests,"),
 		check{locktest, "TestASubscriptionsDialDoesNotKeepANodeAway", "no dialer is free"}},
 	{"a session takes the dialers of requests",
-		one("internal/node/session.go", "(n.visitors,", "(n.dialers,"),
+		one("internal/node/session.go", "(dial.ForSession,", "(dial.ForRequests,"),
 		check{locktest, "TestAnInspectionsDialDoesNotKeepANodeAway", "no dialer is free"}},
 	{"a subscription keeps its second dialer",
-		one("internal/node/subscribe.go", "		d.cancel() // a second dialer may be running\n", ""),
+		one("internal/node/subscribe.go", "		attempt.Cancel() // a second dialer may be running\n", ""),
 		check{locktest, "TestASubscriptionThatWasSlowToConnectEndsItsOtherDial", "it goes on dialling"}},
 	{"two nodes connect to one server",
-		one("internal/node/seat.go", "id != protocol.UnknownServer && other.Server() == id", "false"),
+		one("internal/node/identity.go", "server != protocol.UnknownServer && id.server() == server", "false"),
 		check{locktest, "TestNamesThatLeadNowhereCostNoWorkingConnection", "one name has cost two votes"}},
 }

@@ -104,5 +104,6 @@ func innermostPackage(stack []uintptr) (pkg string, ok bool) {
 
 // mayBelongToALock leaves out the test, the fake servers, and the buffers that a pool has for each node.
 func mayBelongToALock(pkg string) bool {
-	return !slices.Contains([]string{"/internal/locktest", "/internal/testkit/fakepool", "/internal/testkit/peer", "/internal/resp", "/internal/node", "/internal/voters"}, pkg)
+	return !slices.Contains([]string{"/internal/locktest", "/internal/testkit/fakepool", "/internal/testkit/peer", "/internal/resp",
+		"/internal/node", "/internal/node/dial", "/internal/node/wire", "/internal/voters"}, pkg)
 }

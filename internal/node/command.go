@@ -2,31 +2,75 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"slices"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// maxTogether is how many keys one call of the script has, unless a single request has more: a longer call would keep a server from its
-// other clients for longer than it saves.
-const maxTogether = 64
+// encoder turns requests into calls of the lock script, and loads the script again if the server has lost it.
+type encoder struct {
+	slot     protocol.Slot
+	stateKey string // of the hash with the node's marker and fence counters, without a slot's tag
 
-// scriptCall is one command of a flight. It is used again, so that a request costs no memory here.
+	scriptLost   bool   // the next calls need SCRIPT LOAD before them
+	beforeReload uint64 // the number of the last batch that left before that
+	args         []any  // kept for its memory
+}
+
+// encode appends the calls for a batch's requests to its pipeline, in their order.
+func (e *encoder) encode(w *wire.Window, b *batch) {
+	script := e.slot.LockScript()
+	if e.scriptLost {
+		e.scriptLost = false
+		w.Add(&b.Pipeline, redis.NewStringCmd(context.Background(), "script", "load", script.Source))
+	}
+	for rest := b.requests; len(rest) > 0; {
+		k, latest := nextCall(rest)
+		c := b.newCall()
+		c.State, c.Marker, c.Latest = e.stateKey, b.marker, latest
+		for _, r := range rest[:k] {
+			c.Questions = append(c.Questions, r.Question)
+		}
+		e.args = c.AppendArgs(append(e.args[:0], "evalsha", &script.Digest))
+		w.AddCall(&b.Pipeline, &c.cmd, e.args, e.slot.Tag)
+		clear(e.args)
+		rest = rest[k:]
+	}
+}
+
+// planReload takes the numbers of a batch with a refused call, and of the newest batch. It has the script loaded before the next call and
+// returns true, unless that was planned after the refused batch had left.
+func (e *encoder) planReload(refused, newest uint64) bool {
+	if refused <= e.beforeReload {
+		return false
+	}
+	e.scriptLost, e.beforeReload = true, newest
+	return true
+}
+
+// maxKeysPerCall is how many keys one call of the script has, unless a single request has more: a longer call would keep a server from its
+// other clients for longer than it saves.
+const maxKeysPerCall = 64
+
+// scriptCall is one command of a batch. It is used again, so that a request costs no memory here.
 type scriptCall struct {
 	protocol.Call
 	cmd redis.Cmd // holds the reply only
 }
 
 // newCall appends an empty call.
-func (f *flight) newCall() *scriptCall {
-	i := len(f.calls)
-	f.calls = slices.Grow(f.calls, 1)[:i+1]
-	if f.calls[i] == nil {
-		f.calls[i] = new(scriptCall)
+func (b *batch) newCall() *scriptCall {
+	i := len(b.calls)
+	b.calls = slices.Grow(b.calls, 1)[:i+1]
+	if b.calls[i] == nil {
+		b.calls[i] = new(scriptCall)
 	}
-	return f.calls[i]
+	return b.calls[i]
 }
 
 func (c *scriptCall) reset() {
@@ -35,12 +79,12 @@ func (c *scriptCall) reset() {
 	c.cmd.SetVal(nil)
 }
 
-// together returns how many requests go into one call, and their latest second: that of the first one that has any. A request with another
+// nextCall returns how many requests go into one call, and their latest second: that of the first one that has any. A request with another
 // one, for its node timeout, would be refused too early or applied too late. Applied a second early is fine: its own has one to spare. A
 // request that is sent again goes alone: it may be the one for which the server refused the call.
-func together(batch []*Request) (k int, latest int64) {
+func nextCall(requests []*Request) (k int, latest int64) {
 	keys := 0
-	for _, r := range batch {
+	for _, r := range requests {
 		keys += len(r.Keys)
 		if r.Op.MayCreate() {
 			latest = cmp.Or(latest, r.latest)
@@ -48,7 +92,7 @@ func together(batch []*Request) (k int, latest int64) {
 				break
 			}
 		}
-		if k > 0 && (keys > maxTogether || r.Resent || batch[0].Resent) {
+		if k > 0 && (keys > maxKeysPerCall || r.Resent || requests[0].Resent) {
 			break
 		}
 		k++
@@ -62,20 +106,20 @@ type answer struct {
 	to *Request
 }
 
-// unpack splits a flight's requests. Both parts keep their order. answers takes the memory of spare, and unanswered that of the requests.
-func (f *flight) unpack(spare []answer) (answers []answer, unanswered []*Request) {
-	batch := f.requests
-	answers, unanswered = spare[:0], batch[:0]
-	for _, c := range f.calls {
-		for i, r := range batch[:len(c.Questions)] {
+// unpack splits a batch's requests. Both parts keep their order. answers takes the memory of spare, and unanswered that of the requests.
+func (b *batch) unpack(spare []answer) (answers []answer, unanswered []*Request) {
+	requests := b.requests
+	answers, unanswered = spare[:0], requests[:0]
+	for _, c := range b.calls {
+		for i, r := range requests[:len(c.Questions)] {
 			if v, ok := c.answer(i, r); ok {
 				answers = append(answers, answer{v, r})
 			} else {
-				r.unrun = isNoScript(c.cmd.Err())
+				r.firstHadNoEffect = isNoScript(c.cmd.Err())
 				unanswered = append(unanswered, r)
 			}
 		}
-		batch = batch[len(c.Questions):]
+		requests = requests[len(c.Questions):]
 	}
 	return answers, unanswered
 }
@@ -86,9 +130,19 @@ func (c *scriptCall) answer(i int, r *Request) (v protocol.Answer, ok bool) {
 	switch err := c.cmd.Err(); {
 	case err == nil:
 		return c.Answer(i, c.cmd.Val()), true
-	case !isServerError(err), isRefusedCall(err) && !r.Resent:
+	case !wire.IsServerError(err), isRefusedCall(err) && !r.Resent:
 		return protocol.Answer{}, false
 	default:
 		return protocol.Failed(reason.Of(err)), true
 	}
+}
+
+func isNoScript(err error) bool {
+	return err != nil && strings.HasPrefix(err.Error(), "NOSCRIPT")
+}
+
+// isRefusedCall returns whether a server has refused a call of the script, and so all of its requests: it lost the script, or our user may
+// not use the key of one of them.
+func isRefusedCall(err error) bool {
+	return isNoScript(err) || err != nil && strings.HasPrefix(err.Error(), "NOPERM")
 }

@@ -1,10 +1,10 @@
 package node
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node/dial"
 )
 
 // A connection outlives whatever led it to its server: a DNS record, a Sentinel's answer, a virtual IP, a proxy's choice. An address does
@@ -29,67 +29,97 @@ func lookupPause(failover time.Duration) time.Duration {
 	return min(max(failover-max(failover/3, 2*time.Second), time.Second), longestLookupPause)
 }
 
-// lookup is the state of those dials.
+// censusPause is the least time between two looks at the census.
+const censusPause = 100 * time.Millisecond
+
+// lookup is the state of those dials. A hash slot takes a census of its cluster in their place.
 type lookup struct {
-	last    clock.Mono // when the name was last used
-	dialing *dialing   // nil: none is under way
-	failed  bool       // the last one has reached no server
-
-	found atomic.Value // the address that the finder gave last; dialers use it
-	route lookupRoute  // likewise for dialers
+	last    clock.Mono    // when the name was last used
+	attempt *dial.Attempt // nil: none is under way
+	failed  bool          // the last one has reached no server
 }
 
-// followName starts a lookup if one is due, or acts on its result. It never waits, and needs no timer: a connected node reads its
-// server's clock every second.
-func (n *Node) followName() {
-	l := &n.lookup
-	if n.cluster != nil && n.conn != nil {
-		n.followSlot()
-	}
-	if n.cluster != nil {
-		return
-	}
-	if l.dialing == nil {
-		if n.lookupDue() {
-			l.last, l.dialing = n.clock.Mono(), n.dialInBackground(n.dialers, n.latestRoute)
-		}
-		return
-	}
+func (l *lookup) begin(now clock.Mono, a *dial.Attempt) { l.last, l.attempt = now, a }
+
+// isDue returns whether the pause after the last lookup is over.
+func (l *lookup) isDue(now clock.Mono, failover time.Duration) bool {
+	age := now.Sub(l.last)
+	return age >= lookupPause(failover) || age >= lookUpAfterFailure && l.failed
+}
+
+// poll ends the lookup that is under way if it has a result, and returns whether that is a success. It never waits.
+func (l *lookup) poll() (_ dial.Result, ok bool) {
 	select {
-	case d := <-l.dialing.done:
+	case r := <-l.attempt.Done():
 		l.stop()
-		if l.failed = d.err != nil; !l.failed {
-			n.moveTo(d)
-		}
+		l.failed = r.Err != nil
+		return r, !l.failed
 	default:
-	}
-}
-
-func (n *Node) lookupDue() bool {
-	age := n.clock.Mono().Sub(n.lookup.last)
-	return age >= lookupPause(n.voters.Failover) || age >= lookUpAfterFailure && n.lookup.failed || n.voter.WantsLookup(age) ||
-		age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.Namesake() != nil)
-}
-
-// moveTo replaces the connection by d, if that leads to a server which may vote and for which no node speaks.
-func (n *Node) moveTo(d dialed) {
-	runID, fit := n.voters.Identify(n.index, d.found.inspection)
-	if !fit || runID == "" || n.speakerFor(serverID(runID)) != nil {
-		d.conn.close()
-		return
-	}
-	n.drain()
-	n.disconnect()
-	n.reconnects.Add(1)
-	n.reconnect = false
-	if err := n.useConn(d); err != nil {
-		n.markDown(err, n.timeout)
+		return dial.Result{}, false
 	}
 }
 
 func (l *lookup) stop() {
-	if l.dialing != nil {
-		l.dialing.cancel()
-		l.dialing = nil
+	if l.attempt != nil {
+		l.attempt.Cancel()
+		l.attempt = nil
+	}
+}
+
+// followName starts a lookup if one is due, or acts on its result. It does not wait for that, and needs no timer: a connected node reads
+// its server's clock every second.
+func (n *Node) followName() {
+	switch {
+	case n.cluster != nil:
+		n.followSlot()
+	case n.lookup.attempt != nil:
+		if made, ok := n.lookup.poll(); ok {
+			n.moveTo(made)
+		}
+	case n.lookupDue():
+		n.lookup.begin(n.clock.Mono(), n.dialer.StartLookup(n.sender.networkTrip()))
+	}
+}
+
+func (n *Node) lookupDue() bool {
+	now := n.clock.Mono()
+	age := now.Sub(n.lookup.last)
+	return n.lookup.isDue(now, n.voters.Failover) || n.voter.WantsLookup(age) ||
+		age >= lookUpInDoubt && (!n.voters.Votes(n.index) || n.identity.conflict() != nil)
+}
+
+// moveTo replaces the connection by a new one, if that leads to a server which may vote and for which no node speaks.
+func (n *Node) moveTo(made dial.Result) {
+	runID, fit := n.voters.Identify(n.index, made.Inspection)
+	if !fit || runID == "" || n.identity.all.speakerFor(serverID(runID)) != nil {
+		made.Conn.Close()
+		return
+	}
+	n.drain()
+	n.disconnect()
+	n.health.reconnects.Add(1)
+	n.link.reconnect = false
+	if err := n.useConn(made); err != nil {
+		n.markDown(err, n.timeout)
+	}
+}
+
+// followSlot is followName for a hash slot: it starts a census if the voter wants one, or gives the voter the result.
+//
+// If the seeds lead to a cluster without the node's server, the node moves without the voter. A seed may answer after the census has ended,
+// and the new cluster may have fewer masters than the voter wants as witnesses of a move.
+func (n *Node) followSlot() {
+	if !n.link.isOpen() {
+		return
+	}
+	l := &n.lookup
+	if id := n.voter.SlotMaster(); id != "" && !n.cluster.IsMember(id) && n.clock.Mono().Sub(l.last) >= censusPause {
+		n.Redial()
+	} else if l.attempt != nil {
+		if census, ok := l.poll(); ok {
+			n.voter.Located(census.Location)
+		}
+	} else if q, ok := n.voter.WantsCensus(); ok && n.clock.Mono().Sub(l.last) >= censusPause {
+		l.begin(n.clock.Mono(), n.dialer.StartCensus(q))
 	}
 }

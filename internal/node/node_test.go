@@ -1,10 +1,7 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/node/dial"
+	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/voters"
@@ -89,7 +88,9 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, Timeout: timeout,
 		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
-	n := New(0, Route{Options: opts}, vs, nobody{})
+	g := NewGroup(vs, nobody{})
+	g.throttle.votes = func(int) bool { return false } // only the window limits the node, as if the others were faster
+	n := g.Add(dial.Route{Options: opts})
 	go n.Run()
 	t.Cleanup(func() {
 		n.Close(n.clock.Mono().Add(2 * timeout))
@@ -124,13 +125,13 @@ func TestABurstLeavesInFewPipelines(t *testing.T) {
 		v := &voter{want: true}
 		n.ask(v, protocol.Acquire, "a0", "t0")
 		time.Sleep(25 * time.Millisecond) // the handshake is over, the first is on its way
-		before := n.pipelines.Load()
+		before := n.Counts().Pipelines
 		for i := range 1000 {
 			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 		}
 		time.Sleep(time.Second / 2)
 		require.Len(t, v.all(), 1001)
-		require.LessOrEqual(t, n.pipelines.Load()-before, uint64(maxBurst+12), "a few at once, then 128, twice as many, ...")
+		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(pace.MaxBurst+12), "a few at once, then 128, twice as many, ...")
 	})
 }
 
@@ -167,7 +168,7 @@ func TestWhatNobodyWantsIsDroppedUnsent(t *testing.T) {
 	})
 }
 
-func TestADownNodeGetsProbesAlone(t *testing.T) {
+func TestADownNodeGetsNoRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newServer(t)
 		p.BlackHole = true
@@ -243,7 +244,7 @@ func TestAServerThatForgotTheScriptsGetsThemBack(t *testing.T) {
 		for _, got := range v.all() {
 			require.Equal(t, protocol.Granted, got.Kind, got.Why)
 		}
-		require.Zero(t, n.reconnects.Load())
+		require.Zero(t, n.Counts().Reconnects)
 	})
 }
 
@@ -286,9 +287,9 @@ func TestAServerThatRefusesTIMEIsAskedNoMoreOften(t *testing.T) {
 		n.ask(v, protocol.Acquire, "k", "t")
 		synctest.Wait()
 		p.Do(func() { p.Errs["time"] = "NOPERM this user has no permissions to run the 'time' command" })
-		before := n.pipelines.Load()
+		before := n.Counts().Pipelines
 		time.Sleep(20 * time.Second)
-		require.LessOrEqual(t, n.pipelines.Load()-before, uint64(21))
+		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(21))
 	})
 }
 
@@ -296,11 +297,11 @@ func TestAGrantBringsTheServersTime(t *testing.T) {
 	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 		n.ask(v, protocol.Acquire, "k", "t0")
 		synctest.Wait()
-		asked := n.server.asked
+		asked := n.sender.serverClock.newest.asked
 		time.Sleep(100 * time.Millisecond)
 		n.ask(v, protocol.Acquire, "k1", "t1")
 		synctest.Wait()
-		require.Equal(t, asked.Add(100*time.Millisecond), n.server.asked)
+		require.Equal(t, asked.Add(100*time.Millisecond), n.sender.serverClock.newest.asked)
 	})
 }
 
@@ -313,10 +314,10 @@ func TestTheUndoListIsBounded(t *testing.T) {
 	}
 	require.Equal(t, 100, dropped)
 	require.Equal(t, maxUndoList, l.len())
-	require.Len(t, l.uncertain, maxUndoList)
+	require.Len(t, l.inDoubt, maxUndoList)
 	require.Len(t, l.order, maxUndoList)
 	l.settle(maxUndoList + 50)
-	require.Len(t, l.uncertain, 50)
+	require.Len(t, l.inDoubt, 50)
 }
 
 func TestUndoEntriesOfOneTokenMerge(t *testing.T) {
@@ -333,43 +334,6 @@ func TestUndoEntriesOfOneTokenMerge(t *testing.T) {
 	require.Empty(t, l.take(2, 64), "not due yet")
 	require.Empty(t, l.take(11, 64), "gone by itself")
 	require.Zero(t, l.len())
-}
-
-func TestReplyShape(t *testing.T) {
-	for reply, want := range map[string]bool{
-		"+OK\r\n:1\r\n-ERR x\r\n$3\r\nabc\r\n*2\r\n$1\r\na\r\n*-1\r\n$-1\r\n": true,
-		"%2\r\n+a\r\n:1\r\n+b\r\n*1\r\n~0\r\n#t\r\n,1.5\r\n_\r\n(12\r\n":      true,
-		"|1\r\n+k\r\n+v\r\n:1\r\n=5\r\ntxt:a\r\n":                             true,
-		"$1048577\r\n": false,
-		"$12a\r\n":     false,
-		"*16385\r\n":   false,
-		"*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n": false,
-	} {
-		var s replyShape
-		require.Equal(t, want, s.accept([]byte(reply)), "%q", reply)
-		if want {
-			require.Zero(t, s.depth, "%q", reply)
-			require.Zero(t, s.kind, "%q", reply)
-		}
-	}
-}
-
-// However a stream is cut into pieces, the verdict on it is the same.
-func FuzzReplyShapeInPieces(f *testing.F) {
-	f.Add([]byte("*2\r\n$3\r\nabc\r\n:1\r\n"), 3)
-	f.Add([]byte("%1\r\n+a\r\n|1\r\n+x\r\n:1\r\n$0\r\n\r\n"), 1)
-	f.Fuzz(func(t *testing.T, stream []byte, size int) {
-		var whole, pieces replyShape
-		want := whole.accept(stream)
-		got := true
-		for rest := stream; len(rest) > 0 && got; {
-			k := min(len(rest), max(1, size))
-			got = pieces.accept(rest[:k])
-			rest = rest[k:]
-		}
-		require.Equal(t, want, got)
-		require.LessOrEqual(t, whole.depth, maxReplyDepth)
-	})
 }
 
 // A patient caller's request is not refused for the sake of an impatient one's that left with it.
@@ -390,33 +354,14 @@ func TestRequestsAreAskedTogetherWhereTheyEndTogether(t *testing.T) {
 		"releases have no end":        {[]*Request{ask(protocol.Release, 0, "a"), ask(protocol.Acquire, 100, "b"), ask(protocol.Release, 0, "c")}, 3},
 		"behind a release":            {[]*Request{ask(protocol.Release, 0, "a"), ask(protocol.Acquire, 100, "b"), ask(protocol.Acquire, 102, "c")}, 2},
 		"several keys for each":       {[]*Request{ask(protocol.Acquire, 100, "a"), ask(protocol.Acquire, 100, "b", "c")}, 2},
-		"more keys than one may have": {[]*Request{ask(protocol.Acquire, 100, make([]string, maxTogether)...), ask(protocol.Acquire, 100, "a")}, 1},
-		"one with more than that":     {[]*Request{ask(protocol.Acquire, 100, make([]string, maxTogether+1)...), ask(protocol.Acquire, 100, "a")}, 1},
+		"more keys than one may have": {[]*Request{ask(protocol.Acquire, 100, make([]string, maxKeysPerCall)...), ask(protocol.Acquire, 100, "a")}, 1},
+		"one with more than that":     {[]*Request{ask(protocol.Acquire, 100, make([]string, maxKeysPerCall+1)...), ask(protocol.Acquire, 100, "a")}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, _ := together(c.batch)
+			k, _ := nextCall(c.batch)
 			require.Equal(t, c.want, k)
 		})
 	}
-}
-
-// go-redis stops reading within the reply of EXEC where it knows the kind of error, and would take the rest of it for the
-// answer to what comes next.
-func TestAnErrorWithinAReplyIsTheLastThatAConnectionIsUsedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, text := range []string{"OOM command not allowed when used memory > 'maxmemory'.", "NOPERM this user has no permissions", "READONLY You can't write against a read only replica.", "ERR other"} {
-			p := newServer(t)
-			p.Raw["lock"] = "*2\r\n-" + text + "\r\n:1\r\n"
-			nc, err := p.Dial(context.Background(), "", "")
-			require.NoError(t, err)
-			c, _, err := newConn(context.Background(), nc, ClientOptions(p.Options(), time.Second), &protocol.LockScript, func() clock.Instant { return clock.Instant{} }, nil)
-			require.NoError(t, err)
-			answer := redis.NewCmd(context.Background(), "evalsha", protocol.LockScript.Digest, 1, "lock:a")
-			require.ErrorIs(t, c.exchange([]redis.Cmder{answer}), errReplyShape, text)
-			require.Nil(t, answer.Val())
-			c.close()
-		}
-	})
 }
 
 // Where many requests are asked together the refusal is part of the answer, not an error of its own.
@@ -426,26 +371,6 @@ func TestARefusalToManyRequestsAtOnceShowsThatTheMasterIsNone(t *testing.T) {
 		v := call.Answer(0, []any{int64(1), "READONLY You can't write against a read only replica."})
 		require.True(t, movedAway(v.Why), o)
 	}
-}
-
-// Go tells a reader that comes after its deadline of nothing but that, whatever has arrived.
-func TestAnAnswerThatCameInTimeIsReadByAProcessThatComesLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		defer near.Close()
-		go func() { _, _ = far.Write([]byte("+OK\r\n")) }()
-		synctest.Wait()
-
-		w, reply := &wire{Conn: near}, make([]byte, 5)
-		require.NoError(t, w.SetReadDeadline(time.Now().Add(-time.Minute)))
-		_, err := near.Read(reply)
-		require.True(t, isTimeout(err), "a pipe does that as a socket does: %v", err)
-		_, err = io.ReadFull(w, reply)
-		require.NoError(t, err)
-		require.Equal(t, "+OK\r\n", string(reply))
-		_, err = w.Read(reply)
-		require.True(t, isTimeout(err), "%v", err)
-	})
 }
 
 func TestAServerThatRefusesReleasesIsNotFloodedWithThem(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 // Request is a Question on its way to one node.
 type Request struct {
 	*protocol.Question
-	Handler Handler
-	latest  int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
-	Resent  bool  // a first copy was cut off or refused
-	unrun   bool  // the first copy had no effect: it never left, or the server lacked the script
+	Handler          Handler
+	latest           int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
+	Resent           bool  // a first copy was cut off or refused
+	firstHadNoEffect bool  // that copy never left, or the server lacked the script
 }
 
 // LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was never sent. It is for Answered.
@@ -33,7 +33,12 @@ func (r *Request) work() int {
 }
 
 // mayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.
-func (r *Request) mayRunTwice() bool { return r.Resent && !r.unrun }
+func (r *Request) mayRunTwice() bool { return r.Resent && !r.firstHadNoEffect }
+
+// keysEnd returns when the keys of a release have expired, if they were last written at the given time.
+func (r *Request) keysEnd(written clock.Mono) clock.Mono {
+	return written.Add(min(r.TTL, clock.Forever) + time.Second)
+}
 
 // Handler learns what becomes of a request. The node holds no mutex when it calls these methods. They must not block.
 type Handler interface {
@@ -43,7 +48,7 @@ type Handler interface {
 	Answered(protocol.Answer)
 }
 
-// Events is told what an operator should know about a node.
+// Events is told what an operator should know about a node. Its methods must neither block nor call the node.
 type Events interface {
 	NodeLost(name string, why error)                 // it does not answer any more
 	NodeBack(name string)                            // it answers again
@@ -60,7 +65,3 @@ const (
 	reasonOutdated   = reason.Text("its vote changed while the request was under way")
 	reasonNoQueues   = reason.Text("PUBLISH or a command for its queues was refused")
 )
-
-func reasonNoConnection(d time.Duration) error {
-	return reason.Text("no connection within " + d.String())
-}

@@ -2,29 +2,71 @@ package node
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node/pace"
 )
 
-// serverClock is what we know of a node's clock: its newest reading, and when we asked for it.
+// serverClock is what a node knows of its server's clock, and when it has to read that again.
 type serverClock struct {
+	maxAge  time.Duration // of a reading
+	timeout time.Duration // the node timeout
+
+	newest    clockReading
+	lastAsked clock.Mono // with or without success, so that a server that refuses TIME is not asked more often
+	stale     bool       // the server refused a request as late, so newest is wrong
+
+	atEpoch atomic.Int64 // see Node.Micros
+}
+
+// note takes a reading that has arrived at now.
+func (c *serverClock) note(r clockReading, now clock.Mono) {
+	c.newest = r
+	if now.Sub(r.asked) <= c.timeout { // otherwise our clock was put forward meanwhile
+		c.atEpoch.Store(r.micros - r.asked.SinceEpoch().Microseconds())
+	}
+}
+
+// due returns when the clock has to be read next. A node that is closing reads it only if requests depend on that.
+func (c *serverClock) due(closing bool) clock.Mono {
+	switch {
+	case c.stale:
+		return pace.AtOnce
+	case closing:
+		return clock.Never
+	}
+	return max(c.newest.asked, c.lastAsked).Add(c.maxAge)
+}
+
+// putForward follows a jump of our own clock. Any goroutine may call it.
+func (c *serverClock) putForward(jump time.Duration) {
+	if c.atEpoch.Load() != 0 {
+		c.atEpoch.Add(-jump.Microseconds())
+	}
+}
+
+// clockReading is a server's time, and when we asked for it.
+type clockReading struct {
 	micros int64 // server time, microseconds since 1970; 0 while unknown
 	asked  clock.Mono
 }
 
+func (r clockReading) second() int64 { return r.micros / 1_000_000 }
+
 // latestSecond is the last second of the node's clock at which a request that starts at start and is waited for until
 // timeout may be applied: start + timeout, rounded up, plus one second for a rate that differs and for what the
 // reading's own round trip hides.
-func (s serverClock) latestSecond(start clock.Mono, timeout time.Duration) int64 {
-	at := s.micros + int64((start.Sub(s.asked)+timeout)/time.Microsecond)
+func (r clockReading) latestSecond(start clock.Mono, timeout time.Duration) int64 {
+	at := r.micros + int64((start.Sub(r.asked)+timeout)/time.Microsecond)
 	return (at+999_999)/1_000_000 + 1
 }
 
-// untilPast is how long after now the node's clock will have left the given second, by its newest reading; the true
+// untilPast is how long after now the node's clock will have left the given second, by this reading; the true
 // wait may be longer, so it is checked against the node's own answer.
-func (s serverClock) untilPast(second int64, now clock.Mono) time.Duration {
-	at := s.micros + int64((now.Sub(s.asked))/time.Microsecond)
+func (r clockReading) untilPast(second int64, now clock.Mono) time.Duration {
+	at := r.micros + int64((now.Sub(r.asked))/time.Microsecond)
 	left := (second+1)*1_000_000 - at
 	if left <= 0 {
 		return 0
@@ -34,20 +76,3 @@ func (s serverClock) untilPast(second int64, now clock.Mono) time.Duration {
 	}
 	return time.Duration(left) * time.Microsecond
 }
-
-// noteClock stores a reading of the server's clock, and when it was asked for.
-func (n *Node) noteClock(micros int64, asked clock.Mono) {
-	n.mu.Lock()
-	n.server = serverClock{micros: micros, asked: asked}
-	n.undos.settle(micros / 1_000_000)
-	n.mu.Unlock()
-	if n.clock.Mono().Sub(asked) <= n.timeout { // otherwise our clock was put forward meanwhile
-		n.clockAtEpoch.Store(micros - asked.SinceEpoch().Microseconds())
-	}
-}
-
-// clockDue returns when the server's clock has to be read next, monotonic since the epoch.
-func (n *Node) clockDue() clock.Mono { return max(n.server.asked, n.clockAskedAt).Add(n.maxClockAge) }
-
-// Micros returns the server's time at the pool's epoch, in microseconds since 1970; 0 while it is unknown.
-func (n *Node) Micros() int64 { return n.clockAtEpoch.Load() }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestLatestSecond(t *testing.T) {
-	s := serverClock{micros: 1_000_000_000_000, asked: clock.Mono(time.Minute)} // second 1 000 000, read at minute 1
+	s := clockReading{micros: 1_000_000_000_000, asked: clock.Mono(time.Minute)} // second 1 000 000, read at minute 1
 	for name, c := range map[string]struct {
 		start, timeout time.Duration
 		want           int64
@@ -26,7 +26,7 @@ func TestLatestSecond(t *testing.T) {
 }
 
 func TestUntilPastASecond(t *testing.T) {
-	s := serverClock{micros: 1_000_000_500_000, asked: clock.Mono(time.Minute)}
+	s := clockReading{micros: 1_000_000_500_000, asked: clock.Mono(time.Minute)}
 	require.Equal(t, 500*time.Millisecond, s.untilPast(1_000_000, s.asked))
 	require.Equal(t, 2500*time.Millisecond, s.untilPast(1_000_002, s.asked))
 	require.Zero(t, s.untilPast(999_999, s.asked))

@@ -6,6 +6,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/node/dial"
+	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -22,40 +24,37 @@ type Session struct {
 	Location   cluster.Location  // of a slot's master
 	Keys       protocol.Keyspace // as the server has them
 
-	conn   *conn
-	node   *Node
-	broken error // why ExchangeBlocking has failed; Do returns it from then on
+	conn    *dial.Conn
+	timeout time.Duration
+	broken  error // why ExchangeBlocking has failed; Do returns it from then on
 }
 
 // Connect opens a session. The dial timeout ends the attempt, even if the dialer ignores it, and so does ctx; not the session.
 func (n *Node) Connect(ctx context.Context) (*Session, error) {
-	d := n.dialInBackground(n.visitors, n.currentRoute)
-	defer d.cancel()
-	late, cancel := overtime.WithTimeout(context.Background(), n.opts.DialTimeout, overtime.ForConnection)
+	attempt := n.dialer.Start(dial.ForSession, n.sender.networkTrip())
+	defer attempt.Cancel()
+	late, cancel := overtime.WithTimeout(context.Background(), n.dialer.Timeout(), overtime.ForConnection)
 	defer cancel()
 	select {
-	case made := <-d.done:
-		switch {
-		case made.err != nil && isTimeout(made.err):
-			return nil, reasonNoConnection(n.opts.DialTimeout)
-		case made.err != nil:
-			return nil, reason.Of(made.err)
+	case made := <-attempt.Done():
+		if made.Err != nil {
+			return nil, reason.Of(n.dialer.WhyFailed(made.Err))
 		}
-		runID, _ := n.voters.Identify(n.index, made.found.inspection)
-		return &Session{Inspection: made.found.inspection, Clock: made.found.clock, Server: serverID(runID),
-			Slot: n.slot, Location: made.at, Keys: n.voters.KeysOf(n.index), conn: made.conn, node: n}, nil
+		runID, _ := n.voters.Identify(n.index, made.Inspection)
+		return &Session{Inspection: made.Inspection, Clock: made.Clock, Server: serverID(runID),
+			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.timeout}, nil
 	case <-late.Done():
-		return nil, n.whyLate(d)
+		return nil, n.dialer.WhyLate(attempt)
 	case <-ctx.Done():
 		return nil, reasonConnecting
 	}
 }
 
 // Abort ends what the session is doing. Any goroutine may call it.
-func (s *Session) Abort() { _ = s.conn.wire.Close() }
+func (s *Session) Abort() { _ = s.conn.Wire.Close() }
 
 // Close ends the session. It must not be doing anything.
-func (s *Session) Close() { s.conn.close() }
+func (s *Session) Close() { s.conn.Close() }
 
 // Do sends commands in one pipeline. It returns an error if the connection breaks, or if the answer takes longer than a node timeout. The error
 // of a command that the server refuses stays with the command.
@@ -63,10 +62,10 @@ func (s *Session) Do(cmds ...redis.Cmder) error {
 	if s.broken != nil {
 		return s.broken
 	}
-	err := s.conn.exchange(cmds)
+	err := s.conn.Exchange(cmds)
 	switch {
-	case err != nil && isTimeout(err):
-		return reason.Timeout(s.node.timeout)
+	case err != nil && wire.IsTimeout(err):
+		return reason.Timeout(s.timeout)
 	case err != nil:
 		return reason.Of(err)
 	}
@@ -75,7 +74,7 @@ func (s *Session) Do(cmds ...redis.Cmder) error {
 
 // ExchangeBlocking is Do for commands that may take so much longer than a node timeout. It returns whether the connection still works.
 func (s *Session) ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool {
-	defer s.conn.wire.allow(longer)()
+	defer s.conn.Wire.Allow(longer)()
 	s.broken = s.Do(cmds...)
 	return s.broken == nil
 }

@@ -1,13 +1,13 @@
 package node
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/node/dial"
+	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -21,14 +21,17 @@ const (
 	refusedPause = 30 * time.Second
 )
 
-const errMoved = reason.Text("its node has moved to another server")
+const (
+	errMoved    = reason.Text("its node has moved to another server")
+	errNewToken = reason.Text("its credentials have changed")
+)
 
 // Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection breaks
 // or ctx ends.
 func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), message func(text string)) error {
-	err := n.listen(ctx, channel, ready, message)
+	err := n.dialAndListen(ctx, channel, ready, message)
 	if err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.HasPrefix(err.Error(), "ERR unknown command")) {
-		n.events.NoMessages(n.name, reason.WithoutSecrets(err, n.opts.Username, n.opts.Password))
+		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(err))
 		select {
 		case <-time.After(refusedPause):
 		case <-ctx.Done():
@@ -37,70 +40,82 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 	return err
 }
 
-func (n *Node) listen(ctx context.Context, channel string, ready func(), message func(text string)) error {
-	// 1. Connect, in the same way as for requests.
-	d := n.dialInBackground(n.subscribers, n.currentRoute)
-	defer d.cancel()
-	var c *conn
-	var server protocol.ServerID
+func (n *Node) dialAndListen(ctx context.Context, channel string, ready func(), message func(text string)) error {
+	attempt := n.dialer.Start(dial.ForSubscription, n.sender.networkTrip())
+	defer attempt.Cancel()
 	select {
-	case made := <-d.done:
-		if made.err != nil {
-			return made.err
+	case made := <-attempt.Done():
+		if made.Err != nil {
+			return made.Err
 		}
-		d.cancel() // a second dialer may be running
-		runID, _ := n.voters.Identify(n.index, made.found.inspection)
-		c, server = made.conn, serverID(runID)
+		attempt.Cancel() // a second dialer may be running
+		runID, _ := n.voters.Identify(n.index, made.Inspection)
+		s := subscription{conn: made.Conn, server: serverID(runID), node: n.identity, slot: n.voters.Slot(n.index), timeout: n.timeout}
+		return s.listen(ctx, channel, ready, message)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer c.close()
-	defer context.AfterFunc(ctx, func() { _ = c.wire.Close() })()
+}
 
-	// 2. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
-	_, subscribe := n.slot.Messaging()
-	command := appendCommand(nil, []any{subscribe, n.slot.Tag + channel})
-	in, asked, confirmed := c.wire.replies(), false, false
+// subscription is a connection that receives the messages of one channel.
+type subscription struct {
+	conn    *dial.Conn
+	server  protocol.ServerID // behind conn
+	node    *identity
+	slot    protocol.Slot
+	timeout time.Duration
+}
+
+// listen returns when the connection is of no more use, and closes it.
+func (s subscription) listen(ctx context.Context, channel string, ready func(), message func(text string)) error {
+	c := s.conn
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Wire.Close() })()
+
+	// 1. Subscribe. To check that the connection is alive, send the same command again: every server answers that in the same way.
+	_, subscribe := s.slot.Messaging()
+	command := wire.AppendCommand(nil, []any{subscribe, s.slot.Tag + channel})
+	in, asked, confirmed := c.Wire.Replies(), false, false
 	for silent := true; ; {
-		if c.login.isOutdated() {
+		if c.HasNewToken() {
 			return errNewToken
 		}
-		if seat := n.Server(); seat != server && seat != protocol.UnknownServer {
+		if current := s.node.server(); current != s.server && current != protocol.UnknownServer {
 			return errMoved // an old master keeps the subscription, but the new one would not count it
 		}
 		if silent {
 			if asked {
 				return errors.New("no answer to a ping")
 			}
-			_ = c.wire.SetWriteDeadline(time.Now().Add(n.timeout))
-			if _, err := c.wire.Write(command); err != nil {
+			_ = c.Wire.SetWriteDeadline(time.Now().Add(s.timeout))
+			if _, err := c.Wire.Write(command); err != nil {
 				return err
 			}
 			asked = true
 		}
 
-		// 3. Read the next message or confirmation.
+		// 2. Read the next message or confirmation.
 		limit := pingEvery
 		if asked {
-			limit = max(n.timeout, pingEvery)
+			limit = max(s.timeout, pingEvery)
 		}
-		_ = c.wire.SetReadDeadline(time.Now().Add(limit))
+		_ = c.Wire.SetReadDeadline(time.Now().Add(limit))
 		_, err := in.Peek(1)
-		if silent = err != nil && isTimeout(err); silent {
+		if silent = err != nil && wire.IsTimeout(err); silent {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		_ = c.wire.SetReadDeadline(time.Now().Add(n.timeout))
-		reply, err := readMessage(in)
+		_ = c.Wire.SetReadDeadline(time.Now().Add(s.timeout))
+		reply, err := wire.ReadMessage(in)
 		if err != nil {
 			return err
 		}
 		asked = false
 		switch {
 		case reply[0] == "message", reply[0] == "smessage":
-			message(n.slot.Untag(reply[2]))
+			message(s.slot.Untag(reply[2]))
 		case reply[0] == "sunsubscribe":
 			return errMoved
 		case !confirmed:
@@ -108,20 +123,4 @@ func (n *Node) listen(ctx context.Context, channel string, ready func(), message
 			ready()
 		}
 	}
-}
-
-// readMessage reads the three parts of a message, or of a subscription's confirmation, whose last part is a number.
-func readMessage(in *bufio.Reader) (parts [3]string, err error) {
-	reply, err := readReply(in)
-	if refusal, ok := reply.(serverError); ok {
-		return parts, refusal
-	}
-	list, _ := reply.([]any)
-	if len(list) != len(parts) {
-		return parts, cmp.Or(err, error(errReplyShape))
-	}
-	for i := range parts {
-		parts[i], _ = list[i].(string)
-	}
-	return parts, nil
 }

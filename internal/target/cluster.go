@@ -13,7 +13,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/goredis"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
@@ -25,15 +25,15 @@ import (
 func ofCluster(o *redis.ClusterOptions) (Target, error) {
 	each := &serverOptions{cluster: o}
 	if o.ClusterSlots != nil {
-		shared, finder := sharedOptions(o, sentinel.FailoverAddr), &node.Finder{Addr: rescuedMaster(o), Options: each.get}
+		shared, finder := sharedOptions(o, sentinel.FailoverAddr), &dial.Finder{Addr: rescuedMaster(o), Options: each.get}
 		shared.Dialer = dialFound(finder.Options, finder.Addr)
-		return Target{Route: node.Route{Options: withDefaults(&shared), Finder: finder}}, nil
+		return Target{Route: dial.Route{Options: withDefaults(&shared), Finder: finder}}, nil
 	}
 	if len(o.Addrs) == 0 {
 		return Target{}, reason.Text("the cluster has no Addrs: give at least one of its servers")
 	}
 	shared := sharedOptions(o, o.Addrs[0])
-	t := Target{Route: node.Route{Options: withDefaults(&shared)}}
+	t := Target{Route: dial.Route{Options: withDefaults(&shared)}}
 	t.Cluster = &cluster.Description{Seeds: slices.Clone(o.Addrs), Options: each.get, DialTimeout: t.Options.DialTimeout}
 	return t, nil
 }
@@ -44,7 +44,7 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 	for vote := range votes {
 		t.Cluster.Slots = append(t.Cluster.Slots, protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number)
 	}
-	masters := node.NewCluster(t.Route, clock.New(), patience)
+	masters := dial.NewCluster(t.Route, clock.New(), patience)
 	for vote := range votes {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
 		o.Addr += " slot " + strconv.Itoa(slot.Number)

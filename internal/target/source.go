@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/goredis"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/site"
@@ -41,7 +41,7 @@ func FromFuncs[F ~func(context.Context) (redis.UniversalClient, error)](funcs []
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
-			err = reason.Format("%v within %v", node.ErrNoClient, firstClientTimeout)
+			err = reason.Format("%v within %v", dial.ErrNoClient, firstClientTimeout)
 		}
 		if err != nil {
 			return nil, reason.Format("client %d of %d: %v", i+1, len(funcs), err)
@@ -66,8 +66,8 @@ type source struct {
 	target Target         // of that client; kept, since it remembers a frozen Sentinel and the calls of NewClient
 }
 
-// current implements node.Route.Current.
-func (s *source) current(ctx context.Context) (_ node.Route, err error) {
+// current implements dial.Route.Current.
+func (s *source) current(ctx context.Context) (_ dial.Route, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = reason.Format("its ClientFunc panicked at %s: %v", site.OfPanic(), s.redact(p))
@@ -75,11 +75,11 @@ func (s *source) current(ctx context.Context) (_ node.Route, err error) {
 	}()
 	wrapped, err := s.ask(ctx)
 	if err != nil {
-		return node.Route{}, reason.Format("its ClientFunc failed: %v", s.redact(err))
+		return dial.Route{}, reason.Format("its ClientFunc failed: %v", s.redact(err))
 	}
 	c, err := goredis.Unwrap(wrapped)
 	if err != nil {
-		return node.Route{}, reason.Format("its ClientFunc returned %v", err)
+		return dial.Route{}, reason.Format("its ClientFunc returned %v", err)
 	}
 	return s.accept(c)
 }
@@ -96,7 +96,7 @@ func (s *source) redact(failure any) reason.Text {
 }
 
 // accept returns the route of c, unless it leads elsewhere than the first client: the node's locks would be free there.
-func (s *source) accept(c goredis.Client) (node.Route, error) {
+func (s *source) accept(c goredis.Client) (dial.Route, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c == s.client {
@@ -104,12 +104,12 @@ func (s *source) accept(c goredis.Client) (node.Route, error) {
 	}
 	t, err := ofClient(c)
 	if err != nil {
-		return node.Route{}, err
+		return dial.Route{}, err
 	}
 	if to := destinationOf(t); s.client == (goredis.Client{}) {
 		s.first = to
 	} else if !to.matches(s.first) {
-		return node.Route{}, reason.Format("its ClientFunc returned a client of %v, but at first one of %v: to move locks, make a new pool", to, s.first)
+		return dial.Route{}, reason.Format("its ClientFunc returned a client of %v, but at first one of %v: to move locks, make a new pool", to, s.first)
 	}
 	t.Options = s.masters.Adopt(t.Options)
 	s.client, s.target = c, t

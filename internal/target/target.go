@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/goredis"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -21,7 +21,7 @@ type Target struct {
 	Name     string        // for messages: it tells the nodes apart, and has no credentials
 	Identity string        // equal for the nodes of two pools that use the same client or address
 	Slot     protocol.Slot // of a hash slot
-	node.Route
+	dial.Route
 }
 
 // FromClients returns the nodes of a user's clients. votes is WithClusterVotes; 0 if it is not set.

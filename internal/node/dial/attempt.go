@@ -1,0 +1,71 @@
+package dial
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
+)
+
+// Attempt is the work in the background for one new connection, or for one census. Its owner has to cancel it, also after its result.
+type Attempt struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running semaphore
+	route   func(context.Context) (Route, error)
+	done    chan Result
+	until   clock.Mono // the end of the dial timeout
+
+	hasClient, hasCredentials atomic.Bool // a try has got that far
+}
+
+// Result is a connection that is ready for requests, or why there is none.
+type Result struct {
+	Conn *Conn
+	Handshake
+	Location cluster.Location // of a slot's master
+	Err      error
+}
+
+// semaphore holds an element for each goroutine that dials. A user's dialer may ignore its ctx; then the next one waits instead of piling up.
+type semaphore chan struct{}
+
+func newAttempt(running semaphore) *Attempt {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &Attempt{ctx: ctx, cancel: cancel, running: running, done: make(chan Result)}
+}
+
+// Done delivers the first connection that works, or why there is none. The receiver has to close the connection.
+func (a *Attempt) Done() <-chan Result { return a.done }
+
+// Cancel ends the attempt, and closes a connection that nobody has received. It does not wait: Dialer.Close does.
+func (a *Attempt) Cancel() { a.cancel() }
+
+// Deadline returns when the dial timeout ends. The attempt may go on, but the server then counts as unreachable.
+func (a *Attempt) Deadline() clock.Mono { return a.until }
+
+// run runs f once fewer than maxDialers run.
+func (a *Attempt) run(f func()) {
+	select {
+	case a.running <- struct{}{}:
+		defer func() { <-a.running }()
+		f()
+	case <-a.ctx.Done():
+	}
+}
+
+// deliver hands over a connection, or closes it if nobody wants it any more.
+func (a *Attempt) deliver(r Result) {
+	select {
+	case a.done <- r:
+	case <-a.ctx.Done():
+		r.close()
+	}
+}
+
+func (r Result) close() {
+	if r.Conn != nil {
+		r.Conn.Close()
+	}
+}

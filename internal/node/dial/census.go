@@ -1,0 +1,155 @@
+package dial
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/node/wire"
+	"github.com/redlock/redlock/internal/overtime"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// censusTransport carries the questions of a census. It implements cluster.Transport.
+type censusTransport struct {
+	route    Route // read-only, like the next two
+	timeout  time.Duration
+	patience time.Duration // of the census
+
+	idle     idleConns
+	hung     hungCalls
+	slowness atomic.Int64 // how long credentials took last
+}
+
+// Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall may have dropped the old one, or its
+// login may have expired. Send returns even if a user's callback never does.
+func (t *censusTransport) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error) {
+	got, err := t.sendOnIdle(ctx, addr, cmds)
+	if err != nil && ctx.Err() == nil {
+		got, err = t.sendOnNew(ctx, addr, cmds)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.idle.put(addr, got.censusConn)
+	return got.replies, nil
+}
+
+// HangUp closes the connection to a server.
+func (t *censusTransport) HangUp(addr string) { t.idle.take(addr).close() }
+
+func (t *censusTransport) sendOnIdle(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	c := t.idle.take(addr)
+	if c == nil {
+		return censusAnswer{}, wire.ErrUnanswered
+	}
+	ctx, cancel := overtime.WithTimeout(ctx, t.patience+c.setUp, overtime.ForAnswer)
+	defer cancel()
+	return callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) {
+		got, err := c.ask(ctx, cmds)
+		if err != nil {
+			c.close()
+		}
+		return got, err
+	})
+}
+
+func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	pass, err := t.censusTicket(ctx, addr)
+	if err != nil {
+		return censusAnswer{}, err
+	}
+	defer pass.close()
+	ctx, cancel := overtime.WithTimeout(ctx, pass.opts.DialTimeout, overtime.ForConnection)
+	defer cancel()
+	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return dialAndAsk(ctx, pass.opts, cmds) })
+	switch {
+	case err == nil:
+		t.hung.succeeded()
+		return got, nil
+	case ctx.Err() != nil, wire.IsTimeout(err):
+		return got, noConnection(pass.opts.DialTimeout)
+	}
+	return got, withAdvice(reason.WithoutSecrets(err, pass.opts.Username, pass.opts.Password))
+}
+
+func (t *censusTransport) ticketFor(ctx context.Context, r Route, addr string) (_ ticket, err error) {
+	defer wire.Recover(&err)
+	return credentials(ctx, clientOptions(r.Cluster.Options(addr), t.timeout), &t.hung)
+}
+
+// censusTicket is ticketFor within a limit, since a server is not asked again meanwhile. The limit grows for a provider that is merely slow.
+func (t *censusTransport) censusTicket(ctx context.Context, addr string) (ticket, error) {
+	limit, start := min(defaultDialTimeout+time.Duration(t.slowness.Load()), slowestProvider), time.Now()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer func() {
+		if ctx.Err() == nil {
+			t.slowness.Store(int64(time.Since(start)))
+		}
+	}()
+	route, err := t.route.current(limited, &t.hung, t.timeout)
+	if err != nil {
+		return ticket{}, err
+	}
+	pass, err := callOrAbandon(limited, &t.hung, t.timeout, func() (ticket, error) { return t.ticketFor(limited, route, addr) })
+	if err != nil && limited.Err() != nil {
+		err = errNoCredentials
+	}
+	return pass, err
+}
+
+// censusConn is a connection on which one question is asked at a time.
+type censusConn struct {
+	conn  *Conn
+	setUp time.Duration // how long it took to connect and get the first answer
+}
+
+// censusAnswer is replies, and the connection that has brought them.
+type censusAnswer struct {
+	*censusConn
+	replies []*redis.Cmd
+}
+
+// dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses stays with the command.
+func dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
+	defer wire.Recover(&err)
+	began := time.Now()
+	limited, cancel := context.WithTimeout(ctx, opts.DialTimeout)
+	defer cancel()
+	nc, err := wire.ShieldDialer(opts.Dialer)(limited, opts.Network, opts.Addr)
+	if err != nil {
+		return censusAnswer{}, err
+	}
+	c := &censusConn{conn: wrapConn(nc, opts)}
+	got, err := c.ask(ctx, cmds)
+	if err == nil || wire.IsServerError(err) && !errors.Is(got.replies[0].Err(), wire.ErrUnanswered) && !redis.IsAuthError(err) {
+		c.setUp = time.Since(began)
+		return got, nil
+	}
+	c.close()
+	return censusAnswer{}, cmp.Or(c.conn.Wire.Rejection(), explainUnsuitable(c.conn.Wire.Greeting(), opts, err), err)
+}
+
+// ask sends commands in one pipeline, and returns the first error. It cuts the connection if ctx ends meanwhile.
+func (c *censusConn) ask(ctx context.Context, cmds [][]any) (got censusAnswer, err error) {
+	defer wire.Recover(&err)
+	defer context.AfterFunc(ctx, func() { _ = c.conn.Wire.Close() })()
+	var pipeline []redis.Cmder
+	for _, args := range cmds {
+		cmd := redis.NewCmd(ctx, args...)
+		got.replies, pipeline = append(got.replies, cmd), append(pipeline, cmd)
+	}
+	got.censusConn = c
+	return got, c.conn.send(ctx, pipeline)
+}
+
+// close does nothing if c is nil.
+func (c *censusConn) close() {
+	if c != nil {
+		c.conn.Close()
+	}
+}

@@ -1,0 +1,69 @@
+package dial
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/cluster"
+)
+
+// Cluster is the way to the masters of one cluster. The nodes of a pool share it.
+type Cluster struct {
+	*cluster.Locator
+	transport *censusTransport
+}
+
+// NewCluster makes a Cluster. It sends nothing yet, and keeps connections only while a node follows one of its slots.
+func NewCluster(r Route, c clock.Clock, timeout time.Duration) *Cluster {
+	const mostPatience = 500 * time.Millisecond // a census beside a frozen master must fit into a dial timeout, however long the node timeout is
+	t := &censusTransport{route: r, timeout: timeout, patience: min(timeout, mostPatience)}
+	return &Cluster{cluster.NewLocator(r.Cluster, t, c, t.patience), t}
+}
+
+// leave says that a node has ended. The last one ends the census. c may be nil.
+func (c *Cluster) leave(limit time.Duration) {
+	if c != nil && c.transport.idle.leave() {
+		c.Close(limit)
+	}
+}
+
+// StartCensus looks for the master of the node's slot in the background. The result has a Location, and no connection.
+func (d *Dialer) StartCensus(q cluster.Query) *Attempt {
+	a := newAttempt(d.running[ForRequests])
+	go a.run(func() {
+		at, err := d.cfg.Cluster.Locate(a.ctx, d.cfg.Slot.Number, q)
+		a.deliver(Result{Location: at, Err: err})
+	})
+	return a
+}
+
+// locate returns the master of the node's slot; the zero value for a standalone server.
+func (d *Dialer) locate(ctx context.Context, a *Attempt) (cluster.Location, error) {
+	if d.cfg.Cluster == nil {
+		return cluster.Location{}, nil
+	}
+	a.hasCredentials.Store(true) // if it lacks them, the census says so
+	return d.cfg.Cluster.Locate(ctx, d.cfg.Slot.Number, cluster.Query{})
+}
+
+// witnessed returns who has named the server of a new connection. One without a vote needs more witnesses than locate waits for, and a
+// short-lived process would never hear them.
+func (d *Dialer) witnessed(ctx context.Context, at cluster.Location, inspection []redis.Cmder) cluster.Location {
+	if d.cfg.Cluster == nil || d.cfg.Inspector.IsWitnessed(d.cfg.Index, inspection, at) {
+		return at
+	}
+	if all, err := d.cfg.Cluster.Locate(ctx, d.cfg.Slot.Number, cluster.Query{MaxAge: d.cfg.Timeout * connectTrips, All: true}); err == nil && all.ID == at.ID {
+		return all
+	}
+	return at
+}
+
+// ticketFor returns what to connect with to the server that locate has found.
+func (d *Dialer) ticketFor(ctx context.Context, r Route, opts *redis.Options, at cluster.Location) (ticket, error) {
+	if d.cfg.Cluster == nil {
+		return credentials(ctx, opts, &d.hung)
+	}
+	return d.cfg.Cluster.transport.ticketFor(ctx, r, at.Addr)
+}

@@ -1,0 +1,63 @@
+package dial
+
+import (
+	"errors"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+const giveRedisItself = "give the address of the Redis server itself, or a Sentinel or cluster URL or client"
+
+// noSuchCommand matches how servers and proxies refuse a command that they lack. An ACL says NOPERM instead.
+var noSuchCommand = regexp.MustCompile(`(?i)(unknown|unsupported|invalid|disabled) (sub)?command|command.* (not (supported|allowed|support)|disabled)`)
+
+// explainUnsuitable says what a server is, and what to give instead, if a first exchange ended with err because it is no Redis that holds data. It
+// returns nil for other errors.
+func explainUnsuitable(helloReply string, opts *redis.Options, err error) error {
+	switch {
+	case strings.Contains(helloReply, "\r\nmode\r\n$8\r\nsentinel\r\n"):
+		return reason.Sentinel
+	case errors.As(err, new(scriptRefused)) && noSuchCommand.MatchString(err.Error()) && !strings.HasPrefix(err.Error(), "NOPERM"):
+		return reason.Format("it has no SCRIPT LOAD, so it is a proxy or has scripts disabled: %s (%v)", giveRedisItself, reason.WithoutSecrets(err))
+	case !isHangUp(err):
+		return nil
+	case helloReply == "" && opts.TLSConfig == nil:
+		return reason.Format("it hung up without a reply (%v): if it wants TLS, use rediss:// or a TLSConfig; if it is a proxy without SCRIPT, %s", err, giveRedisItself)
+	}
+	return reason.Format("it hung up on the first commands (%v): if it is a proxy without SCRIPT, %s", err, giveRedisItself)
+}
+
+// scriptRefused is a server's error reply to SCRIPT LOAD.
+type scriptRefused struct{ error }
+
+func (e scriptRefused) Unwrap() error { return e.error }
+
+// isHangUp returns whether the other end has closed or reset the connection.
+func isHangUp(err error) bool {
+	var op *net.OpError
+	if errors.As(err, &op) {
+		return (op.Op == "read" || op.Op == "write") && !op.Timeout()
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe)
+}
+
+// withAdvice adds what to do about a refused login.
+func withAdvice(err error) error {
+	switch text := err.Error(); {
+	case strings.HasPrefix(text, "NOAUTH"):
+		return reason.Text(text + " Put the user name and the password into its URL, or into the client's options")
+	case strings.HasPrefix(text, "WRONGPASS"):
+		return reason.Text(text + " Check the user name and the password in its URL, or in the client's options")
+	}
+	return err
+}
+
+func noConnection(d time.Duration) error {
+	return reason.Text("no connection within " + d.String())
+}

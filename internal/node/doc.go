@@ -1,0 +1,59 @@
+// Package node sends requests to one Redis server, and answers each of them exactly once.
+//
+//	Submit --> renewals --+
+//	       --> releases --+--> batches in flight --> verifier --> Handler.Answered
+//	       --> acquires --+           |
+//	                                  +--> no answer --> token in doubt --> undo list --> released later
+//
+// Renewals leave first and have room of their own in the window, so no number of callers costs a held lock.
+//
+// # A request that timed out
+//
+// A request's time begins when its batch is written, not when it is submitted. The batch gets one node timeout, or up to two while the
+// server keeps answering earlier ones. If the oldest batch is not answered by then:
+//
+//  1. The connection is closed. Replies that have arrived are delivered. Every other request, in flight or queued, is answered with
+//     protocol.NoAnswer and is not sent again (Node.windowFailed).
+//  2. The node is down: Submit fails requests at once until a new connection works (Node.markDown).
+//  3. The server may still apply the request, whose bytes can wait in a socket buffer. But a request that can create a key carries its
+//     latest second on the server's clock, after which the script refuses it. Until then its token is in doubt (sender.fail).
+//  4. The node does not release that token by itself, because the lock may be held on the other nodes. The caller submits a release when
+//     its acquire has failed or its lock has ended.
+//  5. A release goes on the undo list if it fails, or if its token is in doubt. It is repeated until the server has run it after the
+//     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (Ledger).
+//
+// Two other failures send a request once more, ahead of the queues. If the connection breaks, the unanswered requests are resent in their
+// order on a new one, and their tokens are in doubt. If the server refuses a whole call (NOSCRIPT, NOPERM), the script is loaded and each
+// request is resent in a call of its own.
+//
+// # Goroutines and their state
+//
+// Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and changes these:
+//
+//	link     the connection, and for how long it was silent
+//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, yielder and pace.Pacer
+//	health   when to try an unreachable server again, and what the operator was told
+//	lookup   the dials that show whether the address leads to another server by now
+//
+// Other goroutines only read their atomic fields, or close the socket. They reach Run through these:
+//
+//	mailbox      of one node: its queues, its undo list, and whether it is down or closing
+//	throttle     of the Group: keeps fast nodes from running ahead of the quorum
+//	identities   of the Group: which node speaks for which server
+//	Ledger       of the Group: releases for servers that have left their node
+//
+// Each connection has a goroutine that reads replies and wakes Run (package wire). Connections are made by goroutines of package dial.
+// A subscription and a Session have their own connections, and run on their callers' goroutines.
+//
+// # Mutexes
+//
+// A goroutine that holds a mutex on the left may take those on its right, one at a time:
+//
+//	identities.mu --> mailbox.mu, or the mutex of voters.Voters (in Voters.Expect)
+//	Ledger.mu     --> mailbox.mu
+//	mailbox.mu    --> whatever Events.UndoPending takes
+//
+// Expect and UndoPending are the only calls out that are made under a mutex of this package, and must not call a node. None is held during
+// I/O, other events, other calls of the voters, or a call of a Handler. Submit may call Handler.Answered before it returns, so its caller
+// must not hold a mutex that the handler takes. The mutexes of packages wire and dial are leaves.
+package node

@@ -1,0 +1,158 @@
+// Package pace is the batching and congestion control of one connection. It does no I/O and reads no clock.
+package pace
+
+import (
+	"math"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// Pacer decides when a pipeline may leave, and how much work may be in flight. It goes by round-trip times alone:
+//
+//	|<------------- a pipeline's round trip ------------->|
+//	|------ the network's ------|-- the server's, ours ---|
+//
+// While the wait is the network's, requests leave at once. While it is a processor's, they gather: one system call and one call of the
+// script for many of them leave that processor more time.
+//
+// Work is counted in keys. A Pacer belongs to one goroutine.
+type Pacer struct {
+	timeout time.Duration
+
+	// When.
+	shortest recentMin     // round trip: the network's part
+	queueing time.Duration // what even the faster ones of the last round trips took beyond that
+	nextAt   clock.Mono    // before then no pipeline joins others in flight
+
+	// How much.
+	inFlight int
+	limit    int           // of inFlight
+	unloaded time.Duration // the last round trip with next to nothing in flight, or a shorter one since
+}
+
+const (
+	minGap = 250 * time.Microsecond // between pipelines in flight, on average; a shorter round trip has one at a time
+
+	minLimit  = 16
+	maxLimit  = 8 * MaxBatch
+	workShare = 4 // the part of what the network leaves of the node timeout, for which a server may be behind
+
+	// MaxBatch is the most requests in one pipeline.
+	MaxBatch = 1024
+	// MaxBurst is how many pipelines may leave without a gap, after a pause.
+	MaxBurst = 8
+	// FirstLimit is how much work may be in flight before anything was measured.
+	FirstLimit = 128
+	// AtOnce is a time that has always passed.
+	AtOnce = -clock.Never
+)
+
+// New returns a Pacer for a node with the given node timeout.
+func New(timeout time.Duration) Pacer { return Pacer{timeout: timeout, limit: FirstLimit} }
+
+// Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
+func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
+	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
+}
+
+// Due returns when the next pipeline may leave; clock.Never if it has to wait for those in flight.
+func (p *Pacer) Due() clock.Mono {
+	switch {
+	case p.inFlight == 0:
+		return AtOnce
+	case p.Gathers():
+		return clock.Never
+	}
+	return p.nextAt
+}
+
+// Gathers returns whether the wait is a processor's rather than the network's.
+func (p *Pacer) Gathers() bool { return p.shortest.value() < max(minGap, p.queueing) }
+
+// Room returns how much more work may leave. Renewals have as much again to themselves.
+func (p *Pacer) Room() int { return p.limit - p.inFlight }
+
+// Limit returns how much work may be in flight.
+func (p *Pacer) Limit() int { return p.limit }
+
+// Shortest returns the shortest recent round trip.
+func (p *Pacer) Shortest() time.Duration { return p.shortest.value() }
+
+// Unloaded returns the round trip of a pipeline with next to nothing before it.
+func (p *Pacer) Unloaded() time.Duration { return p.unloaded }
+
+// FullBatch returns the work of a full pipeline: what the server does in its share of the node timeout. The rest of the limit is on the wire.
+func (p *Pacer) FullBatch() int {
+	return min(max(minLimit, scale(p.limit, p.share(), p.unloaded+p.share())), MaxBatch)
+}
+
+func (p *Pacer) share() time.Duration { return max(1, (p.timeout-p.unloaded)/workShare) }
+
+// Sent notes a pipeline, and returns the work in flight with it.
+func (p *Pacer) Sent(now clock.Mono, work int) (load int) {
+	if work > 0 {
+		gap := max(minGap, p.queueing)
+		p.nextAt = min(max(p.nextAt, now.Add(-MaxBurst*gap)), now).Add(gap)
+	}
+	p.inFlight += work
+	return p.inFlight
+}
+
+// Done notes that a pipeline is no longer in flight.
+func (p *Pacer) Done(work int) { p.inFlight -= work }
+
+// Measure takes the round trip of a pipeline that left with the given load.
+func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
+	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
+	p.shortest.add(now, took)
+	beyond := took - p.shortest.value()
+	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
+
+	if load <= minLimit || took < p.unloaded || p.unloaded == 0 {
+		p.unloaded = took
+	} else if p.limit == minLimit { // it may be the route that has become longer
+		p.unloaded = max(p.unloaded, p.shortest.value())
+	}
+	p.adjust(load, took)
+}
+
+// TimedOut takes a pipeline that left with the given load, and got no answer. A load within the least limit is not the cause.
+func (p *Pacer) TimedOut(load int, waited time.Duration) {
+	if load > minLimit {
+		p.adjust(load, waited)
+	}
+}
+
+// adjust sets the limit by a pipeline that took so long, or has timed out. A server that is given too much would look silent.
+func (p *Pacer) adjust(load int, took time.Duration) {
+	if behind := took - p.unloaded; behind > p.share() {
+		p.limit = max(minLimit, scale(load, p.share(), behind))
+	} else {
+		p.limit = max(p.limit, scale(load, p.share(), max(behind, p.share()/2, 1)))
+	}
+	// What is not on the wire may all wait in a server that has become slower since.
+	p.limit = min(p.limit, scale(2*MaxBatch, p.unloaded+p.share(), p.share()), maxLimit)
+}
+
+// scale returns n * a / b, rounded.
+func scale(n int, a, b time.Duration) int {
+	return int(min(float64(n)*float64(a)/float64(b)+0.5, math.MaxInt32))
+}
+
+// recentMin is the least value of the last one or two periods, so that it follows a route that gets longer.
+type recentMin struct {
+	began         clock.Mono // the current period
+	current, last time.Duration
+}
+
+const minPeriod = time.Second
+
+func (m *recentMin) add(now clock.Mono, v time.Duration) {
+	if now.Sub(m.began) >= minPeriod {
+		m.began, m.last, m.current = now, m.current, v
+	}
+	m.current = min(m.current, v)
+}
+
+func (m *recentMin) value() time.Duration { return min(m.current, m.last) }

@@ -1,0 +1,103 @@
+package pace
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	ms      = time.Millisecond
+	timeout = 250 * ms
+)
+
+// pacerAt returns a pacer that has seen this round trip without load.
+func pacerAt(network time.Duration) *Pacer {
+	p := &Pacer{timeout: timeout, limit: FirstLimit}
+	p.Connected(0, 3*network)
+	p.Measure(0, 1, network)
+	return p
+}
+
+func TestPipelinesGatherWhileTheWaitIsAProcessors(t *testing.T) {
+	for name, c := range map[string]struct {
+		network time.Duration
+		recent  []time.Duration // round trips, over and over
+		gathers bool
+	}{
+		"loopback":               {100 * time.Microsecond, []time.Duration{100 * time.Microsecond}, true},
+		"across zones":           {2 * ms, []time.Duration{2 * ms}, false},
+		"with jitter":            {2 * ms, []time.Duration{9 * ms, 7 * ms, 2 * ms, 8 * ms}, false},
+		"across zones, and busy": {2 * ms, []time.Duration{9 * ms, 7 * ms}, true},
+		"far, and as busy":       {20 * ms, []time.Duration{27 * ms, 25 * ms}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := pacerAt(c.network)
+			for i := range 40 {
+				p.Measure(0, 100, c.recent[i%len(c.recent)])
+			}
+			require.Equal(t, AtOnce, p.Due(), "nothing is in flight")
+			p.Sent(clock.Mono(time.Second), 1)
+			require.Equal(t, c.gathers, p.Due() == clock.Never, "gathers")
+		})
+	}
+}
+
+func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
+	p, now, sent := pacerAt(20*ms), clock.Mono(time.Second), 0
+	for ; p.Due() <= now && sent < 100; sent++ {
+		p.Sent(now, 1)
+	}
+	require.Equal(t, MaxBurst+1, sent)
+	require.Equal(t, now.Add(minGap), p.Due())
+}
+
+func TestARouteThatGetsLongerIsNotTakenForLoadForLong(t *testing.T) {
+	p := pacerAt(2 * ms)
+	p.Sent(0, 1)
+	for now := time.Duration(0); now <= 2*minPeriod; now += 20 * ms {
+		p.Measure(clock.Mono(now), 1, 20*ms)
+	}
+	require.Less(t, p.Due(), clock.Never)
+}
+
+func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {
+	const network, share = 10 * ms, 60 * ms
+	for name, c := range map[string]struct {
+		load   int
+		behind time.Duration
+		want   int
+	}{
+		"not needed":      {20, 0, FirstLimit},
+		"full, and fast":  {FirstLimit, ms, 2 * FirstLimit},
+		"nearly too much": {FirstLimit, share * 4 / 5, FirstLimit * 5 / 4},
+		"twice too much":  {FirstLimit, 2 * share, FirstLimit / 2},
+		"far too much":    {FirstLimit, 100 * share, minLimit},
+		"the most":        {maxLimit, 0, 2 * MaxBatch * 7 / 6},
+	} {
+		p := pacerAt(network)
+		p.Measure(0, c.load, network+c.behind)
+		require.Equal(t, c.want, p.limit, name)
+	}
+}
+
+func TestAClockThatStepsBackDoesNotCloseTheWindow(t *testing.T) {
+	p := pacerAt(ms)
+	p.Measure(0, 1, -time.Second)
+	require.Positive(t, p.Room())
+	for range 4 {
+		p.Measure(0, p.limit, ms)
+		p.Measure(0, 1, ms)
+	}
+	require.GreaterOrEqual(t, p.limit, FirstLimit, "it opens again")
+}
+
+func TestATimeoutLowersTheLimitOnlyIfTheLoadMayBeItsCause(t *testing.T) {
+	for load, want := range map[int]int{minLimit: FirstLimit, FirstLimit: FirstLimit / workShare} {
+		p := pacerAt(10 * ms)
+		p.TimedOut(load, timeout)
+		require.Equal(t, want, p.Limit(), "load %d", load)
+	}
+}

@@ -1,0 +1,221 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node/pace"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// sender takes requests from a mailbox, sends them in batches on a link, and answers them. It never connects: it reports a fault, and is
+// told what to do with the requests in flight. This file has the way out, and settle.go the way back.
+type sender struct {
+	timeout time.Duration // read-only, like the others of this group
+	clock   clock.Clock
+	box     *mailbox
+	link    *link
+	ledger  *Ledger
+
+	inFlight    inFlight
+	resend      fifo[*Request] // cut off or refused: they leave before the queues
+	pacer       pace.Pacer
+	yielder     yielder
+	encoder     encoder
+	verifier    verifier
+	serverClock serverClock
+	free        freeList
+	answers     []answer // kept for its memory
+
+	served       atomic.Uint64 // requests that the server has answered
+	lastTrip     atomic.Int64  // the round trip of the last batch
+	shortestTrip atomic.Int64  // and the shortest recent one
+}
+
+// connected begins anew on a connection whose handshake has brought this reading of the clock.
+func (s *sender) connected(handshake voters.Sample) {
+	s.encoder.scriptLost, s.serverClock.stale = false, false
+	s.pacer.Connected(handshake.Heard.Mono, handshake.Heard.Mono.Sub(handshake.Asked.Mono))
+	s.noteClock(clockReading{handshake.Micros, handshake.Asked.Mono})
+}
+
+// freeMemory lets go of what the buffers have grown to.
+func (s *sender) freeMemory() { s.free, s.encoder.args, s.answers = nil, nil, nil }
+
+// pending counts the batches in flight, and the requests to resend.
+func (s *sender) pending() int { return s.inFlight.batches.len() + s.resend.len() }
+
+func (s *sender) hasInFlight() bool { return s.inFlight.batches.len() > 0 }
+
+func (s *sender) hasResends() bool { return s.resend.len() > 0 }
+
+// servesVoter returns whether commands of the voter are in flight.
+func (s *sender) servesVoter() bool {
+	return slices.ContainsFunc(s.inFlight.batches.all(), (*batch).isVoters)
+}
+
+// counts is safe for any goroutine, like networkTrip.
+func (s *sender) counts() (requests, pipelines uint64, roundTrip time.Duration) {
+	return s.served.Load(), s.inFlight.sent.Load(), time.Duration(s.lastTrip.Load())
+}
+
+// networkTrip returns the network's round-trip time; 0 if it is unknown.
+func (s *sender) networkTrip() time.Duration { return time.Duration(s.shortestTrip.Load()) }
+
+func (s *sender) poll() status { return s.box.poll(s.pacer.Room(), s.pacer.Limit()) }
+
+// requestsDue returns when the next batch of requests may leave; clock.Never if that takes another request or an answer.
+func (s *sender) requestsDue(st status) clock.Mono {
+	switch {
+	case s.inFlight.isBlocked(), s.resend.len() > 0 && s.pacer.Room()+s.pacer.Limit() <= 0:
+		return clock.Never
+	case s.resend.len() > 0:
+		return pace.AtOnce
+	case s.serverClock.stale: // the server would refuse them as late
+		return clock.Never
+	case s.inFlight.hasBarrier(), !st.sendable:
+		return clock.Never
+	case st.ready >= s.pacer.FullBatch(): // a full one has nothing to wait for
+		return pace.AtOnce
+	}
+	return s.pacer.Due()
+}
+
+// upkeepDue returns when the server's clock has to be read, or something has to be undone.
+func (s *sender) upkeepDue(st status) clock.Mono {
+	if s.inFlight.hasUpkeep() || s.inFlight.isBlocked() {
+		return clock.Never
+	}
+	return min(s.serverClock.due(st.closing), st.undoDue)
+}
+
+// untilDue returns how long nothing may leave, unless a request or an answer comes first.
+func (s *sender) untilDue() time.Duration {
+	if s.link.isSilent(s.clock.Now().Boot) { // it is replaced before anything else is sent
+		return clock.Forever
+	}
+	st := s.poll()
+	return min(s.requestsDue(st), s.upkeepDue(st)).Sub(s.clock.Mono())
+}
+
+// sendDue sends the next batch of requests and the next upkeep, if they are due.
+func (s *sender) sendDue() {
+	st, now := s.poll(), s.clock.Mono()
+	requests, upkeep := s.requestsDue(st), s.upkeepDue(st)
+	if requests <= now {
+		s.sendRequests()
+	}
+	if upkeep <= now {
+		s.sendUpkeep()
+	}
+}
+
+// sendRequests sends the next batch. The server refuses to create a key after the request's latest second.
+func (s *sender) sendRequests() {
+	b := s.free.get(forCallers)
+	if s.resend.len() > 0 {
+		s.takeResent(b)
+	} else {
+		s.takeQueued(b)
+	}
+	if len(b.requests) == 0 {
+		s.free.put(b)
+		return
+	}
+	b.asked = s.verifier.now()
+	for _, r := range b.requests {
+		if r.Op.MayCreate() && r.latest == 0 {
+			r.latest = s.serverClock.newest.latestSecond(b.asked.Mono, r.Timeout)
+		}
+	}
+	s.verifier.addRoster(s.link.window, b)
+	b.marker = s.verifier.marker()
+	s.encoder.encode(s.link.window, b)
+	s.verifier.addCheck(s.link.window, b)
+	s.send(b, 0)
+}
+
+// takeResent fills an empty batch with requests that are sent again. It leaves out what nobody wants any more, such as an acquire whose
+// release has passed it meanwhile.
+func (s *sender) takeResent(b *batch) {
+	now := s.clock.Now()
+	for s.resend.len() > 0 && b.work < s.pacer.FullBatch() {
+		if r := s.resend.pop(); r.Handler.Sending(now) {
+			b.add(r)
+		} else {
+			r.Handler.Answered(protocol.Failed(reasonNeverSent))
+		}
+	}
+}
+
+// takeQueued fills an empty batch from the queues. It leaves out what nobody wants any more, and takes others in its place.
+func (s *sender) takeQueued(b *batch) {
+	if s.pacer.Gathers() {
+		s.yielder.awaitCallers(s.clock.Mono, s.box.hasGathered)
+	}
+	var now clock.Instant
+	for full := s.pacer.FullBatch(); b.work < full; {
+		had := len(b.requests)
+		if s.box.fill(b, full, s.pacer.Room(), s.pacer.Limit()); len(b.requests) == had {
+			return
+		}
+		if had == 0 {
+			now = s.clock.Now()
+		}
+		wanted := b.requests[:had]
+		for _, r := range b.requests[had:] {
+			if r.Handler.Sending(now) {
+				wanted = append(wanted, r)
+			} else {
+				b.work -= r.work()
+				r.Handler.Answered(protocol.Answer{Kind: protocol.NotSent, Why: reasonNeverSent})
+			}
+		}
+		if len(wanted) == len(b.requests) {
+			return
+		}
+		clear(b.requests[len(wanted):])
+		b.requests = wanted
+	}
+}
+
+// sendUpkeep reads the server's clock, and in the same pipeline releases what is due on the undo list.
+func (s *sender) sendUpkeep() {
+	s.ledger.prune(s.box)
+	b := s.free.get(forUpkeep)
+	b.asked, b.marker = s.verifier.now(), s.verifier.marker()
+	s.serverClock.lastAsked = b.asked.Mono
+	b.undos = s.box.takeUndos(b.asked.Mono)
+	for _, u := range b.undos {
+		q := &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}
+		b.add(&Request{Question: q, Resent: true}) // so each has a call of its own
+	}
+	s.link.window.Add(&b.Pipeline, s.link.conn.Time)
+	s.encoder.encode(s.link.window, b)
+	s.send(b, 0)
+}
+
+// sendCommands sends the voter's commands, and returns the number of their batch.
+func (s *sender) sendCommands(cmds []redis.Cmder, extra time.Duration) uint64 {
+	b := &batch{purpose: forVoter, asked: s.verifier.now()}
+	if extra > 0 {
+		b.purpose = forVoterBlocking
+	}
+	for _, cmd := range cmds {
+		s.link.window.Add(&b.Pipeline, cmd)
+	}
+	s.send(b, extra)
+	return b.number
+}
+
+// send writes a batch. The server gets a node timeout and the extra time.
+func (s *sender) send(b *batch, extra time.Duration) {
+	b.load = s.pacer.Sent(b.asked.Mono, b.work)
+	b.Timeout, b.AfterPrevious = s.timeout+extra, s.timeout+extra-s.pacer.Unloaded()
+	s.inFlight.push(b)
+	s.link.window.Send(&b.Pipeline)
+}

@@ -1,0 +1,192 @@
+package node
+
+import (
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// collect settles the batches that are answered, and returns the window's fault if the next one never will be. It stops behind a batch of
+// the voter: what the voter learns from that decides whether later ones count.
+func (s *sender) collect() error {
+	if s.inFlight.batches.len() == 0 {
+		return nil
+	}
+	fault := s.link.window.Err() // read first, so that all that was answered before it is settled as usual
+	for b := s.inFlight.batches.front(); b != nil; b = s.inFlight.batches.front() {
+		if !b.IsAnswered() || s.awaitsCheck(b) {
+			return fault
+		}
+		heard := s.verifier.now()
+		if took := heard.Mono.Sub(b.asked.Mono); b.purpose != forVoterBlocking {
+			s.lastTrip.Store(int64(took))
+			s.pacer.Measure(heard.Mono, b.load, took)
+			s.shortestTrip.Store(int64(s.pacer.Shortest()))
+		}
+		s.resendRefused(b, s.settle(b, heard))
+		if b.isVoters() {
+			break
+		}
+		s.free.put(b)
+	}
+	return nil
+}
+
+// awaitsCheck returns whether the oldest batch, which is answered, has to wait for a master check. It takes that of a later batch, which is
+// sent for this purpose if there is none.
+func (s *sender) awaitsCheck(b *batch) bool {
+	if !s.verifier.lacksCheck(b) {
+		return false
+	}
+	for _, later := range s.inFlight.batches.all() {
+		if later.check.cmd == nil {
+			continue
+		}
+		if later.IsAnswered() {
+			b.check = later.check
+		}
+		return b.check.cmd == nil
+	}
+	later := s.free.get(forCallers)
+	later.asked = s.verifier.now()
+	if s.verifier.addCheck(s.link.window, later); later.check.cmd != nil {
+		s.send(later, s.inFlight.extraTime(s.timeout))
+	}
+	return later.check.cmd != nil
+}
+
+// settle takes the oldest batch out of the window, with the replies that it has. It returns the requests that have no answer.
+func (s *sender) settle(b *batch, heard clock.Instant) (unanswered []*Request) {
+	s.inFlight.batches.pop()
+	s.pacer.Done(b.work)
+	switch b.purpose {
+	case forUpkeep:
+		s.settleUpkeep(b, heard)
+	case forCallers:
+		s.answers, unanswered = b.unpack(s.answers)
+		s.deliver(b, s.answers, heard)
+		s.yielder.answered = len(s.answers)
+		clear(s.answers)
+	}
+	return unanswered
+}
+
+// deliver gives each handler what its answer proves.
+func (s *sender) deliver(b *batch, answers []answer, heard clock.Instant) {
+	e := s.verifier.examine(b, s.inFlight.batches.all(), answers, heard)
+	s.serverClock.stale = s.serverClock.stale || e.tooLate
+	for i := range answers {
+		a := &answers[i]
+		a.NoQueues = a.NoQueues && s.verifier.refusesQueues()
+		if a.to.Op.Releases() {
+			s.box.settleRelease(a.to, a.Kind)
+		}
+		a.to.Handler.Answered(s.verifier.verdict(a, e))
+	}
+	if e.micros > 0 { // last, because this reading must not make releases final that ran before it
+		s.noteClock(clockReading{e.micros, b.asked.Mono})
+	}
+	s.served.Add(uint64(len(answers)))
+}
+
+// settleUpkeep takes the replies to sendUpkeep, as far as they have come.
+func (s *sender) settleUpkeep(b *batch, heard clock.Instant) {
+	var reading clockReading
+	s.serverClock.stale = false
+	if micros, ok := s.link.conn.Micros(); ok {
+		reading = clockReading{micros, b.asked.Mono}
+		s.verifier.compareClock(micros, b, heard)
+		s.noteClock(reading)
+	}
+	if len(b.undos) == 0 {
+		return
+	}
+	tries := make([]undoTry, len(b.undos))
+	for i, u := range b.undos {
+		a, answered := b.calls[i].answer(0, b.requests[i])
+		tries[i] = undoTry{undo: u, released: a.Kind == protocol.Granted, refused: answered && a.Kind != protocol.Granted}
+		if isNoScript(b.calls[i].cmd.Err()) {
+			s.reloadScript(b)
+		}
+	}
+	s.box.settleUndos(tries, reading.second(), b.asked.Mono)
+}
+
+func (s *sender) noteClock(r clockReading) {
+	s.box.noteClock(r)
+	s.serverClock.note(r, s.clock.Mono())
+}
+
+// resendRefused has requests sent once more whose call the server has refused.
+func (s *sender) resendRefused(b *batch, refused []*Request) {
+	for _, r := range refused {
+		r.Resent = true
+		s.resend.push(r)
+	}
+	if len(refused) > 0 {
+		s.reloadScript(b)
+	}
+}
+
+// reloadScript has the script loaded before the next call. The server may refuse all that is in flight, too. Those requests keep their
+// order, because nothing leaves the queues until they are settled.
+func (s *sender) reloadScript(refused *batch) {
+	if s.encoder.planReload(refused.number, s.inFlight.sent.Load()) {
+		s.inFlight.setBarrier()
+	}
+}
+
+// timedOut tells the pacer that the oldest batch got no answer.
+func (s *sender) timedOut(now clock.Mono) {
+	oldest := s.inFlight.batches.front()
+	s.pacer.TimedOut(oldest.load, now.Sub(oldest.asked.Mono))
+}
+
+// failInFlight closes the window, and fails the requests that it leaves unanswered.
+func (s *sender) failInFlight(why error) {
+	s.closeWindow(func(b *batch, r *Request) { s.fail(r, b.Wrote(), why) })
+}
+
+// resendInFlight closes the window of a broken connection, and has its unanswered requests sent once more. A first copy may still be
+// applied. So the token is in doubt until the request's latest second, whatever the answer to the second copy is.
+func (s *sender) resendInFlight(cause error) {
+	s.closeWindow(func(b *batch, r *Request) {
+		if r.Resent || s.clock.Mono().Sub(b.asked.Mono) >= r.Timeout {
+			s.fail(r, b.Wrote(), reason.Of(cause))
+			return
+		}
+		s.box.noteDoubt(r, b.Wrote())
+		r.Resent, r.firstHadNoEffect = true, r.firstHadNoEffect || !b.Wrote()
+		s.resend.push(r)
+	})
+}
+
+// closeWindow delivers the answers that have come, and calls unanswered for the other requests in flight, in their order.
+func (s *sender) closeWindow(unanswered func(*batch, *Request)) {
+	if !s.link.isOpen() {
+		return
+	}
+	s.link.window.Close()
+	for b := s.inFlight.batches.front(); b != nil; b = s.inFlight.batches.front() {
+		b.voided = b.voided || s.verifier.lacksCheck(b)
+		for _, r := range s.settle(b, s.verifier.now()) {
+			unanswered(b, r)
+		}
+	}
+}
+
+// failUnsent fails the requests that wait to be resent, and then the given ones.
+func (s *sender) failUnsent(queued []*Request, why error) {
+	for _, r := range append(s.resend.flush(), queued...) {
+		s.fail(r, false, why)
+	}
+}
+
+// fail answers a request whose fate is unknown. If it may have left, its token is in doubt. A release goes on the undo list.
+func (s *sender) fail(r *Request, wrote bool, why error) {
+	s.box.noteDoubt(r, wrote)
+	if r.Op.Releases() {
+		s.box.settleRelease(r, protocol.NoAnswer)
+	}
+	r.Handler.Answered(protocol.Failed(why))
+}
