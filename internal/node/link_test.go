@@ -121,3 +121,19 @@ func TestAnUnrequestedReplyIsNoGrant(t *testing.T) {
 		require.NotEqual(t, protocol.Granted, v.all()[2].Kind, "the server has denied it")
 	})
 }
+
+func TestAnExchangeDoesNotHideAPauseOfTheProcess(t *testing.T) {
+	for name, c := range map[string]struct {
+		timeout, each time.Duration
+		silent        bool
+	}{
+		"slow exchanges":      {timeout, maxSilence - 1, false},
+		"a pause":             {timeout, maxSilence, true},
+		"a long node timeout": {maxSilence, 2*maxSilence - 1, false},
+	} {
+		l := link{timeout: c.timeout}
+		l.stillInUse(c.each)
+		l.stillInUse(2 * c.each)
+		require.Equal(t, c.silent, l.isSilent(2*c.each), name)
+	}
+}

@@ -305,37 +305,6 @@ func TestAGrantBringsTheServersTime(t *testing.T) {
 	})
 }
 
-func TestTheUndoListIsBounded(t *testing.T) {
-	var l undoList
-	dropped := 0
-	for i := range maxUndoList + 100 {
-		dropped += l.add(&undo{token: fmt.Sprint(i), due: clock.Mono(i)})
-		l.doubt(fmt.Sprint(i), int64(i))
-	}
-	require.Equal(t, 100, dropped)
-	require.Equal(t, maxUndoList, l.len())
-	require.Len(t, l.inDoubt, maxUndoList)
-	require.Len(t, l.order, maxUndoList)
-	l.settle(maxUndoList + 50)
-	require.Len(t, l.inDoubt, 50)
-}
-
-func TestUndoEntriesOfOneTokenMerge(t *testing.T) {
-	var l undoList
-	l.doubt("t", 7)
-	require.Zero(t, l.add(&undo{token: "t", expiry: 10}))
-	require.Zero(t, l.add(&undo{token: "t", latest: 9, expiry: 5}))
-	require.Equal(t, 1, l.len())
-	u := l.take(0, 64)
-	require.Len(t, u, 1)
-	require.EqualValues(t, 9, u[0].latest)
-	require.EqualValues(t, 10, u[0].expiry)
-	l.retry(u[0], 3)
-	require.Empty(t, l.take(2, 64), "not due yet")
-	require.Empty(t, l.take(11, 64), "gone by itself")
-	require.Zero(t, l.len())
-}
-
 // A patient caller's request is not refused for the sake of an impatient one's that left with it.
 func TestRequestsAreAskedTogetherWhereTheyEndTogether(t *testing.T) {
 	ask := func(o protocol.Op, latest int64, keys ...string) *Request {

@@ -357,3 +357,34 @@ func TestRequestsDoNotUseUpTheirTimeBehindWAIT(t *testing.T) {
 		require.Equal(t, c.took, c.left, "it has left behind WAIT")
 	})
 }
+
+func TestWhatMayLeaveBehindABatchInFlight(t *testing.T) {
+	for name, c := range map[string]struct {
+		inFlight         purpose
+		then             func(*sender, *batch)
+		requests, upkeep bool
+	}{
+		"requests":          {forCallers, nil, true, true},
+		"an inspection":     {forVoter, nil, true, true},
+		"upkeep":            {forUpkeep, nil, true, false},
+		"WAIT":              {forVoterBlocking, nil, false, false},
+		"a wrong clock":     {forCallers, func(s *sender, _ *batch) { s.serverClock.stale = true }, false, true},
+		"a lost script":     {forCallers, (*sender).reloadScript, false, true},
+		"a refused request": {forCallers, func(s *sender, b *batch) { s.resendRefused(b, []*Request{{}}) }, true, true},
+	} {
+		s, b, st := sender{pacer: pace.New(timeout)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
+		if s.inFlight.push(b); c.then != nil {
+			c.then(&s, b)
+		}
+		require.Equal(t, c.requests, s.requestsDue(st) < clock.Never, name)
+		require.Equal(t, c.upkeep, s.upkeepDue(st) < clock.Never, name)
+	}
+}
+
+func TestTheScriptIsLoadedOnceForAllBatchesThatLeftWithoutIt(t *testing.T) {
+	for refused, want := range map[uint64]bool{2: false, 3: false, 4: true} {
+		var e encoder
+		require.True(t, e.planReload(1, 3))
+		require.Equal(t, want, e.planReload(refused, 5), "batch %d", refused)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,4 +33,21 @@ func TestUntilPastASecond(t *testing.T) {
 	require.Zero(t, s.untilPast(999_999, s.asked))
 	require.Zero(t, s.untilPast(1_000_000, s.asked.Add(time.Second)))
 	require.Positive(t, s.untilPast(math.MaxInt64/1_000_000-1, s.asked))
+}
+
+func TestWhenTheServersClockIsReadAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		lastAsked      clock.Mono
+		stale, closing bool
+		want           clock.Mono
+	}{
+		"a grant brought the time": {50, false, false, 110},
+		"TIME was refused":         {200, false, false, 210},
+		"closing":                  {50, false, true, clock.Never},
+		"closing, but wrong":       {50, true, true, pace.AtOnce},
+	} {
+		s := serverClock{maxAge: 10, lastAsked: c.lastAsked, stale: c.stale}
+		s.note(clockReading{micros: 1, asked: 100}, 100)
+		require.Equal(t, c.want, s.due(c.closing), name)
+	}
 }

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAReleaseIsFinalOnlyIfNothingCanBeAppliedAfterIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		token  string
+		answer protocol.Kind
+		second int64
+		want   bool
+	}{
+		"no doubt":                 {"other", protocol.Granted, 99, true},
+		"refused":                  {"other", protocol.NoAnswer, 99, false},
+		"before the latest second": {"t", protocol.Granted, 99, false},
+		"in the latest second":     {"t", protocol.Granted, 100, false},
+		"after it":                 {"t", protocol.Granted, 101, true},
+	} {
+		var u undoer
+		u.list.doubt("t", 100)
+		u.noteClock(clockReading{micros: c.second * 1e6})
+		require.Equal(t, c.want, u.isFinal(c.token, c.answer), name)
+	}
+}
+
+func TestAnUndoIsRepeatedUntilItRanAfterItsLatestSecond(t *testing.T) {
+	const asked = clock.Mono(time.Second)
+	for name, c := range map[string]struct {
+		try    undoTry
+		micros int64
+		want   clock.Mono
+	}{
+		"after it":         {undoTry{released: true}, 101e6, clock.Never},
+		"in it":            {undoTry{released: true}, 100.7e6, asked.Add(300 * ms)},
+		"long before it":   {undoTry{released: true}, 90e6, asked.Add(undoRepeat)},
+		"at no known time": {undoTry{released: true}, 0, asked.Add(undoRetry)},
+		"refused":          {undoTry{refused: true}, 101e6, asked.Add(undoRetry)},
+		"unanswered":       {undoTry{}, 101e6, asked.Add(undoRetry)},
+	} {
+		var u undoer
+		u.list.doubt("t", 100)
+		u.add(request(protocol.Release), 0)
+		c.try.undo = u.take(asked, false)[0]
+		u.noteClock(clockReading{c.micros, asked})
+		u.settle([]undoTry{c.try}, c.micros/1e6, asked)
+		require.Equal(t, c.want, u.due(), name)
+	}
+}
+
+func TestTheUndoListIsBounded(t *testing.T) {
+	var l undoList
+	dropped := 0
+	for i := range maxUndoList + 100 {
+		dropped += l.add(&undo{token: fmt.Sprint(i), due: clock.Mono(i)})
+		l.doubt(fmt.Sprint(i), int64(i))
+	}
+	require.Equal(t, 100, dropped)
+	require.Equal(t, maxUndoList, l.len())
+	require.Len(t, l.inDoubt, maxUndoList)
+	require.Len(t, l.order, maxUndoList)
+	l.settle(maxUndoList + 50)
+	require.Len(t, l.inDoubt, 50)
+}
+
+func TestUndoEntriesOfOneTokenMerge(t *testing.T) {
+	var l undoList
+	l.doubt("t", 7)
+	require.Zero(t, l.add(&undo{token: "t", expiry: 10}))
+	require.Zero(t, l.add(&undo{token: "t", latest: 9, expiry: 5}))
+	require.Equal(t, 1, l.len())
+	u := l.take(0, 64)
+	require.Len(t, u, 1)
+	require.EqualValues(t, 9, u[0].latest)
+	require.EqualValues(t, 10, u[0].expiry)
+	l.retry(u[0], 3)
+	require.Empty(t, l.take(2, 64), "not due yet")
+	require.Empty(t, l.take(11, 64), "gone by itself")
+	require.Zero(t, l.len())
+}
