@@ -33,16 +33,15 @@ func (a *alarm) sleep(d time.Duration) {
 }
 
 func (a *alarm) set(d time.Duration) {
-	now := time.Now() // first, so that at is not after the timer's time
-	switch left := a.at.Sub(now); {
-	case a.timer == nil:
-		a.timer = time.AfterFunc(d, a.wake.signal)
-	case left > 0 && left <= d:
+	if left := time.Until(a.at); left > 0 && left <= d {
 		return
-	default:
+	}
+	a.at = time.Now().Add(d) // first, so that it is not after the timer's time
+	if a.timer == nil {
+		a.timer = time.AfterFunc(d, a.wake.signal)
+	} else {
 		a.timer.Reset(d)
 	}
-	a.at = now.Add(d)
 }
 
 func (a *alarm) stop() {
