@@ -13,7 +13,7 @@ func TestAReleaseFollowsItsServerToItsNextNode(t *testing.T) {
 	var l *Ledger
 	var a, b *mailbox
 	var acquired Epoch
-	fails := func() { a.settleRelease(request(protocol.Release), protocol.NoAnswer) }
+	fails := func() { a.undoLater(request(protocol.Release)) }
 	answered := func() { l.Owe(request(protocol.Release), acquired, l.Epoch()) }
 	aStays, aLeaves, bTakes := func() { l.connected(a, 1) }, func() { l.connected(a, 2) }, func() { l.connected(b, 1) }
 	for name, c := range map[string]struct {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/pace"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -205,13 +204,25 @@ func (m *mailbox) noteDoubt(r *Request, wrote bool) {
 	}
 }
 
-// settleRelease puts a release on the undo list, unless its answer is final.
-func (m *mailbox) settleRelease(r *Request, answer protocol.Kind) {
+// settleAnswers puts the releases of one batch on the undo list, unless their answers are final. Then it takes the batch's reading of the
+// clock, if there is one: that must not make releases final that ran before it.
+func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.undos.isFinal(r.Token, answer) {
-		m.undoLaterLocked(r)
+	for i := range answers {
+		if a := &answers[i]; a.to.Op.Releases() && !m.undos.isFinal(a.to.Token, a.Kind) {
+			m.undoLaterLocked(a.to)
+		}
 	}
+	if reading.micros > 0 {
+		m.undos.noteClock(reading)
+	}
+}
+
+func (m *mailbox) undoLater(r *Request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.undoLaterLocked(r)
 }
 
 // undoLaterLocked puts a release on the undo list, and reports the first entry. m.mu must be held.

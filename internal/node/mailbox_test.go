@@ -63,3 +63,15 @@ func TestABatchIsFilledByPriorityWithinTheRoom(t *testing.T) {
 		require.EqualValues(t, c.backlog, m.backlog.size.Load(), name)
 	}
 }
+
+func TestAReadingOfTheClockMakesOnlyTheReleasesOfLaterBatchesFinal(t *testing.T) {
+	released, past := []answer{{protocol.Answer{Kind: protocol.Granted}, request(protocol.Release)}}, clockReading{micros: 101e6}
+	for before, undos := range map[clockReading]int{{}: 1, past: 0} {
+		m, acquire := testMailbox(), request(protocol.Acquire)
+		acquire.latest = 100
+		m.noteDoubt(acquire, true)
+		m.settleAnswers(nil, before)
+		m.settleAnswers(released, past)
+		require.Equal(t, undos, m.counts().UndoPending, before)
+	}
+}

@@ -75,16 +75,15 @@ func (s *sender) settle(b *batch, heard clock.Instant) (unanswered []*Request) {
 func (s *sender) deliver(b *batch, answers []answer, heard clock.Instant) {
 	e := s.verifier.examine(b, s.inFlight.batches.all(), answers, heard)
 	s.serverClock.stale = s.serverClock.stale || e.tooLate
+	reading := clockReading{e.micros, b.asked.Mono}
+	s.box.settleAnswers(answers, reading)
 	for i := range answers {
 		a := &answers[i]
 		a.NoQueues = a.NoQueues && s.verifier.refusesQueues()
-		if a.to.Op.Releases() {
-			s.box.settleRelease(a.to, a.Kind)
-		}
 		a.to.Handler.Answered(s.verifier.verdict(a, e))
 	}
-	if e.micros > 0 { // last, because this reading must not make releases final that ran before it
-		s.noteClock(clockReading{e.micros, b.asked.Mono})
+	if e.micros > 0 {
+		s.serverClock.note(reading, s.clock.Mono())
 	}
 	s.served.Add(uint64(len(answers)))
 }
@@ -186,7 +185,7 @@ func (s *sender) failUnsent(queued []*Request, why error) {
 func (s *sender) fail(r *Request, wrote bool, why error) {
 	s.box.noteDoubt(r, wrote)
 	if r.Op.Releases() {
-		s.box.settleRelease(r, protocol.NoAnswer)
+		s.box.undoLater(r)
 	}
 	r.Handler.Answered(protocol.Failed(why))
 }
