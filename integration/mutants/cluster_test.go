@@ -65,7 +65,7 @@ var clusterMutants = []mutant{
 		one(slotCensus, "dropped && !c.hasReport(before)", "dropped && false"),
 		secondOwner("TestMastersThatHaveLeftAndFormedAClusterDoNotLeadAnIdlePoolThere/one seed of three")},
 	{"cluster: a witness does not age during a suspension",
-		one(slotSteps, "clock.Elapsed(at, r.seen) > r.slack", "r.seen.Mono-at.Mono > r.slack"),
+		one(slotSteps, "clock.Elapsed(at, r.seen) > r.slack", "r.seen.Mono.Sub(at.Mono) > r.slack"),
 		check{locktest, "TestAWitnessFromBeforeASuspensionBeginsNoWait", "may still count"}},
 }
 

@@ -45,7 +45,7 @@ var rootMutants = []mutant{
 
 	// What is written, and taken back.
 	{"token used again by the next attempt",
-		one("quorum.go", "token.New(q.fences.Time(now), req.label)", `"the call of "+req.since.String()`),
+		one("quorum.go", "token.New(q.fences.Time(now), req.label)", `"the call of "+req.since.SinceEpoch().String()`),
 		check{locktest, "TestEachAttemptHasANewToken", "a token was reused"}},
 	{"no undo of unanswered nodes",
 		one("release.go", "holders[i] = s.mayHold()", "holders[i] = s.holds()"),
