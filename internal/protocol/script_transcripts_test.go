@@ -12,7 +12,7 @@ import (
 	"github.com/redlock/redlock/internal/testkit/transcript"
 )
 
-var rewrite = flag.Bool("rewrite", false, "record the transcripts in testdata anew")
+var rewrite = flag.Bool("rewrite", false, "record the transcripts and the assembled scripts in testdata anew")
 
 // The test of the same name in integration/ plays them on real servers.
 func TestTranscripts(t *testing.T) {
