@@ -9,9 +9,10 @@
 --
 -- The constants are in script_constants.go. script_assemble.go inlines the functions that this file calls, so those return only at their end.
 
-local redis, KEYS, ARGV = redis, KEYS, ARGV -- locals are faster
+local redis, string, KEYS, ARGV = redis, string, KEYS, ARGV -- locals are faster
 local micros, votes, refusal, counters, guard, raised
-local replies -- stays nil where the time alone is the reply
+local own -- as in keys.lua; the first release of a call computes it for all
+local replies, length -- stay nil where the time alone is the reply. #replies would be a binary search
 local at, stripe, first = 2, 2, 1 -- where the next request has its arguments and its stripes in ARGV, and its keys in KEYS
 if ARGV[1] ~= '0' then
   at = 4 + ARGV[1]
@@ -29,12 +30,13 @@ while ARGV[at] do
     fence = nextFence(counters, stripe, stripe + more, ARGV[at + 3])
     reply, fence = acquire(op, at, first, last, micros, votes, refusal, fence)
     at, stripe = at + 5, stripe + more + 1
+  elseif op == UNLOCK or op == RELEASE then
+    own = own or string.sub(KEYS[#KEYS], 1, -#STATE - 1)
+    reply = release(op, at, first, last, own)
+    at = at + 3
   elseif op == RENEW or op == PROLONG or op == LENGTHEN or op == HOLD or op == SHORTEN then
     reply, fence = renew(op, at, first, last, micros, votes, refusal)
     at, stripe = at + (op == SHORTEN and 5 or 4), stripe + more + 1
-  elseif op == UNLOCK or op == RELEASE then
-    reply = release(op, at, first, last)
-    at = at + 3
   elseif op == PEEK then
     reply = peek(first, last)
     at = at + 1
@@ -45,9 +47,10 @@ while ARGV[at] do
     raised = raiseCounters(counters, raised, firstStripe, stripe - 1, fence)
   end
   if replies then
-    replies[#replies + 1] = reply
+    length = length + 1
+    replies[length] = reply
   elseif ARGV[at] or reply ~= (micros and GRANTED or RELEASED) then
-    replies = {micros or 0, reply} -- cheaper than growing a list
+    replies, length = {micros or 0, reply}, 2 -- cheaper than growing a list
   end
   first = last + 1
 end

@@ -16,25 +16,26 @@
 --   {r, l, m}  UNLOCK, if a key did not hold the token. r: one of the above; l: REVOKED or NOT_OURS; m: the marker, which tells whether
 --              the server votes
 
-function release(op, at, first, last)
+function release(op, at, first, last, own)
   local token, action, verb, place = ARGV[at + 1], ARGV[at + 2], nil, NO_PLACE
   if action ~= '' then
     verb, place = string.sub(action, 1, 1), string.sub(action, 2)
   end
   local reply, loss = RELEASED, nil
   for i = first, last do
-    local key, outcome, lost = KEYS[i], nil, nil
+    local key, outcome = KEYS[i], nil
     local value = redis.pcall('GETRANGE', key, '0', VALUE_END)
     local ours = value == token and token ~= '' and token ~= SHARED
-    local queue = ours and not verb and redis.pcall('ZRANGE', string.sub(KEYS[#KEYS], 1, -#STATE - 1) .. QUEUE .. key, '0', '0')
+    local queue = ours and not verb and redis.pcall('ZRANGE', own .. QUEUE .. key, '0', '0')
     if queue and not (queue[1] or queue.err) then -- the uncontended case
       local deleted = redis.pcall('DEL', key)
       outcome = deleted ~= 1 and errorOf(deleted) or RELEASED
     else
+      local lost
       outcome, lost = releaseKey(key, value, ours, token, verb, place)
-    end
-    if lost and loss ~= REVOKED then
-      loss = lost
+      if lost and loss ~= REVOKED then
+        loss = lost
+      end
     end
     if outcome == NO_QUEUES then
       reply = NO_QUEUES

@@ -419,9 +419,10 @@ return _g
 end
 return _f(_n)
 end
-local redis,KEYS,ARGV=redis,KEYS,ARGV
+local redis,string,KEYS,ARGV=redis,string,KEYS,ARGV
 local micros,votes,refusal,counters,guard,raised
-local replies
+local own
+local replies,length
 local at,stripe,first=2,2,1
 if ARGV[1]~='0' then
 at=4+ARGV[1]
@@ -497,6 +498,42 @@ end
 __reply,__fence=refusal or (fence==proposal and 1 or tonumber(fence)),not refusal and fence
 end reply,fence=__reply,__fence end
 at,stripe=at+5,stripe+more+1
+elseif op=="unlock" or op=="release" then
+own=own or string.sub(KEYS[#KEYS],1,-#"node" - 1)
+do local __reply do local op,at,first,last,own=op,at,first,last,own
+local token,action,verb,place=ARGV[at+1],ARGV[at+2],nil,""
+if action~='' then
+verb,place=string.sub(action,1,1),string.sub(action,2)
+end
+local reply,loss=0,nil
+for i=first,last do
+local key,outcome=KEYS[i],nil
+local value=redis.pcall('GETRANGE',key,'0',"101")
+local ours=value==token and token~='' and token~="&readers"
+local queue=ours and not verb and redis.pcall('ZRANGE',own .. "queue:" .. key,'0','0')
+if queue and not (queue[1] or queue.err) then
+local deleted=redis.pcall('DEL',key)
+outcome=deleted~=1 and _f(42)(deleted) or 0
+else
+local lost
+outcome,lost=_f(7)(key,value,ours,token,verb,place)
+if lost and loss~=4 then
+loss=lost
+end
+end
+if outcome==(-1) then
+reply=(-1)
+elseif outcome~=0 then
+reply,loss=outcome,nil
+break
+end
+end
+if loss and op=="unlock" then
+reply={reply,loss,redis.pcall('HMGET',KEYS[#KEYS],"marker")[1] or ''}
+end
+__reply=reply
+end reply=__reply end
+at=at+3
 elseif op=="renew" or op=="prolong" or op=="lengthen" or op=="hold" or op=="shorten" then
 do local __reply,__fence do local op,at,first,last,micros,votes,refusal=op,at,first,last,micros,votes,refusal
 local token,ttl,fence,refilled=ARGV[at+1],ARGV[at+2],ARGV[at+3],false
@@ -522,40 +559,6 @@ local vote=refilled and 2 or 1
 __reply,__fence=refusal or (votes and vote or 3),not refusal and fence
 end reply,fence=__reply,__fence end
 at,stripe=at+(op=="shorten" and 5 or 4),stripe+more+1
-elseif op=="unlock" or op=="release" then
-do local __reply do local op,at,first,last=op,at,first,last
-local token,action,verb,place=ARGV[at+1],ARGV[at+2],nil,""
-if action~='' then
-verb,place=string.sub(action,1,1),string.sub(action,2)
-end
-local reply,loss=0,nil
-for i=first,last do
-local key,outcome,lost=KEYS[i],nil,nil
-local value=redis.pcall('GETRANGE',key,'0',"101")
-local ours=value==token and token~='' and token~="&readers"
-local queue=ours and not verb and redis.pcall('ZRANGE',string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:" .. key,'0','0')
-if queue and not (queue[1] or queue.err) then
-local deleted=redis.pcall('DEL',key)
-outcome=deleted~=1 and _f(42)(deleted) or 0
-else
-outcome,lost=_f(7)(key,value,ours,token,verb,place)
-end
-if lost and loss~=4 then
-loss=lost
-end
-if outcome==(-1) then
-reply=(-1)
-elseif outcome~=0 then
-reply,loss=outcome,nil
-break
-end
-end
-if loss and op=="unlock" then
-reply={reply,loss,redis.pcall('HMGET',KEYS[#KEYS],"marker")[1] or ''}
-end
-__reply=reply
-end reply=__reply end
-at=at+3
 elseif op=="peek" then
 do local __reply do local first,last=first,last
 local ttls={}
@@ -587,9 +590,10 @@ __raised=raised
 end raised=__raised end
 end
 if replies then
-replies[#replies+1]=reply
+length=length+1
+replies[length]=reply
 elseif ARGV[at] or reply~=(micros and 1 or 0) then
-replies={micros or 0,reply}
+replies,length={micros or 0,reply},2
 end
 first=last+1
 end
