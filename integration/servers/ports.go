@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"testing"
 )
 
 // Ports come from below the range that kernels give to outgoing connections (from 32768 on Linux, from 49152
@@ -22,6 +23,17 @@ var errPortTaken = errors.New("the port is taken")
 // claims holds a UDP socket for each TCP port of this process's servers, dead ones included. The tests of other processes cannot bind it,
 // and so leave the port alone: or else the clients of a server that was killed would reach one of theirs.
 var claims sync.Map
+
+// ReservePort reserves a loopback port until the test ends, for a server that the test starts itself.
+func ReservePort(t testing.TB) int {
+	t.Helper()
+	port, err := freePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { releasePort(port) })
+	return port
+}
 
 // freePort reserves a port on which nobody listens. Another program may still take it before the server does. The
 // server then does not start, and its provider asks for another port.
