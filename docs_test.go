@@ -71,9 +71,9 @@ func TestDocsLinkToFilesAndHeadingsThatExist(t *testing.T) {
 }
 
 func TestDocsAreListedInTheREADME(t *testing.T) {
-	links := mentions(t, `^README\.md$`, `\| \[\w+\]\((.*?)\)`)
+	section := mentions(t, `^README\.md$`, `(?s)\n## Documentation\n(.*)`)[0].text
 	for page := range filesMatching(t, `^docs/.*\.md$`) {
-		assert.Contains(t, links, mention{"README.md", page})
+		assert.Contains(t, section, "]("+page+")")
 	}
 }
 
@@ -128,6 +128,9 @@ func TestDocsShowOnlyCodeThatTestsCompile(t *testing.T) {
 		blocks = append(blocks, mention{block.file, strings.ReplaceAll(block.text, "//\t", "")})
 	}
 	for _, block := range blocks {
+		if block.file == "docs/tutorial.md" { // integration/docexamples/tutorial builds its program from the page
+			continue
+		}
 		code := codeOf(block.text)
 		compiled := slices.ContainsFunc(sources, func(source string) bool { return strings.Contains(source, code) })
 		assert.True(t, compiled, "%s: no Go file has\n%s", block.file, block.text)
@@ -146,9 +149,25 @@ func codeOf(source string) string {
 }
 
 func TestDocsNameATestForEachFault(t *testing.T) {
-	table := mentions(t, "^docs/verification.md", `\| fault \| what the caller sees \| test \|\n.*\n((?:\|.*\n)+)`)[0].text
-	require.Greater(t, strings.Count(table, "\n"), 30)
-	for row := range strings.Lines(table) {
-		assert.Contains(t, row, "`Test")
+	declared := map[string]bool{}
+	for _, test := range mentions(t, `_test\.go$`, `\nfunc (Test\w+)\(`) {
+		declared[test.text] = true
+	}
+	faults := mentions(t, `^internal/locktest/doc\.go$`, `//   - (.*(?:\n//     .*)*)`)
+	require.Greater(t, len(faults), 30)
+	name := regexp.MustCompile(`Test\w+`)
+	for _, fault := range faults {
+		assert.True(t, declared[name.FindString(fault.text)], "no such test: %s", fault.text)
+	}
+}
+
+// A hash tells a reader nothing, and a seed replays only until the code changes. The changelog names the commit of each release.
+func TestDocsNameNoCommitsOrSeeds(t *testing.T) {
+	hash, seed := regexp.MustCompile(`\b(?:[0-9a-f]{7}|[0-9a-f]{40})\b`), regexp.MustCompile(`SEED=\d+`)
+	for file, text := range filesMatching(t, `^(README|docs/.*)\.md$`) {
+		assert.Empty(t, seed.FindAllString(text, -1), file)
+		for _, word := range hash.FindAllString(text, -1) {
+			assert.False(t, strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789"), "%s names the commit %s", file, word)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 //
 //  1. It begins a transaction.
 //  2. It claims the resources, and waits for an earlier owner's transaction to end. If a later owner was here, it returns ErrStale.
+//     So it does if another owner has stored an equal token. Claims are made in sorted order, and retried after a serialization failure.
 //  3. It checks that all locks of ctx are still held.
 //  4. It runs fn, once. If fn returns an error or panics, it rolls back. Otherwise it commits, even if ctx has ended or the lock is lost by
 //     then: later owners wait for the outcome.

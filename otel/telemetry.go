@@ -1,5 +1,5 @@
-// Package redlockotel shows a redlock pool to OpenTelemetry. It has metrics of the pool and its nodes, and a span for each call that wants a
-// lock:
+// Package redlockotel instruments a redlock pool with OpenTelemetry: metrics of the pool and its nodes, and a span for each call that wants
+// a lock. With the global providers, this is all that it takes:
 //
 //	telemetry := redlockotel.New()
 //	pool, err := redlock.Open(urls, redlock.WithObserver(telemetry.Observer()))

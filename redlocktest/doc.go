@@ -1,5 +1,8 @@
 // Package redlocktest tests programs that use locks. It starts small Redis nodes inside a test, breaks them, records what each client did,
-// and checks that no promise was broken.
+// and checks that no promise was broken. Most tests need only nodes for their pool:
+//
+//	nodes := redlocktest.Start(t, 3)
+//	pool, err := redlock.Open(nodes.URLs())
 //
 // # Nodes
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests follow the tables "Long leases" and "Minimum holds" of docs/migration.md.
+// These tests follow the sections "Long leases" and "Minimum holds" of docs/migration.md, and the godoc of their options.
 
 const mappedExpiry = 15 * time.Minute
 

@@ -1,5 +1,15 @@
 // Package judge checks what a run of the harness has recorded, and writes its summary. It reads only the run's directory, so a run can
 // be judged again later.
+//
+// The usual checks require:
+//
+//   - exclusive, fences, store: mutual exclusion, increasing fencing tokens, no lost update.
+//   - honest, told, unlock: each loss had a cause, and was reported by the deadline plus timer lag and 20 ms (250 ms or more in CI, and
+//     where several runs share the machine); Unlock hid none.
+//   - steady, calm: no loss while a majority was healthy and the process ran; none at all without faults.
+//   - clean, tidy: no key is left a TTL after the end; with a TTL of 6 s or more, none stays for long after its release.
+//   - back, alive: every client recovers, and none exits by itself.
+//   - felt: the faults were injected, except for at most 5 % or one, and all were healed.
 package judge
 
 import (

@@ -1,5 +1,52 @@
 // Package presets has the runs of the harness that CI and the make targets make, and the tests of docs/deploy.
-// docs/verification.md lists them.
+// docs/verification.md has their results.
 //
 // They use short timings. With REDLOCK_TEST_DEFAULTS=1 most of them set no option or flag, and take minutes.
+//
+// # Presets
+//
+//   - make soak: five nodes, three of them replicated; TTL and guard 1.5 s. Faults: random. Workload: four processes contend for twelve
+//     resources, and write to a fenced store.
+//   - make soak-calm: the same, with a TTL of 5 s. Faults: none. Workload: 100 000 short holds.
+//   - make rolling: the pods of the manifest, as processes; default timings. Faults: all restart empty in turn, with and without the
+//     readiness probe. Workload: 100 held locks, a rival and steady calls.
+//   - make acceptance: five nodes at 70 ms, one of them replicated; default timings. Faults: restarts, a clock step, a stale master,
+//     misconfigured clients. Workload: the same with three locks, beside Do and redlock run.
+//
+// make rolling also runs the other files of docs/deploy. make acceptance adds scheduled jobs after a restart of all servers, and split
+// votes.
+//
+// TestEveryTopologyPassesEveryCheckUnderEachWorkload runs the payments, the contest and the soak's workload under random faults on plain
+// nodes, replicated nodes, containers, Sentinel and a cluster. On the last two, the nemesis breaks no link of a client and takes no
+// majority.
+//
+// # Soak test
+//
+//	make soak DURATION=1h SEED=7 PROVIDER=containers
+//
+// Most faults leave each client a majority, and a clock changes only while all other nodes are healthy. Replicas are cut off before a
+// failover, so that they lack the last writes. Ctrl-C ends the faults early, and the run is still checked.
+//
+// The output directory has summary.html, summary.json and the histories. In this package, "go test -v -run TestSoak -judge DIR" checks it
+// again, and "go test -args -h" lists the other flags, such as -ttl and -faults.
+//
+// # Failovers and clusters
+//
+//	make failover FAILOVERS=11                      # each kind once
+//	make cluster FAULTS=100 SEED=2                  # TTL 5 s, F 3 s, cluster-node-timeout 1.5 s
+//	REDLOCK_TEST_DEFAULTS=1 make cluster FAULTS=19  # default timings
+//
+// The workload is harness.Contest, and faults come one at a time. The run ends with a table of each kind's worst cost, and has five checks
+// beside the usual ones. F is the pool's WithFailover.
+//
+//   - masked: with three votes, a fault of one loses no held lock.
+//   - brief: such a fault pauses new locks for at most 1 s; 3 s on a cluster or for a new client. A busy machine can fail this check, so
+//     make test-servers tries it once more, alone.
+//   - deposed: the old master's last write comes within F of the promotion.
+//   - resumed: a single node votes again within guard + F + 2 s of being found, and a lock with a long enough TTL survives.
+//   - recovered: after the repair, all nodes vote within 3 × (guard + F).
+//
+// Time in which the test's own process stood still is added to these bounds. CI's short forms allow longer pauses, but less than guard + F.
+//
+// integration/suites/topologies tests every call and command on a cluster with TLS, and each kind of Sentinel client.
 package presets
