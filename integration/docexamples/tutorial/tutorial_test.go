@@ -42,17 +42,17 @@ func TestTheTutorialWorksAsTyped(t *testing.T) {
 	home := t.TempDir()
 	printed := run(t, home, script, "CHECKOUT="+checkout)
 
-	// A busy machine can fail a payment by a timeout, but cannot make the former owner's succeed.
-	require.LessOrEqual(t, strings.Count(printed, "slow is booked"), 1, printed)
-	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), `\.\.\.`, `[^$]*`) // "..." stands for the rest of a command's output
-	require.Regexp(timing.Sensitive(t), "^"+pattern+"$", printed)
-
 	db, err := sql.Open("sqlite", filepath.Join(home, "pay/bank.db"))
 	require.NoError(t, err)
 	defer db.Close()
 	var entries string
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT group_concat(id ORDER BY rowid) FROM entries`).Scan(&entries))
-	assert.Equal(t, "deposit,rent,food,fast,slow", entries)
+	require.NotContains(t, entries, "slow", "the former owner has written")
+
+	// A busy machine can fail a payment by a timeout. "..." stands for the rest of a command's output.
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), `\.\.\.`, `[^$]*`)
+	require.Regexp(timing.Sensitive(t), "^"+pattern+"$", printed)
+	assert.Equal(t, "deposit,rent,fast,food,tram", entries)
 }
 
 // fromCheckout replaces the downloads. With the versions of the integration module, all packages are in the build cache.
