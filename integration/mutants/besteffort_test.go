@@ -14,7 +14,7 @@ var bestEffortMutants = []mutant{
 		lua("state", "string.find(marker, NEW_PATTERN) and ", ""),
 		check{locktest, refusesBestEffort + "an earlier release has ended a command's wait", gotIn}},
 	{"best effort: a command forgets the guard that it has seen",
-		one("internal/voters/unguarded.go", "return c.guard == protocol.GuardOn })", "return false })"),
+		one(founding, "return o.guard == protocol.GuardOn })", "return false })"),
 		check{locktest, refusesBestEffort + "a command waits after a flush", gotIn}},
 	{"best effort: a guessed guard does not yield",
 		lua("state", "[1] == GUARD_TENTATIVE", "[1] == GUARD_OFF"),

@@ -4,16 +4,16 @@ import "slices"
 
 const (
 	slotRules  = "internal/voters/slot.go"
-	slotSteps  = "internal/voters/slot_voter.go"
+	slotMaster = "internal/voters/slotmaster.go"
 	slotCensus = "internal/cluster/census.go"
 )
 
 // The edits that the simulator must notice as well.
 var (
 	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
-	tryAgainIgnored    = one(slotSteps, "if why == reasonMigrating {", "if false {")
+	tryAgainIgnored    = one("internal/voters/voter_slot.go", "if why == reasonMigrating {", "if false {")
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
-	namedForGood       = one(slotSteps, "lease.Left(v.vs.Failover,", "lease.Left(clock.Forever,")
+	namedForGood       = one(slotMaster, "lease.Left(s.rules.Failover,", "lease.Left(clock.Forever,")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
 )
 
@@ -26,7 +26,7 @@ var clusterMutants = []mutant{
 		tryAgainIgnored,
 		secondOwner("TestAnAbandonedMigrationThatOnlyARequestSawCostsTheVote")},
 	{"cluster: the marker is not voided during a migration",
-		one(slotSteps, "if v.slot.mayVoid && ours", "if false && ours"),
+		one(slotMaster, "due := s.mayVoid &&", "due := false &&"),
 		secondOwner("TestAnAbandonedMigrationCostsTheVoteAfterItsOnlyWitnessHasExited")},
 	{"cluster: a master counts on its own word",
 		noWitnessesToCount,
@@ -47,10 +47,10 @@ var clusterMutants = []mutant{
 		returnUnseen,
 		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
 	{"cluster: further slots vote without the first",
-		one(slotRules, "vs.claims.count(ownVote) > 0", "true"),
+		one(founding, "f.owners.count(ownVote) > 0", "true"),
 		secondOwner("TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach")},
 	{"cluster: a nonce on the first slot lets further ones vote",
-		one(slotRules, "vs.claims.count(ownVote) > 0", "vs.claims.count(ownVote) > 0 || vs.claims[0].kind == ownNonce"),
+		one(founding, "f.owners.count(ownVote) > 0", "f.owners.count(ownVote) > 0 || f.owners[0].kind == ownNonce"),
 		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
 	{"cluster: a pool in use follows the first seed that answers after an outage",
 		one(slotCensus, "c.members, c.inUse = membersOf(others[0].directory), false", "c.members = membersOf(others[0].directory)"),
@@ -65,7 +65,7 @@ var clusterMutants = []mutant{
 		one(slotCensus, "dropped && !c.hasReport(before)", "dropped && false"),
 		secondOwner("TestMastersThatHaveLeftAndFormedAClusterDoNotLeadAnIdlePoolThere/one seed of three")},
 	{"cluster: a witness does not age during a suspension",
-		one(slotSteps, "clock.Elapsed(at, r.seen) > r.slack", "r.seen.Mono.Sub(at.Mono) > r.slack"),
+		one(slotMaster, "clock.Elapsed(at, r.seen) > r.slack", "r.seen.Mono.Sub(at.Mono) > r.slack"),
 		check{locktest, "TestAWitnessFromBeforeASuspensionBeginsNoWait", "may still count"}},
 }
 

@@ -2,8 +2,8 @@ package mutants
 
 const (
 	stampText  = "internal/protocol/marker_stamp.go"
-	stampRules = "internal/voters/stamp.go"
-	dating     = "internal/voters/dating.go"
+	stampRules = "internal/voters/stamp/stamp.go"
+	stampSteps = "internal/voters/waits.go"
 	cutShort   = "the wait was cut short"
 )
 
@@ -19,11 +19,11 @@ var stampMutants = []mutant{
 		one(stampText, "w.Run, w.By", "w.By"),
 		check{locktest, "TestAStampThatOldDataBringsBackDoesNotCount/a foreign nonce", cutShort}},
 	{"a stamp has a time from before its nonce",
-		one(dating, "stamps[forSeat].Val()\n", "stamps[forSeat].Val()\n	lacking = vs.lackingTime(v.index)\n"),
+		one(stampSteps, "stamps[forSeat].Val()\n", "stamps[forSeat].Val()\n	lacking = w.times.lacking(w.node)\n"),
 		check{"internal/voters", "TestATimeCountsOnlyForNoncesThatWereSeenBeforeItWasAskedFor", "a time from before the nonce"}},
 	{"one node's clock is enough for a stamp",
 		one(stampRules, "len(nodes)/2 + 1", "1"),
-		check{"internal/voters", "TestAServerThatChangesItsNameLendsItsClockOnce", "one clock is a majority"}},
+		check{"internal/voters/stamp", "TestAServerThatChangesItsNameLendsItsClockOnce", "one clock is a majority"}},
 	{"a stamp has the earliest time",
 		one(stampRules, "Nodes: now.latest", "Nodes: now.earliest"),
 		check{locktest, "TestOneMachinesClockShortensNoWait/a node and the client/late, then right", cutShort}},
@@ -40,18 +40,18 @@ var stampMutants = []mutant{
 		one(stampRules, " || then.Nodes > now.latest+skew", ""),
 		check{locktest, "TestOneMachinesClockShortensNoWait/all nodes/ahead, then right", "not healed"}},
 	{"a stamp's age passes to the next nonce",
-		one(dating, "dating{watch: w}", "dating{watch: w, credit: d.credit}"),
+		one(stampSteps, "stampState{watch: what}", "stampState{watch: what, credit: s.credit}"),
 		check{locktest, "TestTheAgeOfANonceDoesNotPassToTheNextOne/a flush", cutShort}},
 	{"a founder's stamp outlasts a foreign marker",
-		one(dating, "return eraseStamp", "return leaveStamp"),
+		one(founding, "return eraseStamp", "return leaveStamp"),
 		check{locktest, "TestAForeignMarkerThatOneProcessSawMakesTheNextOneWait", cutShort}},
 	{"a stamped node votes before the others' counters are heard",
-		one("internal/voters/counters.go", " && vs.allHeardLocked(i)", ""),
+		one("internal/voters/counters.go", " && cs.table.allHeardLocked(i)", ""),
 		check{locktest, "TestANewProcessHealsWithTheCountersOfNodesThatItHasYetToHear", "a fence fell"}},
 	{"an acquire does not wait for stamps",
-		one(voters, "> 0) && vs.healingLocked()", "> 0) && false"),
+		one(gate, "> 0) && g.isHealingLocked()", "> 0) && false"),
 		check{locktest, "TestARestartOfAllNodesCostsShortLivedClientsOneRun/a minority hangs/3 nodes/0s apart", "refused runs"}},
 	{"Close does not wait for stamps",
-		one("internal/voters/healing.go", "if !vs.Started() ||", "if true ||"),
+		one("internal/voters/voters.go", "if !vs.Started() ||", "if true ||"),
 		check{locktest, "TestShortLivedClientsHealAMinorityOnTheirWayOut", "not healed"}},
 }

@@ -1,13 +1,15 @@
 package mutants
 
 const (
-	voter    = "internal/voters/voter.go"
-	restore  = "internal/voters/restore.go"
-	voters   = "internal/voters/voters.go"
-	serving  = "internal/voters/server.go"
-	clocks   = "internal/voters/clockcheck.go"
-	founding = "internal/voters/founding.go"
-	mandate  = "internal/voters/mandate.go"
+	voter        = "internal/voters/voter.go"
+	restore      = "internal/voters/voter_restore.go"
+	gate         = "internal/voters/gate.go"
+	serving      = "internal/voters/serverinfo/server.go"
+	clocks       = "internal/voters/clockcheck/inquiry.go"
+	arbiter      = "internal/voters/clockcheck/arbiter.go"
+	founding     = "internal/voters/founding.go"
+	masterChecks = "internal/voters/voter_failover.go"
+	replicaLease = "internal/voters/replicalease/lease.go"
 )
 
 // voterMutants edit the rules for who may vote.
@@ -20,7 +22,7 @@ var voterMutants = []mutant{
 		one("internal/voters/rules.go", " + min(a.Failover, clock.Forever)", ""),
 		check{locktest, "TestPromotedReplicasThatDoNotKnowALockGiveItToNobody/3", "a promoted replica votes after"}},
 	{"run_id alone taken for the run",
-		one(serving, "NewRun(process, promoted)", "NewRun(process, noPromotion)"),
+		one(serving, "NewRun(process, promoted)", "NewRun(process, NoPromotion)"),
 		check{locktest, "TestAMasterThatIsPromotedAgainIsANewRun/its clients are cut off, as a Sentinel does", "requireNoQuorum(t, rival"}},
 	{"new connection asks for the vote of the run before",
 		one(voter, "first step\n	v.chooseMarker()\n", "first step\n"),
@@ -32,83 +34,83 @@ var voterMutants = []mutant{
 		one(restore, "v.writeVote(c, counters)", "v.writeVote(c, nil)"),
 		check{locktest, "TestANodeIsHealedWithTheHighestCountersOfAMajority", "any three of the four others"}},
 	{"counters that nobody can tell do not advance",
-		one("internal/voters/counters.go", "	if highest <= micros+uint64(v.vs.Guard.Microseconds()) {", "	if highest <= fence.Max+micros {"),
+		one("internal/voters/counters.go", "	if highest <= micros+uint64(r.Guard.Microseconds()) {", "	if highest <= fence.Max+micros {"),
 		check{locktest, "TestFencesRiseWhereOneNodeForgotThemAndAnotherIsAway", "last.Fence()"}},
 
 	// Clients that disagree.
 	{"a pool founds beside a dissenting node",
-		one(founding, "case other.dissents(), other.kind", "case other.kind"),
+		one(founding, "case other.vetoes(), other.kind", "case other.kind"),
 		check{locktest, "TestAListThatGrewIsRefusedAndWritesNothing", "a refused pool wrote a marker"}},
 	{"a pool founds before all nodes have answered",
-		one(founding, "if !vs.allHeardLocked(i) && (", "if false && ("),
+		one(founding, "if !f.table.allHeardLocked(i) && (", "if false && ("),
 		check{locktest, "TestAStrayClientChangesNothingOnNodesThatRestarted", "a refused pool wrote a marker"}},
 	{"init of some nodes speaks for all",
 		one(founding, "case other.kind == ownNonce && partly:", "case false && partly:"),
 		check{locktest, "TestInitOfSomeNodesDoesNotSpeakForOneThatLostItsData", "two owners"}},
 	{"a foreign nonce that vanishes is forgotten",
-		one(founding, "max(vs.disputed, vs.quarantined", "max(0, vs.quarantined"),
+		one(founding, "max(f.disputed, f.quarantined", "max(0, f.quarantined"),
 		check{locktest, "TestAFounderWaitsAgainWhereAForeignNonceVanishes", "two owners"}},
 	{"a foreign nonce is replaced after the shorter wait",
-		one(founding, "c.since.Add(vs.longerWait(c)+grace)", "c.since.Add(vs.watch+grace)"),
+		one(founding, "o.since.Add(f.longerWait(o)+grace)", "o.since.Add(f.rules.wait+grace)"),
 		check{locktest, "TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait", "replaced before the longer wait"}},
 	{"another process's quarantine is ignored",
-		one(founding, "c.kind != ownNonce || c.note.Quarantine == 0", "true"),
+		one("internal/voters/owner.go", "o.kind != ownNonce || o.note.Quarantine == 0", "true"),
 		check{locktest, "TestNoProcessTakesANewLockWhileAForeignQuorumMayHoldIt", "two owners"}},
 	{"fewer nodes than init had are accepted",
-		one("internal/voters/claim.go", "c.note.Nodes > len(r.Nodes)", "false"),
+		one("internal/voters/owner.go", "o.note.Nodes > len(r.Nodes)", "false"),
 		check{locktest, "TestAPoolWithFewerNodesThanInitHadIsRefused", "a part of the list got a lock"}},
 	{"migrated to a shorter guard",
-		one("internal/voters/claim.go", " && terms.Guard <= r.Guard", ""),
+		one("internal/voters/owner.go", " && terms.Guard <= r.Guard", ""),
 		check{locktest, "TestAMigrationThatCannotWorkChangesNothing", "migrated"}},
 
 	// One rule for pools and for Check.
 	{"twins are compared by their markers' runs",
-		one(voters, "return vs.nodes[j].process", "return string(vs.nodes[j].run)"),
+		one("internal/voters/table.go", "away {\n\t\t\treturn \"\"\n\t\t}\n\t\treturn t.nodes[j].process", `away { return "" }; return string(t.nodes[j].run)`),
 		check{locktest, "TestTwinsWithMarkersOfDifferentRunsHaveNoVote", "one server votes twice"}},
 	{"Check ignores the marker where there is no guard",
-		one("internal/voters/rules.go", "r.Guard == 0 && m.AdmitsUnguarded()", "r.Guard == 0"),
+		one("internal/voters/marker.go", "r.Guard == 0 && m.AdmitsUnguarded()", "r.Guard == 0"),
 		check{locktest, "TestCheckAgreesWithAPool/healthy/no guard/vote beside vote", "Check disagrees"}},
 
 	// Old masters.
 	{"an open connection needs no mandate",
-		one(voter, "if v.NoMandate() != nil {", "if false {"),
+		one(masterChecks, "if v.StaleMaster() != nil {", "if false {"),
 		check{locktest, "TestAConnectionThatOutlivesAFreezeGetsNoVote", "an old master votes after F"}},
-	{"a mandate outlasts F",
-		one(mandate, "return m.lease.Left(vs.term(),", "return m.lease.Left(2*vs.term(),"),
+	{"a replica lease outlasts F",
+		one(replicaLease, "return l.witnessed.Left(l.cfg.Term,", "return l.witnessed.Left(2*l.cfg.Term,"),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
-	{"a clock reading is forgotten before a mandate ends",
-		one("internal/voters/clocks.go", "max(vs.Guard, 2*vs.term())", "vs.Guard"),
+	{"a clock reading is forgotten before a replica lease ends",
+		one("internal/voters/clocks.go", "max(r.Guard, 2*r.replicaTerm())", "r.Guard"),
 		check{locktest, "TestAPauseOfOurClocksDoesNotProlongAnOldMastersVote", "an old master votes after a pause"}},
-	{"a mandate counts from the acknowledgement",
-		one("internal/voters/replicas.go", "append(asked, p.began)", "append(asked, probes[len(probes)-1].began)"),
+	{"a replica lease counts from the acknowledgement",
+		one("internal/voters/serverinfo/replicas.go", "append(asked, beat.Began)", "append(asked, heartbeats[len(heartbeats)-1].Began)"),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
-	{"no master needs a mandate",
-		one(mandate, "&& s.replicas.required && s.fault == nil", "&& s.replicas.required && false"),
+	{"no master needs a replica lease",
+		one(masterChecks, "&& s.Replicas.Required && s.Fault == nil", "&& s.Replicas.Required && false"),
 		check{locktest, "TestAnOldMasterThatWakesWithoutLagHasNoVote", "two owners"}},
 	{"an acknowledgement from before the probe counts",
-		one("internal/voters/replicas.go", "each.offset > p.offset", "each.offset >= p.offset"),
-		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
+		one("internal/voters/serverinfo/replicas.go", "each.Offset > beat.Offset", "each.Offset >= beat.Offset"),
+		check{"internal/voters/serverinfo", "TestAHeartbeatNeedsAllReplicasButOne", "replicas that acknowledge"}},
 	{"one replica of many is enough",
-		one("internal/voters/replicas.go", "int(max(1, min(r.good, r.advised())))", "1"),
-		check{"internal/voters", "TestAProbeNeedsAllReplicasButOne", "replicas that acknowledge"}},
+		one("internal/voters/serverinfo/replicas.go", "int(max(1, min(r.Good, r.advised())))", "1"),
+		check{"internal/voters/serverinfo", "TestAHeartbeatNeedsAllReplicasButOne", "replicas that acknowledge"}},
 
 	// Clocks.
 	{"clock steps of distant nodes are ignored",
-		one("internal/voters/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
+		one("internal/voters/clockcheck/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
 		check{locktest, "TestAStepCostsItsNodeTheVoteAtEveryDistance", "the step is noticed"}},
 	{"our own pause is underestimated",
 		one(clocks, "min(most, a.jump.most)", "least"),
 		check{locktest, "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},
 	{"an imprecise reading refutes a step",
-		one(clocks, "most < j.least/2 && most+vs.Drift.Allowance(longer)-vs.Drift.Floor < j.least", "most+longer < clock.Forever"),
+		one(clocks, "most < j.least/2 && most+c.Drift.Allowance(longer)-c.Drift.Floor < j.least", "most+longer < clock.Forever"),
 		check{locktest, "TestAStepOfAboutARoundTripBlamesNoHonestClock", "an honest clock is blamed"}},
 	{"a majority of sound clocks does not clear ours",
 		one(clocks, "t.sound >= majority", "false"),
 		check{locktest, "TestAWrongRateCostsOnlyItsNodeAtEveryDistance", "a free lock is refused"}},
 	{"a clock check has no deadline",
-		one(clocks, "check.deadline.Sub(now)", "clock.Forever"),
+		one(arbiter, "q.deadline.Sub(now)", "clock.Forever"),
 		check{locktest, "TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck", "its keys have expired"}},
 	{"a reading from before a step refutes it",
 		one(clocks, "b.last.Asked.Mono >= j.to.Heard.Mono", "b.last.Heard.Mono >= j.to.Heard.Mono"),
-		check{"internal/voters", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
+		check{"internal/voters/clockcheck", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
 }

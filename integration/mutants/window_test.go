@@ -70,7 +70,7 @@ var windowMutants = []mutant{
 		one("internal/node/verifier.go", "e.outdated = b.marker != v.voter.Marker()", "e.outdated = false"),
 		check{transport, "TestAClockStepVoidsTheGrantsBehindIt", "behind a clock step"}},
 	{"window: grants count behind an inspection that finds a failover",
-		one("internal/voters/voter.go", "v.fault != nil || v.server.run != run {", "v.fault != nil && v.server.run != run {"),
+		one("internal/voters/voter.go", "v.fault != nil || v.server.Run != run {", "v.fault != nil && v.server.Run != run {"),
 		check{transport, "TestAnInspectionThatFindsAFailoverVoidsTheGrantsBehindIt", "the old master"}},
 	{"window: a slow grant needs no master check",
 		one("internal/node/settle.go", "	if !s.verifier.lacksCheck(b) {", "	if true {"),

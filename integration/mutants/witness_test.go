@@ -2,7 +2,7 @@ package mutants
 
 const (
 	failback = "internal/voters/failback.go"
-	ownClock = "internal/voters/ownclock.go"
+	ownClock = "internal/voters/clockcheck/ownclock.go"
 
 	resumedVM    = "TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects"
 	strayingName = "TestANameThatStraysCostsItsServerNoWait/"
@@ -11,10 +11,10 @@ const (
 // The edits that the simulator must notice as well.
 var (
 	returnUnseen    = one(failback, "|| overlaps) &&", "|| overlaps) && false &&")
-	resyncsIgnored  = one(mandate, "|| !unbroken &&", "|| false && !unbroken &&")
-	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(v.vs.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(v.vs.Guard.Microseconds()/2) {")
+	resyncsIgnored  = one(replicaLease, "|| !unbroken &&", "|| false && !unbroken &&")
+	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(r.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(r.Guard.Microseconds()/2) {")
 	resumedVMWaits  = one(ownClock, "return f.brief", "return f.whole")
-	runsNotCompared = one("internal/voters/baselines.go", "j.excess > b.tolerance", "false")
+	runsNotCompared = one("internal/voters/clockcheck/baselines.go", "j.excess > b.tolerance", "false")
 )
 
 // witnessMutants edit the rules for masters that return, and for pauses of our own clock.
@@ -22,21 +22,21 @@ var witnessMutants = []mutant{
 	{"fail-back: a successor is forgotten", returnUnseen, secondOwner("TestAMasterThatReturnsWaitsIfThePoolSawItsSuccessorVote")},
 	{"fail-back: full resyncs are ignored", resyncsIgnored, secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
 	{"fail-back: resyncs add up",
-		one(failback, "return c.Exchange(store)", "return store != nil"),
+		one(masterChecks, "return c.Exchange(store)", "return store != nil"),
 		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
-	{"fail-back: only a known master can return", one(failback, "overlaps := len(vs.nodes) == 1", "overlaps := false"),
+	{"fail-back: only a known master can return", one(failback, "overlaps := len(ss.nodes) == 1", "overlaps := false"),
 		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
 	{"fail-back: an unbroken mandate proves nothing",
-		one(mandate, "|| !unbroken &&", "|| (true || unbroken) &&"),
+		one(replicaLease, "|| !unbroken &&", "|| (true || unbroken) &&"),
 		needlessWait("TestReplicasThatResyncWithinAMandateCostNoWait")},
 	{"fail-back: a server without a vote is a successor",
 		one(failback, "if tookOver {", "if tookOver || true {"),
 		needlessWait("TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait")},
 	{"fail-back: a server that votes at once is a successor",
-		one(failback, "now.Add(-vs.Guard)", "now"),
+		one(failback, "now.Add(-ss.rules.Guard)", "now"),
 		needlessWait(strayingName + "to an unknown voter")},
 	{"fail-back: another node's server is a successor",
-		one(failback, "other != v &&", "false &&"),
+		one(failback, "j != i &&", "false &&"),
 		needlessWait(strayingName + "to a voter, for long")},
 	{"counters leap by an hour", countersLeap, check{locktest, "TestFencesRiseOverAFailoverToASlowClockAndALossOfData", "a fence falls"}},
 
@@ -51,11 +51,11 @@ var witnessMutants = []mutant{
 		one(ownClock, "f.streak >= rateStreak", "false"),
 		check{locktest, "TestOurOwnWrongRateCostsTheWholeWait", "a wrong rate passes"}},
 	{"paused VM: the correction shortens a node's wait",
-		one(ownClock, "v.ownFault.whole", "v.ownFault.brief"),
+		one(ownClock, "a.ownFault.whole", "a.ownFault.brief"),
 		check{locktest, "TestAStepOfAllClocksShortensNoWait", "it votes early"}},
 	{"paused VM: restarts hide it", runsNotCompared, secondOwner("TestAPauseDuringWhichAllServersRestartEndsOurLocks")},
 	{"paused VM: a new run's clock is blamed",
-		one(clocks, "if check.jump.acrossRuns {", "if false {"),
+		one(arbiter, "if q.jump.acrossRuns {", "if false {"),
 		check{locktest, "TestANewRunWithAnotherClockIsNotBlamedForAStep", "a clock is blamed"}},
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
 // Without a restart guard, a server votes as soon as it answers. No wait hides how long we take to find it, or to leave the one that it has
@@ -24,8 +25,8 @@ const (
 var lastingErrors = []string{"ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
 
 // IsOutage returns whether a node that has failed for this reason may vote at any moment.
-func (r *rules) IsOutage(why error) bool {
-	return r.Guard == 0 && !slices.ContainsFunc(lastingErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
+func (o *Options) IsOutage(why error) bool {
+	return o.Guard == 0 && !slices.ContainsFunc(lastingErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
 // promotion is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
@@ -35,23 +36,23 @@ type promotion struct {
 }
 
 // note takes two successive inspections.
-func (p *promotion) note(before, after server, now clock.Mono) {
+func (p *promotion) note(before, after serverinfo.Server, now clock.Mono) {
 	switch {
-	case after.run != before.run:
+	case after.Run != before.Run:
 		p.until = 0
-	case after.replicas.connected < before.replicas.connected:
+	case after.Replicas.Connected < before.Replicas.Connected:
 		p.until = now.Add(promotionTime)
 	}
 }
 
 // nextInspection returns when to count a server's replicas again.
-func (p *promotion) nextInspection(s server, now clock.Mono) clock.Mono {
+func (p *promotion) nextInspection(s serverinfo.Server, now clock.Mono) clock.Mono {
 	switch {
 	case now < p.until:
 		return now.Add(promotionPause)
-	case s.replicas.connected > 0:
+	case s.Replicas.Connected > 0:
 		return now.Add(inspectOthers)
-	case s.replicas.connected == unreadable:
+	case s.Replicas.Connected == serverinfo.Unreadable:
 		return clock.Never
 	}
 	return now.Add(inspectVoting)
@@ -59,5 +60,5 @@ func (p *promotion) nextInspection(s server, now clock.Mono) clock.Mono {
 
 // WantsLookup returns whether the node's name, which was last looked up so long ago, may lead to a promoted replica by now.
 func (v *Voter) WantsLookup(age time.Duration) bool {
-	return v.promotion.until > 0 && age >= promotionPause && v.vs.Clock.Mono() < v.promotion.until
+	return v.promotion.until > 0 && age >= promotionPause && v.rules.Clock.Mono() < v.promotion.until
 }

@@ -1,41 +1,54 @@
 package voters
 
 import (
-	"cmp"
-	"context"
 	"maps"
 	"strconv"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// collection gathers the highest counters of the voting nodes, for a node that is about to vote.
-type collection struct {
-	opened clock.Mono
-	top    map[string]string
-	from   map[int]bool
+// counters passes the fence counters of the voting nodes to those that are about to vote, and may have lost their own.
+type counters struct {
+	rules *rules
+	table *table
+	open  []*collection // by the node that needs it, or nil; guarded by table.mu
 }
 
-// collected returns the lowest counters with which node i may vote: the highest of a majority of voting nodes. ok is false while they are
-// not known. If no majority votes, those nodes that do are enough, once a majority can be reached: we could be the ones who are cut off.
-// All must have answered or timed out, for a new process may find a wait over before it has heard the nodes that vote.
-// byClock says so. From then on the servers' clocks keep fences rising, because the first new lock comes a guard after the last old one.
-// since is when we first saw the node's nonce.
-func (vs *Voters) collected(i int, since clock.Mono) (top map[string]string, byClock, ok bool) {
-	vs.mu.Lock()
-	c := vs.nodes[i].wanted
+// collection gathers counters for one node.
+type collection struct {
+	opened clock.Mono        // counters that were asked for earlier may lack the last fences
+	top    map[string]string // the highest counter of each stripe
+	from   map[int]bool      // the nodes that have given theirs
+}
+
+func newCounters(r *rules, t *table) *counters {
+	return &counters{r, t, make([]*collection, len(r.Nodes))}
+}
+
+func (cs *counters) isCollectingLocked(i int) bool { return cs.open[i] != nil }
+
+// resetLocked makes every collection begin anew.
+func (cs *counters) resetLocked() { clear(cs.open) }
+
+// collect returns the lowest counters with which node i may vote: the highest of a majority of voting nodes. ok is false while they are
+// not known. since is when we first saw the node's nonce.
+//
+// If no majority votes, those nodes that do are enough, and byClock is true: the servers' clocks keep fences rising, because the first new
+// lock comes a guard after the last old one. A majority must be in reach for that, as we could be the ones who are cut off. And all must
+// have answered or timed out, as a new process may find a wait over before it has heard the nodes that vote.
+func (cs *counters) collect(i int, since clock.Mono) (top map[string]string, byClock, ok bool) {
+	cs.table.mu.Lock()
+	c := cs.open[i]
 	fresh := c == nil || c.opened < since
 	if fresh {
-		c = &collection{opened: vs.Clock.Mono(), top: map[string]string{}, from: map[int]bool{}}
-		vs.nodes[i].wanted = c
+		c = &collection{opened: cs.rules.Clock.Mono(), top: map[string]string{}, from: map[int]bool{}}
+		cs.open[i] = c
 	}
 	vote, known, reached := 0, 0, 0
-	for j := range vs.nodes {
-		switch vs.nodes[j].state {
+	for j := range cs.table.nodes {
+		switch cs.table.nodes[j].state {
 		case voting:
 			vote++
 			if c.from[j] {
@@ -46,129 +59,91 @@ func (vs *Voters) collected(i int, since clock.Mono) (top map[string]string, byC
 			reached++
 		}
 	}
-	ok = known >= vs.majority || vote < vs.majority && known == vote && reached >= vs.majority && vs.allHeardLocked(i)
+	ok = known >= cs.rules.majority || vote < cs.rules.majority && known == vote && reached >= cs.rules.majority && cs.table.allHeardLocked(i)
 	if ok {
-		vs.nodes[i].wanted = nil
+		cs.open[i] = nil
 	}
-	top, byClock = maps.Clone(c.top), known < vs.majority
-	vs.mu.Unlock()
+	top, byClock = maps.Clone(c.top), known < cs.rules.majority
+	cs.table.mu.Unlock()
 	if fresh && !ok {
-		vs.wake()
+		cs.table.wake()
 	}
 	return top, byClock, ok
 }
 
-// wantsCounters returns whether node i votes and somebody still needs its counters.
-func (vs *Voters) wantsCounters(i int) bool {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	if vs.nodes[i].state != voting {
+// areWantedFrom returns whether node i votes and somebody still needs its counters.
+func (cs *counters) areWantedFrom(i int) bool {
+	cs.table.mu.Lock()
+	defer cs.table.mu.Unlock()
+	if cs.table.nodes[i].state != voting {
 		return false
 	}
-	for j := range vs.nodes {
-		if c := vs.nodes[j].wanted; c != nil && j != i && !c.from[i] {
+	for j := range cs.table.nodes {
+		if c := cs.open[j]; c != nil && j != i && !c.from[i] {
 			return true
 		}
 	}
 	return false
 }
 
-// sendCounters reads the node's counters, if it votes at that moment, and adds them to all collections.
-func (v *Voter) sendCounters(c Conn) {
-	vs := v.vs
-	asked := vs.Clock.Mono()
-	counters, _, ok := v.readCounters(c)
-	if !ok {
-		return
-	}
-	vs.mu.Lock()
-	for j := range vs.nodes {
-		c := vs.nodes[j].wanted
-		if c == nil || c.opened > asked || c.from[v.index] {
+// add gives node i's counters to the collections that were open when they were asked for.
+func (cs *counters) add(i int, read map[string]string, asked clock.Mono) {
+	cs.table.mu.Lock()
+	for _, c := range cs.open {
+		if c == nil || c.opened > asked || c.from[i] {
 			continue
 		}
-		c.from[v.index] = true
-		for stripe, counter := range counters {
-			c.top[stripe] = max(c.top[stripe], counter)
-		}
+		c.from[i] = true
+		raise(c.top, read)
 	}
-	vs.mu.Unlock()
-	vs.wake()
+	cs.table.mu.Unlock()
+	cs.table.wake()
 }
 
-// readCounters returns the node's counters and its time in microseconds. It leaves out damaged ones and reports them. ok is false if the
-// server did not answer, or has another marker than we thought.
-func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
-	ctx := context.Background()
-	args := []any{"hmget", v.keys.State(), protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
-	for _, stripe := range fence.StripeNames {
-		args = append(args, stripe)
+// raise lifts each stripe's counter to at least that in floor. Counters have a fixed length, so they compare as text.
+func raise(stripes, floor map[string]string) {
+	for stripe, counter := range floor {
+		stripes[stripe] = max(stripes[stripe], counter)
 	}
-	now, all := redis.NewTimeCmd(ctx, "time"), redis.NewSliceCmd(ctx, args...)
-	seats, asked := protocol.ReadRoster(v.keys.State()), v.vs.Now() // a node that returns needs the latest records, too
-	if !c.Exchange(seats, now, all) {
-		return nil, 0, false
-	}
-	v.HeardRoster(seats, asked)
-	fields := all.Val()
-	if err := cmp.Or(all.Err(), now.Err()); err != nil || len(fields) != 1+fence.Stripes {
-		if v.dueAt = v.vs.Clock.Mono().Add(inspectOthers); !v.vs.Votes(v.index) {
-			v.markUnfit("its fence counters cannot be read", cmp.Or(err, error(reason.Unexpected)))
-		}
-		return nil, 0, false
-	}
-	if there, _ := fields[0].(string); protocol.Marker(there) != v.found.Marker {
-		v.dueAt = 0
-		return nil, 0, false
-	}
-	micros = uint64(max(0, now.Val().UnixMicro()))
-	counters = map[string]string{}
+}
+
+// parseCounters returns the sound ones among the values of fence.StripeNames, on a server whose clock shows micros.
+func parseCounters(values []any, micros uint64) (sound map[string]string, anyDamaged bool) {
+	sound = map[string]string{}
 	for i, stripe := range fence.StripeNames {
-		counter, there := fields[1+i].(string)
+		counter, there := values[i].(string)
 		if !there {
 			continue
 		}
 		if f, err := strconv.ParseUint(counter, 10, 64); err != nil || len(counter) != fence.TextLen || fence.TooFar(f, micros) {
-			v.adviseOnce(v.vs.Damaged(v.index))
+			anyDamaged = true
 			continue
 		}
-		counters[stripe] = counter
+		sound[stripe] = counter
 	}
-	return counters, micros, true
-}
-
-// Damaged returns the error for a fence counter of node i that is no number, or years ahead.
-func (vs *Voters) Damaged(i int) error {
-	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", vs.KeysOf(i).State())
+	return sound, anyDamaged
 }
 
 const reasonCountersAhead = reason.Text("its fence counters are more than a restart guard ahead of its clock, so fencing tokens would fall " +
 	"if a majority lost its data: check the clock, and keep the servers' data until it has caught up")
 
-// skipLost returns counters for a node that may have lost the last fences, when too few others can tell them. known are those that are
-// known. If the clocks agree to within a guard, the server's clock passes the lost fences during the wait, and nothing is to do. Counters
-// that are further ahead stem from a wrong clock, or from an older client that has added an hour. They advance by the length of the wait:
-// more would increase their lead, and fences would fall after a later loss of all data.
-func (v *Voter) skipLost(c Conn, known map[string]string) (counters map[string]string, ok bool) {
-	counters, micros, ok := v.readCounters(c)
-	if !ok {
-		return nil, false
-	}
-	for stripe, counter := range known {
-		counters[stripe] = max(counters[stripe], counter)
-	}
+// skipAhead moves counters past any fences that were lost, on a server whose clock shows micros, and returns whether it had to.
+//
+// If the clocks agree to within a guard, the server's clock passes the lost fences during the wait, and nothing is to do. Counters that are
+// further ahead stem from a wrong clock, or from an older client that has added an hour. They advance by the length of the wait: more would
+// increase their lead, and fences would fall after a later loss of all data.
+func (r *rules) skipAhead(stripes map[string]string, micros uint64) bool {
 	highest := uint64(0)
-	for _, counter := range counters {
+	for _, counter := range stripes {
 		f, _ := strconv.ParseUint(counter, 10, 64)
 		highest = max(highest, f)
 	}
-	if highest <= micros+uint64(v.vs.Guard.Microseconds()) {
-		return known, true
+	if highest <= micros+uint64(r.Guard.Microseconds()) {
+		return false
 	}
-	v.adviseOnce(reasonCountersAhead)
-	skipped := fence.Text(highest + uint64(v.vs.watch.Microseconds()))
+	skipped := fence.Text(highest + uint64(r.wait.Microseconds()))
 	for _, stripe := range fence.StripeNames {
-		counters[stripe] = skipped
+		stripes[stripe] = skipped
 	}
-	return counters, true
+	return true
 }

@@ -1,10 +1,9 @@
 package voters
 
 import (
-	"context"
-
-	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/witness"
 )
 
 // A master that was replaced may return in the same run, with its vote but without the locks of its successor. So it must wait again. A
@@ -12,79 +11,63 @@ import (
 //
 //  1. It has seen the successor take over, see witness.Succession. For the only node it is enough that another run has counted within
 //     a guard: no other node's server can be meant, and no other node covers for it.
-//  2. It gets a mandate after having none, and all replicas have resynchronised in full since the count that is stored with the marker. A
+//  2. Its replica lease was interrupted, and all replicas have resynchronised in full since the count that is stored with the marker. A
 //     replica that was promoted, or has followed one that was, cannot continue the old master's stream.
 
-// checkSuccession applies rule 1 to what the last inspection has shown.
-func (v *Voter) checkSuccession() {
-	vs, run, now := v.vs, v.server.run, v.vs.Clock.Mono()
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	v.succession.Watch(now, inspectVoting+vs.watch)
-	if vs.Guard == 0 || v.fault != nil {
+// successions applies rule 1; Voter.checkResyncs applies rule 2.
+type successions struct {
+	rules *rules
+	table *table
+	nodes []witness.Succession // guarded by table.mu, because a server may pass from one node to another
+}
+
+// sighting is what an inspection has shown of a node's server.
+type sighting struct {
+	run       protocol.Run
+	fit       bool
+	marked    bool // its marker is of this run
+	votes     bool // by that marker
+	sharded   bool // it is one of several masters of a cluster
+	confirmed bool // so many of the others have named it that no earlier master can count
+}
+
+func newSuccessions(r *rules, t *table) *successions {
+	return &successions{r, t, make([]witness.Succession, len(r.Nodes))}
+}
+
+// observe notes which server node i has now, and revokes its vote if it had been replaced.
+func (ss *successions) observe(i int, s sighting, now clock.Mono) {
+	ss.table.mu.Lock()
+	defer ss.table.mu.Unlock()
+	own := &ss.nodes[i]
+	own.Watch(now, inspectVoting+ss.rules.wait)
+	if ss.rules.Guard == 0 || !s.fit {
 		return
 	}
 	// A successor votes no sooner than a guard after the old master last counted. A server that votes earlier is another node's.
-	tookOver, unseenAfter := vs.standingOf(v.found.Marker, run) == hasVote, now.Add(-vs.Guard)
-	if v.server.sharded {
-		tookOver, unseenAfter = v.slot.reign.confirmed, now
+	tookOver, unseenAfter := s.votes, now.Add(-ss.rules.Guard)
+	if s.sharded {
+		tookOver, unseenAfter = s.confirmed, now
 	}
 
-	inCluster := vs.Slot(v.index).InCluster()
-	for _, other := range vs.voters {
-		if other != v && !inCluster && !other.succession.Cede(run) { // slots may share a master
+	inCluster := ss.rules.Slot(i).InCluster()
+	for j := range ss.nodes {
+		if j != i && !inCluster && !ss.nodes[j].Cede(s.run) { // slots may share a master
 			return
 		}
 	}
-	overlaps := len(vs.nodes) == 1 && !v.server.sharded && tookOver && v.succession.Overlaps(run, unseenAfter)
-	if (v.succession.Serve(run, now) || overlaps) && v.found.Marker.Run() == run {
-		vs.nodes[v.index].revoked = true
+	overlaps := len(ss.nodes) == 1 && !s.sharded && tookOver && own.Overlaps(s.run, unseenAfter)
+	if (own.Serve(s.run, now) || overlaps) && s.marked {
+		ss.table.nodes[i].revoke()
 	}
 	if tookOver {
-		v.succession.Replace(run, unseenAfter)
+		own.Replace(s.run, unseenAfter)
 	}
 }
 
-// noteCounted tells the succession that the node votes.
-func (v *Voter) noteCounted() {
-	if v.NoMandate() == nil {
-		v.vs.mu.Lock()
-		defer v.vs.mu.Unlock()
-		v.succession.Count(v.server.run, v.inspectedAt)
-	}
-}
-
-// checkResyncs applies rule 2 to the last probe. It returns false if the connection broke.
-func (v *Voter) checkResyncs(c Conn) bool {
-	m := &v.mandate
-	s := v.vs.standingOf(v.found.Marker, v.server.run)
-	if m.returned && !s.needsNonce() {
-		v.adviseOnce(reasonResynced)
-		v.revoke()
-		v.chooseMarker()
-	}
-	m.returned = false
-
-	// Store a harmless count, so that replicas which restart in turn do not add up. A new marker brings the count with it.
-	if m.resyncs == "" || v.fault != nil || s != hasVote && s != watched || v.vs.isRevoked(v.index) {
-		return true
-	}
-	if v.found.Marker.Settings() != v.vs.settings { // the node belongs to other clients
-		return true
-	}
-	store := redis.NewCmd(context.Background(), "hset", v.keys.State(), protocol.ResyncsField, string(m.resyncs))
-	m.resyncs = ""
-	return c.Exchange(store)
-}
-
-// withResyncs adds the count of rule 2 to the fields that are written with a marker.
-func (v *Voter) withResyncs(fields map[string]string) map[string]string {
-	if v.mandate.resyncs == "" {
-		return fields
-	}
-	if fields == nil {
-		fields = map[string]string{}
-	}
-	fields[protocol.ResyncsField] = string(v.mandate.resyncs)
-	return fields
+// counted notes that the grants of node i's server counted at that time.
+func (ss *successions) counted(i int, run protocol.Run, at clock.Mono) {
+	ss.table.mu.Lock()
+	defer ss.table.mu.Unlock()
+	ss.nodes[i].Count(run, at)
 }

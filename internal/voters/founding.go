@@ -20,27 +20,54 @@ import (
 //  4. A pool whose majority votes takes foreign nodes back.
 //  5. Where foreign locks may be held, nobody takes a new lock for the longer wait: the quarantine. The nonce's note tells other processes.
 //
-// One more rule is for availability. A founder claims no node and gives no vote while it lacks a quorum of servers that could vote. It
+// One more rule is for availability. A founder marks no node and gives no vote while it lacks a quorum of servers that could vote. It
 // would get no lock, its list may well be wrong, and its markers would shut the right clients out.
 
-// ruling is what a voter may do with a marker that is not our vote.
-type ruling struct {
+// founding applies these rules. It knows whose marker each node has, and for how long foreign locks may be held.
+type founding struct {
+	rules *rules
+	table *table
+
+	quarantined clock.AtomicMono // until then no new locks; written under table.mu
+
+	// Guarded by table.mu.
+	owners       owners     // the last that each node showed, also if it is away by now
+	disputed     clock.Mono // until then a founder gives no vote
+	foreignUntil clock.Mono // the part of quarantined that no stamp can shorten
+}
+
+func newFounding(r *rules, t *table) *founding {
+	return &founding{rules: r, table: t, owners: make(owners, len(r.Nodes))}
+}
+
+// ownersLocked returns the owner of each node. The caller must not change them.
+func (f *founding) ownersLocked() owners { return f.owners }
+
+// forgetLocked is for a node whose server has passed to another node. A foreign owner stays, because its locks may still be held.
+func (f *founding) forgetLocked(i int) {
+	if !f.owners[i].isForeign() {
+		f.owners[i] = owner{}
+	}
+}
+
+// permission is what a voter may do with a marker that is not our vote.
+type permission struct {
 	action action
 	why    error         // why not more, if an operator should know
 	note   protocol.Note // takeOver: for our nonce
 	until  clock.Mono    // nonceOnly: no vote before then, if that is known
 }
 
-func (r ruling) forbidsWrites() bool { return r.action == listen || r.action == keepOut }
+func (p permission) forbidsWrites() bool { return p.action == awaitOthers || p.action == keepOut }
 
 type action uint8
 
 const (
-	proceed   action = iota // whatever brings the node to its vote
-	nonceOnly               // the same, but no vote yet
-	listen                  // nothing, until the other nodes have answered
-	keepOut                 // nothing
-	takeOver                // replace the foreign marker by our nonce
+	proceed     action = iota // whatever brings the node to its vote
+	nonceOnly                 // the same, but no vote yet
+	awaitOthers               // nothing, until the other nodes have answered
+	keepOut                   // nothing
+	takeOver                  // replace the foreign marker by our nonce
 )
 
 const (
@@ -55,31 +82,31 @@ type Conflict struct {
 	Final bool // it lasts until an operator acts
 }
 
-// Quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
-func (vs *Voters) Quarantine() time.Duration {
-	until := vs.quarantined.Load()
+// quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
+func (f *founding) quarantine() time.Duration {
+	until := f.quarantined.Load()
 	if until == 0 {
 		return 0
 	}
-	return max(0, until.Sub(vs.Clock.Mono()))
+	return max(0, until.Sub(f.rules.Clock.Mono()))
 }
 
-// Conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
-func (vs *Voters) Conflict() *Conflict {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	if vs.claims.unguarded() {
+// conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
+func (f *founding) conflict() *Conflict {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	if f.owners.unguarded() {
 		return &Conflict{Why: reasonUnguarded, Final: true}
 	}
-	if i := vs.claims.dissenter(); i >= 0 {
-		return &Conflict{Why: reason.Format("node %s: %v", vs.Nodes[i], vs.objection(i, vs.claims[i])), Final: true}
+	if i := f.owners.firstVeto(); i >= 0 {
+		return &Conflict{Why: reason.Format("node %s: %v", f.rules.Nodes[i], f.rules.objection(i, f.owners[i])), Final: true}
 	}
-	left := vs.Quarantine()
+	left := f.quarantine()
 	if left <= 0 {
 		return nil
 	}
-	if i := vs.claims.rival(); i >= 0 { // it has not been taken over yet, or cannot be
-		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", vs.Nodes[i], vs.objection(i, vs.claims[i]))}
+	if i := f.owners.rival(); i >= 0 { // it has not been taken over yet, or cannot be
+		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", f.rules.Nodes[i], f.rules.objection(i, f.owners[i]))}
 	}
 	return &Conflict{Why: quarantineError(left)}
 }
@@ -89,190 +116,211 @@ func quarantineError(left time.Duration) error {
 }
 
 // disagrees returns the reason of a node that has no vote because of node i.
-func (vs *Voters) disagrees(i int) error {
-	return reason.Format("no vote while node %s belongs to clients with other settings", vs.Nodes[i])
+func (f *founding) disagrees(i int) error {
+	return reason.Format("no vote while node %s belongs to clients with other settings", f.rules.Nodes[i])
 }
 
-// setClaim stores what node i shows now.
-func (vs *Voters) setClaim(i int, c claim) {
-	vs.mu.Lock()
-	if vs.claims[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
-		c.guard = protocol.GuardOn
+// setOwner stores what node i shows now.
+func (f *founding) setOwner(i int, o owner) {
+	f.table.mu.Lock()
+	if f.owners[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
+		o.guard = protocol.GuardOn
 	}
-	changed := vs.claims[i] != c
-	vs.allowForLocked(i) // the last claim may have been good until this moment
+	changed := f.owners[i] != o
+	f.extendWaitsLocked(i) // the last owner may have taken locks until this moment
 	if changed {
-		vs.foreignUntil = max(vs.foreignUntil, vs.claims[i].quarantineEnd())
+		f.foreignUntil = max(f.foreignUntil, f.owners[i].quarantineEnd())
 	}
-	vs.claims[i] = c
-	vs.allowForLocked(i)
-	vs.mu.Unlock()
+	f.owners[i] = o
+	f.extendWaitsLocked(i)
+	f.table.mu.Unlock()
 	if changed {
-		vs.wake()
+		f.table.wake()
 	}
 }
 
 // backdate stores that node i had its nonce before this pool saw it.
-func (vs *Voters) backdate(i int, since clock.Mono) {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	vs.claims[i].since = since
-	vs.allowForLocked(i)
+func (f *founding) backdate(i int, since clock.Mono) {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.owners[i].since = since
+	f.extendWaitsLocked(i)
 }
 
-// allowForLocked makes the pool wait for the foreign locks that may be held under node i's claim. vs.mu must be held.
-func (vs *Voters) allowForLocked(i int) {
-	c := vs.claims[i]
-	if c.kind == foreignVote || c.kind == foreignNonce && vs.Clock.Mono() < vs.abandonedAtLocked() {
-		vs.disputed = max(vs.disputed, vs.Clock.Mono().Add(max(vs.watch, vs.foreignLocksLocked(i))))
+// extendWaitsLocked makes the pool wait for the foreign locks that may be held under node i's marker.
+func (f *founding) extendWaitsLocked(i int) {
+	o := f.owners[i]
+	if o.kind == foreignVote || o.kind == foreignNonce && f.rules.Clock.Mono() < f.abandonedAtLocked() {
+		f.disputed = max(f.disputed, f.rules.Clock.Mono().Add(max(f.rules.wait, f.foreignLocksLocked(i))))
 	}
-	if vs.claims.isRivalQuorum(i) {
-		vs.foreignUntil = max(vs.foreignUntil, vs.Clock.Mono().Add(vs.longerWait(c)))
+	if f.owners.isRivalQuorum(i) {
+		f.foreignUntil = max(f.foreignUntil, f.rules.Clock.Mono().Add(f.longerWait(o)))
 	}
-	until := vs.foreignUntil
-	for _, each := range vs.claims {
+	until := f.foreignUntil
+	for _, each := range f.owners {
 		until = max(until, each.quarantineEnd())
 	}
-	vs.quarantined.Store(until)
-}
-
-// quarantineEnd returns until when the note of our nonce forbids new locks; monotonic. It is 0 if there is no such note.
-func (c claim) quarantineEnd() clock.Mono {
-	if c.kind != ownNonce || c.note.Quarantine == 0 {
-		return 0
-	}
-	return c.since.Add(c.note.Quarantine)
+	f.quarantined.Store(until)
 }
 
 // foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool renews its locks under its nonce, too,
-// and until its next inspection under ours. vs.mu must be held.
-func (vs *Voters) foreignLocksLocked(i int) time.Duration {
-	switch c, rival := vs.claims[i], vs.claims.isRivalQuorum(i); {
-	case c.kind == foreignNonce && (rival || c.terms.Nodes == 1 && vs.claims.founding()):
-		return vs.longerWait(c) + inspectOthers + vs.Timeout
+// and until its next inspection under ours.
+func (f *founding) foreignLocksLocked(i int) time.Duration {
+	switch o, rival := f.owners[i], f.owners.isRivalQuorum(i); {
+	case o.kind == foreignNonce && (rival || o.terms.Nodes == 1 && f.owners.isFounding()):
+		return f.longerWait(o) + inspectOthers + f.rules.Timeout
 	case rival:
-		return vs.longerWait(c)
+		return f.longerWait(o)
 	}
 	return 0
 }
 
-// longerWait returns our wait, or that of a foreign claim if it is longer.
-func (vs *Voters) longerWait(c claim) time.Duration {
-	return max(vs.watch, vs.waitOf(c.terms), c.note.Quarantine)
+// longerWait returns our wait, or that of a foreign owner if it is longer.
+func (f *founding) longerWait(o owner) time.Duration {
+	return max(f.rules.wait, f.rules.waitOf(o.terms), o.note.Quarantine)
 }
 
-// rule decides what may be done with node i's marker, which is not our vote in this run.
-func (vs *Voters) rule(i int) ruling {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	c := vs.claims[i]
-	switch why := vs.objection(i, c); {
-	case vs.claims.unguarded():
-		return ruling{action: keepOut, why: reasonUnguarded}
-	case why != nil && vs.mayTakeOverLocked(i):
-		return ruling{action: takeOver, why: why, note: protocol.Note{Quarantine: max(vs.foreignLocksLocked(i), vs.Quarantine())}}
-	case c.kind == foreignNonce && vs.Clock.Mono() >= vs.abandonedAtLocked() && vs.foundsWithoutQuorumLocked(i):
-		return ruling{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
-	case c.kind == foreignNonce:
-		return ruling{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
-			why, Readable(vs.abandonedAtLocked().Sub(vs.Clock.Mono())))}
+// permission decides what may be done with node i's marker, which is not our vote in this run.
+func (f *founding) permission(i int) permission {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	o := f.owners[i]
+	switch why := f.rules.objection(i, o); {
+	case f.owners.unguarded():
+		return permission{action: keepOut, why: reasonUnguarded}
+	case why != nil && f.mayTakeOverLocked(i):
+		return permission{action: takeOver, why: why, note: protocol.Note{Quarantine: max(f.foreignLocksLocked(i), f.quarantine())}}
+	case o.kind == foreignNonce && f.rules.Clock.Mono() >= f.abandonedAtLocked() && f.foundsWithoutQuorumLocked(i):
+		return permission{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
+	case o.kind == foreignNonce:
+		return permission{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
+			why, Readable(f.abandonedAtLocked().Sub(f.rules.Clock.Mono())))}
 	case why != nil:
-		return ruling{action: keepOut, why: why}
-	case vs.claims.founding():
-		return vs.firstSlotLocked(i, vs.ruleFounderLocked(i))
+		return permission{action: keepOut, why: why}
+	case f.owners.isFounding():
+		return f.firstSlotLocked(i, f.asFounderLocked(i))
 	}
-	return vs.firstSlotLocked(i, ruling{action: proceed})
+	return f.firstSlotLocked(i, permission{action: proceed})
 }
 
-// ruleFounderLocked is rule for a founder's node that is not foreign. vs.mu must be held.
-func (vs *Voters) ruleFounderLocked(i int) ruling {
-	c, now := vs.claims[i], vs.Clock.Mono()
-	partly := c.kind == clearedForUs && c.note.Nodes > 0 && c.note.Nodes < len(vs.nodes) // Init does not speak for all nodes
+// asFounderLocked is permission for a founder's node that is not foreign.
+func (f *founding) asFounderLocked(i int) permission {
+	o, now := f.owners[i], f.rules.Clock.Mono()
+	partly := o.kind == clearedForUs && o.note.Nodes > 0 && o.note.Nodes < len(f.table.nodes) // Init does not speak for all nodes
 
 	// A node that hangs is waited for until its dial times out. After Init, where a caller waits for a lock at once, for a node timeout.
-	if !vs.allHeardLocked(i) && (c.kind != clearedForUs || partly || now < c.since.Add(vs.Timeout)) {
-		return ruling{action: listen, why: reasonUnheard}
+	if !f.table.allHeardLocked(i) && (o.kind != clearedForUs || partly || now < o.since.Add(f.rules.Timeout)) {
+		return permission{action: awaitOthers, why: reasonUnheard}
 	}
-	r := ruling{action: proceed}
-	for j, other := range vs.claims {
+	p := permission{action: proceed}
+	for j, other := range f.owners {
 		switch {
-		case other.dissents(), other.kind == foreignNonce && now < vs.abandonedAtLocked():
-			return ruling{action: keepOut, why: vs.disagrees(j)}
-		case vs.nodes[j].state != waiting:
-		case other.kind == unclaimed: // our nonce is on its way there, and may come second
-			r.action = nonceOnly
+		case other.vetoes(), other.kind == foreignNonce && now < f.abandonedAtLocked():
+			return permission{action: keepOut, why: f.disagrees(j)}
+		case f.table.nodes[j].state != waiting:
+		case other.kind == unowned: // our nonce is on its way there, and may come second
+			p.action = nonceOnly
 		case other.kind == ownNonce && partly:
-			r = ruling{action: nonceOnly, why: reasonDisputed, until: other.since.Add(vs.watch)}
+			p = permission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(f.rules.wait)}
 		}
 	}
-	if vs.foundsWithoutQuorumLocked(i) {
-		r = ruling{action: listen, why: reasonTooFew, until: now.Add(vs.watch)}
-		if c.settings == vs.settings { // the node is ours already, and its wait may have to begin anew
-			r.action = nonceOnly
+	if f.foundsWithoutQuorumLocked(i) {
+		p = permission{action: awaitOthers, why: reasonTooFew, until: now.Add(f.rules.wait)}
+		if o.settings == f.rules.settings { // the node is ours already, and its wait may have to begin anew
+			p.action = nonceOnly
 		}
-		return r
+		return p
 	}
-	if until := max(vs.disputed, vs.quarantined.Load()); now < until {
-		r = ruling{action: nonceOnly, why: reasonDisputed, until: until}
+	if until := max(f.disputed, f.quarantined.Load()); now < until {
+		p = permission{action: nonceOnly, why: reasonDisputed, until: until}
 	}
-	return r
+	return p
 }
 
 // foundsWithoutQuorumLocked returns whether this pool is a founder for which too few nodes could vote, node i included. A second name of a
-// server is away or unfit, so each server counts once. vs.mu must be held.
-func (vs *Voters) foundsWithoutQuorumLocked(i int) bool {
+// server is away or unfit, so each server counts once.
+func (f *founding) foundsWithoutQuorumLocked(i int) bool {
 	able := 0
-	for j, c := range vs.claims {
-		if s := vs.nodes[j].state; j == i || s == waiting || s == unfit && c.kind == foreignNonce && c.fit {
+	for j, o := range f.owners {
+		if s := f.table.nodes[j].state; j == i || s == waiting || s == unfit && o.kind == foreignNonce && o.fit {
 			able++
 		}
 	}
-	return vs.claims.founding() && able < vs.Need
+	return f.owners.isFounding() && able < f.rules.Need
 }
 
-// mayTakeOverLocked returns whether our nonce may replace the marker of node i, which is not ours. vs.mu must be held.
-func (vs *Voters) mayTakeOverLocked(i int) bool {
-	vote, _, _ := vs.countLocked()
-	established := min(vote, vs.claims.count(ownVote)) >= vs.majority
-	switch c := vs.claims[i]; {
-	case c.kind == damaged, c.kind == unknownFormat:
+// mayTakeOverLocked returns whether our nonce may replace the marker of node i, which is not ours.
+func (f *founding) mayTakeOverLocked(i int) bool {
+	vote, _, _ := f.table.countLocked()
+	established := min(vote, f.owners.count(ownVote)) >= f.rules.majority
+	switch o := f.owners[i]; {
+	case o.kind == damaged, o.kind == unknownFormat:
 		return false
-	case c.kind != foreignNonce:
-		return established && vs.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
+	case o.kind != foreignNonce:
+		return established && f.table.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
 	case established:
 		return true
-	case vs.claims.dissenter() >= 0, !vs.allHeardLocked(i):
+	case f.owners.firstVeto() >= 0, !f.table.allHeardLocked(i):
 		return false
-	case vs.foundsWithoutQuorumLocked(i):
+	case f.foundsWithoutQuorumLocked(i):
 		return false
-	case !vs.claims.founding() && !slices.ContainsFunc(vs.claims, claim.dissents) && vs.longerWait(c) == vs.watch:
+	case !f.owners.isFounding() && !slices.ContainsFunc(f.owners, owner.vetoes) && f.longerWait(o) == f.rules.wait:
 		return true // left alone, it would become a vote together with our own nonces
 	}
-	return vs.Clock.Mono() >= vs.abandonedAtLocked()
+	return f.rules.Clock.Mono() >= f.abandonedAtLocked()
 }
 
 // abandonedAtLocked returns when the foreign nonces count as abandoned: their clients would have made votes of them by then. Two founders
-// may wait for each other. Then the one whose settings sort first acts first, and its new nonce makes the other wait again. vs.mu must be held.
-func (vs *Voters) abandonedAtLocked() (at clock.Mono) {
-	for _, c := range vs.claims {
-		if c.kind != foreignNonce {
+// may wait for each other. Then the one whose settings sort first acts first, and its new nonce makes the other wait again.
+func (f *founding) abandonedAtLocked() (at clock.Mono) {
+	for _, o := range f.owners {
+		if o.kind != foreignNonce {
 			continue
 		}
-		grace := 2 * (inspectOthers + vs.Timeout)
-		if c.settings < vs.settings {
+		grace := 2 * (inspectOthers + f.rules.Timeout)
+		if o.settings < f.rules.settings {
 			grace *= 2
 		}
-		at = max(at, c.since.Add(vs.longerWait(c)+grace))
+		at = max(at, o.since.Add(f.longerWait(o)+grace))
 	}
 	return at
 }
 
-// allHeardLocked returns whether all nodes but node i have answered or timed out. vs.mu must be held.
-func (vs *Voters) allHeardLocked(i int) bool {
-	for j := range vs.nodes {
-		if n := &vs.nodes[j]; j != i && (n.state == unseen || n.reconnecting) {
-			return false
-		}
+// firstSlotLocked applies rule 4 of slot.go. Pools with different numbers of votes share only the first slot, so that is where they meet,
+// and its timeout is no reason to go on without it.
+func (f *founding) firstSlotLocked(i int, p permission) permission {
+	if p.action != proceed || f.rules.Slot(i).Vote == 0 || f.owners.count(ownVote) > 0 {
+		return p
 	}
-	return true
+	p.action = nonceOnly
+	switch first := &f.table.nodes[0]; {
+	case first.state == away, first.state == unfit:
+		p.why, p.until = reasonFirstSlot, max(p.until, f.rules.Clock.Mono().Add(f.rules.wait))
+	case f.owners[0].kind == ownNonce && f.owners[i].kind == clearedForUs:
+		p.why, p.until = reasonFirstSlot, max(p.until, first.until)
+	}
+	return p
+}
+
+// stampUse decides about the stamp of node i, whose server has this standing.
+func (f *founding) stampUse(i int, s standing) stampUse {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	kind := f.owners[i].kind
+	switch {
+	case kind != foreignNonce && (kind != ownNonce || s != hasNonce), f.rules.Guard == 0:
+		return leaveStamp
+	case f.owners.isFounding() && !f.table.allHeardLocked(i), kind == foreignNonce && f.owners.firstVeto() >= 0:
+		return leaveStamp
+	case kind == ownNonce && f.owners.isFounding() && slices.ContainsFunc(f.owners, owner.isForeign):
+		return eraseStamp // a founder's wait begins when the foreign marker is gone, and the next process may not see it
+	}
+	return useStamp
+}
+
+// guessesGuard returns whether neither the user nor any node has said that the keyspace has a restart guard.
+func (f *founding) guessesGuard() bool {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	return f.rules.GuardAssumed && !slices.ContainsFunc(f.owners, func(o owner) bool { return o.guard == protocol.GuardOn })
 }

@@ -47,7 +47,7 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	for i, client := range clients {
 		got, err := r.lookAlone(ctx, client, i, len(clients))
 		names, found = append(names, client.Options().Addr), append(found, got)
-		if err = cmp.Or(err, twinError(names, i, func(j int) string { return found[j].server.process })); err != nil {
+		if err = cmp.Or(err, duplicateError(names, i, func(j int) string { return found[j].server.Process })); err != nil {
 			return refusal(i, err)
 		}
 	}
@@ -75,7 +75,7 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	// write that is late finds something else.
 	rosters := r.firstRosters(found)
 	for i, client := range clients {
-		run, keys := found[i].server.run, r.KeysOf(i)
+		run, keys := found[i].server.Run, r.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
 		nonce, err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
@@ -100,7 +100,7 @@ func (r *rules) firstRosters(found []view) []roster.Roster {
 	var runs []roster.ID
 	var stored []string
 	for _, got := range found {
-		runs, stored = append(runs, roster.IDOf(got.server.run)), append(stored, got.stored.Roster)
+		runs, stored = append(runs, roster.IDOf(got.server.Run)), append(stored, got.stored.Roster)
 	}
 	return roster.Found(r.Nodes, runs, stored, time.Now())
 }
@@ -136,13 +136,13 @@ func (v view) listed() int {
 // wasUsed returns whether the marker shows that the server may have had a vote.
 func (v view) wasUsed() bool {
 	m := v.stored.Marker
-	return m != "" && (m.IsLegacy() || m.Run() != v.server.run || !m.IsCleared() && !m.IsNew())
+	return m != "" && (m.IsLegacy() || m.Run() != v.server.Run || !m.IsCleared() && !m.IsNew())
 }
 
 // waits returns whether the marker keeps the server from voting, under whichever settings.
 func (v view) waits() bool {
 	m := v.stored.Marker
-	return m.Run() != v.server.run || !m.IsVote() && !m.IsCleared()
+	return m.Run() != v.server.Run || !m.IsVote() && !m.IsCleared()
 }
 
 // areClearedTogether returns whether Init has marked exactly these servers.
@@ -150,7 +150,7 @@ func (r *rules) areClearedTogether(found []view) bool {
 	for _, got := range found {
 		first, _ := roster.Parse(found[0].stored.Roster, len(found))
 		own, _ := roster.Parse(got.stored.Roster, len(found))
-		seated := own.Own.Run == roster.IDOf(got.server.run) && slices.Equal(own.Seats, first.Seats)
+		seated := own.Own.Run == roster.IDOf(got.server.Run) && slices.Equal(own.Seats, first.Seats)
 		if !got.stored.Marker.IsCleared() || got.listed() != len(found) || r.hasRoster() && !seated {
 			return false
 		}

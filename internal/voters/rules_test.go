@@ -10,19 +10,20 @@ import (
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 	"github.com/stretchr/testify/require"
 )
 
-const thisRun = "a-" + noPromotion
+const thisRun = "a-" + serverinfo.NoPromotion
 
 // replies returns an inspection of a healthy master in thisRun. info overrides fields of its INFO.
 func replies(info string, m protocol.Marker, infoErr, markerErr error) []redis.Cmder {
-	info = "role:master\nrun_id:a\nmaxmemory:0\nmaster_replid2:" + noPromotion + "\n" + info
+	info = "role:master\nrun_id:a\nmaxmemory:0\nmaster_replid2:" + serverinfo.NoPromotion + "\n" + info
 	missing := redis.NewStringResult("", redis.Nil)
 	return []redis.Cmder{redis.NewStringResult(info, infoErr), redis.NewStringResult(string(m), markerErr), missing, missing}
 }
 
-func guardedAndNot() (guarded, unguarded rules) {
+func guardedAndNot() (guarded, unguarded *rules) {
 	o := Options{Nodes: []string{"n"}, Need: 1, Failover: time.Second}
 	unguarded = newRules(o)
 	o.Guard = time.Minute
@@ -61,19 +62,19 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	guarded, unguarded := guardedAndNot()
 	for m, want := range map[protocol.Marker]struct {
 		standing  standing
-		claim     claimKind
+		owner     ownerKind
 		unguarded bool // it votes for a pool without a guard
 	}{
-		"":                          {unmarked, unclaimed, true},
+		"":                          {unmarked, unowned, true},
 		ours + thisRun + " votes":   {hasVote, ownVote, false},
 		ours + "a-forgotten votes":  {hasVote, ownVote, false},
 		ours + "b-0 votes":          {otherRun, ownVote, false},
-		ours + thisRun + " nonce=1": {watched, ownNonce, false},
-		theirs + thisRun + " votes": {watched, foreignVote, false},
-		theirs + thisRun + " new=1": {watched, foreignNonce, false},
+		ours + thisRun + " nonce=1": {hasNonce, ownNonce, false},
+		theirs + thisRun + " votes": {hasNonce, foreignVote, false},
+		theirs + thisRun + " new=1": {hasNonce, foreignNonce, false},
 		protocol.Cleared(thisRun):   {cleared, clearedForUs, true},
-		protocol.Cleared("b-0"):     {otherRun, unclaimed, true},
-		protocol.Clearing(thisRun):  {watched, ownNonce, true},
+		protocol.Cleared("b-0"):     {otherRun, unowned, true},
+		protocol.Clearing(thisRun):  {hasNonce, ownNonce, true},
 		"redlock/3":                 {otherRun, unknownFormat, false},
 		"x":                         {otherRun, damaged, false},
 
@@ -82,9 +83,9 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	} {
 		got := guarded.read(0, replies("", m, nil, nil))
 		require.NoError(t, got.fault, m)
-		require.Equal(t, want.standing, guarded.standingOf(m, got.server.run), m)
-		require.Equal(t, want.claim, guarded.claimOf(got.stored, got.server, 0).kind, m)
-		require.Equal(t, want.unguarded, unguarded.standingOf(m, got.server.run) == hasVote, m)
+		require.Equal(t, want.standing, guarded.standingOf(m, got.server.Run), m)
+		require.Equal(t, want.owner, guarded.ownerOf(got.stored, got.server, 0).kind, m)
+		require.Equal(t, want.unguarded, unguarded.standingOf(m, got.server.Run) == hasVote, m)
 	}
 }
 
@@ -103,8 +104,16 @@ func (noPool) Report(Event)              {}
 // An idle pool does not look at its nodes, so what it knows may be old.
 func TestANodeThatWasRepairedWhileThePoolWasIdleVotes(t *testing.T) {
 	vs := New(Options{Nodes: []string{"n"}, Need: 1, Guard: time.Minute, Clock: clock.New(), Pool: noPool{}})
-	vs.update(0, func(n *status) { n.state, n.why = unfit, reason.Text("it would evict locks") })
-	f := vs.Examine(0, brokenConn{}, replies("", vs.terms.Vote(thisRun), nil, nil), cluster.Location{})
+	vs.gate.update(0, func(n *status) { n.state, n.why = unfit, reason.Text("it would evict locks") })
+	f := vs.Examine(0, brokenConn{}, replies("", vs.rules.terms.Vote(thisRun), nil, nil), cluster.Location{})
 	vs.Judge([]*Finding{f})
 	require.NoError(t, f.Why)
+}
+
+func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func TestAReadingOlderThanTheGuardIsNoBaseline(t *testing.T) {
+	v := New(Options{Nodes: []string{"a"}, Need: 1, Guard: time.Minute, Clock: clock.New()}).Voter(0)
+	require.True(t, v.Compare(Sample{Micros: 1}))
+	require.True(t, v.Compare(Sample{Micros: time.Hour.Microseconds(), Asked: clock.At(time.Minute + 1), Heard: clock.At(time.Minute + 1)}))
 }

@@ -30,10 +30,7 @@ import (
 //
 // Without a restart guard none of the rules applies: the node only follows the slot's master.
 //
-// This file has the rules, and slot_voter.go the steps.
-
-// minSlotVersion is the first Redis with SPUBLISH.
-const minSlotVersion = 7
+// This file has the rules, slotmaster.go the state, and voter_slot.go the steps.
 
 const (
 	reasonSlotMoved = reason.Text("its slot has moved to another master, which votes after a wait (restart guard + failover time) if there is a guard")
@@ -63,10 +60,10 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 	}
 	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
 	if len(seen.Masters) > 1 {
-		got.server.sharded, got.server.replicas.required = true, false
+		got.server.Sharded, got.server.Replicas.Required = true, false
 	}
 	switch owner, _ := seen.Owner(slot.Number); {
-	case got.server.demoted, got.fault == nil && owner.ID != seen.Self:
+	case got.server.Demoted, got.fault == nil && owner.ID != seen.Self:
 		got.fault, got.pause, got.shard.migrating = nil, reasonSlotMoved, false
 	case got.shard.migrating:
 		got.pause = reasonMigrating
@@ -97,18 +94,6 @@ func slotError(err error) error {
 		return reasonMigrating
 	case "CLUSTERDOWN":
 		return reasonClusterDown
-	}
-	return nil
-}
-
-// unfitForSlot returns why a server cannot be a slot's master for us; nil if it can.
-func unfitForSlot(runID string, s server) error {
-	switch {
-	case strings.Trim(runID, "0") == "", s.promoted == "":
-		return reason.Text("its INFO shows no real run_id or no master_replid2, so it is a proxy that may hide failovers: " +
-			"serverless and proxied clusters are not supported")
-	case s.major < minSlotVersion:
-		return reason.Format("a cluster needs Redis %d or later, and it has version %d: upgrade it, or use standalone servers", minSlotVersion, s.major)
 	}
 	return nil
 }
@@ -146,37 +131,15 @@ func (r *rules) unwitnessed(s shard, have int, st standing) error {
 	const repair = "bring back each dead master or promote its replica, and check that this client reaches all masters"
 	if st < cleared {
 		return reason.Format("it is new, restarted or failed over, and its wait cannot begin while an earlier master may still count: %s. "+
-			"It votes %v after they have: %s", lacks, Readable(r.watch), repair)
+			"It votes %v after they have: %s", lacks, Readable(r.wait), repair)
 	}
 	return reason.Format("%s, for that master may have been replaced. No vote until they do: %s", lacks, repair)
 }
 
-// IsWitnessed returns whether a census is enough for the server that has answered node i's Inspection.
-func (vs *Voters) IsWitnessed(i int, inspection []redis.Cmder, at cluster.Location) bool {
-	return vs.unwitnessedBy(vs.read(i, inspection), at) == nil
-}
-
 // unwitnessedBy is unwitnessed for a single census.
-func (vs *Voters) unwitnessedBy(got view, at cluster.Location) error {
-	now := vs.Clock.Now()
-	recent := slices.DeleteFunc(got.shard.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= vs.Failover })
-	return vs.unwitnessed(got.shard, len(recent), vs.standingOf(got.stored.Marker, got.server.run))
-}
-
-// firstSlotLocked applies rule 4 to a ruling. Pools with different numbers of votes share only the first slot, so that is where they meet,
-// and its timeout is no reason to go on without it. vs.mu must be held.
-func (vs *Voters) firstSlotLocked(i int, r ruling) ruling {
-	if r.action != proceed || vs.Slot(i).Vote == 0 || vs.claims.count(ownVote) > 0 {
-		return r
-	}
-	r.action = nonceOnly
-	switch first := &vs.nodes[0]; {
-	case first.state == away, first.state == unfit:
-		r.why, r.until = reasonFirstSlot, max(r.until, vs.Clock.Mono().Add(vs.watch))
-	case vs.claims[0].kind == ownNonce && vs.claims[i].kind == clearedForUs:
-		r.why, r.until = reasonFirstSlot, max(r.until, first.until)
-	}
-	return r
+func (r *rules) unwitnessedBy(got view, at cluster.Location, now clock.Instant) error {
+	recent := slices.DeleteFunc(got.shard.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= r.Failover })
+	return r.unwitnessed(got.shard, len(recent), r.standingOf(got.stored.Marker, got.server.Run))
 }
 
 // sharedMaster returns what to do if an earlier node's slot is on the master of node i; nil if none is. process returns what Identify
@@ -190,21 +153,4 @@ func (r *rules) sharedMaster(i int, process func(i int) string) error {
 		}
 	}
 	return nil
-}
-
-// VotesApart is Votes, but slots that share a master count once.
-func (vs *Voters) VotesApart(i int) bool { return vs.Votes(i) && vs.sharesMaster(i) == nil }
-
-func (vs *Voters) sharesMaster(i int) error {
-	if vs.Slot(i).Vote == 0 {
-		return nil
-	}
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	return vs.sharedMaster(i, func(j int) string {
-		if vs.nodes[j].state != voting {
-			return ""
-		}
-		return vs.nodes[j].process
-	})
 }

@@ -2,7 +2,6 @@ package voters
 
 import (
 	"context"
-	"slices"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
@@ -34,21 +33,19 @@ func AssumesGuard(option any) bool {
 	return ok
 }
 
-// guessesGuard returns whether neither the user nor any node has said that the keyspace has a restart guard.
-func (vs *Voters) guessesGuard() bool {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	return vs.GuardAssumed && !slices.ContainsFunc(vs.claims, func(c claim) bool { return c.guard == protocol.GuardOn })
-}
-
 // unguarded returns whether the keyspace belongs to clients without a restart guard. A stray one that has used a minority of the nodes
 // after their restart does not make it so.
-func (cs claims) unguarded() bool {
-	nodes := map[protocol.GuardUse]int{}
-	for _, c := range cs {
-		nodes[c.guard]++
+func (all owners) unguarded() bool {
+	on, off := 0, 0
+	for _, o := range all {
+		switch o.guard {
+		case protocol.GuardOn:
+			on++
+		case protocol.GuardOff:
+			off++
+		}
 	}
-	return nodes[protocol.GuardOff] >= max(1, nodes[protocol.GuardOn])
+	return off >= max(1, on)
 }
 
 // Unguarded returns whether the keyspace belongs to clients without a restart guard. Its arguments are those of InitSlots.
@@ -58,11 +55,11 @@ func Unguarded(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	for i, c := range clients {
 		go func() { answers <- r.askGuardUse(ctx, c, i) }() // ends with the client's timeouts, or when it is closed
 	}
-	var heard claims
+	var heard owners
 	alike := map[protocol.GuardUse]int{}
 	for range clients {
 		use := <-answers
-		heard = append(heard, claim{guard: use})
+		heard = append(heard, owner{guard: use})
 		if alike[use]++; use != protocol.GuardUnknown && alike[use] > len(clients)/2 {
 			break // a node that hangs cannot change the result
 		}

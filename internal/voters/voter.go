@@ -2,62 +2,54 @@ package voters
 
 import (
 	"cmp"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/witness"
+	"github.com/redlock/redlock/internal/roster"
+	"github.com/redlock/redlock/internal/voters/clockcheck"
+	"github.com/redlock/redlock/internal/voters/replicalease"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-const (
-	inspectVoting = 10 * time.Second     // between inspections of a node that votes
-	inspectOthers = time.Second          // of one that does not: another client may give it its vote
-	pauseBetween  = 2 * time.Millisecond // at least, between two inspections or two writes of the marker
-
-	// tooShort is not enough time for a master to become a replica, copy the new master's data and be promoted again.
-	tooShort = 5 * time.Millisecond
-)
-
-// Voter brings one node to its vote. It belongs to the node's goroutine.
+// Voter brings one node to its vote: it sends the commands, gives the replies to its parts, and publishes what they conclude. It belongs to
+// the node's goroutine.
 type Voter struct {
-	vs    *Voters // set by newVoter, then read-only, like the next two
-	index int
-	keys  protocol.Keyspace // as its server has them
+	rules    *rules
+	node     int
+	stateKey string // of the hash with the marker, as its server has it
+
+	// The pool's parts.
+	table       *table
+	founding    *founding
+	clocks      *clockcheck.Arbiter
+	counters    *counters
+	successions *successions
+	explainer   *explainer
+	gate        *gate
+
+	// Its own parts.
+	schedule  schedule
+	marker    marker
+	waits     waits
+	seat      seat
+	slot      slotMaster
+	replicas  replicalease.Lease
+	tracker   *clockcheck.Tracker
+	promotion promotion
+	reporter  reporter
 
 	// What the last inspection has shown.
-	server    server
-	found     protocol.State
-	since     clock.Mono // when its marker was first seen
-	dating    dating     // of that marker
-	fault     error      // why the server must not vote; nil if it may
-	redial    bool       // the node's name may lead to another server by now
-	undecided bool       // decide has not run since
+	server    serverinfo.Server
+	fault     error // why the server must not vote; nil if it may
+	redial    bool  // the node's name may lead to another server by now
+	undecided bool  // decide has not run since
 
 	wantedMarker protocol.Marker // what requests ask for, see Marker
 	provenAt     clock.Mono      // when the server was last seen to be in that run
-	inspectedAt  clock.Mono      // when the last inspection began
-	dueAt        clock.Mono      // when the next one is due
-	generation   uint64          // the last one of Voters that was handled
-	writeAt      clock.Mono      // until then no marker is written
-	fails        int             // writes in a row that came after another client's
-	reportedLost bool            // the operator knows that it has no vote
-	waits        bool            // this connection has shown that the node waits for its vote
-	advised      map[string]bool
-	mandate      mandate // of this run
-	slot         slotState
-	promotion    promotion // only without a guard
-	seat         seat
-
-	clocks baselines     // readings of this run's clock
-	missed time.Duration // by our own, when they were made
-	stats  atomic.Pointer[ClockStats]
-
-	// Guarded by Voters.mu, for other nodes use them, too.
-	succession witness.Succession
-	ownFault   *ownFault // the last one; nil if our clock was never wrong
+	generation   uint64          // the last one of the table that was handled
+	isWaiting    bool            // this connection has shown that the node waits for its vote
 }
 
 // Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
@@ -77,19 +69,15 @@ type Exchanger interface {
 	ExchangeBlocking(longer time.Duration, cmds ...redis.Cmder) bool
 }
 
-func newVoter(vs *Voters, i int) *Voter {
-	return &Voter{vs: vs, index: i, keys: vs.KeysOf(i), wantedMarker: protocol.Unmatched, advised: map[string]bool{}}
-}
-
 // Marker returns the marker that a request must find on the server to get a vote; "" if every server without a marker votes.
 func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
 func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
-	v.inspectedAt = v.vs.Clock.Mono()
-	v.provenAt, v.waits = s.Asked.Mono, false
+	v.schedule.begin(v.rules.Clock.Mono())
+	v.provenAt, v.isWaiting = s.Asked.Mono, false
 	v.readInspection(inspection, s.Asked)
-	v.fault = cmp.Or(v.fault, v.vs.twins(v.index)) // a request that is sent again leaves before the first step
+	v.fault = cmp.Or(v.fault, v.table.duplicates(v.node)) // a request that is sent again leaves before the first step
 	v.chooseMarker()
 	v.Compare(s)
 }
@@ -97,113 +85,100 @@ func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
 // Connecting says that a new connection is being made. If too few other nodes vote, acquires wait for it as they did for the first one.
 func (v *Voter) Connecting() {
 	v.undecided = true
-	v.vs.update(v.index, func(n *status) { n.reconnecting = true })
-	v.vs.reopen()
+	v.gate.update(v.node, func(n *status) { n.reconnecting = true })
+	v.gate.shutIfUnsure()
 }
 
 // Away says that the node does not answer.
 func (v *Voter) Away() {
-	v.vs.update(v.index, func(n *status) { n.state, n.reconnecting = away, false })
-}
-
-// Proof returns a command to send after a batch. Its reply shows that the server is still in the run that we know. A master that was a
-// replica for a moment keeps its connections, and its clients do not notice. A grant is no proof: the promoted server grants, too. Proof
-// returns nil if the server has no replicas, or if the last proof is so fresh that nothing can have happened.
-func (v *Voter) Proof(now clock.Mono) redis.Cmder {
-	if !v.mayMove() || now.Sub(v.provenAt) < tooShort/2 {
-		return nil
-	}
-	return replicationInfo()
-}
-
-// NeedsProof returns whether a batch without a proof took so long that it needs one after all.
-func (v *Voter) NeedsProof(now clock.Mono) bool {
-	return v.mayMove() && now.Sub(v.provenAt) >= tooShort
-}
-
-// mayMove returns whether a replica could have replaced the server.
-func (v *Voter) mayMove() bool { return v.vs.Guard > 0 && v.server.replicated }
-
-// Proven returns whether the votes of a batch count. asked is when the proof left; a nil proof means that none was needed.
-func (v *Voter) Proven(proof redis.Cmder, asked clock.Mono) bool {
-	if v.NoMandate() != nil {
-		return false
-	}
-	if proof == nil {
-		return true
-	}
-	// A master that has had no replica for an hour forgets its promotion. That is no new one.
-	s := parseInfo(proof.(*redis.StringCmd).Val(), true)
-	s.replicas.required = s.replicas.required && !v.server.sharded
-	if s.moved || s.abandoned(v.vs.Failover) != nil || s.promoted != v.server.promoted && s.promoted != noPromotion {
-		v.dueAt = 0
-		return false
-	}
-	v.provenAt = asked
-	return true
+	v.gate.update(v.node, func(n *status) { n.state, n.reconnecting = away, false })
 }
 
 // DoubtMarker says that a request did not find the marker of a voting node.
 func (v *Voter) DoubtMarker() {
-	if v.vs.Votes(v.index) && v.wantedMarker != protocol.Unmatched {
-		v.dueAt = 0
+	if v.explainer.votes(v.node) && v.wantedMarker != protocol.Unmatched {
+		v.schedule.inspectSoon()
 	}
 }
 
-// DoubtServer says that the server refuses writes: its replica may have been promoted.
-func (v *Voter) DoubtServer() {
-	if v.fault == nil {
-		v.fault, v.redial = reason.Text("it takes no writes: its replica may have been promoted"), true
-		v.dueAt = 0
+// Compare compares a reading of the node's clock with earlier ones. If it returns false, the votes that came with the reading do not count:
+// that clock or ours is wrong.
+func (v *Voter) Compare(s Sample) bool {
+	sound, jumped := v.tracker.Compare(s)
+	if jumped {
+		v.wantedMarker = protocol.Unmatched
 	}
+	return sound
 }
 
-// Next returns when to call Step; monotonic.
+// ClockStats returns the last comparison. Any goroutine may call it.
+func (v *Voter) ClockStats() ClockStats { return v.tracker.Stats() }
+
+// Abstention is why a server has answered a renewal without a vote.
+type Abstention uint8
+
+const (
+	Unexplained Abstention = iota // the next inspection will tell; Pool.BeganToWait follows if it waits
+	Waiting                       // it grants nothing until its wait is over, and keeps the keys that it is given
+	Unsound                       // it is unfit or out for its clock, so it may drop keys early; or it was evicted
+)
+
+// Abstention explains the answer that the node's goroutine has just read.
+func (v *Voter) Abstention() Abstention {
+	switch {
+	case v.wantedMarker == protocol.Unmatched, v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.table.unfit(v.node) != nil:
+		return Unsound
+	case v.Seat().Contends:
+		return Unsound
+	case v.isWaiting && v.Seat().Stage != roster.Unread:
+		return Waiting
+	}
+	return Unexplained
+}
+
+// Next returns when to call Step.
 func (v *Voter) Next() clock.Mono {
-	if v.undecided || v.generation != v.vs.generation.Load() {
+	if v.undecided || v.generation != v.table.generation.Load() {
 		return 0
 	}
-	return min(v.nextInspection(), v.nextProbe())
-}
-
-// nextInspection returns when to inspect the server again. It is never at once, so nothing can make us ask without end.
-func (v *Voter) nextInspection() clock.Mono {
-	switch {
-	case v.fault == nil:
-		return max(v.dueAt, v.inspectedAt.Add(pauseBetween))
-	case v.vs.IsOutage(v.fault):
-		return max(v.dueAt, v.inspectedAt.Add(OutagePause))
+	heartbeat := clock.Never
+	if v.rules.needsReplicaLease(v.server) {
+		heartbeat = v.replicas.NextAt()
 	}
-	return max(v.dueAt, v.inspectedAt.Add(inspectOthers/4))
+	return min(v.schedule.next(v.rules, v.fault), heartbeat)
 }
 
 // Step brings the node one step nearer to its vote.
 func (v *Voter) Step(c Conn) {
-	now := v.vs.Clock.Mono()
-	v.generation = v.vs.generation.Load()
-	v.vs.update(v.index, func(n *status) { n.stepping = true })
-	defer v.vs.update(v.index, func(n *status) { n.stepping, n.handled = false, v.generation })
+	now := v.rules.Clock.Mono()
+	v.generation = v.table.generation.Load()
+	v.gate.update(v.node, func(n *status) { n.stepping = true })
+	defer v.gate.update(v.node, func(n *status) { n.stepping, n.handled = false, v.generation })
 
 	// 1. Inspect the server if it is time. If the node's name may lead to another server by now, connect again.
-	if now >= v.nextInspection() {
-		v.inspectedAt = now
+	if now >= v.schedule.next(v.rules, v.fault) {
+		v.schedule.begin(now)
 		if v.redial {
 			c.Redial()
 			return
 		}
-		inspection, run, asked := v.vs.Inspection(v.index), v.server.run, v.vs.Now()
+		inspection, run, asked := v.rules.Inspection(v.node), v.server.Run, v.rules.Now()
 		if !c.Exchange(inspection...) {
 			return
 		}
-		if v.readInspection(inspection, asked); v.fault != nil || v.server.run != run {
+		if v.readInspection(inspection, asked); v.fault != nil || v.server.Run != run {
 			v.chooseMarker() // at once, for requests go on during the rest of this step
 		}
 	}
 
 	// 2. Read the clock if one is in doubt. Read it again if the answer took too long to tell anything.
 	for range clockTries {
-		if v.clockWanted() && !v.readClock(c) {
-			return
+		if v.tracker.WantsReading() {
+			s, ok := readClock(c, v.rules)
+			if !ok {
+				return
+			}
+			v.Compare(s)
 		}
 	}
 
@@ -211,160 +186,162 @@ func (v *Voter) Step(c Conn) {
 	if !v.keepRoster(c) {
 		return
 	}
-	if v.fault == nil && !v.date(c) {
+	if v.fault == nil && !v.waits.step(c, v.marker.standing(), v.server.Process) {
 		return
 	}
 
 	// 4. Decide whether the node votes. If it does not, the connection may be gone afterwards.
-	if !v.keepMandate(c) {
+	if !v.keepReplicaLease(c) {
 		return
 	}
 	v.decide(c)
 
 	// 5. Give our counters to a node that lost its own.
-	if v.vs.wantsCounters(v.index) && v.NoMandate() == nil {
-		v.sendCounters(c)
+	if v.counters.areWantedFrom(v.node) && v.StaleMaster() == nil {
+		asked := v.rules.Clock.Mono()
+		if read, _, ok := v.readCounters(c); ok {
+			v.counters.add(v.node, read, asked)
+		}
 	}
 }
 
 // readInspection stores what an inspection has shown.
 func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
-	got := v.vs.read(v.index, inspection)
+	got := v.rules.read(v.node, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
-	if v.dueAt = v.vs.Clock.Mono().Add(inspectVoting); v.vs.Guard == 0 {
+	if v.schedule.inspectAt(v.rules.Clock.Mono().Add(inspectVoting)); v.rules.Guard == 0 {
 		v.promotion.note(v.server, got.server, asked.Mono)
-		v.dueAt = v.promotion.nextInspection(got.server, asked.Mono)
+		v.schedule.inspectAt(v.promotion.nextInspection(got.server, asked.Mono))
 	}
 	if got.extent == readServer {
-		got.server = got.server.keepRun(v.found.Marker)
+		got.server = got.server.KeepRun(v.marker.found.Marker)
 	}
 	if got.extent >= readServer {
 		v.setServer(got.server)
 	}
 	if got.shard.id != "" {
-		v.setSlot(got)
+		now := v.rules.Clock.Mono()
+		if v.slot.inspected(got) {
+			v.waits.restart(now)
+		}
+		v.schedule.inspectAt(now.Add(min(inspectSlot, v.rules.censusEvery()/2)))
+		if got.pause != nil && !got.shard.migrating {
+			v.schedule.inspectSoon() // a failover is often over in a moment
+		}
 	}
 	if got.extent == readAll {
-		v.setRoster(got.stored, asked)
+		v.seat.set(got.stored, v.server, asked)
 		v.setMarker(got.stored)
 	}
 	if got.shard.migrating {
-		v.revoke()
+		v.gate.update(v.node, (*status).revoke)
 	}
 }
 
 // setServer stores which server an inspection has shown.
-func (v *Voter) setServer(s server) {
-	other := s.run != v.server.run
+func (v *Voter) setServer(s serverinfo.Server) {
+	other := s.Run != v.server.Run
 	v.server = s
 	if other {
-		v.clocks = v.clocks.forNewRun(v.vs.hiddenPause())
-		v.seat.last.Run = 0
-		v.mandate = mandate{}
+		v.marker.setRun(s.Run)
+		v.tracker.NewRun(s.Run)
+		v.seat.forget()
+		v.replicas.Reset()
 	}
-	v.mandate.replicas = s.replicas
-	v.vs.update(v.index, func(n *status) {
-		if n.run, n.process = s.run, s.process; other {
-			n.excluded, n.clockFault, n.revoked = 0, nil, false
+	v.replicas.SetReplicas(s.Replicas)
+	v.gate.update(v.node, func(n *status) {
+		if n.run, n.process = s.Run, s.Process; other {
+			n.revoked = false
+			v.clocks.NewRunLocked(v.node)
 		}
 	})
 }
 
 // setMarker stores the marker and its note. Its time begins when we see it first.
 func (v *Voter) setMarker(s protocol.State) {
-	if s.Marker != v.found.Marker || v.since == 0 && s.Marker == "" {
-		v.since = v.vs.Clock.Mono()
-		v.vs.update(v.index, func(n *status) { n.revoked = n.revoked && s.Marker.IsVote() }) // only a new wait makes up for it
+	if s.Marker != v.marker.found.Marker || v.waits.firstSeen(forMarker) == 0 && s.Marker == "" {
+		v.waits.start(forMarker)
+		v.gate.update(v.node, func(n *status) { n.revoked = n.revoked && s.Marker.IsVote() }) // a new nonce is the wait that a revocation asks for
 	}
-	if w := v.vs.watchOf(s.Marker, v.server); w != v.dating.watch {
-		v.resetDating(forMarker, w)
+	v.waits.follow(forMarker, v.rules.watchOf(s.Marker, v.server))
+	v.marker.found = s
+	marked := v.marker.standing()
+	if why := v.slot.check(marked); why != nil {
+		v.pause(why)
 	}
-	v.found = s
-	v.checkWitnesses()
-	v.checkSuccession()
-	v.vs.setClaim(v.index, v.vs.claimOf(s, v.server, v.waitBegan()))
+	v.successions.observe(v.node, sighting{run: v.server.Run, fit: v.fault == nil, marked: s.Marker.Run() == v.server.Run,
+		votes: marked == hasVote, sharded: v.server.Sharded, confirmed: v.slot.support.confirmed}, v.rules.Clock.Mono())
+	v.founding.setOwner(v.node, v.rules.ownerOf(s, v.server, v.waits.began(forMarker)))
 }
 
 // decide decides from the last inspection whether the node votes.
 func (v *Voter) decide(c Conn) {
-	vs := v.vs
 	v.undecided = false
-	s := vs.standingOf(v.found.Marker, v.server.run)
-	twins := vs.twins(v.index)
-	v.redial = v.redial || twins != nil
-	fault := cmp.Or(v.fault, twins)
+	s := v.marker.standing()
+	duplicate := v.table.duplicates(v.node)
+	v.redial = v.redial || duplicate != nil
+	fault := cmp.Or(v.fault, duplicate)
 	switch {
 	case fault != nil:
 		v.fault = fault
-		v.dueAt = min(v.dueAt, vs.Clock.Mono().Add(inspectOthers))
+		v.schedule.inspectBy(v.rules.Clock.Mono().Add(inspectOthers))
 		v.setState(unfit, fault, 0)
 		v.void(c, s)
-	case s == hasVote && !vs.isRevoked(v.index) && v.Seat().Counts():
-		v.fails = 0
-		v.noteCounted()
-		v.setState(voting, nil, 0)
-		for _, what := range vs.adviceFor(v.server) {
-			v.adviseOnce(what)
+	case s == hasVote && !v.table.isRevoked(v.node) && v.Seat().Counts():
+		v.marker.resetBackOff()
+		if v.StaleMaster() == nil {
+			v.successions.counted(v.node, v.server.Run, v.schedule.last)
 		}
-		v.adviseOnce(vs.sharesMaster(v.index))
+		v.setState(voting, nil, 0)
+		for _, what := range v.rules.adviceFor(v.server) {
+			v.reporter.advise(what)
+		}
+		v.reporter.advise(v.table.sharesMaster(v.node))
 	default:
 		v.restore(c, s)
 	}
 	if v.chooseMarker(); v.fault == nil {
-		v.slot.paused = nil
+		v.slot.resume()
 	}
 }
 
 // chooseMarker sets the marker that requests ask for.
 func (v *Voter) chooseMarker() {
-	until := v.vs.excludedUntil(v.index)
+	until := v.clocks.ExcludedUntil(v.node)
 	switch {
-	case v.fault != nil, v.found.Marker.IsVote() && v.vs.isRevoked(v.index):
+	case v.fault != nil, v.marker.found.Marker.IsVote() && v.table.isRevoked(v.node):
 		v.wantedMarker = protocol.Unmatched
-	case v.vs.Clock.Mono() < until:
+	case v.rules.Clock.Mono() < until:
 		v.wantedMarker = protocol.Unmatched
-		v.dueAt = min(v.dueAt, until)
-	case v.vs.Guard == 0:
-		v.wantedMarker = ""
+		v.schedule.inspectBy(until)
 	default:
-		v.wantedMarker = v.vs.terms.Vote(v.server.run)
+		v.wantedMarker = v.marker.vote()
 	}
 }
 
 // setState stores whether the node votes, and tells the operator when that changes.
 func (v *Voter) setState(s state, why error, until clock.Mono) {
-	vs := v.vs
-	// If its mandate would not last for a round, acquires wait for its replicas as they wait for a connection.
-	awaited := s == voting && v.mandate.isAwaited(vs) && v.mandate.left(vs) <= 2*vs.Timeout
-	vs.update(v.index, func(n *status) {
+	// If its replica lease would not last for a round, acquires wait for its replicas as they wait for a connection.
+	awaited := s == voting && v.replicas.IsAwaited() && v.replicas.Left() <= 2*v.rules.Timeout
+	v.gate.update(v.node, func(n *status) {
 		n.state, n.reconnecting, n.why, n.until = s, awaited, why, until
 		n.announced = n.announced && s != voting
 	})
-	waits := s == waiting && !v.lacksOnlySeat()
-	began := waits && !v.waits
-	if v.waits = waits; began {
-		vs.Pool.BeganToWait(v.index)
+	waits := s == waiting && !v.seat.isOnlyObstacle()
+	began := waits && !v.isWaiting
+	if v.isWaiting = waits; began {
+		v.rules.Pool.BeganToWait(v.node)
 	}
 	if awaited {
-		vs.update(v.index, func(n *status) { n.acksDue = v.mandate.acksDue(vs) })
-		vs.reopen()
+		v.gate.update(v.node, func(n *status) { n.acksDue = v.replicas.AcksDue() })
+		v.gate.shutIfUnsure()
 		return
 	}
-	soon := s == waiting && (until <= vs.Clock.Mono() || v.awaitsAge())
+	soon := s == waiting && (until <= v.rules.Clock.Mono() || v.fault == nil && v.waits.mayShorten(v.marker.standing(), v.Seat().Stage))
 	switch {
-	case s == voting && v.reportedLost:
-		v.reportedLost = false
-		vs.Pool.Report(Event{Kind: VoteBack, Node: vs.Nodes[v.index]})
-	case s != voting && !v.reportedLost && !soon && vs.IsKnown():
-		v.reportedLost = true
-		vs.Pool.Report(Event{Kind: vs.kindOfLoss(v.index), Node: vs.Nodes[v.index], Why: cmp.Or(why, vs.Why(v.index))})
-	}
-}
-
-// adviseOnce tells the operator what to change on the server, unless it has done so before.
-func (v *Voter) adviseOnce(what error) {
-	if what != nil && !v.advised[what.Error()] {
-		v.advised[what.Error()] = true
-		v.vs.Pool.Report(Event{Kind: Advice, Node: v.vs.Nodes[v.index], Why: what})
+	case s == voting:
+		v.reporter.voteBack()
+	case !soon && v.gate.isOpen.Load():
+		v.reporter.voteLost(func() (Kind, error) { return v.explainer.kindOfLoss(v.node), cmp.Or(why, v.explainer.why(v.node)) })
 	}
 }

@@ -1,0 +1,127 @@
+package clockcheck
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/stretchr/testify/require"
+)
+
+func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// reading is a Sample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
+func reading(at, width, ahead time.Duration) Sample {
+	base := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	half := func(d time.Duration) clock.Instant { return clock.At(d) }
+	return Sample{Micros: base.Add(at + ahead).UnixMicro(), Asked: half(at - width/2), Heard: half(at + width/2)}
+}
+
+// provenJump returns the least deviation from a to b if it is proven, or 0.
+func provenJump(d clock.Drift, a, b Sample) time.Duration {
+	for _, dir := range []direction{ahead, behind} {
+		if j := measure(d, dir, a, b); j.proven() {
+			return j.least * time.Duration(dir)
+		}
+	}
+	return 0
+}
+
+func TestJumpIsWhatRateAndRoundTripsDoNotExplain(t *testing.T) {
+	d := clock.Drift{Factor: 0.01, Floor: ms(2)} // of a second: 10 ms, 2 ms, and 1 ms of grain
+	for name, row := range map[string]struct {
+		width time.Duration // of both readings
+		ahead time.Duration
+		jump  time.Duration
+	}{
+		"no difference":               {0, 0, 0},
+		"within the allowance":        {0, ms(13), 0},
+		"beyond it":                   {0, ms(14), ms(14)},
+		"behind, within it":           {0, -ms(13), 0},
+		"behind, beyond it":           {0, -ms(14), -ms(14)},
+		"explained by the round trip": {ms(10), ms(23), 0},
+		"not explained by it":         {ms(10), ms(24), ms(14)},
+		"an hour":                     {ms(1), time.Hour, time.Hour - ms(1)},
+		"an hour, far away":           {ms(240), time.Hour, time.Hour - ms(240)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := provenJump(d, reading(0, row.width, 0), reading(time.Second, row.width, row.ahead))
+			require.InDelta(t, row.jump, j, float64(ms(1)))
+		})
+	}
+}
+
+// A clock whose readings are honest is never accused, whatever the round trips are and within its rate.
+func FuzzAnHonestClockDoesNotJump(f *testing.F) {
+	f.Add(int64(1e9), int64(1e6), int64(2e6), 0.5, 0.5)
+	f.Fuzz(func(t *testing.T, interval, width1, width2 int64, at1, at2 float64) {
+		d := clock.Drift{Factor: 0.01, Floor: ms(2)}
+		inside := func(v int64, most time.Duration) time.Duration { return time.Duration(v) & (1<<62 - 1) % (most + 1) }
+		gap, w1, w2 := inside(interval, time.Hour)+1, inside(width1, time.Minute), inside(width2, time.Minute)
+		share := func(x float64) float64 {
+			if math.IsNaN(x) || math.IsInf(x, 0) {
+				return 0
+			}
+			return math.Abs(x) - math.Floor(math.Abs(x))
+		}
+		for _, rate := range []float64{-0.0099, 0, 0.0099} {
+			read := func(start, width time.Duration, x float64) Sample {
+				when := start + time.Duration(share(x)*float64(width))
+				return Sample{Micros: 1e15 + time.Duration((1+rate)*float64(when)).Microseconds(),
+					Asked: clock.At(start), Heard: clock.At(start + width)}
+			}
+			a, b := read(0, w1, at1), read(w1+gap, w2, at2)
+			j := provenJump(d, a, b)
+			require.Zero(t, j)
+		}
+	})
+}
+
+func TestARateNeedsTimeToShow(t *testing.T) {
+	_, _, ok := rate(reading(0, 0, 0), reading(ms(900), 0, 0))
+	require.False(t, ok)
+	share, bound, ok := rate(reading(0, ms(2), 0), reading(10*time.Second, ms(2), ms(800)))
+	require.True(t, ok)
+	require.InDelta(t, 0.08, share, 1e-9)
+	require.InDelta(t, 0.0002, bound, 1e-9)
+}
+
+func TestAWrongRateShowsOnceItsExcessIsARoundTrip(t *testing.T) {
+	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
+	for width, want := range map[time.Duration]time.Duration{0: 4 * time.Second, ms(20): 29 * time.Second, ms(240): 307 * time.Second} {
+		for _, perMille := range []time.Duration{11, -11} {
+			var b baselines
+			at := time.Duration(0)
+			for at < time.Hour && !b.compare(d, reading(at, width, at*perMille/1000)) {
+				at += ms(250)
+			}
+			require.InDelta(t, want.Seconds(), at.Seconds(), 1, width)
+		}
+	}
+}
+
+func TestSlowReadingsDoNotHideAStep(t *testing.T) {
+	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
+	var b baselines
+	require.False(t, b.compare(d, reading(0, ms(1), 0)))
+	for at := ms(250); at < 2*time.Second; at += ms(250) {
+		require.False(t, b.compare(d, reading(at, ms(200), ms(50))))
+	}
+	require.True(t, b.compare(d, reading(2*time.Second, ms(1), ms(50))))
+	require.Equal(t, ms(49), b.unsettled.least)
+	require.Equal(t, ms(51), b.unsettled.most)
+}
+
+func TestHistoryIsSmallAndHasAReadingOfEveryAge(t *testing.T) {
+	var b baselines
+	const now = 2 * horizon
+	for at := time.Duration(0); at <= now; at += ms(250) {
+		b.last = reading(at, 0, 0)
+		b.keep(b.last, ms(250))
+	}
+	require.Less(t, len(b.history), 64)
+	for age := time.Second; age < horizon; age += age / 10 {
+		require.GreaterOrEqual(t, now-b.oldest(age).Heard.Mono.SinceEpoch(), age*3/4)
+	}
+}

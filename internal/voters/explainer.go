@@ -1,0 +1,136 @@
+package voters
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters/clockcheck"
+)
+
+// explainer tells callers and operators whether a node votes, why not, and when it will. It has no state of its own.
+type explainer struct {
+	rules    *rules
+	table    *table
+	clocks   *clockcheck.Arbiter
+	counters *counters
+}
+
+// votes returns whether node i has its vote, and is not excluded for its clock.
+func (e *explainer) votes(i int) bool {
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	excluded, _ := e.clocks.ExclusionLocked(i)
+	return e.table.nodes[i].state == voting && (excluded == 0 || e.rules.Clock.Mono() >= excluded)
+}
+
+// why returns why node i has no vote now; nil if no reason is known.
+func (e *explainer) why(i int) error {
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	n, now := &e.table.nodes[i], e.rules.Clock.Mono()
+	excluded, clockFault := e.clocks.ExclusionLocked(i)
+	switch left := Readable(n.until.Sub(now)); {
+	case clockFault != nil && now < excluded:
+		return reason.Format("%v; no vote for another %v", clockFault, Readable(excluded.Sub(now)))
+	case n.state == unfit, n.state == waiting && n.why != nil:
+		return n.why
+	case n.state != waiting:
+		return nil
+	case n.until <= now && e.counters.isCollectingLocked(i) && len(e.table.nodes) > 1:
+		return reason.Text("it waits for the others' fence counters: no vote until a majority of the nodes is in reach")
+	case n.until <= now:
+		return reason.Text("it is about to vote, but the requests for that have not been answered yet")
+	case n.isNew:
+		return reason.Wait{Cause: "it is new, or lost its data", Left: left}
+	case e.rules.Slot(i).InCluster():
+		return reason.Wait{Cause: "its slot has moved, or it restarted, failed over or had its clock set", Left: left,
+			Advice: "Change one vote's master at a time, and run redlock ready in between"}
+	default:
+		return reason.Wait{Cause: "it restarted, failed over or had its clock set", Left: left}
+	}
+}
+
+// Outlook says when enough nodes will vote. It is zero if they do, or if it takes more than time.
+type Outlook struct {
+	In    time.Duration
+	Text  string // may be empty
+	IsNew bool   // the whole keyspace is, and Text says all that there is to say about the nodes that wait
+}
+
+// outlook is Voters.Outlook.
+func (e *explainer) outlook(refusals []error) Outlook {
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	var ends []clock.Mono
+	now, lacking, waits, fresh := e.rules.Clock.Mono(), e.rules.Need, 0, 0
+	for i := range e.table.nodes {
+		var refusal error
+		if refusals != nil {
+			refusal = refusals[i]
+		}
+		wait, _ := refusal.(reason.Wait)
+		excluded, _ := e.clocks.ExclusionLocked(i)
+		switch n := &e.table.nodes[i]; {
+		case n.state == waiting && !isOpenEnded(n.why):
+			if ends, waits = append(ends, max(n.until, excluded)), waits+1; n.isNew {
+				fresh++
+			}
+		case n.state == waiting, n.state == unfit:
+		case wait.Unseen:
+			ends = append(ends, now.Add(e.rules.wait))
+		case n.state == voting && now < excluded:
+			ends = append(ends, excluded)
+		case n.state == voting && refusal == nil:
+			lacking--
+		}
+	}
+	slices.Sort(ends)
+	if lacking <= 0 || len(ends) < lacking || ends[lacking-1] <= now {
+		return Outlook{}
+	}
+	o := Outlook{In: Readable(ends[lacking-1].Sub(now))}
+	switch {
+	case waits < lacking:
+	case fresh == len(ends) && lacking == e.rules.Need:
+		o.IsNew = true
+		o.Text = "new keyspace: first lock in " + o.In.String() + "; if the servers never had a lock, redlock init ends the wait, or in a test redlocktest.Init"
+	case waits == len(e.table.nodes):
+		o.Text = "all nodes restarted or failed over: first lock in " + o.In.String()
+	default:
+		o.Text = fmt.Sprintf("%d of %d nodes restarted, failed over or lost their data: next lock in %v", waits, len(e.table.nodes), o.In)
+	}
+	return o
+}
+
+// announce tells the operator if the pool begins with a wait.
+func (e *explainer) announce() {
+	o := e.outlook(nil)
+	if o.Text == "" {
+		return
+	}
+	e.rules.Pool.Report(Event{Kind: Advice, Why: reason.Text(o.Text)})
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	for i := range e.table.nodes {
+		e.table.nodes[i].announced = o.IsNew
+	}
+}
+
+// kindOfLoss returns how to report that node i has no vote.
+func (e *explainer) kindOfLoss(i int) Kind {
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	if n := &e.table.nodes[i]; n.announced && n.state == waiting && n.isNew && n.why == nil {
+		return VoteAwaited
+	}
+	return VoteLost
+}
+
+// Readable returns a remaining time as messages show it, rounded up.
+func Readable(d time.Duration) time.Duration {
+	const step = 10 * time.Millisecond
+	return max(step, (d + step - 1).Truncate(step))
+}

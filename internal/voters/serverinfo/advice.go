@@ -1,0 +1,74 @@
+package serverinfo
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// What an operator should change on a replicated server. Advice must be safe to follow as it stands: min-replicas-to-write stops all writes
+// of a master with too few replicas.
+
+const (
+	// lagSlack is for how much longer than min-replicas-max-lag a master may accept writes: it counts whole seconds, once a second.
+	lagSlack = 2 * time.Second
+	// MinFailover is the least failover time, F, that a setting of the servers can keep.
+	MinFailover = time.Second + lagSlack
+)
+
+// Advice returns what INFO shows to be missing for safe failovers.
+func (s Server) Advice(failover time.Duration) (advice []error) {
+	r := s.Replicas
+	switch {
+	case s.Fault != nil, !s.Replicated, failover == 0 && r.Connected <= 0, failover > 0 && s.Sharded:
+		return nil
+	case failover == 0:
+		return []error{reason.UnexpectedReplicas}
+	case r.Required && s.major < 7:
+		advice = append(advice, reason.Text("its scripts may ignore min-replicas-to-write, so an old master goes on granting locks to clients "+
+			"of earlier versions of this library: use Redis 7 or later"))
+	case r.Required:
+	case r.Connected == Unreadable, r.Connected > 0 && r.Garbled:
+		advice = append(advice, reason.Text("its INFO does not show the state of its replicas: if it has any, ask your provider for how long "+
+			"an old master can go on; WithFailover must be longer"))
+	case len(r.Online) == 0:
+		advice = append(advice, reason.Text("it was promoted or is being copied, and no replica is online: if it stays alone, change nothing, "+
+			"for min-replicas-to-write would stop all locks; make sure that no former master is still in use"))
+	default:
+		advice = append(advice, reason.Text("it has replicas, and nothing stops an old master that is cut off from them, which could let two "+
+			"owners in: "+r.remedy(failover)))
+	}
+	if r.Connected > 0 && s.Promoted == "" {
+		advice = append(advice, reason.Text("it has replicas, but its INFO shows no master_replid2, so a proxy may hide a failover, which could "+
+			"let two owners in: connect to the server itself, or make sure that a failover changes run_id and closes all connections"))
+	}
+	return advice
+}
+
+// remedy returns the settings that stop an old master within F, and what they cost.
+func (r Replicas) remedy(failover time.Duration) string {
+	const usualLag = 10 * time.Second
+	lag := max(time.Second, min(usualLag, failover-lagSlack))
+	text := fmt.Sprintf("set min-replicas-max-lag %d and min-replicas-to-write %d on the master and its replicas", lag/time.Second, r.advised())
+	if len(r.Online) == 1 {
+		text = "add a second replica, or else all writes stop whenever one of the two servers is away; then " + text
+	}
+	if failover < MinFailover {
+		text += fmt.Sprintf("; WithFailover must be at least %v", MinFailover)
+	}
+	return text
+}
+
+// AdviceOnConfig checks the values of the min-replicas settings, as far as config has them.
+func (r Replicas) AdviceOnConfig(config map[string]string, failover time.Duration) (advice []error) {
+	if n := parseCount(config["min-replicas-to-write"]); n != Unreadable && n < r.advised() {
+		advice = append(advice, reason.Format("it has %d replicas, but min-replicas-to-write is %d, so an old master that keeps so many of them "+
+			"goes on, which could let two owners in: %s", len(r.Online), n, r.remedy(failover)))
+	}
+	if lag := parseCount(config["min-replicas-max-lag"]); lag != Unreadable && float64(lag) > (failover-lagSlack).Seconds() {
+		advice = append(advice, reason.Format("min-replicas-max-lag is %d, so an old master may accept writes for longer than WithFailover(%v): %s",
+			lag, failover, r.remedy(failover)))
+	}
+	return advice
+}

@@ -1,0 +1,134 @@
+// Package serverinfo reads a server's reply to INFO: which run it is in, whether it is a kind of server that may vote, and what an operator
+// should change. It sends nothing and keeps no state.
+package serverinfo
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Server is what INFO says of a server.
+type Server struct {
+	Run        protocol.Run
+	Process    string // run_id, and for a slot its tag: two slots of one master are two nodes
+	Promoted   string // master_replid2, which changes with every promotion
+	NotMaster  bool   // so the node's name may lead to another server by now
+	Demoted    bool   // Fault says that it is not a master
+	Fault      error  // why it must not vote
+	Replicated bool   // it has replicas, was one, should have some, or does not say
+	Replicas   Replicas
+	Sharded    bool // it is one of several masters of a cluster. INFO does not tell, so the caller sets it
+	major      int  // of its Redis version; 0 if INFO does not say
+}
+
+// NoPromotion is the master_replid2 of a server that was never promoted.
+const NoPromotion = "0000000000000000000000000000000000000000"
+
+// Parse reads the fields of INFO that decide whether a server may vote.
+func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
+	f := scan(text)
+	process, promoted := strings.Clone(f.runID), strings.Clone(f.replID2) // or else they keep all of the text
+	s := Server{Process: process, Promoted: promoted, NotMaster: f.role != "master"}
+	if process != "" {
+		s.Run, s.Process = protocol.NewRun(process, promoted), process+slot.Tag
+	}
+	s.Replicas, s.major = parseReplicas(&f), majorVersion(f.version)
+	s.Replicated = s.Replicas.Connected != 0 || s.Replicas.Required || promoted != "" && promoted != NoPromotion
+	mode := cmp.Or(f.redisMode, f.serverMode) // the second is Valkey's
+
+	switch {
+	case f.isMiniredis():
+		s.Fault, s.NotMaster = Miniredis, false
+	case f.garnetVersion != "":
+		s.Fault = Garnet
+	case slot.InCluster() && unfitForSlot(process, s) != nil:
+		s.Fault = unfitForSlot(process, s)
+	case !s.Run.IsValid():
+		s.Fault = reason.Text("its INFO shows no run_id, so a restart could not be seen: use a Redis that has one. " + WithoutGuard)
+	case mode == "sentinel":
+		s.Fault = reason.Sentinel
+	case f.role == "":
+		s.Fault = reason.Text("its INFO shows no role, so it may be a replica: connect to the server itself, not to a proxy")
+	case s.NotMaster:
+		s.Demoted = true
+		s.Fault = reason.Text("it is a " + reason.Short(f.role) + ", not a master: give a name that leads to the master, and do not set ReplicaOnly")
+	case !slot.InCluster() && (f.clusterEnabled == "1" || mode == "cluster"):
+		s.Fault = reason.Text("it is a cluster node: name the cluster once, by a redis+cluster:// URL or a ClusterClient")
+	case !evictionAllowed:
+		s.Fault = mayEvict(f.maxMemory, f.evictionPolicy)
+	}
+	return s
+}
+
+// ParseReplication is Parse for a caller that only looks at the server's role, promotion and replicas.
+func ParseReplication(text string) Server { return Parse(text, protocol.Slot{}, true) }
+
+// WithoutGuard ends the message of a check that only the restart guard needs.
+const WithoutGuard = "WithBestEffort or WithRestartGuard(0) skips this check, but then a restart, a failover or an eviction can give a lock two owners"
+
+// Garnet applies under any options: even a release is only safe if its script is atomic. Garnet's --lua-transaction-mode is off by
+// default, and locks only the keys that a call declares, while our scripts derive those of queues and readers.
+const Garnet = reason.Text("it is Garnet, whose scripts are not atomic by default, so a lock could get two owners without any fault: " +
+	"use Redis or Valkey")
+
+// Miniredis is the fault of a miniredis that a test has not prepared. No wait would end it.
+const Miniredis = reason.Text("it looks like miniredis, whose INFO shows no run_id: call redlocktest.InitMiniredis in the test, " +
+	"and again after SetError or Restart; or use WithBestEffort")
+
+// SilentReplicas returns an error if the replicas have been silent for so long that one may have been promoted more than F ago. A short lag
+// proves nothing, see package replicalease.
+func (s Server) SilentReplicas(failover time.Duration) error {
+	if silence, ok := s.Replicas.silence(); ok && s.Replicas.Required && failover > 0 && silence > failover {
+		return reason.Format("its replicas have been silent for %v: one of them may have been promoted", silence)
+	}
+	return nil
+}
+
+// KeepRun returns s with the run of its marker, if only the promotion is missing. A master that has had no replica for repl-backlog-ttl (an
+// hour) forgets its last promotion, but the marker does not.
+func (s Server) KeepRun(m protocol.Marker) Server {
+	process, promoted := m.Run().Split()
+	if s.Promoted == NoPromotion && promoted != "" && s.Run == protocol.NewRun(process, NoPromotion) {
+		s.Run = m.Run()
+	}
+	return s
+}
+
+// minSlotVersion is the first Redis with SPUBLISH.
+const minSlotVersion = 7
+
+// unfitForSlot returns why a server cannot be a slot's master for us; nil if it can.
+func unfitForSlot(runID string, s Server) error {
+	switch {
+	case strings.Trim(runID, "0") == "", s.Promoted == "":
+		return reason.Text("its INFO shows no real run_id or no master_replid2, so it is a proxy that may hide failovers: " +
+			"serverless and proxied clusters are not supported")
+	case s.major < minSlotVersion:
+		return reason.Format("a cluster needs Redis %d or later, and it has version %d: upgrade it, or use standalone servers", minSlotVersion, s.major)
+	}
+	return nil
+}
+
+// mayEvict returns what to do with a server that would evict locks when its memory is full; nil if it would not.
+func mayEvict(maxmemory, policy string) error {
+	const do = "set noeviction, by CONFIG SET or in your provider's parameter group, or accept the risk with WithEvictionAllowed: " +
+		"an evicted lock can get a second owner"
+	switch {
+	case maxmemory == "0" || policy == "noeviction":
+		return nil
+	case policy == "":
+		return reason.Text("it does not say whether it evicts locks when its memory is full: if its maxmemory-policy is not noeviction, " + do)
+	}
+	return reason.Text("it would evict locks when its memory is full (maxmemory-policy " + reason.Short(policy) + "): " + do)
+}
+
+func majorVersion(version string) int {
+	major, _, _ := strings.Cut(version, ".")
+	n, _ := strconv.Atoi(major)
+	return n
+}

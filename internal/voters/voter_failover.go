@@ -1,0 +1,133 @@
+package voters
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters/replicalease"
+	"github.com/redlock/redlock/internal/voters/serverinfo"
+)
+
+// The steps by which a Voter notices that its server was replaced by a replica.
+
+// tooShort is not enough time for a master to become a replica, copy the new master's data and be promoted again.
+const tooShort = 5 * time.Millisecond
+
+// Proof returns a command to send after a batch. Its reply shows that the server is still in the run that we know. A master that was a
+// replica for a moment keeps its connections, and its clients do not notice. A grant is no proof: the promoted server grants, too. Proof
+// returns nil if the server has no replicas, or if the last proof is so fresh that nothing can have happened.
+func (v *Voter) Proof(now clock.Mono) redis.Cmder {
+	if !v.rules.mayFailOver(v.server) || now.Sub(v.provenAt) < tooShort/2 {
+		return nil
+	}
+	return redis.NewStringCmd(context.Background(), "info", "replication")
+}
+
+// NeedsProof returns whether a batch without a proof took so long that it needs one after all.
+func (v *Voter) NeedsProof(now clock.Mono) bool {
+	return v.rules.mayFailOver(v.server) && now.Sub(v.provenAt) >= tooShort
+}
+
+// Proven returns whether the votes of a batch count. asked is when the proof left; a nil proof means that none was needed.
+func (v *Voter) Proven(proof redis.Cmder, asked clock.Mono) bool {
+	if v.StaleMaster() != nil {
+		return false
+	}
+	if proof == nil {
+		return true
+	}
+	// A master that has had no replica for an hour forgets its promotion. That is no new one.
+	s := serverinfo.ParseReplication(proof.(*redis.StringCmd).Val())
+	s.Replicas.Required = s.Replicas.Required && !v.server.Sharded
+	if s.NotMaster || s.SilentReplicas(v.rules.Failover) != nil || s.Promoted != v.server.Promoted && s.Promoted != serverinfo.NoPromotion {
+		v.schedule.inspectSoon()
+		return false
+	}
+	v.provenAt = asked
+	return true
+}
+
+// DoubtServer says that the server refuses writes: its replica may have been promoted.
+func (v *Voter) DoubtServer() {
+	if v.fault == nil {
+		v.fault, v.redial = reason.Text("it takes no writes: its replica may have been promoted"), true
+		v.schedule.inspectSoon()
+	}
+}
+
+// StaleMaster returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
+func (v *Voter) StaleMaster() error {
+	if err := v.slot.fault(); err != nil || !v.rules.needsReplicaLease(v.server) {
+		return err
+	}
+	return v.replicas.Fault()
+}
+
+// keepReplicaLease renews the lease if that is due, and takes the vote of a master without one. It returns false if the connection broke.
+func (v *Voter) keepReplicaLease(c Conn) bool {
+	lease := &v.replicas
+	if !v.rules.needsReplicaLease(v.server) {
+		lease.Reset()
+		return true
+	}
+	due := v.fault == nil && lease.HasLapsed() || v.rules.Clock.Mono() >= lease.NextAt()
+	if due && (!lease.Renew(c) || !v.checkResyncs(c)) {
+		return false
+	}
+	v.reporter.advise(lease.Advice())
+	if fault := lease.Fault(); fault != nil && v.fault == nil && !lease.IsAwaited() {
+		v.fault, v.redial = fault, true
+		if lease.CountRedial() {
+			v.schedule.inspectSoon()
+		}
+	}
+	return true
+}
+
+// checkResyncs applies rule 2 of failback.go to the last heartbeat. It returns false if the connection broke.
+func (v *Voter) checkResyncs(c Conn) bool {
+	s := v.marker.standing()
+	if v.replicas.TakeFailback() && !s.needsNonce() {
+		v.reporter.advise(replicalease.Resynced)
+		v.gate.update(v.node, (*status).revoke)
+		v.chooseMarker()
+	}
+
+	// Store a harmless count, so that replicas which restart in turn do not add up. A new marker brings the count with it.
+	if v.replicas.Resyncs() == "" || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
+		return true
+	}
+	store := v.replicas.StoreResyncs()
+	return c.Exchange(store)
+}
+
+// withResyncs adds a count, if there is one, to the fields that are written with a marker.
+func withResyncs(fields map[string]string, count protocol.Resyncs) map[string]string {
+	if count == "" {
+		return fields
+	}
+	if fields == nil {
+		fields = map[string]string{}
+	}
+	fields[protocol.ResyncsField] = string(count)
+	return fields
+}
+
+// mayFailOver returns whether a replica could replace the server, and the pool has to notice that.
+func (r *rules) mayFailOver(s serverinfo.Server) bool { return r.Guard > 0 && s.Replicated }
+
+// needsReplicaLease returns whether a server counts only while its replicas follow. Without min-replicas-to-write it is meant to go on alone.
+func (r *rules) needsReplicaLease(s serverinfo.Server) bool {
+	return r.Guard > 0 && r.Failover > 0 && s.Replicas.Required && s.Fault == nil
+}
+
+// replicaTerm returns how long a replica lease lasts.
+func (r *rules) replicaTerm() time.Duration { return max(r.Failover, serverinfo.MinFailover) }
+
+func (r *rules) newReplicaLease(i int) replicalease.Lease {
+	return replicalease.New(replicalease.Config{Term: r.replicaTerm(), Timeout: r.Timeout, Clock: r.Clock, Keys: r.Keys, Slot: r.Slot(i)})
+}

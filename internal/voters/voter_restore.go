@@ -1,0 +1,212 @@
+package voters
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// The steps by which a Voter gets its node's vote back.
+
+// restore brings a node that has lost its vote one step nearer to it.
+func (v *Voter) restore(c Conn, s standing) {
+	now := v.rules.Clock.Mono()
+
+	// 1. The node, or the whole keyspace, may belong to other clients.
+	may := v.founding.permission(v.node)
+	if may.action == keepOut || may.action == takeOver {
+		v.schedule.inspectBy(now.Add(inspectOthers))
+		v.setState(unfit, may.why, 0)
+		if may.action == takeOver && now >= v.marker.writeAt {
+			v.reporter.advise(reason.Format("this pool takes it over from clients with other settings; find and stop them: %v", may.why))
+			v.writeNonce(c, may.note)
+		}
+		return
+	}
+
+	// 2. Say until when it waits. A wrong clock begins a wait anew, too: it may have expired the keys that the node bridges.
+	forgot := s.needsNonce() || v.table.isRevoked(v.node)
+	quarantine := v.marker.found.Note().Quarantine
+	over := v.waits.began(forMarker).Add(max(v.rules.wait, quarantine))
+	switch {
+	case may.action == awaitOthers && now < v.waits.firstSeen(forMarker).Add(v.rules.Timeout): // acquires wait that long for the answers, too
+		over = now
+		v.schedule.inspectBy(v.waits.firstSeen(forMarker).Add(v.rules.Timeout))
+	case forgot:
+		over = now.Add(v.rules.wait)
+	case s >= cleared:
+		over = now
+	}
+	isNew := s == unmarked || s == hasNonce && v.marker.found.Marker.IsNew()
+	v.gate.update(v.node, func(n *status) { n.isNew = isNew })
+	seatedAt, unseated := v.seat.seatedAt(&v.waits, s)
+	over = max(over, may.until, seatedAt)
+	v.setState(waiting, cmp.Or(may.why, unseated), over)
+
+	// 3. Take the next step.
+	switch {
+	case may.action == awaitOthers:
+		v.schedule.inspectBy(now.Add(inspectOthers))
+	case now < v.marker.writeAt: // another client wrote it a moment ago
+		v.schedule.inspectBy(v.marker.writeAt)
+	case s == legacy:
+		v.migrate(c)
+	case forgot:
+		v.writeNonce(c, protocol.Note{Quarantine: quarantine})
+	case now < over:
+		v.schedule.inspectBy(min(now.Add(inspectOthers), over))
+	case may.action == nonceOnly:
+		v.schedule.inspectBy(now.Add(inspectOthers))
+	case s == cleared && seatedAt == 0:
+		v.writeVote(c, nil)
+	case v.clocks.DoubtsOurClock(): // a guard cannot be measured by a clock in doubt
+		v.schedule.inspectBy(now.Add(inspectOthers))
+	default:
+		v.schedule.inspectBy(now.Add(v.rules.Timeout))
+		counters, byClock, ok := v.counters.collect(v.node, max(v.waits.firstSeen(forMarker), v.waits.firstSeen(forSeat)))
+		if ok && byClock && len(v.rules.Nodes) > 1 { // the only node has done so with its nonce
+			counters, ok = v.skipLost(c, counters)
+		}
+		if ok {
+			v.writeVote(c, counters)
+		}
+	}
+}
+
+// migrate replaces a redlock/1 marker, which shuts its clients out. Their least ACL rule has no GETRANGE, without which we could neither renew
+// nor release. Then they keep the node.
+func (v *Voter) migrate(c Conn) {
+	trial := redis.NewStringCmd(context.Background(), "getrange", v.stateKey+":probe", 0, 0)
+	switch {
+	case !c.Exchange(trial):
+	case redis.HasErrorPrefix(trial.Err(), "NOPERM"):
+		v.markUnfit("it is not migrated from "+protocol.LegacyFormat+" until its user has +getrange", trial.Err())
+	default:
+		v.reporter.advise(reason.Format("it is being migrated from %s, whose clients are refused from now on: it waits as after a restart", protocol.LegacyFormat))
+		v.writeNonce(c, protocol.Note{})
+	}
+}
+
+// writeNonce makes every client wait for guard + F from when the nonce is first seen.
+func (v *Voter) writeNonce(c Conn, n protocol.Note) {
+	var counters map[string]string
+	if len(v.rules.Nodes) == 1 {
+		var ok bool
+		if counters, ok = v.skipLost(c, nil); !ok {
+			return
+		}
+	}
+	nonce := v.rules.terms.Nonce(v.server.Run, v.marker.found.Marker).With(n)
+	if v.founding.guessesGuard() {
+		nonce.Guard = protocol.GuardTentative
+	}
+	v.replace(c, nonce, counters)
+}
+
+// writeVote gives the node its vote, after its fence counters are raised to the given ones.
+func (v *Voter) writeVote(c Conn, counters map[string]string) {
+	v.replace(c, protocol.State{Marker: v.rules.terms.Vote(v.server.Run)}, counters)
+}
+
+// replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
+func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
+	mark := protocol.Mark{Key: v.stateKey, From: v.marker.found, To: to, Counters: withResyncs(counters, v.replicas.Resyncs())}
+	if to.Marker.IsVote() {
+		var seated bool
+		if mark.Roster, seated = v.seat.writeWithVote(); !seated {
+			return
+		}
+	}
+	now, replaced, ok, err := v.mark(c, mark)
+	if !ok {
+		return
+	}
+	if err != nil {
+		v.markUnfit("its marker cannot be written", err)
+		return
+	}
+	if !replaced {
+		v.marker.backOff(v.rules.Clock.Mono())
+	}
+	v.setMarker(now)
+	v.decide(c)
+}
+
+// mark sends m, and returns its result. ok is false if the connection broke.
+func (v *Voter) mark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
+	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
+	cmds, asked := m.Commands(), v.rules.Now()
+	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
+	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {
+		first = append(first, lastUse)
+	}
+	if !c.Exchange(append(first, cmds...)...) { // together, or a SCRIPT FLUSH could come between
+		return now, false, false, nil
+	}
+	if now, replaced, err = m.Result(cmds); err != nil {
+		return now, false, true, cmp.Or(load.Err(), err)
+	}
+	if replaced && protocol.GuardUse(lastUse.Val()) == protocol.GuardOff {
+		v.reporter.advise(turnedGuardOn(m.Key))
+	}
+	v.seat.set(now, v.server, asked)
+	return now, replaced, true, nil
+}
+
+// markUnfit takes the vote of a server that refuses what its vote needs.
+func (v *Voter) markUnfit(what string, err error) {
+	v.fault, v.redial = reason.Text(what+": "+reason.ServerText(err.Error()).Error()), true // an old master refuses writes, too
+	v.schedule.inspectAt(v.rules.Clock.Mono().Add(inspectOthers))
+	v.setState(unfit, v.fault, 0)
+}
+
+// skipLost returns the counters for a node that may have lost the last fences, when too few others can tell them. known are those that the
+// others did tell. ok is that of readCounters.
+func (v *Voter) skipLost(c Conn, known map[string]string) (_ map[string]string, ok bool) {
+	own, micros, ok := v.readCounters(c)
+	if !ok {
+		return nil, false
+	}
+	if raise(own, known); !v.rules.skipAhead(own, micros) {
+		return known, true
+	}
+	v.reporter.advise(reasonCountersAhead)
+	return own, true
+}
+
+// readCounters returns the node's counters and its time in microseconds. It leaves out damaged ones and reports them. ok is false if the
+// server did not answer, or has another marker than we thought.
+func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
+	ctx := context.Background()
+	args := []any{"hmget", v.stateKey, protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
+	for _, stripe := range fence.StripeNames {
+		args = append(args, stripe)
+	}
+	now, all := redis.NewTimeCmd(ctx, "time"), redis.NewSliceCmd(ctx, args...)
+	seats, asked := protocol.ReadRoster(v.stateKey), v.rules.Now() // a node that returns needs the latest records, too
+	if !c.Exchange(seats, now, all) {
+		return nil, 0, false
+	}
+	v.HeardRoster(seats, asked)
+	fields := all.Val()
+	if err := cmp.Or(all.Err(), now.Err()); err != nil || len(fields) != 1+fence.Stripes {
+		if v.schedule.inspectAt(v.rules.Clock.Mono().Add(inspectOthers)); !v.explainer.votes(v.node) {
+			v.markUnfit("its fence counters cannot be read", cmp.Or(err, error(reason.Unexpected)))
+		}
+		return nil, 0, false
+	}
+	if there, _ := fields[0].(string); protocol.Marker(there) != v.marker.found.Marker {
+		v.schedule.inspectSoon()
+		return nil, 0, false
+	}
+	micros = uint64(max(0, now.Val().UnixMicro()))
+	counters, anyDamaged := parseCounters(fields[1:], micros)
+	if anyDamaged {
+		v.reporter.advise(v.rules.Damaged(v.node))
+	}
+	return counters, micros, true
+}
