@@ -143,7 +143,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 	case op.MayCreate() && e.outdated:
 		return protocol.Failed(cmp.Or(v.voters.Unfit(v.index), error(reasonOutdated)))
 	case op.MayCreate() && !e.master:
-		return protocol.Failed(cmp.Or(v.voter.NoMandate(), error(reasonMoved)))
+		return protocol.Failed(cmp.Or(v.voter.StaleMaster(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
 	case op.MayCreate() && !e.seated && !a.Revoked: // its marker votes, so it may serve other clients, and cannot bridge
@@ -155,7 +155,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 // refusesQueues takes an answer in which the server refused a command for waiters. If that is to be believed, it tells the operator and
 // returns true.
 func (v *verifier) refusesQueues() bool {
-	if v.isSlot && !v.refusals.add(v.voters.Clock.Mono(), v.voter.NoMandate() != nil) {
+	if v.isSlot && !v.refusals.add(v.voters.Clock.Mono(), v.voter.StaleMaster() != nil) {
 		return false
 	}
 	v.events.NoMessages(v.voters.Nodes[v.index], reasonNoQueues)

@@ -1,8 +1,5 @@
 package voters
 
-// NoMandate is StaleMaster.
-func (v *Voter) NoMandate() error { return v.StaleMaster() }
-
 // Lapse is Abstention.
 func (v *Voter) Lapse() Abstention { return v.Abstention() }
 
