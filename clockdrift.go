@@ -3,10 +3,10 @@ package redlock
 import (
 	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
 )
 
 // The validity of a lock:
@@ -19,15 +19,90 @@ import (
 // start is read on our clock before any node starts counting. So every node forgets the key later than start + TTL of its own clock. The
 // allowance covers clocks that differ in rate, see WithDrift. A renewal that a majority confirms moves start to when it left. WithMaxHold
 // ends a lock earlier.
+//
+// This file turns options into such terms. internal/lease subtracts the elapsed time.
 
 // validity returns how long after its start a lock with this TTL proves ownership. Zero or less means never.
 func validity(d clock.Drift, ttl time.Duration) time.Duration {
 	return ttl - d.Allowance(ttl)
 }
 
-// remaining returns how much of a validity is left at now. Zero or less means nothing.
-func remaining(validity time.Duration, start, now clock.Instant) time.Duration {
-	return validity - clock.Elapsed(start, now)
+// terms returns for how long a lock with these options lasts.
+func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
+	t := lease.Terms{TTL: wholeMillis(cmp.Or(l.ttl, defaultTTL)), MaxHold: l.maxHold}
+	if l.lease > 0 {
+		t = leaseTerms(l.lease, min(t.TTL, o.guard), o.guard, o.drift)
+	}
+	if o.guard > 0 && t.TTL > o.guard {
+		return t, usageError("a TTL of %v is more than the restart guard of %v: a node that forgot such a lock would vote again "+
+			"while it is held. A shorter TTL does, for a lock is renewed while it is held; or set WithRestartGuard(%v), which all clients of the "+
+			"keyspace must change together", t.TTL, o.guard, t.TTL)
+	}
+	if t.Validity = validity(o.drift, t.TTL); t.Validity < time.Millisecond {
+		return t, usageError("a TTL of %v leaves nothing after the drift allowance of %v; the smallest that works is %v",
+			t.TTL, o.drift.Allowance(t.TTL), smallestTTL(o.drift))
+	}
+	return t, nil
+}
+
+// leaseTerms returns the terms of WithLease(d).
+func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.Terms {
+	t := lease.Terms{TTL: wholeMillis(d), Fixed: true, ConfirmedFor: confirmedFor}
+	if guard > 0 && d > guard {
+		t.TTL, t.Fixed, t.LongLease = confirmedFor, false, d
+	}
+	t.Validity = validity(drift, t.TTL)
+	return t
+}
+
+// resizedTerms returns the terms of ExtendFor(d) for a lock with this grace, of whose minimum hold so much is left.
+func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time.Duration, drift clock.Drift) (lease.Terms, error) {
+	t := leaseTerms(d, present.ConfirmedFor, guard, drift)
+	if !t.Fixed && t.TTL < present.TTL { // asking for more must not cost validity
+		t.TTL, t.Validity = present.TTL, present.Validity
+	}
+	switch lasts := cmp.Or(t.LongLease, t.Validity); {
+	case !present.IsLease():
+		return t, usageError("ExtendFor(%v): this lock has no lease, and is renewed while it is held; to choose its end, take it with WithLease", d)
+	case lasts < time.Millisecond:
+		return t, usageError("ExtendFor(%v) leaves nothing after the drift allowance; the smallest that works is %v", d, smallestTTL(drift))
+	case lasts <= grace:
+		return t, usageError("ExtendFor(%v) leaves no time to work before WithGrace(%v) begins: choose a longer lease", d, grace)
+	case lasts < hold:
+		return t, usageError("ExtendFor(%v) would end the lease within WithMinHold, of which %v are left: choose a longer lease", d, hold.Round(time.Millisecond))
+	case !t.Fixed && grace > longestGrace(t.TTL, t.Validity):
+		return t, usageError("ExtendFor(%v) is above the restart guard, where a lease is trusted for %v at a time. WithGrace(%v) is too long for that: "+
+			"extend by at most %v, or take the lock with a shorter grace", d, t.TTL, grace, guard)
+	}
+	return t, nil
+}
+
+// leaderGrace is the longest default grace of Lead.
+const leaderGrace = 5 * time.Second
+
+// graceFor returns the grace of a lock with these terms, or an error if it would leave no time to work.
+func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
+	limit, most := cmp.Or(t.MaxHold, t.LongLease, clock.Forever), longestGrace(t.TTL, t.Validity)
+	if t.Fixed {
+		limit, most = t.Validity, clock.Forever
+	}
+	switch grace := o.grace.d; {
+	case !o.grace.set && o.leads && !t.IsLease():
+		return min(t.TTL/3, limit/3, leaderGrace, most), nil
+	case grace >= limit:
+		return 0, usageError("WithGrace(%v) leaves no time to work, for WithLease or WithMaxHold ends the lock after %v: shorten the grace, or raise "+
+			"that limit", grace, limit)
+	case grace > most:
+		return 0, usageError("WithGrace(%v) is too long for a TTL of %v, because the work would be stopped before the lock is renewed: set at most %v, "+
+			"or raise WithTTL, which WithRestartGuard limits", grace, t.TTL, most)
+	}
+	return o.grace.d, nil
+}
+
+// longestGrace returns the most that WithGrace may be for a lock that is renewed after a third of its TTL. That renewal must have time to succeed
+// before the grace begins, also if the drift allowance is large.
+func longestGrace(ttl, validity time.Duration) time.Duration {
+	return max(0, min(ttl/2, (validity-ttl/3)/5*4))
 }
 
 // smallestTTL returns the shortest TTL, in whole milliseconds, whose validity is at least a millisecond.
@@ -40,89 +115,7 @@ func smallestTTL(d clock.Drift) time.Duration {
 	return ttl
 }
 
-// longestGrace returns the most that WithGrace may be for a lock that is renewed after a third of its TTL. That renewal must have time to succeed
-// before the grace begins, also if the drift allowance is large.
-func longestGrace(ttl, validity time.Duration) time.Duration {
-	return max(0, min(ttl/2, (validity-ttl/3)/5*4))
-}
-
-// millis returns d in milliseconds as the nodes count them, rounded up. A key may live longer than we think, but never shorter.
-func millis(d time.Duration) int64 {
-	ms := d / time.Millisecond
-	if d%time.Millisecond > 0 {
-		ms++
-	}
-	return int64(ms)
-}
-
 // wholeMillis returns d as the nodes will count it.
 func wholeMillis(d time.Duration) time.Duration {
-	return time.Duration(millis(d)) * time.Millisecond
-}
-
-// span is a length of time from an instant. Like a key's expiry, it runs on while this machine is suspended.
-type span struct {
-	from   clock.Instant
-	length time.Duration
-}
-
-func (s span) isSet() bool { return s.length > 0 }
-
-// left returns zero or less if the span is over, or not set.
-func (s span) left(now clock.Instant) time.Duration {
-	if !s.isSet() {
-		return 0
-	}
-	return remaining(s.length, s.from, now)
-}
-
-// remaining returns for how long the lease lasts without another renewal. Zero or less means that it is over.
-func (l *lease) remaining(now clock.Instant) time.Duration {
-	if l.hold() != holdNotBegun {
-		return l.term().left(now)
-	}
-	return l.proven(now)
-}
-
-// proven returns for how long the lease still proves ownership.
-func (l *lease) proven(now clock.Instant) time.Duration {
-	left := remaining(l.validity, l.confirmedAt, now)
-	if l.term().isSet() {
-		left = min(left, l.term().left(now))
-	}
-	if l.maxHold > 0 {
-		left = min(left, remaining(l.maxHold, l.began, now))
-	}
-	return left
-}
-
-// moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
-// The deadline moves only forward, and not at all once it has passed. now is called only if there is something to move.
-func (l *lease) moveDeadline(majority int, now func() clock.Instant) {
-	var buf [16]clock.Instant
-	confirmed := buf[:0]
-	for _, s := range l.grants {
-		if s.keys == keysConfirmed {
-			confirmed = append(confirmed, s.confirmedAt)
-		}
-	}
-	if len(confirmed) < majority {
-		return
-	}
-	slices.SortFunc(confirmed, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
-	if at := confirmed[majority-1]; at.Mono > l.confirmedAt.Mono && l.remaining(now()) > 0 {
-		l.confirmedAt = at
-	}
-}
-
-// expiryError returns why a lock is lost at its deadline, which may be ahead. a.mu must be held.
-func (a *acquisition) expiryError(now clock.Instant, c clock.Clock) *LostError {
-	byMaxHold := a.maxHold > 0 && remaining(a.maxHold, a.began, now) <= remaining(a.validity, a.confirmedAt, now)
-	switch {
-	case byMaxHold:
-		return a.lostError(LossMaxHold, nil, c)
-	case a.fixed, a.term().isSet() && a.term().left(now) <= max(0, a.remaining(now)):
-		return a.lostError(LossLease, nil, c)
-	}
-	return a.lostError(LossSilence, a.notRenewedBy(), c)
+	return time.Duration(lease.Millis(d)) * time.Millisecond
 }

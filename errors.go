@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/token"
 )
@@ -92,16 +94,9 @@ type QuorumError struct {
 	cause   error // what else the error matches; nil if nothing
 	ctxErr  error // the caller's ctx error, nil while that ctx was alive
 	note    string
-	at      time.Time     // when the nodes had answered
-	expiry  time.Duration // held: when enough keys in the way will have run out; 0 if unknown
-	key     int           // held: one of those in the way
-
-	outvoted bool // too few nodes denied the acquire to refuse it, but it would have a quorum with them
-	unfenced bool // a minority failed while the fence was raised; the others could carry another one
-
-	isNew bool // the note says that the keyspace is, so the text leaves out the nodes that wait
-
-	spent, contested bool // of Adopt, see judgeAdoption
+	at      time.Time      // when the nodes had answered
+	isNew   bool           // the note says that the keyspace is, so the text leaves out the nodes that wait
+	round   *lease.Failure // nil if no round speaks for the call
 }
 
 // Error names the resources, who holds them, how many nodes granted, and each node's reason if it differs.
@@ -117,7 +112,7 @@ func (e *QuorumError) Error() string {
 		if len(e.Resources) > 1 {
 			said = (*denial)(e.Holder).Error()
 		}
-		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *NodeError) bool { return n.Err == reasonPending || e.Holder.sameAs(n) })
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *NodeError) bool { return n.Err == lease.ReasonPending || e.Holder.sameAs(n) })
 	}
 	b.WriteString(said)
 	did := "granted"
@@ -142,7 +137,7 @@ func (e *QuorumError) unexplained() []*NodeError {
 	if !e.isNew {
 		return e.Nodes
 	}
-	return slices.DeleteFunc(slices.Clone(e.Nodes), func(n *NodeError) bool { return n.Err == reasonPending || errors.As(n.Err, new(reason.Wait)) })
+	return slices.DeleteFunc(slices.Clone(e.Nodes), func(n *NodeError) bool { return n.Err == lease.ReasonPending || errors.As(n.Err, new(reason.Wait)) })
 }
 
 // Unwrap returns the verdict, the ctx's error if there is one, and the nodes' errors.
@@ -157,8 +152,13 @@ func (e *QuorumError) Unwrap() []error {
 	return withNodes(errs, e.Nodes)
 }
 
+// found returns what the round has found; nothing if there was none.
+func (e *QuorumError) found() *lease.Failure { return cmp.Or(e.round, &noRound) }
+
+var noRound lease.Failure
+
 // isTaken returns whether an acquire has failed for others' keys, and not for too few answers alone.
-func (e *QuorumError) isTaken() bool { return e.verdict == ErrHeld || e.outvoted }
+func (e *QuorumError) isTaken() bool { return e.verdict == ErrHeld || e.found().Outvoted }
 
 // withContext returns a copy of e that also unwraps to the error of a ctx. The caller may sort its slices.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
@@ -230,13 +230,6 @@ func withNodes(errs []error, nodes []*NodeError) []error {
 	}
 	return errs
 }
-
-// The reasons that need no detail.
-const (
-	reasonPending = reason.Text("had not answered when the round was decided")
-	reasonQueued  = reason.Text("not asked yet: other requests of this process were before it")
-	reasonMore    = reason.Text("answered a higher fence than the lock's; it does not carry that")
-)
 
 // Holder is who holds a resource, as its keys say.
 type Holder struct {

@@ -2,20 +2,21 @@ package redlock
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"slices"
-	"strings"
+	"math/rand/v2"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/handoff"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/token"
 )
+
+var errOnceAndHandoff = usageError("a lock with WithOnce cannot be handed over or adopted, for a handoff ends its hold: use WithMinHold in the " +
+	"process that adopts it")
+
+var errUnguardedHandoff = usageError("with WithBestEffort or WithRestartGuard(0) a lock cannot be handed over: a restarted node could give it to two processes")
 
 // Handoff passes the lock on to another process. It returns a string. Send it to the other process, which takes the lock with Pool.Adopt.
 // Meanwhile nobody else gets the lock. The string works once, for limit at most, and no longer than WithLease or WithMaxHold allow. Whoever has
@@ -38,21 +39,21 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	if l.isZero() {
 		return "", errZeroLock
 	}
-	q, a := l.q, l.acq
+	q, a := l.q, l.lease()
 	switch {
 	case ctx == nil:
 		return "", errNilContext
 	case limit <= 0 || limit > longest:
 		return "", usageError("Handoff(%v): say for how long the other process may take the lock, at most a year", limit)
-	case a.kind == shared:
+	case a.Kind == lease.Shared:
 		return "", usageError("a read lock cannot be handed over: the other process can read by itself")
-	case a.once:
+	case a.Once:
 		return "", errOnceAndHandoff
 	case q.voters.Guard == 0:
 		return "", errUnguardedHandoff
 	}
-	q.inUse.add()
-	defer q.inUse.done()
+	q.life.InUse.Add()
+	defer q.life.InUse.Done()
 	if err := l.Err(); err != nil {
 		return "", err
 	}
@@ -66,85 +67,65 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	// 2. End the handle. That may end ctx, too, which is no reason to give up.
 	ctx, cancel := outlive(ctx, ErrHandedOver)
 	defer cancel()
-	a.mu.Lock()
-	if l.err != nil || a.users.next != nil {
-		defer a.mu.Unlock()
-		if l.err == nil {
-			return "", usageError("the lock has other handles, see WithNested: it cannot be handed over while they are in use")
-		}
-		return "", l.err
+	transit, err := l.handle.HandOff(limit, ErrHandedOver)
+	if err == lease.ErrShared {
+		return "", usageError("the lock has other handles, see WithNested: it cannot be handed over while they are in use")
+	} else if err != nil {
+		return "", err
 	}
-	now := q.clock.Now()
-	limit = a.capToLife(limit, now)
-	ev := q.newEvent(evReleased, a)
-	a.end(ErrHandedOver)
-	a.mu.Unlock()
+	released := q.report.event(evReleased, a)
 
-	// 3. Give the keys a new token: requests that are still under way, with the old one, can do nothing to it. It lasts for a TTL,
-	// also after a long lease: a key that old data brings back must expire before its node votes, or the string would work twice.
-	t := a.settings()
-	t.kind, t.fixed, t.longLease, t.maxHold, t.minHold = inTransit, false, 0, 0, 0
-	kept, err := q.acquire(ctx, &request{settings: &t, names: a.names, predecessor: a.token, keep: span{now, limit}})
+	// 3. Give the keys a new token.
+	kept, err := q.acquire(ctx, &transit)
 	q.startRelease(a, nil)
-	if lost := l.lostInHandoff(err); lost != nil {
+	if lost := l.handle.LostInHandoff(refusalOf(err)); lost != nil {
+		q.report.lost(a, lease.Ending{Err: lost})
 		if err == nil {
-			kept.mu.Lock()
-			kept.end(lost)
-			kept.mu.Unlock()
-			q.startRelease(kept, nil)
+			q.carryOut(kept, kept.End(lost))
 		}
 		return "", lost
 	}
-	q.reportReleased(ev)
+	q.report.released(released)
 	if err != nil {
 		return "", notHandedOver(err)
 	}
 
 	// 4. Keep them for the other process.
-	q.watchdog.add(kept)
-	return handedOver{kept.token, kept.names, kept.permits}.write(q.voters.Keys), nil
+	q.watch(kept)
+	return handoff.Lock{Token: kept.Token, Resources: a.Resources(), Permit: l.Permit(), Permits: a.Permits}.Encode(q.voters.Keys), nil
 }
 
 // confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.
 // Such a round ends with the first node that lacked it, so the others may need one more. A lease is not prolonged.
-func (q *quorum) confirmEverywhere(ctx context.Context, a *acquisition) {
-	for i := range 1 + len(q.nodes) - q.majority {
-		a.mu.Lock()
-		full := a.holding(q.clock.Now(), q.voters.Votes) == len(a.grants)
-		a.mu.Unlock()
-		if !q.checkDeadline(a) || i > 0 && full {
-			return
-		}
-		r := q.newRenewalWithinLease(a)
-		if r.done = make(chan struct{}); i > 0 {
-			r.tally.need = len(q.nodes)
-		}
-		r.ask(nil)
-		if r.gaveUp = r.await(ctx, q.closing); i == 0 {
-			_, _ = q.finishRenewal(r)
-		}
+func (q *quorum) confirmEverywhere(ctx context.Context, a *lease.Lease) {
+	if !q.checkDeadline(a) {
+		return
 	}
-	q.checkDeadline(a)
+	_ = q.awaitRenewal(ctx, q.ask(a.Renewal(lease.ToConfirm)), q.life.Closing())
+	n := len(q.nodes.All)
+	for spare := n - lease.Majority(n); q.checkDeadline(a) && spare > 0 && a.Status().Holding < n; spare-- {
+		_ = q.ask(a.Renewal(lease.ToSpread)).await(ctx, q.life.Closing())
+	}
 }
+
+// healTimeouts is how many node timeouts a node is given for its fence counters and its vote, once its wait is over.
+const healTimeouts = 4
 
 // outwaitRestarts waits until a majority votes, if that is only a matter of time and the lock lasts so long. It returns whether it has
 // waited. A further restart does not prolong the wait.
 func (l *Lock) outwaitRestarts(ctx context.Context) bool {
-	q, a := l.q, l.acq
-	wait := q.majorityVotesIn()
+	q := l.q
+	wait := q.nodes.MajorityVotesIn()
 	if wait == 0 || wait == clock.Forever {
 		return false
 	}
 	wait += healTimeouts * q.timeout
-	a.mu.Lock()
-	lasts := a.capToLife(wait, q.clock.Now()) == wait
-	a.mu.Unlock()
-	if !lasts {
+	if l.handle.LifeLeft() < wait {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for ctx.Err() == nil && q.majorityVotesIn() > 0 {
+	for ctx.Err() == nil && q.nodes.MajorityVotesIn() > 0 {
 		select {
 		case <-time.After(min(q.timeout, lastReadyPause)):
 		case <-ctx.Done():
@@ -154,65 +135,6 @@ func (l *Lock) outwaitRestarts(ctx context.Context) bool {
 	}
 	return true
 }
-
-// healTimeouts is how many node timeouts a node is given for its fence counters and its vote, once its wait is over.
-const healTimeouts = 4
-
-// majorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
-func (q *quorum) majorityVotesIn() time.Duration {
-	waits := make([]time.Duration, len(q.nodes))
-	for i := range waits {
-		if waits[i] = q.voters.VotesIn(i); waits[i] == 0 && !q.voters.Votes(i) {
-			waits[i] = clock.Forever
-		}
-	}
-	slices.Sort(waits)
-	return waits[q.majority-1]
-}
-
-// capToLife cuts a limit to what WithLease and WithMaxHold leave of the lock. a.mu must be held.
-func (a *acquisition) capToLife(limit time.Duration, now clock.Instant) time.Duration {
-	if a.fixed {
-		limit = min(limit, a.remaining(now))
-	}
-	if a.longLease > 0 {
-		limit = min(limit, a.term().left(now))
-	}
-	if a.maxHold > 0 {
-		limit = min(limit, a.maxHold-clock.Elapsed(a.began, now))
-	}
-	return limit
-}
-
-// limitExpiry lets the keys of a handoff expire at its limit, so that the limit holds without us.
-func (r *round) limitExpiry() {
-	r.Millis = max(1, min(r.Millis, millis(r.acq.keep().left(r.q.clock.Now()))))
-}
-
-// lostInHandoff reports a loss that has shown since the handle ended: too many nodes no longer had the token that Handoff wanted to replace,
-// or say so in late answers to a renewal. err is that of the replacement. It returns nil if there is no loss.
-func (l *Lock) lostInHandoff(err error) *LostError {
-	a := l.acq
-	a.mu.Lock()
-	lost := a.seenLoss
-	if denied, ok := err.(*QuorumError); ok && errors.Is(err, ErrHeld) {
-		why := LossTaken
-		if denied.Holder != nil && denied.Holder.Revoked {
-			why = LossRevoked
-		}
-		lost = a.lostError(why, denied.Nodes, l.q.clock)
-	}
-	if lost != nil {
-		l.loss = lost
-	}
-	a.mu.Unlock()
-	if lost != nil {
-		l.q.reportLost(a, lost)
-	}
-	return lost
-}
-
-var errUnguardedHandoff = usageError("with WithBestEffort or WithRestartGuard(0) a lock cannot be handed over: a restarted node could give it to two processes")
 
 // outlive returns a ctx that ends when the given one does, unless that ends for this reason.
 func outlive(ctx context.Context, reason error) (context.Context, context.CancelFunc) {
@@ -229,6 +151,18 @@ func outlive(ctx context.Context, reason error) (context.Context, context.Cancel
 	return longer, func() { stop(); cancel() }
 }
 
+// refusalOf returns the round of a handoff if too many nodes no longer had the token that it wanted to replace, and why; otherwise nil.
+func refusalOf(err error) (refused *lease.Failure, why lease.Reason) {
+	switch denied, ok := err.(*QuorumError); {
+	case !ok || denied.verdict != ErrHeld:
+		return nil, why
+	case denied.Holder != nil && denied.Holder.Revoked:
+		return denied.round, lease.Revoked
+	default:
+		return denied.round, lease.Taken
+	}
+}
+
 // notHandedOver returns the error of a Handoff that failed. It must not say that the work was not begun.
 func notHandedOver(err error) error {
 	if failed, ok := err.(*QuorumError); ok {
@@ -238,57 +172,88 @@ func notHandedOver(err error) error {
 	return usageError("not handed over, and released: the pool is closed")
 }
 
-// handedOver is what a string from Handoff says. That has the keyspace, the token and the resources, with a checksum in front.
-type handedOver struct {
-	token string
-	names
-	permits int
-}
+// adoptTimeouts is for how many node timeouts Adopt asks again while other processes adopt the same string.
+const adoptTimeouts = 10
 
-// handedPermit follows the name of a semaphore. Older clients take it for a reserved name, and refuse the string.
-const handedPermit = protocol.Reserved + protocol.PermitPart + "%d/%d"
-
-func (h handedOver) write(keyspace protocol.Keyspace) string {
-	texts := append([]string{h.token}, h.resources()...)
-	if h.permits > 0 {
-		texts = append(texts, fmt.Sprintf(handedPermit, h.permit(keyspace), h.permits))
+// Adopt takes the lock that another process has passed on with Lock.Handoff. Its fence is higher than that of the other process. The options of
+// the other process do not go along: give your own. A permit stays the same permit, with or without WithPermits.
+// Both pools need the same nodes and WithKeyPrefix.
+//
+// A string works once. If several processes adopt it, one gets the lock. The others get ErrHandoffSpent, and so does a call that comes too late,
+// or for a message that comes twice. That is final. ErrHeld means that another process has begun to adopt it, and may still fail: after that,
+// and after ErrNoQuorum, call Adopt again. After any other error, that is no use: the string may be damaged, or from a pool with another
+// key prefix.
+func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_ *Lock, err error) {
+	if ctx == nil {
+		return nil, errNilContext
 	}
-	body := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE([]byte(keyspace.State())))
-	for _, text := range texts {
-		body = append(binary.AppendUvarint(body, uint64(len(text))), text...)
+	q := p.quorum
+	t, _, err := p.opts.settings(opts)
+	if err != nil {
+		return nil, err
 	}
-	return base64.RawURLEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body)), body...))
-}
-
-func readHandoff(keyspace protocol.Keyspace, handoff string) (h handedOver, err error) {
-	damaged := usageError("this is no string from Handoff, or it was damaged on the way: it has %d bytes", len(handoff))
-	all, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(handoff))
-	if err != nil || len(all) < 8 || binary.BigEndian.Uint32(all) != crc32.ChecksumIEEE(all[4:]) {
-		return h, damaged
+	if t.Once {
+		return nil, errOnceAndHandoff
 	}
-	if binary.BigEndian.Uint32(all[4:]) != crc32.ChecksumIEEE([]byte(keyspace.State())) {
-		return h, usageError("the string from Handoff is of a pool with another WithKeyPrefix")
+	if q.voters.Guard == 0 {
+		return nil, errUnguardedHandoff
 	}
-	var texts []string
-	for rest := all[8:]; len(rest) > 0; {
-		size, n := binary.Uvarint(rest)
-		if n <= 0 || size > uint64(len(rest)-n) {
-			return h, damaged
+	from, names, err := readHandoff(q.voters.Keys, handoff)
+	if err != nil {
+		return nil, err
+	}
+	if !q.life.BeginCall() {
+		return nil, ErrClosed
+	}
+	defer q.life.EndCall()
+	t.Permits = from.Permits
+	req := p.newRequest(t, names)
+	req.Predecessor = from.Token
+	defer func() { q.report.gaveUp(ctx, &req, err) }()
+	for {
+		began := q.clock.Mono()
+		a, err := q.acquire(ctx, &req.Request)
+		if err == nil {
+			q.nodes.ReleaseToken(from.Token, req.Keys()) // closes our try, and frees the nodes that have not granted
+			l := p.newHandle(ctx, a, &req)
+			if t.LongLease > 0 && l.discardIfLost() {
+				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)
+			}
+			return l, nil
 		}
-		texts = append(texts, string(rest[n:n+int(size)]))
-		rest = rest[n+int(size):]
+		q.report.denied(err, &req)
+		failed, ok := err.(*QuorumError)
+		now := q.clock.Mono()
+		enough := now.Sub(req.since) > adoptTimeouts*q.timeout
+		switch {
+		case ok && failed.found().Spent && (!failed.found().Contested || enough):
+			return nil, fmt.Errorf("%w: %w", ErrHandoffSpent, errors.New(err.Error())) // not ErrHeld: to wait is no use
+		case !ok || !failed.found().Contested && !failed.found().Unfenced || ctx.Err() != nil || enough:
+			return nil, err
+		}
+		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses. So
+		// does a call whose fence could not be raised.
+		select {
+		case <-time.After(rand.N((time.Millisecond + max(0, now.Sub(began))) << min(req.attempt, 5))):
+		case <-ctx.Done():
+		case <-q.life.Stopping():
+		}
+		req.attempt++
 	}
-	if len(texts) < 2 {
-		return h, damaged
+}
+
+// readHandoff returns what a string from Handoff says, and the names of that lock.
+func readHandoff(keyspace protocol.Keyspace, encoded string) (handoff.Lock, lease.Names, error) {
+	from, err := handoff.Decode(keyspace, encoded)
+	if err != nil {
+		return from, nil, usageError("%v", err)
 	}
-	if _, ok := token.Read(texts[0]); !ok {
-		return h, damaged
+	switch resources, err := checkResources(from.Resources); {
+	case err != nil:
+		return from, nil, err
+	case from.Permits > 0:
+		return from, permitNames(resources[0], from.Permit, keyspace), nil
+	default:
+		return from, lease.NewNames(resources, keyspace), nil
 	}
-	var i, n int
-	if _, err := fmt.Sscanf(texts[len(texts)-1], handedPermit, &i, &n); err == nil && len(texts) == 3 && 0 <= i && i < n && n <= permit.Most {
-		_, err = checkResources(texts[1:2])
-		return handedOver{texts[0], permitNames(texts[1], i, keyspace), n}, err
-	}
-	resources, err := checkResources(texts[1:])
-	return handedOver{token: texts[0], names: newNames(resources, keyspace)}, err
 }

@@ -1,14 +1,137 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/nodeset"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/readiness"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/survey"
 	"github.com/redlock/redlock/internal/voters"
 )
+
+// The pause between the attempts of Ready doubles from the first to the last.
+const (
+	firstReadyPause = 5 * time.Millisecond
+	lastReadyPause  = 250 * time.Millisecond
+)
+
+const reasonUnanswered = reason.Text("no answer yet")
+
+// Ready waits until the pool can take locks: a quorum of the nodes votes. Like Lock, it connects the pool, and takes new or restarted
+// nodes through their restart guard. Call it at startup, or from a readiness probe.
+//
+// Ready relies on no earlier answer. It asks each node for a reserved key that expires after a millisecond, which costs one round trip. So
+// a node that is full, read-only or lacks an ACL permission for that does not count. No observer or counter of locks sees these requests.
+//
+// If ctx ends first, the error matches ErrNoQuorum and ctx's error. It says what each node waits for and how long, and wraps a
+// *QuorumError. Ready gives up by itself with ErrSettings, as no wait would help, and with ErrClosed once Shutdown or Close was called.
+func (p *Pool) Ready(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	if !p.quorum.life.BeginCall() {
+		return ErrClosed
+	}
+	defer p.quorum.life.EndCall()
+	q, probe := p.quorum, readiness.From(ctx)
+	if probe != nil && len(q.nodes.All) == 1 {
+		q.voters.IgnoreStamps() // no second clock would show a step of the server's
+	}
+	return q.awaitVotes(ctx, probe)
+}
+
+// awaitVotes asks until one attempt succeeds. probe may be nil.
+func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
+	var last *QuorumError
+	for pause := firstReadyPause; ; pause = min(2*pause, lastReadyPause) {
+		connecting, cancel := context.WithTimeout(ctx, q.timeout) // a node that hangs must not hide what the others say
+		q.nodes.Connect(connecting)
+		cancel()
+		settled := q.voters.Settled() // first, or the answers could miss a vote that is just being given
+		failed := q.checkVotes(ctx, probe)
+		switch {
+		case failed == nil:
+			return nil
+		case ctx.Err() != nil:
+			return notReadyError{cmp.Or(last, failed).withContext(ctx.Err())} // an attempt that was cut short knows less
+		case settled && failed.cause == ErrSettings, failed.isOnMiniredis(), probe != nil && !probe.Retry(notReadyError{failed}, settled):
+			return notReadyError{failed}
+		}
+		last = failed
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return notReadyError{last.withContext(ctx.Err())}
+		case <-q.life.Stopping():
+			return ErrClosed
+		}
+	}
+}
+
+// checkVotes asks all nodes once. It returns nil if a quorum votes, or else the probe's nodes, and the pool may take new locks.
+func (q *quorum) checkVotes(ctx context.Context, probe *readiness.Probe) *QuorumError {
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: []string{protocol.Reserved + protocol.ReadyField}, Need: q.need, verdict: ErrNoQuorum}
+	enough := q.need
+	if probe != nil { // only the other nodes can show that a stale name has led to one of their servers
+		e.Need, enough = len(probe.Nodes), len(q.nodes.All)
+	}
+	refusals := make([]error, len(q.nodes.All))
+	for i, answer := range q.nodes.TestVotes(ctx, enough) {
+		var why error
+		switch {
+		case probe != nil && !slices.Contains(probe.Nodes, i):
+			continue
+		case !nodeset.IsVote(answer):
+			why = cmp.Or[error](answer.Why, q.voters.Why(i), reasonUnanswered)
+		case probe != nil:
+			why = q.nodes.All[i].Namesake()
+		}
+		if refusals[i] = answer.Why; why == nil {
+			e.Granted++
+		} else {
+			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})
+		}
+	}
+	bar := q.voters.Barred()
+	switch {
+	case e.Granted < e.Need:
+		e.explainWait(q.voters.Outlook(refusals))
+	case bar <= 0 && q.voters.Quarantine() <= 0:
+		return nil
+	default:
+		e.Nodes = nil // they are not the obstacle
+	}
+	if bar > 0 {
+		e.explainBar(bar)
+	}
+	q.explain.conflict(e)
+	return e
+}
+
+// notReadyError words a QuorumError for a caller that asked for no resource.
+type notReadyError struct{ *QuorumError }
+
+func (e notReadyError) Unwrap() error { return e.QuorumError }
+
+func (e notReadyError) Error() string {
+	text := "redlock: not ready: "
+	if e.ctxErr != nil {
+		text += e.ctxErr.Error() + ": "
+	}
+	text += fmt.Sprintf("%d voting, %d needed", e.Granted, e.Need)
+	if e.note != "" {
+		text += " (" + e.note + ")"
+	}
+	return text + listNodes(e.unexplained())
+}
 
 // Health is what Check has found.
 type Health struct {
@@ -57,7 +180,7 @@ const maxClockOffset = 2 * time.Second
 // node begins with the first call of Ready or for a lock. So use Check for diagnosis, and Ready for a readiness probe.
 func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	q := p.quorum
-	s, err := p.openSurvey(ctx, q.connectTimeout)
+	s, err := p.openSurvey(ctx, q.nodes.DialTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -67,8 +190,8 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	}
 
 	// 1. Ask every node.
-	h := &Health{Need: q.need, Nodes: make([]*NodeHealth, len(q.nodes))}
-	findings := make([]*voters.Finding, len(q.nodes))
+	h := &Health{Need: q.need, Nodes: make([]*NodeHealth, len(q.nodes.All))}
+	findings := make([]*voters.Finding, len(q.nodes.All))
 	for i, name := range q.voters.Nodes {
 		h.Nodes[i] = &NodeHealth{Node: name}
 	}

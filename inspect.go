@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/survey"
@@ -84,10 +85,10 @@ func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.
 	}
 	q := p.quorum
 	select {
-	case <-q.closing:
+	case <-q.life.Closing():
 		return nil, ErrClosed
 	default:
-		return survey.Open(ctx, q.nodes, q.clock, patience, q.closing), nil
+		return survey.Open(ctx, q.nodes.All, q.clock, patience, q.life.Closing()), nil
 	}
 }
 
@@ -102,7 +103,7 @@ func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
 
 // tooFew returns an error if fewer than a majority of the nodes have answered.
 func (p *Pool) tooFew(ctx context.Context, s *survey.Survey, resource string) error {
-	silent, need := p.silent(s), p.quorum.majority
+	silent, need := p.silent(s), lease.Majority(len(p.quorum.nodes.All))
 	if answered := len(s.Nodes) - len(silent); answered < need {
 		return &QuorumError{Op: "inspect", Resources: []string{resource}, Need: need, Granted: answered, Nodes: silent, verdict: ErrNoQuorum,
 			ctxErr: ctx.Err()}
@@ -127,7 +128,7 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 				places = append(places, protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string))))
 			}
 		}
-		h.judge(found, p.quorum.majority)
+		h.judge(found, lease.Majority(len(p.quorum.nodes.All)))
 		h.list(places, len(nodes)-len(silent)-p.quorum.need+1)
 		all[j] = h
 	}

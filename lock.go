@@ -1,12 +1,13 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/lease"
 )
 
 // Lock is the handle of one lock. Its methods are safe for concurrent use. Once the lock is lost or unlocked, it stays so: to lock again,
@@ -15,50 +16,22 @@ import (
 //
 // The zero Lock holds nothing, and behaves like one that was unlocked. A mock gets a held one from redlocktest.HeldLock.
 type Lock struct {
-	acq *acquisition    // set by newLock, then read-only, like the fields below
-	ctx context.Context // that the Lock call got
-	*user
-
-	// Guarded by acq.mu.
-	live context.Context // nil until Context is called
+	q      *quorum         // read-only, like ctx
+	ctx    context.Context // that the acquiring call got
+	handle lease.Handle
 }
 
 var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
 
 // isZero returns whether no pool has made the handle.
-func (l *Lock) isZero() bool { return l.acq == nil }
+func (l *Lock) isZero() bool { return l.q == nil }
 
-// newHandle makes the handle, and has the watchdog keep the lock.
-func (p *Pool) newHandle(ctx context.Context, a *acquisition, req *request) *Lock {
-	q := p.quorum
-	a.mu.Lock()
-	l := newLock(ctx, q, a, req.at)
-	if a.minHold > 0 {
-		a.tenure.keep = span{q.clock.Now(), a.minHold}
-	}
-	if a.longLease > 0 {
-		a.tenure.term = span{a.began, a.longLease}
-	}
-	a.mu.Unlock()
-	q.reportAcquired(l, req) // before the watchdog can tell how the lock ended
-	q.watchdog.add(a)
-	q.reportMargin(a)    // the votes may all have come before there was a lock to speak of
-	if a.longLease > 0 { // only now: an attempt that fails must leave no long keys, and give none back to a handoff
-		if _, err := q.awaitRenewal(ctx, q.startRenewal(a, a.ttl), q.stopping); err != nil {
-			q.watchdog.retry(a)
-		}
-	}
-	return l
-}
+func (l *Lock) lease() *lease.Lease { return l.handle.Lease() }
 
-// discardIfLost unlocks a new handle that is lost already, and returns whether it did. It is for calls that take time after the vote: for
-// the second round of a long lease, or for the losers of a split vote.
-func (l *Lock) discardIfLost() bool {
-	lost := l.knownLoss() != nil
-	if lost {
-		_ = l.Unlock(l.ctx)
-	}
-	return lost
+// state returns the handle's state by the present time.
+func (l *Lock) state() lease.State {
+	l.q.checkDeadline(l.lease())
+	return l.handle.State()
 }
 
 // Resources returns what the lock holds, sorted and without duplicates.
@@ -66,18 +39,18 @@ func (l *Lock) Resources() []string {
 	if l.isZero() {
 		return nil
 	}
-	return append([]string(nil), l.acq.resources()...)
+	return append([]string(nil), l.lease().Resources()...)
 }
 
 // Reads returns whether it is a read lock, which other readers may hold at the same time.
-func (l *Lock) Reads() bool { return !l.isZero() && l.acq.kind == shared }
+func (l *Lock) Reads() bool { return !l.isZero() && l.lease().Kind == lease.Shared }
 
 // TTL returns for how long the lock is trusted without a renewal, before the drift allowance: its WithTTL, or a lease that is not renewed.
 func (l *Lock) TTL() time.Duration {
 	if l.isZero() {
 		return 0
 	}
-	return l.acq.currentTerms().ttl
+	return l.lease().Terms().TTL
 }
 
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
@@ -86,7 +59,7 @@ func (l *Lock) Token() string {
 	if l.isZero() {
 		return ""
 	}
-	return l.acq.token
+	return l.lease().Token
 }
 
 // Fence returns a number that rises with every new owner of a resource, over all clients. It is never 0. Send it with each write. The store
@@ -96,7 +69,7 @@ func (l *Lock) Fence() uint64 {
 	if l.isZero() {
 		return 0
 	}
-	return l.acq.fence
+	return l.lease().Fence()
 }
 
 // Context returns a ctx with the values of the ctx that Lock got, but not its cancellation. It ends when the lock is lost or unlocked.
@@ -107,14 +80,7 @@ func (l *Lock) Context() context.Context {
 		cancel(errZeroLock)
 		return ctx
 	}
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	if l.live == nil {
-		ctx, cancel := context.WithCancelCause(context.WithoutCancel(l.ctx))
-		l.live = l.in(ctx)
-		l.bind(cancel)
-	}
-	return l.live
+	return l.handle.Context(l.ctx, lockKey{}, l)
 }
 
 // Lost returns a channel that is closed when the lock is lost, at its deadline at the latest. It is never closed after Unlock or Pool.Close:
@@ -123,15 +89,7 @@ func (l *Lock) Lost() <-chan struct{} {
 	if l.isZero() {
 		return nil
 	}
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	if l.lost == nil {
-		l.lost = make(chan struct{})
-		if errors.Is(l.err, ErrLost) {
-			close(l.lost)
-		}
-	}
-	return l.lost
+	return l.handle.Lost()
 }
 
 // Err returns nil while the lock is held. Afterwards it returns ErrUnlocked, or a *LostError that matches ErrLost and says why.
@@ -139,10 +97,7 @@ func (l *Lock) Err() error {
 	if l.isZero() {
 		return errZeroLock
 	}
-	l.q.checkDeadline(l.acq)
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	return l.err
+	return l.state().Ended
 }
 
 // Valid returns whether the lock is held now. It reads the clock, so it is right even if the process was frozen until just now. But the
@@ -155,17 +110,7 @@ func (l *Lock) ValidUntil() time.Time {
 	if l.isZero() {
 		return time.Time{}
 	}
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	at := time.Now()
-	left := l.acq.remaining(l.q.clock.Now())
-	if l.err != nil {
-		left = min(left, 0)
-	}
-	if lost, ok := l.err.(*LostError); ok { // a minimum hold may go on
-		left = min(left, lost.Deadline.Sub(at))
-	}
-	return at.Add(min(left, clock.Forever))
+	return l.handle.ValidUntil()
 }
 
 // Margin returns how many nodes may still forget the lock, unnoticed, before another client could get it: 0 if only a quorum holds it, 2 if
@@ -174,8 +119,86 @@ func (l *Lock) Margin() int {
 	if !l.Valid() {
 		return 0
 	}
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	q := l.q
-	return margin(l.acq.holding(q.clock.Now(), q.voters.VotesApart), q.need, len(q.nodes))
+	return l.lease().Status().Margin
+}
+
+// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if
+// nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than before. It returns ErrNotExtended while the lock is
+// still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or ErrUnlocked.
+func (l *Lock) Extend(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	if err := l.Err(); err != nil {
+		return err
+	}
+	return l.extend(ctx, l.lease().Renewal(lease.ToExtend))
+}
+
+// ExtendFor makes a lease last for d from now, which may be longer or shorter than what is left of it. d replaces the lock's WithLease, also
+// for later calls of Extend; above the restart guard it is confirmed in the background, as described there. ExtendFor takes as long as
+// Extend, and returns the same errors. After ErrNotExtended, count only on ValidUntil, and call again for more.
+//
+// If d shortens the lease, the deadline falls before any node is asked, and stays there even if the call fails. A node that has not answered
+// such a call may still apply it for some seconds, and cannot confirm a longer lease meanwhile.
+//
+// ExtendFor refuses a lock without WithLease, and a d that does not exceed WithGrace or the rest of WithMinHold. Then nothing changes.
+func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
+	switch {
+	case ctx == nil:
+		return errNilContext
+	case d <= 0 || d > longest:
+		return usageError("ExtendFor(%v): a lease must be positive, and at most a year; to end it now, call Unlock", d)
+	}
+	if err := l.Err(); err != nil {
+		return err
+	}
+	r, err := l.handle.Resize(func(present *lease.Terms, hold time.Duration) (lease.Terms, error) {
+		return resizedTerms(d, present, l.lease().Grace, hold, l.q.voters.Guard, l.q.voters.Drift)
+	})
+	if r == nil {
+		return cmp.Or(l.Err(), err, ErrNotExtended)
+	}
+	l.q.schedule(r.Lease)
+	return l.extend(ctx, r)
+}
+
+// extend sends a renewal for a full TTL or lease, and waits for its verdict.
+func (l *Lock) extend(ctx context.Context, r *lease.Round) error {
+	err := l.q.awaitRenewal(ctx, l.q.ask(r), l.q.life.Closing())
+	if err == nil && r.ExtendTerm() {
+		return nil
+	}
+	return cmp.Or(l.Err(), err)
+}
+
+// ReserveFence makes every later owner of the lock's resources get a fence above f, so that this owner may write with f. Fence does not
+// change. It is for moving to other servers, see docs/operations.md: who holds a resource in two keyspaces reserves the higher fence in both.
+//
+// If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease. It refuses an f
+// that is more than half the restart guard ahead of the nodes' clocks, because only these keep fences rising after a loss of data.
+// Without a guard there is no such promise, and the limit is half a year.
+func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
+	if l.isZero() {
+		return errZeroLock
+	}
+	if ctx == nil {
+		return errNilContext
+	}
+	q, a := l.q, l.lease()
+	if err := l.Err(); err != nil || f <= a.Fence() {
+		return err
+	}
+	now, most := q.nodes.Fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, longest)/2
+	if f > uint64(now.Add(most).UnixMicro()) {
+		ahead := time.UnixMicro(int64(min(f, fence.Max))).Sub(now).Round(time.Millisecond)
+		return usageError("ReserveFence(%d): that is %v ahead of the nodes' clocks, at most %v; give the Fence of another lock, "+
+			"and synchronise the clocks of both pools' servers", f, ahead, most)
+	}
+
+	// A renewal raises the counters to the fence that it carries, on a majority. Every later quorum has one of these nodes.
+	r := a.Renewal(lease.ToConfirm)
+	r.Fence = fence.Text(f)
+	err := q.awaitRenewal(ctx, q.ask(r), q.life.Closing())
+	return cmp.Or(l.Err(), err)
 }

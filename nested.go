@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -36,16 +37,6 @@ func AllFromContext(ctx context.Context) (all []*Lock) {
 // while you hold the lock that it wants.
 func Outside(ctx context.Context) context.Context { return (*Lock)(nil).in(ctx) }
 
-// WithNested gives a call whose ctx already holds the resource another handle of the same lock, with the same token, fence and deadline. It
-// asks no node. Other options of this call are ignored, except WithRunToCompletion. The last Unlock releases the lock, and a loss ends all
-// handles. Without WithNested such a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a
-// sync.Mutex, or a lock on another resource. Default off.
-//
-// With or without it, a call whose ctx has a lost lock on one of its resources returns ErrLost, and takes no new lock. See Outside.
-func WithNested() LockOption {
-	return lockOption(func(o *lockOptions) { o.nested = true })
-}
-
 // nested returns another handle of the lock in ctx that the call wants, if WithNested allows that. It returns nil if the call has to ask the
 // nodes, and ErrWithin if it would wait for itself. Within a lost lock it returns the loss: a new lock's fence would take a write past the
 // store that rests on what was read under the old one.
@@ -56,7 +47,7 @@ func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
 		}
 		inner, err := l.nest(ctx, r)
 		if inner != nil {
-			q.reportAcquired(inner, r)
+			q.report.acquired(inner, r)
 		}
 		if inner != nil || err != nil {
 			return inner, err
@@ -67,34 +58,44 @@ func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
 
 // nest is nested for one lock of ctx.
 func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
-	missing := slices.DeleteFunc(slices.Clone(r.resources()), func(name string) bool {
-		_, held := slices.BinarySearch(l.acq.resources(), name)
-		return held
-	})
-	if len(missing) == len(r.resources()) {
+	a, overlap := l.lease(), 0
+	for _, name := range r.Resources() {
+		if _, held := slices.BinarySearch(a.Resources(), name); held {
+			overlap++
+		}
+	}
+	if overlap == 0 {
 		return nil, nil
 	}
-	l.q.checkDeadline(l.acq)
-	ctxErr := ctx.Err()
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	switch {
-	case l.loss != nil:
-		return nil, errors.Join(fmt.Errorf("%w; this call has that lock's ctx: to begin anew, unlock it and use Outside(ctx)", l.loss), ctxErr)
-	case l.err != nil || ctxErr != nil:
-		return nil, nil
-	case len(missing) > 0:
-		return nil, fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(r.resources()))
-	case l.acq.kind == shared && r.kind != shared:
-		return nil, fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(r.resources()))
-	case l.acq.permits > r.permits:
-		return nil, fmt.Errorf("%w: its ctx holds one of %d permits of %s, which keeps fewer callers out than this call asks for; give it the same "+
-			"WithPermits", ErrWithin, l.acq.permits, reason.Names(r.resources()))
-	case !r.nested:
-		return nil, fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
-			ErrWithin, reason.Names(r.resources()))
+	l.q.checkDeadline(a)
+	ctxErr, refusal := ctx.Err(), checkNesting(a.Policy, r, overlap)
+	if inner := (&Lock{q: l.q, ctx: ctx}); ctxErr == nil && refusal == nil && inner.handle.Nest(&l.handle, r.at) {
+		return inner, nil
 	}
-	return newLock(ctx, l.q, l.acq, r.at), nil
+	switch outer := l.handle.State(); {
+	case outer.Lost != nil:
+		return nil, errors.Join(fmt.Errorf("%w; this call has that lock's ctx: to begin anew, unlock it and use Outside(ctx)", outer.Lost), ctxErr)
+	case outer.Ended != nil || ctxErr != nil:
+		return nil, nil
+	}
+	return nil, refusal
+}
+
+// checkNesting returns why a call may not share a lock that has so many of its resources.
+func checkNesting(outer *lease.Policy, r *request, overlap int) error {
+	switch wanted := r.Resources(); {
+	case overlap < len(wanted):
+		return fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(wanted))
+	case outer.Kind == lease.Shared && r.Kind != lease.Shared:
+		return fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(wanted))
+	case outer.Permits > r.Permits:
+		return fmt.Errorf("%w: its ctx holds one of %d permits of %s, which keeps fewer callers out than this call asks for; give it the same "+
+			"WithPermits", ErrWithin, outer.Permits, reason.Names(wanted))
+	case !r.Nested:
+		return fmt.Errorf("%w: its ctx already holds %s; use WithNested to share that lock, or Outside(ctx) to wait for a turn of its own",
+			ErrWithin, reason.Names(wanted))
+	}
+	return nil
 }
 
 // nestedOrClosed answers a call to a pool that takes no new locks. The work that Shutdown waits for may still need a reentrant one.

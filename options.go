@@ -3,14 +3,10 @@ package redlock
 import (
 	"log/slog"
 	"math"
-	"os"
-	"strconv"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 )
@@ -41,49 +37,13 @@ type Option interface {
 	configurePool(*poolOptions)
 }
 
-// LockOption configures one Lock call, or a pool's default for all of them.
-type LockOption interface {
-	Option
-	configureLock(*lockOptions)
-}
-
 type poolOption func(*poolOptions)
 
 func (f poolOption) configurePool(o *poolOptions) { f(o) }
 
-type lockOption func(*lockOptions)
-
-func (f lockOption) configureLock(o *lockOptions) { f(o) }
-func (f lockOption) configurePool(o *poolOptions) { f(&o.lock) }
-
-// lockOptions are the options that a pool or a call has set. Zero means not set. err is the first wrong value: the call that got the option
-// returns it.
-type lockOptions struct {
-	ttl, lease         time.Duration
-	maxHold, minHold   time.Duration
-	once               bool // minHold is from WithOnce
-	grace, maxWait     optional
-	retryMin, retryMax time.Duration
-	polling            retry // only a pool sets it
-	label              string
-	labelled           bool
-	fair, nested       bool
-	permits            int
-	toCompletion       bool
-	kind               lockKind // set by RLock
-	leads              bool     // set by Lead
-	err                error
-}
-
-// optional is a duration for which 0 is a value.
-type optional struct {
-	d   time.Duration
-	set bool
-}
-
 type poolOptions struct {
 	lock        lockOptions
-	defaults    settings // of a call without options
+	defaults    lease.Settings // of a call without options
 	nodeTimeout time.Duration
 	guard       time.Duration
 	failover    time.Duration
@@ -99,104 +59,6 @@ type poolOptions struct {
 	silent      bool // no logger at all
 	observer    *Observer
 	warnings    []error // about the list of nodes
-}
-
-func (o *lockOptions) fail(format string, args ...any) {
-	if o.err == nil {
-		o.err = usageError(format, args...)
-	}
-}
-
-// WithTTL sets how long the nodes keep a lock that nobody renews. The watchdog renews a lock every third of that time. d is rounded up to
-// the millisecond. Default 30 s. Something must be left after the drift allowance: with the default WithDrift, 4 ms is the minimum.
-func WithTTL(d time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if d <= 0 || d > longest {
-			o.fail("WithTTL(%v): a TTL must be positive, and at most a year; the default is %v", d, defaultTTL)
-		}
-		o.ttl = d
-	})
-}
-
-// WithLease gives the lock a fixed life of d, at most a year. Then it is lost, with LossLease as the reason. Extend gives it d anew. If its
-// holder crashes, others wait for the rest of d. Default off. It cannot be combined with WithMaxHold.
-//
-// A lease up to the restart guard, or any lease without a guard, is a TTL that is not renewed. A longer one could outlast a node's memory
-// of it, so the pool has the nodes confirm it every third of a TTL (see WithTTL), and trusts it for a TTL each time:
-//
-//   - Lock takes a second round trip to give the keys their expiry. If that fails, it returns the lock, and the pool tries again.
-//   - Context lasts for d while a majority answers. ValidUntil is at most a TTL away.
-//   - After a TTL without a majority the lock is lost, with LossSilence. Its keys stay until Unlock, or the end of d.
-//   - A crash within the last TTL of d leaves the keys for up to a TTL.
-func WithLease(d time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if d <= 0 || d > longest {
-			o.fail("WithLease(%v): a lease must be positive, and at most a year", d)
-		}
-		o.lease = d
-	})
-}
-
-// WithMaxHold ends the lock d after the acquire began, with LossMaxHold as the reason. Extend cannot prolong it further. It limits the work
-// alone: a longer WithMinHold or WithOnce still keeps others out. Default off.
-func WithMaxHold(d time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if d <= 0 || d > longest {
-			o.fail("WithMaxHold(%v): a limit must be positive, and at most a year; leave the option out for none", d)
-		}
-		o.maxHold = d
-	})
-}
-
-// WithMinHold keeps the lock until d after it was acquired, however early Unlock comes. So a short job that several hosts start at about the
-// same time runs once. Choose d longer than the time that a call waits plus the difference between the hosts' clocks. Default off. d is at
-// most a year, and cannot be longer than WithLease.
-//
-// The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it gives
-// them back to nodes that lose them, except under a lease that is not renewed. Otherwise the hold ends early if a quorum of servers loses
-// them, as in restarts without persistence.
-//
-// If the job fails or reaches WithMaxHold, no other host runs it within d. If the lock is lost in another way, or the process crashes before
-// Unlock, there is no hold, and another host may run the job: where that must not happen, use WithOnce. "redlock release" ends a hold.
-func WithMinHold(d time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if d <= 0 || d > longest {
-			o.fail("WithMinHold(%v): a minimum must be positive, and at most a year; leave the option out for none", d)
-		}
-		o.minHold, o.once = d, false
-	})
-}
-
-// WithRetry limits the random pauses after which a waiting Lock asks the nodes again. It pauses only if too few nodes answer, or too few
-// can send it a message when it is its turn. Each pause is drawn from 0 to a limit that doubles from min to max. Default 20 ms and 1 s. min
-// must be positive, and max at least min. A pause of more than a second ends early when a quorum answers again. Without a
-// restart guard, the limit stops doubling at 100 ms while servers restart or fail over.
-func WithRetry(min, max time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if min <= 0 || max < min || max > longest {
-			o.fail("WithRetry(%v, %v): the shortest pause must be positive, and the longest not below it and at most a year", min, max)
-		}
-		o.retryMin, o.retryMax = min, max
-	})
-}
-
-// WithFair serves waiting calls in the order in which they came, across all processes: Lock, RLock and MultiLock alike. Calls that came
-// within about 20 ms of each other may swap. Use it for all calls for a resource. It costs each acquire one more read on the servers.
-// Default off: all calls of a pool then share one place in the queue, and keep it for 8 locks or 20 ms, whichever ends first.
-// See docs/waiting.md.
-func WithFair() LockOption {
-	return lockOption(func(o *lockOptions) { o.fair = true })
-}
-
-// WithLabel tells operators who holds the lock. A label has at most 64 printable bytes. The nodes store it with the random token. Default
-// host:pid.
-func WithLabel(s string) LockOption {
-	return lockOption(func(o *lockOptions) {
-		if len(s) > protocol.MaxLabel || !utf8.ValidString(s) || !printable(s) {
-			o.fail("WithLabel: a label has at most %d bytes, all printable", protocol.MaxLabel)
-		}
-		o.label, o.labelled = s, true
-	})
 }
 
 // WithNodeTimeout sets how long a connected node may take to answer, from when the request leaves; up to twice as long while it keeps
@@ -313,6 +175,33 @@ func WithKeyPrefix(s string) Option {
 	})
 }
 
+// WithPolling makes each waiting call ask again after a random pause from min to max, instead of waiting in a queue. Use it while clients of
+// another library lock the same keys (see WithKeyPrefix): they know nothing of the queues, so on a busy resource one side would starve. Give
+// it their pauses, which for redsync are 50 ms and 250 ms by default. min must be positive, and max at least min. Default off.
+//
+// Calls are then served in no order, also within the pool, and the pauses replace those of WithRetry. A call still joins the queue where
+// polling would starve it, such as behind a pool without this option. So a rolling deploy can remove the option. See docs/waiting.md.
+//
+// Unlock waits for all nodes, as redsync's does, but at most twice as long as for its quorum.
+//
+// It cannot be combined with WithFair, or with a Redis Cluster, where other libraries have other keys.
+func WithPolling(min, max time.Duration) Option {
+	return poolOption(func(o *poolOptions) {
+		if min <= 0 || max < min || max > longest {
+			o.lock.fail("WithPolling(%v, %v): the shortest pause must be positive, and the longest not below it and at most a year; "+
+				"redsync's are 50ms and 250ms", min, max)
+		}
+		o.lock.polling = retry{min, max}
+	})
+}
+
+var (
+	errPollingAndFair = usageError("WithPolling and WithFair exclude each other: calls that poll have no order, and fair ones would starve " +
+		"the other library's clients; use WithFair once those are gone, and WithPolling with them")
+	errPollingOnCluster = usageError("WithPolling cannot be used with a Redis Cluster: there our keys have a hash tag, so this library and " +
+		"another one do not exclude each other. Switch in two deploys: first take both locks, then only the new one; see docs/migration.md")
+)
+
 // WithMaxWaiters sets how many Lock, RLock and MultiLock calls of this pool may be under way for one resource. The next call fails at once with
 // ErrTooManyWaiters. Default: any number.
 func WithMaxWaiters(n int) Option {
@@ -362,7 +251,7 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 	if err != nil {
 		return nil, err
 	}
-	ttl := t.ttl
+	ttl := t.TTL
 	if o.nodeTimeout > ttl/timeoutShare {
 		return nil, usageError("WithNodeTimeout(%v) is more than a quarter of the TTL of %v: a slow node could use it up; set at most %v",
 			o.nodeTimeout, ttl, ttl/timeoutShare)
@@ -392,28 +281,4 @@ func (o *poolOptions) advice(nodes []target.Target, need int) (all []error) {
 			"while it is held", o.guard))
 	}
 	return all
-}
-
-var (
-	forReading = lockOption(func(o *lockOptions) { o.kind = shared })
-	forLeading = lockOption(func(o *lockOptions) { o.leads = true })
-)
-
-// defaultLabel is host:pid, cut to the length of a label.
-var defaultLabel = func() string {
-	host, err := os.Hostname()
-	if err != nil || !utf8.ValidString(host) || !printable(host) {
-		host = "unknown"
-	}
-	pid := ":" + strconv.Itoa(os.Getpid())
-	return host[:min(len(host), protocol.MaxLabel-len(pid))] + pid
-}()
-
-func printable(s string) bool {
-	for _, r := range s {
-		if !unicode.IsPrint(r) {
-			return false
-		}
-	}
-	return true
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,9 +23,9 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 		accepted++
 		d, pause, err := o.settings(nil)
 		require.NoError(t, err)
-		require.True(t, d.validity > 0 && d.validity <= d.ttl && d.ttl <= longest && d.nodeTimeout > 0 && d.nodeTimeout <= d.ttl/4, "%+v", d)
+		require.True(t, d.Validity > 0 && d.Validity <= d.TTL && d.TTL <= longest && d.NodeTimeout > 0 && d.NodeTimeout <= d.TTL/4, "%+v", d)
 		require.True(t, pause.retry.min > 0 && pause.retry.min <= pause.retry.max && pause.retry.max <= longest, "%+v", pause)
-		require.True(t, d.maxHold >= 0 && d.maxHold <= longest && o.guard >= 0 && o.guard <= longest && o.failover >= 0 && o.failover <= longest)
+		require.True(t, d.MaxHold >= 0 && d.MaxHold <= longest && o.guard >= 0 && o.guard <= longest && o.failover >= 0 && o.failover <= longest)
 	}
 	for _, a := range durations {
 		for _, b := range durations {
@@ -45,27 +46,27 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
-	require.Equal(t, terms{ttl: time.Minute, validity: 59398 * time.Millisecond, fixed: true, confirmedFor: defaultTTL}, d.terms)
-	require.Equal(t, policy{nodeTimeout: 250 * time.Millisecond, label: "pool"}, d.policy)
+	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398 * time.Millisecond, Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
+	require.Equal(t, lease.Policy{NodeTimeout: 250 * time.Millisecond, Label: "pool"}, d.Policy)
 	require.Equal(t, retry{1, 2}, pause.retry)
 
 	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
 	require.NoError(t, err)
-	require.False(t, d.fixed, "a TTL asks for renewals")
-	require.Equal(t, 100*time.Millisecond, d.nodeTimeout, "a quarter of the TTL")
-	require.Equal(t, "call", d.label)
+	require.False(t, d.Fixed, "a TTL asks for renewals")
+	require.Equal(t, 100*time.Millisecond, d.NodeTimeout, "a quarter of the TTL")
+	require.Equal(t, "call", d.Label)
 
 	d, _, err = o.settings([]LockOption{WithMaxHold(time.Hour)})
 	require.NoError(t, err)
-	require.False(t, d.fixed)
-	require.Equal(t, time.Hour, d.maxHold)
+	require.False(t, d.Fixed)
+	require.Equal(t, time.Hour, d.MaxHold)
 
 	o, err = newPoolOptions([]Option{WithMaxHold(time.Hour)})
 	require.NoError(t, err)
 	d, _, err = o.settings([]LockOption{WithLease(time.Second)})
 	require.NoError(t, err)
-	require.True(t, d.fixed)
-	require.Zero(t, d.maxHold)
+	require.True(t, d.Fixed)
+	require.Zero(t, d.MaxHold)
 }
 
 func TestTheDefaults(t *testing.T) {
@@ -73,10 +74,10 @@ func TestTheDefaults(t *testing.T) {
 	require.NoError(t, err)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
-	require.Equal(t, 30*time.Second, d.ttl)
-	require.Equal(t, 250*time.Millisecond, d.nodeTimeout)
+	require.Equal(t, 30*time.Second, d.TTL)
+	require.Equal(t, 250*time.Millisecond, d.NodeTimeout)
 	require.Equal(t, retry{20 * time.Millisecond, time.Second}, pause.retry)
 	require.Equal(t, "lock:", o.prefix)
-	require.Equal(t, defaultLabel, d.label)
-	require.Contains(t, d.label, ":")
+	require.Equal(t, defaultLabel, d.Label)
+	require.Contains(t, d.Label, ":")
 }

@@ -3,10 +3,8 @@ package redlock
 import (
 	"context"
 	"fmt"
-	"time"
 
-	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -35,7 +33,8 @@ func (l *Lock) Permit() int {
 	if l.isZero() {
 		return 0
 	}
-	return l.acq.permit(l.q.voters.Keys)
+	_, i := permit.Parse(l.lease().Stored(l.q.voters.Keys)[0])
+	return i
 }
 
 // Permits returns the n of WithPermits; 0 if the lock was taken without that option.
@@ -43,7 +42,7 @@ func (l *Lock) Permits() int {
 	if l.isZero() {
 		return 0
 	}
-	return l.acq.permits
+	return l.lease().Permits
 }
 
 var (
@@ -61,10 +60,10 @@ func (o *poolOptions) checkSingle(opts []LockOption) error {
 }
 
 // checkPermits returns an error if WithPermits does not fit a call for this name.
-func (p *policy) checkPermits(name string) error {
+func checkPermits(p *lease.Policy, name string) error {
 	switch {
-	case p.permits == 0:
-	case p.kind == shared:
+	case p.Permits == 0:
+	case p.Kind == lease.Shared:
 		return usageError("WithPermits does not fit a read lock, which any number of callers share: to limit their number, use Lock")
 	case len(name) > permit.LongestName:
 		return usageError("semaphore %s: at most %d bytes; use a hash of the name", reason.Quote(name), permit.LongestName)
@@ -80,12 +79,12 @@ type seeker struct {
 }
 
 // tryAny is try for a resource that may be a semaphore.
-func (p *Pool) tryAny(ctx context.Context, req *request) (*acquisition, error) {
+func (p *Pool) tryAny(ctx context.Context, req *request) (*lease.Lease, error) {
 	q := p.quorum
-	if req.permits <= 1 {
+	if req.Permits <= 1 {
 		return q.try(ctx, req)
 	}
-	s := seeker{waiter: &waiter{request: *req, q: q}, sem: p.semaphores.Open(req.resources()[0], req.permits)}
+	s := seeker{waiter: &waiter{request: *req, q: q}, sem: p.semaphores.Open(req.Resources()[0], req.Permits)}
 	defer s.sem.Close()
 	a, err := s.try(ctx)
 	req.attempt = s.attempt
@@ -93,14 +92,14 @@ func (p *Pool) tryAny(ctx context.Context, req *request) (*acquisition, error) {
 }
 
 // awaitAny is wait for a resource that may be a semaphore.
-func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*acquisition, error) {
+func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*lease.Lease, error) {
 	q := p.quorum
-	if w.permits <= 1 {
+	if w.Permits <= 1 {
 		return q.wait(ctx, w)
 	}
-	s := seeker{waiter: w, sem: p.semaphores.Open(w.resources()[0], w.permits)}
+	s := seeker{waiter: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
 	defer s.sem.Close()
-	call := &permit.Call{Since: w.since, Fair: w.fair}
+	call := &permit.Call{Since: w.since, Fair: w.Fair}
 	if !s.sem.Follow(call) {
 		a, err := s.search(ctx, permit.Brief)
 		if ctx.Err() != nil {
@@ -108,11 +107,11 @@ func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		failed, ok := err.(*QuorumError)
 		if !ok || failed.isOnMiniredis() || ctx.Err() != nil {
-			q.reportDenied(err, &w.request)
+			q.report.denied(err, &w.request)
 			return a, err
 		}
 		if !s.sem.Enter(call, s.permit, s.refused(failed)) {
-			return nil, tooManyWaiters(q.lines.Most, w.resources()[0])
+			return nil, tooManyWaiters(q.lines.Most, w.Resources()[0])
 		}
 	}
 	defer call.Leave()
@@ -120,18 +119,18 @@ func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*acquisition, error) {
 }
 
 // try takes a permit if one is free.
-func (s *seeker) try(ctx context.Context) (*acquisition, error) {
+func (s *seeker) try(ctx context.Context) (*lease.Lease, error) {
 	a, err := s.search(ctx, permit.Thorough)
 	return a, s.verdict(ctx, err)
 }
 
 // search returns the result of the last permit that it has tried, and notes whether another one may be free.
-func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *acquisition, err error) {
+func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lease, err error) {
 	s.unsure = !s.sem.Search(ctx, effort, func(i int) (taken bool) {
-		s.aimAt(i, ticket{})
-		if s.fair { // a key that has expired is offered to nobody yet
-			for node := range s.q.nodes {
-				s.q.PassOn(node, s.keys(), protocol.Action{})
+		s.aimAt(i, lease.Ticket{})
+		if s.Fair { // a key that has expired is offered to nobody yet
+			for node := range s.q.nodes.All {
+				s.q.nodes.PassOn(node, s.Keys(), protocol.Action{})
 			}
 		}
 		a, err = s.q.try(ctx, &s.request)
@@ -141,8 +140,8 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *acquisiti
 	return a, err
 }
 
-func (s *seeker) aimAt(i int, t ticket) {
-	s.permit, s.ticket, s.names = i, t, permitNames(s.resources()[0], i, s.q.voters.Keys)
+func (s *seeker) aimAt(i int, t lease.Ticket) {
+	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.q.voters.Keys)
 }
 
 // verdict returns the error of a search as that of the call. ErrHeld promises that no permit was free.
@@ -152,7 +151,7 @@ func (s *seeker) verdict(ctx context.Context, err error) error {
 		return err
 	}
 	select {
-	case <-s.q.stopping:
+	case <-s.q.life.Stopping():
 		return ErrClosed
 	default:
 	}
@@ -165,13 +164,13 @@ func (s *seeker) verdict(ctx context.Context, err error) error {
 // ofAll makes the denial of one permit that of the semaphore.
 func (s *seeker) ofAll(e *QuorumError) *QuorumError {
 	if e.verdict == ErrHeld {
-		e.note = fmt.Sprintf("all %d permits are taken", s.permits)
+		e.note = fmt.Sprintf("all %d permits are taken", s.Permits)
 	}
 	return e
 }
 
 // wait runs a round for each turn of the call.
-func (s *seeker) wait(ctx context.Context, call *permit.Call) (*acquisition, error) {
+func (s *seeker) wait(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
 	limited, cancel := s.limitWait(ctx, s.q.clock.Mono().Sub(s.since))
 	defer cancel()
 	for {
@@ -181,11 +180,11 @@ func (s *seeker) wait(ctx context.Context, call *permit.Call) (*acquisition, err
 		} else if err != nil {
 			return s.giveUp(ctx, call)
 		}
-		s.aimAt(turn.Permit, ticket{place: turn.Place})
-		a, err := s.q.acquire(limited, &s.request)
+		s.aimAt(turn.Permit, lease.Ticket{Place: turn.Place})
+		a, err := s.q.acquire(limited, &s.Request)
 		switch failed, ok := err.(*QuorumError); {
 		case err == nil:
-			a.forgetPlace()
+			a.ForgetPlace()
 			call.Report(permit.Result{Outcome: permit.Won, Why: a})
 			return a, nil
 		case !ok:
@@ -208,11 +207,11 @@ func (s *seeker) refused(failed *QuorumError) permit.Result {
 }
 
 // giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
-func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*acquisition, error) {
+func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
 	call.Leave()
 	if s.unsure && ctx.Err() == nil {
 		a, err := s.try(ctx)
-		s.q.reportDenied(err, &s.request)
+		s.q.report.denied(err, &s.request)
 		return a, err
 	}
 	e := s.ofAll(s.knownFrom(call.Last(), nil).withContext(ctx.Err()))
@@ -222,21 +221,7 @@ func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*acquisition, e
 	return nil, e
 }
 
-// Peek implements permit.Nodes.
-func (q *quorum) Peek(ctx context.Context, i int, keys []string, answered func(left []time.Duration)) {
-	if !q.voters.Votes(i) {
-		answered(nil)
-		return
-	}
-	q.nodes[i].Submit(&node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout},
-		Handler: peekHandler{ctx, answered}})
-	q.nodes[i].Wake()
+// permitNames returns the names of one permit. Callers see the name of the semaphore, and only the key tells the permits apart.
+func permitNames(semaphore string, i int, keyspace protocol.Keyspace) lease.Names {
+	return lease.Names{semaphore, keyspace.Lock(permit.Name(semaphore, i))}
 }
-
-type peekHandler struct {
-	ctx      context.Context
-	answered func(left []time.Duration)
-}
-
-func (h peekHandler) Sending(clock.Instant) bool { return h.ctx.Err() == nil }
-func (h peekHandler) Answered(v protocol.Answer) { h.answered(v.TTLs) }

@@ -4,21 +4,25 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/site"
-	"github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/voters"
-	"github.com/redlock/redlock/internal/waiting"
 	"golang.org/x/sync/errgroup"
 )
+
+// The algorithm, from top to bottom:
+//
+//	redlock.go      a call comes in, and gets a handle
+//	quorum.go       all nodes are asked; K grants in time make a lock, and anything less is rolled back
+//	node.go         how one question reaches each node, and its answers come back
+//	clockdrift.go   for how long the grants are valid
+//	watchdog.go     the lock is renewed on a majority, or reported lost
+//
+// These files do the waiting and sending. What the answers mean is decided in internal/lease.
 
 // Limits on what can be locked.
 const (
@@ -30,143 +34,16 @@ const (
 // Pool locks resources by the votes of N independent Redis nodes. Its methods are safe for concurrent use. Make one Pool for a process with
 // New, NewUniversal, NewFunc or Open, share it, and Close it at the end.
 type Pool struct {
-	opts       *poolOptions // set by New, then read-only, like the fields below
+	opts       *poolOptions // set by start, then read-only, like the fields below
 	settings   *settingsCache
 	quorum     *quorum
+	watchdog   *watchdog
 	semaphores *permit.Semaphores
 	keyspace   string         // under which register found it first; empty: another pool was there
-	goroutines errgroup.Group // one goroutine per node, the watchdog's
+	goroutines errgroup.Group // one for each node, and the watchdog's
 
 	leading context.Context // ends when Shutdown tells leaders to resign
 	resign  context.CancelFunc
-
-	mu      sync.Mutex // guards stopped, and that no call begins after it is set
-	stopped bool
-	calls   sync.WaitGroup // acquiring calls under way
-
-	closed atomic.Bool   // Close was called
-	ended  chan struct{} // closed when Close is done
-}
-
-// New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
-// dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
-// and other timeouts; docs/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
-// error that names it.
-func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	universal := make([]redis.UniversalClient, len(clients))
-	for i, c := range clients {
-		universal[i] = c
-	}
-	nodes, err := target.FromClients(universal, o.prefix, o.votes)
-	return newPool(nodes, err, o)
-}
-
-// NewUniversal is New for plain, Sentinel and cluster clients, in any mix. Each is one node. A Redis Cluster needs version 7, and votes
-// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. A struct that embeds a client counts as that
-// client. Others, such as a Ring or a mock, are refused.
-func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := target.FromClients(clients, o.prefix, o.votes)
-	return newPool(nodes, err, o)
-}
-
-// A ClientFunc returns the current client of one node, which the caller still owns. It must be safe for concurrent use, and should
-// return when ctx ends. A pool calls it for each new connection, so it should not make a new client each time.
-type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
-
-// NewFunc is NewUniversal for a service that replaces its clients, for example with each IAM token. A replaced client may be closed.
-//
-// NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients must be of the same kind, and for the
-// same address and database. While a function fails, hangs or returns any other client, its node keeps its connections, but cannot replace them.
-func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := target.FromFuncs(clients, o.prefix, o.votes)
-	return newPool(nodes, err, o)
-}
-
-// Open makes a pool from URLs, one for each node. It sends nothing.
-//
-//	host:port
-//	redis://user:password@host:port/db
-//	unix://user:password@/path?db=0
-//	redis+cluster://user:password@host:port?addr=host2:port&votes=3
-//	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
-//
-// rediss means TLS, and valkey and valkeys may replace redis and rediss. votes is WithClusterVotes. Other query parameters are those of
-// go-redis. A password is percent-encoded. No error or log shows it.
-func Open(urls []string, opts ...Option) (*Pool, error) {
-	o, err := newPoolOptions(opts)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := parseURLs(urls, o)
-	return newPool(nodes, err, o)
-}
-
-// newPool must be called directly by New, NewUniversal, NewFunc and Open. wrong is their error about the nodes, if any.
-func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
-	if err := checkNodes(nodes, wrong, o); err != nil {
-		return nil, err
-	}
-	need, err := o.quorum.of(len(nodes))
-	if err != nil {
-		return nil, err
-	}
-	p := start(nodes, o, need, clock.New())
-	p.register(nodes, site.Caller(1))
-	return p, nil
-}
-
-// start builds a pool and starts its goroutines. Close ends them and waits.
-func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool {
-	q := &quorum{need: need, majority: majorityOf(len(nodes)), timeout: o.nodeTimeout, clock: c, closing: make(chan struct{}),
-		stopping: make(chan struct{}), inUse: newUseCount(), events: newEvents(o.observer, o.logger, o.silent)}
-	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: protocol.Keyspace(o.prefix), Need: need,
-		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.nodeTimeout,
-		Drift: o.drift, Clock: c, Pool: poolHost{q}})
-	var cluster *node.Cluster
-	for i, t := range nodes {
-		n := node.New(i, t.Route, q.voters, q.events)
-		if t.Cluster != nil {
-			if i == 0 || t.Cluster != nodes[i-1].Cluster { // a cluster's slots are neighbours
-				cluster = node.NewCluster(t.Route, c, o.nodeTimeout)
-			}
-			n.FollowSlot(cluster)
-		}
-		q.nodes = append(q.nodes, n)
-		q.connectTimeout = max(q.connectTimeout, n.DialTimeout())
-	}
-	for _, n := range q.nodes {
-		q.fences.Clocks = append(q.fences.Clocks, n)
-	}
-	node.KeepAbreast(q.nodes)
-	q.watchdog = newWatchdog(q)
-	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, ended: make(chan struct{})}
-	p.leading, p.resign = context.WithCancel(context.Background())
-	q.lines = waiting.New(waiting.Options{Nodes: q, N: len(q.nodes), K: need, Keyspace: q.voters.Keys, Most: o.maxWaiters, Clock: c,
-		Label: o.lock.who(), Polls: o.lock.polls()})
-	p.semaphores = permit.New(q, q.lines, q.stopping)
-	for _, n := range q.nodes {
-		p.goroutines.Go(func() error { n.Run(); return nil })
-	}
-	p.goroutines.Go(func() error { p.quorum.watchdog.run(); return nil })
-	if q.events != nil {
-		go q.events.run() // events.close ends it
-	}
-	for _, advice := range o.advice(nodes, need) {
-		q.events.emit(evWarning, Event{Nodes: len(nodes), Need: need, Err: advice})
-	}
-	return p
 }
 
 // Lock waits until it has the resource, ctx ends, or the pool closes. Calls of one pool are served in the order in which they came; for the
@@ -177,14 +54,15 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 	return p.acquire(ctx, []string{resource}, true, opts)
 }
 
-// TryLock does not wait for a holder. It waits until the calls of this process that came before it have been sent, and then for about a
-// node timeout. The first call also waits until enough nodes are connected. If they do not answer, that takes as long as the clients'
-// DialTimeout (5 s by default). ctx ends all of that. TryLock returns the same errors as Lock.
+// TryLock takes the resource if it is free, and returns ErrHeld if it is not. That usually takes one round trip. Its other errors are those
+// of Lock.
+//
+// It waits until the earlier calls of this process have been sent, and then for about a node timeout. The first call also waits until enough
+// nodes are connected. If they do not answer, that takes as long as the clients' DialTimeout (5 s by default). ctx ends all of that.
 //
 // If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for four node timeouts
-// or, on distant nodes, 60 round trips.
-// If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To keep later calls out after a short
-// job, use WithMinHold.
+// or, on distant nodes, 60 round trips. If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To
+// keep later calls out after a short job, use WithMinHold.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, opts)
 }
@@ -228,45 +106,19 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 	return p.acquire(ctx, resources, false, opts)
 }
 
-// Do waits for the resource and runs fn under its lock. It unlocks when fn returns or panics.
-//
-// fn's ctx ends when the lock is lost, and by default also when the caller's ctx ends. A write that is cancelled may still land, and then
-// does so after the unlock. So for work that moves money, use WithRunToCompletion, or package fencesql; best both. WithMaxWait limits the
-// wait alone.
-//
-// Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and it is a loss if fn returns
-// later. If fn goes on for a TTL after its ctx has ended, the pool sends a warning.
-//
-// If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
-// errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned. If fn's
-// own error matches one of those above, because fn wanted another lock, Do keeps its text and all its other matches, but not these. A
-// release that too few nodes have confirmed is no error: it goes on in the background, and the event "released" tells of it.
-//
-// A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
-// Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
-func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := p.Lock(ctx, resource, opts...)
-	if err != nil {
-		return err
-	}
-	return p.runUnder(ctx, l, fn, opts)
+// request is one call for a lock.
+type request struct {
+	lease.Request
+
+	// For events and errors.
+	since   clock.Mono // when the call began
+	attempt int        // number of the round that comes next, or that was won, from 1
+	holder  *Holder    // who was in the way in the last round; nil if nobody is known
+	at      site.Line  // the line of code that called; 0: unknown
 }
 
-// MultiDo is Do for all of the resources, which it takes together as MultiLock does.
-func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx context.Context) error, opts ...LockOption) error {
-	l, err := p.MultiLock(ctx, resources, opts...)
-	if err != nil {
-		return err
-	}
-	return p.runUnder(ctx, l, fn, opts)
-}
-
-// runUnder runs the function of Do or MultiDo, and unlocks.
-func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
-	if p.opts.runsToCompletion(opts) {
-		return l.runToCompletion(ctx, fn)
-	}
-	return l.runForCaller(ctx, fn)
+func (p *Pool) newRequest(t lease.Settings, names lease.Names) request {
+	return request{Request: lease.Request{Settings: p.settings.share(t), Names: names}, since: p.quorum.clock.Mono(), attempt: 1}
 }
 
 // acquire checks the arguments. Then it tries to get the lock, or waits for it.
@@ -282,75 +134,103 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if err != nil {
 		return nil, err
 	}
-	if err := t.checkPermits(sorted[0]); err != nil {
+	if err := checkPermits(&t.Policy, sorted[0]); err != nil {
 		return nil, err
 	}
+
 	q := p.quorum
-	req := request{settings: p.settings.share(t), names: newNames(sorted, q.voters.Keys), since: q.clock.Mono(), attempt: 1}
-	if !p.beginCall() {
+	req := p.newRequest(t, lease.NewNames(sorted, q.voters.Keys))
+	if !q.life.BeginCall() {
 		return q.nestedOrClosed(ctx, &req)
 	}
-	defer p.calls.Done()
-	defer func() { q.reportGaveUp(ctx, &req, err) }()
-	if q.watchdog.dropped.Load() { // not before, as it costs a busy process 2 % of its locks
+	defer q.life.EndCall()
+	defer func() { q.report.gaveUp(ctx, &req, err) }()
+	if p.watchdog.sawDropped.Load() { // not before, as it costs a busy process 2 % of its locks
 		req.at = site.Caller(1)
 	}
-	if l, err := q.nested(ctx, &req); l != nil || err != nil {
+	switch l, err := q.nested(ctx, &req); {
+	case l != nil || err != nil:
 		return l, err
-	}
-	if ctx.Err() != nil {
-		return nil, &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
-			verdict: ErrNoQuorum, ctxErr: ctx.Err(), note: "the ctx had ended before any node was asked"}
-	}
-	if !wait || waits.isOver(0) {
-		a, err := p.tryAny(ctx, &req)
-		if err != nil {
-			q.reportDenied(err, &req)
-			return nil, err
-		}
-		l := p.newHandle(ctx, a, &req)
-		if (t.longLease > 0 || req.attempt > 1) && l.discardIfLost() {
-			return nil, q.lostAtOnce(&req)
-		}
-		return l, nil
+	case ctx.Err() != nil:
+		return nil, q.explain.noQuorum(req.Resources(), "the ctx had ended before any node was asked").withContext(ctx.Err())
+	case !wait || waits.isOver(0):
+		return p.tryLock(ctx, &req)
 	}
 	for {
 		l, err := p.awaitLock(ctx, &req, waits)
 		over := waits.isOver(q.clock.Mono().Sub(req.since)) // then it may have ended with a try, like any call for a permit
-		if err != nil || t.longLease == 0 && !over && t.permits <= 1 || !l.discardIfLost() {
+		if err != nil || t.LongLease == 0 && !over && t.Permits <= 1 || !l.discardIfLost() {
 			return l, err
 		}
 		if over {
-			return nil, q.lostAtOnce(&req)
+			return nil, q.explain.noQuorum(req.Resources(), lostAtOnce)
 		}
 	}
 }
 
-// lostAtOnce returns the error of a call that has discarded its lock.
-func (q *quorum) lostAtOnce(req *request) error {
-	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(req.resources()), Need: q.need,
-		verdict: ErrNoQuorum, note: "the lock was granted, but lost before the call could return it"}
+const lostAtOnce = "the lock was granted, but lost before the call could return it"
+
+// tryLock returns a handle if the resource is free.
+func (p *Pool) tryLock(ctx context.Context, req *request) (*Lock, error) {
+	q := p.quorum
+	a, err := p.tryAny(ctx, req)
+	if err != nil {
+		q.report.denied(err, req)
+		return nil, err
+	}
+	l := p.newHandle(ctx, a, req)
+	if (req.LongLease > 0 || req.attempt > 1) && l.discardIfLost() {
+		return nil, q.explain.noQuorum(req.Resources(), lostAtOnce)
+	}
+	return l, nil
 }
 
 // awaitLock waits for the call's turn, and returns its handle.
 func (p *Pool) awaitLock(ctx context.Context, t *request, waits patience) (*Lock, error) {
 	q := p.quorum
 	caller := &waiter{request: *t, q: q, ctx: ctx, patience: waits}
-	q.counters.waiting.Add(1)
+	q.report.counters.waiting.Add(1)
 	a, err := p.awaitAny(ctx, caller)
-	q.counters.waiting.Add(-1)
+	q.report.counters.waiting.Add(-1)
 	if l := caller.shared; l != nil { // it has a part in another call's lock
-		q.reportAcquired(l, &caller.request)
+		q.report.acquired(l, &caller.request)
 		return l, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	l := p.newHandle(ctx, a, &caller.request)
-	if t.kind == shared {
+	if t.Kind == lease.Shared {
 		caller.Won(a) // not before: others share a lock that has a handle
 	}
 	return l, nil
+}
+
+// newHandle makes the handle of a lease that was just won, and has the watchdog keep it.
+func (p *Pool) newHandle(ctx context.Context, a *lease.Lease, req *request) *Lock {
+	q := p.quorum
+	l := &Lock{q: q, ctx: ctx}
+	l.handle.Open(a, req.at)
+	q.report.acquired(l, req) // before the watchdog can tell how the lock ended
+	q.watch(a)
+	q.report.margin(a)     // the votes may all have come before there was a lock to speak of
+	if req.LongLease > 0 { // only now: an attempt that fails must leave no long keys, and give none back to a handoff
+		if err := q.awaitRenewal(ctx, q.ask(a.Renewal(lease.ToKeep)), q.life.Stopping()); err != nil {
+			a.PlanRetry()
+			q.schedule(a)
+		}
+	}
+	return l
+}
+
+// discardIfLost unlocks a new handle that is lost already, and returns whether it did. It is for calls that take time after the vote: for
+// the second round of a long lease, or for the losers of a split vote.
+func (l *Lock) discardIfLost() bool {
+	lost := l.state().Lost != nil
+	if lost {
+		_ = l.Unlock(l.ctx)
+	}
+	return lost
 }
 
 // checkResources returns a sorted copy without duplicates.
@@ -377,7 +257,7 @@ func checkResources(resources []string) ([]string, error) {
 		return nil, usageError("%d resources with names of %d bytes together: at most %d, or they would keep the nodes from everybody else; use a hash of each name",
 			len(resources), size, maxNames)
 	}
-	sorted := append(make([]string, 0, 2*len(resources)), resources...) // with room for newNames
+	sorted := append(make([]string, 0, 2*len(resources)), resources...) // with room for NewNames
 	slices.Sort(sorted)
 	return slices.Compact(sorted), nil
 }

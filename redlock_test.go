@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/testkit/fakepool"
@@ -36,13 +37,13 @@ func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
 		for _, x := range ps {
 			x.Do(func() { x.Delay = 100 * time.Millisecond })
 		}
-		require.True(t, p.beginCall()) // a call that Close waits for, so that the lock is still held
+		require.True(t, p.quorum.life.BeginCall()) // a call that Close waits for, so that the lock is still held
 		extended, closed := make(chan error), make(chan error)
 		go func() { extended <- l.Extend(bg) }()
 		synctest.Wait()
 		go func() { closed <- p.Close() }()
 		err = <-extended
-		p.calls.Done()
+		p.quorum.life.EndCall()
 		require.NoError(t, <-closed)
 		require.ErrorIs(t, err, ErrNotExtended)
 		for _, e := range notBegun {
@@ -74,8 +75,8 @@ func TestHandlesComeAndGoWhileOthersNest(t *testing.T) {
 		}
 		calls.Wait()
 		require.True(t, outer.Valid())
-		require.Equal(t, outer.user, outer.acq.users, "handles that have ended are forgotten")
-		require.Nil(t, outer.next)
+		require.NoError(t, outer.Unlock(bg))
+		require.Zero(t, p.Stats().Held, "handles that have ended are forgotten")
 	})
 }
 
@@ -87,10 +88,10 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
 		terms, _, err := p.opts.settings(nil)
 		require.NoError(t, err)
-		a, err := p.quorum.acquire(bg, &request{settings: &terms, names: names{"a", "lock:a"}})
+		a, err := p.quorum.acquire(bg, &lease.Request{Settings: &terms, Names: lease.Names{"a", "lock:a"}})
 		require.NoError(t, err)
-		poolHost{p.quorum}.ClockMissed(31 * time.Second) // all nodes' replies say so
-		l := p.newHandle(bg, a, &request{})
+		votersPool{p.quorum, p.watchdog}.ClockMissed(31 * time.Second) // all nodes' replies say so
+		l := p.newHandle(bg, a, &request{Request: lease.Request{Settings: &terms}})
 		require.False(t, l.Valid())
 	})
 }
@@ -107,7 +108,7 @@ func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 		ps[0].Refuse()
 		require.NoError(t, l.Unlock(bg))
 		time.Sleep(time.Second)
-		poolHost{p.quorum}.ClockMissed(time.Minute)
+		votersPool{p.quorum, p.watchdog}.ClockMissed(time.Minute)
 		time.Sleep(time.Second)
 		require.NotEmpty(t, ps[0].Owner("lock:a"))
 		ps[0].Accept()
@@ -120,7 +121,7 @@ func TestPausesGrowToTheirLimit(t *testing.T) {
 	p, err := Open([]string{"127.0.0.1:24000"}, WithLogger(nil)) // it sends nothing
 	require.NoError(t, err)
 	defer p.Close()
-	w := waiter{q: p.quorum, request: request{settings: new(settings)}, patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
+	w := waiter{q: p.quorum, request: p.newRequest(lease.Settings{}, nil), patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
 	var longest [8]time.Duration
 	for range 2000 {
 		w.limit = 0

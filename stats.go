@@ -1,29 +1,35 @@
 package redlock
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
 )
 
 // Stats returns the pool's counters. It never waits for a node.
 func (p *Pool) Stats() Stats {
-	c := &p.quorum.counters
+	q, c := p.quorum, &p.quorum.report.counters
 	s := Stats{
 		Acquired: c.acquired.Load(), Denied: c.denied.Load(), NoQuorum: c.noQuorum.Load(),
 		Renewed: c.renewed.Load(), RenewalsFailed: c.renewalsFailed.Load(), Refilled: c.refilled.Load(), FencesRaised: c.raised.Load(),
-		Lost: c.lost.Load(), Released: c.released.Load(), EventsDropped: p.quorum.events.droppedCount(),
-		Held: p.quorum.watchdog.count(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
+		Lost: c.lost.Load(), Released: c.released.Load(), EventsDropped: q.report.events.droppedCount(),
+		Held: q.leases.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
 	}
-	for _, a := range p.quorum.watchdog.all() {
-		if p.quorum.isDegraded(a) {
+	for _, a := range q.watched.All() {
+		status := a.Status()
+		if status.Degraded {
 			s.Degraded++
 		}
-		s.OldestHold = max(s.OldestHold, a.workingFor(p.quorum.clock.Now()))
+		if status.InUse && !a.Leads { // a leader is meant to keep its lock
+			s.OldestHold = max(s.OldestHold, status.Age)
+		}
 	}
-	for i := range p.quorum.nodes {
-		n := p.quorum.nodeStats(i)
+	for i := range q.nodes.All {
+		n := q.nodeStats(i)
 		n.Steady = n.Votes
 		s.Nodes = append(s.Nodes, n)
 	}
@@ -44,7 +50,7 @@ type Stats struct {
 	EventsDropped  uint64 // events that a slow Observer or logger did not get
 
 	Held        int           // locks held now
-	Degraded    int           // those that a node lacks: one more that loses them could let somebody else in
+	Degraded    int           // those that are not on all nodes; Lock.Margin says how many more may lose one
 	OldestHold  time.Duration // age of the oldest lock that is neither unlocked nor lost, except terms of Lead: work that hangs shows here
 	Waiting     int           // Lock and MultiLock calls under way
 	MaxLateness time.Duration // how much later than planned a renewal began, at worst
@@ -83,34 +89,9 @@ type ClockStats struct {
 	RateBound float64       // by how much Rate may be wrong; 0 until Rate is known
 }
 
-// counters are what Stats shows of locks.
-type counters struct {
-	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
-	refilled, raised                                                    atomic.Uint64
-	waiting                                                             atomic.Int64
-	maxLateness                                                         atomic.Int64
-}
-
-// isDegraded returns whether a node lacks a held lock although it had time to get it.
-func (q *quorum) isDegraded(a *acquisition) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.phase == held && a.coverage.complete && a.kind != inTransit && a.holding(q.clock.Now(), q.voters.Votes) < len(a.grants)
-}
-
-// workingFor returns the age of a held lock that has a handle; 0 for others, and for a leader, who is meant to keep its lock.
-func (a *acquisition) workingFor(now clock.Instant) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.phase != held || a.users == nil || a.leads {
-		return 0
-	}
-	return clock.Elapsed(a.began, now)
-}
-
 // nodeStats returns what Stats shows of node i.
 func (q *quorum) nodeStats(i int) NodeStats {
-	n := q.nodes[i].Counts()
+	n := q.nodes.All[i].Counts()
 	s := NodeStats{
 		Node: q.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
 		Timeouts: n.Timeouts, RoundTrip: n.RoundTrip, UndoPending: n.UndoPending, Undone: n.Undone, UndoDropped: n.UndoDropped,
@@ -123,4 +104,108 @@ func (q *quorum) nodeStats(i int) NodeStats {
 		s.NoVote = why.Error()
 	}
 	return s
+}
+
+// counters are what Stats shows of locks.
+type counters struct {
+	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
+	refilled, raised                                                    atomic.Uint64
+	waiting                                                             atomic.Int64
+	maxLateness                                                         atomic.Int64
+}
+
+// reporter counts what happens to locks, and makes an event of it.
+type reporter struct {
+	events      *events // set by start, then read-only, like the others of this group
+	nodes, need int
+	clock       clock.Clock
+
+	counters counters
+}
+
+// event returns an event about a lease. It is empty if nobody listens to that kind.
+func (r *reporter) event(k kind, a *lease.Lease) Event {
+	if !r.events.wants(k) {
+		return Event{}
+	}
+	s := a.Status()
+	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
+		Margin: s.Margin, Validity: s.Validity}
+}
+
+func (r *reporter) acquired(l *Lock, req *request) {
+	r.counters.acquired.Add(1)
+	if r.events.wants(evAcquired) {
+		ev := r.event(evAcquired, l.lease())
+		ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, req.attempt, r.clock.Mono().Sub(req.since), req.holder
+		r.events.emit(evAcquired, ev)
+	}
+}
+
+// denied reports an attempt, if err says that it has failed for the nodes' answers.
+func (r *reporter) denied(err error, req *request) {
+	failed, ok := err.(*QuorumError)
+	if !ok {
+		return
+	}
+	if errors.Is(err, ErrHeld) {
+		r.counters.denied.Add(1)
+	} else {
+		r.counters.noQuorum.Add(1)
+	}
+	r.events.emit(evDenied, Event{Resources: req.Resources(), Label: req.Label, Attempt: req.attempt,
+		Wait: r.clock.Mono().Sub(req.since), Granted: failed.Granted, Need: failed.Need, Nodes: r.nodes, Err: err})
+}
+
+// gaveUp reports the end of a call, unless err is nil.
+func (r *reporter) gaveUp(ctx context.Context, req *request, err error) {
+	if err != nil {
+		r.events.emit(evGaveUp, Event{Context: ctx, Resources: req.Resources(), Label: req.Label, Wait: r.clock.Mono().Sub(req.since), Err: err})
+	}
+}
+
+// lateness notes how much later than planned a renewal begins. Only the watchdog's goroutine calls it.
+func (r *reporter) lateness(late time.Duration) {
+	r.counters.maxLateness.Store(max(int64(late), r.counters.maxLateness.Load()))
+}
+
+func (r *reporter) renewed(renewal *lease.Round) {
+	r.counters.renewed.Add(1)
+	ev := r.event(evRenewed, renewal.Lease)
+	ev.Lateness, ev.Need = renewal.Lateness, lease.Majority(r.nodes)
+	r.events.emit(evRenewed, ev)
+}
+
+func (r *reporter) renewalFailed(renewal *lease.Round, why *unconfirmed) {
+	r.counters.renewalsFailed.Add(1)
+	ev := r.event(evRenewalFailed, renewal.Lease)
+	ev.Granted, ev.Need, ev.Lateness, ev.Err = why.Granted, why.Need, renewal.Lateness, why
+	r.events.emit(evRenewalFailed, ev)
+}
+
+// margin reports a held lock that is on fewer nodes than before, or on all of them again.
+func (r *reporter) margin(a *lease.Lease) {
+	if !r.events.wants(evDegraded) && !r.events.wants(evRestored) {
+		return
+	}
+	switch missing, before := a.Missing(); {
+	case missing > before:
+		r.events.emit(evDegraded, r.event(evDegraded, a))
+	case missing == 0 && before > 0:
+		r.events.emit(evRestored, r.event(evRestored, a))
+	}
+}
+
+func (r *reporter) released(ev Event) {
+	r.counters.released.Add(1)
+	r.events.emit(evReleased, ev)
+}
+
+func (r *reporter) lost(a *lease.Lease, e lease.Ending) {
+	r.counters.lost.Add(1)
+	ev := r.event(evLost, a)
+	if ev.Err = e.Err; e.Hold > 0 {
+		ev.Validity = 0 // the minimum hold goes on, but the work's deadline has passed
+	}
+	r.events.emit(evLost, ev)
 }

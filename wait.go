@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/internal/waiting"
@@ -32,41 +31,15 @@ type waiter struct {
 	shared  *Lock         // set by Share
 }
 
-// Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
-func (w *waiter) Ask(place protocol.Place) {
-	if w.ticket.place = place; w.q.isReady() {
-		w.round = w.q.newAcquire(&w.request)
-		w.round.beginWith(w.awaited)
-		w.round.ask(nil)
-	}
-}
-
-// contendedTrips is how many round trips it takes to outlast the failing rounds of rivals: half a trip for our acquire to reach the nodes,
-// one for a rival that was there just before it to be denied and give its keys back, and half a trip for the offers; doubled for jitter.
-const contendedTrips = 4
-
-// Contended reports each rival once: one that stays is a holder, whose other nodes are silent or have lost its key.
-func (w *waiter) Contended() time.Duration {
-	if w.lost == nil {
-		return 0
-	}
-	c := w.lost.contest()
-	if c.outcome() != voteSplit || c.ours == 0 || c.first.token == w.rival {
-		return 0
-	}
-	w.rival = c.first.token
-	return contendedTrips * max(shortestStep, min(w.q.roundTrip(), w.lost.Timeout)) // a longer trip was a pause of this process
-}
-
 // wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
-// no acquisition. One that has its own must call Won.
-func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
-	want := waiting.Want{Keys: w.keys(), Fair: w.fair, Reads: w.kind == shared, Expires: w.isLease() || w.minHold > 0, Since: w.since,
+// no lease. One that has its own must call Won.
+func (q *quorum) wait(ctx context.Context, w *waiter) (*lease.Lease, error) {
+	want := waiting.Want{Keys: w.Keys(), Fair: w.Fair, Reads: w.Kind == lease.Shared, Expires: w.IsLease() || w.MinHold > 0, Since: w.since,
 		MaxPause: w.retry.max}
 	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
-		return nil, tooManyWaiters(q.lines.Most, w.resources()[i])
+		return nil, tooManyWaiters(q.lines.Most, w.Resources()[i])
 	}
-	q.ensureConnected(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
+	q.nodes.Connect(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
 	endedEarly := ctx.Err() != nil
 	limited, cancel := w.limitWait(ctx, q.clock.Mono().Sub(w.since))
 	defer cancel()
@@ -77,7 +50,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, ErrClosed
 		case err != nil && endedEarly:
 			w.Leave()
-			a, err := q.acquire(ctx, &w.request) // its error says what is wrong with the nodes
+			a, err := q.acquire(ctx, &w.Request) // its error says what is wrong with the nodes
 			w.reportDenied(err)
 			return a, err
 		case err != nil && ctx.Err() == nil && !w.hasVerdict():
@@ -90,18 +63,16 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 		}
 		r, err := w.round, error(nil)
 		if w.round = nil; r == nil {
-			if r, err = q.begin(roundCtx, &w.request); err == nil {
-				r.ask(nil)
-			}
+			r, err = q.startAcquire(roundCtx, &w.Request)
 		}
-		var a *acquisition
+		var a *lease.Lease
 		if err == nil {
 			a, err = q.finishAcquire(roundCtx, r)
 		}
 		failed, ok := err.(*QuorumError)
 		switch {
 		case err == nil:
-			if w.kind != shared {
+			if w.Kind != lease.Shared {
 				w.Won(a)
 			}
 			return a, nil
@@ -114,19 +85,62 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*acquisition, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.unsure = w.maxWait.set && r != nil && (failed.unfenced || r.contest().outcome() == voteSplit)
-		if w.awaited = failed.key; len(w.keys()) > 1 {
+		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().Outcome() == lease.VoteSplit)
+		if w.awaited = failed.found().Key; len(w.Keys()) > 1 {
 			w.lost = r
 		}
-		w.holder, w.ticket.queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.outvoted
+		w.holder, w.Ticket.Queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.found().Outvoted
 		w.Refused(w.refusal(r, failed))
 	}
 }
 
+// Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
+func (w *waiter) Ask(place protocol.Place) {
+	if w.Ticket.Place = place; w.q.nodes.IsReady() {
+		r := w.q.newAcquire(&w.Request)
+		r.BeginWith(w.awaited)
+		w.round = w.q.ask(r)
+	}
+}
+
+// contendedTrips is how many round trips it takes to outlast the failing rounds of rivals: half a trip for our acquire to reach the nodes,
+// one for a rival that was there just before it to be denied and give its keys back, and half a trip for the offers; doubled for jitter.
+const contendedTrips = 4
+
+// Contended reports each rival once: one that stays is a holder, whose other nodes are silent or have lost its key.
+func (w *waiter) Contended() time.Duration {
+	if w.lost == nil {
+		return 0
+	}
+	c := w.lost.Contest()
+	if c.Outcome() != lease.VoteSplit || !c.HasGrants() || c.FirstRival() == w.rival {
+		return 0
+	}
+	w.rival = c.FirstRival()
+	return contendedTrips * max(lease.ShortestStep, min(w.q.nodes.RoundTrip(), w.lost.Timeout)) // a longer trip was a pause of this process
+}
+
+// Group returns what readers must have in common to share a lock. A call shares none if its lock ends at a time of its own, or if it is
+// fair: a writer may have come just before it.
+func (w *waiter) Group() any {
+	if w.Fair || w.IsLease() || w.MaxHold > 0 || w.MinHold > 0 {
+		return w
+	}
+	return *w.Settings
+}
+
+// Share gives the call a handle of a read lock that another call of its group has just got.
+func (w *waiter) Share(won any) bool {
+	if l := (&Lock{q: w.q, ctx: w.ctx}); l.handle.Share(won.(*lease.Lease), w.at) {
+		w.shared = l
+	}
+	return w.shared != nil
+}
+
 // refusal returns what a failure means for the call's line. r is nil if no node was asked.
 func (w *waiter) refusal(r *round, failed *QuorumError) waiting.Refusal {
-	refusal := waiting.Refusal{Why: failed, Held: w.ticket.queued, Behind: w.ticket.queued && failed.Holder == nil,
-		Outvoted: failed.outvoted, Key: failed.key, Left: failed.expiry, Pause: w.pause(failed), NeedsQueue: w.polls && r != nil && r.needsQueue()}
+	refusal := waiting.Refusal{Why: failed, Held: w.Ticket.Queued, Behind: w.Ticket.Queued && failed.Holder == nil,
+		Outvoted: failed.found().Outvoted, Key: failed.found().Key, Left: failed.found().Expiry, Pause: w.pause(failed), NeedsQueue: w.Polls && r != nil && r.NeedsQueue()}
 	if failed.Holder != nil {
 		refusal.HeldSince = failed.Holder.Since
 	}
@@ -135,25 +149,45 @@ func (w *waiter) refusal(r *round, failed *QuorumError) waiting.Refusal {
 
 // reportDenied counts a failed attempt, and tells the observer.
 func (w *waiter) reportDenied(err error) {
-	w.q.reportDenied(err, &w.request)
+	w.q.report.denied(err, &w.request)
 	w.attempt++
 }
 
 // pause returns how long to wait after a failed round if no message will say when to ask. It is drawn from 0 to a limit that doubles, or
 // from the range of WithPolling. As in try, each node that a quorum can spare may fail one raise of the fence without a pause.
 func (w *waiter) pause(failed *QuorumError) time.Duration {
-	if failed.unfenced && w.hurried < len(w.q.nodes)-w.q.need {
+	if failed.found().Unfenced && w.hurried < len(w.q.nodes.All)-w.q.need {
 		w.hurried++
 		return 0
 	}
-	if w.polls {
+	if w.Polls {
 		return w.retry.min + rand.N(w.retry.max-w.retry.min+1)
 	}
 	w.limit = min(max(min(w.limit, clock.Forever)*2, w.retry.min), w.retry.max, clock.Forever)
-	if w.q.isOutage(failed) {
+	if w.q.explain.isOutage(failed) {
 		w.limit = min(w.limit, max(w.retry.min, 2*voters.OutagePause))
 	}
 	return rand.N(w.limit + 1)
+}
+
+// hasVerdict returns whether a call whose WithMaxWait is over knows why it has no lock: from a round of its own, or of a call that is still ahead
+// of it in this process. A split vote is no verdict: if all contenders gave up on it, nobody would have the lock. Nor is the failure
+// of a minority while the fence was raised.
+func (w *waiter) hasVerdict() bool {
+	last, _, behind := w.Last()
+	if failed, ok := last.(*QuorumError); ok && failed.found().Unfenced {
+		return false
+	}
+	return last != nil && (behind || w.attempt > 1) && !w.unsure
+}
+
+// tryOnce ends the wait with the attempt of a TryLock.
+func (w *waiter) tryOnce(ctx context.Context) (*lease.Lease, error) {
+	w.Leave()
+	w.Ticket = lease.Ticket{}
+	a, err := w.q.try(ctx, &w.request)
+	w.q.report.denied(err, &w.request)
+	return a, err
 }
 
 // giveUp ends a call whose ctx has ended, or, if ctxErr is nil, whose WithMaxWait is over. The error says what is known about the resource:
@@ -177,108 +211,68 @@ func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
 
 // knownFrom returns why the call has no lock, by the last refusal or lock of its line. Other calls may have the same error.
 func (w *waiter) knownFrom(last any, cut *QuorumError) *QuorumError {
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.resources(), Need: w.q.need, verdict: errQueued}
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.Resources(), Need: w.q.need, verdict: errQueued}
 	switch known := last.(type) {
 	case *QuorumError:
 		e = known
-	case *acquisition:
-		e.verdict, e.Holder, e.at = ErrHeld, known.holder(w.q.clock.Now(), w.resources()[0]), time.Now()
+	case *lease.Lease:
+		e.verdict, e.Holder, e.at = ErrHeld, localHolder(known, w.Resources()[0]), time.Now()
 	default:
 		e = cmp.Or(cut, e)
 	}
 	return e
 }
 
-// waitsOn puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
-func (q *quorum) waitsOn(a *acquisition, place protocol.Place, key int, may []bool) {
-	keys := a.keys()
+// localHolder describes a lock of this process for the errors of its other calls.
+func localHolder(a *lease.Lease, resource string) *Holder {
+	s := a.Status()
+	who := &Holder{Resource: resource, Held: s.Age.Truncate(time.Millisecond), Left: s.Validity.Truncate(time.Millisecond)}
+	who.identify(a.Token, time.Time{})
+	return who
+}
+
+// queueForKey puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
+func (q *quorum) queueForKey(release *lease.Round, place protocol.Place, key int) {
+	keys := release.Keys
 	if !place.IsFair() {
 		keys = keys[key : key+1]
 	}
-	for i := range may {
-		if may[i] { // the nodes that denied it have done this themselves
-			q.PassOn(i, keys, protocol.Join(place))
+	for i := range q.nodes.All {
+		if release.Asks(i) { // the nodes that denied it have done this themselves
+			q.nodes.PassOn(i, keys, protocol.Join(place))
 		}
 	}
 }
 
-// What follows implements waiting.Nodes.
+// patience is how a call waits.
+type patience struct {
+	retry   retry
+	maxWait optional
+}
 
-// Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
-func (q *quorum) Micros(at clock.Mono) (micros int64, clocks int) {
-	known := make([]int64, 0, 16)
-	for _, n := range q.nodes {
-		if atEpoch := n.Micros(); atEpoch != 0 {
-			known = append(known, atEpoch)
-		}
+// retry is the range of a waiter's pauses.
+type retry struct{ min, max time.Duration }
+
+func (o *lockOptions) patience() patience {
+	p := patience{retry: retry{o.retryMin, o.retryMax}}
+	if o.polls() {
+		p.retry = o.polling
+	} else if o.retryMax == 0 {
+		p.retry = retry{defaultRetryMin, defaultRetryMax}
 	}
-	if len(known) < q.majority {
-		return 0, len(known)
+	if !o.leads {
+		p.maxWait = o.maxWait
 	}
-	slices.Sort(known)
-	return max(1, known[(len(q.nodes)-1)/2]+at.SinceEpoch().Microseconds()), len(known)
+	return p
 }
 
-// PassOn has a node offer the keys to the next process, if it had offered them to us.
-func (q *quorum) PassOn(i int, keys []string, next protocol.Action) {
-	n := q.nodes[i]
-	n.Submit(&node.Request{Question: &protocol.Question{Op: protocol.Pass, Keys: keys, Next: next, Timeout: q.timeout}, Handler: &pollRequest{}})
-	n.Wake()
-}
+// isOver returns whether a call that has waited for so long must wait no longer.
+func (p patience) isOver(waited time.Duration) bool { return p.maxWait.set && waited >= p.maxWait.d }
 
-// Timeout returns the node timeout.
-func (q *quorum) Timeout() time.Duration { return q.timeout }
-
-// EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
-func (q *quorum) EnoughVote() bool { return q.voters.MaySuffice() }
-
-// Poll asks a node how long the keys will last.
-func (q *quorum) Poll(i int, keys []string, answered func(left []time.Duration)) {
-	n := q.nodes[i]
-	if !n.IsUp() {
-		return
+// limitWait returns a ctx that also ends when WithMaxWait is over.
+func (p patience) limitWait(ctx context.Context, waited time.Duration) (context.Context, context.CancelFunc) {
+	if !p.maxWait.set {
+		return ctx, func() {}
 	}
-	r := &pollRequest{Request: node.Request{Question: &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: q.timeout}}, done: answered}
-	r.Handler = r
-	n.Submit(&r.Request)
-	n.Wake()
-}
-
-// Subscribe calls message for what a node publishes on a channel.
-func (q *quorum) Subscribe(ctx context.Context, i int, channel string, ready func(), message func(text string)) error {
-	return q.nodes[i].Subscribe(ctx, channel, ready, message)
-}
-
-// pollRequest is the handler of Poll and PassOn. done is nil for PassOn, which needs no reply.
-type pollRequest struct {
-	node.Request
-	done func(ttls []time.Duration)
-}
-
-func (*pollRequest) Sending(clock.Instant) bool { return true }
-
-func (r *pollRequest) Answered(v protocol.Answer) {
-	if r.done != nil && v.TTLs != nil {
-		r.done(v.TTLs)
-	}
-}
-
-// Group returns what readers must have in common to share a lock. A call shares none if its lock ends at a time of its own, or if it is
-// fair: a writer may have come just before it.
-func (w *waiter) Group() any {
-	if w.fair || w.isLease() || w.maxHold > 0 || w.minHold > 0 {
-		return w
-	}
-	return *w.settings
-}
-
-// Share gives the call a handle of a read lock that another call of its group has just got.
-func (w *waiter) Share(won any) bool {
-	a := won.(*acquisition)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.phase == held && a.users != nil { // otherwise it has already ended
-		w.shared = newLock(w.ctx, w.q, a, w.at)
-	}
-	return w.shared != nil
+	return context.WithTimeout(ctx, p.maxWait.d-waited)
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/token"
@@ -31,18 +32,17 @@ func TestAMultiLockInsistsForFourRoundTripsWithinBounds(t *testing.T) {
 				require.NoError(t, l.Extend(bg))
 				time.Sleep(time.Second)
 				q := p.quorum
-				require.Equal(t, c.trip, q.roundTrip())
+				require.Equal(t, c.trip, q.nodes.RoundTrip())
 
 				terms, _, err := p.opts.settings(nil)
 				require.NoError(t, err)
-				terms.nodeTimeout = c.timeout
-				r := q.newRound(acquiring, newAcquisition(&request{settings: &terms, names: names{"b", "lock:b"}}, "token", 3), terms.ttl)
-				r.start = q.clock.Now()
-				r.cast(0, protocol.Answer{Kind: protocol.Granted})
-				for i := 1; i < 3; i++ {
-					r.cast(i, protocol.Answer{Kind: protocol.Denied, Owner: token.New(q.fences.Time(r.start.Mono), "")})
+				terms.NodeTimeout = c.timeout
+				r := lease.Acquire(q.leases, &lease.Request{Settings: &terms, Names: lease.Names{"b", "lock:b"}}, "token")
+				for i, kind := range []protocol.Kind{protocol.Granted, protocol.Denied, protocol.Denied} {
+					r.Sending(i, q.clock.Now())
+					r.Answered(&lease.Reply{Answer: protocol.Answer{Kind: kind, Owner: token.New(q.nodes.Fences.Time(q.clock.Mono()), "")}, Node: i})
 				}
-				w := &waiter{q: q, lost: r}
+				w := &waiter{q: q, lost: &round{Round: r}}
 				require.Equal(t, c.want, w.Contended(), "how long it insists")
 				require.Zero(t, w.Contended(), "a rival that stays is a holder")
 			})

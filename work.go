@@ -4,24 +4,109 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// WithRunToCompletion makes the ctx of Do and MultiDo limit only the wait. fn's ctx has its values, but neither its deadline nor its
-// cancellation: it ends only with the lock, or if an enclosing lock of ctx is lost. So a caller who hangs up cannot cut a commit short, and
-// one who has waited until shortly before its deadline still gets its work done.
+// Do waits for the resource and runs fn under its lock. It unlocks when fn returns or panics.
 //
-// Give the work a limit of its own, with WithMaxHold or a timeout in the store. Default off. Lead ignores the option.
-func WithRunToCompletion() LockOption {
-	return lockOption(func(o *lockOptions) { o.toCompletion = true })
+// fn's ctx ends when the lock is lost, and by default also when the caller's ctx ends. A write that is cancelled may still land, and then
+// does so after the unlock. So for work that moves money, use WithRunToCompletion, or package fencesql; best both. WithMaxWait limits the
+// wait alone.
+//
+// Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and it is a loss if fn returns
+// later. If fn goes on for a TTL after its ctx has ended, the pool sends a warning.
+//
+// If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
+// errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned. If fn's
+// own error matches one of those above, because fn wanted another lock, Do keeps its text and all its other matches, but not these. A
+// release that too few nodes have confirmed is no error: it goes on in the background, and the event "released" tells of it.
+//
+// A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
+// Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
+func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
+	l, err := p.Lock(ctx, resource, opts...)
+	if err != nil {
+		return err
+	}
+	return p.runUnder(ctx, l, fn, opts)
 }
 
-// runsToCompletion returns whether a call with these valid options has WithRunToCompletion.
-func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
-	l, _ := o.merge(opts)
-	return l.toCompletion
+// MultiDo is Do for all of the resources, which it takes together as MultiLock does.
+func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx context.Context) error, opts ...LockOption) error {
+	l, err := p.MultiLock(ctx, resources, opts...)
+	if err != nil {
+		return err
+	}
+	return p.runUnder(ctx, l, fn, opts)
+}
+
+// firstPause is how long Lead waits at most before it campaigns again for the first time.
+const firstPause = time.Second
+
+// Lead runs fn in one process of all that call Lead with this name. It waits for the lock on name, and runs fn under it as Do does. fn should
+// work until its ctx ends. If fn returns while the lock is held, even with an error, Lead releases the lock and returns fn's result. To
+// campaign again, call Lead again.
+//
+// If the lock cannot be renewed, or reaches WithMaxHold, fn's ctx ends a grace before the deadline, so that fn can stop before another process
+// leads. By default that is a third of the TTL or of WithMaxHold, and 5 s at most; a lease has none. See WithGrace.
+//
+// After such a term, or if the lock was lost before fn returned, Lead campaigns again after a pause, and calls fn once more. The pause is about
+// a second. It doubles after each short term, up to a TTL. Lead never calls fn twice at once. If the caller's ctx has ended, it returns fn's
+// result, joined with a *LostError if the lock was lost. Shutdown ends fn's ctx in the same way. Lead ignores WithMaxWait and
+// WithRunToCompletion.
+//
+// Each term has a higher number than those before: FromContext(ctx).Fence(). Send it with each write, see Lock.Fence. Lead returns the same
+// errors as Do.
+func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	term, resign := context.WithCancel(ctx)
+	defer resign()
+	defer context.AfterFunc(p.leading, resign)()
+	opts = append(slices.Clip(opts), forLeading)
+	var result error // of the last term
+	hasLed := false  // then no error may say that the work was not begun
+	unlessLed := func(err error) error {
+		switch {
+		case !hasLed:
+			return err
+		case ctx.Err() != nil || err == ErrClosed:
+			return result
+		}
+		return cmp.Or[error](result, &workError{err})
+	}
+	for pause := firstPause; ; {
+		l, err := p.Lock(ctx, name, opts...)
+		if err != nil {
+			return unlessLed(err)
+		}
+		began := p.quorum.clock.Mono()
+		err = l.run(term, fn)
+		if err == ErrClosed { // fn did not run
+			return unlessLed(err)
+		}
+		result, hasLed = err, true
+		if s := l.state(); s.Lost == nil && s.Grace == nil || ctx.Err() != nil {
+			return result
+		}
+		longest := max(firstPause, l.TTL())
+		if p.quorum.clock.Mono().Sub(began) >= longest {
+			pause = firstPause
+		}
+		select {
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		case <-ctx.Done():
+			return result
+		case <-p.quorum.life.Stopping():
+			return result
+		}
+		pause = min(2*pause, longest)
+	}
 }
 
 // Do runs fn with Context, and returns its error as Pool.Do does. So fn's ctx does not end with the ctx that Lock or Adopt got. Do does not
@@ -32,6 +117,20 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	}
 	defer func() { err = afterWork(err, l.endWork(err)) }()
 	return l.watchWork(l.Context(), fn)
+}
+
+// runUnder runs the function of Do or MultiDo, and unlocks.
+func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
+	if p.opts.runsToCompletion(opts) {
+		return l.runToCompletion(ctx, fn)
+	}
+	return l.runForCaller(ctx, fn)
+}
+
+// runsToCompletion returns whether a call with these valid options has WithRunToCompletion.
+func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
+	l, _ := o.merge(opts)
+	return l.toCompletion
 }
 
 // runForCaller is run for work that the caller's ctx can cut short.
@@ -67,7 +166,7 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 // returns nil if the lock's caller has unlocked it, or enough is closed.
 func (l *Lock) awaitLoss(enough <-chan struct{}) error {
 	select {
-	case <-l.q.closing:
+	case <-l.q.life.Closing():
 		return cmp.Or(l.Err(), ErrUnlocked)
 	default:
 	}
@@ -77,7 +176,7 @@ func (l *Lock) awaitLoss(enough <-chan struct{}) error {
 	select {
 	case <-l.Lost():
 		return l.Err()
-	case <-l.q.closing:
+	case <-l.q.life.Closing():
 		return ErrUnlocked
 	case <-enough:
 		return nil
@@ -90,19 +189,15 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		return cmp.Or(l.Unlock(ctx), ErrClosed)
 	}
 	defer func() {
-		l.q.checkDeadline(l.acq)
-		l.acq.mu.Lock()
-		l.retire()
-		l.acq.mu.Unlock()
+		l.q.checkDeadline(l.lease())
+		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the acquisition's mu
+	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the lease's mutex
 	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
-	l.acq.mu.Lock()
-	l.bind(cancel)
-	l.acq.mu.Unlock()
+	l.handle.Bind(cancel)
 	return l.watchWork(inner, fn)
 }
 
@@ -116,8 +211,8 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 		select {
 		case <-returned:
 		case <-time.After(ttl):
-			l.q.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
-				"pass that ctx to everything that can block", reason.Names(l.acq.resources()), ttl, context.Cause(ctx))))
+			l.q.report.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
+				"pass that ctx to everything that can block", reason.Names(l.lease().Resources()), ttl, context.Cause(ctx))))
 		}
 	})()
 	return fn(ctx)
@@ -125,13 +220,13 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 
 // warnOfCut warns, once for a pool, that a lock is released while a write of its work may be under way.
 func (l *Lock) warnOfCut() {
-	l.q.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
+	l.q.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
 		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
-		"unless the work does so already", reason.Names(l.acq.resources()))))
+		"unless the work does so already", reason.Names(l.lease().Resources()))))
 }
 
 func (l *Lock) warning(err error) Event {
-	return Event{Resources: l.acq.resources(), Label: l.acq.label, Fence: l.acq.fence, Err: err}
+	return Event{Resources: l.lease().Resources(), Label: l.lease().Label, Fence: l.lease().Fence(), Err: err}
 }
 
 // beginWork notes that a function runs under the handle, unless that has ended: then it returns Err.
@@ -139,56 +234,20 @@ func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
 	}
-	l.q.checkDeadline(l.acq)
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	if l.err == nil {
-		l.running++
-	}
-	return l.err
+	l.q.checkDeadline(l.lease())
+	return l.handle.BeginWork()
 }
 
 // endWork notes that the function has returned a result. The last one of a retired handle unlocks it. The error matches ErrLost if the lock was
 // lost, or if the work has failed after a grace had ended its ctx.
 func (l *Lock) endWork(result error) (ended error) {
-	l.acq.mu.Lock()
-	l.running--
-	last := l.retired && l.running == 0
-	l.acq.mu.Unlock()
-	if last {
+	if l.handle.EndWork() {
 		ended = l.Unlock(l.ctx)
 	} else {
-		ended = l.knownLoss()
+		ended = l.state().Lost
 	}
 	if result != nil && !errors.Is(ended, ErrLost) {
-		return l.graceError()
+		return l.handle.State().Grace
 	}
 	return ended
-}
-
-// knownLoss returns why the lock was lost before this handle was unlocked; nil if it was not.
-func (l *Lock) knownLoss() error {
-	l.q.checkDeadline(l.acq)
-	l.acq.mu.Lock()
-	defer l.acq.mu.Unlock()
-	return l.loss
-}
-
-// retire ends a handle, and leaves its Unlock to the work that runs under it. The acquisition's mu must be held.
-func (u *user) retire() {
-	u.retired = true
-	u.end(ErrUnlocked)
-}
-
-// closeHandles ends all handles. Those under which work runs keep the keys. a.mu must be held.
-func (a *acquisition) closeHandles() {
-	for next := a.users; next != nil; {
-		u := next
-		next = u.next
-		if u.running > 0 {
-			u.retire()
-		} else {
-			a.leave(u, ErrUnlocked)
-		}
-	}
 }

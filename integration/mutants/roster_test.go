@@ -24,9 +24,9 @@ var rosterMutants = []mutant{
 	{"roster: an evicted server's answers count",
 		one("internal/node/verifier.go", "!e.seated &&", "false &&"), witnessInReach},
 	{"roster: an evicted server bridges", one("internal/voters/voter.go", "case v.Seat().Contends:", "case false:"), witnessInReach},
-	{"roster: a confirmation from a lapse counts", one("eviction.go", "g.confirmedAt = lapse.From", ""),
+	{"roster: a confirmation from a lapse counts", one("internal/lease/answer.go", "g.confirmedAt = lapse.From", ""),
 		check{locktest, "TestAConfirmationCountsOnlyForATermWithoutWitnesses", "the lock outlasts the wait"}},
-	{"roster: a grant from a lapse counts", one("eviction.go", "if r.verdict == undecided &&", "if false &&"), evictionInRound},
+	{"roster: a grant from a lapse counts", one("internal/lease/answer.go", "if r.verdict == Undecided &&", "if false &&"), evictionInRound},
 	{"roster: only inspections read it",
 		one(seatSteps, "clock.Elapsed(s.readAt, now) < s.rules.rosterTerm()/readsPerTerm && ", ""), evictionInRound},
 	{"roster: a claim needs no wait", one(rosterStatus, "stored && own.Served:", "stored && n.Votes:"),
@@ -57,7 +57,7 @@ var rosterMutants = []mutant{
 		check{locktest, "TestAnUnreadableRosterCostsOneWait", "Problem, advice"}},
 	{"roster: an evicted server claims at once", one(rosterSteps, "return s.Contends && max", "return false && max"),
 		check{locktest, "TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew", "no vote after the wait"}},
-	{"roster: a server bridges for another seat", one("attribution.go", "a.grants[i].seat != v.Seat", "false"),
+	{"roster: a server bridges for another seat", one("internal/lease/answer.go", "own.seat != v.Seat", "false"),
 		check{locktest, "TestAServerOfAnotherSeatBridgesNoLock", "the lock outlasts its key"}},
 }
 

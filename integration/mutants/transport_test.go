@@ -20,10 +20,10 @@ var transportMutants = []mutant{
 
 	// One server under two names.
 	{"a server's confirmation under its old name still counts",
-		one("attribution.go", "		case renamed:", "		case false:"),
+		one("internal/lease/answer.go", "\t\tcase renamed:", "\t\tcase false:"),
 		check{locktest, "TestAServerThatChangesNamesConfirmsALockOnce", "two owners"}},
 	{"a server answers a round under two names",
-		one("attribution.go", "j != i && r.votes[j].Server == v.Server", "j < 0"),
+		one("internal/lease/answer.go", "j != i && r.votes[j].Server == v.Server", "j < 0"),
 		check{locktest, "TestAServerThatChangesNamesAnswersARoundOnce", "one server votes twice"}},
 	{"a second dial gets no time for the distance",
 		one("internal/node/dial/dialer.go", "Timeout + connectTrips*", "Timeout + 0*"),

@@ -5,13 +5,13 @@ const barrierFile = "internal/waiting/barrier.go"
 // turnMutants remove the rules by which polling calls and starving MultiLocks get their turn, and leave others theirs.
 var turnMutants = []mutant{
 	{"turns: polling is accepted on a cluster",
-		one("nodelist.go", "case o.lock.polls() &&", "case false &&"),
+		one("open.go", "case o.lock.polls() &&", "case false &&"),
 		check{locktest, "TestPollingIsRefusedWhereItCannotWork", "two deploys"}},
 	{"turns: a polling call never queues",
-		one("wait.go", "NeedsQueue: w.polls &&", "NeedsQueue: false &&"),
+		one("wait.go", "NeedsQueue: w.Polls &&", "NeedsQueue: false &&"),
 		check{locktest, "TestPollingAndQueueingPoolsTakeTurns", "is not greater than"}},
 	{"turns: polling calls queue behind each other",
-		one("quorum.go", "if req.polls {", "if false {"),
+		one("quorum.go", "if req.Polls {", "if false {"),
 		check{locktest, "TestPollingAndQueueingPoolsTakeTurns", "all calls poll again"}},
 	{"turns: a barrier keeps no free key",
 		one(barrierFile, "		ls.tellAll(l.keys, protocol.Keep(l.known))\n", ""),

@@ -56,7 +56,7 @@ func (m *machine) boot(epoch time.Time) time.Duration {
 }
 
 // The functions that read the clock without holding a mutex.
-var standing = []string{"voters.(*Options).Now", "redlock.(*watchdog).clockJumped", "redlock.(*quorum).topUp"}
+var standing = []string{"voters.(*Options).Now", "redlock.(*watchdog).now"}
 
 func mayStand() bool {
 	var pcs [8]uintptr

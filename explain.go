@@ -1,0 +1,195 @@
+package redlock
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/nodeset"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// explainer words failed rounds and losses as the errors that callers get. It adds what the pool knows about nodes that did not answer.
+type explainer struct {
+	nodes  *nodeset.Set
+	voters *voters.Voters
+	need   int
+	clock  clock.Clock
+}
+
+const reasonQueued = reason.Text("not asked yet: other requests of this process were before it")
+
+const onceNotStored = "the lock was granted, but its hold could not be stored, so it is given back. Nodes that do not answer may keep it " +
+	`until the hold is over, or until "redlock release"`
+
+var lossReasons = [...]LossReason{
+	lease.Silence: LossSilence, lease.LeaseOver: LossLease, lease.MaxHold: LossMaxHold, lease.Taken: LossTaken, lease.Revoked: LossRevoked,
+}
+
+// loss returns a *LostError. The lease calls it with its mutex held.
+func (x explainer) loss(l *lease.Loss) error {
+	e := &LostError{Reason: lossReasons[l.Reason], Deadline: l.Deadline, resources: l.Resources, ahead: l.Ahead}
+	if l.Failure != nil {
+		e.nodes = x.failure(l.Failure).Nodes
+	}
+	return e
+}
+
+// noQuorum returns the error of an acquire for which no round speaks.
+func (x explainer) noQuorum(resources []string, note string) *QuorumError {
+	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: x.need, verdict: ErrNoQuorum, note: note}
+}
+
+// failure returns why a round was not won, node by node.
+func (x explainer) failure(f *lease.Failure) *QuorumError {
+	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,
+		round: f, at: time.Now()}
+
+	// 1. Each node's reason.
+	refusals, queued := make([]error, len(f.Ballots)), 0
+	for i, b := range f.Ballots {
+		why, pending := b.Why, error(lease.ReasonPending)
+		if !b.Skipped && !b.Sent && x.nodes.All[i].IsCrowded() {
+			pending = reasonQueued
+			queued++
+		}
+		switch {
+		case b.Kind == protocol.Granted && b.Cast, b.Skipped && !b.Cast:
+			continue
+		case !b.Cast:
+			why = cmp.Or(x.voters.Why(i), pending)
+		case b.Kind == protocol.Denied:
+			why = x.denial(f, b.Answer)
+		case why == nil:
+			why = reason.Unexpected
+		}
+		refusals[i] = b.Why
+		e.Nodes = append(e.Nodes, &NodeError{Node: x.voters.Nodes[i], Err: why})
+	}
+	e.Holder = mostNamed(e.Nodes)
+
+	// 2. The verdict, and what may change it.
+	switch {
+	case f.PartOf == protocol.Renew:
+		e.verdict = ErrNotExtended
+	case f.PartOf == protocol.Release:
+		e.verdict = ErrNotReleased
+	case f.OnceNotStored:
+		e.note = onceNotStored
+	case f.Held:
+		e.verdict = ErrHeld
+	default:
+		if f.Op.Acquires() && !f.Begun && queued >= f.Need {
+			e.verdict = errQueued
+		}
+		outlook := x.voters.Outlook(refusals)
+		if outlook.IsNew && f.Op.NeedsKey() { // the servers have had this very lock
+			outlook = voters.Outlook{In: outlook.In}
+		}
+		e.explainWait(outlook)
+	}
+	return e
+}
+
+func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
+	switch {
+	case v.Revoked:
+		return reason.Text("an operator has revoked it")
+	case v.Key < 0:
+		return reason.Text("is not ours there any more")
+	case f.Op.NeedsKey() && v.Owner == "":
+		return reason.Text("is not there any more")
+	case protocol.IsOffer(v.Owner):
+		return reason.Text("another call waits for " + reason.Quote(f.Resources[v.Key]) + ", and comes first")
+	}
+	d := &denial{Resource: f.Resources[v.Key], Left: v.Left}
+	(*Holder)(d).identify(v.Owner, x.nodes.Fences.Time(x.clock.Mono()))
+	return d
+}
+
+// hold returns why a minimum hold is not stored; nil for a nil failure.
+func (x explainer) hold(f *lease.Failure) error {
+	if f == nil {
+		return nil
+	}
+	e := x.failure(f)
+	e.Op, e.verdict = protocol.Hold.String(), holdNotStoredError{}
+	return (*unconfirmed)(e)
+}
+
+// holdNotStoredError is ErrNotReleased for an Unlock within the minimum hold.
+type holdNotStoredError struct{}
+
+func (holdNotStoredError) Error() string {
+	return "redlock: the minimum hold is not stored on enough nodes, and may end early"
+}
+
+func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
+
+// conflict adds to the error of an acquire that clients with other settings are in the way, if they are.
+func (x explainer) conflict(e *QuorumError) {
+	if e.verdict != ErrNoQuorum {
+		return
+	}
+	if x.isShutOut(e) {
+		e.cause = ErrSettings
+	}
+	c := x.voters.Conflict()
+	if c == nil {
+		return
+	}
+	e.explainWait(voters.Outlook{In: max(e.RetryAfter, x.voters.Outlook(nil).In, x.voters.Quarantine())})
+	if c.Final {
+		e.cause, e.RetryAfter = ErrSettings, 0
+	}
+	if !slices.ContainsFunc(e.Nodes, func(n *NodeError) bool { return strings.Contains(n.Error(), c.Why.Error()) }) {
+		e.note = c.Why.Error()
+	}
+}
+
+// isOutage returns whether an acquire has failed only for want of nodes that may vote at any moment. That takes a pool without a restart
+// guard.
+func (x explainer) isOutage(failed *QuorumError) bool {
+	if x.voters.Guard > 0 || failed.verdict != ErrNoQuorum || failed.cause != nil || failed.found().Outvoted || failed.Granted >= failed.Need {
+		return false
+	}
+	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })
+}
+
+// isShutOut returns whether a pool without a restart guard has met a keyspace that has one.
+func (x explainer) isShutOut(failed *QuorumError) bool {
+	return x.isRuledOut(failed, func(why error) bool { return errors.As(why, new(protocol.GuardedError)) })
+}
+
+// isRuledOut returns whether so many nodes have such a reason that the others are no quorum.
+func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bool {
+	others := len(x.nodes.All)
+	for _, n := range failed.Nodes {
+		if such(n.Err) {
+			others--
+		}
+	}
+	return others < x.need
+}
+
+// explainWait adds to the error of an acquire when enough nodes will vote.
+func (e *QuorumError) explainWait(o voters.Outlook) {
+	e.note, e.isNew, e.RetryAfter, e.at = o.Text, o.IsNew, o.In, time.Now()
+}
+
+// explainBar adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
+func (e *QuorumError) explainBar(bar time.Duration) {
+	bar = voters.Readable(bar)
+	e.explainWait(voters.Outlook{In: max(e.RetryAfter, bar), Text: "our own clock was wrong: no new lock for another " + bar.String()})
+}
+
+// isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.
+func (e *QuorumError) isOnMiniredis() bool {
+	return e.verdict == ErrNoQuorum && errors.Is(e, voters.Miniredis)
+}

@@ -1,0 +1,165 @@
+package lease
+
+import (
+	"cmp"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// Reply is one node's answer to a round, and what the transport knows about its request.
+type Reply struct {
+	protocol.Answer
+	Node       int
+	Resent     bool  // it answers a second copy of the request, so the first may still be applied
+	LastSecond int64 // of the server's clock, in which the request may be applied
+}
+
+// Effects is what the caller of Answered has to do.
+type Effects struct {
+	Progress
+	Loss     *Loss // not nil: call Lose, for the verdict of this renewal will not show the loss
+	Queue    QueueChange
+	Complete bool // this was the last answer
+}
+
+// QueueChange is how the place of a waiting call must change on the node that has answered.
+type QueueChange uint8
+
+const (
+	QueueStays QueueChange = iota
+	QueueJoin              // others denied the call before this node was asked, but a waiter stands in every queue
+	QueueLeave             // this node has queued a call that was served, and has unlocked meanwhile
+)
+
+const (
+	reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
+	reasonEvicted   = reason.Text("another server has taken its seat")
+)
+
+// Answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant
+// still counts for the margin and the deadline. Answered changes v to what it has counted.
+func (r *Round) Answered(v *Reply) (e Effects) {
+	l := r.Lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	// 1. Find out what the answer proves.
+	if v.Kind == protocol.Denied && r.firstKey > 0 {
+		v.Key = (v.Key + r.firstKey) % len(r.Keys)
+	}
+	if s := l.proof.resized(); s != nil {
+		s.discount(v, r.Op, l.proof.TTL)
+	}
+	r.discountEvicted(v)
+	r.attribute(v)
+	if v.Kind == protocol.NoVoteOurs && l.phase == held && r.bridge(v.Node) {
+		v.Kind = protocol.Granted
+		r.bridged++
+	}
+
+	// 2. Apply it to the deadline, to the evidence of a loss, and to the verdict.
+	if r.Op.MayCreate() {
+		r.record(v)
+	}
+	r.weigh(v)
+	r.outstanding--
+	e.Progress = r.count(v.Node, v.Answer)
+	e.Loss, e.Complete = r.unclaimedLoss(), r.outstanding == 0
+	l.coverage.complete = l.coverage.complete || e.Complete && r.Op.MayCreate()
+
+	// 3. Correct the node's queue if the call has gone on without this answer.
+	switch {
+	case r.Place == protocol.NoPlace || l.phase != dead:
+	case v.Kind == protocol.NotSent && len(r.Keys) == 1 && l.bid != nil && l.bid.denial.Held:
+		e.Queue = QueueJoin
+	case v.Kind == protocol.Denied && r.kind == acquiring && r.verdict == Won:
+		e.Queue = QueueLeave
+	}
+	return e
+}
+
+// discountEvicted takes back what servers have said while the pool could not know of their eviction, see roster.Lapse. That may include v.
+func (r *Round) discountEvicted(v *Reply) {
+	if !r.Op.MayCreate() {
+		return
+	}
+	for _, lapse := range r.Lease.env.Nodes.Lapses() {
+		g, b := &r.Lease.proof.grants[lapse.Node], &r.votes[lapse.Node]
+		if g.holds() && lapse.Covers(g.confirmedAt) {
+			g.confirmedAt = lapse.From
+		}
+		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(r.start) {
+			b.Answer, g.keys = protocol.Failed(reasonEvicted), keysUnproven
+			r.tally.granted--
+			r.tally.silent++
+		}
+		if lapse.Node == v.Node && b.Sent && lapse.Covers(b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
+			v.Answer = protocol.Failed(reasonEvicted)
+		}
+	}
+}
+
+// attribute makes each server count once. Votes and grants are kept by node, but while host names move, one server may answer for one
+// node and later for another; internal/model/names.go finds two owners if both answers count.
+//
+// So v fails if its server has voted in this round already. What that server has confirmed under another name moves to this one: it must
+// neither count twice, nor bridge by the confirmation of another server.
+func (r *Round) attribute(v *Reply) {
+	l, i := r.Lease, v.Node
+	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
+		return
+	}
+	for j := range r.votes {
+		if j != i && r.votes[j].Server == v.Server {
+			v.Answer = protocol.Failed(reasonNameMoved)
+			return
+		}
+	}
+	own := &l.proof.grants[i]
+	if v.Absent && !v.Revoked && l.env.Nodes.HasMoved(i, r.epoch) {
+		v.Absent = false // this very release may have reached it under its last name
+	}
+	for j := range l.proof.grants {
+		g := &l.proof.grants[j]
+		renamed := j != i && g.server == v.Server
+		replaced := j == i && g.server != v.Server && g.server != protocol.UnknownServer
+		switch {
+		case l.phase == asking && (renamed || replaced): // all rounds of an acquire are one vote
+			v.Answer = protocol.Failed(reasonNameMoved)
+			return
+		case renamed:
+			own.keys, own.confirmedAt, own.seat = g.keys, g.confirmedAt, g.seat
+			own.inDoubt = own.inDoubt || g.inDoubt
+			g.server, g.keys = protocol.UnknownServer, keysUnproven
+		}
+	}
+	if v.Kind == protocol.NoVoteOurs && own.seat != v.Seat {
+		own.keys = keysUnproven // this is no restart, but a moved name: the server that has confirmed the lock may still vote
+	}
+	own.server, own.seat = v.Server, v.Seat
+}
+
+// record enters the answer to an acquire or a renewal in the lease.
+func (r *Round) record(v *Reply) {
+	l := r.Lease
+	g, ballot := &l.proof.grants[v.Node], &r.votes[v.Node]
+	if ballot.Sent {
+		g.noteReturned(v.Kind, v.Resent)
+	}
+	g.note(v.Kind, l.proof.backdate(*cmp.Or(r.countsFrom, &ballot.sentAt), ballot.sentAt, r.TTL))
+	if b := l.bid; b != nil {
+		if r.kind == acquiring {
+			b.pending--
+		}
+		switch {
+		case v.Kind == protocol.Denied:
+			b.Queued = true
+		case v.Kind == protocol.Granted && l.phase == asking:
+			b.fences[v.Node] = max(b.fences[v.Node], v.Fence)
+		}
+	}
+	if r.Op.Renews() && l.phase == held {
+		l.proof.moveDeadline(Majority(l.env.N), l.env.Clock.Now)
+	}
+}

@@ -1,0 +1,53 @@
+package lease
+
+import (
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// A node that waits for its vote grants no lock, but it can bridge one that it had confirmed:
+//
+//	confirmed        restart or failover        renewed                  confirmed + validity
+//	    |--- has our key ---|--- grants nothing ---|--- has our key again ---|--->
+//	                                               |<---- more than F ------>|
+//
+// At no time could it grant the lock to another client, and a replaced master stops before its copy of the key expires. So the renewal
+// counts, and is the confirmation for the next one. The lock's own deadline proves none of this: it may rest on other nodes, while a rival
+// still counts a grant that this one has forgotten. internal/model/bridge.go checks the rule.
+
+// maxRenewalsPerTTL bounds the load that a waiting node with a flapping connection causes.
+const maxRenewalsPerTTL = 30
+
+// RenewToBridge brings the next renewal forward if node i, which has begun to wait, can still bridge the lease. It may have missed a
+// renewal, and the next regular one would come too late. It returns whether NextDue has changed.
+func (l *Lease) RenewToBridge(i int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, now := &l.proof, l.env.Clock.Now()
+	due := !p.Fixed && p.mayBridge(i, now, l.env)
+	if due {
+		l.plan.advance(max(now.Mono, p.grants[i].confirmedAt.Mono.Add(p.TTL/maxRenewalsPerTTL)))
+	}
+	return due
+}
+
+// bridge returns whether node i's renewal counts although it has no vote.
+func (r *Round) bridge(i int) bool {
+	l := r.Lease
+	switch why := l.env.Nodes.Abstention(i); {
+	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
+		return true
+	case why == Unexplained: // its confirmation stands, as if it had not answered
+	case why == Waiting && l.proof.mayBridge(i, l.env.Clock.Now(), l.env):
+		return true
+	default:
+		l.proof.grants[i].keys = keysUnproven
+	}
+	return false
+}
+
+// mayBridge returns whether more than F is left of node i's last confirmation.
+func (p *proof) mayBridge(i int, now clock.Instant, env *Env) bool {
+	g := &p.grants[i]
+	return g.keys == keysConfirmed && remaining(p.Validity, g.confirmedAt, now) > env.Drift.Stretch(env.Failover)
+}

@@ -1,0 +1,38 @@
+// Package lease is the state machine of one lock. Answers and time go in; requests, losses and verdicts come out. It does no I/O, starts
+// no goroutine and sets no timer: package redlock sends the rounds that it makes, and carries out what its methods return.
+//
+// A [Lease] is one owner token and what the nodes have said about it. A [Round] is one question to all nodes. A [Handle] is one caller's
+// share of a lease; reentrant calls and readers give a lease several.
+//
+//	asking --(K grants, validity left)--> held --(last Unlock, deadline)----------------------------> dead
+//	   |                                    \--(revoked, taken)--> draining --(last Unlock, deadline)--> dead
+//	   \--(anything else)------------------------------------------------------------------------------> dead
+//
+// # When a lock is owned
+//
+// [Round.Take] decides that: K of the N nodes have granted it (tally.go), K carry its fencing token (fence.go), and validity is left after
+// the last answer. Validity counts from the moment before the first request left.
+//
+// # When a lock is lost
+//
+// There are two ways, and loss.go has both.
+//
+// Its deadline passes. The deadline is one validity after the latest moment for which a majority has confirmed the keys (proof.go). A failed
+// renewal is therefore no loss: it is repeated until the deadline. The reason is [Silence], unless [LeaseOver] or [MaxHold] has set an earlier
+// end. The watchdog calls [Lease.CheckDeadline] at the deadline, and so does each method that tells a caller whether the lock is valid. A
+// deadline that has passed never moves again.
+//
+// Or, before the deadline, so many voting nodes answer one round without our token that no majority can have it. The reason is [Taken], or
+// [Revoked] if an operator's marks still keep rivals out. That round is a renewal, the release of Unlock, or a handoff. A node that is silent or
+// has no vote is no evidence against the lock.
+//
+// A loss ends all handles and their contexts. If it comes before the deadline, the lease drains: it is not renewed, but its remaining keys
+// stay until the last Unlock or the deadline, so that the work can stop first. A grace is no loss: it ends only the contexts, ahead of the
+// deadline. hold.go has the locks whose keys outlast their validity.
+//
+// # Concurrency
+//
+// One mutex guards a lease with its rounds and handles. Exported methods take it, and unexported ones need it. The clock is read under it:
+// otherwise a goroutine with an old reading could renew a lock that another has already found expired. So [Env] is called with the
+// mutex held, and must not call back.
+package lease

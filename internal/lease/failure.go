@@ -1,0 +1,128 @@
+package lease
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/token"
+)
+
+// ReasonPending is the reason of a node for which a round has not waited.
+const ReasonPending = reason.Text("had not answered when the round was decided")
+
+// Failure is a read-only copy of a round that has not had its effect, and what follows from its answers.
+type Failure struct {
+	PartOf        protocol.Op // what has failed: Acquire, Renew or Release
+	Op            protocol.Op // of this round
+	Resources     []string
+	Need, Granted int
+	Ballots       []Ballot // by node
+	Begun         bool     // a request has left
+
+	// For acquires.
+	Denial
+	Expiry           time.Duration // until enough of the keys in the way have expired; 0 if unknown
+	Unfenced         bool          // a minority failed while the fencing token was raised; the others could carry another one
+	OnceNotStored    bool          // the lock was granted, but the round for the hold of WithOnce has failed
+	Spent, Contested bool          // of Adopt, see judgeAdoption
+}
+
+// Denial is whether the keys of others have made an acquire fail.
+type Denial struct {
+	Held     bool // the denials alone rule out a quorum
+	Outvoted bool // they do not, but the acquire would have a quorum with those nodes
+	Key      int  // the index of the key to wait for
+}
+
+func newFailure(r *Round) *Failure {
+	l, t := r.Lease, r.tally
+	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: l.Resources(), Need: t.need, Granted: t.granted,
+		Ballots: slices.Clone(r.votes), Begun: r.begun, OnceNotStored: r.kind == storingOnce}
+	f.Key = r.votes.obstacle(r.firstKey, l.Fair)
+	if f.PartOf != protocol.Acquire || f.OnceNotStored {
+		return f
+	}
+	f.Held = r.verdict == Refused
+	f.Outvoted = r.verdict == Unknown && t.denied > 0 && t.nodes-t.silent >= t.need
+	f.Unfenced = r.kind.raisesFence() && r.verdict != Won && r.votes.ableToCarry() >= t.need
+	free := t.nodes - t.denied
+	if !f.Held {
+		free -= t.silent
+	}
+	f.Expiry = r.votes.expiryOf(t.need - free)
+	if r.Op.NeedsKey() {
+		f.Spent, f.Contested = r.votes.judgeAdoption(t.need, l.env.Fences.Time(l.env.Clock.Mono()), l.env.NodeTimeout)
+	}
+	return f
+}
+
+// CountLateDenials adds to a refused acquire the denials that came after its verdict: the first ones may have named a loser as the holder.
+// It returns nil if there are none.
+func (r *Round) CountLateDenials() *Failure {
+	r.Lease.mu.Lock()
+	defer r.Lease.mu.Unlock()
+	denied := r.tally.denied
+	for i, b := range r.votes {
+		if b.late && b.Kind == protocol.Denied && r.verdict == Refused {
+			r.cast(i, b.Answer)
+		}
+	}
+	if r.tally.denied == denied {
+		return nil
+	}
+	return newFailure(r)
+}
+
+// NeedsQueue returns whether an acquire was denied for callers that may never leave the key free: those that queue pass it to each other, and
+// readers overlap. The calls of polling pools do not count even if they have queued, or they would keep each other in the queue for good.
+func (r *Round) NeedsQueue() bool {
+	r.Lease.mu.Lock()
+	defer r.Lease.mu.Unlock()
+	return slices.ContainsFunc(r.votes, func(b Ballot) bool {
+		if b.Kind != protocol.Denied {
+			return false
+		}
+		if protocol.IsOffer(b.Owner) {
+			return !protocol.Place(b.Owner).Waiter().Polls()
+		}
+		owner, isToken := token.Read(b.Owner)
+		return isToken && !owner.Revoked && (owner.Reads || !token.Polls(b.Owner))
+	})
+}
+
+// expiryOf returns how long until the keys in the way have expired on so many nodes; 0 if that is unknown.
+func (votes ballots) expiryOf(nodes int) time.Duration {
+	var left []time.Duration
+	for _, b := range votes {
+		if b.Cast && b.Kind == protocol.Denied && b.Left >= 0 {
+			left = append(left, b.Left)
+		}
+	}
+	if nodes < 1 || nodes > len(left) {
+		return 0
+	}
+	slices.Sort(left)
+	return left[nodes-1] + time.Millisecond // the nodes count whole milliseconds, rounded down
+}
+
+// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. A fair call waits for the last.
+// An unfair one keeps to its first key while most denials name that. After a tie it changes: one of the two may be a rival's grant in a
+// failing round, or left over on one node. Such a key is soon offered, and the round that follows changes back. One that is held is not.
+func (votes ballots) obstacle(firstKey int, fair bool) int {
+	var first, others, last int
+	for _, b := range votes {
+		switch {
+		case !b.Cast || b.Kind != protocol.Denied:
+		case b.Key == firstKey && !fair:
+			first++
+		default:
+			others, last = others+1, max(last, b.Key) // a renewal does not name its key
+		}
+	}
+	if others == 0 || first > others {
+		return firstKey
+	}
+	return last
+}

@@ -1,0 +1,116 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// A node carries a fencing token if it has the lock's keys, has answered no higher token, and its counter has reached this one. Once K nodes
+// do, every later owner needs a grant from one of them, and gets a higher token. internal/model/fence.go has the proof.
+
+const reasonHigherFence = reason.Text("answered a higher fence than the lock's; it does not carry that")
+
+// SettleFence chooses the fencing token after the verdict of an acquire: the lowest that K nodes can carry. It returns nil if they do
+// already, or if the acquire has failed. Otherwise it returns a round that raises the nodes that answered less.
+func (r *Round) SettleFence() *Round {
+	l := r.Lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.verdict != Won {
+		return nil
+	}
+	l.fence = l.bid.lowestFence(l.proof.grants, r.tally.need)
+	if r.Proposed == 0 { // the nodes' clocks were not known yet, and their counters may be far behind them
+		l.fence = max(l.fence, r.votes.grantTime())
+	}
+	if l.bid.carriers(l.proof.grants, l.fence) >= r.tally.need || l.Kind == InTransit { // nobody writes under a lock in transit
+		return nil
+	}
+	return newRaise(r)
+}
+
+func newRaise(acquire *Round) *Round {
+	l, kind := acquire.Lease, raising
+	if acquire.kind == adopting {
+		kind = raisingAdopted
+	}
+	r := newRound(kind, l, l.proof.TTL)
+	for i, g := range l.proof.grants {
+		switch {
+		case g.holds() && l.bid.fences[i] == l.fence:
+			r.cast(i, protocol.Answer{Kind: protocol.Granted})
+		case g.holds() && g.mayCarry(l.bid.fences[i], l.fence), g.unanswered > 0:
+			continue // it is asked, behind its acquire if that has not been answered
+		case g.holds():
+			r.cast(i, protocol.Failed(reasonHigherFence))
+		case acquire.votes[i].Kind == protocol.Denied:
+			r.cast(i, acquire.votes[i].Answer)
+		default:
+			r.cast(i, protocol.Failed(cmp.Or(acquire.votes[i].Why, error(ReasonPending))))
+		}
+		r.skip(i)
+	}
+	if r.outstanding == 0 { // nobody can be raised
+		r.decide(r.tally.abandoned())
+	}
+	return r
+}
+
+// lowestFence returns the smallest token that need of the nodes can carry. At least need nodes must have granted.
+func (b *bid) lowestFence(grants []grant, need int) uint64 {
+	var buf [16]uint64
+	answers := buf[:0]
+	for i, f := range b.fences {
+		if grants[i].holds() && f > 0 {
+			answers = append(answers, f)
+		}
+	}
+	slices.Sort(answers)
+	return answers[need-1]
+}
+
+// carriers counts the nodes that answered the chosen token itself.
+func (b *bid) carriers(grants []grant, chosen uint64) (n int) {
+	for i, f := range b.fences {
+		if grants[i].holds() && f == chosen {
+			n++
+		}
+	}
+	return n
+}
+
+// mayCarry returns whether the node carries the chosen token once its counters are raised. It must not have answered more. And no
+// copy of the acquire may still be applied there: that could set the keys again after another client had them.
+func (g *grant) mayCarry(answered, chosen uint64) bool {
+	return answered > 0 && answered <= chosen && !g.inDoubt
+}
+
+// grantTime returns the median time of the grants, in microseconds since 1970; 0 if that cannot be a fencing token. There must be a grant.
+func (votes ballots) grantTime() uint64 {
+	var times []uint64
+	for _, b := range votes {
+		if b.Cast && b.Kind == protocol.Granted {
+			times = append(times, uint64(b.Micros))
+		}
+	}
+	slices.Sort(times)
+	if median := times[(len(times)-1)/2]; median <= fence.Max {
+		return median
+	}
+	return 0
+}
+
+// ableToCarry counts the nodes that could carry another token than that of a failed raise. The first answers have chosen that one. If one
+// of those nodes fails, the later ones cannot take its place: they answered a higher token, or were not asked yet.
+func (votes ballots) ableToCarry() (n int) {
+	for _, b := range votes {
+		if !b.Cast || b.Kind == protocol.Granted || b.Why == reasonHigherFence || b.Why == ReasonPending {
+			n++
+		}
+	}
+	return n
+}

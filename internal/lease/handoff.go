@@ -1,0 +1,80 @@
+package lease
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
+)
+
+// ErrShared says that a lease cannot be handed over, because it has other handles.
+var ErrShared = errors.New("the lock has other handles")
+
+// LifeLeft returns what WithLease and WithMaxHold leave of the lock; clock.Forever if it has neither.
+func (h *Handle) LifeLeft() time.Duration {
+	h.lease.mu.Lock()
+	defer h.lease.mu.Unlock()
+	return h.lease.proof.lifeLeft(h.lease.env.Clock.Now())
+}
+
+// HandOff makes the lease dead, and returns the request that moves its keys to a lease in transit. Release the lease after that acquire.
+// The error is ErrShared, or why the handle has ended.
+//
+// The keys get a new token, so requests that are still under way with the old one cannot touch them. They last for a TTL, also after a long
+// lease: a key that old data brings back must expire before its node votes, or the handoff would work twice.
+func (h *Handle) HandOff(limit time.Duration, cause error) (Request, error) {
+	l := h.lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h.err != nil || l.users.next != nil {
+		return Request{}, cmp.Or(h.err, ErrShared)
+	}
+	now := l.env.Clock.Now()
+	l.end(cause)
+	t := Settings{*l.proof.Terms, *l.Policy}
+	t.Kind, t.Fixed, t.LongLease, t.MaxHold, t.MinHold = InTransit, false, 0, 0, 0
+	return Request{Settings: &t, Names: l.Names, Predecessor: l.Token, Limit: Span{now, min(limit, l.proof.lifeLeft(now))}}, nil
+}
+
+// LostInHandoff returns a loss that has shown since HandOff; nil if there is none. Late answers to a renewal may show one. So does a
+// refusal of the handoff's request, which then counts for the given reason; refused is nil otherwise.
+func (h *Handle) LostInHandoff(refused *Failure, why Reason) error {
+	l := h.lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lost := l.seenLoss
+	if refused != nil {
+		lost = newLoss(l, Loss{Reason: why, Failure: refused})
+	}
+	h.loss = cmp.Or(lost, h.loss)
+	return lost.Err()
+}
+
+// adoptionTimeouts is how many node timeouts an adoption lasts at most, if its client is too old to record it on the nodes.
+const adoptionTimeouts = 4
+
+// judgeAdoption returns what denials say about a token in transit, at the nodes' time now. It is spent if too many nodes can never have it
+// again: only an open adoption gives a key back. It is contested if asking again soon may tell more. An adoption that is not recorded looks
+// like any new owner, so both can be true.
+func (votes ballots) judgeAdoption(need int, now time.Time, nodeTimeout time.Duration) (spent, contested bool) {
+	gone, unsure, open := 0, 0, 0
+	for _, b := range votes {
+		if !b.Cast || b.Kind != protocol.Denied {
+			continue
+		}
+		switch o, ok := token.Read(b.Owner); {
+		case !ok || o.Reads || o.Revoked:
+			gone++
+		case b.Try == protocol.TryOpen:
+			open++
+		case b.Try == protocol.TryNone && token.RecordsTries(b.Owner), now.Sub(o.Since) >= adoptionTimeouts*nodeTimeout:
+			gone++
+		default:
+			unsure++
+		}
+	}
+	spare := len(votes) - need
+	return gone+unsure > spare, gone <= spare && open+unsure > 0
+}

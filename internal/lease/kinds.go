@@ -1,0 +1,72 @@
+package lease
+
+import (
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// Kind is what a lease holds its keys for.
+type Kind uint8
+
+const (
+	Exclusive Kind = iota
+	Shared         // a read lock
+	InTransit      // between Handoff and Adopt: it has no handle, no fencing token that anybody uses, and no events
+)
+
+// lockKinds has what differs between the kinds on the nodes.
+var lockKinds = [...]struct {
+	tokenMark string // by which the script tells the kind
+	acquire   roundKind
+	renew     roundKind
+}{
+	Exclusive: {acquire: acquiring, renew: renewing},
+	Shared:    {acquire: acquiring, renew: renewing, tokenMark: protocol.ReaderMark},
+	InTransit: {acquire: handingOff, renew: prolonging},
+}
+
+// roundKind is what a round is for.
+type roundKind uint8
+
+const (
+	acquiring      roundKind = iota // takes free keys
+	handingOff                      // moves the keys of a held lock to a token in transit
+	adopting                        // takes them from that token
+	raising                         // completes an acquire whose nodes answered different fences
+	raisingAdopted                  // the same for an adoption, which must not set a missing key
+	storingOnce                     // completes an acquire with WithOnce: gives the keys their minimum hold
+	toppingUp                       // gives a fixed lease to the nodes that lack it
+	renewing                        // moves the deadline, and sets missing keys again; its answers may show a loss
+	prolonging                      // renews a lock in transit, whose missing keys were adopted and released
+	unlocking                       // the first release of Unlock; its answers may show a loss
+	releasing                       // any other release
+)
+
+// roundKinds has what each kind asks of the nodes.
+var roundKinds = [...]struct {
+	op     protocol.Op
+	partOf protocol.Op // what its error says has failed
+	needs  threshold
+}{
+	acquiring:      {protocol.Acquire, protocol.Acquire, byQuorum},
+	handingOff:     {protocol.Handoff, protocol.Acquire, byMajority},
+	adopting:       {protocol.Adopt, protocol.Acquire, byMajority},
+	raising:        {protocol.Renew, protocol.Acquire, byQuorum},
+	raisingAdopted: {protocol.Prolong, protocol.Acquire, byMajority},
+	storingOnce:    {protocol.Renew, protocol.Acquire, byMajority},
+	toppingUp:      {protocol.Acquire, protocol.Acquire, byQuorum},
+	renewing:       {protocol.Renew, protocol.Renew, byMajority},
+	prolonging:     {protocol.Prolong, protocol.Renew, byMajority},
+	unlocking:      {protocol.Unlock, protocol.Release, byQuorum},
+	releasing:      {protocol.Release, protocol.Release, byQuorum},
+}
+
+// raisesFence returns whether the round counts only nodes that can carry the lock's fence.
+func (k roundKind) raisesFence() bool { return k == raising || k == raisingAdopted }
+
+// threshold is how many grants win a round.
+type threshold uint8
+
+const (
+	byQuorum   threshold = iota // K, see WithQuorum: what a new lock needs
+	byMajority                  // enough to keep a lock that exists
+)

@@ -1,0 +1,120 @@
+package lease
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/lifecycle"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/roster"
+	"github.com/stretchr/testify/require"
+)
+
+// pool is three nodes and a clock that a test sets.
+type pool struct{ now time.Duration }
+
+func newPool() *pool { return new(pool) }
+
+func (p *pool) Now() clock.Instant      { return clock.At(p.now) }
+func (p *pool) Mono() clock.Mono        { return clock.Mono(p.now) }
+func (*pool) Votes(int) bool            { return true }
+func (*pool) VotesApart(int) bool       { return true }
+func (*pool) Abstention(int) Abstention { return Waiting }
+func (*pool) Lapses() []roster.Lapse    { return nil }
+func (*pool) Epoch() Epoch              { return 0 }
+func (*pool) HasMoved(int, Epoch) bool  { return false }
+
+type lostBy Reason
+
+func (l lostBy) Error() string { return fmt.Sprint("lost for reason ", uint8(l)) }
+
+func usual() *Settings {
+	return &Settings{Terms{TTL: 30 * time.Second, Validity: 29 * time.Second}, Policy{NodeTimeout: 250 * time.Millisecond}}
+}
+
+func (p *pool) acquire(s *Settings, owner string) *Round {
+	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, Failover: 15 * time.Second, Clock: p, Wall: time.Now, Nodes: p,
+		Fences: new(fence.Proposer), Handles: &lifecycle.New().InUse, LossError: func(l *Loss) error { return lostBy(l.Reason) }}
+	return Acquire(env, &Request{Settings: s, Names: Names{"a", "a"}}, owner)
+}
+
+// play sends a round, and answers it with a character for each node.
+func (p *pool) play(r *Round, nodes string) *Round {
+	answers := map[rune]protocol.Answer{
+		'+': {Kind: protocol.Granted, Fence: 1}, '-': {Kind: protocol.NoAnswer}, 'x': {Kind: protocol.Denied},
+		'!': {Kind: protocol.Denied, Revoked: true}, 'r': {Kind: protocol.Refilled}, 'w': {Kind: protocol.NoVoteOurs},
+	}
+	for i, c := range nodes {
+		r.Sending(i, p.Now())
+		r.Answered(&Reply{Answer: answers[c], Node: i})
+	}
+	return r
+}
+
+func TestWhenALockIsLost(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		renewAt         time.Duration
+		answers         string
+		maxHold, lostAt time.Duration
+		why             Reason
+	}{
+		"a majority renews it once":    {10 * s, "++-", 0, 39 * s, Silence},
+		"a minority renews it":         {10 * s, "+--", 0, 29 * s, Silence},
+		"a refill is no confirmation":  {10 * s, "+r-", 0, 29 * s, Silence},
+		"a renewal comes too late":     {29 * s, "+++", 0, 29 * s, Silence},
+		"waiting nodes bridge it":      {10 * s, "ww-", 0, 39 * s, Silence},
+		"they need more than F for it": {14 * s, "ww-", 0, 29 * s, Silence},
+		"a majority has lost the key":  {10 * s, "+rr", 0, 10 * s, Taken},
+		"a majority denies it":         {10 * s, "xx-", 0, 10 * s, Taken},
+		"an operator has revoked it":   {10 * s, "!!+", 0, 10 * s, Revoked},
+		"it reaches WithMaxHold":       {10 * s, "+++", 35 * s, 35 * s, MaxHold},
+	} {
+		p, settings, h := newPool(), usual(), new(Handle)
+		settings.MaxHold = c.maxHold
+		r := p.play(p.acquire(settings, "token"), "+++")
+		require.Nil(t, r.Take(true))
+		h.Open(r.Lease, 0)
+		p.now = c.renewAt
+		if loss := p.play(r.Lease.Renewal(ToKeep), c.answers).FinishRenewal(false).Loss; loss != nil {
+			require.False(t, r.Lease.Lose(loss).Release, "%s: its keys stay for the work", name)
+		}
+		for ; p.now < time.Minute; p.now += s {
+			if _, isHeld := r.Lease.CheckDeadline(); !isHeld {
+				break
+			}
+		}
+		require.Equal(t, c.lostAt, p.now, name)
+		require.Equal(t, lostBy(c.why), h.State().Ended, name)
+	}
+}
+
+func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		timeout, wait time.Duration
+		timerFires    bool // it does not while the caller is frozen, say
+		want          Verdict
+	}{
+		{250 * ms, longestBackstop - ms, true, Won}, // the pool's: the nodes tell if they are silent
+		{250 * ms, longestBackstop, true, Unknown},
+		{100 * ms, 99 * ms, true, Won}, // that of a short TTL
+		{100 * ms, 100 * ms, true, Unknown},
+		{100 * ms, time.Second, false, Won},
+	} {
+		p, settings := newPool(), usual()
+		settings.NodeTimeout = c.timeout
+		r := p.acquire(settings, "token")
+		for i := range 3 {
+			require.True(t, r.Sending(i, p.Now()))
+		}
+		if p.now = c.wait; c.timerFires {
+			r.Expire()
+		}
+		require.Equal(t, c.want, p.play(r, "++").Verdict())
+		require.Equal(t, 2, r.Lease.proof.holding(r.start, p.Votes), "late or not, they hold it")
+	}
+}

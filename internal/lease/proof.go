@@ -1,0 +1,125 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+)
+
+// proof is what each node has said about one token, and until when that proves ownership. It knows nothing of handles, queues and rounds.
+type proof struct {
+	*Terms                    // read-only; ExtendFor replaces the pointer
+	began       clock.Instant // read before the first request left, so no node counts the TTL from earlier
+	confirmedAt clock.Instant // the deadline is one validity later
+	refilledAt  clock.Mono    // when the last renewal began that set a missing key again
+	grants      []grant       // by node
+	long        *longKeys     // nil if its keys simply last for a TTL
+}
+
+// remaining returns for how long the lease lasts without another renewal. Zero or less means that it is over.
+func (p *proof) remaining(now clock.Instant) time.Duration {
+	if p.hold() != holdNotBegun {
+		return p.term().left(now)
+	}
+	return p.proven(now)
+}
+
+// proven returns for how long the lease still proves ownership.
+func (p *proof) proven(now clock.Instant) time.Duration {
+	left := remaining(p.Validity, p.confirmedAt, now)
+	if p.term().isSet() {
+		left = min(left, p.term().left(now))
+	}
+	if p.MaxHold > 0 {
+		left = min(left, remaining(p.MaxHold, p.began, now))
+	}
+	return left
+}
+
+// moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
+// The deadline moves only forward, and not at all once it has passed. now is called only if there is something to move.
+func (p *proof) moveDeadline(majority int, now func() clock.Instant) {
+	var buf [16]clock.Instant
+	confirmed := buf[:0]
+	for _, s := range p.grants {
+		if s.keys == keysConfirmed {
+			confirmed = append(confirmed, s.confirmedAt)
+		}
+	}
+	if len(confirmed) < majority {
+		return
+	}
+	slices.SortFunc(confirmed, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
+	if at := confirmed[majority-1]; at.Mono > p.confirmedAt.Mono && p.remaining(now()) > 0 {
+		p.confirmedAt = at
+	}
+}
+
+// expiryReason returns what sets the deadline, which may still be ahead.
+func (p *proof) expiryReason(now clock.Instant) Reason {
+	switch {
+	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= remaining(p.Validity, p.confirmedAt, now):
+		return MaxHold
+	case p.Fixed, p.term().isSet() && p.term().left(now) <= max(0, p.remaining(now)):
+		return LeaseOver
+	}
+	return Silence
+}
+
+// lifeLeft returns what WithLease and WithMaxHold leave of the lock, however often it is renewed.
+func (p *proof) lifeLeft(now clock.Instant) time.Duration {
+	limit := clock.Forever
+	if p.Fixed {
+		limit = p.remaining(now)
+	}
+	if p.LongLease > 0 {
+		limit = min(limit, p.term().left(now))
+	}
+	if p.MaxHold > 0 {
+		limit = min(limit, remaining(p.MaxHold, p.began, now))
+	}
+	return limit
+}
+
+// holding counts the voting nodes that hold our keys at now.
+func (p *proof) holding(now clock.Instant, votes func(i int) bool) int {
+	g := 0
+	for i, s := range p.grants {
+		if s.holds() && clock.Elapsed(s.confirmedAt, now) < p.TTL && votes(i) {
+			g++
+		}
+	}
+	return g
+}
+
+// remaining returns how much of a validity is left at now. Zero or less means nothing.
+func remaining(validity time.Duration, start, now clock.Instant) time.Duration {
+	return validity - clock.Elapsed(start, now)
+}
+
+// Span is a length of time from an instant. Like a key's expiry, it runs on while this machine is suspended.
+type Span struct {
+	From   clock.Instant
+	Length time.Duration
+}
+
+func (s Span) isSet() bool { return s.Length > 0 }
+
+// left returns zero or less if the span is over, or not set.
+func (s Span) left(now clock.Instant) time.Duration {
+	if !s.isSet() {
+		return 0
+	}
+	return remaining(s.Length, s.From, now)
+}
+
+// Millis returns d in milliseconds as the nodes count them, rounded up. A key may live longer than we think, but never shorter.
+func Millis(d time.Duration) int64 {
+	ms := d / time.Millisecond
+	if d%time.Millisecond > 0 {
+		ms++
+	}
+	return int64(ms)
+}

@@ -1,0 +1,127 @@
+package lease
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// ExtendFor changes the TTL of a lease that is held. A confirmation is still read as "the node has our keys for one TTL from then", and
+// three rules keep that true:
+//
+//  1. When the TTL grows, all confirmations are dated back by as much, so that they end when they did. When it shrinks, the deadline falls.
+//  2. The answer to a request for less than the present TTL is dated back likewise.
+//  3. A request that shortens the keys, a cut, may be applied after a later one. While it can, its node confirms no longer TTL.
+//     An answer ends that, because the script applies each cut once.
+
+// resizing is what a lease remembers once its terms have changed.
+type resizing struct {
+	longest time.Duration // expiry that any of its requests has asked for
+	serial  int64         // of the last cut
+	cuts    []cuts        // by node
+}
+
+// cuts are those that one node may still apply.
+type cuts struct {
+	shortest   time.Duration     // expiry among them; 0: there are none
+	unanswered int               // how many are under way
+	lastSecond int64             // of the server's clock, in which it may apply those that got no answer
+	server     protocol.ServerID // which may later answer for another node
+}
+
+const reasonCut = reason.Text("it may still apply an earlier ExtendFor for a shorter time: try again in a few seconds")
+
+// Resize changes the terms of a held lease, and returns the round that asks the nodes for them. That is nil if the handle or the lease
+// has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and must only compute.
+func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (*Round, error) {
+	l := h.lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, now := &l.proof, l.env.Clock.Now()
+	if h.err != nil || p.remaining(now) <= 0 {
+		return nil, nil
+	}
+	t, err := choose(p.Terms, p.keep().left(now))
+	if err != nil {
+		return nil, err
+	}
+	p.changeTerms(&t, now)
+	r := newRound(renewing, l, t.Life())
+	if s := p.resized(); r.TTL < s.longest {
+		r.Op, r.Serial = protocol.Shorten, s.noteCut(r.TTL, p.grants)
+	}
+	return r, nil
+}
+
+// resized returns nil while a lease has its first terms.
+func (p *proof) resized() *resizing { return p.long.orZero().resizing }
+
+// changeTerms is rule 1. It proves nothing new: a longer lease begins when a majority has confirmed it.
+func (p *proof) changeTerms(t *Terms, now clock.Instant) {
+	if p.resized() == nil {
+		p.long = cmp.Or(p.long, &longKeys{})
+		p.long.resizing = &resizing{longest: p.Life(), cuts: make([]cuts, len(p.grants))}
+	}
+	p.resized().longest = max(p.resized().longest, t.Life())
+
+	trusted := remaining(p.Validity, p.confirmedAt, now)
+	p.long.term = Span{now, min(cmp.Or(p.term().left(now), trusted), t.LongLease)}
+	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
+	p.refilledAt = p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)) // only their order matters
+	for i := range p.grants {
+		p.grants[i].confirmedAt = p.grants[i].confirmedAt.Earlier(max(0, t.TTL-p.TTL))
+	}
+	p.Terms, p.confirmedAt = t, confirmedAt
+}
+
+// backdate is rule 2. It returns from when a grant counts, if it would otherwise count from the given instant.
+func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clock.Instant {
+	if p.resized() == nil {
+		return from
+	}
+	if latest := sentAt.Earlier(max(0, p.TTL-askedFor)); latest.Mono <= from.Mono {
+		return latest
+	}
+	return from
+}
+
+// noteCut notes that all nodes are about to be asked for a cut, and returns its serial number.
+func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
+	for i := range s.cuts {
+		c := &s.cuts[i]
+		c.shortest, c.server = min(cmp.Or(c.shortest, expiry), expiry), grants[i].server
+		c.unanswered++
+	}
+	s.serial++
+	return s.serial
+}
+
+// discount is rule 3. It turns v into a failure if a cut below the present TTL may yet undo it.
+func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {
+	own := &s.cuts[v.Node]
+	if op == protocol.Shorten {
+		own.unanswered--
+		if v.Resent || v.Kind == protocol.NoAnswer {
+			own.lastSecond = max(own.lastSecond, v.LastSecond)
+		}
+	}
+	if own.unanswered == 0 && own.lastSecond == 0 {
+		*own = cuts{}
+	}
+	if v.Kind != protocol.Granted && v.Kind != protocol.NoVoteOurs || !op.MayCreate() || op == protocol.Hold {
+		return
+	}
+	for i := range s.cuts {
+		switch c := &s.cuts[i]; {
+		case c != own && (c.server != v.Server || v.Server == protocol.UnknownServer):
+		case c.unanswered == 0 && v.Micros/1_000_000 > c.lastSecond:
+			*c = cuts{}
+		case c.shortest > 0 && c.shortest < ttl:
+			v.Answer = protocol.Failed(reasonCut)
+			return
+		}
+	}
+}

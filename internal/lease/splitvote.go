@@ -1,0 +1,141 @@
+package lease
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
+)
+
+const (
+	// ShortestStep is the least that contenders wait for each other: on a fast network, scheduling takes longer than a round trip.
+	ShortestStep = 2 * time.Millisecond
+
+	roundTimeouts = 2 // node timeouts that the transport gives a request at most
+)
+
+// Contest is who had which nodes in an acquire round that failed. It tells a held lock from a split vote, in which several calls got some
+// nodes each and all give them back. Exclusion does not depend on it: it only decides whether and when to ask again.
+type Contest struct {
+	need  int
+	began time.Time // by the nodes' clocks, as in tokens
+
+	ours    int // nodes that granted
+	pending int // nodes that may still answer, or were not asked
+	silent  int // nodes that failed, or have no vote
+	settled int // nodes with a key that no round gives back: an older lock, an offer to a waiter, another library's value
+	rivals  int // nodes with a token so recent that its round may still fail
+
+	largest int       // the most nodes that one owner has
+	first   contender // the rival that asks again before the others
+}
+
+// contender is a token that takes part in a vote.
+type contender struct {
+	since time.Time
+	token string
+}
+
+// precedes is an order on which all clients agree. The latest token comes first, so that of a crashed client soon stops counting.
+func (c contender) precedes(other contender) bool {
+	return cmp.Or(c.since.Compare(other.since), cmp.Compare(c.token, other.token)) > 0
+}
+
+// newContest sorts the answers to a round. A token that was older than longestRound when it began has no round under way.
+func newContest(votes []Ballot, need int, began time.Time, longestRound time.Duration) Contest {
+	c, owned := Contest{need: need, began: began}, map[string]int{}
+	for _, b := range votes {
+		switch {
+		case !b.Cast && (!b.late || b.Kind == protocol.NotSent):
+			c.pending++
+		case b.Kind == protocol.Granted:
+			c.ours++
+		case b.Kind != protocol.Denied:
+			c.silent++
+		default:
+			name := b.Owner
+			owner, isToken := token.Read(name)
+			if owner.Reads { // the readers of a key are one owner, and each node may name another of them
+				name = protocol.ReaderMark + strconv.Itoa(b.Key)
+			}
+			owned[name]++
+			c.largest = max(c.largest, owned[name])
+			if !isToken || owner.Revoked || began.Sub(owner.Since) > longestRound {
+				c.settled++
+				continue
+			}
+			c.rivals++
+			if rival := (contender{owner.Since, b.Owner}); rival.precedes(c.first) {
+				c.first = rival
+			}
+		}
+	}
+	return c
+}
+
+// ContestOutcome is what a contest says about asking again.
+type ContestOutcome uint8
+
+const (
+	VoteFinal    ContestOutcome = iota // the round's error stands
+	VoteLeaning                        // a rival has a majority, and a quorum if the pending nodes agree
+	VoteSplit                          // we could have a quorum once the rivals give their nodes back
+	VoteHopeless                       // only rivals deny, and too few nodes answer for any of them
+)
+
+// Outcome returns what the contest says about asking again.
+func (c Contest) Outcome() ContestOutcome {
+	withinReach := c.ours + c.pending + c.rivals
+	hasMajority := c.largest >= Majority(withinReach+c.silent+c.settled)
+	switch {
+	case c.rivals == 0 || c.largest >= c.need:
+		return VoteFinal
+	case withinReach < c.need && (c.settled > 0 || hasMajority):
+		return VoteFinal
+	case withinReach < c.need:
+		return VoteHopeless
+	case hasMajority && c.largest+c.pending >= c.need:
+		return VoteLeaning
+	}
+	return VoteSplit
+}
+
+// IsLedBy returns whether the call with our token asks again first. The others can know that only of a token that some node showed them.
+func (c Contest) IsLedBy(ours string) bool {
+	owner, _ := token.Read(ours)
+	return c.ours > 0 && contender{owner.Since, ours}.precedes(c.first)
+}
+
+// HasChangedHands returns whether others have all nodes that answered, and one of them came after the contest before.
+func (c Contest) HasChangedHands(before Contest) bool {
+	return c.ours == 0 && before.rivals > 0 && c.first.since.After(before.began) && c.first.precedes(before.first)
+}
+
+// HasGrants returns whether a node has granted our round.
+func (c Contest) HasGrants() bool { return c.ours > 0 }
+
+// FirstRival returns the token of the rival that asks again before the others.
+func (c Contest) FirstRival() string { return c.first.token }
+
+// Contest returns what the answers to a failed acquire say so far.
+func (r *Round) Contest() Contest {
+	r.Lease.mu.Lock()
+	defer r.Lease.mu.Unlock()
+	return contestOfRound(r)
+}
+
+// isSplitTry returns whether the answers so far show a TryLock that shares the nodes with others.
+func (r *Round) isSplitTry() bool {
+	return r.kind == acquiring && r.Place == protocol.NoPlace && contestOfRound(r).Outcome() == VoteSplit
+}
+
+func contestOfRound(r *Round) Contest {
+	env := r.Lease.env
+	began, young := env.Fences.Time(r.start.Mono), roundTimeouts*max(r.Timeout, env.NodeTimeout)
+	if own, ok := token.Read(r.Token); ok { // it may be dated by fewer clocks, and so may those of rivals
+		young += max(0, began.Sub(own.Since))
+	}
+	return newContest(r.votes, r.tally.need, began, young)
+}

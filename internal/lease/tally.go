@@ -1,0 +1,86 @@
+package lease
+
+import (
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// tally counts the answers to one round. It knows neither nodes nor time.
+type tally struct {
+	nodes      int
+	need       int // grants that win the round
+	rivalNeeds int // grants with which another client would get the lock
+
+	granted, denied, silent int // until the verdict
+
+	// What the answers say against a held lock, also after the verdict.
+	lacking int // nodes that vote, and did not have the token before the deadline
+	revoked int // those of them that had an operator's mark in its place
+}
+
+// Verdict is the outcome of a round.
+type Verdict uint8
+
+const (
+	Undecided Verdict = iota
+	Won               // enough grants
+	Refused           // the denials alone put the quorum out of reach
+	Unknown           // too few answers
+)
+
+// add counts one node's answer.
+func (t *tally) add(answer protocol.Kind) {
+	switch answer {
+	case protocol.Granted:
+		t.granted++
+	case protocol.Denied, protocol.Refilled:
+		t.denied++
+	default:
+		t.silent++
+	}
+}
+
+func (t tally) pending() int { return t.nodes - t.granted - t.denied - t.silent }
+
+// verdict returns the outcome as soon as the pending answers cannot change it.
+func (t tally) verdict() Verdict {
+	switch {
+	case t.granted >= t.need:
+		return Won
+	case t.isRefused():
+		if t.pending() > 0 && t.revoked > 0 && t.lossReason(t.granted) != Revoked {
+			return Undecided // the others tell whether a rival can have it
+		}
+		return Refused
+	case t.granted+t.pending() < t.need && t.granted+t.silent >= t.need:
+		return Unknown // out of reach, and not refused even if all the others deny
+	}
+	return Undecided
+}
+
+// abandoned returns the verdict of a round that ends before it is decided.
+func (t tally) abandoned() Verdict {
+	if t.isRefused() {
+		return Refused
+	}
+	return Unknown
+}
+
+func (t tally) isRefused() bool { return t.nodes-t.denied < t.need }
+
+// isLost returns whether no majority can have had the token.
+func (t tally) isLost() bool { return t.nodes-t.lacking < Majority(t.nodes) }
+
+// isSettled returns whether a release need not wait for the answers that are pending: they cannot show a loss that is not known yet. So a
+// majority that had the token settles it. A node that a renewal has just refilled is not part of that majority: the other answers to that
+// renewal may still show a loss.
+func (t tally) isSettled(refills int) bool {
+	return t.pending() == 0 || t.isLost() || t.nodes-t.lacking-t.pending()-refills >= Majority(t.nodes)
+}
+
+// lossReason returns Revoked only if the marks, and the nodes that still hold the lock, leave a rival too few nodes.
+func (t tally) lossReason(holding int) Reason {
+	if t.revoked > 0 && t.nodes-t.revoked-holding < t.rivalNeeds {
+		return Revoked
+	}
+	return Taken
+}

@@ -1,0 +1,138 @@
+// Package nodeset is the nodes of one pool, taken together. It connects and closes them, says what they show as a whole, and sends the
+// requests that belong to no lock's round.
+package nodeset
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/overtime"
+	"github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// Set is the nodes of a pool.
+type Set struct {
+	All         []*node.Node // set by New, then read-only, like the others of this group
+	Voters      *voters.Voters
+	DialTimeout time.Duration // the longest of any node
+	need        int           // grants for a new lock
+	timeout     time.Duration // how long a node may take to answer
+	clock       clock.Clock
+	stopping    <-chan struct{}
+
+	Fences   fence.Proposer
+	lastUse  clock.AtomicMono // when a lock was last asked for or given back
+	queueing sync.Mutex       // held while an acquire joins the nodes' queues, so that all have the same order
+}
+
+// New makes a node for each target. The caller runs them. The set's waits end once stopping is closed.
+func New(targets []target.Target, vs *voters.Voters, events node.Events, stopping <-chan struct{}) *Set {
+	s := &Set{Voters: vs, need: vs.Need, timeout: vs.Timeout, clock: vs.Clock, stopping: stopping}
+	group := node.NewGroup(vs, events)
+	for _, t := range targets {
+		n := group.Add(t.Route)
+		s.All, s.Fences.Clocks = append(s.All, n), append(s.Fences.Clocks, n)
+		s.DialTimeout = max(s.DialTimeout, n.DialTimeout())
+	}
+	return s
+}
+
+// Wake wakes the nodes that have something to send.
+func (s *Set) Wake() {
+	for _, n := range s.All {
+		n.Wake()
+	}
+}
+
+// Connect connects the nodes if necessary, and waits for that.
+func (s *Set) Connect(ctx context.Context) {
+	now := s.clock.Now()
+	s.Use(now.Mono)
+	if s.areSilent(now.Boot) {
+		s.Voters.ExpectReconnect(func(i int) bool { return s.All[i].IsSilent(now.Boot) })
+	}
+	if !s.Voters.IsKnown() && s.Voters.Barred() <= 0 {
+		s.connect(ctx)
+	}
+}
+
+// connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout
+// of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum, and none is
+// being healed.
+func (s *Set) connect(ctx context.Context) {
+	s.Voters.Start()
+	s.Wake()
+	known := s.Voters.Known()
+	for _, patience := range [...]func() time.Duration{
+		func() time.Duration { return s.timeout },
+		func() time.Duration { return s.DialTimeout },
+		s.Voters.HealingWait, // neither healing nor replicas hurry for a short dial timeout
+		s.Voters.ReplicaWait,
+	} {
+		late, cancel := overtime.WithTimeout(context.Background(), patience(), overtime.ForConnection)
+		defer cancel()
+		select {
+		case <-known:
+			return
+		case <-ctx.Done():
+			return
+		case <-s.stopping:
+			return
+		case <-late.Done():
+		}
+		if !s.Voters.MaySuffice() {
+			break
+		}
+	}
+	s.Voters.Decide()
+}
+
+// IsReady returns whether an acquire can begin at once.
+func (s *Set) IsReady() bool {
+	return s.Voters.IsKnown() && s.Voters.Barred() <= 0 && s.Voters.Quarantine() <= 0 && !s.areSilent(s.clock.Now().Boot)
+}
+
+// areSilent returns whether too many connections have been silent for so long that they may be dead.
+func (s *Set) areSilent(now time.Duration) bool {
+	answering := 0
+	for _, n := range s.All {
+		if !n.IsSilent(now) {
+			answering++
+		}
+	}
+	return answering < s.need
+}
+
+// restAfter is how long nobody has used the pool when it closes its connections.
+const restAfter = time.Minute
+
+// Use notes that a lock is asked for or given back.
+func (s *Set) Use(now clock.Mono) { s.lastUse.Store(now) }
+
+// IsUnused returns whether the last Use was so long ago that the connections may be closed.
+func (s *Set) IsUnused() bool { return s.clock.Mono().Sub(s.lastUse.Load()) >= restAfter }
+
+// Close lets the nodes finish their queues and undo lists until giveUp, and ends them. It returns how many releases are left unconfirmed.
+func (s *Set) Close(giveUp clock.Mono) (left int) {
+	for _, n := range s.All {
+		n.Close(giveUp)
+	}
+	abort := time.AfterFunc(max(0, giveUp.Sub(s.clock.Mono())), func() {
+		for _, n := range s.All {
+			n.Abort()
+		}
+	})
+	defer abort.Stop()
+	for _, n := range s.All {
+		<-n.Done()
+	}
+	for _, n := range s.All {
+		left += n.Counts().UndoPending
+	}
+	return left
+}

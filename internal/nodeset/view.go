@@ -1,0 +1,83 @@
+package nodeset
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/roster"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// Votes implements lease.Nodes, like the five methods that follow.
+func (s *Set) Votes(i int) bool { return s.Voters.Votes(i) }
+
+func (s *Set) VotesApart(i int) bool { return s.Voters.VotesApart(i) }
+
+func (s *Set) Abstention(i int) lease.Abstention {
+	switch s.Voters.Voter(i).Abstention() {
+	case voters.Unexplained:
+		return lease.Unexplained
+	case voters.Waiting:
+		return lease.Waiting
+	}
+	return lease.Unsound
+}
+
+func (s *Set) Lapses() []roster.Lapse { return s.Voters.Lapses() }
+
+func (s *Set) Epoch() lease.Epoch { return lease.Epoch(s.All[0].Ledger().Epoch()) }
+
+func (s *Set) HasMoved(i int, since lease.Epoch) bool {
+	return s.All[0].Ledger().HasMoved(s.All[i], node.Epoch(since))
+}
+
+// Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
+func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
+	known := make([]int64, 0, 16)
+	for _, n := range s.All {
+		if atEpoch := n.Micros(); atEpoch != 0 {
+			known = append(known, atEpoch)
+		}
+	}
+	if len(known) < lease.Majority(len(s.All)) {
+		return 0, len(known)
+	}
+	slices.Sort(known)
+	return max(1, known[(len(s.All)-1)/2]+at.SinceEpoch().Microseconds()), len(known)
+}
+
+// Timeout returns the node timeout.
+func (s *Set) Timeout() time.Duration { return s.timeout }
+
+// EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
+func (s *Set) EnoughVote() bool { return s.Voters.MaySuffice() }
+
+// RoundTrip returns how long the fastest quorum took for its last answers; 0 if too few nodes are up.
+func (s *Set) RoundTrip() time.Duration {
+	var took []time.Duration
+	for _, n := range s.All {
+		if c := n.Counts(); c.Down == nil && c.Requests > 0 {
+			took = append(took, c.RoundTrip)
+		}
+	}
+	if len(took) < s.need {
+		return 0
+	}
+	slices.Sort(took)
+	return took[s.need-1]
+}
+
+// MajorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
+func (s *Set) MajorityVotesIn() time.Duration {
+	waits := make([]time.Duration, len(s.All))
+	for i := range waits {
+		if waits[i] = s.Voters.VotesIn(i); waits[i] == 0 && !s.Voters.Votes(i) {
+			waits[i] = clock.Forever
+		}
+	}
+	slices.Sort(waits)
+	return waits[lease.Majority(len(s.All))-1]
+}

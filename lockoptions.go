@@ -1,0 +1,366 @@
+package redlock
+
+import (
+	"cmp"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// LockOption configures one Lock call, or a pool's default for all of them.
+type LockOption interface {
+	Option
+	configureLock(*lockOptions)
+}
+
+type lockOption func(*lockOptions)
+
+func (f lockOption) configureLock(o *lockOptions) { f(o) }
+
+func (f lockOption) configurePool(o *poolOptions) { f(&o.lock) }
+
+// lockOptions are the options that a pool or a call has set. Zero means not set. err is the first wrong value: the call that got the option
+// returns it.
+type lockOptions struct {
+	ttl, lease         time.Duration
+	maxHold, minHold   time.Duration
+	once               bool // minHold is from WithOnce
+	grace, maxWait     optional
+	retryMin, retryMax time.Duration
+	polling            retry // only a pool sets it
+	label              string
+	labelled           bool
+	fair, nested       bool
+	permits            int
+	toCompletion       bool
+	kind               lease.Kind // set by RLock
+	leads              bool       // set by Lead
+	err                error
+}
+
+// optional is a duration for which 0 is a value.
+type optional struct {
+	d   time.Duration
+	set bool
+}
+
+func (o *lockOptions) fail(format string, args ...any) {
+	if o.err == nil {
+		o.err = usageError(format, args...)
+	}
+}
+
+// WithTTL sets how long the nodes keep a lock that nobody renews. The watchdog renews a lock every third of that time. d is rounded up to
+// the millisecond. Default 30 s. Something must be left after the drift allowance: with the default WithDrift, 4 ms is the minimum.
+func WithTTL(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d <= 0 || d > longest {
+			o.fail("WithTTL(%v): a TTL must be positive, and at most a year; the default is %v", d, defaultTTL)
+		}
+		o.ttl = d
+	})
+}
+
+// WithLease gives the lock a fixed life of d, at most a year. Then it is lost, with LossLease as the reason. Extend gives it d anew. If its
+// holder crashes, others wait for the rest of d. Default off. It cannot be combined with WithMaxHold.
+//
+// A lease up to the restart guard, or any lease without a guard, is a TTL that is not renewed. A longer one could outlast a node's memory
+// of it, so the pool has the nodes confirm it every third of a TTL (see WithTTL), and trusts it for a TTL each time:
+//
+//   - Lock takes a second round trip to give the keys their expiry. If that fails, it returns the lock, and the pool tries again.
+//   - Context lasts for d while a majority answers. ValidUntil is at most a TTL away.
+//   - After a TTL without a majority the lock is lost, with LossSilence. Its keys stay until Unlock, or the end of d.
+//   - A crash within the last TTL of d leaves the keys for up to a TTL.
+func WithLease(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d <= 0 || d > longest {
+			o.fail("WithLease(%v): a lease must be positive, and at most a year", d)
+		}
+		o.lease = d
+	})
+}
+
+// WithMaxHold ends the lock d after the acquire began, with LossMaxHold as the reason. Extend cannot prolong it further. It limits the work
+// alone: a longer WithMinHold or WithOnce still keeps others out. Default off.
+func WithMaxHold(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d <= 0 || d > longest {
+			o.fail("WithMaxHold(%v): a limit must be positive, and at most a year; leave the option out for none", d)
+		}
+		o.maxHold = d
+	})
+}
+
+// WithGrace gives work time to stop: its ctx, and Lock.Context, end d before the lock's deadline, with a *LostError as the cause. That
+// happens if renewals fail, or if WithLease or WithMaxHold is nearly over. A lock that is revoked or taken is lost at once, as without a grace.
+//
+// During the grace the lock stays valid, and is renewed until it is unlocked, but not past a lease or WithMaxHold. The ctx stays cancelled even
+// if a renewal succeeds. If fn returns an error, Do joins it with the cause; nil stays nil if the lock has lasted.
+//
+// d is at most half the TTL, so that renewals come first, and less than a lease or WithMaxHold. Default 0, except for Lead.
+func WithGrace(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d < 0 || d > longest {
+			o.fail("WithGrace(%v): a grace must be from 0 to a year", d)
+		}
+		o.grace = optional{d, true}
+	})
+}
+
+// WithMinHold keeps the lock until d after it was acquired, however early Unlock comes. So a short job that several hosts start at about the
+// same time runs once. Choose d longer than the time that a call waits plus the difference between the hosts' clocks. Default off. d is at
+// most a year, and cannot be longer than WithLease.
+//
+// The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it gives
+// them back to nodes that lose them, except under a lease that is not renewed. Otherwise the hold ends early if a quorum of servers loses
+// them, as in restarts without persistence.
+//
+// If the job fails or reaches WithMaxHold, no other host runs it within d. If the lock is lost in another way, or the process crashes before
+// Unlock, there is no hold, and another host may run the job: where that must not happen, use WithOnce. "redlock release" ends a hold.
+func WithMinHold(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d <= 0 || d > longest {
+			o.fail("WithMinHold(%v): a minimum must be positive, and at most a year; leave the option out for none", d)
+		}
+		o.minHold, o.once = d, false
+	})
+}
+
+// WithOnce runs a job at most once in d, over all hosts. It is WithMinHold with the hold stored on a majority before the call returns, which
+// takes a second round trip. So the hold also stays if the process crashes or is cut off during the job, and nobody repeats a job that may be
+// half done. If the hold cannot be stored, the attempt fails with ErrNoQuorum.
+//
+// Use it with TryLock or WithMaxWait(0): a call that waits gets the lock when d is over. WithMaxHold limits the job. The hold ends early only
+// by "redlock release", or if a quorum of servers loses the keys, as in restarts without persistence after the process has ended.
+//
+// Default off. d is at most a year. It replaces WithMinHold, and does not fit WithLease, read locks or handoffs.
+func WithOnce(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d <= 0 || d > longest {
+			o.fail("WithOnce(%v): the time in which the job runs once must be positive, and at most a year", d)
+		}
+		o.minHold, o.once = d, true
+	})
+}
+
+// WithMaxWait limits how long Lock, RLock, MultiLock, Do and MultiDo wait for their lock. Unlike a deadline of ctx, it takes no time from the
+// work: fn keeps the caller's ctx. Once d is over, the call returns an error that matches ErrHeld or ErrNoQuorum, and no error of a ctx.
+//
+// The first attempt is always finished, connecting included, so a free lock is taken however short d is. With 0 the call makes that attempt
+// alone, as TryLock does. ctx still ends the call at any time. Default: no limit. Lead ignores the option.
+func WithMaxWait(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if d < 0 || d > longest {
+			o.fail("WithMaxWait(%v): a limit must be from 0, which tries once, to a year; leave the option out for none", d)
+		}
+		o.maxWait = optional{d, true}
+	})
+}
+
+// WithRunToCompletion makes the ctx of Do and MultiDo limit only the wait. fn's ctx has its values, but neither its deadline nor its
+// cancellation: it ends only with the lock, or if an enclosing lock of ctx is lost. So a caller who hangs up cannot cut a commit short, and
+// one who has waited until shortly before its deadline still gets its work done.
+//
+// Give the work a limit of its own, with WithMaxHold or a timeout in the store. Default off. Lead ignores the option.
+func WithRunToCompletion() LockOption {
+	return lockOption(func(o *lockOptions) { o.toCompletion = true })
+}
+
+// WithRetry limits the random pauses after which a waiting Lock asks the nodes again. It pauses only if too few nodes answer, or too few
+// can send it a message when it is its turn. Each pause is drawn from 0 to a limit that doubles from min to max. Default 20 ms and 1 s. min
+// must be positive, and max at least min. A pause of more than a second ends early when a quorum answers again. Without a
+// restart guard, the limit stops doubling at 100 ms while servers restart or fail over.
+func WithRetry(min, max time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if min <= 0 || max < min || max > longest {
+			o.fail("WithRetry(%v, %v): the shortest pause must be positive, and the longest not below it and at most a year", min, max)
+		}
+		o.retryMin, o.retryMax = min, max
+	})
+}
+
+// WithFair serves waiting calls in the order in which they came, across all processes: Lock, RLock and MultiLock alike. Calls that came
+// within about 20 ms of each other may swap. Use it for all calls for a resource. It costs each acquire one more read on the servers.
+// Default off: all calls of a pool then share one place in the queue, and keep it for 8 locks or 20 ms, whichever ends first.
+// See docs/waiting.md.
+func WithFair() LockOption {
+	return lockOption(func(o *lockOptions) { o.fair = true })
+}
+
+// WithNested gives a call whose ctx already holds the resource another handle of the same lock, with the same token, fence and deadline. It
+// asks no node. Other options of this call are ignored, except WithRunToCompletion. The last Unlock releases the lock, and a loss ends all
+// handles. Without WithNested such a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a
+// sync.Mutex, or a lock on another resource. Default off.
+//
+// With or without it, a call whose ctx has a lost lock on one of its resources returns ErrLost, and takes no new lock. See Outside.
+func WithNested() LockOption {
+	return lockOption(func(o *lockOptions) { o.nested = true })
+}
+
+// WithLabel tells operators who holds the lock. A label has at most 64 printable bytes. The nodes store it with the random token. Default
+// host:pid.
+func WithLabel(s string) LockOption {
+	return lockOption(func(o *lockOptions) {
+		if len(s) > protocol.MaxLabel || !utf8.ValidString(s) || !printable(s) {
+			o.fail("WithLabel: a label has at most %d bytes, all printable", protocol.MaxLabel)
+		}
+		o.label, o.labelled = s, true
+	})
+}
+
+var (
+	forReading = lockOption(func(o *lockOptions) { o.kind = lease.Shared })
+	forLeading = lockOption(func(o *lockOptions) { o.leads = true })
+)
+
+// settings returns the settings of one call, and how it waits: the pool's defaults, overridden by the call's options.
+func (o *poolOptions) settings(opts []LockOption) (lease.Settings, patience, error) {
+	l, err := o.merge(opts)
+	if err != nil {
+		return lease.Settings{}, patience{}, err
+	}
+	t, err := o.terms(&l)
+	if err != nil {
+		return lease.Settings{}, patience{}, err
+	}
+	p := lease.Policy{Kind: l.kind, Fair: l.fair, Nested: l.nested, Leads: l.leads, Once: l.once, MinHold: l.minHold, Label: l.who(),
+		Permits: l.permits, Polls: l.polls(), NodeTimeout: t.TTL / timeoutShare}
+	if p.Polls && p.Fair {
+		return lease.Settings{}, patience{}, errPollingAndFair
+	}
+	if o.nodeTimeout > 0 {
+		p.NodeTimeout = min(p.NodeTimeout, o.nodeTimeout)
+	}
+	if p.Grace, err = l.graceFor(&t); err != nil {
+		return lease.Settings{}, patience{}, err
+	}
+	return lease.Settings{Terms: t, Policy: p}, l.patience(), l.checkHold(&t)
+}
+
+// merge returns the pool's defaults, overridden by a call's options. WithTTL overrides a default WithLease and the other way round. WithLease
+// overrides a default WithMaxHold.
+func (o *poolOptions) merge(opts []LockOption) (lockOptions, error) {
+	l := o.lock
+	if len(opts) > 0 {
+		var call lockOptions
+		for _, opt := range opts {
+			if opt != nil {
+				opt.configureLock(&call)
+			}
+		}
+		if call.err != nil {
+			return l, call.err
+		}
+		if call.lease > 0 && call.maxHold > 0 {
+			return l, errLeaseAndMaxHold
+		}
+		l.override(&call)
+	}
+	if l.lease > 0 && l.maxHold > 0 {
+		return l, errLeaseAndMaxHold
+	}
+	return l, nil
+}
+
+var errLeaseAndMaxHold = usageError("WithLease and WithMaxHold exclude each other: a lease is its own limit")
+
+// override takes what a call has set.
+func (o *lockOptions) override(call *lockOptions) {
+	if call.ttl > 0 {
+		o.ttl, o.lease = call.ttl, 0
+	}
+	if call.lease > 0 {
+		o.lease, o.maxHold = call.lease, 0
+	}
+	if call.maxHold > 0 {
+		o.maxHold = call.maxHold
+		if call.lease == 0 {
+			o.lease = 0
+		}
+	}
+	if call.minHold > 0 {
+		o.minHold, o.once = call.minHold, call.once
+	}
+	if call.retryMax > 0 {
+		o.retryMin, o.retryMax = call.retryMin, call.retryMax
+	}
+	if call.labelled {
+		o.label, o.labelled = call.label, true
+	}
+	o.grace, o.maxWait = cmp.Or(call.grace, o.grace), cmp.Or(call.maxWait, o.maxWait)
+	o.fair, o.nested, o.toCompletion = o.fair || call.fair, o.nested || call.nested, o.toCompletion || call.toCompletion
+	o.kind, o.leads, o.permits = call.kind, call.leads, call.permits
+}
+
+// checkHold returns an error if the minimum hold does not fit the lock.
+func (o *lockOptions) checkHold(t *lease.Terms) error {
+	lasts := t.LongLease
+	if t.Fixed {
+		lasts = t.Validity
+	}
+	switch {
+	case o.once && t.IsLease():
+		return usageError("WithOnce and WithLease exclude each other: use WithMaxHold to limit the work")
+	case o.once && o.kind == lease.Shared:
+		return usageError("WithOnce does not fit a read lock: readers do not keep each other out, so each of them would run the job")
+	case t.IsLease() && o.minHold > lasts:
+		return usageError("WithMinHold(%v) is longer than the lease, which lasts for %v: use WithMaxHold to limit the work", o.minHold, lasts)
+	}
+	return nil
+}
+
+// polls returns whether a call with these options polls. No other library takes part in a semaphore.
+func (o *lockOptions) polls() bool { return o.polling.max > 0 && o.permits <= 1 }
+
+// who returns the label.
+func (o *lockOptions) who() string {
+	if o.labelled {
+		return o.label
+	}
+	return defaultLabel
+}
+
+// defaultLabel is host:pid, cut to the length of a label.
+var defaultLabel = func() string {
+	host, err := os.Hostname()
+	if err != nil || !utf8.ValidString(host) || !printable(host) {
+		host = "unknown"
+	}
+	pid := ":" + strconv.Itoa(os.Getpid())
+	return host[:min(len(host), protocol.MaxLabel-len(pid))] + pid
+}()
+
+func printable(s string) bool {
+	for _, r := range s {
+		if !unicode.IsPrint(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// settingsCache lets locks with equal settings point to one copy. Most calls have the pool's defaults, or the options of the call before.
+type settingsCache struct {
+	defaults lease.Settings // set by New, then read-only
+	last     atomic.Pointer[lease.Settings]
+}
+
+// share returns a read-only copy of t.
+func (c *settingsCache) share(t lease.Settings) *lease.Settings {
+	if t == c.defaults {
+		return &c.defaults
+	}
+	last := c.last.Load()
+	if last == nil || *last != t {
+		last = new(lease.Settings)
+		*last = t
+		c.last.Store(last)
+	}
+	return last
+}

@@ -1,0 +1,237 @@
+package redlock
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/agenda"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/lifecycle"
+	"github.com/redlock/redlock/internal/nodeset"
+	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/sentinel"
+	"github.com/redlock/redlock/internal/site"
+	"github.com/redlock/redlock/internal/target"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/waiting"
+)
+
+// Open makes a pool from URLs, one for each node. It sends nothing.
+//
+//	host:port
+//	redis://user:password@host:port/db
+//	unix://user:password@/path?db=0
+//	redis+cluster://user:password@host:port?addr=host2:port&votes=3
+//	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
+//
+// rediss means TLS, and valkey and valkeys may replace redis and rediss. votes is WithClusterVotes. Other query parameters are those of
+// go-redis. A password is percent-encoded. No error or log shows it.
+func Open(urls []string, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := parseURLs(urls, o)
+	return newPool(nodes, err, o)
+}
+
+// New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
+// dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
+// and other timeouts; docs/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
+// error that names it.
+func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
+	if err != nil {
+		return nil, err
+	}
+	universal := make([]redis.UniversalClient, len(clients))
+	for i, c := range clients {
+		universal[i] = c
+	}
+	nodes, err := target.FromClients(universal, o.prefix, o.votes)
+	return newPool(nodes, err, o)
+}
+
+// NewUniversal is New for plain, Sentinel and cluster clients, in any mix. Each is one node. A Redis Cluster needs version 7, and votes
+// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. A struct that embeds a client counts as that
+// client. Others, such as a Ring or a mock, are refused.
+func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := target.FromClients(clients, o.prefix, o.votes)
+	return newPool(nodes, err, o)
+}
+
+// A ClientFunc returns the current client of one node, which the caller still owns. It must be safe for concurrent use, and should
+// return when ctx ends. A pool calls it for each new connection, so it should not make a new client each time.
+type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
+
+// NewFunc is NewUniversal for a service that replaces its clients, for example with each IAM token. A replaced client may be closed.
+//
+// NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients must be of the same kind, and for the
+// same address and database. While a function fails, hangs or returns any other client, its node keeps its connections, but cannot replace them.
+func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
+	o, err := newPoolOptions(opts)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := target.FromFuncs(clients, o.prefix, o.votes)
+	return newPool(nodes, err, o)
+}
+
+// NewFailoverClient returns a client for New or NewUniversal that leads to the master which a majority of o's Sentinels names, as a
+// redis+sentinel URL does in Open. Prefer it to redis.NewFailoverClient, which trusts one Sentinel, even one that has missed a failover.
+//
+// List all Sentinels: it discovers none. It takes only those options that a pool honours, so it is not meant for other commands. A Dialer
+// must return when its ctx ends.
+func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
+	return redis.NewClient(sentinel.Options(cmp.Or(o, new(redis.FailoverOptions))))
+}
+
+// parseURLs returns the nodes of Open, and adds the warnings about them to o.
+func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
+	nodes, warnings, err := nodeurl.ParseAll(urls)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(urls, func(u string) bool { return !strings.Contains(u, ":") }); i >= 0 { // it may be a misplaced password
+		return nil, reason.Format("node %d of %d: it has neither a scheme nor a port: write host:port, or redis://host", i+1, len(urls))
+	}
+	for _, w := range warnings {
+		o.warnings = append(o.warnings, usageError("%w", w))
+	}
+	return target.FromURLs(nodes, o.prefix, o.votes)
+}
+
+// newPool must be called directly by New, NewUniversal, NewFunc and Open. wrong is their error about the nodes, if any.
+func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
+	if err := checkNodes(nodes, wrong, o); err != nil {
+		return nil, err
+	}
+	need, err := o.quorum.of(len(nodes))
+	if err != nil {
+		return nil, err
+	}
+	p := start(nodes, o, need, clock.New())
+	p.register(nodes, site.Caller(1))
+	return p, nil
+}
+
+var errNoNodes = usageError("no nodes: give at least one, better five, independent Redis servers")
+
+// checkNodes returns an error if a pool with these options cannot have these nodes.
+func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
+	switch {
+	case wrong != nil:
+		return usageError("%w", wrong)
+	case len(nodes) == 0:
+		return errNoNodes
+	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
+		return errPollingOnCluster
+	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Vote > 0 }):
+		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote, because clients with different numbers of votes " +
+			"would go unnoticed and not exclude each other: leave out WithClusterVotes, or votes= in its URL")
+	}
+	return nil
+}
+
+// start builds a pool and starts its goroutines. Close ends them and waits.
+func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool {
+	events := newEvents(o.observer, o.logger, o.silent)
+	q := &quorum{need: need, timeout: o.nodeTimeout, clock: c, life: lifecycle.New(), watched: agenda.New[*lease.Lease](c),
+		report: &reporter{events: events, nodes: len(nodes), need: need, clock: c}}
+	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, watchdog: &watchdog{q: q, stop: make(chan struct{})}}
+	p.leading, p.resign = context.WithCancel(context.Background())
+
+	// 1. Build the parts, each on those before it.
+	keys := protocol.Keyspace(o.prefix)
+	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
+		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.nodeTimeout,
+		Drift: o.drift, Clock: c, Pool: votersPool{q, p.watchdog}})
+	q.nodes = nodeset.New(nodes, q.voters, events, q.life.Stopping())
+	q.explain = explainer{nodes: q.nodes, voters: q.voters, need: need, clock: c}
+	q.leases = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
+		Clock: c, Wall: time.Now, Nodes: q.nodes, Fences: &q.nodes.Fences, Handles: &q.life.InUse, LossError: q.explain.loss}
+	q.lines = waiting.New(waiting.Options{Nodes: q.nodes, N: len(nodes), K: need, Keyspace: keys, Most: o.maxWaiters, Clock: c,
+		Label: o.lock.who(), Polls: o.lock.polls()})
+	p.semaphores = permit.New(q.nodes, q.lines, q.life.Stopping())
+
+	// 2. Start them.
+	for _, n := range q.nodes.All {
+		p.goroutines.Go(func() error { n.Run(); return nil })
+	}
+	p.goroutines.Go(func() error { p.watchdog.run(); return nil })
+	if events != nil {
+		go events.run() // events.close ends it
+	}
+	for _, advice := range o.advice(nodes, need) {
+		events.emit(evWarning, Event{Nodes: len(nodes), Need: need, Err: advice})
+	}
+	return p
+}
+
+// votersPool implements voters.Pool.
+type votersPool struct {
+	q        *quorum
+	watchdog *watchdog
+}
+
+func (h votersPool) Wake() { h.q.nodes.Wake() }
+
+func (h votersPool) IsIdle() bool {
+	return h.q.nodes.IsUnused() && h.q.report.counters.waiting.Load() == 0 && h.q.leases.Held() == 0
+}
+
+func (h votersPool) BeganToWait(i int) { h.watchdog.renewToBridge(i) }
+
+// ClockMissed puts our clock forward. That ends locks whose deadline has passed, and renews the others.
+func (h votersPool) ClockMissed(missed time.Duration) {
+	for _, n := range h.q.nodes.All {
+		n.PutForward(missed)
+	}
+	h.q.clock.Correct(missed)
+	h.watchdog.recheck()
+}
+
+func (h votersPool) Report(e voters.Event) {
+	kinds := [...]kind{voters.VoteLost: evVoteLost, voters.VoteAwaited: evVoteAwaited, voters.VoteBack: evVoteBack,
+		voters.ClockWrong: evClockStepped, voters.Advice: evWarning}
+	h.q.report.events.emit(kinds[e.Kind], Event{Node: e.Node, Err: e.Why})
+}
+
+// The open pools of this process that New and Open have made.
+var (
+	firstMadeAt     sync.Map // by keyspace: the line of code that made its first pool
+	warnedOfSeveral sync.Map // by keyspace
+)
+
+// register warns if the process has made another pool for the same keyspace. It warns only once: a program that makes a pool for each
+// message makes thousands.
+func (p *Pool) register(nodes []target.Target, at site.Line) {
+	var servers []string
+	for _, t := range nodes {
+		servers = append(servers, t.Identity)
+	}
+	slices.Sort(servers)
+	keyspace := p.opts.prefix + "\n" + strings.Join(servers, "\n")
+	first, found := firstMadeAt.LoadOrStore(keyspace, at)
+	if !found {
+		p.keyspace = keyspace
+		return
+	}
+	if _, warned := warnedOfSeveral.LoadOrStore(keyspace, true); !warned {
+		p.quorum.report.events.emit(evWarning, Event{Err: usageError("the pool made at %s has the same nodes and key prefix as one made at %s, which is not "+
+			"closed: make one for the process and share it, which is safe for concurrent use, and close it at the end", at, first)})
+	}
+}
