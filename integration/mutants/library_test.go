@@ -11,13 +11,13 @@ const locktest = "internal/locktest"
 var rootMutants = []mutant{
 	// Validity.
 	{"no check of the time that an acquire took",
-		one("internal/lease/acquire.go", "Won && left > 0", "Won && left > -clock.Forever"),
+		one("internal/lease/acquire.go", "Won && left > 0", "Won && (true || left > 0)"),
 		check{locktest, "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"clock read before the last reply",
 		one("internal/lease/acquire.go", "left := l.proof.remaining(now); r.verdict", "left := max(l.proof.remaining(now), l.proof.remaining(r.start)); r.verdict"),
 		check{locktest, "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"deadline counted from the reply",
-		one("internal/lease/acquire.go", "l.phase, l.bid.served,", "p.confirmedAt = now\nl.phase, l.bid.served,"),
+		one("internal/lease/acquire.go", "l.phase, l.bid.served,", "l.proof.confirmedAt = now\nl.phase, l.bid.served,"),
 		check{locktest, "TestValidityIsTTLLessElapsedLessDrift", "start.Add(validity)"}},
 	{"deadline counted from the last request",
 		one("internal/lease/round.go", "if b := &r.votes[i]; !b.Sent {", "if r.Op.Acquires() && l.phase == asking { l.proof.began, l.proof.confirmedAt = now, now }\nif b := &r.votes[i]; !b.Sent {"),

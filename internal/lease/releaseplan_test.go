@@ -9,6 +9,7 @@ import (
 
 func TestThePlanOfARelease(t *testing.T) {
 	place := protocol.NewPlace(1, "@me")
+	fair := protocol.Place(protocol.Fair) + place
 	queued, denied := Ticket{Place: place, Queued: true}, Denial{Held: true, Key: 1}
 	for name, c := range map[string]struct {
 		bid
@@ -28,6 +29,8 @@ func TestThePlanOfARelease(t *testing.T) {
 		"an old waiter without a quorum": {bid{Ticket: queued}, Exclusive, 1, ReleasePlan{Next: protocol.Leave(place), AllNodes: true}},
 		"a denied waiter":                {bid{Ticket: queued, denial: denied}, Exclusive, 1, ReleasePlan{Next: protocol.Join(place)}},
 		"a denied MultiLock":             {bid{Ticket: queued, denial: denied}, Exclusive, 2, ReleasePlan{protocol.Stay(place), true, AwaitBlockingKey, place, 1}},
+		"a denied fair MultiLock": {bid{Ticket: Ticket{Place: fair, Queued: true}, denial: denied}, Exclusive, 2,
+			ReleasePlan{protocol.Stay(fair), false, AwaitBlockingKey, fair, 1}},
 	} {
 		require.Equal(t, c.want, c.plan(c.kind, c.keys), name)
 	}
