@@ -41,7 +41,9 @@ func TestLockAndUnlockAllocateLittleAboveTheTransport(t *testing.T) {
 	profileEveryAllocation(t)
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
-		isOwner := func(pkg string) bool { return slices.Contains([]string{"", "/internal/lease", "/internal/nodeset", "/internal/agenda", "/internal/token", "/internal/fence"}, pkg) }
+		isOwner := func(pkg string) bool {
+			return slices.Contains([]string{"", "/internal/lease", "/internal/nodeset", "/internal/agenda", "/internal/token", "/internal/fence"}, pkg)
+		}
 		before := footprintOf(isOwner)
 		for range n {
 			require.NoError(t, mustLock(t, p).Unlock(bg))
