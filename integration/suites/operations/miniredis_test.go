@@ -16,6 +16,8 @@ func TestBestEffortWorksOnPlainMiniredis(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := miniredis.RunT(t)
+			drain := func() { m.Server().Close() } // miniredis panics if its own Close meets an INFO
+			t.Cleanup(drain)
 			client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{m.Addr()}, IsClusterMode: isCluster})
 			defer client.Close()
 			open := func() *redlock.Pool {
@@ -28,7 +30,7 @@ func TestBestEffortWorksOnPlainMiniredis(t *testing.T) {
 			for event, forget := range map[string]func(){
 				"FlushAll":    m.FlushAll,
 				"FastForward": func() { m.FastForward(time.Minute) },
-				"Restart":     func() { m.Close(); m.FlushAll(); require.NoError(t, m.Restart()) },
+				"Restart":     func() { drain(); m.Close(); m.FlushAll(); require.NoError(t, m.Restart()) },
 			} {
 				first := rig.MustAcquire(t, p, event)
 				rig.RequireHeld(t, rival, event)
