@@ -54,7 +54,7 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	// 1. Each node's reason.
 	refusals, queued := make([]error, len(f.Ballots)), 0
 	for i, b := range f.Ballots {
-		why, pending := b.Why, error(lease.ReasonPending)
+		why, pending := b.Refusal().Why, error(lease.ReasonPending)
 		if !b.Skipped && !b.Sent && x.nodes.All[i].IsCrowded() {
 			pending = reasonQueued
 			queued++
@@ -65,11 +65,11 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 		case !b.Cast:
 			why = cmp.Or(x.voters.Why(i), pending)
 		case b.Kind == protocol.Denied:
-			why = x.denial(f, b.Answer)
+			why = x.denial(f, b.Refusal())
 		case why == nil:
 			why = reason.Unexpected
 		}
-		refusals[i] = b.Why
+		refusals[i] = b.Refusal().Why
 		e.Nodes = append(e.Nodes, &NodeError{Node: x.voters.Nodes[i], Err: why})
 	}
 	e.Holder = mostNamed(e.Nodes)

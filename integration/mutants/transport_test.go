@@ -23,7 +23,7 @@ var transportMutants = []mutant{
 		one("internal/lease/answer.go", "\t\tcase renamed:", "\t\tcase false:"),
 		check{locktest, "TestAServerThatChangesNamesConfirmsALockOnce", "two owners"}},
 	{"a server answers a round under two names",
-		one("internal/lease/answer.go", "j != i && r.votes[j].Server == v.Server", "j < 0"),
+		one("internal/lease/answer.go", "j != i && r.votes[j].server == v.Server", "j < 0"),
 		check{locktest, "TestAServerThatChangesNamesAnswersARoundOnce", "one server votes twice"}},
 	{"a second dial gets no time for the distance",
 		one("internal/node/dial/dialer.go", "Timeout + connectTrips*", "Timeout + 0*"),

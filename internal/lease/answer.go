@@ -90,7 +90,8 @@ func (r *Round) discountEvicted(v *Reply) {
 			g.confirmedAt = lapse.From
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(r.start) {
-			b.Answer, g.keys = protocol.Failed(reasonEvicted), keysUnproven
+			b.setAnswer(protocol.Failed(reasonEvicted))
+			g.keys = keysUnproven
 			r.tally.granted--
 			r.tally.silent++
 		}
@@ -111,7 +112,7 @@ func (r *Round) attribute(v *Reply) {
 		return
 	}
 	for j := range r.votes {
-		if j != i && r.votes[j].Server == v.Server {
+		if j != i && r.votes[j].server == v.Server {
 			v.Answer = protocol.Failed(reasonNameMoved)
 			return
 		}

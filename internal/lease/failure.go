@@ -66,7 +66,7 @@ func (r *Round) CountLateDenials() *Failure {
 	denied := r.tally.denied
 	for i, b := range r.votes {
 		if b.late && b.Kind == protocol.Denied && r.verdict == Refused {
-			r.cast(i, b.Answer)
+			r.cast(i, b.Refusal())
 		}
 	}
 	if r.tally.denied == denied {
@@ -84,11 +84,12 @@ func (r *Round) NeedsQueue() bool {
 		if b.Kind != protocol.Denied {
 			return false
 		}
-		if protocol.IsOffer(b.Owner) {
-			return !protocol.Place(b.Owner).Waiter().Polls()
+		value := b.Refusal().Owner
+		if protocol.IsOffer(value) {
+			return !protocol.Place(value).Waiter().Polls()
 		}
-		owner, isToken := token.Read(b.Owner)
-		return isToken && !owner.Revoked && (owner.Reads || !token.Polls(b.Owner))
+		owner, isToken := token.Read(value)
+		return isToken && !owner.Revoked && (owner.Reads || !token.Polls(value))
 	})
 }
 
@@ -96,8 +97,8 @@ func (r *Round) NeedsQueue() bool {
 func (votes ballots) expiryOf(nodes int) time.Duration {
 	var left []time.Duration
 	for _, b := range votes {
-		if b.Cast && b.Kind == protocol.Denied && b.Left >= 0 {
-			left = append(left, b.Left)
+		if b.Cast && b.Kind == protocol.Denied && b.Refusal().Left >= 0 {
+			left = append(left, b.Refusal().Left)
 		}
 	}
 	if nodes < 1 || nodes > len(left) {
@@ -115,10 +116,10 @@ func (votes ballots) obstacle(firstKey int, fair bool) int {
 	for _, b := range votes {
 		switch {
 		case !b.Cast || b.Kind != protocol.Denied:
-		case b.Key == firstKey && !fair:
+		case b.Refusal().Key == firstKey && !fair:
 			first++
 		default:
-			others, last = others+1, max(last, b.Key) // a renewal does not name its key
+			others, last = others+1, max(last, b.Refusal().Key) // a renewal does not name its key
 		}
 	}
 	if others == 0 || first > others {

@@ -22,9 +22,9 @@ func TestWhichKeyAMultiLockWaitsFor(t *testing.T) {
 		"a fair call takes the last": {named: []int{0, 2, 0}, fair: true, want: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			votes := ballots{{}, {Cast: true, Answer: protocol.Answer{Kind: protocol.Granted}}}
+			votes := ballots{{}, {Cast: true, Kind: protocol.Granted}}
 			for _, key := range test.named {
-				votes = append(votes, Ballot{Cast: true, Answer: protocol.Answer{Kind: protocol.Denied, Key: key}})
+				votes = append(votes, Ballot{Cast: true, Kind: protocol.Denied, refusal: &protocol.Answer{Key: key}})
 			}
 			require.Equal(t, test.want, votes.obstacle(test.first, test.fair))
 		})

@@ -48,9 +48,9 @@ func newRaise(acquire *Round) *Round {
 		case g.holds():
 			r.cast(i, protocol.Failed(reasonHigherFence))
 		case acquire.votes[i].Kind == protocol.Denied:
-			r.cast(i, acquire.votes[i].Answer)
+			r.cast(i, acquire.votes[i].Refusal())
 		default:
-			r.cast(i, protocol.Failed(cmp.Or(acquire.votes[i].Why, error(ReasonPending))))
+			r.cast(i, protocol.Failed(cmp.Or(acquire.votes[i].Refusal().Why, error(ReasonPending))))
 		}
 		r.skip(i)
 	}
@@ -94,7 +94,7 @@ func (votes ballots) grantTime() uint64 {
 	var times []uint64
 	for _, b := range votes {
 		if b.Cast && b.Kind == protocol.Granted {
-			times = append(times, uint64(b.Micros))
+			times = append(times, uint64(b.micros))
 		}
 	}
 	slices.Sort(times)
@@ -108,7 +108,7 @@ func (votes ballots) grantTime() uint64 {
 // of those nodes fails, the later ones cannot take its place: they answered a higher token, or were not asked yet.
 func (votes ballots) ableToCarry() (n int) {
 	for _, b := range votes {
-		if !b.Cast || b.Kind == protocol.Granted || b.Why == reasonHigherFence || b.Why == ReasonPending {
+		if why := b.Refusal().Why; !b.Cast || b.Kind == protocol.Granted || why == reasonHigherFence || why == ReasonPending {
 			n++
 		}
 	}

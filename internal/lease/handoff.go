@@ -64,12 +64,13 @@ func (votes ballots) judgeAdoption(need int, now time.Time, nodeTimeout time.Dur
 		if !b.Cast || b.Kind != protocol.Denied {
 			continue
 		}
-		switch o, ok := token.Read(b.Owner); {
+		denial := b.Refusal()
+		switch o, ok := token.Read(denial.Owner); {
 		case !ok || o.Reads || o.Revoked:
 			gone++
-		case b.Try == protocol.TryOpen:
+		case denial.Try == protocol.TryOpen:
 			open++
-		case b.Try == protocol.TryNone && token.RecordsTries(b.Owner), now.Sub(o.Since) >= adoptionTimeouts*nodeTimeout:
+		case denial.Try == protocol.TryNone && token.RecordsTries(denial.Owner), now.Sub(o.Since) >= adoptionTimeouts*nodeTimeout:
 			gone++
 		default:
 			unsure++

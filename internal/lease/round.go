@@ -39,19 +39,6 @@ type Round struct {
 	room        [usualNodes]Ballot
 }
 
-// Ballot is one node's part in one round.
-type Ballot struct {
-	protocol.Answer
-	Skipped bool          // the node is not asked
-	Sent    bool          // its request has left
-	Cast    bool          // its answer counts for the verdict
-	late    bool          // not cast: the answer came after an acquire had failed, and tells whether the vote was split
-	sentAt  clock.Instant // read before the request left for the first time
-}
-
-// ballots are by node.
-type ballots []Ballot
-
 // Progress is what an answer or a timeout has done to the verdict.
 type Progress struct {
 	Decided bool // it has decided the round; true once at most
@@ -181,7 +168,8 @@ func (r *Round) count(i int, v protocol.Answer) Progress {
 	l, b := r.Lease, &r.votes[i]
 	if r.verdict != Undecided || b.Cast {
 		if r.kind == acquiring && r.verdict != Won && !b.Cast {
-			b.Answer, b.late = v, true
+			b.setAnswer(v)
+			b.late = true
 		}
 		return Progress{}
 	}
@@ -194,7 +182,8 @@ func (r *Round) count(i int, v protocol.Answer) Progress {
 
 func (r *Round) cast(i int, v protocol.Answer) {
 	b := &r.votes[i]
-	b.Answer, b.Cast, b.late = v, true, false
+	b.setAnswer(v)
+	b.Cast, b.late = true, false
 	r.tally.add(v.Kind)
 }
 

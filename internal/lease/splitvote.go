@@ -55,10 +55,11 @@ func newContest(votes []Ballot, need int, began time.Time, longestRound time.Dur
 		case b.Kind != protocol.Denied:
 			c.silent++
 		default:
-			name := b.Owner
+			denial := b.Refusal()
+			name := denial.Owner
 			owner, isToken := token.Read(name)
 			if owner.Reads { // the readers of a key are one owner, and each node may name another of them
-				name = protocol.ReaderMark + strconv.Itoa(b.Key)
+				name = protocol.ReaderMark + strconv.Itoa(denial.Key)
 			}
 			owned[name]++
 			c.largest = max(c.largest, owned[name])
@@ -67,7 +68,7 @@ func newContest(votes []Ballot, need int, began time.Time, longestRound time.Dur
 				continue
 			}
 			c.rivals++
-			if rival := (contender{owner.Since, b.Owner}); rival.precedes(c.first) {
+			if rival := (contender{owner.Since, denial.Owner}); rival.precedes(c.first) {
 				c.first = rival
 			}
 		}

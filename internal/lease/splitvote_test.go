@@ -23,8 +23,8 @@ func contestOf(need int, nodes string) Contest {
 		'o': tokenAt("o", 999), '!': tokenAt("!", 2000), 'w': "1797564678123456@Jk3tN0p8RsY.waiter", 'x': "another library",
 	}
 	others := map[rune]Ballot{
-		'+': {Answer: protocol.Answer{Kind: protocol.Granted}, Cast: true},
-		'0': {Answer: protocol.Answer{Kind: protocol.NotSent}, late: true},
+		'+': {Kind: protocol.Granted, Cast: true},
+		'0': {Kind: protocol.NotSent, late: true},
 		'-': {Cast: true},
 		'?': {},
 	}
@@ -32,7 +32,7 @@ func contestOf(need int, nodes string) Contest {
 	for _, n := range nodes {
 		b, ok := others[n]
 		if !ok {
-			b = Ballot{Answer: protocol.Answer{Kind: protocol.Denied, Owner: owners[n]}, Cast: true}
+			b = Ballot{Kind: protocol.Denied, refusal: &protocol.Answer{Owner: owners[n]}, Cast: true}
 		}
 		votes = append(votes, b)
 	}

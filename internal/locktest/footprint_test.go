@@ -51,7 +51,7 @@ func TestLockAndUnlockAllocateLittleAboveTheTransport(t *testing.T) {
 		}
 		each := (footprintOf(isOwner).allocations - before.allocations) / n
 		t.Logf("%d allocations for each pair", each)
-		require.LessOrEqual(t, each, int64(17), "14, and the timers that sync.Pool drops under the race detector")
+		require.LessOrEqual(t, each, int64(19), "16, and the timers that sync.Pool drops under the race detector")
 	})
 }
 
