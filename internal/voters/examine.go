@@ -28,7 +28,7 @@ type Finding struct {
 	stamped bool // the stamp of its nonce counts. Set by Judge
 }
 
-// Examine looks at node i's serverinfo.Server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
+// Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
 // a few seconds, or until c breaks.
 func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
 	f := &Finding{view: vs.rules.read(i, inspection)}

@@ -17,7 +17,7 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// conn is one checked connection to a node. It belongs to one goroutine; only Close may be called by others.
+// Conn is one checked connection to a node. It belongs to one goroutine; only Close may be called by others.
 // It never redials: what is in flight, and in which order, can only be known on one connection.
 type Conn struct {
 	Wire *wire.Conn
@@ -50,7 +50,7 @@ func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 // defaultDialTimeout is that of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// newConn speaks to the server behind nc for the first Time: it authenticates, loads the script, reads the server's clock
+// newConn speaks to the server behind nc for the first time: it authenticates, loads the script, reads the server's clock
 // and runs the voters' inspection, all before ctx ends. On an error nc is closed.
 func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script *protocol.Script, now func() clock.Instant,
 	inspection []redis.Cmder) (*Conn, Handshake, error) {
