@@ -20,12 +20,12 @@ func (p *Pool) Stats() Stats {
 		Held: q.leases.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
 	}
 	for _, a := range q.watched.All() {
-		status := a.Status()
-		if status.Degraded {
+		inUseFor, degraded := a.Gauges()
+		if degraded {
 			s.Degraded++
 		}
-		if status.InUse && !a.Leads { // a leader is meant to keep its lock
-			s.OldestHold = max(s.OldestHold, status.Age)
+		if !a.Leads { // a leader is meant to keep its lock
+			s.OldestHold = max(s.OldestHold, inUseFor)
 		}
 	}
 	for i := range q.nodes.All {
@@ -128,7 +128,10 @@ func (r *reporter) event(k kind, a *lease.Lease) Event {
 	if !r.events.wants(k) {
 		return Event{}
 	}
-	s := a.Status()
+	return r.describe(a, a.Status())
+}
+
+func (r *reporter) describe(a *lease.Lease, s lease.Status) Event {
 	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
 		Margin: s.Margin, Validity: s.Validity}
 }
@@ -188,11 +191,11 @@ func (r *reporter) margin(a *lease.Lease) {
 	if !r.events.wants(evDegraded) && !r.events.wants(evRestored) {
 		return
 	}
-	switch missing, before := a.Missing(); {
-	case missing > before:
-		r.events.emit(evDegraded, r.event(evDegraded, a))
-	case missing == 0 && before > 0:
-		r.events.emit(evRestored, r.event(evRestored, a))
+	switch change, status := a.CheckCoverage(); change {
+	case lease.Degraded:
+		r.events.emit(evDegraded, r.describe(a, status))
+	case lease.Restored:
+		r.events.emit(evRestored, r.describe(a, status))
 	}
 }
 
