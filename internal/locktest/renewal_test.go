@@ -362,3 +362,16 @@ func TestARenewalBehindOneThatFindsALossReportsIt(t *testing.T) {
 		}
 	})
 }
+
+func TestAnObserverOfRestoredAloneGetsItsFields(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		ps[2].Refusing = true
+		var r scenario.Recorder
+		l := mustLock(t, testPool(t, ps, WithTTL(3*time.Second), WithLogger(nil), WithObserver(Observer{Restored: r.Observer().Restored})))
+		synctest.Wait()
+		ps[2].Accept()
+		time.Sleep(3 * time.Second)
+		require.Len(t, r.Of("restored"), 1)
+		require.Equal(t, l.Resources(), r.Of("restored")[0].Resources)
+	})
+}
