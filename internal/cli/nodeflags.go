@@ -24,9 +24,13 @@ type NodeFlags struct {
 	UseEnv bool // read EnvNodes if no flag is given, and accept no empty list
 }
 
-// Register adds the flags to f.
+// Register adds the flags to f. Set UseEnv first: their help depends on it.
 func (s *NodeFlags) Register(f *pflag.FlagSet) {
-	f.StringArrayVar(&s.list, "nodes", nil, "the nodes' `URLS`, separated by commas; no passwords here (default: "+EnvNodes+")")
+	usage := "the nodes' `URLS`, separated by commas; no passwords here"
+	if s.UseEnv {
+		usage += " (default: " + EnvNodes + ")"
+	}
+	f.StringArrayVar(&s.list, "nodes", nil, usage)
 	f.StringVar(&s.file, "nodes-file", "", "read the nodes' URLs from `FILE`, one on each line; # begins a comment")
 	f.StringVar(&s.tls.CACert, "cacert", "", "PEM `FILE` with the authorities to trust for rediss:// nodes (default: "+envCACert+", or the system's)")
 	f.StringVar(&s.tls.Cert, "cert", "", "PEM `FILE` with our own certificate, if the nodes want one (default: "+envCert+")")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,6 +40,12 @@ func TestPasswordsInAListAreSeen(t *testing.T) {
 	} {
 		require.False(t, hasPassword(list), list)
 	}
+}
+
+func TestHelpNamesTheEnvironmentWhereItIsRead(t *testing.T) {
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	(&NodeFlags{UseEnv: true}).Register(set)
+	require.Contains(t, set.Lookup("nodes").Usage, "(default: "+EnvNodes+")")
 }
 
 func TestARefusedPasswordIsNotRepeated(t *testing.T) {
