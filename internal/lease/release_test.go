@@ -1,0 +1,134 @@
+package lease
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/stretchr/testify/require"
+)
+
+func TestWhatUnlockDoesWithTheKeys(t *testing.T) {
+	share := func(_ *pool, h *Handle) { new(Handle).Share(h.Lease(), 0) }
+	unlock := func(_ *pool, h *Handle) { h.Unlock(errUnlocked) }
+	expire := func(p *pool, h *Handle) { p.now = 29 * sec; h.Lease().CheckDeadline() }
+	store := func(p *pool, h *Handle) { p.play(h.Unlock(errUnlocked).Hold, "+++").FinishRenewal(false) }
+	abandon := func(_ *pool, h *Handle) { h.Unlock(errUnlocked); h.Lease().End(errUnlocked) }
+	for name, c := range map[string]struct {
+		minHold   time.Duration
+		before    func(*pool, *Handle)
+		step      UnlockStep
+		lost      error
+		abandoned bool
+	}{
+		"the last handle":             {step: ReleaseKeys},
+		"one of two handles":          {before: share, step: LeaveKeys},
+		"a second Unlock":             {before: unlock, step: AwaitFirst},
+		"after the deadline":          {before: expire, step: LeaveKeys, lost: lostBy(Silence)},
+		"within a minimum hold":       {minHold: 11 * sec, step: StoreHold},
+		"at the end of the hold":      {minHold: 10 * sec, step: ReleaseKeys},
+		"one of two within the hold":  {minHold: 11 * sec, before: share, step: LeaveKeys},
+		"again, the hold unconfirmed": {minHold: 11 * sec, before: unlock, step: StoreHold},
+		"again, the hold stored":      {minHold: 11 * sec, before: store, step: LeaveKeys},
+		"again, the hold given up":    {minHold: 11 * sec, before: abandon, step: LeaveKeys, abandoned: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool()
+			h, _ := p.lock(t, withMinHold(c.minHold, false), "+++")
+			if p.now = 10 * sec; c.before != nil {
+				c.before(p, h)
+			}
+			u := h.Unlock(errUnlocked)
+			require.Equal(t, c.step, u.Step)
+			require.Equal(t, c.lost, u.Lost)
+			require.Equal(t, c.abandoned, u.HoldAbandoned)
+		})
+	}
+}
+
+func TestTheLastUnlockLeavesTheListOfHandlesEmpty(t *testing.T) {
+	for name, c := range map[string]struct {
+		order [3]int
+	}{
+		"oldest first": {[3]int{0, 1, 2}},
+		"newest first": {[3]int{2, 1, 0}},
+		"middle first": {[3]int{1, 0, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, l := newPool().lock(t, usual(), "+++")
+			handles := []*Handle{h, {}, {}}
+			require.True(t, handles[1].Share(l, 0))
+			require.True(t, handles[2].Nest(h, 0))
+			for i, want := range []UnlockStep{LeaveKeys, LeaveKeys, ReleaseKeys} {
+				require.Equal(t, want, handles[c.order[i]].Unlock(errUnlocked).Step)
+			}
+			require.Nil(t, l.users)
+			require.Zero(t, l.env.Held())
+		})
+	}
+}
+
+func TestASecondReleaseHasNoTicketAndChangesNoQueues(t *testing.T) {
+	const place = protocol.Place("place")
+	for name, c := range map[string]struct {
+		answers string
+		first   ReleasePlan
+	}{
+		"served at once":               {"+++", ReleasePlan{Sequel: WakeLocalWaiter}},
+		"served, but queued on a node": {"++x", ReleasePlan{Next: protocol.Leave(place), AllNodes: true, Sequel: WakeLocalWaiter}},
+		"still waiting":                {"+xx", ReleasePlan{Next: protocol.Join(place)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, h := newPool(), new(Handle)
+			r := p.acquire(usual(), "token")
+			l := r.Lease
+			l.bid.Place, r.Place = place, place
+			if p.play(r, c.answers).Take(true) == nil {
+				h.Open(l, 0)
+				h.Unlock(errUnlocked)
+			}
+			_, plan := l.Release()
+			require.Equal(t, c.first, plan)
+			require.Zero(t, l.bid.Ticket)
+			second, plan := l.Release()
+			require.Zero(t, plan)
+			require.Equal(t, protocol.Release, second.Op, "missing keys are no loss now")
+		})
+	}
+}
+
+func TestWhatComesOfARelease(t *testing.T) {
+	answers := map[rune]protocol.Answer{
+		'+': {Kind: protocol.Granted}, 'a': {Kind: protocol.Granted, Absent: true}, '-': {Kind: protocol.NoAnswer},
+	}
+	for name, c := range map[string]struct {
+		acquire, asks string
+		answers       string // a: the token was absent
+		fails         bool
+		lost          error
+	}{
+		"a majority confirms it":            {"+++", "???", "++-", false, nil},
+		"a minority confirms it":            {"+++", "???", "+--", true, nil},
+		"a minority lacks the token":        {"+++", "???", "a++", false, nil},
+		"a majority lacks the token":        {"+++", "???", "a+a", false, lostBy(Taken)},
+		"a silent node may have the keys":   {"++-", "???", "+--", true, nil},
+		"a node that denied is free":        {"++x", "??.", "+-", false, nil},
+		"a node that was not asked is free": {"++", "??.", "+-", false, nil},
+		"a skipped node counts for a loss":  {"++x", "??.", "+a", false, lostBy(Taken)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool()
+			h, l := p.lock(t, usual(), c.acquire)
+			h.Unlock(errUnlocked)
+			r, _ := l.Release()
+			require.Equal(t, c.asks, asked(r))
+			for i, a := range c.answers {
+				p.answer(r, Reply{Node: i, Answer: answers[a]})
+			}
+			got := r.FinishRelease()
+			require.Equal(t, c.lost, got.Lost)
+			require.Equal(t, c.fails, got.Failure != nil)
+			require.Equal(t, !c.fails, h.IsReleased())
+		})
+	}
+}

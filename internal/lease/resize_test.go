@@ -1,0 +1,105 @@
+package lease
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/stretchr/testify/require"
+)
+
+func resizeTo(t *testing.T, h *Handle, ttl time.Duration) *Round {
+	t.Helper()
+	r, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: ttl, Validity: ttl - sec}, nil })
+	require.NoError(t, err)
+	return r
+}
+
+func TestADeadlineFallsAtOnceButRisesOnlyByAMajority(t *testing.T) {
+	for name, c := range map[string]struct {
+		ttl      time.Duration
+		answers  string
+		op       protocol.Op
+		deadline time.Duration
+	}{
+		"longer, unanswered":               {60 * sec, "", protocol.Renew, 29 * sec},
+		"longer, by a minority":            {60 * sec, "+--", protocol.Renew, 29 * sec},
+		"longer, by a majority":            {60 * sec, "++-", protocol.Renew, 69 * sec},
+		"shorter, unanswered":              {5 * sec, "", protocol.Shorten, 14 * sec},
+		"shorter but later, by a minority": {25 * sec, "+--", protocol.Shorten, 29 * sec},
+		"shorter but later, by a majority": {25 * sec, "++-", protocol.Shorten, 34 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool()
+			h, l := p.lock(t, usual(), "+++")
+			p.now = 10 * sec
+			require.Equal(t, c.op, p.play(resizeTo(t, h, c.ttl), c.answers).Op)
+			require.Equal(t, c.deadline, p.deadline(l))
+		})
+	}
+}
+
+func TestARenewalFromBeforeAResizeProvesOnlyItsOwnTTL(t *testing.T) {
+	p := newPool()
+	h, l := p.lock(t, usual(), "+++")
+	p.now = 10 * sec
+	earlier := l.Renewal(ToKeep)
+	resizeTo(t, h, 60*sec)
+	p.play(earlier, "+++")
+	require.Equal(t, 39*sec, p.deadline(l))
+}
+
+func TestANodeConfirmsNoLongerTTLWhileItMayApplyACut(t *testing.T) {
+	granted, silent := protocol.Answer{Kind: protocol.Granted}, protocol.Answer{Kind: protocol.NoAnswer}
+	for name, c := range map[string]struct {
+		cut    *Reply // nil: under way
+		second int64  // of the server's clock, at the later grant
+		counts bool
+	}{
+		"answered":                         {&Reply{Answer: granted, LastSecond: 7}, 7, true},
+		"under way":                        {nil, 8, false},
+		"timed out":                        {&Reply{Answer: silent, LastSecond: 7}, 7, false},
+		"timed out, and too old to apply":  {&Reply{Answer: silent, LastSecond: 7}, 8, true},
+		"only its second copy is answered": {&Reply{Answer: granted, LastSecond: 7, Resent: true}, 7, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool()
+			h, _ := p.lock(t, usual(), "+++")
+			if cut := resizeTo(t, h, 5*sec); c.cut != nil {
+				p.answer(cut, *c.cut)
+			}
+			got := p.answer(resizeTo(t, h, 60*sec), Reply{Answer: protocol.Answer{Kind: protocol.Granted, Micros: c.second * 1e6}})
+			require.Equal(t, c.counts, got == protocol.Granted)
+		})
+	}
+}
+
+func TestEachCutHasAHigherSerial(t *testing.T) {
+	h, _ := newPool().lock(t, usual(), "+++")
+	require.Less(t, resizeTo(t, h, 5*sec).Serial, resizeTo(t, h, 10*sec).Serial)
+}
+
+func TestARefusedResizeKeepsTheTerms(t *testing.T) {
+	for name, c := range map[string]struct {
+		at       time.Duration
+		unlocked bool
+		err      error
+	}{
+		"at the deadline":    {at: 29 * sec},
+		"after Unlock":       {unlocked: true},
+		"the caller refuses": {err: errors.New("too short")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool()
+			h, l := p.lock(t, usual(), "+++")
+			if p.now = c.at; c.unlocked {
+				h.Unlock(errUnlocked)
+			}
+			r, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: time.Hour}, c.err })
+			require.Nil(t, r)
+			require.Equal(t, c.err, err)
+			require.Equal(t, usual().Terms, *l.Terms())
+		})
+	}
+}

@@ -1,0 +1,96 @@
+package lease
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheFirstLookSendsOnlyIfANodeLacksTheLock(t *testing.T) {
+	for name, c := range map[string]struct {
+		fixed        bool
+		answers      string
+		early, slack time.Duration
+		duty         Duty
+		asks         string
+	}{
+		"all have it":             {answers: "+++", duty: NoDuty},
+		"one lacks it":            {answers: "++-", duty: SendRenewal, asks: "???"},
+		"one lacks a fixed lease": {fixed: true, answers: "++-", duty: SendTopUp, asks: "..?"},
+		"before the node timeout": {answers: "++-", early: 1, duty: NoDuty},
+		"within the slack":        {answers: "++-", early: 1, slack: 1, duty: SendRenewal, asks: "???"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, s := newPool(), usual()
+			s.Fixed = c.fixed
+			_, l := p.lock(t, s, c.answers)
+			p.now = s.NodeTimeout - c.early
+			duty, r := l.Attend(p.Now(), c.slack)
+			require.Equal(t, c.duty, duty)
+			require.Equal(t, c.asks, asked(r))
+		})
+	}
+}
+
+func TestWhenTheWatchdogIsDueNext(t *testing.T) {
+	const ms = time.Millisecond
+	renew := func(answers string) func(*pool, *Lease) {
+		return func(p *pool, l *Lease) {
+			p.now = 10 * sec
+			if _, r := l.Attend(p.Now(), 0); p.play(r, answers).Verdict() != Undecided {
+				p.now = 12 * sec
+				r.PlanNext(r.Verdict() == Won)
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		fixed    bool
+		grace    time.Duration
+		then     func(*pool, *Lease)
+		from, to time.Duration
+	}{
+		"a third of the TTL after the acquire": {from: 8750 * ms, to: 10 * sec},
+		"a third after the start of a renewal": {then: renew("+++"), from: 18750 * ms, to: 20 * sec},
+		"soon after a renewal has failed":      {then: renew("+--"), from: 12500 * ms, to: 13 * sec},
+		"soon after a caller's has failed":     {then: func(_ *pool, l *Lease) { l.PlanRetry() }, from: 1500 * ms, to: 2 * sec},
+		"at the timeout of one under way":      {then: renew(""), from: 10250 * ms, to: 10250 * ms},
+		"at the deadline of a fixed lease":     {fixed: true, from: 29 * sec, to: 29 * sec},
+		"at its grace":                         {fixed: true, grace: 5 * sec, from: 24 * sec, to: 24 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for range 100 { // the times have a random part
+				p, s := newPool(), usual()
+				s.Fixed, s.Grace = c.fixed, c.grace
+				_, l := p.lock(t, s, "+++")
+				p.now = sec
+				l.Attend(p.Now(), 0)
+				if c.then != nil {
+					c.then(p, l)
+				}
+				due := time.Duration(l.NextDue().At)
+				require.GreaterOrEqual(t, due, c.from)
+				require.LessOrEqual(t, due, c.to)
+			}
+		})
+	}
+}
+
+func TestTheWatchdogHasOneRenewalUnderWayAtMost(t *testing.T) {
+	p := newPool()
+	_, l := p.lock(t, usual(), "++-")
+	_, first := l.Attend(clock.At(sec), 0)
+	duty, r := l.Attend(clock.At(20*sec), 0)
+	require.Equal(t, ExpireAnswers, duty)
+	require.Same(t, first, r)
+}
+
+func TestAShorterTTLAdvancesTheNextRenewal(t *testing.T) {
+	p := newPool()
+	h, l := p.lock(t, usual(), "+++")
+	p.now = sec
+	l.Attend(p.Now(), 0)
+	resizeTo(t, h, 6*sec)
+	require.Equal(t, clock.Mono(3*sec), l.NextDue().At)
+}
