@@ -32,6 +32,7 @@ func OnConsole(t *testing.T) (*Console, Setup) {
 		}
 		return err
 	})
+	c.control(keepOutputOnSignal)
 	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -42,6 +43,16 @@ func OnConsole(t *testing.T) (*Console, Setup) {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	}
+}
+
+// keepOutputOnSignal sets NOFLSH. Otherwise Ctrl-C discards what a process has written and the kernel has not yet passed to the screen.
+func keepOutputOnSignal(fd int) error {
+	mode, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil {
+		return err
+	}
+	mode.Lflag |= unix.NOFLSH
+	return unix.IoctlSetTermios(fd, unix.TCSETS, mode)
 }
 
 // control runs an ioctl. It does not use Fd, because after that reads would have no deadline.
