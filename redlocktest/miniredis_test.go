@@ -8,6 +8,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/minitest"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -20,7 +21,7 @@ func onMiniredis(t *testing.T, test func(t *testing.T, mr *miniredis.Miniredis, 
 	}{"plain": {false, 1}, "cluster": {true, 1}, "three votes": {true, 3}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			mr := miniredis.RunT(t)
+			mr := minitest.Run(t)
 			client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{mr.Addr()}, IsClusterMode: c.cluster})
 			t.Cleanup(func() { _ = client.Close() })
 			test(t, mr, func(opts ...redlock.Option) *redlock.Pool {
@@ -83,7 +84,7 @@ func TestMiniredisGrantsLocksAgainAfterWhatTestsDoToIt(t *testing.T) {
 				redlocktest.InitMiniredis(mr)
 			}},
 			{"Restart", func() {
-				mr.Close()
+				minitest.Close(mr)
 				require.NoError(t, mr.Restart())
 				redlocktest.InitMiniredis(mr)
 			}},

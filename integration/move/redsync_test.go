@@ -11,17 +11,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/testkit/minitest"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAPayoutRunsUnderItsLock(t *testing.T) {
-	mr := miniredis.RunT(t)
+	mr := minitest.Run(t)
 	client := redis.NewClient(&redis.Options{Addr: mr.Addr()})
 	defer client.Close()
 	locks, err := NewLocks(client)
@@ -36,7 +36,7 @@ func TestAPayoutRunsUnderItsLock(t *testing.T) {
 }
 
 func TestStep1NeedsNoSetUpForAClusterClientOnMiniredis(t *testing.T) {
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{miniredis.RunT(t).Addr()}})
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{minitest.Run(t).Addr()}})
 	defer client.Close()
 	requireExclusion(t, BothLocks{newLocks(t, client), NewOldLocks(client)}, newLocks(t, client))
 }

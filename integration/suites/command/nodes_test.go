@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/redlock/redlock/internal/testkit/minitest"
 	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/spf13/pflag"
@@ -145,7 +145,7 @@ func TestNewCertificatesAreReadFromTheirFiles(t *testing.T) {
 
 func TestBothPasswordsOfASentinelURLAreReadAgain(t *testing.T) {
 	n, file := redlocktest.Start(t, 1).Node(0), clitest.TempFile(t)
-	sentinel := miniredis.RunT(t)
+	sentinel := minitest.Run(t)
 	require.NoError(t, sentinel.Server().Register("SENTINEL", func(c *server.Peer, _ string, _ []string) {
 		c.WriteStrings(strings.Split(n.Addr(), ":"))
 	}))

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/internal/testkit/minitest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,9 +15,7 @@ func TestBestEffortWorksOnPlainMiniredis(t *testing.T) {
 	for name, isCluster := range map[string]bool{"plain client": false, "cluster client": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := miniredis.RunT(t)
-			drain := func() { m.Server().Close() } // miniredis panics if its own Close meets an INFO
-			t.Cleanup(drain)
+			m := minitest.Run(t)
 			client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{m.Addr()}, IsClusterMode: isCluster})
 			defer client.Close()
 			open := func() *redlock.Pool {
@@ -30,7 +28,7 @@ func TestBestEffortWorksOnPlainMiniredis(t *testing.T) {
 			for event, forget := range map[string]func(){
 				"FlushAll":    m.FlushAll,
 				"FastForward": func() { m.FastForward(time.Minute) },
-				"Restart":     func() { drain(); m.Close(); m.FlushAll(); require.NoError(t, m.Restart()) },
+				"Restart":     func() { minitest.Close(m); m.FlushAll(); require.NoError(t, m.Restart()) },
 			} {
 				first := rig.MustAcquire(t, p, event)
 				rig.RequireHeld(t, rival, event)
