@@ -22,6 +22,16 @@
 //  5. A release goes on the undo list if it fails, or if its token is in doubt. It is repeated until the server has run it after the
 //     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (Ledger).
 //
+// The request is part of a round, which asks all nodes the same question (lease.Round). The round counts this node as silent, which is no
+// evidence against the lock, and succeeds if enough others agree. If too few answer, an acquire fails with ErrNoQuorum and is rolled back,
+// the watchdog repeats a renewal until the lock's deadline, and Unlock returns ErrNotReleased. Either way, a node that may have created the
+// keys gets a release when the lock ends.
+//
+// A round leaves timeouts to this package, which alone can tell a silent server from a reply that was not read yet. It counts a node as
+// silent by itself (Round.Expire) in two cases: after a quarter of the TTL, if that is less than the node timeout; and, in case a user's
+// connection hangs, after the TTL or 30 s, whichever is less, but no sooner than two node timeouts. A grant that comes after the verdict
+// does not change it, but still counts for the margin and the deadline of a held lock.
+//
 // Two other failures send a request once more, ahead of the queues. If the connection breaks, the unanswered requests are resent in their
 // order on a new one, and their tokens are in doubt. If the server refuses a whole call (NOSCRIPT, NOPERM), the script is loaded and each
 // request is resent in a call of its own.
