@@ -24,7 +24,8 @@
 // # New servers
 //
 // New servers grant their first lock after 45 seconds, because they look like servers that have lost their data and forgotten a held lock.
-// The command "redlock init" skips that wait; in tests, redlocktest.Init does. See [WithRestartGuard].
+// The wait applies to each keyspace: a set of nodes together with a key prefix. The command "redlock init" skips it; in tests,
+// redlocktest.Init does. See [WithRestartGuard].
 //
 // # Lock loss
 //

@@ -14,10 +14,10 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Compare errors with errors.Is: what a call returns usually carries more. There are three kinds, and errors.Is and errors.As never find
-// one kind in another.
+// These errors say that a call got no lock, so the work has not begun. After ErrHeld and ErrNoQuorum you can make the call again.
 //
-// Not begun: calls that acquire return these. The call has done nothing. After ErrHeld and ErrNoQuorum you can make it again.
+// Compare errors with errors.Is, because calls usually wrap them. An error says that the work has not begun (this group), that it may have
+// (the group of ErrLost), or that it is done (ErrNotReleased). errors.Is and errors.As never find one of these kinds in another.
 var (
 	// ErrHeld says that somebody else holds the resource, or is due to get it. The error is a *QuorumError that names the holder.
 	ErrHeld = errors.New("redlock: held by another")
@@ -46,7 +46,7 @@ type withinError struct{}
 func (withinError) Error() string        { return "redlock: the call would wait for itself" }
 func (withinError) Is(target error) bool { return target == ErrHeld }
 
-// Begun: the lock was ours when the work began.
+// These errors are about a lock that was held, so the work may have begun.
 var (
 	// ErrLost says that the lock is lost: stop the work. Part of it may have been done, so check before you repeat it. The error is a
 	// *LostError that says why.
@@ -84,7 +84,7 @@ type QuorumError struct {
 	Need      int          // how many nodes had to grant
 	Granted   int          // how many did
 	Nodes     []*NodeError // the others, in the pool's order
-	Holder    *Holder      // who is in the way, by what most of them say that denied; nil if none did
+	Holder    *Holder      // the holder that most of the denying nodes name; nil if none denied
 
 	// RetryAfter is how long until enough nodes vote, if that is only a matter of time, as after a restart. A service can answer 503 with it.
 	// It is 0 if that is unknown, and with ErrHeld: see Holder.Left.

@@ -179,10 +179,11 @@ const adoptTimeouts = 10
 // the other process do not go along: give your own. A permit stays the same permit, with or without WithPermits.
 // Both pools need the same nodes and WithKeyPrefix.
 //
-// A string works once. If several processes adopt it, one gets the lock. The others get ErrHandoffSpent, and so does a call that comes too late,
-// or for a message that comes twice. That is final. ErrHeld means that another process has begun to adopt it, and may still fail: after that,
-// and after ErrNoQuorum, call Adopt again. After any other error, that is no use: the string may be damaged, or from a pool with another
-// key prefix.
+// A string works once. If several processes adopt it, one gets the lock, and the others get ErrHandoffSpent. So does a call that comes too
+// late, or that repeats an earlier one because a message was delivered twice.
+//
+// Call Adopt again after ErrNoQuorum, and after ErrHeld, which means that another process has begun to adopt the lock and may still fail.
+// All other errors are final: the string may be spent, damaged, or from a pool with another key prefix.
 func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_ *Lock, err error) {
 	if ctx == nil {
 		return nil, errNilContext

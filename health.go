@@ -25,8 +25,8 @@ const (
 
 const reasonUnanswered = reason.Text("no answer yet")
 
-// Ready waits until the pool can take locks: a quorum of the nodes votes. Like Lock, it connects the pool, and takes new or restarted
-// nodes through their restart guard. Call it at startup, or from a readiness probe.
+// Ready waits until the pool can take locks, which is when a quorum of the nodes votes. Call it at startup, or from a readiness probe. Like
+// Lock, it connects the pool, and takes new or restarted nodes through their restart guard.
 //
 // Ready relies on no earlier answer. It asks each node for a reserved key that expires after a millisecond, which costs one round trip. So
 // a node that is full, read-only or lacks an ACL permission for that does not count. No observer or counter of locks sees these requests.
@@ -157,7 +157,7 @@ type NodeHealth struct {
 
 	Disagrees bool // it belongs to clients with another list of nodes or other settings; Problem names both
 
-	// With three or more nodes, each server has one of as many seats. A server that replaces another one takes its seat.
+	// A pool of three or more nodes has one numbered seat for each. A server needs a seat to vote, and takes that of the server it replaces.
 	Seat      int  // that it has or claims, counted from 1; 0 if there is none
 	Contended bool // another server has claimed it, too: clients list different addresses, or did so within the last two waits
 

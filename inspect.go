@@ -16,7 +16,7 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Holding is what the nodes say about one resource. It is a snapshot, and no permission: when you read it, the lock may have another owner.
+// Holding is what the nodes say about one resource. It is a snapshot for diagnosis: when you read it, the lock may have another owner.
 type Holding struct {
 	Resource   string
 	Holders    []*Holder    // who holds it: one process, several that read, or one for each permit; none if it is free
@@ -51,7 +51,7 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 }
 
 // Holdings returns the locks whose resource matches a pattern, in no order. In the pattern, * stands for any text, ? for one character, and
-// [ab] for one of these. It finds keys by SCAN: that delays nobody, but needs the right to SCAN. A lock that is taken or released meanwhile may
+// [ab] for one of these. It finds keys by SCAN: that delays nobody, but needs its ACL permission. A lock that is taken or released meanwhile may
 // be missing. If fewer than a majority of the nodes answer to the end, the last error says so.
 //
 // With WithKeyPrefix(""), it leaves out keys that do not look like locks of this library.

@@ -45,7 +45,8 @@ func (l *Lock) Resources() []string {
 // Reads returns whether it is a read lock, which other readers may hold at the same time.
 func (l *Lock) Reads() bool { return !l.isZero() && l.lease().Kind == lease.Shared }
 
-// TTL returns for how long the lock is trusted without a renewal, before the drift allowance: its WithTTL, or a lease that is not renewed.
+// TTL returns for how long the lock is valid without a renewal, before the drift allowance is subtracted. That is usually the value of
+// WithTTL. For a lease that is not renewed (see WithLease), it is the length of the lease.
 func (l *Lock) TTL() time.Duration {
 	if l.isZero() {
 		return 0
@@ -62,7 +63,7 @@ func (l *Lock) Token() string {
 	return l.lease().Token
 }
 
-// Fence returns a number that rises with every new owner of a resource, over all clients. It is never 0. Send it with each write. The store
+// Fence returns the fencing token, which rises with every new owner of a resource, over all clients. It is never 0. Send it with each write. The store
 // must refuse a write whose fence is lower than the highest fence that it has seen, in the same step as the write. Nothing else stops a
 // process that was paused while it held the lock. A lock of several resources has one fence for all of them.
 func (l *Lock) Fence() uint64 {
@@ -122,9 +123,12 @@ func (l *Lock) Margin() int {
 	return l.lease().Status().Margin
 }
 
-// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. It takes one round trip, or a few node timeouts if
-// nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than before. It returns ErrNotExtended while the lock is
-// still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or ErrUnlocked.
+// Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. Most locks do not need it, because the pool renews them.
+// Use it to prolong a lock with WithLease, or to have the nodes confirm a lock now.
+//
+// It takes one round trip, or a few node timeouts if nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than
+// before. It returns ErrNotExtended while the lock is still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or
+// ErrUnlocked.
 func (l *Lock) Extend(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
@@ -172,8 +176,9 @@ func (l *Lock) extend(ctx context.Context, r *lease.Round) error {
 	return cmp.Or(l.Err(), err)
 }
 
-// ReserveFence makes every later owner of the lock's resources get a fence above f, so that this owner may write with f. Fence does not
-// change. It is for moving to other servers, see docs/operations.md: who holds a resource in two keyspaces reserves the higher fence in both.
+// ReserveFence makes every later owner of the lock's resources get a fencing token above f, so that this owner may write with f. Fence does
+// not change. You need it only to move to other servers: a process that locks a resource on both the old and the new ones reserves the
+// higher of its two tokens on both. See docs/operations.md.
 //
 // If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease. It refuses an f
 // that is more than half the restart guard ahead of the nodes' clocks, because only these keep fences rising after a loss of data.

@@ -56,8 +56,11 @@ func (o *lockOptions) fail(format string, args ...any) {
 	}
 }
 
-// WithTTL sets how long the nodes keep a lock that nobody renews. The watchdog renews a lock every third of that time. d is rounded up to
-// the millisecond. Default 30 s. Something must be left after the drift allowance: with the default WithDrift, 4 ms is the minimum.
+// WithTTL sets how long the nodes keep a lock that nobody renews, and so how long others wait after its holder has crashed. Default 30 s.
+// It does not limit the work: the pool renews a held lock every third of that time.
+//
+// d is rounded up to the millisecond. It must not exceed the restart guard, if there is one (see WithRestartGuard). Something must be left
+// after the drift allowance: with the default WithDrift, 4 ms is the minimum.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -139,7 +142,7 @@ func WithMinHold(d time.Duration) LockOption {
 // Use it with TryLock or WithMaxWait(0): a call that waits gets the lock when d is over. WithMaxHold limits the job. The hold ends early only
 // by "redlock release", or if a quorum of servers loses the keys, as in restarts without persistence after the process has ended.
 //
-// Default off. d is at most a year. It replaces WithMinHold, and does not fit WithLease, read locks or handoffs.
+// Default off. d is at most a year. It replaces WithMinHold, and cannot be combined with WithLease, read locks or handoffs.
 func WithOnce(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -193,10 +196,11 @@ func WithFair() LockOption {
 	return lockOption(func(o *lockOptions) { o.fair = true })
 }
 
-// WithNested gives a call whose ctx already holds the resource another handle of the same lock, with the same token, fence and deadline. It
-// asks no node. Other options of this call are ignored, except WithRunToCompletion. The last Unlock releases the lock, and a loss ends all
-// handles. Without WithNested such a call returns ErrWithin. Goroutines that share the ctx of a lock do not exclude each other: use a
-// sync.Mutex, or a lock on another resource. Default off.
+// WithNested makes a call reentrant: if its ctx already holds the resource, it gets another handle of the same lock, with the same token,
+// fence and deadline. The last Unlock releases the lock, and a loss ends all handles. Default off: such a call returns ErrWithin.
+//
+// A reentrant call asks no node, and ignores its other options, except WithRunToCompletion. Goroutines that share the ctx of a lock do not
+// exclude each other: use a sync.Mutex, or a lock on another resource.
 //
 // With or without it, a call whose ctx has a lost lock on one of its resources returns ErrLost, and takes no new lock. See Outside.
 func WithNested() LockOption {

@@ -58,7 +58,7 @@ type Observer struct {
 	VoteLost      func(Event) // a node has no vote: it restarted, failed over, lost its data, or must not vote at all; Err says which
 	VoteBack      func(Event) // a node has its vote again
 	ClockStepped  func(Event) // a node's clock, or, where Node is empty, our own, went wrong by more than the allowance
-	UndoPending   func(Event) // a node may hold tokens that nobody wants, and cannot be told yet
+	UndoPending   func(Event) // a node has missed releases, which the pool repeats from its undo list
 	Warning       func(Event) // a configuration that works but promises less than it seems
 
 	// Deprecated: Use VoteLost. NodeUnsteady gets the same events after it, with the name "node_unsteady".

@@ -61,9 +61,11 @@ type poolOptions struct {
 	warnings    []error // about the list of nodes
 }
 
-// WithNodeTimeout sets how long a connected node may take to answer, from when the request leaves; up to twice as long while it keeps
-// answering the pool's earlier requests. Connecting has the client's own DialTimeout. Default 250 ms, and never more than a quarter of a
-// lock's TTL. It must be at least 1 ms, and at most a quarter of the pool's TTL.
+// WithNodeTimeout sets how long a connected node may take to answer a request. Default 250 ms. d must be at least 1 ms, and at most a
+// quarter of the pool's TTL. A lock with a shorter TTL waits for at most a quarter of its own.
+//
+// The time counts from when the request is sent. A node gets up to twice as long while it keeps answering the pool's earlier requests.
+// Connecting is limited by the client's DialTimeout instead.
 //
 // An answer that has arrived is no timeout, however late a busy or throttled process reads it. That delay only shortens the validity.
 func WithNodeTimeout(d time.Duration) Option {
@@ -159,8 +161,8 @@ func WithClusterVotes(k int) Option {
 	})
 }
 
-// WithKeyPrefix sets what stands before a resource's name in its Redis key. Default "lock:". With "" the key is the bare name, as in other
-// Redlock libraries, and both exclude each other; see WithPolling. A prefix has at most 256 bytes.
+// WithKeyPrefix sets the prefix of the pool's Redis keys, at most 256 bytes. Default "lock:". With "" the key is the resource's bare name,
+// as in other Redlock libraries, so their locks and ours exclude each other; see WithPolling.
 //
 // Each prefix needs its own pool, and its own "redlock init --prefix" or first wait. So to keep tenants apart, use one prefix, and put
 // the tenant into the resource's name, as in "acme:account:42".

@@ -46,10 +46,12 @@ type Pool struct {
 	resign  context.CancelFunc
 }
 
-// Lock waits until it has the resource, ctx ends, or the pool closes. Calls of one pool are served in the order in which they came; for the
-// order between processes see WithFair. WithPolling gives up both orders. If ctx ends first, Lock returns a *QuorumError. It matches ctx's
-// error, and says who holds the resource, or why that is unknown. WithMaxWait limits the wait without a ctx. Other errors are
-// ErrTooManyWaiters, ErrClosed, and errors about the arguments.
+// Lock waits until the resource is free, and locks it. The pool renews the lock in the background until you call Unlock. ctx and
+// WithMaxWait limit only the wait. Calls of one pool are served in the order in which they came; for the order between processes see
+// WithFair. WithPolling gives up both orders.
+//
+// If ctx ends first, Lock returns a *QuorumError. It matches ctx's error, and says who holds the resource, or why that is unknown. Other
+// errors are ErrTooManyWaiters, ErrClosed, errors about the arguments, and those of a ctx that already has the lock (see WithNested).
 func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, true, opts)
 }

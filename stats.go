@@ -43,16 +43,16 @@ type Stats struct {
 	NoQuorum       uint64 // acquire rounds that failed because too few nodes answered
 	Renewed        uint64 // renewals, and Extends, that a majority confirmed
 	RenewalsFailed uint64 // those that no majority confirmed
-	Refilled       uint64 // keys' worth of locks given to nodes that did not have them
+	Refilled       uint64 // times that a held lock was written to a node that lacked it
 	FencesRaised   uint64 // acquires that took a second round trip, because the nodes answered different fences
 	Lost           uint64
 	Released       uint64 // locks given back by Unlock or Close
 	EventsDropped  uint64 // events that a slow Observer or logger did not get
 
 	Held        int           // locks held now
-	Degraded    int           // those that are not on all nodes; Lock.Margin says how many more may lose one
+	Degraded    int           // held locks that are not on all nodes; Lock.Margin says how many more nodes may forget one
 	OldestHold  time.Duration // age of the oldest lock that is neither unlocked nor lost, except terms of Lead: work that hangs shows here
-	Waiting     int           // Lock and MultiLock calls under way
+	Waiting     int           // Lock, RLock and MultiLock calls under way
 	MaxLateness time.Duration // how much later than planned a renewal began, at worst
 	Nodes       []NodeStats   // in the pool's order
 }
@@ -73,7 +73,7 @@ type NodeStats struct {
 	VotesIn     time.Duration // what is left of its restart guard; 0 unless it waits for its vote
 	Clock       ClockStats    // its clock, by the readings of the last seconds; zero where WithRestartGuard is 0
 	Subscribed  bool          // it tells us when it is the turn of one of our calls; false while none waits
-	UndoPending int           // tokens that it may hold although nobody wants them
+	UndoPending int           // releases that it has yet to confirm, and that the pool repeats (its undo list)
 	Undone      uint64        // tokens taken back by the undo list
 	UndoDropped uint64        // tokens that the full undo list had to forget; they run out with their TTL
 

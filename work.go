@@ -11,7 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Do waits for the resource and runs fn under its lock. It unlocks when fn returns or panics.
+// Do waits for the resource, runs fn under its lock, and returns fn's error. It unlocks when fn returns or panics.
 //
 // fn's ctx ends when the lock is lost, and by default also when the caller's ctx ends. A write that is cancelled may still land, and then
 // does so after the unlock. So for work that moves money, use WithRunToCompletion, or package fencesql; best both. WithMaxWait limits the
@@ -21,9 +21,11 @@ import (
 // later. If fn goes on for a TTL after its ctx has ended, the pool sends a warning.
 //
 // If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
-// errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned. If fn's
-// own error matches one of those above, because fn wanted another lock, Do keeps its text and all its other matches, but not these. A
-// release that too few nodes have confirmed is no error: it goes on in the background, and the event "released" tells of it.
+// errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned.
+//
+// fn may itself return one of those errors, from a call for another lock. Do then hides that match from errors.Is and errors.As, because fn
+// did run; the text and all other matches stay. A release that too few nodes have confirmed is not an error: it goes on in the background,
+// and the event "released" reports it.
 //
 // A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
 // Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
@@ -47,9 +49,9 @@ func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx cont
 // firstPause is how long Lead waits at most before it campaigns again for the first time.
 const firstPause = time.Second
 
-// Lead runs fn in one process of all that call Lead with this name. It waits for the lock on name, and runs fn under it as Do does. fn should
-// work until its ctx ends. If fn returns while the lock is held, even with an error, Lead releases the lock and returns fn's result. To
-// campaign again, call Lead again.
+// Lead elects a leader: of all processes that call it with this name, one at a time runs fn. It waits for the lock on name, and runs fn
+// under it as Do does. Each such run is a term. fn should work until its ctx ends. If fn returns while the lock is held, even with an
+// error, Lead releases the lock and returns fn's result. To campaign again, call Lead again.
 //
 // If the lock cannot be renewed, or reaches WithMaxHold, fn's ctx ends a grace before the deadline, so that fn can stop before another process
 // leads. By default that is a third of the TTL or of WithMaxHold, and 5 s at most; a lease has none. See WithGrace.
@@ -109,8 +111,9 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	}
 }
 
-// Do runs fn with Context, and returns its error as Pool.Do does. So fn's ctx does not end with the ctx that Lock or Adopt got. Do does not
-// unlock, and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns Err and does not run fn.
+// Do runs fn under a lock that you already hold, and returns its error as Pool.Do does. fn gets the lock's Context, which does not end with
+// the ctx that Lock or Adopt got. Do does not unlock, and Pool.Close does not release the lock while fn runs. If the lock has already
+// ended, Do returns Err and does not run fn.
 func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {
 		return err
