@@ -23,13 +23,13 @@ type Quorum int
 const (
 	// Majority, the default, is more than half: 3 of 5, 3 of 4.
 	Majority Quorum = 0
-	// All needs every node: a lock that any N - majority nodes may forget, and that any one node can refuse.
+	// All needs every node. That gives a lock the highest margin (see Lock.Margin), but one node that is down stops all new locks.
 	All Quorum = -1
 
 	invalidQuorum Quorum = -2
 )
 
-// AtLeast needs k nodes; fewer than a majority or more than there are nodes is refused by New and Open.
+// AtLeast needs k nodes. New and Open return an error if k is below a majority, or above the number of nodes.
 func AtLeast(k int) Quorum {
 	if k <= 0 {
 		return invalidQuorum
@@ -145,7 +145,7 @@ func (q *quorum) finishAcquire(ctx context.Context, r *round) (*lease.Lease, err
 	}
 	err := q.explain.failure(failure)
 	if r.Verdict() == lease.Won && why == nil {
-		err.note = "the round took " + a.Status().Age.String() + ", which leaves nothing of the time the lock may be held"
+		err.note = "the round took " + a.Status().Age.String() + ", longer than the lock's validity"
 	}
 	q.explain.conflict(err)
 	err.ctxErr = cmp.Or(why, ctx.Err()) // it may have ended while the nodes were being connected
