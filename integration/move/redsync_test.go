@@ -56,6 +56,8 @@ func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
 	t.Parallel()
 	client, b := startShared(t).Client(), newBooks(t)
 	err := newLocks(t, client).Do(t.Context(), "account:1", func(ctx context.Context) error {
+		// A token leads the server's clock by the delay of the pool's last reading. Within that time, a flush lets tokens fall.
+		time.Sleep(time.Until(time.UnixMicro(int64(redlock.FromContext(ctx).Fence()))))
 		require.NoError(t, client.FlushAll(ctx).Err())
 		require.NoError(t, b.pay(newLocks(t, client), "account:1"))
 		return b.store.Tx(ctx, addPayment)
