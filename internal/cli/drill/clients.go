@@ -11,7 +11,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -79,7 +78,9 @@ func behind(l *link, t target.Target) target.Target {
 	}
 	t.Options = through(t.Options)
 	if direct := t.Cluster; direct != nil {
-		t.Cluster = &cluster.Description{Seeds: direct.Seeds, Options: func(addr string) *redis.Options { return through(direct.Options(addr)) }}
+		linked := *direct
+		linked.Options = func(addr string) *redis.Options { return through(direct.Options(addr)) }
+		t.Cluster = &linked
 	}
 	return t
 }
