@@ -55,7 +55,7 @@ func testCommands(t *testing.T, s *site, binary string) {
 
 	l := s.got(s.pool().Lock(s.ctx, "{a}", redlock.WithLabel("holder")))
 	run(117, "run -n {a} --ttl 5s"+settings+"-- true")
-	run(2, "init --yes")
+	require.Contains(t, run(0, "init --yes"), "not changed: it is initialised already")
 	require.Contains(t, run(0, "inspect {a}"), "holder")
 	var listed struct{ Resource, Label, ID string }
 	require.NoError(t, json.Unmarshal([]byte(run(0, "list -o json")), &listed))
