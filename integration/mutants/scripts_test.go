@@ -100,7 +100,7 @@ var scriptMutants = []mutant{
 		lua("renew", "if op == PROLONG then", "if op == PROLONG and redis.call('PTTL', KEYS[first]) < 0 then"),
 		transcript("handoff/an offer is not overwritten", "a = kept")},
 	{"who did not get it sets it where it is missing",
-		lua("release", "ours and giveBack(", "(ours or missing) and giveBack("),
+		lua("release", "not ours and RELEASED or giveBack(", "not (ours or missing) and RELEASED or giveBack("),
 		transcript("handoff/a missing key stays missing", "a = kept")},
 
 	// Markers.

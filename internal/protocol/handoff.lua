@@ -60,18 +60,18 @@ function adopt(key, token, ttl, from)
   return err
 end
 
--- giveBack returns a key to a token with the expiry that it had, or deletes it if the try is closed. It returns nil, or an error.
+-- giveBack returns a key to a token with the expiry that it had. It returns RELEASED or an error; nil if the try is closed.
 function giveBack(key, from)
   local try = tryOf(key, from)
   if not try then
-    return redis.pcall('SET', key, from, 'KEEPTTL').err
+    return redis.pcall('SET', key, from, 'KEEPTTL').err or RELEASED
   end
   local left = try == TRY_OPEN and redis.call('PTTL', own .. TRY .. key) or 0
   if left <= 0 then
-    return errorOf(redis.pcall('DEL', key))
+    return nil
   end
   redis.pcall('DEL', own .. TRY .. key)
-  return redis.pcall('SET', key, from, 'PX', decimal(left)).err
+  return redis.pcall('SET', key, from, 'PX', decimal(left)).err or RELEASED
 end
 
 function closeTry(key, from)

@@ -83,7 +83,11 @@ function releaseKey(key, value, ours, token, verb, place)
 
   local missing = value == '' and redis.call('PTTL', key) == TTL_MISSING
   if verb == GIVE_BACK then
-    return ours and giveBack(key, place) or RELEASED, loss
+    local reply = not ours and RELEASED or giveBack(key, place)
+    if reply then
+      return reply, loss
+    end
+    place = NO_PLACE -- it cannot go back, so this is an ordinary release
   elseif not (ours or missing or isOfferTo(value, place)) then
     return RELEASED, loss
   end

@@ -113,7 +113,11 @@ _f(12)(key,token)
 end
 local missing=value=='' and redis.call('PTTL',key)==(-2)
 if verb=="<" then
-return ours and _f(11)(key,place) or 0,loss
+local reply=not ours and 0 or _f(11)(key,place)
+if reply then
+return reply,loss
+end
+place=""
 elseif not (ours or missing or _f(28)(value,place)) then
 return 0,loss
 end
@@ -173,14 +177,14 @@ return err
 end end end end end else if _n<16 then if _n<13 then if _n<12 then _g=function(key,from)
 local try=_f(13)(key,from)
 if not try then
-return redis.pcall('SET',key,from,'KEEPTTL').err
+return redis.pcall('SET',key,from,'KEEPTTL').err or 0
 end
 local left=try==1 and redis.call('PTTL',own .. "adopting:" .. key) or 0
 if left<=0 then
-return _f(42)(redis.pcall('DEL',key))
+return nil
 end
 redis.pcall('DEL',own .. "adopting:" .. key)
-return redis.pcall('SET',key,from,'PX',_f(41)(left)).err
+return redis.pcall('SET',key,from,'PX',_f(41)(left)).err or 0
 end else _g=function(key,from)
 if from~='' and _f(13)(key,from)==1 then
 redis.pcall('DEL',own .. "adopting:" .. key)
