@@ -99,7 +99,11 @@ func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {
 
 // The holder reaches the first server and the replaced one. Its rival has the other two.
 func TestAnEvictedServerKeepsNoLockAlive(t *testing.T) {
-	inBubbles(t, map[string]bool{"it votes": false, "it bridges": true}, func(t *testing.T, _ string, restarts bool) {
+	cases := map[string]bool{"it votes": false}
+	for i := range 8 { // in one run of five, the lock ends even without the rule against bridging
+		cases[fmt.Sprint("it bridges ", i)] = true
+	}
+	inBubbles(t, cases, func(t *testing.T, _ string, restarts bool) {
 		ps := NewPeers(t, 3)
 		z := newZone(ps)
 		l := mustLock(t, z.pool(t))
