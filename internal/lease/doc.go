@@ -11,7 +11,7 @@
 // # When a lock is owned
 //
 // [Round.Take] decides that: K of the N nodes have granted it (tally.go), K carry its fencing token (fence.go), and validity is left after
-// the last answer. Validity counts from the moment before the first request left.
+// the last answer. Validity is the TTL less the drift allowance, and counts from the moment before the first request left.
 //
 // # When a lock is lost
 //
@@ -28,7 +28,10 @@
 //
 // A loss ends all handles and their contexts. If it comes before the deadline, the lease drains: it is not renewed, but its remaining keys
 // stay until the last Unlock or the deadline, so that the work can stop first. A grace is no loss: it ends only the contexts, ahead of the
-// deadline. hold.go has the locks whose keys outlast their validity.
+// deadline.
+//
+// Some keys outlast the deadline. A lease above the restart guard that is lost by [Silence] drains until the last Unlock or the end of its
+// term. Under WithOnce, or if [MaxHold] comes within a minimum hold, only the work is lost, and the lease stays held for its hold (hold.go).
 //
 // # Concurrency
 //
