@@ -114,6 +114,7 @@ func TestAMajorityOfEmptyServersVotesAfterItsWait(t *testing.T) {
 		synctest.Wait()
 		votesIn := s.MajorityVotesIn()
 		require.GreaterOrEqual(t, votesIn, guard+failover)
+		require.Less(t, votesIn, guard+failover+time.Second)
 		time.Sleep(votesIn + timeout)
 		require.Zero(t, s.MajorityVotesIn())
 	})
@@ -183,7 +184,7 @@ func TestCloseGivesUpInTimeAndCountsUnconfirmedReleases(t *testing.T) {
 		s.ReleaseToken("token", []string{"lock:a"})
 
 		var left int
-		require.LessOrEqual(t, timeOf(func() { left = s.Close(s.clock.Mono().Add(timeout / 2)) }), timeout/2)
+		require.Equal(t, timeout/2, timeOf(func() { left = s.Close(s.clock.Mono().Add(timeout / 2)) }))
 		require.Equal(t, 1, left)
 		for i, want := range []bool{false, false, true} {
 			servers[i].Do(func() {
