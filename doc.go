@@ -1,5 +1,5 @@
 // Package redlock provides distributed locks on a quorum of independent Redis servers (the Redlock algorithm), with automatic renewal and
-// fencing tokens. Locks survive the failure of a minority of these nodes.
+// fencing tokens. Locking goes on while a minority of these nodes is down.
 //
 //	err = pool.Do(ctx, "search-index", func(ctx context.Context) error {
 //		fmt.Println("rebuilding") // pass ctx to all that the lock protects: it ends if the lock is lost

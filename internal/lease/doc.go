@@ -19,23 +19,25 @@
 //
 // Its deadline passes. The deadline is one validity after the latest moment for which a majority has confirmed the keys (proof.go). A failed
 // renewal is therefore no loss: it is repeated until the deadline. The reason is [Silence], unless [LeaseOver] or [MaxHold] has set an earlier
-// end. The watchdog calls [Lease.CheckDeadline] at the deadline, and so does each method that tells a caller whether the lock is valid. A
-// deadline that has passed never moves again.
+// end. Package redlock calls [Lease.CheckDeadline] from its watchdog, and before it tells a caller whether the lock is valid. A deadline
+// that has passed never moves again.
 //
 // Or, before the deadline, so many voting nodes answer one round without our token that no majority can have it. The reason is [Taken], or
 // [Revoked] if an operator's marks still keep rivals out. That round is a renewal, the release of Unlock, or a handoff. A node that is silent or
-// has no vote is no evidence against the lock.
+// has no vote is no evidence against the lock. A restarted node that waits for its vote may still confirm a renewal (bridge.go); once another
+// node shows a revocation, it counts as revoked, too.
 //
 // A loss ends all handles and their contexts. If it comes before the deadline, the lease drains: it is not renewed, but its remaining keys
 // stay until the last Unlock or the deadline, so that the work can stop first. A grace is no loss: it ends only the contexts, ahead of the
 // deadline.
 //
-// Some keys outlast the deadline. A lease above the restart guard that is lost by [Silence] drains until the last Unlock or the end of its
-// term. Under WithOnce, or if [MaxHold] comes within a minimum hold, only the work is lost, and the lease stays held for its hold (hold.go).
+// Some keys outlast the deadline. If the duration of WithLease exceeds the restart guard, a loss by [Silence] drains until the last Unlock or
+// the end of that duration. At a deadline within WithOnce, or at [MaxHold] within a minimum hold, only the work is lost, and the lease stays
+// held for its hold (hold.go). The last Unlock within a minimum hold leaves it held, too.
 //
 // # Concurrency
 //
-// One mutex guards a lease with its rounds and handles. Exported methods take it, and unexported ones need it. The clock is read under it:
-// otherwise a goroutine with an old reading could renew a lock that another has already found expired. So [Env] is called with the
-// mutex held, and must not call back.
+// One mutex guards a lease with its rounds and handles. Exported methods take it unless they return what is read-only, and unexported ones
+// need it. The clock is read under it: otherwise a goroutine with an old reading could renew a lock that another has already found expired.
+// So [Env] is called with the mutex held, and must not call back.
 package lease

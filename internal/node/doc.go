@@ -13,7 +13,7 @@
 // server keeps answering earlier ones. If the oldest batch is not answered by then:
 //
 //  1. The connection is closed. Replies that have arrived are delivered. Every other request, in flight or queued, is answered with
-//     protocol.NoAnswer and is not sent again (Node.windowFailed).
+//     protocol.NoAnswer (Node.windowFailed). Only a release is sent again, in step 5.
 //  2. The node is down: Submit fails requests at once until a new connection works (Node.markDown).
 //  3. The server may still apply the request, whose bytes can wait in a socket buffer. But a request that can create a key carries its
 //     latest second on the server's clock, after which the script refuses it. Until then its token is in doubt (sender.fail).
@@ -23,9 +23,9 @@
 //     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (Ledger).
 //
 // The request is part of a round, which asks all nodes the same question (lease.Round). The round counts this node as silent, which is no
-// evidence against the lock, and succeeds if enough others agree. If too few answer, an acquire fails with ErrNoQuorum and is rolled back,
-// the watchdog repeats a renewal until the lock's deadline, and Unlock returns ErrNotReleased. Either way, a node that may have created the
-// keys gets a release when the lock ends.
+// evidence against the lock, and succeeds if enough others agree. If too few answer, an acquire is rolled back: TryLock returns ErrNoQuorum,
+// and Lock tries again after a pause. The watchdog repeats a renewal until the lock's deadline, and Unlock returns ErrNotReleased. Either way,
+// a node that may have created the keys gets a release when the lock ends.
 //
 // A round leaves timeouts to this package, which alone can tell a silent server from a reply that was not read yet. It counts a node as
 // silent by itself (Round.Expire) in two cases: after a quarter of the TTL, if that is less than the node timeout; and, in case a user's

@@ -14,7 +14,7 @@
 //
 // Voters.Why gives a pool's reason, and Voters.Judge that for Check. An inspection reads INFO and the marker: on each new connection, after a
 // suspicious reply, and otherwise every 10 s, or every second without a vote. Then Voter.decide finds the node unfit, waiting or voting.
-// Before that it is unseen, and while it does not answer it is away.
+// Before that it is unseen, and while it does not answer it is away. The transport then has the cause: a failed dial or login, or a timeout.
 //
 // A node is unfit until an inspection finds the cause gone:
 //
