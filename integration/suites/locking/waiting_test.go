@@ -177,7 +177,7 @@ func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
 func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
 	r := NewRig(t, Timed, Real)
 	if !r.HasChannelRights() {
-		servers.Differs(t, "users have no rights for channels")
+		servers.Differs(t, "ACLs have no channel permissions")
 	}
 	urls := r.LeastUser(LeastCommands)
 	r.Do(All, "ACL", "SETUSER", "redlock", "resetchannels")

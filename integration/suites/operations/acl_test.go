@@ -132,7 +132,7 @@ func TestEachRightIsNeededByThoseWhoWait(t *testing.T) {
 				return what
 			}
 			if right == LeastChannels && !r.HasChannelRights() {
-				servers.Differs(t, "users have no rights for channels")
+				servers.Differs(t, "ACLs have no channel permissions")
 			}
 			urls := r.LeastUser(strings.Replace(LeastCommands, right, "", 1))
 			if right == LeastChannels {
