@@ -194,7 +194,7 @@ func (r *Recorder) MeasureDelay(ctx context.Context) {
 		if over {
 			return
 		}
-		before = r.history.Now()
+		before = now // with a new reading, a pause since this one would go unseen
 		ticker.Reset(every)
 	}
 }

@@ -296,6 +296,28 @@ func TestTheLastPauseOfAProcessIsRecorded(t *testing.T) {
 	})
 }
 
+// An overloaded process often stalls just when the measurement has woken up, or while it writes a record.
+func TestAPauseBetweenTwoTimersIsRecorded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		start := time.Now()
+		var frozen atomic.Int64
+		h := NewHistory(WithClock(func() time.Duration {
+			now := time.Since(start) + time.Duration(frozen.Load())
+			if now == 100*ms {
+				frozen.Store(int64(500 * ms)) // after this reading
+			}
+			return now
+		}))
+		ctx, cancel := context.WithCancel(t.Context())
+		go h.Client("a").MeasureDelay(ctx)
+		time.Sleep(205 * ms)
+		cancel()
+		synctest.Wait()
+		require.Contains(t, h.Records(), Record{At: 610 * ms, Kind: Frozen, Client: "a", Began: 100 * ms})
+	})
+}
+
 func TestRecordingWorksInVirtualTime(t *testing.T) {
 	record(t, func(t *testing.T, h *recording) {
 		pool := h.open(redlock.WithTTL(9*time.Second), redlock.WithObserver(h.a.Observer()))
