@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -89,7 +90,7 @@ func (r *Round) discountEvicted(v *Reply) {
 		if g.holds() && lapse.Covers(g.confirmedAt) {
 			g.confirmedAt = lapse.From
 		}
-		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(r.start) {
+		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
 			g.keys = keysUnproven
 			r.tally.granted--
@@ -99,6 +100,15 @@ func (r *Round) discountEvicted(v *Reply) {
 			v.Answer = protocol.Failed(reasonEvicted)
 		}
 	}
+}
+
+// askedAt returns when a node's request left, which is after the round's start if the node was reconnecting. A node that the round need not
+// ask counts as asked at the start.
+func (r *Round) askedAt(b *Ballot) clock.Instant {
+	if b.Sent {
+		return b.sentAt
+	}
+	return r.start
 }
 
 // attribute makes each server count once. Votes and grants are kept by node, but while host names move, one server may answer for one

@@ -13,8 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pool is three nodes and a clock that a test sets.
-type pool struct{ now time.Duration }
+// pool is three nodes, with a clock and lapses that a test sets.
+type pool struct {
+	now    time.Duration
+	lapses []roster.Lapse
+}
 
 func newPool() *pool { return new(pool) }
 
@@ -23,7 +26,7 @@ func (p *pool) Mono() clock.Mono        { return clock.Mono(p.now) }
 func (*pool) Votes(int) bool            { return true }
 func (*pool) VotesApart(int) bool       { return true }
 func (*pool) Abstention(int) Abstention { return Waiting }
-func (*pool) Lapses() []roster.Lapse    { return nil }
+func (p *pool) Lapses() []roster.Lapse  { return p.lapses }
 func (*pool) Epoch() Epoch              { return 0 }
 func (*pool) HasMoved(int, Epoch) bool  { return false }
 
@@ -89,6 +92,40 @@ func TestWhenALockIsLost(t *testing.T) {
 		}
 		require.Equal(t, c.lostAt, p.now, name)
 		require.Equal(t, lostBy(c.why), h.State().Ended, name)
+	}
+}
+
+// Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
+// begun on the other.
+func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
+	const s, ms = time.Second, time.Millisecond
+	for name, c := range map[string]struct {
+		from, until time.Duration // of node 1's lapse. The round begins at 10 s, and node 1 is asked 10 ms later
+		want        Verdict
+	}{
+		"it is over before the round":       {9 * s, 10*s - ms, Won},
+		"it is over before the request":     {9 * s, 10*s + 5*ms, Won},
+		"the request leaves within it":      {9 * s, 10*s + 15*ms, Unknown},
+		"it begins after the round's start": {10*s + 5*ms, 10*s + 15*ms, Unknown},
+	} {
+		p := newPool()
+		a := p.play(p.acquire(usual(), "token"), "+++")
+		require.Nil(t, a.Take(true))
+		new(Handle).Open(a.Lease, 0)
+
+		p.now = 10 * s
+		r := a.Lease.Renewal(ToKeep)
+		r.Sending(0, p.Now())
+		p.now += 10 * ms
+		r.Sending(1, p.Now())
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoVoteOurs}, Node: 1})
+
+		p.now += 10 * ms
+		p.lapses = []roster.Lapse{{Node: 1, From: clock.At(c.from), Until: clock.Mono(c.until)}}
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoVoteOurs}, Node: 0})
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoAnswer}, Node: 2})
+		require.Equal(t, c.want, r.Verdict(), "the verdict, if %s", name)
+		require.Equal(t, c.want, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the next verdict, if %s", name)
 	}
 }
 

@@ -16,12 +16,12 @@ import (
 type Lapse struct {
 	Node  int
 	From  clock.Instant
-	until clock.Mono
+	Until clock.Mono
 }
 
 // Covers returns whether a request that left at this time falls into the lapse.
 func (l Lapse) Covers(sent clock.Instant) bool {
-	return clock.Elapsed(l.From, sent) > 0 && sent.Mono <= l.until
+	return clock.Elapsed(l.From, sent) > 0 && sent.Mono <= l.Until
 }
 
 // Lapses returns those that may still concern a lock. The result is read-only. A nil table has none.
@@ -50,7 +50,7 @@ func (t *Table) noteLapseLocked(i int, now clock.Instant) {
 	if t.lease.Left(t.term, now) > 0 {
 		return
 	}
-	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono.Sub(l.until) > t.guard })
+	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono.Sub(l.Until) > t.guard })
 	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono})
 	t.lapses.Store(&all)
 }
