@@ -131,11 +131,13 @@ func TestSwitchingBestEffortKeepsTheBooksRight(t *testing.T) {
 	}
 }
 
-// The owners keep running, so the promoted replica lacks their locks and counters. A master that is cut off goes on granting locks.
+// The owners keep running, so the promoted replica lacks their locks and counters. A master that is cut off goes on granting locks. The
+// service uses the group's endpoint: at the address that Sentinels name, it would be cut off together with the replicas.
 func TestSwitchingBestEffortKeepsTheBooksRightIfAFailoverLosesWrites(t *testing.T) {
 	rig.SkipIfShort(t)
 	t.Parallel()
 	service := lightPayments(t, buildPayments)
+	service.Proxied = true // so that half of its processes move to the new master at once
 	failovers := func(_ context.Context, w *harness.World) {
 		progress := func() {
 			goal := service.Transfers() + 100
@@ -148,7 +150,8 @@ func TestSwitchingBestEffortKeepsTheBooksRightIfAFailoverLosesWrites(t *testing.
 		}
 		progress()
 	}
-	site := oneMasterUnderSentinels(harness.Timing{TTL: 10 * time.Second, Failover: harness.Defaults.Failover})
+	site := harness.Standalone{Timing: harness.Timing{TTL: 10 * time.Second, Failover: harness.Defaults.Failover},
+		Nodes: 1, Replicated: 1, MaxLag: 10 * time.Second}
 	summary := harness.Run(t, site, harness.Script(failovers), service, service.Checks())
 	require.Positive(t, summary.Lossy, "no failover has lost a write")
 	t.Logf("RESULT: With best effort the books are right after %d transfers and %d failovers that lost writes.", service.Transfers(), summary.Lossy)
