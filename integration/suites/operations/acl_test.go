@@ -213,7 +213,7 @@ func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 			if err := step(); err != nil {
 				why = scenario.NodeReasons(t, err)
 			}
-			return !strings.Contains(fmt.Sprint(why), "no vote")
+			return !awaitsItsVote.MatchString(fmt.Sprint(why))
 		})
 		if why != nil {
 			return why
@@ -221,6 +221,9 @@ func complaint(t *testing.T, p *redlock.Pool) map[string]string {
 	}
 	return nil
 }
+
+// awaitsItsVote matches the reason of a node during its wait, and in the moment after it.
+var awaitsItsVote = regexp.MustCompile("no vote|about to vote")
 
 // deniedInAScript matches the refusal of a command within a script. Redis up to 7.0 says the former, later ones and Valkey the latter.
 const deniedInAScript = "can't run this command|ACL failure in script"
