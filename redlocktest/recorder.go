@@ -162,7 +162,8 @@ func (r *Recorder) Close(pool *redlock.Pool) error {
 
 // MeasureDelay measures how late this process's timers are, until ctx ends. Once a second it records the worst delay as [Delayed]. If a
 // timer is more than a tenth of a second late, it records [Frozen]: the process or the whole machine stood still. [History.CheckHonest]
-// accepts late reports for these reasons, so run MeasureDelay in every process of a test with real time.
+// accepts late reports for these reasons, so run MeasureDelay in every process of a test with real time. A slow write to the history counts
+// as a delay, too.
 func (r *Recorder) MeasureDelay(ctx context.Context) {
 	const (
 		every  = 10 * time.Millisecond

@@ -35,6 +35,6 @@ func Differs(t testing.TB, how string) {
 func (s *Server) NeedsMinReplicas(t testing.TB) {
 	t.Helper()
 	if s.RedisVersion() < 700 {
-		Differs(t, "scripts ignore `min-replicas-to-write`, so only the pool's check of the replicas stops an old master")
+		Differs(t, "scripts ignore `min-replicas-to-write`, so only the pool's replication probes stop an old master")
 	}
 }

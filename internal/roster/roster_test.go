@@ -27,9 +27,9 @@ func at(d time.Duration) clock.Instant { return clock.At(d) }
 // tableOf returns a table that has read the first rosters of a and b, and this text on the third server.
 func tableOf(run ID, text string) *Table {
 	t := NewTable(names, term, guard)
-	t.Read(0, Reading{Run: a, Text: first[0].String()}, at(0))
-	t.Read(1, Reading{Run: b, Text: first[1].String()}, at(0))
-	t.Read(2, Reading{Run: run, Text: text}, at(0))
+	t.Read(0, Reading{Run: a, Text: first[0].String()}, clockAt(0))
+	t.Read(1, Reading{Run: b, Text: first[1].String()}, clockAt(0))
+	t.Read(2, Reading{Run: run, Text: text}, clockAt(0))
 	return t
 }
 
@@ -40,7 +40,7 @@ func (t *Table) step(i int, present []Presence, now time.Duration) {
 		r.Text = w.To
 	}
 	r.Asked = at(now)
-	t.Read(i, r, r.Asked)
+	t.Read(i, r, func() clock.Instant { return r.Asked })
 }
 
 // eviction returns the roster of a after d has claimed the seat of c.
@@ -123,8 +123,8 @@ func TestAWaitServesOnlyItsOwnClaim(t *testing.T) {
 
 func TestAPoolRemembersAnEvictionThatTheServersForget(t *testing.T) {
 	table := tableOf(c, first[2].String())
-	table.Read(0, Reading{Run: a, Text: eviction()}, at(1))
-	table.Read(0, Reading{Run: a}, at(2))
+	table.Read(0, Reading{Run: a, Text: eviction()}, clockAt(1))
+	table.Read(0, Reading{Run: a}, clockAt(2))
 	require.False(t, table.Status(2, c).Counts(), "the eviction is forgotten")
 }
 
@@ -133,17 +133,17 @@ func TestTheRosterOfAnotherSetIsNotMerged(t *testing.T) {
 	foreign := Found(names, []ID{1, 2, d}, nil, later)[2]
 	foreign.Seats[0].Generation = 1
 	table := NewTable(names, term, guard)
-	table.Read(2, Reading{Run: d, Text: foreign.String(), Votes: true}, at(0))
-	table.Read(0, Reading{Run: a, Text: first[0].String(), Votes: true}, at(0))
+	table.Read(2, Reading{Run: d, Text: foreign.String(), Votes: true}, clockAt(0))
+	table.Read(0, Reading{Run: a, Text: first[0].String(), Votes: true}, clockAt(0))
 	require.False(t, table.Status(0, a).Counts() && table.Status(2, d).Counts(), "a stranger makes a quorum")
-	table.Read(1, Reading{Run: b, Text: first[1].String(), Votes: true}, at(0))
+	table.Read(1, Reading{Run: b, Text: first[1].String(), Votes: true}, clockAt(0))
 	require.Equal(t, []Stage{Seated, Seated, Unseated}, []Stage{table.Status(0, a).Stage, table.Status(1, b).Stage, table.Status(2, d).Stage})
 }
 
 func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
 	table, present := NewTable(names, term, guard), []Presence{Votes, Votes, Waits}
 	for i, run := range []ID{a, b, d} {
-		table.Read(i, Reading{Run: run, Votes: run != d}, at(0))
+		table.Read(i, Reading{Run: run, Votes: run != d}, clockAt(0))
 	}
 	table.step(0, present, 0)
 	table.step(2, present, 0)
@@ -154,7 +154,7 @@ func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
 func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
 	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{2, at(term), clock.Mono(term + 5)}}} {
 		table := tableOf(c, first[2].String())
-		table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(seen)}, at(seen))
+		table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(seen)}, clockAt(seen))
 		require.Equal(t, want, table.Lapses())
 	}
 	lapse := Lapse{2, at(10), 20}
@@ -162,3 +162,18 @@ func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
 		require.Equal(t, want, lapse.Covers(at(sent)))
 	}
 }
+
+// With an earlier reading of the clock, the evicted server could be asked, and counted, after the end of its lapse.
+func TestALapseEndsOnlyWhenTheOldStatusIsOutOfReach(t *testing.T) {
+	table := tableOf(c, first[2].String())
+	table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(2 * term)}, func() clock.Instant {
+		if table.mu.TryLock() {
+			table.mu.Unlock()
+			require.Fail(t, "the old status can still be read")
+		}
+		return at(2 * term)
+	})
+	require.Len(t, table.Lapses(), 1)
+}
+
+func clockAt(now time.Duration) func() clock.Instant { return func() clock.Instant { return at(now) } }

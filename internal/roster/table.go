@@ -11,7 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/witness"
 )
 
-// Table is what one pool has read of its nodes' rosters, and what follows from that. It calls nothing while it holds its mutex.
+// Table is what one pool has read of its nodes' rosters, and what follows from that. It calls only the clock while it holds its mutex.
 type Table struct {
 	term, guard time.Duration // set by NewTable, then read-only, like majority
 	majority    int
@@ -58,7 +58,9 @@ func NewTable(names []string, term, guard time.Duration) *Table {
 }
 
 // Read enters a reading of node i. It returns whether any node may have a step to take because of it.
-func (t *Table) Read(i int, r Reading, now clock.Instant) (news bool) {
+//
+// It calls now under the mutex, so that a lapse covers every request whose answer was judged by the old status.
+func (t *Table) Read(i int, r Reading, now func() clock.Instant) (news bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := &t.nodes[i]
@@ -68,7 +70,7 @@ func (t *Table) Read(i int, r Reading, now clock.Instant) (news bool) {
 	}
 	if n.Reading = r; changed {
 		n.stored, n.damage = Parse(r.Text, len(t.nodes))
-		t.judgeLocked(now)
+		t.judgeLocked(now())
 	}
 	t.renewLeaseLocked()
 	return changed || awaited

@@ -38,7 +38,7 @@ func newNewcomer(r *rules, findings []*Finding, quarantined clock.Mono, trustSta
 		t.nodes[i] = status{state: waiting, process: f.server.Process}
 		n.founding.owners[i] = r.ownerOf(f.stored, f.server, r.Clock.Mono().Add(-age))
 		if read := r.readingOf(f.stored, f.server, r.Now()); read.Run != 0 && f.extent == readAll {
-			n.roster.Read(i, read, read.Asked)
+			n.roster.Read(i, read, r.Clock.Pace)
 		}
 	}
 	for i, f := range findings {

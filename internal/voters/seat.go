@@ -90,7 +90,7 @@ func (s *seat) set(stored protocol.State, server serverinfo.Server, asked clock.
 
 // publish gives the last reading to the pool.
 func (s *seat) publish() {
-	if s.isRead() && s.roster.Read(s.node, s.last, s.rules.Now()) {
+	if s.isRead() && s.roster.Read(s.node, s.last, s.rules.Clock.Pace) {
 		s.table.applyRoster(s.node, s.roster)
 	}
 }
