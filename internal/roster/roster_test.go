@@ -165,14 +165,14 @@ func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
 
 // With an earlier reading of the clock, the evicted server could be asked, and counted, after the end of its lapse.
 func TestALapseEndsOnlyWhenTheOldStatusIsOutOfReach(t *testing.T) {
-	table := tableOf(c, first[2].String())
+	table, unlocked := tableOf(c, first[2].String()), false
 	table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(2 * term)}, func() clock.Instant {
-		if table.mu.TryLock() {
+		if unlocked = table.mu.TryLock(); unlocked {
 			table.mu.Unlock()
-			require.Fail(t, "the old status can still be read")
 		}
 		return at(2 * term)
 	})
+	require.False(t, unlocked, "the old status can still be read")
 	require.Len(t, table.Lapses(), 1)
 }
 
