@@ -199,9 +199,9 @@ func TestASetIsUnusedAMinuteAfterItsLastUse(t *testing.T) {
 	withSet(t, func(t *testing.T, s *Set, _ []*peer.Faulty) {
 		time.Sleep(restAfter / 2)
 		s.Use(s.clock.Mono())
-		time.Sleep(restAfter - 1)
+		time.Sleep(restAfter - time.Nanosecond)
 		require.False(t, s.IsUnused())
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		require.True(t, s.IsUnused())
 	})
 }
