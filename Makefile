@@ -100,9 +100,10 @@ bench-release: ## throughput and p50 as ratios to a release, 15 s a turn; make b
 	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
 # The limit is a count: when a duration ends, Go's fuzzer now and then reports its own deadline as a failure.
+# Minimising has a limit too. By default it may take a minute for each input that reaches new code, and nothing else is tried meanwhile.
 fuzz: ## each fuzz test with half a million inputs; make fuzz INPUTS=10000000
 	@grep -ro --include='*_test.go' 'func Fuzz[A-Za-z]*' . | sed -E 's|(.*)/.*:func (.*)|\1 \2|' | while read -r package test; do \
-		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${INPUTS:-500000}x $$package || exit 1; done
+		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${INPUTS:-500000}x -fuzzminimizetime 100x $$package || exit 1; done
 	@echo "RESULT: No fuzz test fails on $${INPUTS:-500000} inputs."
 
 image: ## build the container image for tests from this machine's redis-server; integration/image.sh has others

@@ -39,16 +39,21 @@ func inUTF16(text string, order binary.AppendByteOrder) (content []byte) {
 func requireSameInEveryLayout(t *testing.T, nodes []string) {
 	t.Helper()
 	for _, layout := range layouts {
-		text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
-		got, err := Split(text)
+		requireSameInLayout(t, nodes, layout)
+	}
+}
+
+func requireSameInLayout(t *testing.T, nodes []string, layout string) {
+	t.Helper()
+	text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
+	got, err := Split(text)
+	require.NoError(t, err, text)
+	require.Equal(t, nodes, texts(got), text)
+	for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
+		inUTF16("\n"+text, binary.LittleEndian), inUTF16("\n"+text, binary.BigEndian)} {
+		got, err := SplitFile(content)
 		require.NoError(t, err, text)
 		require.Equal(t, nodes, texts(got), text)
-		for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
-			inUTF16("\n"+text, binary.LittleEndian), inUTF16("\n"+text, binary.BigEndian)} {
-			got, err := SplitFile(content)
-			require.NoError(t, err, text)
-			require.Equal(t, nodes, texts(got), text)
-		}
 	}
 }
 
@@ -222,14 +227,16 @@ func FuzzNoMessageShowsAPassword(f *testing.F) {
 
 // Percent-encoded credentials come back as they were, from every kind of URL in every layout.
 func FuzzCredentialsSurviveAList(f *testing.F) {
-	f.Add("user", "p,w;'\"# ]@/:%+&=\xff", uint16(6379))
-	f.Fuzz(func(t *testing.T, user, password string, port uint16) {
+	for layout := range layouts {
+		f.Add("user", "p,w;'\"# ]@/:%+&=\xff", uint16(6379), uint8(layout))
+	}
+	f.Fuzz(func(t *testing.T, user, password string, port uint16, layout uint8) {
 		encode := func(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 		number := strconv.Itoa(max(int(port), 1))
 		login, addr := encode(user)+":"+encode(password)+"@", "h:"+number
 		list := []string{login + addr, "rediss+cluster://" + login + addr + "?votes=5",
 			"valkey+sentinel://" + login + addr + "?master_name=m&password=" + encode(password)}
-		requireSameInEveryLayout(t, list)
+		requireSameInLayout(t, list, layouts[int(layout)%len(layouts)])
 		nodes, warnings, err := ParseAll(list)
 		require.NoError(t, err)
 		require.Empty(t, warnings)
