@@ -51,10 +51,9 @@ type containerNode struct {
 	host   string
 	port   int
 
-	// Changed by create, disconnect and reconnect, which are never called at the same time.
-	running  testcontainers.Container
-	networks []string   // it was disconnected from these
-	peerIP   netip.Addr // on the network of its peers, if it has one
+	// Changed by create and by faults, which are never called at the same time.
+	running testcontainers.Container
+	wiring  wiring
 }
 
 func imageName() string {
@@ -145,7 +144,7 @@ func startContainers(t testing.TB, n int, cfg config) ([]node, error) {
 	err = each(n, func(i int) error {
 		c := &containerNode{engine: e, cfg: cfg, image: image, host: host}
 		if cfg.peers != nil {
-			c.peerIP = cfg.peers.nextIP()
+			c.wiring.peerIP = cfg.peers.nextIP()
 		}
 		if err := untilPortFree(ctx, c.tryPort); err != nil {
 			return err
@@ -192,10 +191,7 @@ func (c *containerNode) create(ctx context.Context) error {
 	)
 	if err == nil {
 		c.running = ctr
-		if c.cfg.peers == nil {
-			return nil
-		}
-		if err = c.rejoin(ctx); err == nil {
+		if err = c.wireNew(ctx); err == nil {
 			return nil
 		}
 		c.running = nil
@@ -243,14 +239,7 @@ func (c *containerNode) up(ctx context.Context, keepData bool) error {
 	if err := c.remove(ctx); err != nil {
 		return err
 	}
-	if err := untilPortFree(ctx, c.create); err != nil {
-		return err
-	}
-	if len(c.networks) > 0 {
-		c.networks = nil
-		return c.disconnect(ctx)
-	}
-	return nil
+	return untilPortFree(ctx, c.create)
 }
 
 func (c *containerNode) id() string { return c.running.GetContainerID() }
@@ -268,41 +257,6 @@ func (c *containerNode) freeze(ctx context.Context) error {
 
 func (c *containerNode) thaw(ctx context.Context) error {
 	_, err := c.engine.client.ContainerUnpause(ctx, c.id(), client.ContainerUnpauseOptions{})
-	return err
-}
-
-func (c *containerNode) disconnect(ctx context.Context) error {
-	networks, err := c.running.Networks(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range networks {
-		opts := client.NetworkDisconnectOptions{Container: c.id(), Force: true}
-		if _, err := c.engine.client.NetworkDisconnect(ctx, name, opts); err != nil {
-			return err
-		}
-		c.networks = append(c.networks, name)
-	}
-	return nil
-}
-
-func (c *containerNode) reconnect(ctx context.Context) error {
-	for len(c.networks) > 0 {
-		if err := c.connect(ctx, c.networks[0]); err != nil {
-			return err
-		}
-		c.networks = c.networks[1:]
-	}
-	return nil
-}
-
-// connect puts the container on a network. On the network of its peers it always has the same address.
-func (c *containerNode) connect(ctx context.Context, name string) error {
-	opts := client.NetworkConnectOptions{Container: c.id()}
-	if c.cfg.peers != nil && name == c.cfg.peers.name {
-		opts.EndpointConfig = &network.EndpointSettings{IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: c.peerIP}}
-	}
-	_, err := c.engine.client.NetworkConnect(ctx, name, opts)
 	return err
 }
 

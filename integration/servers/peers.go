@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"strings"
 	"sync"
@@ -149,14 +148,3 @@ func (p *process) closePeers() error {
 	}
 	return p.peers.Close()
 }
-
-func (c *containerNode) peerAddr() string {
-	return net.JoinHostPort(c.peerIP.String(), redisPort.Port())
-}
-
-func (c *containerNode) cutOff(ctx context.Context) error {
-	_, err := c.engine.client.NetworkDisconnect(ctx, c.cfg.peers.name, client.NetworkDisconnectOptions{Container: c.id(), Force: true})
-	return err
-}
-
-func (c *containerNode) rejoin(ctx context.Context) error { return c.connect(ctx, c.cfg.peers.name) }

@@ -40,6 +40,28 @@ func TestServerThatIsCutOffFromItsPeersStillServesClients(t *testing.T) {
 	}, WithPeers(&PeerNetwork{}), WithArgs("--repl-diskless-sync-delay", "0", "--repl-timeout", "2"))
 }
 
+// A container that loses its data is replaced by a new one, and Disconnect takes it off the network of its peers too.
+func TestOnlyRejoinEndsACutOff(t *testing.T) {
+	onEvery(t, 2, func(t *testing.T, set *Set) {
+		a, b := set.Server(0), set.Server(1)
+		a.CutOff()
+		a.Restart()
+		if a.CanDisconnect() {
+			a.Disconnect()
+			a.Rejoin()
+			a.CutOff()
+			a.Restart()
+			a.Reconnect()
+		}
+		require.NoError(t, b.Follow(a))
+		require.NoError(t, a.Client().Set(t.Context(), "unseen", "v", 0).Err())
+		require.Zero(t, a.Client().Wait(t.Context(), 1, time.Second).Val(), "replicas that have it")
+
+		a.Rejoin()
+		awaitKey(t, a, b, "after")
+	}, WithAOF(), WithPeers(&PeerNetwork{}), WithArgs("--repl-diskless-sync-delay", "0", "--repl-timeout", "2"))
+}
+
 func TestSentinelsFindReplicasAtTheirPeerAddress(t *testing.T) {
 	for _, p := range providers(t) {
 		if p == Embedded {
