@@ -122,7 +122,7 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 // Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
 	r := NewRig(t, Timed, Real) // with a longer node timeout, a call outlasts the loading
-	s := slowLoader(t, r, 1000)
+	s := slowLoader(t, r, 3000) // a call waits a second for its node, and one must end while the server loads
 	require.NoError(t, s.Client().Save(bg).Err())
 
 	p := r.WarmPoolOf(append(r.URLs()[:4:4], s.URL()), redlock.WithRestartGuard(0))
