@@ -228,9 +228,10 @@ func (c *containerNode) addr() string { return net.JoinHostPort(c.host, strconv.
 
 func (c *containerNode) socket() string { return "" }
 
-// up starts the container again, with its data on disk. To lose that data, it replaces the container by a new one.
+// up starts the container again, with its data on disk. To lose that data, it replaces the container by a new one: even without
+// persistence, a replica stores its master's dump. A Sentinel has no data, and keeps its configuration.
 func (c *containerNode) up(ctx context.Context, keepData bool) error {
-	if keepData || c.cfg.persist == inMemory {
+	if keepData || c.cfg.sentinel {
 		return untilPortFree(ctx, func(ctx context.Context) error {
 			_, err := c.engine.client.ContainerStart(ctx, c.id(), client.ContainerStartOptions{})
 			return asPortTaken(err)

@@ -40,6 +40,17 @@ func TestServerThatIsCutOffFromItsPeersStillServesClients(t *testing.T) {
 	}, WithPeers(&PeerNetwork{}), WithArgs("--repl-diskless-sync-delay", "0", "--repl-timeout", "2"))
 }
 
+// A replica stores the dump that it gets, even without persistence.
+func TestAFormerReplicaRestartsEmpty(t *testing.T) {
+	onEvery(t, 2, func(t *testing.T, set *Set) {
+		a, b := set.Server(0), set.Server(1)
+		require.NoError(t, a.Client().Set(t.Context(), "in the dump", "v", 0).Err())
+		replicate(t, a, b)
+		b.Restart()
+		require.Empty(t, b.Client().Keys(t.Context(), "*").Val())
+	}, WithPeers(&PeerNetwork{}), WithArgs("--repl-diskless-sync-delay", "0"))
+}
+
 // A container that loses its data is replaced by a new one, and Disconnect takes it off the network of its peers too.
 func TestOnlyRejoinEndsACutOff(t *testing.T) {
 	onEvery(t, 2, func(t *testing.T, set *Set) {
