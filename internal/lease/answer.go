@@ -87,16 +87,16 @@ func (r *Round) discountEvicted(v *Reply) {
 	}
 	for _, lapse := range r.Lease.env.Nodes.Lapses() {
 		g, b := &r.Lease.proof.grants[lapse.Node], &r.votes[lapse.Node]
-		if g.holds() && lapse.Covers(g.confirmedAt) {
+		if g.holds() && lapse.Covers(g.server, g.confirmedAt) {
 			g.confirmedAt = lapse.From
 		}
-		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(r.askedAt(b)) {
+		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
 			g.keys = keysUnproven
 			r.tally.granted--
 			r.tally.silent++
 		}
-		if lapse.Node == v.Node && b.Sent && lapse.Covers(b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
+		if lapse.Node == v.Node && b.Sent && lapse.Covers(v.Server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
 			v.Answer = protocol.Failed(reasonEvicted)
 		}
 	}

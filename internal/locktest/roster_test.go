@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -149,6 +150,32 @@ func TestAGrantIsTakenBackWhenTheSameRoundShowsAnEviction(t *testing.T) {
 		z.move(0, noSuchHost)
 		mustTryLock(t, rival, "a")
 		ps[:2].stagger(time.Millisecond, time.Millisecond)
+		_, err := p.TryLock(bg, "a")
+		require.Error(t, err, "two owners")
+	})
+}
+
+// The same, but before the witness answers, the name of the evicted server leads to its successor. So the node never lacks a seat.
+func TestAGrantIsTakenBackWhenItsNameMovesToTheSuccessor(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		opts := []Option{WithFailover(0), WithRestartGuard(3 * time.Second), WithTTL(3 * time.Second), WithNodeTimeout(700 * time.Millisecond)}
+		ours, successors := newZone(ps), replaced(t, ps)
+		p := ours.pool(t, opts...)
+		warm(t, p)
+		theirs := newZone(successors)
+		rival := theirs.pool(t, opts...)
+		warm(t, rival)
+		time.Sleep(4 * time.Second)
+		theirs.move(0, noSuchHost)
+		mustTryLock(t, rival, "a")
+		ps[:2].stagger(300*time.Millisecond, 300*time.Millisecond)
+		var reconnects sync.WaitGroup
+		defer reconnects.Wait()
+		reconnects.Go(func() {
+			time.Sleep(time.Millisecond)
+			ours.move(2, successors[2].Dial)
+			_, _ = p.TryLock(bg, "b")
+		})
 		_, err := p.TryLock(bg, "a")
 		require.Error(t, err, "two owners")
 	})
@@ -415,6 +442,24 @@ func TestWhatAnIdlePoolRemembersEvictsNoLaterServers(t *testing.T) {
 		time.Sleep(guard)
 		require.True(t, allVote(p))
 	})
+}
+
+// The pool finds other runs than it knew. Its first round falls into their lapses, which are not about the new ones.
+func TestAPoolThatMissedARollingRestartGetsItsFirstLock(t *testing.T) {
+	for _, rtt := range []time.Duration{time.Millisecond, 70 * time.Millisecond, 200 * time.Millisecond} {
+		runOnPeers(t, rtt.String(), 5, func(t *testing.T, ps Peers) {
+			ps.stagger(rtt, time.Millisecond)
+			idle := warmPool(t, ps)
+			time.Sleep(2 * restAfter)
+			busy(t, warmPool(t, ps, WithLogger(nil)))
+			for _, x := range ps {
+				x.Reboot(false)
+				time.Sleep(2 * wait)
+			}
+			l := mustTryLock(t, idle, "a")
+			require.Greater(t, time.Until(l.ValidUntil()), guard/2, "the grants of the new runs are cut short")
+		})
+	}
 }
 
 func TestAServerThatAnotherClientsNameHasEvictedHealsBesideADeadNode(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/overtime"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -71,7 +72,7 @@ func (n *Node) awaitConn() error {
 // useConn makes a new connection the node's, or closes it if another node has that server.
 func (n *Node) useConn(made dial.Result) error {
 	runID, _ := n.voters.Identify(n.index, made.Inspection)
-	server := serverID(runID)
+	server := protocol.ServerIDOf(runID)
 	if err := n.identity.claim(server); err != nil {
 		made.Conn.Close()
 		return err

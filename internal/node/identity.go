@@ -1,7 +1,6 @@
 package node
 
 import (
-	"hash/maphash"
 	"sync"
 	"sync/atomic"
 
@@ -13,16 +12,6 @@ import (
 // connection had been refused: so the server's vote, clock and counters count once, and the wrong name costs one vote.
 //
 // Over time a server may still answer for several nodes. Its answers therefore carry its identity, so that a lock counts it once.
-
-var serverSeed = maphash.MakeSeed()
-
-// serverID returns the identity of the process with this run_id.
-func serverID(runID string) protocol.ServerID {
-	if runID == "" {
-		return protocol.UnknownServer
-	}
-	return protocol.ServerID(maphash.String(serverSeed, runID) | 1)
-}
 
 // identities lets at most one node of a group speak for each server. Once the nodes are added it is safe for concurrent use.
 type identities struct {

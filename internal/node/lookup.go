@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // A connection outlives whatever led it to its server: a DNS record, a Sentinel's answer, a virtual IP, a proxy's choice. An address does
@@ -91,7 +92,7 @@ func (n *Node) lookupDue() bool {
 // moveTo replaces the connection by a new one, if that leads to a server which may vote and for which no node speaks.
 func (n *Node) moveTo(made dial.Result) {
 	runID, fit := n.voters.Identify(n.index, made.Inspection)
-	if !fit || runID == "" || n.identity.all.speakerFor(serverID(runID)) != nil {
+	if !fit || runID == "" || n.identity.all.speakerFor(protocol.ServerIDOf(runID)) != nil {
 		made.Conn.Close()
 		return
 	}

@@ -41,7 +41,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 			return nil, reason.Of(n.dialer.WhyFailed(made.Err))
 		}
 		runID, _ := n.voters.Identify(n.index, made.Inspection)
-		return &Session{Inspection: made.Inspection, Clock: made.Clock, Server: serverID(runID),
+		return &Session{Inspection: made.Inspection, Clock: made.Clock, Server: protocol.ServerIDOf(runID),
 			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.timeout}, nil
 	case <-late.Done():
 		return nil, n.dialer.WhyLate(attempt)

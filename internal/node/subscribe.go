@@ -50,7 +50,7 @@ func (n *Node) dialAndListen(ctx context.Context, channel string, ready func(), 
 		}
 		attempt.Cancel() // a second dialer may be running
 		runID, _ := n.voters.Identify(n.index, made.Inspection)
-		s := subscription{conn: made.Conn, server: serverID(runID), node: n.identity, slot: n.voters.Slot(n.index), timeout: n.timeout}
+		s := subscription{conn: made.Conn, server: protocol.ServerIDOf(runID), node: n.identity, slot: n.voters.Slot(n.index), timeout: n.timeout}
 		return s.listen(ctx, channel, ready, message)
 	case <-ctx.Done():
 		return ctx.Err()

@@ -1,6 +1,10 @@
 package protocol
 
-import "time"
+import (
+	"hash/maphash"
+
+	"time"
+)
 
 // Answer is a node's answer to one question.
 type Answer struct {
@@ -22,6 +26,16 @@ type Answer struct {
 
 // ServerID tells server processes apart, whatever their names. It has no meaning outside this process.
 type ServerID uint64
+
+var serverSeed = maphash.MakeSeed()
+
+// ServerIDOf returns the identity of the process with this run_id.
+func ServerIDOf(runID string) ServerID {
+	if runID == "" {
+		return UnknownServer
+	}
+	return ServerID(maphash.String(serverSeed, runID) | 1)
+}
 
 // Seat is a place in the roster. Without one, all servers have the first.
 type Seat uint8

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Lapse is a time in which a pool has counted a server that may have been evicted more than a term before.
@@ -12,15 +13,20 @@ import (
 //	        |<-------------- term ------------>|<----- lapse ----->|
 //
 // Its answers made no quorum then, for that takes a witness, whose roster is read first. But they must not add to later answers. So a lack
-// of witnesses costs nothing unless it has hidden an eviction.
+// of witnesses costs nothing unless it has hidden an eviction, or the node's name leads to another run before the pool can tell.
 type Lapse struct {
 	Node  int
 	From  clock.Instant
 	Until clock.Mono
+
+	Successor protocol.ServerID // to which the node's name has moved, if it has. The lapse is not about its answers
 }
 
-// Covers returns whether a request that left at this time falls into the lapse.
-func (l Lapse) Covers(sent clock.Instant) bool {
+// Covers returns whether the lapse voids a server's answer to a request that left at this time.
+func (l Lapse) Covers(server protocol.ServerID, sent clock.Instant) bool {
+	if server == l.Successor && server != protocol.UnknownServer {
+		return false
+	}
 	return clock.Elapsed(l.From, sent) > 0 && sent.Mono <= l.Until
 }
 
@@ -46,11 +52,11 @@ func (t *Table) renewLeaseLocked() {
 }
 
 // noteLapseLocked notes a lapse of node i, if the lease has ended before now. t.mu must be held.
-func (t *Table) noteLapseLocked(i int, now clock.Instant) {
+func (t *Table) noteLapseLocked(i int, successor protocol.ServerID, now clock.Instant) {
 	if t.lease.Left(t.term, now) > 0 {
 		return
 	}
 	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono.Sub(l.Until) > t.guard })
-	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono})
+	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono, successor})
 	t.lapses.Store(&all)
 }

@@ -1,10 +1,12 @@
 package roster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -29,7 +31,7 @@ func tableOf(run ID, text string) *Table {
 	t := NewTable(names, term, guard)
 	t.Read(0, Reading{Run: a, Text: first[0].String()}, clockAt(0))
 	t.Read(1, Reading{Run: b, Text: first[1].String()}, clockAt(0))
-	t.Read(2, Reading{Run: run, Text: text}, clockAt(0))
+	t.Read(2, Reading{Run: run, Server: protocol.ServerID(run), Text: text}, clockAt(0))
 	return t
 }
 
@@ -152,14 +154,43 @@ func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
 }
 
 func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
-	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{2, at(term), clock.Mono(term + 5)}}} {
+	for seen, want := range map[time.Duration][]Lapse{term - 1: nil, term + 5: {{Node: 2, From: at(term), Until: clock.Mono(term + 5)}}} {
 		table := tableOf(c, first[2].String())
 		table.Read(0, Reading{Run: a, Text: eviction(), Asked: at(seen)}, clockAt(seen))
 		require.Equal(t, want, table.Lapses())
 	}
-	lapse := Lapse{2, at(10), 20}
+	lapse := Lapse{Node: 2, From: at(10), Until: 20}
 	for sent, want := range map[time.Duration]bool{10: false, 11: true, 20: true, 21: false} {
-		require.Equal(t, want, lapse.Covers(at(sent)))
+		require.Equal(t, want, lapse.Covers(protocol.UnknownServer, at(sent)))
+	}
+}
+
+func TestARunThatLeavesItsNodeUnwitnessedLeavesALapse(t *testing.T) {
+	const serverC, serverD = protocol.ServerID(c), protocol.ServerID(d)
+	seatedC, seatedD := first[2].String(), Found(names, []ID{a, b, d}, nil, later)[2].String()
+	for name, row := range map[string]struct {
+		before string // the roster of c
+		node   int
+		next   Reading
+	}{
+		"its successor has the seat":      {seatedC, 2, Reading{Run: d, Server: serverD, Text: seatedD, Votes: true}},
+		"its successor has none":          {seatedC, 2, Reading{Run: d, Server: serverD}},
+		"its server has another run":      {seatedC, 2, Reading{Run: d, Server: serverC, Text: seatedD, Votes: true}},
+		"it had no vote, but may bridge":  {"damaged", 2, Reading{Run: d, Server: serverD, Text: seatedD, Votes: true}},
+		"it answers under the first name": {"damaged", 0, Reading{Run: c, Server: serverC, Text: "damaged"}},
+	} {
+		early, late := tableOf(c, row.before), tableOf(c, row.before)
+		early.Read(row.node, row.next, clockAt(term-1))
+		require.Empty(t, early.Lapses(), name)
+
+		late.Read(row.node, row.next, clockAt(term+5))
+		voids := func(server protocol.ServerID) bool {
+			return slices.ContainsFunc(late.Lapses(), func(l Lapse) bool { return l.Node == 2 && l.Covers(server, at(term+1)) })
+		}
+		require.True(t, voids(serverC), "its answers count, if %s", name)
+		if row.next.Server == serverD {
+			require.False(t, voids(serverD), "its successor's answers are void, if %s", name)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/witness"
 )
 
@@ -41,10 +42,11 @@ type node struct {
 
 // Reading is a roster as a server has shown it.
 type Reading struct {
-	Run   ID
-	Text  string
-	Asked clock.Instant
-	Votes bool // by its marker: then it has not just restarted
+	Run    ID
+	Server protocol.ServerID // as in its answers
+	Text   string
+	Asked  clock.Instant
+	Votes  bool // by its marker: then it has not just restarted
 }
 
 // NewTable returns the table for nodes with these names. No lock outlasts its last confirmation by more than guard.
@@ -66,7 +68,7 @@ func (t *Table) Read(i int, r Reading, now func() clock.Instant) (news bool) {
 	n := &t.nodes[i]
 	awaited, changed := t.toRereadLocked(i), n.Run != r.Run || n.Text != r.Text || n.Votes != r.Votes
 	if n.Run != r.Run {
-		t.moveLocked(i, r.Run)
+		t.moveLocked(i, r, now())
 	}
 	if n.Reading = r; changed {
 		n.stored, n.damage = Parse(r.Text, len(t.nodes))
@@ -77,10 +79,17 @@ func (t *Table) Read(i int, r Reading, now func() clock.Instant) (news bool) {
 }
 
 // moveLocked drops the readings of node i and of the run to which its name leads now: a server counts for one node. t.mu must be held.
-func (t *Table) moveLocked(i int, run ID) {
+//
+// No later reading will show whether a dropped run was evicted, so it is treated as if it was.
+func (t *Table) moveLocked(i int, to Reading, now clock.Instant) {
 	for j := range t.nodes {
-		if n := &t.nodes[j]; n.Run == run || j == i && n.Run != 0 {
-			n.former, n.Reading, n.stored, n.damage = n.Run, Reading{}, Roster{}, nil
+		if n := &t.nodes[j]; n.Run != 0 && (n.Run == to.Run || j == i) {
+			successor := to.Server
+			if successor == n.Server { // it has another name, or was promoted, and its answers do not show that
+				successor = protocol.UnknownServer
+			}
+			t.noteLapseLocked(j, successor, now)
+			n.former, n.Reading, n.stored, n.damage, n.status = n.Run, Reading{}, Roster{}, nil, Status{}
 		}
 	}
 }
@@ -102,7 +111,7 @@ func (t *Table) judgeLocked(now clock.Instant) {
 		n := &t.nodes[i]
 		before := n.status
 		if n.status = t.statusOf(i); before.Counts() && !n.status.Counts() || !before.Contends && n.status.Contends {
-			t.noteLapseLocked(i, now)
+			t.noteLapseLocked(i, protocol.UnknownServer, now)
 		}
 		if n.status.Stage == Seated || n.status.Stage == Claiming {
 			seated++

@@ -233,5 +233,5 @@ func (r *rules) readingOf(stored protocol.State, s serverinfo.Server, asked cloc
 	if !r.hasRoster() || s.Fault != nil || marked != hasVote && r.ownerOf(stored, s, 0).isForeign() {
 		return roster.Reading{}
 	}
-	return roster.Reading{Run: roster.IDOf(s.Run), Text: stored.Roster, Asked: asked, Votes: marked >= cleared}
+	return roster.Reading{Run: roster.IDOf(s.Run), Server: protocol.ServerIDOf(s.Process), Text: stored.Roster, Asked: asked, Votes: marked >= cleared}
 }
