@@ -92,7 +92,9 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
-			g.keys = keysUnproven
+			if r.Lease.phase == asking { // of a held lock, the time before the lapse stays confirmed, so the node can still bridge it
+				g.keys = keysUnproven
+			}
 			r.tally.granted--
 			r.tally.silent++
 		}

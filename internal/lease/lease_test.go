@@ -125,7 +125,7 @@ func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoVoteOurs}, Node: 0})
 		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoAnswer}, Node: 2})
 		require.Equal(t, c.want, r.Verdict(), "the verdict, if %s", name)
-		require.Equal(t, c.want, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the next verdict, if %s", name)
+		require.Equal(t, Won, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the node no longer bridges, if %s", name)
 	}
 }
 
