@@ -88,7 +88,9 @@ func timed(name string, play func(*masterChange)) *Fault {
 func (h *masterChange) kill() {
 	h.old.Kill()
 	h.replace()
-	h.old.Restart()
+	var restarting sync.WaitGroup // a new container may take longer than the vote, whose time is measured
+	defer restarting.Wait()
+	restarting.Go(h.old.Restart)
 	h.awaitVote()
 }
 
