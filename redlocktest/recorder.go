@@ -3,6 +3,7 @@ package redlocktest
 import (
 	"context"
 	"errors"
+	"runtime"
 	"fmt"
 	"strings"
 	"sync"
@@ -163,7 +164,7 @@ func (r *Recorder) Close(pool *redlock.Pool) error {
 // MeasureDelay measures how late this process's timers are, until ctx ends. Once a second it records the worst delay as [Delayed]. If a
 // timer is more than a tenth of a second late, it records [Frozen]: the process or the whole machine stood still. [History.CheckHonest]
 // accepts late reports for these reasons, so run MeasureDelay in every process of a test with real time. A slow write to the history counts
-// as a delay, too.
+// as a delay too, and so does the wait behind other goroutines.
 func (r *Recorder) MeasureDelay(ctx context.Context) {
 	const (
 		every  = 10 * time.Millisecond
@@ -182,6 +183,7 @@ func (r *Recorder) MeasureDelay(ctx context.Context) {
 		case <-ctx.Done(): // record the last part, too
 		case <-ticker.C:
 		}
+		runtime.Gosched() // a timer lets its goroutine run next, but the report of a loss may stand in line
 		now := r.history.Now()
 		if late := now - before - every; late < still {
 			worst = max(worst, late)

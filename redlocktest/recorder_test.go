@@ -3,7 +3,9 @@ package redlocktest
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -345,4 +347,25 @@ func TestTheStoreRefusesALowerFence(t *testing.T) {
 		require.Equal(t, c.value == 0, errors.Is(err, ErrStale), i)
 	}
 	require.EqualValues(t, 3, s.Value("r"))
+}
+
+// Each busy goroutine keeps the processor for 10 ms. One that a timer wakes goes ahead of them, but any other waits for them all.
+func TestAWaitBehindBusyGoroutinesIsAPause(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	var busy sync.WaitGroup
+	defer busy.Wait()
+	h := NewHistory()
+	busy.Go(func() { h.Client("a").MeasureDelay(ctx) })
+	time.Sleep(time.Millisecond)
+	for range 20 {
+		busy.Go(func() {
+			for ctx.Err() == nil {
+				runtime.KeepAlive(h)
+			}
+		})
+	}
+	busy.Wait()
+	require.True(t, slices.ContainsFunc(h.Records(), func(r Record) bool { return r.Kind == Frozen }), "no pause was recorded")
 }
