@@ -31,6 +31,8 @@ var rosterMutants = []mutant{
 		check{locktest, "TestAGrantIsTakenBackWhenItsNameMovesToTheSuccessor", "two owners"}},
 	{"roster: a lapse spares a server that has only another run", one(rosterTable, "if successor == n.Server {", "if false {"),
 		check{rosterTests, "TestARunThatLeavesItsNodeUnwitnessedLeavesALapse", "its answers count, if"}},
+	{"roster: a successor bridges within a lapse", one("internal/lease/answer.go", "lapse.Covers(server, b.sentAt)", "lapse.Covers(cmp.Or(v.Server, server), b.sentAt)"),
+		check{"internal/lease", "TestALapseSparesOnlyTheVoteOfASuccessor", "the verdict with a successor's answer"}},
 	{"roster: a lapse voids a request that left after it",
 		one("internal/lease/answer.go", "lapse.Covers(b.server, r.askedAt(b))", "lapse.Covers(b.server, r.start)"),
 		check{"internal/lease", "TestALapseVoidsOnlyTheRequestsThatLeftWithinIt", "the verdict, if"}},

@@ -98,7 +98,11 @@ func (r *Round) discountEvicted(v *Reply) {
 			r.tally.granted--
 			r.tally.silent++
 		}
-		if lapse.Node == v.Node && b.Sent && lapse.Covers(v.Server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
+		server := v.Server
+		if v.Kind == protocol.NoVoteOurs {
+			server = protocol.UnknownServer // not spared as a successor: to bridge, it relies on the server before it
+		}
+		if lapse.Node == v.Node && b.Sent && lapse.Covers(server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
 			v.Answer = protocol.Failed(reasonEvicted)
 		}
 	}

@@ -97,6 +97,27 @@ func TestWhenALockIsLost(t *testing.T) {
 
 // Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
 // begun on the other.
+// To bridge, a successor relies on what the server of the lapse has confirmed.
+func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
+	const successor protocol.ServerID = 7
+	for answer, want := range map[protocol.Kind]Verdict{protocol.Granted: Won, protocol.NoVoteOurs: Unknown} {
+		p := newPool()
+		a := p.play(p.acquire(usual(), "token"), "+++")
+		require.Nil(t, a.Take(true))
+		new(Handle).Open(a.Lease, 0)
+
+		p.now = 10 * time.Second
+		r := a.Lease.Renewal(ToKeep)
+		r.Sending(0, p.Now())
+		r.Sending(1, p.Now())
+		p.lapses = []roster.Lapse{{Node: 1, From: clock.At(9 * time.Second), Until: clock.Mono(p.now), Successor: successor}}
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: answer, Server: successor}, Node: 1})
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 0})
+		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoAnswer}, Node: 2})
+		require.Equal(t, want, r.Verdict(), "the verdict with a successor's answer")
+	}
+}
+
 func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for name, c := range map[string]struct {

@@ -19,7 +19,7 @@ type Lapse struct {
 	From  clock.Instant
 	Until clock.Mono
 
-	Successor protocol.ServerID // to which the node's name has moved, if it has. The lapse is not about its answers
+	Successor protocol.ServerID // to which the node's name has moved, if it has. The lapse is not about its votes
 }
 
 // Covers returns whether the lapse voids a server's answer to a request that left at this time.
