@@ -3,8 +3,8 @@ package redlocktest
 import (
 	"context"
 	"errors"
-	"runtime"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
