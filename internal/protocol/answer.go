@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"hash/maphash"
-
 	"time"
 )
 

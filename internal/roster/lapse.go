@@ -22,7 +22,7 @@ type Lapse struct {
 	Successor protocol.ServerID // to which the node's name has moved, if it has. The lapse is not about its votes
 }
 
-// Covers returns whether the lapse voids a server's answer to a request that left at this time.
+// Covers returns whether the lapse voids a server's answer to a request that left at this time. UnknownServer is never spared.
 func (l Lapse) Covers(server protocol.ServerID, sent clock.Instant) bool {
 	if server == l.Successor && server != protocol.UnknownServer {
 		return false
