@@ -97,6 +97,24 @@ func TestWhenALockIsLost(t *testing.T) {
 
 // Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
 // begun on the other.
+func TestAVoidedGrantOfAnAcquireConfirmsNothing(t *testing.T) {
+	p := newPool()
+	p.now = 10 * time.Second
+	a := p.acquire(usual(), "token")
+	for i := range 3 {
+		a.Sending(i, p.Now())
+	}
+	a.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 1})
+	p.lapses = []roster.Lapse{{Node: 1, From: clock.At(9 * time.Second), Until: clock.Mono(p.now)}}
+	a.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 0})
+	a.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 2})
+	require.Nil(t, a.Take(true))
+	new(Handle).Open(a.Lease, 0)
+
+	p.now += time.Second
+	require.Equal(t, Unknown, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the node bridges a lock that it never granted")
+}
+
 // To bridge, a successor relies on what the server of the lapse has confirmed.
 func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
 	const successor protocol.ServerID = 7
