@@ -95,8 +95,6 @@ func TestWhenALockIsLost(t *testing.T) {
 	}
 }
 
-// Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
-// begun on the other.
 func TestAVoidedGrantOfAnAcquireConfirmsNothing(t *testing.T) {
 	p := newPool()
 	p.now = 10 * time.Second
@@ -136,6 +134,8 @@ func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
 	}
 }
 
+// Nodes 0 and 1 have restarted, and node 2 is away. With a short F, the pool finds a lapse on each as it reconnects, while a renewal has
+// begun on the other.
 func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for name, c := range map[string]struct {
