@@ -320,6 +320,53 @@ func TestANameThatTakesOverAServerDoesNotBridgeByItsLastConfirmation(t *testing.
 	})
 }
 
+// Server 2 grants to the rival and restarts. The holder's name for server 1 then leads to it, and the rival's request reaches server 1 just
+// after the holder's key has expired. The names in the roster reveal the move; if they are wrong too, F has to cover the rival's round.
+func TestAMovedNameDoesNotBridgeOverAForgottenGrant(t *testing.T) {
+	const ttl, round = 3 * time.Second, 600 * time.Millisecond
+	for name, c := range map[string]struct {
+		seated   []int // the server of each name when the roster is founded
+		failover time.Duration
+	}{
+		"the roster has the right names": {[]int{0, 1, 2}, 0},
+		"the round ends within F":        {[]int{0, 2, 1}, round},
+	} {
+		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
+			opts := []Option{WithFailover(c.failover), WithRestartGuard(ttl), WithTTL(ttl), WithNodeTimeout(700 * time.Millisecond)}
+			founders, holders, rivals := newZone(ps), newZone(ps), newZone(ps)
+			for i, server := range c.seated {
+				founders.point(i, ps[server].Dial)
+			}
+			require.NoError(t, oneShot(founders.pool(t, opts...)))
+			holders.point(1, noSuchHost)
+			holders.point(2, ps[1].Dial)
+			rivals.point(0, noSuchHost)
+			holder, rival := holders.pool(t, opts...), rivals.pool(t, opts...)
+			warm(t, holder)
+			warm(t, rival)
+			l, err := holder.TryLock(bg, "a", WithLease(ttl))
+			require.NoError(t, err)
+
+			time.Sleep(ttl - round + 100*time.Millisecond)
+			rivals.move(1, delayed(round, ps[1].Dial))
+			acquired := make(chan error, 1)
+			go func() {
+				_, err := rival.TryLock(bg, "a")
+				acquired <- err
+			}()
+			time.Sleep(time.Millisecond)
+			ps[2].Reboot(false)
+			holders.move(2, ps[2].Dial)
+			for range 2 { // a lapse voids the first
+				time.Sleep(50 * time.Millisecond)
+				_ = l.Extend(bg)
+			}
+			require.NoError(t, <-acquired)
+			require.False(t, l.Valid(), "two owners")
+		})
+	}
+}
+
 // The lock rests on nodes 0 and 1, and node 0 waits. Near the end of that wait its clock steps, and the key that it bridges expires.
 func TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps(t *testing.T) {
 	for name, voteCameFirst := range map[string]bool{"while it waits": false, "as another client gives it its vote": true} {
