@@ -35,7 +35,7 @@ const (
 
 const (
 	reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
-	reasonEvicted   = reason.Text("another server has taken its seat")
+	reasonEvicted   = reason.Text("its server has changed or lost its seat, so this answer does not count")
 )
 
 // Answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant
@@ -92,7 +92,7 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
-			if r.Lease.phase == asking { // of a held lock, the time before the lapse stays confirmed, so the node can still bridge it
+			if r.Lease.phase == asking { // for a held lock it counts as of the start of the lapse, so the node can still bridge it
 				g.keys = keysUnproven
 			}
 			r.tally.granted--

@@ -49,6 +49,8 @@
 //   - For a wait after its clock has jumped against ours, unless ours turns out to be wrong, or a new run begins (Voter.Compare).
 //   - From the moment at which a reply shows a promotion or an eviction from its seat, or its replicas' or the other masters' confirmation
 //     runs out (Voter.Proven, Voter.Seat, Voter.StaleMaster). A new confirmation ends that, or the next inspection finds one of the above.
+//   - If the request left after the other nodes' confirmation of its seat had run out, and the server then turns out to be evicted or
+//     replaced (roster.Lapse); or if its server has answered the same round under another name. Package lease discards these answers.
 //
 // Though its nodes vote, a pool takes no new lock after its own clock was wrong (Voters.Barred), or while clients with other settings may
 // hold locks (Voters.Quarantine). Without a restart guard nothing waits, and no clock is compared. Then a node lacks its vote only if it is
