@@ -133,7 +133,8 @@ func WithBestEffort() Option {
 // WithFailover sets for how long the old master of a replicated node may go on granting locks after its replica was promoted. Default 15 s,
 // which fits min-replicas-max-lag 10 on the servers; see docs/operations.md. 0 says that the nodes have no replicas: then a restarted node
 // waits 15 s less. All clients of a keyspace must have the same value. It also covers a server that lives on after its host name has
-// moved: a pool looks names up often enough to leave it within that time.
+// moved: a pool looks names up often enough to leave it within that time. So do not lower it where a name can lead to another node's
+// server; see docs/safety.md.
 func WithFailover(d time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if d < 0 || d > longest {

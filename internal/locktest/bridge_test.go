@@ -321,15 +321,15 @@ func TestANameThatTakesOverAServerDoesNotBridgeByItsLastConfirmation(t *testing.
 }
 
 // Server 2 grants to the rival and restarts. The holder's name for server 1 then leads to it, and the rival's request reaches server 1 just
-// after the holder's key has expired. The names in the roster reveal the move; if they are wrong too, F has to cover the rival's round.
+// after the holder's key has expired. The roster reveals the move only if it knows server 2 by that name. Otherwise F has to cover the round.
 func TestAMovedNameDoesNotBridgeOverAForgottenGrant(t *testing.T) {
 	const ttl, round = 3 * time.Second, 600 * time.Millisecond
 	for name, c := range map[string]struct {
 		seated   []int // the server of each name when the roster is founded
 		failover time.Duration
 	}{
-		"the roster has the right names": {[]int{0, 1, 2}, 0},
-		"the round ends within F":        {[]int{0, 2, 1}, round},
+		"a wrong name is corrected": {[]int{0, 1, 2}, 0},
+		"a right name goes wrong":   {[]int{0, 2, 1}, round},
 	} {
 		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
 			opts := []Option{WithFailover(c.failover), WithRestartGuard(ttl), WithTTL(ttl), WithNodeTimeout(700 * time.Millisecond)}
