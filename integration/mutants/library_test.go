@@ -62,7 +62,7 @@ var rootMutants = []mutant{
 		one("internal/lease/schedule.go", "third := t.TTL / 3", "third := 2 * t.TTL"),
 		check{locktest, "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewal counted after the deadline",
-		one("internal/lease/proof.go", " && p.remaining(now()) > 0", ""),
+		one("internal/lease/proof.go", " && p.remaining(now) > 0", ""),
 		check{locktest, "TestARenewalDoesNotReviveAnExpiredLock", "valid again"}},
 	{"refill counted as a vote",
 		one("internal/lease/grant.go", "= keysRefilled, start", "= keysConfirmed, start"),

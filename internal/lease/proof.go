@@ -39,8 +39,8 @@ func (p *proof) proven(now clock.Instant) time.Duration {
 }
 
 // moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
-// The deadline moves only forward, and not at all once it has passed. now is called only if there is something to move.
-func (p *proof) moveDeadline(majority int, now func() clock.Instant) {
+// The deadline moves only forward, and not at all once it has passed. readClock is called only if there is something to move.
+func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	var buf [16]clock.Instant
 	confirmed := buf[:0]
 	for _, s := range p.grants {
@@ -51,8 +51,11 @@ func (p *proof) moveDeadline(majority int, now func() clock.Instant) {
 	if len(confirmed) < majority {
 		return
 	}
-	slices.SortFunc(confirmed, func(a, b clock.Instant) int { return cmp.Compare(b.Mono, a.Mono) })
-	if at := confirmed[majority-1]; at.Mono > p.confirmedAt.Mono && p.remaining(now()) > 0 {
+	// One clock alone would misorder instants that were dated back over a suspend.
+	now := readClock()
+	byAge := func(a, b clock.Instant) int { return cmp.Compare(clock.Elapsed(a, now), clock.Elapsed(b, now)) }
+	slices.SortFunc(confirmed, byAge)
+	if at := confirmed[majority-1]; byAge(at, p.confirmedAt) < 0 && p.remaining(now) > 0 {
 		p.confirmedAt = at
 	}
 }

@@ -82,10 +82,8 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	if p.resized() == nil {
 		return from
 	}
-	if latest := sentAt.Earlier(max(0, p.TTL-askedFor)); latest.Mono <= from.Mono {
-		return latest
-	}
-	return from
+	latest := sentAt.Earlier(max(0, p.TTL-askedFor))
+	return clock.Instant{Mono: min(from.Mono, latest.Mono), Boot: min(from.Boot, latest.Boot)}
 }
 
 // noteCut notes that all nodes are about to be asked for a cut, and returns its serial number.

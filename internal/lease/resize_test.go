@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
@@ -102,4 +103,32 @@ func TestARefusedResizeKeepsTheTerms(t *testing.T) {
 			require.Equal(t, usual().Terms, *l.Terms())
 		})
 	}
+}
+
+// An instant that was dated back over a suspend is before another on the monotonic clock, and after it on the boot clock.
+func TestASuspendDoesNotMisorderBackdatedConfirmations(t *testing.T) {
+	beforeSuspend, now := clock.At(10*sec), clock.Instant{Mono: clock.Mono(11 * sec), Boot: 31 * sec}
+	backdated := now.Earlier(5 * sec)
+	for name, c := range map[string]struct {
+		present   clock.Instant
+		confirmed []clock.Instant
+		left      time.Duration
+	}{
+		"the deadline does not fall":   {backdated, []clock.Instant{beforeSuspend, beforeSuspend, now}, 54 * sec},
+		"a minority does not raise it": {clock.At(0), []clock.Instant{beforeSuspend, backdated, clock.At(0)}, 38 * sec},
+		"a majority raises it":         {beforeSuspend, []clock.Instant{beforeSuspend, backdated, backdated}, 54 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := proof{Terms: &Terms{TTL: 60 * sec, Validity: 59 * sec}, confirmedAt: c.present, grants: make([]grant, 3)}
+			for i, at := range c.confirmed {
+				p.grants[i].note(protocol.Granted, at)
+			}
+			p.moveDeadline(2, func() clock.Instant { return now })
+			require.Equal(t, c.left, p.remaining(now))
+		})
+	}
+	t.Run("a grant gets no younger", func(t *testing.T) {
+		p := proof{Terms: &Terms{TTL: 60 * sec}, long: &longKeys{resizing: &resizing{}}}
+		require.Equal(t, 21*sec, clock.Elapsed(p.backdate(beforeSuspend, now, 55*sec), now))
+	})
 }
