@@ -82,8 +82,7 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	if p.resized() == nil {
 		return from
 	}
-	latest := sentAt.Earlier(max(0, p.TTL-askedFor))
-	return clock.Instant{Mono: min(from.Mono, latest.Mono), Boot: min(from.Boot, latest.Boot)}
+	return earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
 }
 
 // noteCut notes that all nodes are about to be asked for a cut, and returns its serial number.

@@ -127,6 +127,13 @@ func TestASuspendDoesNotMisorderBackdatedConfirmations(t *testing.T) {
 			require.Equal(t, c.left, p.remaining(now))
 		})
 	}
+	t.Run("a wall clock that stands in for the boot clock steps back", func(t *testing.T) {
+		p := proof{Terms: &Terms{TTL: 60 * sec, Validity: 59 * sec}, grants: make([]grant, 3)}
+		p.grants[0].note(protocol.Granted, beforeSuspend)
+		p.grants[1].note(protocol.Granted, backdated)
+		p.moveDeadline(2, func() clock.Instant { return now })
+		require.Equal(t, 54*sec, p.remaining(clock.At(11*sec)))
+	})
 	t.Run("a grant gets no younger", func(t *testing.T) {
 		p := proof{Terms: &Terms{TTL: 60 * sec}, long: &longKeys{resizing: &resizing{}}}
 		require.Equal(t, 21*sec, clock.Elapsed(p.backdate(beforeSuspend, now, 55*sec), now))
