@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"sync/atomic"
@@ -230,4 +231,37 @@ func TestAMasterThatMayNotWriteItsMarkerIsDialledAgain(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.NoError(t, l.Err())
 	})
+}
+
+// A new master takes no writes until a replica follows it. It then answers renewals before the pool has found it fit again.
+func TestLocksOutlastANewMasterThatLacksReplicasAtFirst(t *testing.T) {
+	for alone := 2 * time.Second; alone < 4500*time.Millisecond; alone += 250 * time.Millisecond {
+		runInBubble(t, fmt.Sprint("for ", alone), func(t *testing.T) {
+			gs := newGroups(t, 1)
+			p := groupPool(t, gs)
+			warm(t, p)
+			for i := range 100 { // one in each phase of the renewal cycle
+				mustAcquire(t, p, fmt.Sprint(i))
+				time.Sleep(defaultTTL / 3 / 100)
+			}
+
+			old, next := gs[0].promote(func(*peer.Faulty) {}), gs[0].now()
+			Peers{next}.delay(10 * time.Millisecond)
+			next.Do(func() {
+				next.Info = map[string]string{"connected_slaves": "0", "min_slaves_good_slaves": "0"}
+				for _, script := range []string{"acquire", "renew", "mark"} {
+					next.Errs[script] = "NOREPLICAS Not enough good replicas to write."
+				}
+			})
+			old.Refuse()
+			time.Sleep(alone)
+			next.Do(func() {
+				next.Info = old.Info
+				clear(next.Errs)
+			})
+
+			time.Sleep(bridgedWait)
+			require.Zero(t, p.Stats().Lost)
+		})
+	}
 }

@@ -126,9 +126,11 @@ const (
 // Abstention explains the answer that the node's goroutine has just read.
 func (v *Voter) Abstention() Abstention {
 	switch {
-	case v.wantedMarker == protocol.Unmatched, v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.table.unfit(v.node) != nil:
+	case v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.Seat().Contends:
 		return Unsound
-	case v.Seat().Contends:
+	case v.mayBeReplaced(): // a new master looks the same until its replicas follow, and drops no keys for that
+		return Unexplained
+	case v.wantedMarker == protocol.Unmatched, !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
 		return Unsound
 	case v.isWaiting && v.Seat().Stage != roster.Unread:
 		return Waiting
