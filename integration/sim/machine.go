@@ -80,8 +80,12 @@ func (m *machine) standing() time.Duration { return m.frozen.left() }
 // thaw waits until the process runs.
 func (m *machine) thaw() { m.frozen.pass(always) }
 
-// wake ends a freeze before its time.
+// wake ends a freeze or a pause before its time.
 func (m *machine) wake() {
+	if _, until := m.since(); until > m.w.now() {
+		m.miss(m.w.now() - until) // or else its clocks would have gone back
+		m.note(0, true)
+	}
 	if m.standing() > 0 {
 		m.frozen.open()
 		m.note(0, false)
@@ -103,9 +107,14 @@ func (m *machine) suspend(d time.Duration) {
 // pause freezes the machine for d, and its clocks with it.
 func (m *machine) pause(d time.Duration) {
 	m.freeze(d)
-	m.missed.Load().Add(-int64(d)) // at once, for nothing reads them meanwhile
-	m.stood.Add(int64(d))
+	m.miss(d) // at once, for nothing reads them meanwhile
 	m.note(d, true)
+}
+
+// miss takes d off the machine's clocks.
+func (m *machine) miss(d time.Duration) {
+	m.missed.Load().Add(-int64(d))
+	m.stood.Add(int64(d))
 }
 
 func (m *machine) note(d time.Duration, paused bool) {
