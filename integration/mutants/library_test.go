@@ -29,7 +29,7 @@ var rootMutants = []mutant{
 		one("internal/clock/clock.go", "return max(b.Mono.Sub(a.Mono), b.Boot-a.Boot)", "return b.Mono.Sub(a.Mono)"),
 		check{locktest, "TestAHolderFrozenPastItsTTLKnowsAtTheFirstCall", "False(t, l.Valid())"}},
 	{"deadline by fewer than a majority",
-		one("internal/lease/proof.go", "at := earliest(confirmed[:majority]...)", "at := confirmed[0]"),
+		one("internal/lease/proof.go", "at := clock.Earliest(confirmed[:majority]...)", "at := confirmed[0]"),
 		check{locktest, "TestExtendProlongsALease", "a failed Extend changes nothing"}},
 
 	// Votes.

@@ -48,6 +48,15 @@ func At(d time.Duration) Instant { return Instant{Mono(d), d} }
 // Earlier returns the instant d before i.
 func (i Instant) Earlier(d time.Duration) Instant { return Instant{i.Mono.Add(-d), i.Boot - d} }
 
+// Earliest returns the latest instant that is after none of the given ones, on either clock.
+func Earliest(instants ...Instant) Instant {
+	first := instants[0]
+	for _, at := range instants[1:] {
+		first = Instant{Mono: min(first.Mono, at.Mono), Boot: min(first.Boot, at.Boot)}
+	}
+	return first
+}
+
 // Elapsed is the time from a to b by whichever clock saw more of it, so that a suspend or a stepped clock can only
 // shorten a lock.
 func Elapsed(a, b Instant) time.Duration {

@@ -88,7 +88,7 @@ func (r *Round) discountEvicted(v *Reply) {
 	for _, lapse := range r.Lease.env.Nodes.Lapses() {
 		g, b := &r.Lease.proof.grants[lapse.Node], &r.votes[lapse.Node]
 		if g.holds() && lapse.Covers(g.server, g.confirmedAt) {
-			g.confirmedAt = lapse.From
+			g.confirmedAt = clock.Earliest(g.confirmedAt, lapse.From)
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))

@@ -55,18 +55,9 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	now := readClock()
 	byAge := func(a, b clock.Instant) int { return cmp.Compare(clock.Elapsed(a, now), clock.Elapsed(b, now)) }
 	slices.SortFunc(confirmed, byAge)
-	if at := earliest(confirmed[:majority]...); byAge(at, p.confirmedAt) < 0 && p.remaining(now) > 0 {
+	if at := clock.Earliest(confirmed[:majority]...); byAge(at, p.confirmedAt) < 0 && p.remaining(now) > 0 {
 		p.confirmedAt = at
 	}
-}
-
-// earliest returns the latest instant that is after none of the given ones, on either clock.
-func earliest(instants ...clock.Instant) clock.Instant {
-	first := instants[0]
-	for _, at := range instants[1:] {
-		first = clock.Instant{Mono: min(first.Mono, at.Mono), Boot: min(first.Boot, at.Boot)}
-	}
-	return first
 }
 
 // expiryReason returns what sets the deadline, which may still be ahead.

@@ -70,7 +70,8 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	trusted := remaining(p.Validity, p.confirmedAt, now)
 	p.long.term = Span{now, min(cmp.Or(p.term().left(now), trusted), t.LongLease)}
 	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
-	p.refilledAt = p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)) // only their order matters
+	// Only the order of these two matters, and that the next confirmation comes after the refill.
+	p.refilledAt = min(p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)), now.Mono.Add(time.Nanosecond))
 	for i := range p.grants {
 		p.grants[i].confirmedAt = p.grants[i].confirmedAt.Earlier(max(0, t.TTL-p.TTL))
 	}
@@ -82,7 +83,7 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	if p.resized() == nil {
 		return from
 	}
-	return earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
+	return clock.Earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
 }
 
 // noteCut notes that all nodes are about to be asked for a cut, and returns its serial number.

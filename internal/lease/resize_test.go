@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/roster"
 	"github.com/stretchr/testify/require"
 )
 
@@ -138,4 +139,49 @@ func TestASuspendDoesNotMisorderBackdatedConfirmations(t *testing.T) {
 		p := proof{Terms: &Terms{TTL: 60 * sec}, long: &longKeys{resizing: &resizing{}}}
 		require.Equal(t, 21*sec, clock.Elapsed(p.backdate(beforeSuspend, now, 55*sec), now))
 	})
+}
+
+// A successor waits for a guard from the start of the lapse, and no TTL is longer.
+func TestAResizeLetsNoGrantCountFromWithinALapse(t *testing.T) {
+	for ttl, deadline := range map[time.Duration]time.Duration{31 * sec: 35 * sec, 35 * sec: 39 * sec, 60 * sec: 39 * sec} {
+		p := newPool()
+		h, l := p.lock(t, usual(), "+++")
+		p.now = 10 * sec
+		p.play(l.Renewal(ToKeep), "-+-")
+		r := resizeTo(t, h, ttl)
+		p.lapses = []roster.Lapse{{Node: 1, From: clock.At(5 * sec), Until: p.Mono()}}
+		p.play(r, "+--")
+		require.Equal(t, deadline, p.deadline(l), "with a TTL of %v", ttl)
+	}
+}
+
+func TestALapseMakesNoBackdatedGrantYounger(t *testing.T) {
+	p := newPool()
+	_, l := p.lock(t, usual(), "+++")
+	l.proof.grants[1].confirmedAt = clock.Instant{Mono: clock.Mono(2 * sec), Boot: 8 * sec} // dated back over a suspend
+	p.now, p.lapses = 10*sec, []roster.Lapse{{Node: 1, From: clock.At(5 * sec), Until: clock.Mono(10 * sec)}}
+	p.play(l.Renewal(ToKeep), "+--")
+	require.Equal(t, 31*sec, p.deadline(l))
+}
+
+// Node 2 was given the key again, and node 1 has lost it by the time of Unlock.
+func TestAConfirmedResizeMakesUpForARefill(t *testing.T) {
+	for _, ttl := range []time.Duration{5 * sec, 25 * sec, 60 * sec} {
+		for answers, lost := range map[string]bool{"++-": false, "+--": true} {
+			p := newPool()
+			h, l := p.lock(t, usual(), "+++")
+			p.now = 10 * sec
+			p.play(l.Renewal(ToKeep), "--r")
+			r := resizeTo(t, h, ttl)
+			p.now += sec
+			p.play(r, answers)
+
+			h.Unlock(errUnlocked)
+			release := newRound(unlocking, l, ttl)
+			for i, absent := range []bool{false, true, false} {
+				p.answer(release, Reply{Node: i, Answer: protocol.Answer{Kind: protocol.Granted, Absent: absent}})
+			}
+			require.Equal(t, lost, release.evidence().isLost(), "a TTL of %v, answered with %s", ttl, answers)
+		}
+	}
 }
