@@ -147,7 +147,7 @@ func (d *Drill) checkResumed(c Cost, stalled time.Duration) error {
 	// Clients look for the new master once the old one refuses them, and find it once the endpoint leads there.
 	found := max(c.Found, c.Promoted+c.OldWrote) + stalled
 	// Recovery covers the default node timeout. A longer one delays them further: a silent server has up to twice that time to answer.
-	if limit := found + d.w.Recovery() + 2*d.w.NodeTimeout; c.Voted > limit {
+	if limit := max(found, c.Followed+stalled) + d.w.Recovery() + 2*d.w.NodeTimeout; c.Voted > limit {
 		return fmt.Errorf("the new master granted its first lock after %v; at most %v were promised", c.Voted, limit)
 	}
 	found = max(found, c.Found+d.w.contest.holderLag()+stalled)

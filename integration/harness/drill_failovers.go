@@ -40,6 +40,7 @@ var (
 type FailoverTimes struct {
 	Promoted time.Duration // a replica was seen to be a master
 	Found    time.Duration // the endpoint led there
+	Followed time.Duration // its replicas had copied its data; 0 unless it was promoted by hand
 	Voted    time.Duration // it granted a lock
 	OldWrote time.Duration // the old master took its last write; counted from Promoted
 }
@@ -52,6 +53,7 @@ type masterChange struct {
 
 	began                  time.Time
 	promoted, found, voted time.Duration
+	followed               time.Duration
 	alone                  time.Duration // from then on only the new master can have granted locks
 	lastWrite              atomic.Int64  // that the old master took
 	overslept              bool          // it was frozen for longer than F: no setting stops its writes, so clients must refuse it
@@ -75,7 +77,7 @@ func timed(name string, play func(*masterChange)) *Fault {
 		h.old.Rejoin()
 		time.Sleep(h.alone + w.TTL - w.History.Now()) // rivals try until the locks have expired that the new master may not know
 
-		times := &FailoverTimes{Promoted: h.promoted - struck, Found: h.found - struck, Voted: h.voted - struck}
+		times := &FailoverTimes{Promoted: h.promoted - struck, Found: h.found - struck, Followed: max(0, h.followed-struck), Voted: h.voted - struck}
 		if h.group.Server() != h.old && !h.overslept {
 			times.OldWrote = max(0, time.Duration(h.lastWrite.Load())-h.promoted)
 		}
@@ -136,7 +138,7 @@ func (h *masterChange) plan() {
 func (h *masterChange) promoteByHand() {
 	h.promote(h.group.Replicas()[0])
 	time.Sleep(h.Failover * 7 / 10)
-	require.NoError(h.T, h.group.AwaitWhole())
+	h.repoint()
 	h.awaitVote()
 }
 
@@ -148,9 +150,9 @@ func (h *masterChange) thereAndBack() {
 	func() {
 		h.contest.rivalTurn.Lock()
 		defer h.contest.rivalTurn.Unlock()
-		require.NoError(h.T, h.group.AwaitWhole())
+		h.repoint()
 		h.promote(h.old)
-		require.NoError(h.T, h.group.AwaitWhole())
+		h.repoint()
 	}()
 	h.awaitVote()
 }
@@ -224,6 +226,12 @@ func (h *masterChange) promote(next *servers.Server) {
 	h.promoted = h.History.Now()
 	require.NoError(h.T, h.group.promote(next))
 	h.found = h.History.Now()
+}
+
+// repoint makes the other members follow a master that was promoted by hand. It takes no writes until one has copied its data.
+func (h *masterChange) repoint() {
+	require.NoError(h.T, h.group.AwaitWhole())
+	h.followed = h.History.Now()
 }
 
 // awaitVote waits until the new master grants a lease. Two kinds of lease on it do not count. One was only replicated there: so the call must
