@@ -23,6 +23,7 @@ var simulatorMutants = []mutant{
 	simulated("a node bridges by the lock's time left", "stale-confirmation", simUnvouched),
 	simulated("a node bridges to the end of its confirmation", "stale-confirmation", simUnvouched),
 	simulated("a node bridges after a denial", "stale-confirmation", simUnvouched),
+	simulated("a new master that lacked replicas bridges no lock", "late-replicas", "loss without a cause"),
 	simulated("a wait goes on after a step of the node's clock", "step-in-wait", simEarlyVote),
 	simulated("a server's confirmation under its old name still counts", "moving-name", simUnvouched),
 	simulated("long: a lease is trusted for its whole term", "moving-name", simUnvouched),

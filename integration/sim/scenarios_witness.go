@@ -9,6 +9,7 @@ var witnessScenarios = []*scenario{
 	{"fail-back-seen", alone, oneServer, failBackSeen},
 	{"fail-back-unseen", alone, replicated, failBackUnseen},
 	{"slow-successor", alone, oneServer, slowSuccessor},
+	{"late-replicas", alone, replicated, lateReplicas},
 	{"resumed", amnesia, threeOrFive, resumed},
 	{"restart-in-pause", amnesia, anySize, restartInPause},
 }
@@ -22,6 +23,30 @@ func (s *stage) replaceMaster(ahead time.Duration) (old *process) {
 	old = n.promote(replica{keys, fields, ahead})
 	n.retire(old, false)
 	return old
+}
+
+// lateReplicas promotes a replica that takes no writes until the others follow it. A lock must outlast that, whenever it is renewed.
+func lateReplicas(s *stage) {
+	n := s.nodes[0]
+	setReplicas := func(count, refusal string) {
+		n.Do(func() {
+			n.Info["connected_slaves"], n.Info["min_slaves_good_slaves"] = count, count
+			n.Errs["renew"], n.Errs["mark"] = refusal, refusal
+		})
+	}
+	s.hold(s.holder, s.anyKind(), func(h *hold) {
+		s.pass(time.Second, 2*time.Second)
+		s.replaceMaster(0)
+		setReplicas("0", "NOREPLICAS Not enough good replicas to write.")
+		s.pass(3*time.Second, 8*time.Second)
+		setReplicas("2", "")
+		for range 10 {
+			s.holder.extend(h, 100*time.Millisecond, time.Second)
+		}
+		if !s.holder.stay(h, s.plan.wait()) {
+			s.check.report(ruleCause, "%v, although the new master could bridge it", h)
+		}
+	})
 }
 
 // failBackSeen lets a master return whose successor the rival has used.
