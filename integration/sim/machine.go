@@ -92,8 +92,10 @@ func (m *machine) wake() {
 	}
 }
 
-// freeze stops the process for d: it reads and writes nothing, and its goroutines stop at their next step.
+// freeze stops the process for d: it reads and writes nothing, and its goroutines stop at their next step. It cuts no pause short.
 func (m *machine) freeze(d time.Duration) {
+	_, paused := m.since()
+	d = max(d, paused-m.w.now())
 	m.frozen.shut(d)
 	m.note(d, false)
 }

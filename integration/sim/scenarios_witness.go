@@ -31,7 +31,7 @@ func lateReplicas(s *stage) {
 	setReplicas := func(count, refusal string) {
 		n.Do(func() {
 			n.Info["connected_slaves"], n.Info["min_slaves_good_slaves"] = count, count
-			n.Errs["renew"], n.Errs["mark"] = refusal, refusal
+			n.Errs["acquire"], n.Errs["renew"], n.Errs["mark"] = refusal, refusal, refusal
 		})
 	}
 	s.hold(s.holder, s.anyKind(), func(h *hold) {
