@@ -23,7 +23,7 @@ var rosterMutants = []mutant{
 	{"roster: there is none", noRoster, check{locktest, "TestTwoServersOfOneSeatNeverBothVote", "both vote"}},
 	{"roster: an evicted server's answers count",
 		one("internal/node/verifier.go", "!e.seated &&", "false &&"), witnessInReach},
-	{"roster: an evicted server bridges", one("internal/voters/voter.go", "case v.Seat().Contends:", "case false:"), witnessInReach},
+	{"roster: an evicted server bridges", one("internal/voters/voter.go", ", v.Seat().Contends:", ":"), witnessInReach},
 	{"roster: a confirmation from a lapse counts", one("internal/lease/answer.go", "g.confirmedAt = clock.Earliest(g.confirmedAt, lapse.From)", ""),
 		check{locktest, "TestAConfirmationCountsOnlyForATermWithoutWitnesses", "the lock outlasts the wait"}},
 	{"roster: a grant from a lapse counts", one("internal/lease/answer.go", "if r.verdict == Undecided &&", "if false &&"), evictionInRound},

@@ -122,6 +122,14 @@ func TestAWaitingNodeCountsOnlyByItsOwnConfirmation(t *testing.T) {
 			x.setFor("lock:a", "another", time.Minute)
 			renewed(l)
 		}, ErrNotExtended},
+		"may evict keys": {func(x Peers, l *Lock) {
+			x.locked(func(x *peer.Faulty) {
+				x.Info = map[string]string{"maxmemory": "1000000", "maxmemory_policy": "allkeys-lru"}
+			})
+			x.startWaiting()
+			renewed(l)
+			x.locked(func(x *peer.Faulty) { clear(x.Info) })
+		}, ErrNotExtended},
 		"out for its clock": {func(x Peers, l *Lock) { x.step(5 * time.Second); time.Sleep(3 * time.Second); renewed(l) }, ErrNotExtended},
 	}, func(t *testing.T, _ string, row row) {
 		ps := NewPeers(t, 3)
@@ -402,4 +410,27 @@ func TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps(t *testing.T) {
 			require.True(t, rival.Stats().Nodes[0].Votes)
 		})
 	}
+}
+
+// A server answers renewals again before the next inspection has read its INFO and its roster.
+func TestLocksOutlastServersThatAreBusyWhileTheyWait(t *testing.T) {
+	inBubbles(t, map[string]int{"one node": 1, "three nodes": 3}, func(t *testing.T, _ string, n int) {
+		ps := NewPeers(t, n)
+		p := warmPool(t, ps)
+		for i := range 50 {
+			mustAcquire(t, p, fmt.Sprint(i))
+		}
+		ps.delay(10 * time.Millisecond)
+		ps.bounce(0, 0)
+		time.Sleep(defaultTTL/3 - time.Second) // until renewals are due
+
+		for _, command := range []string{"info", "hmget", "hget", "time", "evalsha"} {
+			ps.fail(command, "BUSY Redis is busy running a script.")
+		}
+		time.Sleep(2400 * time.Millisecond)
+		ps.locked(func(x *peer.Faulty) { clear(x.Errs) })
+
+		time.Sleep(bridgedWait)
+		require.Zero(t, p.Stats().Lost)
+	})
 }

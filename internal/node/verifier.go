@@ -10,6 +10,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/roster"
 	"github.com/redlock/redlock/internal/voters"
 )
 
@@ -32,6 +33,7 @@ type evidence struct {
 	outdated bool          // the voter asks for another marker by now; then master is false
 	seated   bool          // no other server votes in its place
 	seat     protocol.Seat // in the roster
+	unread   bool          // nothing speaks against it, but its seat could not be read
 	server   protocol.ServerID
 	trusted  bool  // its clock has kept pace with ours
 	tooLate  bool  // it refused a request because its latest second had passed
@@ -96,6 +98,7 @@ func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clo
 	}
 	seat := v.voter.Seat()
 	e.seated, e.seat = seat.Counts(), protocol.Seat(seat.Seat)
+	e.unread = seat.Stage == roster.Unread && v.voter.Abstention() == voters.Unexplained
 	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
 	e.outdated = b.marker != v.voter.Marker()
 	e.master = v.wasMaster(b, later) && !e.outdated
@@ -136,7 +139,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 		if !e.master || a.to.mayRunTwice() {           // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
-	case a.Kind == protocol.NoVote, a.Kind == protocol.NoVoteOurs && e.master: // the latter may bridge a held lock
+	case a.Kind == protocol.NoVote, a.Kind == protocol.NoVoteOurs && e.master && !e.unread: // the latter may bridge a held lock
 		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), v.voters.Doubt())
 	case a.Kind == protocol.NoAnswer:
 		a.Why = cmp.Or(v.voters.Unfit(v.index), a.Why)
@@ -146,7 +149,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 		return protocol.Failed(cmp.Or(v.voter.StaleMaster(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
-	case op.MayCreate() && !e.seated && !a.Revoked: // its marker votes, so it may serve other clients, and cannot bridge
+	case op.MayCreate() && !e.seated && !a.Revoked: // it may serve other clients, so it cannot bridge
 		return protocol.Failed(cmp.Or(v.voters.Why(v.index), v.voters.Doubt()))
 	}
 	return a.Answer

@@ -120,7 +120,7 @@ type Abstention uint8
 const (
 	Unexplained Abstention = iota // the next inspection will tell; Pool.BeganToWait follows if it waits
 	Waiting                       // it grants nothing until its wait is over, and keeps the keys that it is given
-	Unsound                       // it is unfit or out for its clock, so it may drop keys early; or it was evicted
+	Unsound                       // it may drop keys early, or vote for other clients or under another name
 )
 
 // Abstention explains the answer that the node's goroutine has just read.
@@ -128,7 +128,9 @@ func (v *Voter) Abstention() Abstention {
 	switch {
 	case v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.Seat().Contends:
 		return Unsound
-	case v.mayBeReplaced(): // a new master looks the same until its replicas follow, and drops no keys for that
+	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicates(v.node) != nil:
+		return Unsound
+	case v.fault != nil: // it was a replica, lacked replicas or refused a command. That drops no keys, and may be over by now
 		return Unexplained
 	case v.wantedMarker == protocol.Unmatched, !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
 		return Unsound

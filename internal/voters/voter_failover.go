@@ -59,9 +59,6 @@ func (v *Voter) DoubtServer() {
 	}
 }
 
-// mayBeReplaced returns whether the server has no vote because another one may be the master by now.
-func (v *Voter) mayBeReplaced() bool { return v.redial && v.table.duplicates(v.node) == nil }
-
 // StaleMaster returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
 func (v *Voter) StaleMaster() error {
 	if err := v.slot.fault(); err != nil || !v.rules.needsReplicaLease(v.server) {
