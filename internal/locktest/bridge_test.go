@@ -423,14 +423,27 @@ func TestLocksOutlastServersThatAreBusyWhileTheyWait(t *testing.T) {
 		ps.delay(10 * time.Millisecond)
 		ps.bounce(0, 0)
 		time.Sleep(defaultTTL/3 - time.Second) // until renewals are due
-
-		for _, command := range []string{"info", "hmget", "hget", "time", "evalsha"} {
-			ps.fail(command, "BUSY Redis is busy running a script.")
-		}
-		time.Sleep(2400 * time.Millisecond)
-		ps.locked(func(x *peer.Faulty) { clear(x.Errs) })
-
+		ps.beBusy(2400 * time.Millisecond)
 		time.Sleep(bridgedWait)
 		require.Zero(t, p.Stats().Lost)
 	})
+}
+
+func TestServersThatWereBusyStoreAHoldAtOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		l := mustLock(t, warmPool(t, ps), WithMinHold(dailyHold))
+		ps.startWaiting()
+		time.Sleep(defaultTTL/3 - 4*time.Second) // until a renewal is due
+		ps.beBusy(2400 * time.Millisecond)
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
+// beBusy lets the peers refuse commands for d, as during another client's long script.
+func (ps Peers) beBusy(d time.Duration) {
+	for _, command := range []string{"info", "hmget", "hget", "time", "evalsha"} {
+		ps.fail(command, "BUSY Redis is busy running a script.")
+	}
+	time.Sleep(d)
+	ps.locked(func(x *peer.Faulty) { clear(x.Errs) })
 }

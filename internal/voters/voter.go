@@ -130,9 +130,11 @@ func (v *Voter) Abstention() Abstention {
 		return Unsound
 	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicates(v.node) != nil:
 		return Unsound
-	case v.fault != nil: // it was a replica, lacked replicas or refused a command. That drops no keys, and may be over by now
+	case v.wantedMarker == protocol.Unmatched && v.table.isRevoked(v.node):
+		return Unsound
+	case v.fault != nil, v.wantedMarker == protocol.Unmatched: // it was a replica, lacked replicas or refused a command, which may be over
 		return Unexplained
-	case v.wantedMarker == protocol.Unmatched, !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
+	case !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
 		return Unsound
 	case v.isWaiting && v.Seat().Stage != roster.Unread:
 		return Waiting
