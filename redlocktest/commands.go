@@ -41,6 +41,8 @@ func (e *engine) execute(c *server.Peer, s *session, cmd string, args []string) 
 		e.answerSelf(c, s, cmd, func() { c.WriteInt(int(s.id)) })
 	case cmd == "HELLO" && !slices.ContainsFunc(args, isAuth) && !s.multi && !e.isAuthenticated(c):
 		c.WriteError("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+	case cmd == "SCRIPT" && sub == "LOAD" && len(args) == 2 && !s.multi:
+		e.loadScript(c, s, args[1])
 	case strings.HasPrefix(cmd, "EVAL"):
 		c.WriteRaw(scriptError(e.capture(c, cmd, args), cmd, args))
 	case cmd == "FLUSHALL", cmd == "FLUSHDB":
@@ -85,6 +87,17 @@ func (e *engine) answerSelf(c *server.Peer, s *session, cmd string, answer func(
 		return
 	}
 	answer()
+}
+
+// loadScript parses a script only if it is new, as Redis does. The embedded server would parse it for each connection of a pool. On a busy
+// machine that makes other requests time out, whose pools then connect again.
+func (e *engine) loadScript(c *server.Peer, s *session, source string) {
+	const exists = "*1\r\n:1\r\n"
+	if sha := sha1hex.Sum(source); e.capture(c, "SCRIPT", []string{"EXISTS", sha}) == exists {
+		c.WriteBulk(sha)
+		return
+	}
+	e.dispatch(c, s, "SCRIPT", []string{"LOAD", source})
 }
 
 // writeSlots answers CLUSTER SLOTS as the only master of a cluster. The embedded server does not know the node's address.

@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,26 @@ func TestInfo(t *testing.T) {
 		require.Contains(t, c.Eval(ctx, "return redis.call('INFO', 'server')", nil).Val(), n.RunID())
 		n.SetInfo("maxmemory_policy", "volatile-lru")
 		require.Equal(t, "volatile-lru", c.InfoMap(ctx).Item("Memory", "maxmemory_policy"))
+	})
+}
+
+func TestALoadedScriptIsNotParsedAgain(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, n *Node, c *redis.Client) {
+		const statements = 5000 // the parser allocates for each
+		ctx, source := testContext(t), strings.Repeat("do local a = 1 end\n", statements)
+		sha := redis.NewScript(source).Hash()
+		load := func() { require.Equal(t, sha, c.ScriptLoad(ctx, source).Val()) }
+		load()
+		require.Less(t, int(testing.AllocsPerRun(5, load)), statements)
+
+		queued, err := c.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.ScriptLoad(ctx, source).Err() })
+		require.NoError(t, err)
+		require.Equal(t, sha, queued[0].(*redis.StringCmd).Val())
+
+		require.NoError(t, c.ScriptFlush(ctx).Err())
+		load()
+		require.Equal(t, []bool{true}, c.ScriptExists(ctx, sha).Val())
+		require.ErrorContains(t, c.ScriptLoad(ctx, "do").Err(), "Error compiling script")
 	})
 }
 
