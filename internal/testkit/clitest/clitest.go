@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,7 +30,7 @@ var groups []cli.Group // set by Main, then read-only
 func Main(m *testing.M, commands ...cli.Group) {
 	const envDescendant = "REDLOCK_TEST_DESCENDANT"
 	groups = commands
-	debug.SetGCPercent(1000) // embedded nodes allocate a Lua interpreter for each call
+	collectRarely()
 	if os.Getenv(envDescendant) != "" {
 		os.Exit(cli.Execute(os.Args[1:], os.Stdout, os.Stderr, groups...))
 	}
@@ -43,6 +44,14 @@ func Main(m *testing.M, commands ...cli.Group) {
 	}
 	_ = flag.Set("test.parallel", "8") // a default: these tests mostly wait
 	os.Exit(m.Run())
+}
+
+// collectRarely saves time, for embedded nodes allocate a Lua interpreter for each call. It does nothing under the race detector: there
+// the process would grow to a gigabyte, and the page faults would cost more than the collections.
+func collectRarely() {
+	if build, ok := debug.ReadBuildInfo(); ok && !slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		debug.SetGCPercent(1000)
+	}
 }
 
 // Execute runs redlock in this process, requires an exit code, and returns the output.
