@@ -10,6 +10,7 @@ const (
 
 var (
 	nobodyAbstains     = one("internal/cluster/report.go", "v.anySilent && maySplit(nodes)", "false")
+	neverSucceeded     = one("internal/voters/slot.go", "seen.MayHaveSuccessor(nodes.Val())", "false")
 	staysInOldCluster  = one("internal/node/lookup.go", "!n.cluster.IsMember(id)", "false")
 	seedStaysConnected = one("internal/cluster/cluster.go", "err == nil && l.census.mayStayConnected(s, &r)", "err == nil")
 )
@@ -29,6 +30,8 @@ var censusMutants = []mutant{
 	{"census: witnesses abstain when a shard fails",
 		one(censusSplit, "> (len(masters)+1)/2", "> len(masters)/2"),
 		check{locktest, crashesTest, "is not less than"}},
+	{"census: a witness's failover brings a replaced master back", neverSucceeded,
+		secondOwner("TestAWitnessThatFailsOverDoesNotBringAReplacedMasterBack/election")},
 	{"census: a node stays in the cluster that its seed has left", staysInOldCluster, check{locktest, seedTest, "other masters"}},
 	{"census: a seed's name is not dialed again", seedStaysConnected, secondOwner(seedTest)},
 	{"census: an idle pool keeps its connections",
@@ -41,5 +44,6 @@ var censusMutants = []mutant{
 
 var simulatedCensusMutants = []mutant{
 	{"simulated: census: masters that are cut off together are witnesses", nobodyAbstains, simulatedOwner("two-masters-cut-off")},
+	{"simulated: census: a witness's failover brings a replaced master back", neverSucceeded, simulatedOwner("witness-fails-over")},
 	{"simulated: census: a seed's name is not dialed again", seedStaysConnected, simulatedOwner("seed-moves")},
 }

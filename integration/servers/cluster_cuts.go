@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"maps"
 	"net"
 	"sync"
 	"testing"
@@ -8,13 +9,13 @@ import (
 	"github.com/redlock/redlock/internal/testkit/relay"
 )
 
-// side is whom a member is cut off from.
-type side int
+// side is whom a member is cut off from: the source address of another member, or one of these groups.
+type side string
 
 const (
-	fromMembers side = iota
-	fromClients
-	fromOtherHalf // the members that do not have this cut
+	fromMembers   side = "members"
+	fromClients   side = "clients"
+	fromOtherHalf side = "other half" // the members that do not have this cut
 )
 
 // clientSource is the address from which clients dial. Each member dials from one of its own.
@@ -48,9 +49,7 @@ func (b *switchboard) cut(member string, s side) {
 func (b *switchboard) heal(member string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delete(b.cuts, cut{member, fromMembers})
-	delete(b.cuts, cut{member, fromClients})
-	delete(b.cuts, cut{member, fromOtherHalf})
+	maps.DeleteFunc(b.cuts, func(c cut, _ bool) bool { return c.member == member || c.side == side(member) })
 	for w := range b.wires {
 		if w.broken && !w.cutLocked() {
 			delete(b.wires, w)
@@ -137,5 +136,6 @@ func (w *wire) cutLocked() bool {
 		return w.board.cuts[cut{w.to, fromClients}]
 	}
 	return w.board.cuts[cut{w.from, fromMembers}] || w.board.cuts[cut{w.to, fromMembers}] ||
+		w.board.cuts[cut{w.from, side(w.to)}] || w.board.cuts[cut{w.to, side(w.from)}] ||
 		w.board.cuts[cut{w.from, fromOtherHalf}] != w.board.cuts[cut{w.to, fromOtherHalf}]
 }

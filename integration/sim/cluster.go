@@ -64,6 +64,7 @@ type cluster struct {
 	successor *peer.Cluster // nil unless the topology has one
 	moved     atomic.Bool   // the seed leads to the successor
 	founded   atomic.Int64  // the time by which a quorum votes, if a fault has delayed that
+	settled   time.Duration // no planned failover comes before this time. Only the nemesis uses it
 }
 
 func newCluster(w *world) *cluster {

@@ -85,9 +85,14 @@ func (s shard) stops(d time.Duration) {
 
 func (s shard) toss() bool { return s.rng.IntN(2) == 0 }
 
+// failOver happens only once while a replaced master is cut off. More could hide its successor: docs/cluster.md has that limit.
 func (s shard) failOver() bool {
-	if s.replica == nil || !s.replica.FailOver() {
+	c := s.w.cluster
+	if s.replica == nil || s.w.now() < c.settled || !s.replica.FailOver() {
 		return false
+	}
+	for _, n := range s.w.nodes {
+		c.settled = max(c.settled, n.split)
 	}
 	s.logf("%s fails over to %s", s.master.Name, s.replica.Name)
 	s.lasting = s.w.plan.Cluster.settling()

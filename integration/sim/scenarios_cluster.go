@@ -18,6 +18,7 @@ var clusterScenarios = []*scenario{
 	{"short-wait", calm, anyVotes, shortWait},
 	{"two-masters-cut-off", amnesia, partialCoverage, twoMastersCutOff},
 	{"seed-moves", amnesia, smallerSuccessor, seedMoves},
+	{"witness-fails-over", amnesia, oneVote, witnessFailsOver},
 }
 
 // oneVote is a cluster in which no member ever stops by itself.
@@ -110,6 +111,27 @@ func twoMastersCutOff(s *stage) {
 		first.block(s.rival, d, old...)
 		pick(s.r, old).Replica().TakeOver()
 		s.holdWithin(d, s.rival, exclusive(), func(*hold) {})
+	})
+}
+
+// witnessFailsOver has both other masters confirm a successor. Then one hands its shard to a replica that still names the old master, and
+// a rival reaches only these two.
+func witnessFailsOver(s *stage) {
+	first, second, third := s.shard()
+	uninformed := pick(s.r, []*peer.ClusterNode{second, third}).Replica()
+	defer first.master.Rejoin()
+	defer first.replica.Rejoin()
+	d := 3 * s.plan.wait()
+	first.master.Isolate(uninformed)
+	first.replica.Partition(uninformed)
+	first.block(s.holder, d, first.master, uninformed)
+	first.block(s.rival, d, first.allBut(first.master, uninformed)...)
+	first.replica.TakeOver()
+	s.holdWithin(d, s.holder, exclusive(), func(*hold) {
+		uninformed.FailOver()
+		ctx, cancel := context.WithTimeout(s.ctx, s.plan.TTL)
+		defer cancel()
+		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
 	})
 }
 

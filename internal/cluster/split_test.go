@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestAWitnessAbstainsIfTheSilentServersMayBeACluster(t *testing.T) {
@@ -29,5 +31,34 @@ func TestAWitnessAbstainsIfTheSilentServersMayBeACluster(t *testing.T) {
 			nodes += fmt.Sprintf("%s addr %s %d 0 1 connected %s\n", s.id, s.role, pingSent, s.slots)
 		}
 		assert.Equal(t, row.abstains, maySplit(nodes), row.name)
+	}
+}
+
+func TestAMasterMayHaveASuccessorThatReplacedMastersHaveConfirmed(t *testing.T) {
+	// A is asked. Capitals have slots, a and b are replicas of A and B, and x and y were masters.
+	for _, row := range []struct {
+		name, masters, silent string
+		may                   bool
+	}{
+		{"one of two witnesses was replaced", "ABC", "aBx", true},
+		{"one of two, with four shards", "ABCD", "aBx", true},
+		{"one of three", "ABCDE", "aBCx", true},
+		{"two of three", "ABCDE", "aBxy", true},
+		{"its own replica answers", "ABC", "bBx", false},
+		{"no witness was replaced", "ABC", "aBC", false},
+		{"every shard has a master", "ABC", "axy", false},
+		{"a zone between its two elections", "ABCDE", "abCx", false},
+	} {
+		var nodes string
+		for i, id := range row.masters + "abxy" {
+			role := cmp.Or(map[rune]string{'A': "myself,master -", 'a': "slave A", 'b': "slave B"}[id], "master -")
+			nodes += fmt.Sprintf("\n%c addr %s %d 0 1 connected", id, role, strings.Count(row.silent, string(id)))
+			if i < len(row.masters) {
+				nodes += fmt.Sprint(" ", i)
+			}
+		}
+		v, err := ParseView(nodes)
+		require.NoError(t, err)
+		assert.Equal(t, row.may, v.MayHaveSuccessor(nodes), row.name)
 	}
 }

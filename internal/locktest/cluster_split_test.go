@@ -53,3 +53,25 @@ func TestWitnessesDoNotAbstainAfterOrdinaryCrashes(t *testing.T) {
 		require.NoError(t, l.Err())
 	})
 }
+
+// Both other masters confirm the successor. Then one fails over to a replica that has not heard of it, and names the old master.
+func TestAWitnessThatFailsOverDoesNotBringAReplacedMasterBack(t *testing.T) {
+	inBubbles(t, map[string]bool{"takeover": true, "election": false}, func(t *testing.T, _ string, takeOver bool) {
+		c := shards{t: t, votes: 1}.rebuilt(1, 3, 1)
+		c.AllowPartialCoverage()
+		c.found()
+		old, successor, uninformed := c.master(0), c.master(0).Replica(), c.bystander(1).Replica()
+		old.Isolate(uninformed)
+		successor.Partition(uninformed)
+		if takeOver {
+			require.True(t, successor.TakeOver())
+		}
+		holder := c.poolAt(c.without(old, uninformed))
+		longestPause(holder, 2*healedWithin)
+		game := newContest(t, mustLock(t, holder))
+
+		require.True(t, uninformed.FailOver())
+		game.enter(c.poolAt(c.without(c.allBut(old, uninformed)...)))
+		game.requireOwnersAfter(healedWithin, 1)
+	})
+}

@@ -25,6 +25,8 @@ import (
 //  3. A master begins its wait, and bridges locks, only once (n+1)/2 other masters have named it. Then the old one cannot have n/2.
 //  4. A further slot gets its vote only once some slot votes under our settings.
 //
+// Rule 3 relies on witnesses that stay. cluster/split.go has the cases in which they are replaced too.
+//
 // A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that voids the
 // marker, see failback.go. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
 //
@@ -38,6 +40,8 @@ const (
 		"(restart guard + failover time) after it. When you reshard, leave the votes' slots in place, or move one at a time and run redlock ready in between")
 	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others. " +
 		"No vote until that ends: bring the master back, or promote its replica")
+	reasonMayHaveSuccessor = reason.Text("its master hears nothing from one of its replicas, nor from present and former masters that may have " +
+		"promoted it. No vote until that ends: repair the cluster bus, or bring those servers back. Promote no replica while its master may run")
 	reasonFirstSlot = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
 
@@ -46,6 +50,9 @@ type shard struct {
 	id        string
 	masters   []string // by ID
 	migrating bool
+
+	// mayHaveSuccessor voids all witnesses. It comes from the same reply as masters, so a new witness never meets an older verdict.
+	mayHaveSuccessor bool
 }
 
 // readSlot adds what the reply to CLUSTER NODES shows of a slot. refusal is why the marker could not be read, or nil.
@@ -58,7 +65,7 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 		got.fault = cmp.Or(got.fault, err)
 		return got
 	}
-	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
+	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number), mayHaveSuccessor: seen.MayHaveSuccessor(nodes.Val())}
 	if len(seen.Masters) > 1 {
 		got.server.Sharded, got.server.Replicas.Required = true, false
 	}
@@ -101,6 +108,9 @@ func slotError(err error) error {
 // witnesses returns when the other masters were asked that have named this one. Only those count that it knows as
 // masters: another may be a replaced one.
 func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
+	if s.mayHaveSuccessor {
+		return nil
+	}
 	for id, when := range at.Witnesses {
 		if at.ID == s.id && slices.Contains(s.masters, id) {
 			asked = append(asked, when)
@@ -126,6 +136,9 @@ func (r *rules) unwitnessed(s shard, have int, st standing) error {
 	}
 	if !r.needsWitnesses(s) || have >= need {
 		return nil
+	}
+	if s.mayHaveSuccessor {
+		return reasonMayHaveSuccessor
 	}
 	lacks := fmt.Sprintf("%d of the %d other masters must confirm within %v that its master owns the slot", need, len(s.masters)-1, r.Failover)
 	const repair = "bring back each dead master or promote its replica, and check that this client reaches all masters"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,6 +44,10 @@ func (s *site) confine(members []*servers.Member) {
 		reached[m.Addr()] = m.Addr()
 	}
 	s.route(s.Addrs(), func(addr string) string { return reached[addr] })
+}
+
+func (s *site) allBut(some ...*servers.Member) []*servers.Member {
+	return slices.DeleteFunc(s.All(), func(m *servers.Member) bool { return slices.Contains(some, m) })
 }
 
 func TestARunningPoolFollowsItsSeedToASmallerCluster(t *testing.T) {
@@ -88,8 +93,41 @@ func TestTwoMastersThatAreCutOffStopCountingBeforeTheirSuccessorsVote(t *testing
 
 	c.Split(old...)
 	successor.Failover(servers.Takeover)
-	s.confine(slices.DeleteFunc(c.All(), func(m *servers.Member) bool { return slices.Contains(old, m) }))
+	s.confine(s.allBut(old...))
 	s.got(s.open().Lock(s.ctx, "a"))
 	require.False(t, held.Valid(), "two owners")
 	require.Contains(t, old[0].Client().ClusterInfo(s.ctx).Val(), "cluster_state:ok", "the old masters still serve")
+}
+
+func TestAWitnessThatFailsOverDoesNotBringAReplacedMasterBack(t *testing.T) {
+	t.Parallel()
+	long(t)
+	timing, nodeTimeout := censusTiming()
+	c := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: nodeTimeout, Cuts: true},
+		servers.WithArgs("--cluster-require-full-coverage", "no"))
+	s := newSite(t, c, timing, 1, "")
+	old := c.Master(s.slot(0))
+	witness := slices.DeleteFunc(c.Masters(), func(m *servers.Member) bool { return m == old })[0]
+	successor, uninformed := old.Replicas()[0], witness.Replicas()[0]
+	s.confine(c.All())
+	require.NoError(t, s.pool().Close())
+
+	old.Partition(s.allBut(old, uninformed)...)
+	successor.Partition(uninformed)
+	s.confine(s.allBut(old, uninformed))
+	held := s.got(s.open().Lock(s.ctx, "a"))
+
+	uninformed.Failover(servers.Orderly)
+	await(t, patience, func() error {
+		if !strings.Contains(old.Client().ClusterInfo(s.ctx).Val(), "cluster_state:ok") {
+			return errors.New("the old master does not serve again")
+		}
+		return nil
+	})
+	s.confine([]*servers.Member{old, uninformed})
+	ctx, cancel := context.WithTimeout(s.ctx, s.Wait())
+	defer cancel()
+	_, err := s.open().Lock(ctx, "a")
+	require.False(t, err == nil && held.Valid(), "two owners")
+	require.ErrorContains(t, err, "repair the cluster bus")
 }
