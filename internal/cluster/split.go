@@ -42,7 +42,7 @@ func maySplit(nodes string) bool {
 // from nodes.
 //
 // A master that has confirmed a successor can fail over to a replica that has not heard of it, and so still names the old master. But
-// the old master hears from nobody who knows, or it would step down. So all of these show in its own view:
+// the old master hears from nobody who knows, or it would step down. So, with three or more shards, all of these show in its own view:
 //
 //  1. One of its replicas is silent.
 //  2. Enough masters are silent to confirm that replica, and some of them have been replaced since.

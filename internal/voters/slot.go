@@ -51,7 +51,7 @@ type shard struct {
 	masters   []string // by ID
 	migrating bool
 
-	// mayHaveSuccessor voids all witnesses. It comes from the same reply as masters, so a new witness never meets an older verdict.
+	// mayHaveSuccessor admits no further witnesses. It comes from the same reply as masters, so a new witness never meets an older verdict.
 	mayHaveSuccessor bool
 }
 
