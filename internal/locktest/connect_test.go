@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -148,8 +149,49 @@ func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 		requireNoQuorum(t, p, "a")
 		time.Sleep(20 * time.Second)
 		ps.blackHole(false)
-		time.Sleep(300 * time.Millisecond)
+		time.Sleep(2*time.Second + 50*time.Millisecond)
 		mustTryLock(t, p, "b")
+	})
+}
+
+func TestAFrozenServerGetsFewConnectionsAndIsBackAtOnce(t *testing.T) {
+	for name, opts := range map[string][]Option{"guarded": nil, "best effort": {WithBestEffort()}} {
+		runOnPeers(t, name, 1, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, opts...)
+			before := dials(ps)
+			ps.freeze()
+			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				requireNoQuorum(t, p, "a")
+			}
+			require.LessOrEqual(t, dials(ps)-before, 16, "a storm of connections")
+			ps.thaw()
+			synctest.Wait()
+			mustTryLock(t, p, "a")
+		})
+	}
+}
+
+func TestDialsThatDoNotConnectAreRepeatedEachNodeTimeout(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		var dropsSYN atomic.Bool
+		p := dialedBy(t, ps, func(int) redis.Options {
+			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if dropsSYN.Load() {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return ps[0].Dial(ctx, network, addr)
+			}}
+		})
+		warm(t, p)
+		ps.blackHole(true)
+		time.Sleep(10 * time.Second) // the pause has grown
+		dropsSYN.Store(true)
+		ps.blackHole(false)
+		time.Sleep(12 * time.Second)
+		dropsSYN.Store(false)
+		time.Sleep(defaultNodeTimeout)
+		mustTryLock(t, p, "a")
 	})
 }
 

@@ -6,6 +6,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync/atomic"
@@ -65,6 +66,7 @@ type Dialer struct {
 	running [purposes]semaphore
 
 	hung           hungCalls
+	backoff        backoff
 	lookupRoute    lookupRoute
 	foundAddr      atomic.Value // the string that Route.Finder gave last
 	lacksDeadlines atomic.Bool  // the connections of the user's dialer ignore deadlines
@@ -137,7 +139,7 @@ func (d *Dialer) Close(limit time.Duration) {
 }
 
 // start runs one patient try. TCP retransmits a lost SYN only after seconds, so a second goroutine makes short tries beside it: once the
-// first has dialed for a node timeout, or has waited for credentials for a dial timeout.
+// first has dialed for the pause of backoff, or has waited for credentials for a dial timeout.
 func (d *Dialer) start(p Purpose, roundTrip time.Duration, route func(context.Context) (Route, error)) *Attempt {
 	a := newAttempt(d.running[p])
 	a.route, a.until = route, d.cfg.Clock.Mono().Add(d.opts.DialTimeout)
@@ -147,7 +149,7 @@ func (d *Dialer) start(p Purpose, roundTrip time.Duration, route func(context.Co
 		defer second.Stop()
 		r := d.try(a, max(d.opts.DialTimeout, slowestProvider), d.opts.DialTimeout, func() {
 			if second.Stop() {
-				second.Reset(d.cfg.Timeout)
+				second.Reset(d.backoff.pause(d.cfg.Timeout))
 			}
 		})
 		second.Stop() // a lookup takes its result only later
@@ -156,15 +158,15 @@ func (d *Dialer) start(p Purpose, roundTrip time.Duration, route func(context.Co
 	return a
 }
 
-// keepTrying begins at most one try in each node timeout, until one succeeds or the attempt is cancelled.
+// keepTrying begins at most one try in each pause of backoff, until one succeeds or the attempt is cancelled.
 func (d *Dialer) keepTrying(a *Attempt, eachTry time.Duration) {
 	for a.ctx.Err() == nil {
-		next := d.cfg.Clock.Mono().Add(d.cfg.Timeout)
+		began := d.cfg.Clock.Mono()
 		if r := d.try(a, d.opts.DialTimeout, eachTry, func() {}); r.Err == nil {
 			a.deliver(r)
 			return
 		}
-		if pause := next.Sub(d.cfg.Clock.Mono()); pause > 0 {
+		if pause := d.backoff.pause(d.cfg.Timeout) - d.cfg.Clock.Mono().Sub(began); pause > 0 {
 			select {
 			case <-time.After(pause):
 			case <-a.ctx.Done():
@@ -220,12 +222,18 @@ func (d *Dialer) dialAndCheck(ctx context.Context, opts *redis.Options, forDial 
 	defer cancel()
 	nc, err := d.reach(limited, opts)
 	if err != nil {
+		d.backoff.reset()
 		return Result{Err: err}
 	}
 	// go-redis heeds a ctx's deadline, but not its cancellation.
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, d.cfg.Slot.LockScript(), d.cfg.Inspector.Now, d.cfg.Inspector.Inspection(d.cfg.Index))
+	if wire.IsTimeout(cmp.Or(ctx.Err(), r.Err)) {
+		d.backoff.grow()
+	} else {
+		d.backoff.reset()
+	}
 	switch {
 	case ctx.Err() != nil:
 		if r.Err == nil {
