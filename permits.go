@@ -3,6 +3,8 @@ package redlock
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
@@ -126,7 +128,7 @@ func (s *seeker) try(ctx context.Context) (*lease.Lease, error) {
 
 // search returns the result of the last permit that it has tried, and notes whether another one may be free.
 func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lease, err error) {
-	s.unsure = !s.sem.Search(ctx, effort, func(i int) (taken bool) {
+	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
 		if s.Fair { // a key that has expired is offered to nobody yet
 			for node := range s.q.nodes.All {
@@ -136,8 +138,29 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lea
 		a, err = s.q.try(ctx, &s.request)
 		failed, ok := err.(*QuorumError)
 		return ok && failed.isTaken()
-	})
+	}
+	s.unsure = !s.sem.Search(ctx, effort, try)
+
+	// A scan does not show whose a key is. One that this pool has given up looks taken, and only an acquire frees it.
+	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
+		for _, i := range s.abandoned() {
+			if ctx.Err() != nil || !try(i) {
+				break
+			}
+		}
+	}
 	return a, err
+}
+
+// abandoned returns the permits for which the nodes may have a token that this pool has given up.
+func (s *seeker) abandoned() (permits []int) {
+	for _, key := range s.q.nodes.Abandoned() {
+		name, i := permit.Parse(strings.TrimPrefix(key, string(s.q.voters.Keys)))
+		if name == s.Resources()[0] && i < s.Permits && !slices.Contains(permits, i) {
+			permits = append(permits, i)
+		}
+	}
+	return permits
 }
 
 func (s *seeker) aimAt(i int, t lease.Ticket) {

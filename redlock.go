@@ -65,6 +65,9 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 // If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for four node timeouts
 // or, on distant nodes, 60 round trips. If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To
 // keep later calls out after a short job, use WithMinHold.
+//
+// A server that stalls may apply an attempt after it has timed out. The pool never takes such a key of its own for a holder. Other processes
+// cannot tell it from one until the pool has released it, which it does as soon as the server answers again.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, opts)
 }

@@ -85,7 +85,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*lease.Lease, error) {
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
 		w.reportDenied(failed)
-		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().Outcome() == lease.VoteSplit)
+		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().HasNoWinner())
 		if w.awaited = failed.found().Key; len(w.Keys()) > 1 {
 			w.lost = r
 		}

@@ -4,7 +4,7 @@ import "slices"
 
 // libraryMutants edit the library's Go code.
 var libraryMutants = slices.Concat(rootMutants, voterMutants, transportMutants, windowMutants, holdMutants, workMutants, bridgeMutants, splitVoteMutants, orderMutants,
-	turnMutants)
+	abandonedMutants, turnMutants)
 
 const locktest = "internal/locktest"
 

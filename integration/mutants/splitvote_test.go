@@ -18,3 +18,19 @@ var splitVoteMutants = []mutant{
 		one("try.go", "if failed.verdict == ErrHeld {", "if false {"),
 		check{locktest, "TestASplitVoteThatIsCutShortIsNotErrHeld", "no quorum"}},
 }
+
+// abandonedMutants edit what the keys of an attempt that has timed out mean to later calls.
+var abandonedMutants = []mutant{
+	{"abandoned: our own key is a holder", one("internal/node/settle.go", "case release == nil:", "case true:"),
+		check{locktest, "TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool", "its own key is in the way"}},
+	{"abandoned: a key that cannot be released is a holder", one("internal/node/settle.go", "a.Answer = protocol.Failed(reasonOwnKey)", ""),
+		check{locktest, "TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder", "it is taken for a holder"}},
+	{"abandoned: a missed release waits", one("internal/node/undo.go", "now.Add(retryIn)", "now.Add(undoRetry)"),
+		check{locktest, "TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers", "the release is late"}},
+	{"abandoned: a semaphore trusts its scan", one("permits.go", "range s.abandoned() {", "range s.abandoned()[:0] {"),
+		check{locktest, "TestAPermitThatItsOwnPoolHasAbandonedIsFree", "the semaphore looks full"}},
+	{"abandoned: the keys of several attempts are a holder", one("internal/lease/splitvote.go", "return c.old > 0 &&", "return false &&"),
+		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
+	{"abandoned: the first denials decide", one("internal/lease/round.go", "&& r.awaitsHolder():", "&& false:"),
+		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
+}

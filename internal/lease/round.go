@@ -187,7 +187,7 @@ func (r *Round) cast(i int, v protocol.Answer) {
 	r.tally.add(v.Kind)
 }
 
-// conclude decides the round as soon as its tally does, with four exceptions.
+// conclude decides the round as soon as its tally does, with five exceptions.
 func (r *Round) conclude() Progress {
 	env, t := r.Lease.env, &r.tally
 	switch v := t.verdict(); {
@@ -199,6 +199,8 @@ func (r *Round) conclude() Progress {
 		return r.limit(max(ShortestStep, env.Clock.Mono().Sub(r.start.Mono)/4))
 	case v == Refused && t.pending() > 0 && t.granted+t.denied < Majority(t.nodes) && r.isSplitTry():
 		// Fewer than a majority can refuse a try, but they cannot tell a new holder from a split vote.
+	case v == Refused && t.pending() > 0 && r.awaitsHolder():
+		// The denials so far may all be for abandoned attempts.
 	case v == Won && r.kind == unlocking && env.Polls && r.begun && t.pending() > 0:
 		// The Unlock of a polling pool waits for all nodes, as other libraries do, but at most twice as long as for its quorum. Otherwise a
 		// caller that locks again at once would leave the key free on fewer nodes than theirs, and get most locks.

@@ -27,6 +27,7 @@ type Contest struct {
 	silent  int // nodes that failed, or have no vote
 	settled int // nodes with a key that no round gives back: an older lock, an offer to a waiter, another library's value
 	rivals  int // nodes with a token so recent that its round may still fail
+	old     int // settled nodes with an older token in one and the same key: that of a holder, or of an attempt that has timed out
 
 	largest int       // the most nodes that one owner has
 	first   contender // the rival that asks again before the others
@@ -45,7 +46,7 @@ func (c contender) precedes(other contender) bool {
 
 // newContest sorts the answers to a round. A token that was older than longestRound when it began has no round under way.
 func newContest(votes []Ballot, need int, began time.Time, longestRound time.Duration) Contest {
-	c, owned := Contest{need: need, began: began}, map[string]int{}
+	c, owned, oldKey := Contest{need: need, began: began}, map[string]int{}, 0
 	for _, b := range votes {
 		switch {
 		case !b.Cast && (!b.late || b.Kind == protocol.NotSent):
@@ -63,13 +64,18 @@ func newContest(votes []Ballot, need int, began time.Time, longestRound time.Dur
 			}
 			owned[name]++
 			c.largest = max(c.largest, owned[name])
-			if !isToken || owner.Revoked || began.Sub(owner.Since) > longestRound {
+			switch rival := (contender{owner.Since, denial.Owner}); {
+			case !isToken || owner.Revoked:
 				c.settled++
-				continue
-			}
-			c.rivals++
-			if rival := (contender{owner.Since, denial.Owner}); rival.precedes(c.first) {
-				c.first = rival
+			case began.Sub(owner.Since) > longestRound:
+				// A node names only the first key in the way, which may hide the holder of another.
+				if c.settled++; c.old == 0 || denial.Key == oldKey {
+					c.old, oldKey = c.old+1, denial.Key
+				}
+			default:
+				if c.rivals++; rival.precedes(c.first) {
+					c.first = rival
+				}
 			}
 		}
 	}
@@ -83,14 +89,16 @@ const (
 	VoteFinal    ContestOutcome = iota // the round's error stands
 	VoteLeaning                        // a rival has a majority, and a quorum if the pending nodes agree
 	VoteSplit                          // we could have a quorum once the rivals give their nodes back
-	VoteHopeless                       // only rivals deny, and too few nodes answer for any of them
+	VoteHopeless                       // nobody has the lock, and we cannot get it now: too few nodes answer, or abandoned keys are in the way
 )
 
 // Outcome returns what the contest says about asking again.
 func (c Contest) Outcome() ContestOutcome {
 	withinReach := c.ours + c.pending + c.rivals
-	hasMajority := c.largest >= Majority(withinReach+c.silent+c.settled)
+	hasMajority := c.largest >= c.majority()
 	switch {
+	case withinReach < c.need && c.lacksHolder(c.silent+c.pending):
+		return VoteHopeless
 	case c.rivals == 0 || c.largest >= c.need:
 		return VoteFinal
 	case withinReach < c.need && (c.settled > 0 || hasMajority):
@@ -102,6 +110,21 @@ func (c Contest) Outcome() ContestOutcome {
 	}
 	return VoteSplit
 }
+
+func (c Contest) majority() int {
+	return Majority(c.ours + c.pending + c.silent + c.settled + c.rivals)
+}
+
+// lacksHolder returns whether the old tokens in the way are those of failed attempts: no owner has a majority, even with so many further nodes.
+//
+// After a stall, each of several callers may have such a token on one node. If each took those of the others for a holder, nobody would do
+// the work, and nobody would report a failure.
+func (c Contest) lacksHolder(further int) bool {
+	return c.old > 0 && c.old == c.settled && c.largest+further < c.majority()
+}
+
+// HasNoWinner returns whether the round has failed although nobody has the lock.
+func (c Contest) HasNoWinner() bool { return c.Outcome() == VoteSplit || c.Outcome() == VoteHopeless }
 
 // IsLedBy returns whether the call with our token asks again first. The others can know that only of a token that some node showed them.
 func (c Contest) IsLedBy(ours string) bool {
@@ -130,6 +153,15 @@ func (r *Round) Contest() Contest {
 // isSplitTry returns whether the answers so far show a TryLock that shares the nodes with others.
 func (r *Round) isSplitTry() bool {
 	return r.kind == acquiring && r.Place == protocol.NoPlace && contestOfRound(r).Outcome() == VoteSplit
+}
+
+// awaitsHolder returns whether only the pending answers can tell an acquire whether the old tokens in its way include a holder's.
+func (r *Round) awaitsHolder() bool {
+	if r.kind != acquiring {
+		return false
+	}
+	c := contestOfRound(r)
+	return c.rivals == 0 && c.lacksHolder(c.silent) && !c.lacksHolder(c.silent+c.pending)
 }
 
 func contestOfRound(r *Round) Contest {

@@ -20,7 +20,8 @@ func contestOf(need int, nodes string) Contest {
 	owners := map[rune]string{
 		'A': tokenAt("A", 2000), 'B': tokenAt("B", 2000), 'C': tokenAt("C", 1999), 'D': tokenAt("D", 2001), // recent
 		'R': protocol.ReaderMark + tokenAt("R", 2000), 'S': protocol.ReaderMark + tokenAt("S", 2000),
-		'o': tokenAt("o", 999), '!': tokenAt("!", 2000), 'w': "1797564678123456@Jk3tN0p8RsY.waiter", 'x': "another library",
+		'o': tokenAt("o", 999), 'p': tokenAt("p", 999), 'q': tokenAt("q", 999), // old
+		'!': tokenAt("!", 2000), 'w': "1797564678123456@Jk3tN0p8RsY.waiter", 'x': "another library",
 	}
 	others := map[rune]Ballot{
 		'+': {Kind: protocol.Granted, Cast: true},
@@ -67,6 +68,11 @@ func TestTheOutcomeOfAContest(t *testing.T) {
 		"a node that was not asked may grant": {3, "+A0", VoteSplit},
 		"one rival so far":                    {3, "AA?", VoteLeaning},
 		"all are needed, and one is dead":     {3, "+A-", VoteHopeless},
+		"two abandoned attempts":              {2, "+op", VoteHopeless},
+		"abandoned attempts and a rival":      {3, "+opqA", VoteHopeless},
+		"a dead node may have an old lock":    {2, "op-", VoteFinal},
+		"a pending node may have it":          {2, "op?", VoteFinal},
+		"an abandoned attempt and a waiter":   {2, "+ow", VoteFinal},
 	} {
 		require.Equal(t, c.want, contestOf(c.need, c.nodes).Outcome(), name)
 	}

@@ -21,6 +21,7 @@
 //     its acquire has failed or its lock has ended.
 //  5. A release goes on the undo list if it fails, or if its token is in doubt. It is repeated until the server has run it after the
 //     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (Ledger).
+//  6. An acquire that is denied for a token on the undo list is sent again, behind the release of that token (sender.askAgain).
 //
 // The request is part of a round, which asks all nodes the same question (lease.Round). The round counts this node as silent, which is no
 // evidence against the lock, and succeeds if enough others agree. If too few answer, an acquire is rolled back: TryLock returns ErrNoQuorum,

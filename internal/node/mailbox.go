@@ -47,7 +47,7 @@ func (m *mailbox) submit(r *Request) (why error) {
 		return nil
 	}
 	if r.Op.Releases() {
-		m.undoLaterLocked(r)
+		m.undoLaterLocked(r, 0)
 	}
 	return why
 }
@@ -211,7 +211,7 @@ func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	defer m.mu.Unlock()
 	for i := range answers {
 		if a := &answers[i]; a.to.Op.Releases() && !m.undos.isFinal(a.to.Token, a.Kind) {
-			m.undoLaterLocked(a.to)
+			m.undoLaterLocked(a.to, undoRetry)
 		}
 	}
 	if reading.micros > 0 {
@@ -219,19 +219,42 @@ func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	}
 }
 
+// undoLater takes a release that the server has not answered. It is due as soon as there is a connection.
 func (m *mailbox) undoLater(r *Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.undoLaterLocked(r)
+	m.undoLaterLocked(r, 0)
 }
 
 // undoLaterLocked puts a release on the undo list, and reports the first entry. m.mu must be held.
-func (m *mailbox) undoLaterLocked(r *Request) {
+func (m *mailbox) undoLaterLocked(r *Request, retryIn time.Duration) {
 	first := m.undos.list.len() == 0
-	m.undos.add(r, m.clock.Mono())
+	m.undos.add(r, m.clock.Mono(), retryIn)
 	if first {
 		m.events.UndoPending(m.name, m.undos.list.len(), m.down)
 	}
+}
+
+// releaseOf returns the release of a token on the undo list; nil for any other value of a key.
+func (m *mailbox) releaseOf(token string) *Request {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if u := m.undos.list.tokens[token]; u != nil {
+		return u.request()
+	}
+	return nil
+}
+
+// appendUndoKeys appends the keys of the undo list, unless the node is down.
+func (m *mailbox) appendUndoKeys(keys []string) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.down == nil {
+		for _, u := range m.undos.list.tokens {
+			keys = append(keys, u.keys...)
+		}
+	}
+	return keys
 }
 
 func (m *mailbox) noteClock(r clockReading) {

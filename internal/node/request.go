@@ -15,6 +15,7 @@ type Request struct {
 	latest           int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
 	Resent           bool  // a first copy was cut off or refused
 	firstHadNoEffect bool  // that copy never left, or the server lacked the script
+	ownDenials       uint8 // see sender.askAgain
 }
 
 // LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was never sent. It is for Answered.
@@ -63,5 +64,6 @@ const (
 	reasonClock      = reason.Text("its clock differs from ours: no vote until that is settled")
 	reasonMoved      = reason.Text("it failed over, or was a replica for a moment: no vote until that is checked")
 	reasonOutdated   = reason.Text("its vote changed while the request was under way")
+	reasonOwnKey     = reason.Text("it still has the key of an earlier attempt of this process, which is being released")
 	reasonNoQueues   = reason.Text("PUBLISH or a command for its queues was refused")
 )

@@ -22,7 +22,7 @@ type sender struct {
 	ledger  *Ledger
 
 	inFlight    inFlight
-	resend      fifo[*Request] // cut off or refused: they leave before the queues
+	resend      fifo[*Request] // cut off, refused, or denied for our own key: they leave before the queues
 	pacer       pace.Pacer
 	yielder     yielder
 	encoder     encoder
@@ -102,15 +102,15 @@ func (s *sender) untilDue() time.Duration {
 	return min(s.requestsDue(st), s.upkeepDue(st)).Sub(s.clock.Mono())
 }
 
-// sendDue sends the next batch of requests and the next upkeep, if they are due.
+// sendDue sends the next upkeep and the next batch of requests, if they are due. The upkeep goes first, for it may free their keys.
 func (s *sender) sendDue() {
 	st, now := s.poll(), s.clock.Mono()
 	requests, upkeep := s.requestsDue(st), s.upkeepDue(st)
-	if requests <= now {
-		s.sendRequests()
-	}
 	if upkeep <= now {
 		s.sendUpkeep()
+	}
+	if requests <= now {
+		s.sendRequests()
 	}
 }
 
@@ -191,8 +191,7 @@ func (s *sender) sendUpkeep() {
 	s.serverClock.lastAsked = b.asked.Mono
 	b.undos = s.box.takeUndos(b.asked.Mono)
 	for _, u := range b.undos {
-		q := &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}
-		b.add(&Request{Question: q, Resent: true}) // so each has a call of its own
+		b.add(u.request())
 	}
 	s.link.window.Add(&b.Pipeline, s.link.conn.Time)
 	s.encoder.encode(s.link.window, b)

@@ -79,6 +79,9 @@ func (s *sender) deliver(b *batch, answers []answer, heard clock.Instant) {
 	s.box.settleAnswers(answers, reading)
 	for i := range answers {
 		a := &answers[i]
+		if a.Kind == protocol.Denied && s.askAgain(a) {
+			continue
+		}
 		a.NoQueues = a.NoQueues && s.verifier.refusesQueues()
 		a.to.Handler.Answered(s.verifier.verdict(a, e))
 	}
@@ -86,6 +89,32 @@ func (s *sender) deliver(b *batch, answers []answer, heard clock.Instant) {
 		s.serverClock.note(reading, s.clock.Mono())
 	}
 	s.served.Add(uint64(len(answers)))
+}
+
+// maxOwnDenials is how often one acquire is sent again. A key may have several readers of ours, and a request several keys.
+const maxOwnDenials = 3
+
+// askAgain takes a denial, and returns true if the request will be sent again.
+//
+// An acquire may be denied for a token that this pool has given up: the server has applied an earlier attempt late, or has missed its release.
+// No caller must take that for a holder. So the token is released, and the acquire follows right behind. If that does not help, as when the
+// server refuses the release, the denial becomes a failure.
+func (s *sender) askAgain(a *answer) bool {
+	if !a.to.Op.Acquires() || a.Owner == "" {
+		return false
+	}
+	release := s.box.releaseOf(a.Owner)
+	switch {
+	case release == nil:
+		return false
+	case a.to.ownDenials == maxOwnDenials:
+		a.Answer = protocol.Failed(reasonOwnKey)
+		return false
+	}
+	a.to.ownDenials++
+	s.resend.push(release)
+	s.resend.push(a.to)
+	return true
 }
 
 // settleUpkeep takes the replies to sendUpkeep, as far as they have come.

@@ -17,6 +17,9 @@ import (
 //
 // A token leaves the undo list once a release has run after that second, or when its keys have expired one TTL later. Releases that fail
 // or are refused go on the list, too.
+//
+// A token on the list is nobody's, but its keys refuse acquires as those of a holder do. So a release that the server has missed is due as
+// soon as it answers again, ahead of new requests. If an acquire meets such a token all the same, see sender.askAgain.
 
 const (
 	// maxUndoList bounds the undo list of a node: some 20 MB with names of usual length, after minutes of failed rounds.
@@ -40,6 +43,17 @@ type undoer struct {
 	done, dropped uint64 // entries that were settled, and that did not fit
 }
 
+// request returns the entry's release. It counts as resent, so that it has a script call of its own.
+func (u *undo) request() *Request {
+	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: nobody{}, Resent: true}
+}
+
+// nobody is the Handler of a request for which no caller waits.
+type nobody struct{}
+
+func (nobody) Sending(clock.Instant) bool { return true }
+func (nobody) Answered(protocol.Answer)   {}
+
 // undoTry is what became of one release of the undo list.
 type undoTry struct {
 	*undo
@@ -58,15 +72,15 @@ func (u *undoer) isFinal(token string, answer protocol.Kind) bool {
 	return answer == protocol.Granted && (!inDoubt || u.server.second() > latest)
 }
 
-// add puts a release on the list.
-func (u *undoer) add(r *Request, now clock.Mono) {
+// add puts a release on the list. It is tried within retryIn, even if its token is still in doubt: that most often frees the keys for good.
+func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	latest, lastWrite := u.list.inDoubt[r.Token], now
 	if latest > 0 {
 		lastWrite = now.Add(min(u.server.untilPast(latest, now), clock.Forever))
 	}
 	u.dropped += uint64(u.list.add(&undo{
 		keys: r.Keys, token: r.Token, next: r.Next.Deferred(), latest: latest,
-		due:    min(lastWrite, now.Add(undoRetry)), // an early try most often frees the keys for good
+		due:    min(lastWrite, now.Add(retryIn)),
 		expiry: r.keysEnd(lastWrite),
 	}))
 }

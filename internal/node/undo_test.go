@@ -46,7 +46,7 @@ func TestAnUndoIsRepeatedUntilItRanAfterItsLatestSecond(t *testing.T) {
 	} {
 		var u undoer
 		u.list.doubt("t", 100)
-		u.add(request(protocol.Release), 0)
+		u.add(request(protocol.Release), 0, undoRetry)
 		c.try.undo = u.take(asked, false)[0]
 		u.noteClock(clockReading{c.micros, asked})
 		u.settle([]undoTry{c.try}, c.micros/1e6, asked)

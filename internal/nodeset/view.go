@@ -70,6 +70,14 @@ func (s *Set) RoundTrip() time.Duration {
 	return took[s.need-1]
 }
 
+// Abandoned returns the keys in which the nodes that are up may have a token that this pool has given up. A key may come more than once.
+func (s *Set) Abandoned() (keys []string) {
+	for _, n := range s.All {
+		keys = n.AppendAbandoned(keys)
+	}
+	return keys
+}
+
 // MajorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
 func (s *Set) MajorityVotesIn() time.Duration {
 	waits := make([]time.Duration, len(s.All))

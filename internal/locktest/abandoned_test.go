@@ -1,0 +1,175 @@
+package locktest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/redlock/redlock/internal/token"
+	"github.com/stretchr/testify/require"
+)
+
+// An attempt that has timed out may still be applied. These tests are about what its keys mean to the calls that follow.
+
+// stall freezes the servers for d, from now on.
+func (ps Peers) stall(d time.Duration) {
+	ps.freeze()
+	time.AfterFunc(d, ps.thaw)
+}
+
+// tryCalls are the ways to ask for "a" without waiting for a holder.
+var tryCalls = map[string]func(*Pool) (*Lock, error){
+	"TryLock":      func(p *Pool) (*Lock, error) { return p.TryLock(bg, "a") },
+	"TryMultiLock": func(p *Pool) (*Lock, error) { return p.TryMultiLock(bg, []string{"a", "b"}) },
+	"WithMaxWait":  func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond)) },
+	"WithFair":     func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond), WithFair()) },
+	"WithOnce":     func(p *Pool) (*Lock, error) { return p.TryLock(bg, "a", WithOnce(time.Hour)) },
+}
+
+func TestAStallNeverMakesAFreeResourceLookHeld(t *testing.T) {
+	setups := map[string]struct {
+		nodes int
+		opts  []Option
+	}{
+		"one best-effort node":    {1, []Option{WithBestEffort()}},
+		"three best-effort nodes": {3, []Option{WithBestEffort()}},
+		"one guarded node":        {1, nil},
+		"three guarded nodes":     {3, nil},
+	}
+	for name, s := range setups {
+		for kind, try := range tryCalls {
+			for _, limit := range []time.Duration{50 * time.Millisecond, defaultNodeTimeout, time.Second} {
+				runOnPeers(t, fmt.Sprint(name, "/", kind, "/", limit), s.nodes, func(t *testing.T, ps Peers) {
+					p := warmPool(t, ps, append(s.opts, WithNodeTimeout(limit))...)
+					ps.stall(limit + 30*time.Millisecond)
+					_, err := try(p)
+					if errors.Is(err, ErrNoQuorum) {
+						time.Sleep(31 * time.Millisecond)
+						_, err = try(p)
+					}
+					require.NoError(t, err)
+				})
+			}
+		}
+	}
+}
+
+// abandon has an attempt time out, and lets its key appear only after the first release, as a request does that was delayed in the network.
+func abandon(t *testing.T, ps Peers, key string, try func() (*Lock, error)) {
+	t.Helper()
+	ps.lag(time.Second)
+	var owner string
+	time.AfterFunc(time.Millisecond, func() { owner = ps[0].Owner(key); ps.lag(0) })
+	_, err := try()
+	require.ErrorIs(t, err, ErrNoQuorum)
+	time.Sleep(defaultNodeTimeout)
+	synctest.Wait()
+	require.NotEmpty(t, owner)
+	require.Empty(t, ps[0].Owner(key))
+	ps.setFor(key, owner, defaultTTL)
+}
+
+func TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool(t *testing.T) {
+	calls := map[string]func(*Pool) (*Lock, error){"TryRLock": func(p *Pool) (*Lock, error) { return p.TryRLock(bg, "a") }}
+	for kind, try := range tryCalls {
+		calls[kind] = try
+	}
+	for kind, try := range calls {
+		for _, nodes := range []int{1, 3} {
+			runOnPeers(t, fmt.Sprint(kind, "/", nodes), nodes, func(t *testing.T, ps Peers) {
+				p := warmPool(t, ps)
+				abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
+				_, err := try(p)
+				require.NoError(t, err, "its own key is in the way")
+			})
+		}
+	}
+}
+
+func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {
+	for range 20 { // a search begins at a random permit
+		onPeers(t, 1, func(t *testing.T, ps Peers) {
+			const permits = 8
+			p := warmPool(t, ps)
+			abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
+			for i := 1; i < permits; i++ {
+				ps.set(fmt.Sprintf("lock:redlock:permit:%04d:a", i), peer.Value{S: "another's"})
+			}
+			l, err := p.TryLock(bg, "a", WithPermits(permits))
+			require.NoError(t, err, "the semaphore looks full")
+			require.Zero(t, l.Permit())
+		})
+	}
+}
+
+func TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
+		ps.fail("del", "NOPERM this user has no permissions to run the 'del' command")
+		_, err := p.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum, "it is taken for a holder")
+		require.ErrorContains(t, err, "earlier attempt of this process")
+		require.Less(t, ps[0].Count("acquire"), 10)
+	})
+}
+
+func TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p, other := warmPool(t, ps), warmPool(t, ps)
+		ps.lag(time.Millisecond) // so the late acquire runs before the new connection is ready
+		ps.stall(280 * time.Millisecond)
+		requireNoQuorum(t, p, "a")
+		time.Sleep(50 * time.Millisecond)
+		require.Zero(t, leftovers(ps), "the release is late")
+		mustTryLock(t, other, "a")
+	})
+}
+
+func TestTheDailyJobRunsOnceAfterAStall(t *testing.T) {
+	for stall := 280 * time.Millisecond; stall <= 400*time.Millisecond; stall += 20 * time.Millisecond {
+		runOnPeers(t, stall.String(), 1, func(t *testing.T, ps Peers) {
+			hosts := []*Pool{warmPool(t, ps, WithBestEffort()), warmPool(t, ps, WithBestEffort()), warmPool(t, ps, WithBestEffort())}
+			ps.stall(stall)
+			var runs atomic.Int32
+			var wg sync.WaitGroup
+			for _, p := range hosts {
+				wg.Go(func() {
+					_ = p.Do(bg, "report", func(context.Context) error { runs.Add(1); return nil }, WithOnce(20*time.Hour), WithMaxWait(0))
+				})
+			}
+			wg.Wait()
+			require.EqualValues(t, 1, runs.Load())
+		})
+	}
+}
+
+// Each of several hosts would otherwise take the abandoned keys of the others for a holder, and none would report a failure.
+func TestKeysOfWhichNobodyHasAMajorityAreNoHolder(t *testing.T) {
+	old := func() string { return token.New(time.Now().Add(-time.Second), "another") }
+	for kind, try := range tryCalls {
+		runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			ps[:1].setFor("lock:a", old(), defaultTTL)
+			ps[1:2].setFor("lock:a", old(), defaultTTL)
+			ps[2:].lag(20 * time.Millisecond)
+			_, err := try(p)
+			require.ErrorIs(t, err, ErrNoQuorum, "nobody has the lock")
+
+			ps[2:].setFor("lock:a", ps[0].Owner("lock:a"), defaultTTL)
+			_, err = try(p)
+			require.ErrorIs(t, err, ErrHeld, "its last node has answered late")
+
+			ps[2:].refuse()
+			_, err = try(p)
+			require.ErrorIs(t, err, ErrHeld, "its last node may be the dead one")
+		})
+	}
+}
