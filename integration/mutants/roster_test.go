@@ -55,8 +55,8 @@ var rosterMutants = []mutant{
 		check{locktest, "TestARestartBesideADeadNodeHealsAndLeavesThatItsSeat", "the restart does not heal"}},
 	{"roster: a contender has the fallback", one(rosterSteps, "return answer+1 == len(t.nodes)", "return answer+1 >= t.majority"),
 		check{locktest, "TestAnEvictedServerNeedsAllWitnessesToReturn", "behind the back of a witness"}},
-	{"roster: a new address has the fallback", one(rosterSteps, "r.Entry = Newcomer", ""),
-		check{locktest, "TestANewAddressGetsNoVoteBehindTheBackOfAWitness", "taken for a restart"}},
+	{"roster: a contender claims a seat that it cannot get", one(rosterSteps, "if futile || ", "if false && futile || "),
+		check{locktest, "TestAnOldListThatGetsNoQuorumEvictsNobody", "has taken the seat"}},
 	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
 		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
 	{"roster: a pool forgets with its servers", one(rosterTable, "if t.isRefounded() {", "if true {"),
@@ -75,6 +75,5 @@ var rosterMutants = []mutant{
 
 var simulatedRosterMutants = []mutant{
 	simulated("roster: there is none", "replaced-under-partition", "two owners"),
-	simulated("roster: a new address has the fallback", "deployed-into-partition", "two owners"),
 	simulated("roster: the wait leaves the term out", "init-alone", simEarlyVote),
 }

@@ -354,16 +354,61 @@ func TestAWitnessThatRefusesWritesKeepsNoServerOut(t *testing.T) {
 	})
 }
 
-// The node that the new list's client cannot reach may serve the old list, together with the old server.
-func TestANewAddressGetsNoVoteBehindTheBackOfAWitness(t *testing.T) {
+// The roster has names from both: those of the client that founded it, and those of the one that healed the first restart.
+func TestARestartHealsBesideADeadNodeWhateverNamesTheRosterHas(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		require.NoError(t, warmPool(t, ps).Close())
-		ps[1].Refuse()
-		p := testPool(t, replaced(t, ps))
+		ps[0].Reboot(false)
+		z := newZone(ps)
+		first := z.pool(t)
+		warm(t, first)
+		time.Sleep(wait + time.Second)
+		require.True(t, allVote(first))
+		require.NoError(t, first.Close())
+
+		ps[2].Refuse()
+		ps[1].Reboot(false)
+		_, err := lockWithin(z.pool(t), wait+time.Second)
+		require.NoError(t, err, "the restart does not heal")
+	})
+}
+
+// The manual promises this for a node that dies while another is being replaced.
+func TestAnEmptyServerAtADeadNodesAddressEndsAStalledReplacement(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, old Peers) {
+		ps := replaced(t, old)
+		for _, list := range []Peers{old, ps, old} {
+			require.NoError(t, oneShot(testPool(t, list)))
+			time.Sleep(2 * failover)
+		}
+		ps[0].Refuse()
+		p := testPool(t, ps)
 		_, err := lockWithin(p, 2*wait)
-		require.ErrorContains(t, err, "have to record its seat", "a new address is taken for a restart")
-		ps[1].Accept()
-		requireWholeWait(t, busy(t, p))
+		require.ErrorContains(t, err, "two servers contend")
+		ps[0].Reboot(false)
+		_, err = lockWithin(p, 2*wait)
+		require.NoError(t, err)
+	})
+}
+
+func TestAnOldListThatGetsNoQuorumEvictsNobody(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, old Peers) {
+		require.NoError(t, warmPool(t, old).Close())
+		ps := replaced(t, old)
+		p := busy(t, testPool(t, ps))
+		requireWholeWait(t, p)
+		ps[0].Refuse()
+
+		job := testPool(t, old)
+		_, err := lockWithin(job, wait)
+		require.ErrorContains(t, err, "two servers contend")
+		require.NoError(t, job.Close())
+		old[2].Refuse()
+		for _, p := range []*Pool{p, testPool(t, ps)} {
+			l, err := p.TryLock(bg, "a")
+			require.NoError(t, err, "the old server has taken the seat")
+			require.NoError(t, l.Unlock(bg))
+		}
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 //     shows: other servers that count and have the record. The wait's stamp is bound to the record.
 //  3. After the wait, a majority that counts is read. If the claim still stands, it becomes held, and the server gets their records.
 //  4. If too few others count, all that answer must be witnesses, and be a majority with the claimant: the fallback. A contender, which
-//     the other list has evicted, needs every node to answer. So does a new address: it is not among the timeouts of a run.
+//     the other list has evicted, needs every node to answer. We assume that they do for a new address: it is not among the timeouts of a run.
 //  5. A server whose marker waits bridges a lock; an evicted one and a contender do not. The holder forgets no eviction.
 //  6. A voting server takes a seat that a majority shows as vacant without a wait, in the lowest generation, and counts meanwhile.
 //

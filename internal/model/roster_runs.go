@@ -112,7 +112,7 @@ func rosterLimitRuns() []run {
 		return m.run("limit-"+name, rosterLimit, "a known limit: "+says)
 	}
 	return []run{
-		limit("fallback", "names do not tell two lists apart, and a fallback goes on without a node that is alive",
+		limit("fallback", "a replacement is begun during a partition, and its fallback goes on without a node that is alive",
 			rosterModel{clients: two, claims: 1, timeouts: set("D")}),
 		limit("bridging-witness", "a witness restarts empty during the wait, and bridges beside the evicted server",
 			rosterModel{clients: two, claims: 1, restarts: 1, restarting: set("A")}),

@@ -9,8 +9,9 @@
 //  3. A pool reads a node's roster less than a term before each request, and the wait covers that term. When it learns of an eviction,
 //     the server's answers count only up to a term after a majority last showed none.
 //  4. A pool copies the latest records to every node, at the latest together with that node's vote.
-//  5. If too few others vote, the witnesses are all that answer. Otherwise a restart beside a dead node would never heal. A change of
-//     the address, in either direction, is no restart: for that, all nodes have to answer then.
+//  5. If too few others vote, the witnesses are all that answer. Otherwise a restart beside a dead node would never heal. A new
+//     address looks the same, so we assume that no replacement is begun during a partition. But a server that another address has
+//     evicted has not restarted: all nodes have to answer for it then, and it makes no claim until they do.
 //  6. A server that votes takes a vacant seat without a wait, so a keyspace gets its first roster without a pause. That record has the
 //     lowest generation: if it spreads late, it evicts nobody who has waited.
 //
@@ -54,7 +55,7 @@ type Entry uint8
 const (
 	Founder   Entry = iota + 1 // the seat was vacant
 	Successor                  // it has waited for the locks of an earlier run, known or not
-	Newcomer                   // the same, at another address
+	_                          // the same; the fourth release stores this for a new address
 	Contender                  // the same, after another address has evicted it: clients have different lists
 )
 

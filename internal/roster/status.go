@@ -99,10 +99,3 @@ func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
 func (t *Table) hasOurName(r Record) bool {
 	return slices.ContainsFunc(t.nodes, func(n node) bool { return n.name == r.Name })
 }
-
-// isNewAddress returns whether a node's claim replaces an address. Only a pool can tell that names the nodes as the roster does.
-func (t *Table) isNewAddress(n *node) bool {
-	last := t.view[n.status.Seat]
-	sameServer := last.Run == n.Run || last.Run == n.former || last.Run == n.stored.Own.Run
-	return !last.isVacant() && !sameServer && !t.hasOurName(last) && slices.ContainsFunc(t.view, t.hasOurName)
-}

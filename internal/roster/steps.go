@@ -34,13 +34,16 @@ func (t *Table) Next(i int, present []Presence, now time.Time) Write {
 	}
 	next := Roster{slices.Clone(t.view), n.stored.Own}
 	if s := n.status; s.Stage == Founding || s.Stage == Unseated {
-		if s.guessed && !allHeard || t.yieldsLocked(s, now) {
+		claim := t.claimLocked(n, now)
+
+		// A claim evicts the seat's server at once. If its wait cannot begin, it would only cost the other list its quorum.
+		futile := claim.Entry == Contender && vote < t.majority && answer < len(t.nodes)
+		if futile || s.guessed && !allHeard || t.yieldsLocked(s, now) {
 			if n.damage != nil || n.stranger {
 				return Write{} // its claim depends on that
 			}
 		} else {
-			next.Seats[s.Seat] = t.claimLocked(n, now)
-			next.Own = Claim{Record: next.Seats[s.Seat], Seat: s.Seat}
+			next.Seats[s.Seat], next.Own = claim, Claim{Record: claim, Seat: s.Seat}
 		}
 	}
 	return n.write(next)
@@ -76,8 +79,6 @@ func (t *Table) claimLocked(n *node, now time.Time) Record {
 		r.Generation, r.Entry = 1, Founder
 	case n.status.Contends && t.view[n.status.Seat].Name != n.name: // or else the name has strayed, as in a fail-back
 		r.Entry = Contender
-	case t.isNewAddress(n):
-		r.Entry = Newcomer
 	}
 	return r
 }
@@ -159,7 +160,7 @@ func (t *Table) isWitnessedLocked(i int, present []Presence, since clock.Mono) b
 		return true
 	case lack > 0, slices.Contains(present, Unheard):
 		return false
-	case s.Contends, s.Record.Entry == Newcomer && s.Record.Name == t.nodes[i].name:
+	case s.Contends:
 		// This is no restart, and the other list's clients may still reach the nodes that we do not.
 		return answer+1 == len(t.nodes)
 	}
