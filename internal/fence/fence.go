@@ -49,7 +49,7 @@ func Text(f uint64) string {
 	return string(b[:])
 }
 
-// TooFar says whether a fence is so far ahead of a clock that only a damaged counter can have given it.
+// TooFar says whether a fence is so far ahead of a clock that only a damaged counter, or a clock that was years ahead, can have given it.
 func TooFar(f, micros uint64) bool { return f > Max || f > micros+maxAhead*1000 }
 
 // StripesOf lists the counter of each resource. The list is read-only.
@@ -95,6 +95,9 @@ func (p *Proposer) Next(mono clock.Mono) uint64 {
 	for {
 		top := p.top.Load()
 		f := max(now, top+1)
+		if TooFar(top, now) { // the clocks were years ahead. Proposing more would damage each counter again that an operator has deleted
+			f = now
+		}
 		if f > Max {
 			return 0
 		}

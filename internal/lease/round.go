@@ -64,7 +64,10 @@ func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	}
 	if r.Op.MayCreate() {
 		r.Stripes = fence.StripesOf(l.Stored(env.Keys))
-		if l.fence > 0 { // an acquire proposes one when it leaves
+		switch {
+		case l.phase == held && env.Fences.TooFar(l.fence, env.Clock.Mono()): // it would damage a counter again that an operator has deleted
+			r.Fence = fence.Text(0)
+		case l.fence > 0: // an acquire proposes one when it leaves
 			r.Fence = fence.Text(l.fence)
 		}
 	}

@@ -71,7 +71,8 @@ func (o *Options) MaxClockAge() time.Duration {
 
 // Damaged returns the error for a fence counter of node i that is no number, or years ahead.
 func (o *Options) Damaged(i int) error {
-	return reason.Format("a fence counter there is damaged: DEL %s on that node alone; after its wait it votes again, with the others' counters", o.KeysOf(i).State())
+	return reason.Format("a fence counter there is damaged, or years ahead of its clock: check the clock, and then DEL %s on that node alone. "+
+		"If a fenced store has seen such tokens, reset them there too", o.KeysOf(i).State())
 }
 
 // Pool is told what the voters find out. Report must not call them back.
