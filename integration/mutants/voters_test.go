@@ -6,6 +6,7 @@ const (
 	gate         = "internal/voters/gate.go"
 	serving      = "internal/voters/serverinfo/server.go"
 	clocks       = "internal/voters/clockcheck/inquiry.go"
+	tracker      = "internal/voters/clockcheck/tracker.go"
 	arbiter      = "internal/voters/clockcheck/arbiter.go"
 	founding     = "internal/voters/founding.go"
 	masterChecks = "internal/voters/voter_failover.go"
@@ -98,6 +99,18 @@ var voterMutants = []mutant{
 	{"clock steps of distant nodes are ignored",
 		one("internal/voters/clockcheck/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
 		check{locktest, "TestAStepCostsItsNodeTheVoteAtEveryDistance", "the step is noticed"}},
+	{"a small step back costs the vote", one(tracker, "back.excess > maxStepBack", "back.excess > 0"),
+		check{locktest, "TestAClockThatIsSetBackALittleCostsNothing", "the step costs a vote"}},
+	{"a step back of any size is forgiven", one(tracker, " || back.excess > maxStepBack", ""),
+		check{locktest, "TestALargeOrRepeatedStepBackCostsTheVote/more than 2 s", "it is forgiven"}},
+	{"each step back is forgiven", one(tracker, " || s.Heard.Mono < t.strictUntil", ""),
+		check{locktest, "TestALargeOrRepeatedStepBackCostsTheVote/twice in a wait", "it is forgiven"}},
+	{"a step back leaves the wait for the marker running", one("internal/voters/waits.go", "forMarker: marked == hasNonce,", "forMarker: false,"),
+		check{locktest, "TestAStepBackBeginsARunningWaitAnew/for the marker", "it votes before its wait is over"}},
+	{"a step back leaves the wait for the seat running", one("internal/voters/waits.go", "forSeat: seated == roster.Claiming}", "forSeat: false}"),
+		check{locktest, "TestAStepBackBeginsARunningWaitAnew/for the seat", "it votes before its wait is over"}},
+	{"a wait that begins anew has the credit of its stamp", one("internal/voters/waits.go", "s.credit, s.phase = 0, stampDone", "s.phase = stampUnread"),
+		check{locktest, "TestAStepBackBeginsARunningWaitAnew", "it votes before its wait is over"}},
 	{"our own pause is underestimated",
 		one(clocks, "min(most, a.jump.most)", "least"),
 		check{locktest, "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},

@@ -22,7 +22,7 @@ func TestASteppedServerHasNoVoteForAGuard(t *testing.T) {
 		"an hour ahead":  func(p *peer.Faulty) { p.Step(time.Hour) },
 		"an hour behind": func(p *peer.Faulty) { p.Step(-time.Hour) },
 		"20 ms ahead":    func(p *peer.Faulty) { p.Step(20 * time.Millisecond) },
-		"20 ms behind":   func(p *peer.Faulty) { p.Step(-20 * time.Millisecond) },
+		"3 s behind":     func(p *peer.Faulty) { p.Step(-3 * time.Second) },
 		"8 % fast":       func(p *peer.Faulty) { p.Speed(0.08); time.Sleep(2 * time.Second); p.Speed(0) },
 		"8 % slow":       func(p *peer.Faulty) { p.Speed(-0.08); time.Sleep(2 * time.Second); p.Speed(0) },
 		"1.5 % fast":     func(p *peer.Faulty) { p.Speed(0.015); time.Sleep(20 * time.Second); p.Speed(0) },

@@ -35,6 +35,7 @@
 //
 //   - Its marker is missing, of another run or of redlock/1 (rules.standingOf). It gets a nonce, which has to stay for a wait, or for the
 //     quarantine that is noted with it. Time that earlier processes have stamped counts (waits). Init spares new servers this wait.
+//     A small step back of its clock begins this wait, and that for its seat, anew in this pool (waits.measureAnew).
 //   - Its vote was revoked, which takes a new nonce: the other nodes have refuted its clock (package clockcheck), it has returned after
 //     another master replaced it (failback.go), or its slot was migrating (slot.go).
 //   - It has no seat in the roster (seat.seatedAt). Its claim waits for a wait after the other nodes have recorded it. That has no bound while
@@ -46,7 +47,8 @@
 //
 // A voting node's answers do not count in this pool:
 //
-//   - For a wait after its clock has jumped against ours, unless ours turns out to be wrong, or a new run begins (Voter.Compare).
+//   - For a wait after its clock has jumped against ours, unless ours turns out to be wrong, or a new run begins (Voter.Compare). One step
+//     back of up to 2 s in each wait is forgiven.
 //   - From the moment at which a reply shows a promotion or an eviction from its seat, or its replicas' or the other masters' confirmation
 //     runs out (Voter.Proven, Voter.Seat, Voter.StaleMaster). A new confirmation ends that, or the next inspection finds one of the above.
 //   - If the request left after the other nodes' confirmation of its seat had run out, and the server then turns out to be evicted or

@@ -104,11 +104,15 @@ func (v *Voter) DoubtMarker() {
 // Compare compares a reading of the node's clock with earlier ones. If it returns false, the votes that came with the reading do not count:
 // that clock or ours is wrong.
 func (v *Voter) Compare(s Sample) bool {
-	sound, jumped := v.tracker.Compare(s)
-	if jumped {
+	found := v.tracker.Compare(s)
+	switch found {
+	case clockcheck.Jumped:
 		v.wantedMarker = protocol.Unmatched
+	case clockcheck.SetBack:
+		v.waits.measureAnew(v.marker.standing(), v.Seat().Stage)
+		v.schedule.inspectSoon()
 	}
-	return sound
+	return found.Counts()
 }
 
 // ClockStats returns the last comparison. Any goroutine may call it.

@@ -64,6 +64,17 @@ func (w *waits) start(kind waitKind) { w.seen[kind] = w.rules.Clock.Mono() }
 // restart begins the wait for the marker anew, although the marker is the same. Call follow afterwards.
 func (w *waits) restart(now clock.Mono) { w.seen[forMarker], w.stamps[forMarker] = now, stampState{} }
 
+// measureAnew begins the waits that are running anew, for this pool alone: the clocks that have measured them, and their stamps, may be wrong.
+func (w *waits) measureAnew(marked standing, seated roster.Stage) {
+	for kind, running := range [waitKinds]bool{forMarker: marked == hasNonce, forSeat: seated == roster.Claiming} {
+		if s := &w.stamps[kind]; running {
+			w.start(waitKind(kind))
+			s.credit, s.phase = 0, stampDone
+			w.times.drop(w.node, waitKind(kind))
+		}
+	}
+}
+
 // follow says which nonce or claim is waited for. If it is another one, the credit of the last is gone.
 func (w *waits) follow(kind waitKind, what protocol.Watch) {
 	if s := &w.stamps[kind]; s.watch != what {

@@ -3,6 +3,7 @@
 // Each node has a Tracker, which compares every reading of its server's clock with earlier ones. If they differ by more than the drift and the
 // round trips explain, the pool's Arbiter excludes the node and opens an inquiry, in which the other Trackers say what their clocks did
 // meanwhile. If the wrong clock is the server's, the node stays excluded for a wait. If it is ours, it is corrected, and new locks pause.
+// One small step back in each wait needs no inquiry, because it ends no key early.
 //
 // The package sends nothing: its callers read the servers' clocks.
 package clockcheck

@@ -26,9 +26,12 @@ type baselines struct {
 // horizon is how far back the history goes.
 const horizon = time.Hour
 
+// isComparable returns whether there are readings of the present run.
+func (b *baselines) isComparable() bool { return b.last.Micros != 0 && b.tolerance == 0 }
+
 // compare takes a new reading, and returns whether it proves a new jump.
 func (b *baselines) compare(d clock.Drift, s Sample) (jumped bool) {
-	if b.last.Micros == 0 || b.tolerance > 0 {
+	if !b.isComparable() {
 		j := measure(d, ahead, b.last, s)
 		if jumped = b.last.Micros != 0 && j.excess > b.tolerance; jumped {
 			j.acrossRuns = true

@@ -17,7 +17,23 @@ type Tracker struct {
 	readings  baselines     // of that run's clock
 	corrected time.Duration // the corrections of our clock that the readings include
 	stats     atomic.Pointer[Stats]
+
+	strictUntil clock.Mono // until then no further step back is forgiven
 }
+
+// Finding is what a reading shows of a server's clock.
+type Finding uint8
+
+// The findings. The votes that came with a reading count unless it is Doubted or Jumped: then that clock or ours is wrong.
+const (
+	Sound   Finding = iota
+	SetBack         // by a step that is forgiven. But our clock may have gone ahead instead, so a wait that it is measuring has to begin anew
+	Doubted         // because of an earlier reading
+	Jumped          // this very reading proves a jump
+)
+
+// Counts returns whether the votes that came with the reading count.
+func (f Finding) Counts() bool { return f < Doubted }
 
 // NewTracker returns the Tracker of one of an Arbiter's nodes.
 func NewTracker(a *Arbiter, node int) *Tracker { return &Tracker{arbiter: a, node: node} }
@@ -27,22 +43,24 @@ func (t *Tracker) NewRun(run protocol.Run) {
 	t.run, t.readings = run, t.readings.forNewRun(t.arbiter.cfg.RunTolerance)
 }
 
-// Compare compares a reading with earlier ones. Unless it is sound, the votes that came with it do not count: that clock or ours is wrong.
-// jumped says that this very reading has shown a jump.
-func (t *Tracker) Compare(s Sample) (sound, jumped bool) {
+// Compare compares a reading with earlier ones.
+func (t *Tracker) Compare(s Sample) Finding {
 	a, cfg, b := t.arbiter, &t.arbiter.cfg, &t.readings
 	if cfg.Guard == 0 || s.Micros == 0 {
-		return true, false
+		return Sound
 	}
 
 	// 1. Catch up with what has happened since the last reading.
-	if corrected := cfg.Clock.Corrected(); corrected != t.corrected {
-		b.shift(corrected - t.corrected)
-		t.corrected = corrected
-		return !a.wasInFlight(s), false // our clock was put forward, perhaps during this reading; the next one shows what this one would have
+	putForward := cfg.Clock.Corrected() - t.corrected
+	if putForward != 0 {
+		b.shift(putForward)
+		t.corrected += putForward
 	}
 	if a.wasInFlight(s) {
-		return false, false
+		return Doubted
+	}
+	if putForward != 0 {
+		return Sound // that may have happened during this reading; the next one shows what this one would have
 	}
 	if a.takeSettled(t.node) {
 		a.hearLate(t.run, b, s)
@@ -53,7 +71,8 @@ func (t *Tracker) Compare(s Sample) (sound, jumped bool) {
 	}
 
 	// 2. Compare.
-	jumped = b.compare(cfg.Drift, s)
+	setBack := t.forgiveStepBack(s)
+	jumped := b.compare(cfg.Drift, s)
 	if b.keep(s, cfg.MaxAge/4) && !jumped {
 		t.updateStats(s)
 	}
@@ -70,7 +89,35 @@ func (t *Tracker) Compare(s Sample) (sound, jumped bool) {
 		}
 		a.hear(q, t.node, said)
 	}
-	return !b.unsettled.proven(), jumped
+	switch {
+	case jumped:
+		return Jumped
+	case b.unsettled.proven():
+		return Doubted
+	case setBack:
+		return SetBack
+	}
+	return Sound
+}
+
+// maxStepBack is the largest step back that is forgiven. It covers a leap second, and the usual corrections of a VM's clock.
+const maxStepBack = 2 * time.Second
+
+// forgiveStepBack begins a new series with a reading that shows a small step back, and returns whether it has done so.
+//
+// Such a step is common, and harmless: keys last a little longer. But a clock that runs slow shows as one small step after another, and so
+// does ours if it runs fast. So only one step in each wait is forgiven.
+func (t *Tracker) forgiveStepBack(s Sample) bool {
+	cfg, b := &t.arbiter.cfg, &t.readings
+	if !b.isComparable() || b.unsettled.proven() || s.Heard.Mono < t.strictUntil {
+		return false
+	}
+	if back := measure(cfg.Drift, behind, b.lower, s); !back.proven() || back.excess > maxStepBack {
+		return false
+	}
+	t.strictUntil, b.last = s.Heard.Mono.Add(cfg.Wait), s
+	b.restart()
+	return true
 }
 
 // WantsReading returns whether the clock must be read now, for an inquiry or after one.
