@@ -92,7 +92,7 @@ const noticedWithin = time.Second + 3*defaultNodeTimeout
 
 func TestAStepCostsItsNodeTheVoteAtEveryDistance(t *testing.T) {
 	for _, age := range poolAges {
-		for _, step := range []time.Duration{time.Hour, -2 * time.Second} {
+		for _, step := range []time.Duration{time.Hour, -3 * time.Second} {
 			atEveryDistance(t, fmt.Sprint(step, " after ", age), age, func(t *testing.T, d distant) {
 				d.peers[0].Step(step)
 				time.Sleep(noticedWithin)

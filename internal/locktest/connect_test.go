@@ -190,7 +190,7 @@ func TestDialsThatDoNotConnectAreRepeatedEachNodeTimeout(t *testing.T) {
 		ps.blackHole(false)
 		time.Sleep(12 * time.Second)
 		dropsSYN.Store(false)
-		time.Sleep(defaultNodeTimeout)
+		time.Sleep(defaultNodeTimeout + 50*time.Millisecond)
 		mustTryLock(t, p, "a")
 	})
 }

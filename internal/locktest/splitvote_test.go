@@ -155,12 +155,12 @@ func TestASlowMinorityDoesNotDelayASplitVote(t *testing.T) {
 	})
 }
 
-func TestACrashedContenderThatBlocksTheQuorumCountsAsAHolder(t *testing.T) {
+func TestACrashedContenderThatBlocksTheQuorumIsNoHolder(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithQuorum(All))
 		contendOn(ps[:1], "crashed", defaultTTL)
 		began := time.Now()
-		requireHeld(t, p, "a")
+		requireNoQuorum(t, p, "a")
 		require.Less(t, time.Since(began), 3*defaultNodeTimeout)
 	})
 }

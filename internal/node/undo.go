@@ -45,14 +45,14 @@ type undoer struct {
 
 // request returns the entry's release. It counts as resent, so that it has a script call of its own.
 func (u *undo) request() *Request {
-	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: nobody{}, Resent: true}
+	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: unawaited{}, Resent: true}
 }
 
-// nobody is the Handler of a request for which no caller waits.
-type nobody struct{}
+// unawaited is the Handler of a request for which no caller waits.
+type unawaited struct{}
 
-func (nobody) Sending(clock.Instant) bool { return true }
-func (nobody) Answered(protocol.Answer)   {}
+func (unawaited) Sending(clock.Instant) bool { return true }
+func (unawaited) Answered(protocol.Answer)   {}
 
 // undoTry is what became of one release of the undo list.
 type undoTry struct {
