@@ -68,7 +68,7 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 			return lock, err
 		}
 		nodes := pool.Stats().Nodes
-		if !looked && slices.ContainsFunc(nodes, func(n redlock.NodeStats) bool { return n.VotesIn > 0 }) {
+		if !looked && mayFindHold(nodes) {
 			held := findHold(ctx, pool, keys[0], max(1, r.permits), len(nodes)/2+1)
 			if errors.Is(held, redlock.ErrHeld) {
 				return nil, held
@@ -79,6 +79,18 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 			return nil, err
 		}
 	}
+}
+
+// mayFindHold returns whether a node waits, and findHold could not take the keys of our own failed attempts for a hold.
+func mayFindHold(nodes []redlock.NodeStats) bool {
+	waits, undoing := false, 0
+	for _, n := range nodes {
+		waits = waits || n.VotesIn > 0
+		if n.UndoPending > 0 {
+			undoing++
+		}
+	}
+	return waits && undoing <= len(nodes)/2
 }
 
 // findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not. Waiting nodes deny no acquire, but they may

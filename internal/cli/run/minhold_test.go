@@ -41,6 +41,26 @@ func TestAHostDoesNotOutwaitAHoldOnRestartedNodes(t *testing.T) {
 	}
 }
 
+// One node waits for its vote, so the host looks for a hold. The others stall, and then have the keys of its own attempt for a moment.
+func TestAHostDoesNotTakeItsAbandonedAttemptForAHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peers, r := fakepool.NewPeers(t, 3), &runner{flags: flags{minHold: time.Minute, guard: cli.DefaultGuard, failover: cli.DefaultFailover}}
+		pool := fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), new(fakepool.Clock), redlock.WithLogger(nil))
+		_, err := pool.TryLock(t.Context(), "another")
+		require.NoError(t, err)
+		peers[2].Reboot(false)
+		time.Sleep(2 * time.Second)
+		for _, p := range peers[:2] {
+			p.Freeze()
+			p.Do(func() { p.Fail["del"] = "ERR so that the look comes before the release" })
+			time.AfterFunc(330*time.Millisecond, p.Thaw)
+			time.AfterFunc(400*time.Millisecond, func() { p.Do(func() { clear(p.Fail) }) })
+		}
+		_, err = r.tryUntilDecided(t.Context(), pool, []string{"k"}, r.minHold)
+		require.NoError(t, err, "its own keys are taken for a hold")
+	})
+}
+
 func TestAHostNeverOutwaitsAHoldThatAnotherMayHaveGot(t *testing.T) {
 	type nodes = []redlock.NodeStats
 	votes, waits, down := redlock.NodeStats{Votes: true}, redlock.NodeStats{VotesIn: time.Second}, redlock.NodeStats{}
