@@ -52,9 +52,9 @@ func TestAHostDoesNotTakeItsAbandonedAttemptForAHold(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		for _, p := range peers[:2] {
 			p.Freeze()
-			p.Do(func() { p.Fail["del"] = "ERR so that the look comes before the release" })
+			p.Do(func() { p.Errs["del"] = "ERR so that the look comes before the release" })
 			time.AfterFunc(330*time.Millisecond, p.Thaw)
-			time.AfterFunc(400*time.Millisecond, func() { p.Do(func() { clear(p.Fail) }) })
+			time.AfterFunc(400*time.Millisecond, func() { p.Do(func() { clear(p.Errs) }) })
 		}
 		_, err = r.tryUntilDecided(t.Context(), pool, []string{"k"}, r.minHold)
 		require.NoError(t, err, "its own keys are taken for a hold")
