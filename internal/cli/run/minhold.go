@@ -20,6 +20,7 @@ const (
 	maxSilence  = 10 * time.Second       // how long nodes that do not answer are asked again
 	retryPause  = 250 * time.Millisecond // between two attempts
 	lookTimeout = 2 * time.Second        // for findHold
+	ageSlack    = time.Second            // by which the nodes' clocks may overstate the age of a lock
 )
 
 // patience is how much longer a host may ask for its lock while there is no quorum. Another host may have one and run the job, and this
@@ -58,7 +59,7 @@ func (p *patience) spend(d time.Duration, nodes []redlock.NodeStats) bool {
 
 // tryUntilDecided waits for the nodes, but never for a holder.
 func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys []string, hold time.Duration) (*redlock.Lock, error) {
-	left, looked := newPatience(hold, r.guard+r.failover), false
+	left, looked, first := newPatience(hold, r.guard+r.failover), false, time.Now()
 	for {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, max(left.exposed, time.Second))
@@ -68,8 +69,8 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 			return lock, err
 		}
 		nodes := pool.Stats().Nodes
-		if !looked && mayFindHold(nodes) {
-			held := findHold(ctx, pool, keys[0], max(1, r.permits), len(nodes)/2+1)
+		if !looked && slices.ContainsFunc(nodes, func(n redlock.NodeStats) bool { return n.VotesIn > 0 }) {
+			held := findHold(ctx, pool, keys[0], max(1, r.permits), len(nodes)/2+1, first)
 			if errors.Is(held, redlock.ErrHeld) {
 				return nil, held
 			}
@@ -81,33 +82,26 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 	}
 }
 
-// mayFindHold returns whether a node waits, and findHold could not take the keys of our own failed attempts for a hold.
-func mayFindHold(nodes []redlock.NodeStats) bool {
-	waits, undoing := false, 0
-	for _, n := range nodes {
-		waits = waits || n.VotesIn > 0
-		if n.UndoPending > 0 {
-			undoing++
-		}
-	}
-	return waits && undoing <= len(nodes)/2
-}
-
 // findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not. Waiting nodes deny no acquire, but they may
 // have the hold of a host that came before their restart, and the wait for their votes could outlast it.
-func findHold(ctx context.Context, pool *redlock.Pool, key string, permits, need int) error {
+//
+// Only keys from before our first attempt count. Later ones may be our own, if the nodes have stalled and applied an attempt late.
+func findHold(ctx context.Context, pool *redlock.Pool, key string, permits, need int, firstAttempt time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	h, err := pool.Inspect(survey.UpToPermits(ctx, permits), key)
 	if err != nil {
 		return err
 	}
+	holds := slices.DeleteFunc(h.Holders, func(who *redlock.Holder) bool {
+		return who.Nodes < need || !who.Since.IsZero() && who.Held <= time.Since(firstAttempt)+ageSlack
+	})
 	for i := range permits {
-		if !slices.ContainsFunc(h.Holders, func(who *redlock.Holder) bool { return who.Permit == i && who.Nodes >= need }) {
+		if !slices.ContainsFunc(holds, func(who *redlock.Holder) bool { return who.Permit == i }) {
 			return nil
 		}
 	}
-	return foundHold{h.Holders[0]}
+	return foundHold{holds[0]}
 }
 
 // foundHold is the ErrHeld of findHold.

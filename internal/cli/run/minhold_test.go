@@ -52,7 +52,7 @@ func TestAHostDoesNotTakeItsAbandonedAttemptForAHold(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		for _, p := range peers[:2] {
 			p.Freeze()
-			p.Do(func() { p.Errs["del"] = "ERR so that the look comes before the release" })
+			p.Do(func() { p.Lag, p.Errs["del"] = time.Millisecond, "ERR so that the look comes before the release" })
 			time.AfterFunc(330*time.Millisecond, p.Thaw)
 			time.AfterFunc(400*time.Millisecond, func() { p.Do(func() { clear(p.Errs) }) })
 		}
