@@ -20,7 +20,7 @@ func (g *group) leadTo(p *peer.Faulty) {
 	old.Cut()
 }
 
-// resync leaves a master with so many replicas, after so many more full resynchronisations.
+// resync leaves a master with so many replicas, after so many more have been denied a partial resynchronisation.
 func resync(p *peer.Faulty, replicas, full int) {
 	p.Do(func() {
 		p.Info = maps.Clone(p.Info)
@@ -103,7 +103,7 @@ func TestCheckSeesAMasterThatMayHaveReturned(t *testing.T) {
 		resync(gs[0].now(), 2, 2)
 		h, err := groupPool(t, gs).Check(bg)
 		require.NoError(t, err)
-		require.Contains(t, h.Nodes[0].Problem, "resynchronised in full")
+		require.Contains(t, h.Nodes[0].Problem, "denied a partial resync")
 	})
 }
 
@@ -123,6 +123,67 @@ func TestReplicasThatResyncWithinAMandateCostNoWait(t *testing.T) {
 		warm(t, groupPool(t, gs))
 		resync(gs[0].now(), 2, 2)
 		time.Sleep(failover / 3)
+		require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
+	})
+}
+
+func TestCopiesOfTheDataCostNoWait(t *testing.T) {
+	events := map[string]func(*peer.Faulty){
+		"a backup":                 func(m *peer.Faulty) { m.CopyData() },
+		"a replica is added":       func(m *peer.Faulty) { resync(m, 2, 0); m.CopyData(); m.CopyData() },
+		"a backup after RESETSTAT": func(m *peer.Faulty) { m.ResetStats(); m.CopyData() },
+		"the replica restarts slowly": func(m *peer.Faulty) {
+			resync(m, 0, 0)
+			time.Sleep(2 * failover)
+			resync(m, 1, 0)
+			m.CopyData()
+		},
+	}
+	for name, running := range map[string]bool{"beside a running pool": true, "between short-lived pools": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubbles(t, events, func(t *testing.T, _ string, event func(*peer.Faulty)) {
+				gs := newGroups(t, 1)
+				resync(gs[0].now(), 1, 2) // from before the first use
+				p := groupPool(t, gs)
+				if warm(t, p); !running {
+					require.NoError(t, p.Close())
+				}
+				event(gs[0].now())
+				require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
+				if running {
+					time.Sleep(time.Second)
+					require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
+				}
+			})
+		})
+	}
+}
+
+// storedResyncs returns the field by which earlier releases infer a fail-back.
+func storedResyncs(m *peer.Faulty) string {
+	_, fields := m.Snapshot()
+	return fields["resyncs"]
+}
+
+// A new client of an earlier release takes the vote away if that field lags behind sync_full.
+func TestAPoolKeepsTheCountOfEarlierReleasesCurrent(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		m := gs[0].now()
+		warm(t, groupPool(t, gs))
+		require.Equal(t, "0 run="+m.Run, storedResyncs(m))
+		m.CopyData()
+		time.Sleep(failover / 3)
+		require.Equal(t, "1 run="+m.Run, storedResyncs(m), "earlier releases would wait")
+	})
+}
+
+func TestResyncsThatAnEarlierReleaseHasAccountedForCostNoWait(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		m, p := gs[0].now(), groupPool(t, gs)
+		warm(t, p)
+		require.NoError(t, p.Close())
+		resync(m, 2, 2)
+		m.Do(func() { m.Fields["resyncs"] = "2 run=" + m.Run })
 		require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
 	})
 }

@@ -2,6 +2,7 @@ package voters
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -97,24 +98,20 @@ func (v *Voter) checkResyncs(c Conn) bool {
 		v.chooseMarker()
 	}
 
-	// Store a harmless count, so that replicas which restart in turn do not add up. A new marker brings the count with it.
-	if v.replicas.Resyncs() == "" || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
+	// Store harmless counts, so that replicas which restart in turn do not add up. A new marker brings the counts with it.
+	if v.replicas.Resyncs() == nil || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
 		return true
 	}
 	store := v.replicas.StoreResyncs()
 	return c.Exchange(store)
 }
 
-// withResyncs adds a count, if there is one, to the fields that are written with a marker.
-func withResyncs(fields map[string]string, count protocol.Resyncs) map[string]string {
-	if count == "" {
-		return fields
-	}
-	if fields == nil {
-		fields = map[string]string{}
-	}
-	fields[protocol.ResyncsField] = string(count)
-	return fields
+// withResyncs adds the counts, if there are any, to the fields that are written with a marker.
+func withResyncs(fields map[string]string, counts protocol.StoredResyncs) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, fields)
+	maps.Copy(all, counts)
+	return all
 }
 
 // mayFailOver returns whether a replica could replace the server, and the pool has to notice that.

@@ -11,13 +11,24 @@ import (
 type stream struct {
 	offset, acknowledged int64
 	written              time.Time // when offset last rose
-	fullSyncs            int
+	fullSyncs, denied    int       // sync_full and sync_partial_err
 }
 
-// Resync lets n replicas copy all of the master's data. If they had deserted it, they follow it again.
+// Resync lets n replicas ask to continue another master's stream. They are denied, and copy all of this one's data. If they had deserted it,
+// they follow it again.
 func (s *Server) Resync(n int) {
-	s.Do(func() { s.stream.fullSyncs, s.Deserted = s.stream.fullSyncs+n, false })
+	s.Do(func() {
+		s.stream.fullSyncs += n
+		s.stream.denied += n
+		s.Deserted = false
+	})
 }
+
+// CopyData serves a full copy to somebody who asks for nothing else: redis-cli --rdb, or a replica that starts without a snapshot.
+func (s *Server) CopyData() { s.Do(func() { s.stream.fullSyncs++ }) }
+
+// ResetStats does CONFIG RESETSTAT.
+func (s *Server) ResetStats() { s.Do(func() { s.stream.fullSyncs, s.stream.denied = 0, 0 }) }
 
 // replicate adds a write to the stream.
 func (s *Server) replicate() {
@@ -48,6 +59,7 @@ func (s *Server) describeReplicas(fields map[string]string) {
 	s.acknowledge(false)
 	fields["master_repl_offset"] = strconv.FormatInt(s.stream.offset, 10)
 	fields["sync_full"] = strconv.Itoa(s.stream.fullSyncs)
+	fields["sync_partial_err"] = strconv.Itoa(s.stream.denied)
 	for i := range s.connectedReplicas() {
 		fields["slave"+strconv.Itoa(i)] = fmt.Sprintf("ip=10.0.2.%d,port=6379,state=online,offset=%d,lag=0", i+1, s.stream.acknowledged)
 	}

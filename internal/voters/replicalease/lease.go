@@ -7,6 +7,7 @@ package replicalease
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +33,8 @@ const (
 )
 
 // Resynced is the fault of a master that may have had a successor, see Lease.TakeFailback.
-const Resynced = reason.Text("all its replicas have resynchronised in full, so one may have been the master meanwhile: it waits as " +
-	"after a failover. To avoid that, keep two replicas, restart one at a time, and run redlock ready after each")
+const Resynced = reason.Text("all its replicas were denied a partial resync, so one may have been the master meanwhile: it waits as after a " +
+	"failover. If they only restarted from old snapshots, keep two replicas, restart one at a time, and run redlock ready after each")
 
 // Config describes the node whose master holds a Lease.
 type Config struct {
@@ -61,8 +62,8 @@ type Lease struct {
 	witnessed  witness.Lease
 	replicas   serverinfo.Replicas // as last seen
 
-	failback bool             // see TakeFailback
-	resyncs  protocol.Resyncs // see Resyncs
+	failback bool                   // see TakeFailback
+	resyncs  protocol.StoredResyncs // see Resyncs
 
 	nextAt    clock.Mono // when the next heartbeat is due
 	overdue   bool       // the last heartbeat found little left of the lease, or nothing
@@ -95,20 +96,20 @@ func (l *Lease) HasLapsed() bool { return !l.overdue && l.Left() <= 0 }
 // Advice returns what an operator should change; nil if nothing.
 func (l *Lease) Advice() error { return l.noWait }
 
-// TakeFailback returns, once, that the master may have had a successor: its lease was interrupted, and all replicas have resynchronised in
-// full since the count that the server stores. Until the caller has taken that, it is the lease's Fault.
+// TakeFailback returns, once, that the master may have had a successor: its lease was interrupted, and all replicas were denied a partial
+// resynchronisation since the counts that the server stores. Until the caller has taken that, it is the lease's Fault.
 func (l *Lease) TakeFailback() (suspected bool) {
 	suspected, l.failback = l.failback, false
 	return suspected
 }
 
-// Resyncs returns the count of full resynchronisations that the server should store; "" if it has it, or the lease is over.
-func (l *Lease) Resyncs() protocol.Resyncs { return l.resyncs }
+// Resyncs returns the counts that the server should store; nil if it has them, or the lease is over.
+func (l *Lease) Resyncs() protocol.StoredResyncs { return l.resyncs }
 
-// StoreResyncs returns the command that stores Resyncs, which is empty afterwards.
+// StoreResyncs returns the command that stores Resyncs, which is nil afterwards.
 func (l *Lease) StoreResyncs() redis.Cmder {
-	store := redis.NewCmd(context.Background(), "hset", l.stateKey(), protocol.ResyncsField, string(l.resyncs))
-	l.resyncs = ""
+	store := l.resyncs.Write(l.stateKey())
+	l.resyncs = nil
 	return store
 }
 
@@ -164,7 +165,7 @@ func (l *Lease) Renew(c Conn) bool {
 	}
 
 	// 1. Write. If acquires wait for the result, WAIT asks the replicas to acknowledge at once. Only their offsets are evidence.
-	stored := redis.NewStringCmd(ctx, "hget", l.stateKey(), protocol.ResyncsField) // first, so that it is not newer than INFO
+	stored := protocol.ReadResyncs(l.stateKey()) // first, so that it is not newer than INFO
 	before, write := redis.NewStringCmd(ctx, "info"), l.write()
 	cmds, after, blocks := []redis.Cmder{stored, before, write}, before, time.Duration(0)
 	var wait *redis.Cmd
@@ -196,11 +197,11 @@ func (l *Lease) Renew(c Conn) bool {
 	l.heartbeats = slices.DeleteFunc(l.heartbeats, func(h serverinfo.Heartbeat) bool { return l.cfg.Term-clock.Elapsed(h.Began, began) <= left })
 
 	// 3. Look for a fail-back.
-	l.resyncs = ""
-	if then := protocol.Resyncs(stored.Val()); l.Left() > 0 {
-		l.failback = l.failback || !unbroken && then.Since(l.replicas.FullSyncs, s.Process) >= max(1, l.replicas.Present(l.cfg.Term))
-		if count := protocol.NewResyncs(l.replicas.FullSyncs, s.Process); count != then {
-			l.resyncs = count
+	l.resyncs = nil
+	if then := protocol.ParseResyncs(stored); l.Left() > 0 {
+		l.failback = l.failback || !unbroken && s.Resyncs.DeniedSince(then) >= max(1, l.replicas.Present(l.cfg.Term))
+		if now := s.Resyncs.Stored(); !maps.Equal(now, then) {
+			l.resyncs = now
 		}
 	}
 

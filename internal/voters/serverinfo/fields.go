@@ -13,9 +13,10 @@ type fields struct {
 	redisMode, serverMode, clusterEnabled string
 	maxMemory, evictionPolicy             string
 
-	replicas, goodReplicas, offset, fullSyncs string
-	hasGoodReplicas                           bool
-	replicaRows                               map[string]string // by name, such as "slave0"
+	replicas, goodReplicas, offset string
+	fullSyncs, deniedSyncs         string
+	hasGoodReplicas                bool
+	replicaRows                    map[string]string // by name, such as "slave0"
 
 	clients, connections, commands string // all that miniredis shows
 	hasOthers                      bool   // than those three
@@ -68,6 +69,8 @@ func (f *fields) set(name, value string) {
 		f.offset = value
 	case "sync_full":
 		f.fullSyncs = value
+	case "sync_partial_err":
+		f.deniedSyncs = value
 	default:
 		if strings.HasPrefix(name, "slave") && !strings.HasPrefix(name, "slave_") {
 			if f.replicaRows == nil {

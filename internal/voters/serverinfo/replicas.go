@@ -1,11 +1,13 @@
 package serverinfo
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Replicas is what a master's INFO says about its replicas.
@@ -16,7 +18,6 @@ type Replicas struct {
 	Offset    int64     // the end of the master's replication stream
 	Online    []Replica // those that have the data, and follow the stream
 	copying   int64     // those that are getting the data
-	FullSyncs int64     // how often a replica has begun to copy all data; 0 if INFO does not say
 	Garbled   bool      // a field that we need is missing or unreadable
 }
 
@@ -42,7 +43,6 @@ func parseReplicas(f *fields) Replicas {
 	if f.hasGoodReplicas {
 		r.Required, r.Good = true, parseCount(f.goodReplicas)
 	}
-	r.FullSyncs = max(0, parseCount(f.fullSyncs))
 	r.Garbled = r.Connected == Unreadable || r.Offset == Unreadable
 	for i := range min(r.Connected, maxReplicas) {
 		row := f.replicaRows["slave"+strconv.FormatInt(i, 10)]
@@ -59,6 +59,11 @@ func parseReplicas(f *fields) Replicas {
 		}
 	}
 	return r
+}
+
+// parseResyncs takes a count that INFO does not show for 0. But if it shows only the copies, each of them may follow a denial.
+func parseResyncs(f *fields, process string) protocol.Resyncs {
+	return protocol.Resyncs{Process: process, Full: max(0, parseCount(f.fullSyncs)), Denied: max(0, parseCount(cmp.Or(f.deniedSyncs, f.fullSyncs)))}
 }
 
 // advised returns the right min-replicas-to-write: all replicas but one, so that a promoted one can reach it, too.

@@ -22,6 +22,7 @@ type Server struct {
 	Fault      error  // why it must not vote
 	Replicated bool   // it has replicas, was one, should have some, or does not say
 	Replicas   Replicas
+	Resyncs    protocol.Resyncs
 	Sharded    bool // it is one of several masters of a cluster. INFO does not tell, so the caller sets it
 	major      int  // of its Redis version; 0 if INFO does not say
 }
@@ -37,7 +38,7 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	if process != "" {
 		s.Run, s.Process = protocol.NewRun(process, promoted), process+slot.Tag
 	}
-	s.Replicas, s.major = parseReplicas(&f), majorVersion(f.version)
+	s.Replicas, s.Resyncs, s.major = parseReplicas(&f), parseResyncs(&f, s.Process), majorVersion(f.version)
 	s.Replicated = s.Replicas.Connected != 0 || s.Replicas.Required || promoted != "" && promoted != NoPromotion
 	mode := cmp.Or(f.redisMode, f.serverMode) // the second is Valkey's
 

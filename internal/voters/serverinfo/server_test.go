@@ -119,6 +119,11 @@ func passed(r Replicas, offset int64) bool {
 	return len(r.Witnesses([]Heartbeat{{Offset: offset}})) >= r.Needed()
 }
 
+func TestEveryCopyCountsAsDeniedIfINFOHidesTheDenials(t *testing.T) {
+	require.Equal(t, protocol.Resyncs{Process: "a", Full: 3, Denied: 1}, ParseReplication("run_id:a\nsync_full:3\nsync_partial_err:1").Resyncs)
+	require.Equal(t, protocol.Resyncs{Process: "a", Full: 3, Denied: 3}, ParseReplication("run_id:a\nsync_full:3").Resyncs)
+}
+
 func TestOnlyTheFieldsOfMiniredisLookLikeIt(t *testing.T) {
 	const two = "# Clients\r\nconnected_clients:1\r\ntotal_connections_received:1\r\n"
 	for info, want := range map[string]bool{
