@@ -12,7 +12,7 @@ import (
 type report struct {
 	*directory
 	self      string
-	isWitness bool           // it is a master, and has no reason to abstain
+	isWitness bool           // it is a master with slots
 	owners    map[int]Master // of the locator's slots
 
 	asked   clock.Instant // read before the question left
@@ -45,7 +45,7 @@ func (l *Locator) ask(addr string, withAddrs bool) (report, error) {
 		return report{}, reason.Text("it knows no master with slots: create the cluster first")
 	}
 
-	r := newReport(view, nodes, l.slots)
+	r := newReport(view, l.slots)
 	if withAddrs {
 		r.directory = l.share(newDirectory(view, replies[1].Val(), addr), addr)
 	} else if r.directory = l.shared(view, addr); r.directory == nil {
@@ -54,10 +54,9 @@ func (l *Locator) ask(addr string, withAddrs bool) (report, error) {
 	return r, nil
 }
 
-// newReport returns a report without a directory. v was parsed from nodes.
-func newReport(v View, nodes string, slots []int) report {
-	abstains := v.anySilent && maySplit(nodes)
-	r := report{self: strings.Clone(v.Self), isWitness: v.isMaster() && !abstains, owners: map[int]Master{}}
+// newReport returns a report without a directory.
+func newReport(v View, slots []int) report {
+	r := report{self: strings.Clone(v.Self), isWitness: v.isMaster(), owners: map[int]Master{}}
 	for _, slot := range slots {
 		if m, ok := v.Owner(slot); ok {
 			r.owners[slot] = Master{ID: strings.Clone(m.ID), epoch: m.epoch}

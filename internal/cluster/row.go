@@ -9,12 +9,12 @@ import (
 //
 //	<id> 10.0.0.1:6379@16379 myself,master <master> <ping-sent> <pong-recv> <epoch> connected 0-5460 7000 [42->-<id>]
 type row struct {
-	id, idAndAddr, flags, master, pingSent, epoch, slots string
+	id, idAndAddr, flags, epoch, slots string
 }
 
 // rows yields the lines of a reply that have all fields.
 func rows(text string) iter.Seq[row] {
-	const id, addr, flags, master, pingSent, epoch, link = 0, 1, 2, 3, 4, 6, 7
+	const id, addr, flags, epoch, link = 0, 1, 2, 6, 7
 	return func(yield func(row) bool) {
 		for line := range strings.Lines(text) {
 			line = strings.TrimSpace(line)
@@ -22,7 +22,7 @@ func rows(text string) iter.Seq[row] {
 			for i := range f {
 				f[i], rest, _ = strings.Cut(rest, " ")
 			}
-			if f[link] != "" && !yield(row{f[id], line[:len(f[id])+1+len(f[addr])], f[flags], f[master], f[pingSent], f[epoch], rest}) {
+			if f[link] != "" && !yield(row{f[id], line[:len(f[id])+1+len(f[addr])], f[flags], f[epoch], rest}) {
 				return
 			}
 		}
@@ -40,7 +40,3 @@ func (r *row) has(flag string) bool {
 
 // ownsSlots relies on the order of a row: slots that are being imported come last, in brackets.
 func (r *row) ownsSlots() bool { return r.slots != "" && r.slots[0] != '[' && r.has("master") }
-
-// isSilent returns whether this server owes an answer to the one that was asked. An unanswered ping shows within half of
-// cluster-node-timeout, and so before the other side of a partition can hold an election. The failure flags may come after it.
-func (r *row) isSilent() bool { return r.pingSent != "0" && !r.has("myself") }

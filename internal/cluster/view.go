@@ -15,7 +15,6 @@ type View struct {
 	Masters   []Master // those that own slots
 	migrating []int    // slots that the server is giving away
 	digest    uint64   // of the servers' IDs and addresses, and of which are Masters
-	anySilent bool     // one of the Masters does not answer the server
 }
 
 // Master is a server that owns slots.
@@ -40,7 +39,7 @@ func ParseView(text string) (v View, err error) {
 		if r.ownsSlots() {
 			epoch, _ := strconv.ParseInt(r.epoch, 10, 64)
 			v.Masters = append(v.Masters, Master{r.id, epoch, r.slots})
-			v.anySilent, hash = v.anySilent || r.isSilent(), ^hash
+			hash = ^hash
 		}
 		v.digest += hash // each server has its own order of rows
 	}

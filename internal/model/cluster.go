@@ -16,7 +16,7 @@ import (
 //
 // It is assumed that both servers list the same witnesses, and that a witness gives up a claim only for one with a higher epoch. It may hear
 // a claim at any time or never, and neither server hears of the other. That covers elections, TAKEOVER, partitions and freezes.
-// cluster_split.go has the case in which witnesses are replaced too.
+// The witnesses stay the same because a replaced master is assumed to be stopped, or to hear of its successor, before another shard fails over.
 //
 // It is also assumed that the old master does not win the slot back by raising its epoch. That would take the epoch as part of the run,
 // which costs a vote whenever a master imports any slot. To void the marker when the server's time runs out does not help.
@@ -266,7 +266,7 @@ func clusterRuns() []run {
 		return clusterModel{masters: masters, guard: 3, failover: 1, restarts: true}
 	}
 	three := failover(3)
-	return append(splitRuns(),
+	return []run{
 		restarts(3).run("safe", clusterSound, "three masters; a promotion that each hears or not, restarts"),
 		restarts(2).run("safe/2", clusterSound, "the same with two masters"),
 		restarts(4).run("safe/4", clusterSound, "with four"),
@@ -285,5 +285,5 @@ func clusterRuns() []run {
 		three.run("limit/voids-on-lapse", clusterVoidsOnLapse, "the same, although clients void the marker when its time runs out"),
 		three.run("limit/forgets", clusterForgets, "a witness returns to the old master, or is replaced itself and goes on naming it"),
 		failover(1).run("limit/one-shard", clusterAlone, "the only shard has no witness, and no min-replicas-to-write"),
-	)
+	}
 }

@@ -25,7 +25,8 @@ import (
 //  3. A master begins its wait, and bridges locks, only once (n+1)/2 other masters have named it. Then the old one cannot have n/2.
 //  4. A further slot gets its vote only once some slot votes under our settings.
 //
-// Rule 3 relies on witnesses that stay. cluster/split.go has the cases in which they are replaced too.
+// Rule 3 relies on witnesses that stay. So we assume that a replaced master is stopped, or hears of its successor, before another shard
+// fails over. To guess at a breach from the servers that are silent in CLUSTER NODES would stop locks after ordinary crashes, which look the same.
 //
 // A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that voids the
 // marker, see failback.go. To make the epoch part of the run would be safe without one, but each resharding would cost all votes.
@@ -40,8 +41,6 @@ const (
 		"(restart guard + failover time) after it. When you reshard, leave the votes' slots in place, or move one at a time and run redlock ready in between")
 	reasonClusterDown = reason.Text("the cluster is down: a shard has no master, or this one is cut off from the others. " +
 		"No vote until that ends: bring the master back, or promote its replica")
-	reasonMayHaveSuccessor = reason.Text("its master hears nothing from one of its replicas, nor from present and former masters that may have " +
-		"promoted it. No vote until that ends: repair the cluster bus, or bring those servers back. Promote no replica while its master may run")
 	reasonFirstSlot = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
 
@@ -50,9 +49,6 @@ type shard struct {
 	id        string
 	masters   []string // by ID
 	migrating bool
-
-	// mayHaveSuccessor admits no further witnesses. It comes from the same reply as masters, so a new witness never meets an older verdict.
-	mayHaveSuccessor bool
 }
 
 // readSlot adds what the reply to CLUSTER NODES shows of a slot. refusal is why the marker could not be read, or nil.
@@ -65,7 +61,7 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 		got.fault = cmp.Or(got.fault, err)
 		return got
 	}
-	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number), mayHaveSuccessor: seen.MayHaveSuccessor(nodes.Val())}
+	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
 	if len(seen.Masters) > 1 {
 		got.server.Sharded, got.server.Replicas.Required = true, false
 	}
@@ -108,9 +104,6 @@ func slotError(err error) error {
 // witnesses returns when the other masters were asked that have named this one. Only those count that it knows as
 // masters: another may be a replaced one.
 func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
-	if s.mayHaveSuccessor {
-		return nil
-	}
 	for id, when := range at.Witnesses {
 		if at.ID == s.id && slices.Contains(s.masters, id) {
 			asked = append(asked, when)
@@ -136,9 +129,6 @@ func (r *rules) unwitnessed(s shard, have int, st standing) error {
 	}
 	if !r.needsWitnesses(s) || have >= need {
 		return nil
-	}
-	if s.mayHaveSuccessor {
-		return reasonMayHaveSuccessor
 	}
 	lacks := fmt.Sprintf("%d of the %d other masters must confirm within %v that its master owns the slot", need, len(s.masters)-1, r.Failover)
 	const repair = "bring back each dead master or promote its replica, and check that this client reaches all masters"
