@@ -1,6 +1,7 @@
 package mutants
 
 const (
+	resyncs  = "internal/protocol/marker_resyncs.go"
 	failback = "internal/voters/failback.go"
 	ownClock = "internal/voters/clockcheck/ownclock.go"
 
@@ -11,7 +12,8 @@ const (
 // The edits that the simulator must notice as well.
 var (
 	returnUnseen    = one(failback, "|| overlaps) &&", "|| overlaps) && false &&")
-	resyncsIgnored  = one(replicaLease, "|| !unbroken &&", "|| false && !unbroken &&")
+	resyncsIgnored  = one(replicaLease, "|| !brief &&", "|| false && !brief &&")
+	copiesAreDenied = one("internal/voters/serverinfo/replicas.go", "cmp.Or(f.deniedSyncs, f.fullSyncs)", "cmp.Or(f.fullSyncs, f.deniedSyncs)")
 	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(r.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(r.Guard.Microseconds()/2) {")
 	resumedVMWaits  = one(ownClock, "return f.brief", "return f.whole")
 	runsNotCompared = one("internal/voters/clockcheck/baselines.go", "j.excess > b.tolerance", "false")
@@ -20,15 +22,34 @@ var (
 // witnessMutants edit the rules for masters that return, and for pauses of our own clock.
 var witnessMutants = []mutant{
 	{"fail-back: a successor is forgotten", returnUnseen, secondOwner("TestAMasterThatReturnsWaitsIfThePoolSawItsSuccessorVote")},
-	{"fail-back: full resyncs are ignored", resyncsIgnored, secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
+	{"fail-back: denied resyncs are ignored", resyncsIgnored, secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
+	{"fail-back: a backup is a denied resync", copiesAreDenied, needlessWait("TestCopiesOfTheDataCostNoWait")},
+	{"fail-back: what an earlier release has accounted for counts again",
+		one(resyncs, "min(r.Full-full, r.Denied-denied)", "r.Denied - denied"),
+		needlessWait("TestResyncsThatAnEarlierReleaseHasAccountedForCostNoWait")},
+	{"fail-back: earlier releases are not told of a backup",
+		one(resyncs, "text(r.Full)", "text(r.Denied)"),
+		check{locktest, "TestAPoolKeepsTheCountOfEarlierReleasesCurrent", "earlier releases would wait"}},
+	{"fail-back: a reset of the statistics hides denials",
+		one(resyncs, "full, denied = 0, 0", "full = 0"),
+		check{"internal/protocol", "TestOnlyNewDenialsAreUnaccountedFor", "a reset, then as many denials"}},
 	{"fail-back: resyncs add up",
 		one(masterChecks, "return c.Exchange(store)", "return store != nil"),
 		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
 	{"fail-back: only a known master can return", one(failback, "overlaps := len(ss.nodes) == 1", "overlaps := false"),
 		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
-	{"fail-back: an unbroken mandate proves nothing",
-		one(replicaLease, "|| !unbroken &&", "|| (true || unbroken) &&"),
-		needlessWait("TestReplicasThatResyncWithinAMandateCostNoWait")},
+	{"fail-back: an unbroken lease proves nothing",
+		one(replicaLease, "brief := unbroken ||", "brief :="),
+		check{"internal/voters/replicalease", "TestAMasterCountsWhileItsReplicaAcknowledges", "resynchronised within the term"}},
+	{"fail-back: the lease of another pool proves nothing",
+		one(replicaLease, "away < l.cfg.Term", "false"),
+		needlessWait("TestOrdinaryEventsOfTheOnlyReplicaCostNoVote")},
+	{"fail-back: the lease of another pool never ends",
+		one(replicaLease, " && away < l.cfg.Term", ""),
+		secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
+	{"fail-back: a time from the future counts",
+		one(replicaLease, "0 <= away && ", ""),
+		check{locktest, "TestATimeFromTheFutureHidesNoFailBack", "a fail-back is missed"}},
 	{"fail-back: a server without a vote is a successor",
 		one(failback, "if tookOver {", "if tookOver || true {"),
 		needlessWait("TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait")},
@@ -63,7 +84,8 @@ func needlessWait(test string) check { return check{locktest, test, "a needless 
 
 var simulatedWitnessMutants = []mutant{
 	{"simulated: fail-back: a successor is forgotten", returnUnseen, simulatedOwner("fail-back-seen")},
-	{"simulated: fail-back: full resyncs are ignored", resyncsIgnored, simulatedOwner("fail-back-unseen")},
+	{"simulated: fail-back: denied resyncs are ignored", resyncsIgnored, simulatedOwner("fail-back-unseen")},
+	{"simulated: fail-back: a backup is a denied resync", copiesAreDenied, check{"integration/sim", simScenario + "backups", "a short-lived client"}},
 	{"simulated: counters leap by an hour", countersLeap, check{"integration/sim", simScenario + "slow-successor", "fence"}},
 	{"simulated: paused VM: it always costs the whole wait", resumedVMWaits, check{"integration/sim", simScenario + "resumed", "after a pause"}},
 	{"simulated: paused VM: restarts hide it", runsNotCompared, simulatedOwner("restart-in-pause")},

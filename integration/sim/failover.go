@@ -125,7 +125,7 @@ func (n *node) promote(r replica) (old *process) {
 	return old
 }
 
-// failBack gives the node back to an old master, in its old run and with its old data. All replicas copy these.
+// failBack gives the node back to an old master, in its old run and with its old data. All replicas are denied a partial resync.
 func (n *node) failBack(old *process) {
 	n.w.logf("  ! %s fails back", n.name)
 	was := old.server()

@@ -8,6 +8,7 @@ import (
 var witnessScenarios = []*scenario{
 	{"fail-back-seen", alone, oneServer, failBackSeen},
 	{"fail-back-unseen", alone, replicated, failBackUnseen},
+	{"backups", alone, replicated, backups},
 	{"slow-successor", alone, oneServer, slowSuccessor},
 	{"late-replicas", alone, replicated, lateReplicas},
 	{"resumed", amnesia, threeOrFive, resumed},
@@ -72,6 +73,17 @@ func (s *stage) failBackUnderLock(old *process) {
 		s.holder.machine.thaw()
 	})
 	s.holdWithin(2*s.plan.wait(), s.rival, exclusive(), func(*hold) {})
+}
+
+// backups copies the master's data as often as it has replicas, between two runs of a job. That is no fail-back.
+func backups(s *stage) {
+	s.mustRun()
+	for range 3 {
+		s.nodes[0].CopyData()
+		s.nodes[0].CopyData()
+		s.pass(s.plan.Failover, s.plan.wait())
+		s.mustRun()
+	}
 }
 
 // slowSuccessor fails over to a clock that is almost a guard behind, and then loses all data. No client remembers a fence.

@@ -99,7 +99,10 @@ func TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced(t *testing.T) {
 
 func TestCheckSeesAMasterThatMayHaveReturned(t *testing.T) {
 	onGroups(t, 1, func(t *testing.T, gs []*group) {
-		warm(t, groupPool(t, gs))
+		p := groupPool(t, gs)
+		warm(t, p)
+		require.NoError(t, p.Close())
+		time.Sleep(failover)
 		resync(gs[0].now(), 2, 2)
 		h, err := groupPool(t, gs).Check(bg)
 		require.NoError(t, err)
@@ -113,6 +116,7 @@ func TestReplicasThatResyncInTurnCostNoWait(t *testing.T) {
 			p := groupPool(t, gs)
 			require.NoError(t, unlocked(p.TryLock(bg, "a")), "a needless wait")
 			require.NoError(t, p.Close())
+			time.Sleep(failover)
 			resync(gs[0].now(), 2, 1)
 		}
 	})
@@ -124,6 +128,19 @@ func TestReplicasThatResyncWithinAMandateCostNoWait(t *testing.T) {
 		resync(gs[0].now(), 2, 2)
 		time.Sleep(failover / 3)
 		require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
+	})
+}
+
+func TestATimeFromTheFutureHidesNoFailBack(t *testing.T) {
+	onGroups(t, 1, func(t *testing.T, gs []*group) {
+		m, p := gs[0].now(), groupPool(t, gs)
+		warm(t, p)
+		require.NoError(t, p.Close())
+		m.Step(-time.Hour)
+		time.Sleep(wait)
+		resync(m, 2, 2)
+		_, err := groupPool(t, gs).TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum, "a fail-back is missed")
 	})
 }
 
@@ -147,6 +164,7 @@ func TestCopiesOfTheDataCostNoWait(t *testing.T) {
 				p := groupPool(t, gs)
 				if warm(t, p); !running {
 					require.NoError(t, p.Close())
+					time.Sleep(failover)
 				}
 				event(gs[0].now())
 				require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")
@@ -182,6 +200,7 @@ func TestResyncsThatAnEarlierReleaseHasAccountedForCostNoWait(t *testing.T) {
 		m, p := gs[0].now(), groupPool(t, gs)
 		warm(t, p)
 		require.NoError(t, p.Close())
+		time.Sleep(failover)
 		resync(m, 2, 2)
 		m.Do(func() { m.Fields["resyncs"] = "2 run=" + m.Run })
 		require.NoError(t, unlocked(groupPool(t, gs).TryLock(bg, "a")), "a needless wait")

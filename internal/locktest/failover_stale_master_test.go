@@ -173,7 +173,7 @@ func TestWithoutWaitOnlyTheFirstLockIsSlow(t *testing.T) {
 			require.Less(t, time.Since(began), 10*time.Millisecond)
 		}
 		require.Empty(t, warnings)
-		require.Less(t, gs[0].now().Count("publish")+gs[0].now().Count("hset"), 40, "probes")
+		require.Less(t, gs[0].now().Count("publish")+gs[0].now().Count("hset"), 55, "probes, and records of the acknowledged ones")
 	})
 }
 

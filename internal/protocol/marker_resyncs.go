@@ -2,19 +2,23 @@ package protocol
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// The fields of a node's state hash that hold its Resyncs. Each is "<count> run=<process>". It names the process alone: the count is the
+// The fields of a node's state hash that hold its Resyncs. Each is "<number> run=<process>". It names the process alone: the count is the
 // process's, and a master that its replicas have left forgets its promotion.
 //
 // Earlier releases know only the first field, and take a master's vote if it lags behind sync_full. So we keep it current, and its text as it is.
 const (
 	fullResyncsField   = "resyncs"
 	deniedResyncsField = "denied"
+	followedField      = "followed" // when the replicas last acknowledged a heartbeat, at the earliest: in Unix milliseconds by the master's clock
 )
 
 // Resyncs counts how often a master's process has sent all its data. The state hash stores the counts that are accounted for: the master
@@ -30,27 +34,49 @@ type StoredResyncs map[string]string
 
 // ReadResyncs returns the command that reads the counts in the hash with this key.
 func ReadResyncs(key string) *redis.SliceCmd {
-	return redis.NewSliceCmd(context.Background(), "hmget", key, fullResyncsField, deniedResyncsField)
+	return redis.NewSliceCmd(context.Background(), "hmget", key, fullResyncsField, deniedResyncsField, followedField)
 }
 
-// ParseResyncs reads the reply to ReadResyncs. After an error both fields are empty.
+// ParseResyncs reads the reply to ReadResyncs. After an error it returns no field.
 func ParseResyncs(reply *redis.SliceCmd) StoredResyncs {
-	var values [2]any
-	copy(values[:], reply.Val())
-	full, _ := values[0].(string)
-	denied, _ := values[1].(string)
-	return StoredResyncs{fullResyncsField: full, deniedResyncsField: denied}
+	stored := StoredResyncs{}
+	if values := reply.Val(); len(values) == 3 {
+		stored[fullResyncsField], _ = values[0].(string)
+		stored[deniedResyncsField], _ = values[1].(string)
+		stored[followedField], _ = values[2].(string)
+	}
+	return stored
 }
 
-// Write returns the command that stores the counts in the hash with this key.
+// Write returns the command that stores s in the hash with this key.
 func (s StoredResyncs) Write(key string) redis.Cmder {
-	return redis.NewCmd(context.Background(), "hset", key, fullResyncsField, s[fullResyncsField], deniedResyncsField, s[deniedResyncsField])
+	args := []any{"hset", key}
+	for _, field := range slices.Sorted(maps.Keys(s)) {
+		args = append(args, field, s[field])
+	}
+	return redis.NewCmd(context.Background(), args...)
 }
 
-// Stored returns the text that records r.
-func (r Resyncs) Stored() StoredResyncs {
-	text := func(count int64) string { return strconv.FormatInt(count, 10) + runInfix + r.Process }
-	return StoredResyncs{fullResyncsField: text(r.Full), deniedResyncsField: text(r.Denied)}
+// Update returns the fields of s that have to change so that it records r, and that the replicas followed the master age ago; nil if none.
+// now is the master's time, or zero if that is unknown. The stored time moves in steps of at least a second, so that a large fleet writes
+// little. It moves back only if it lies in the future.
+func (r Resyncs) Update(s StoredResyncs, now time.Time, age time.Duration) StoredResyncs {
+	text := func(n int64) string { return strconv.FormatInt(n, 10) + runInfix + r.Process }
+	next := StoredResyncs{fullResyncsField: text(r.Full), deniedResyncsField: text(r.Denied)}
+	if stored := r.Followed(s); !now.IsZero() && (now.Add(-age).Sub(stored) >= time.Second || stored.After(now)) {
+		next[followedField] = text(now.Add(-age).UnixMilli())
+	}
+	maps.DeleteFunc(next, func(field, value string) bool { return s[field] == value })
+	if len(next) == 0 {
+		return nil
+	}
+	return next
+}
+
+// Followed returns when the replicas were last known to follow the master, by its clock; 1970 if s does not say that of this process.
+func (r Resyncs) Followed(s StoredResyncs) time.Time {
+	ms, _ := r.parseField(s[followedField])
+	return time.UnixMilli(ms)
 }
 
 // DeniedSince returns how many denials are not accounted for; 0 if nothing is stored about this process.
@@ -58,11 +84,11 @@ func (r Resyncs) Stored() StoredResyncs {
 // An earlier release accounts for a denial by the count of full copies alone. Each denial leads to such a copy, so no more denials are new
 // than copies are.
 func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
-	full, ok := r.parseCount(s[fullResyncsField])
+	full, ok := r.parseField(s[fullResyncsField])
 	if !ok {
 		return 0
 	}
-	denied, _ := r.parseCount(s[deniedResyncsField]) // 0 if only earlier releases have used the master
+	denied, _ := r.parseField(s[deniedResyncsField]) // 0 if only earlier releases have used the master
 
 	// A count that has fallen shows a CONFIG RESETSTAT, after which all denials are new.
 	if r.Full < full {
@@ -74,12 +100,12 @@ func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	return min(r.Full-full, r.Denied-denied)
 }
 
-// parseCount reads a field. It returns 0 and false if that is missing, damaged or about another process.
-func (r Resyncs) parseCount(field string) (count int64, ok bool) {
+// parseField reads a field. It returns 0 and false if that is missing, damaged or about another process.
+func (r Resyncs) parseField(field string) (n int64, ok bool) {
 	text, ok := strings.CutSuffix(field, runInfix+r.Process)
-	count, err := strconv.ParseInt(text, 10, 64)
-	if !ok || err != nil || count < 0 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if !ok || err != nil || n < 0 {
 		return 0, false
 	}
-	return count, true
+	return n, true
 }

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -27,4 +28,18 @@ func TestOnlyNewDenialsAreUnaccountedFor(t *testing.T) {
 		stored := StoredResyncs{"resyncs": row.storedFull, "denied": row.storedDenied}
 		assert.Equal(t, row.want, Resyncs{Process: "a", Full: row.full, Denied: row.denied}.DeniedSince(stored), name)
 	}
+}
+
+func TestOnlyOutdatedFieldsAreWritten(t *testing.T) {
+	r, now := Resyncs{Process: "a", Full: 5, Denied: 2}, time.UnixMilli(9000)
+	stored := func(followed string) StoredResyncs {
+		return StoredResyncs{"resyncs": "5 run=a", "denied": "2 run=a", "followed": followed}
+	}
+	moved := StoredResyncs{"followed": "7000 run=a"}
+	assert.Equal(t, stored("7000 run=a"), r.Update(nil, now, 2*time.Second))
+	assert.Equal(t, moved, r.Update(stored("6000 run=a"), now, 2*time.Second))
+	assert.Equal(t, moved, r.Update(stored("9001 run=a"), now, 2*time.Second), "the clock was set back")
+	assert.Nil(t, r.Update(stored("6001 run=a"), now, 2*time.Second))
+	assert.Nil(t, r.Update(stored("8000 run=a"), now, 2*time.Second), "another pool knows better")
+	assert.Nil(t, r.Update(stored(""), time.Time{}, 2*time.Second), "the server does not tell its time")
 }

@@ -11,10 +11,10 @@ import (
 //
 //  1. It has seen the successor take over, see witness.Succession. For the only node it is enough that another run has counted within
 //     a guard: no other node's server can be meant, and no other node covers for it.
-//  2. Its replica lease was interrupted, and all replicas were denied a partial resynchronisation since the counts that are stored with
+//  2. No pool has seen its replicas follow for F, and all were denied a partial resynchronisation since the counts that are stored with
 //     the marker. A replica that was promoted, or has followed one that was, asks to continue a stream that the old master does not know.
-//     A backup, or a replica that starts without a snapshot, asks for a full copy, and so is not denied. A replica whose snapshot is
-//     older than the master's backlog is denied, too, and INFO does not tell the two apart.
+//     A backup, or a replica that starts without a snapshot, asks for a full copy, and so is not denied. Other restarts of a replica
+//     are denied, too, and only their brevity tells them from a fail-back.
 
 // successions applies rule 1; Voter.checkResyncs applies rule 2.
 type successions struct {

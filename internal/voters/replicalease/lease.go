@@ -7,7 +7,6 @@ package replicalease
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -96,14 +95,14 @@ func (l *Lease) HasLapsed() bool { return !l.overdue && l.Left() <= 0 }
 // Advice returns what an operator should change; nil if nothing.
 func (l *Lease) Advice() error { return l.noWait }
 
-// TakeFailback returns, once, that the master may have had a successor: its lease was interrupted, and all replicas were denied a partial
+// TakeFailback returns, once, that the master may have had a successor: no pool had a lease for a while, and all replicas were denied a partial
 // resynchronisation since the counts that the server stores. Until the caller has taken that, it is the lease's Fault.
 func (l *Lease) TakeFailback() (suspected bool) {
 	suspected, l.failback = l.failback, false
 	return suspected
 }
 
-// Resyncs returns the counts that the server should store; nil if it has them, or the lease is over.
+// Resyncs returns the fields that the server should store; nil if it has them, or the lease is over.
 func (l *Lease) Resyncs() protocol.StoredResyncs { return l.resyncs }
 
 // StoreResyncs returns the command that stores Resyncs, which is nil afterwards.
@@ -174,8 +173,9 @@ func (l *Lease) Renew(c Conn) bool {
 		wait, after = redis.NewCmd(ctx, "wait", l.replicas.Needed(), limit.Milliseconds()), redis.NewStringCmd(ctx, "info")
 		cmds, blocks, l.sentWait = append(cmds, wait, after), limit+waitSlack, true
 	}
+	now := redis.NewTimeCmd(ctx, "time") // last, so that it is not older than INFO
 	l.nextAt = began.Mono
-	if !c.ExchangeBlocking(blocks, cmds...) {
+	if !c.ExchangeBlocking(blocks, append(cmds, now)...) {
 		return false
 	}
 	if wait != nil && reason.IsForbidden(wait.Err()) {
@@ -198,15 +198,24 @@ func (l *Lease) Renew(c Conn) bool {
 
 	// 3. Look for a fail-back.
 	l.resyncs = nil
-	if then := protocol.ParseResyncs(stored); l.Left() > 0 {
-		l.failback = l.failback || !unbroken && s.Resyncs.DeniedSince(then) >= max(1, l.replicas.Present(l.cfg.Term))
-		if now := s.Resyncs.Stored(); !maps.Equal(now, then) {
-			l.resyncs = now
-		}
+	if l.Left() > 0 {
+		l.accountFor(s.Resyncs, protocol.ParseResyncs(stored), now.Val(), unbroken)
 	}
 
 	l.planNext(began)
 	return true
+}
+
+// accountFor judges the resynchronisations that the server has not stored. now is its time, and unbroken says that our lease has not lapsed.
+//
+// A replica that restarts from an old snapshot, or that gets REPLICAOF after its start, is denied like one that was promoted. But if the
+// replicas were away for less than a term, no successor has ended its wait. A pool with an unbroken lease knows that. A new pool could
+// not, and would take the vote from the running ones. So each pool stores when the replicas last followed, and that counts like our own lease.
+func (l *Lease) accountFor(r protocol.Resyncs, stored protocol.StoredResyncs, now time.Time, unbroken bool) {
+	away := now.Sub(r.Followed(stored))
+	brief := unbroken || 0 <= away && away < l.cfg.Term
+	l.failback = l.failback || !brief && r.DeniedSince(stored) >= max(1, l.replicas.Present(l.cfg.Term))
+	l.resyncs = r.Update(stored, now, l.cfg.Term-l.Left())
 }
 
 // planNext sets when the heartbeat after the one that began then is due.

@@ -21,7 +21,7 @@ func (m *master) ExchangeBlocking(_ time.Duration, cmds ...redis.Cmder) bool {
 	for _, cmd := range cmds {
 		switch cmd.Name() {
 		case "hmget":
-			cmd.(*redis.SliceCmd).SetVal([]any{"0 run=a", "0 run=a"})
+			cmd.(*redis.SliceCmd).SetVal([]any{"0 run=a", "0 run=a", nil})
 		case "info":
 			cmd.(*redis.StringCmd).SetVal(fmt.Sprintf("run_id:a\nconnected_slaves:1\nmaster_repl_offset:%d\nsync_full:%d\n"+
 				"sync_partial_err:%d\nslave0:state=online,offset=%d,lag=0", m.offset, m.fullSyncs, m.denied, m.acked))

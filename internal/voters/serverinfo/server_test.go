@@ -119,6 +119,16 @@ func passed(r Replicas, offset int64) bool {
 	return len(r.Witnesses([]Heartbeat{{Offset: offset}})) >= r.Needed()
 }
 
+// redis-cli --rdb shows as a replica that never acknowledges anything.
+func TestTheConnectionOfABackupCostsNoHeartbeat(t *testing.T) {
+	for state, good := range map[string]int{"wait_bgsave": 1, "send_bulk": 1, "online": 2} {
+		s := ParseReplication(fmt.Sprintf("connected_slaves:2\nmin_slaves_good_slaves:%d\nmaster_repl_offset:6\n"+
+			"slave0:state=online,offset=6,lag=-1\nslave1:state=%s,offset=0,lag=60\n", good, state))
+		require.True(t, passed(s.Replicas, 5), state)
+		require.NoError(t, s.SilentReplicas(15*time.Second), state)
+	}
+}
+
 func TestEveryCopyCountsAsDeniedIfINFOHidesTheDenials(t *testing.T) {
 	require.Equal(t, protocol.Resyncs{Process: "a", Full: 3, Denied: 1}, ParseReplication("run_id:a\nsync_full:3\nsync_partial_err:1").Resyncs)
 	require.Equal(t, protocol.Resyncs{Process: "a", Full: 3, Denied: 3}, ParseReplication("run_id:a\nsync_full:3").Resyncs)
