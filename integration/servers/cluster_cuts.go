@@ -9,13 +9,12 @@ import (
 	"github.com/redlock/redlock/internal/testkit/relay"
 )
 
-// side is whom a member is cut off from: the source address of another member, or one of these groups.
+// side is whom a member is cut off from.
 type side string
 
 const (
-	fromMembers   side = "members"
-	fromClients   side = "clients"
-	fromOtherHalf side = "other half" // the members that do not have this cut
+	fromMembers side = "members"
+	fromClients side = "clients"
 )
 
 // clientSource is the address from which clients dial. Each member dials from one of its own.
@@ -49,7 +48,7 @@ func (b *switchboard) cut(member string, s side) {
 func (b *switchboard) heal(member string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.cuts, func(c cut, _ bool) bool { return c.member == member || c.side == side(member) })
+	maps.DeleteFunc(b.cuts, func(c cut, _ bool) bool { return c.member == member })
 	for w := range b.wires {
 		if w.broken && !w.cutLocked() {
 			delete(b.wires, w)
@@ -135,7 +134,5 @@ func (w *wire) cutLocked() bool {
 	if w.from == clientSource {
 		return w.board.cuts[cut{w.to, fromClients}]
 	}
-	return w.board.cuts[cut{w.from, fromMembers}] || w.board.cuts[cut{w.to, fromMembers}] ||
-		w.board.cuts[cut{w.from, side(w.to)}] || w.board.cuts[cut{w.to, side(w.from)}] ||
-		w.board.cuts[cut{w.from, fromOtherHalf}] != w.board.cuts[cut{w.to, fromOtherHalf}]
+	return w.board.cuts[cut{w.from, fromMembers}] || w.board.cuts[cut{w.to, fromMembers}]
 }

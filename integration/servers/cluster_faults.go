@@ -37,20 +37,6 @@ func (m *Member) CutOff() { m.board().cut(m.source, fromMembers) }
 // CutOffClients silently drops the traffic between this member and clients. Other members still reach it. It needs Cuts.
 func (m *Member) CutOffClients() { m.board().cut(m.source, fromClients) }
 
-// Partition is CutOff from only some members.
-func (m *Member) Partition(others ...*Member) {
-	for _, other := range others {
-		m.board().cut(m.source, side(other.source))
-	}
-}
-
-// Split is CutOff for several members that still reach each other.
-func (c *Cluster) Split(half ...*Member) {
-	for _, m := range half {
-		m.board().cut(m.source, fromOtherHalf)
-	}
-}
-
 // Rejoin ends all cuts of this member. Connections that have lost bytes are closed.
 func (m *Member) Rejoin() { m.board().heal(m.source) }
 

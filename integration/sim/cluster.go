@@ -64,12 +64,14 @@ type cluster struct {
 	successor *peer.Cluster // nil unless the topology has one
 	moved     atomic.Bool   // the seed leads to the successor
 	founded   atomic.Int64  // the time by which a quorum votes, if a fault has delayed that
-	settled   time.Duration // no planned failover comes before this time. Only the nemesis uses it
+
+	// Until when each node's shard may fail over, and until when its replaced master may run unaware. Only the nemesis uses them.
+	failing, unaware map[*node]time.Duration
 }
 
 func newCluster(w *world) *cluster {
 	t := w.plan.Cluster
-	c := &cluster{Cluster: peer.NewCluster(1, t.Shards, t.Replicas), w: w}
+	c := &cluster{Cluster: peer.NewCluster(1, t.Shards, t.Replicas), w: w, failing: map[*node]time.Duration{}, unaware: map[*node]time.Duration{}}
 	c.SetNodeTimeout(t.NodeTimeout)
 	c.SetPingInterval(t.Ping)
 	if t.Partial {

@@ -22,7 +22,7 @@ func faultsOnCluster(c class, elsewhere []fault) []fault {
 	return elsewhere
 }
 
-// shardFaults befall the shard of a node. They may overlap, but for the witnessed ones.
+// shardFaults befall the shard of a node. They may overlap as far as shard.mayFailOver allows, but for the witnessed ones.
 var shardFaults = []fault{
 	{"cluster: failover", 6, onShard(shard.failOver)},
 	{"cluster: flush", 6, onShard(shard.flush)},
@@ -69,9 +69,7 @@ func witnessed(do func(*nemesis) bool) func(*nemesis) bool {
 
 // lasts returns how long a fault lasts: it may outlast an election and the wait after it.
 func (s shard) lasts() time.Duration {
-	d := between(s.rng, 0, s.w.plan.TTL*pick(s.rng, []time.Duration{2, 12, 12})/3)
-	s.stops(d)
-	return d
+	return between(s.rng, 0, s.w.plan.TTL*pick(s.rng, []time.Duration{2, 12, 12})/3)
 }
 
 // stops notes that the whole cluster may be down for d, and until the views agree again.
@@ -85,14 +83,32 @@ func (s shard) stops(d time.Duration) {
 
 func (s shard) toss() bool { return s.rng.IntN(2) == 0 }
 
-// failOver happens only once while a replaced master is cut off. More could hide its successor: docs/cluster.md has that limit.
-func (s shard) failOver() bool {
-	c := s.w.cluster
-	if s.replica == nil || s.w.now() < c.settled || !s.replica.FailOver() {
-		return false
+// mayFailOver returns whether the shard may fail over within d, and notes that it does. With unaware, its old master may run on for that
+// long without hearing of it. This keeps the assumption of docs/cluster.md: a replaced master is stopped, or hears of its successor, before
+// another shard fails over.
+func (s shard) mayFailOver(d time.Duration, unaware bool) bool {
+	c, now := s.w.cluster, s.w.now()
+	for _, other := range s.w.nodes {
+		if other != s.n && (c.unaware[other] > now || unaware && c.failing[other] > now) {
+			return false
+		}
 	}
-	for _, n := range s.w.nodes {
-		c.settled = max(c.settled, n.split)
+	until := now + d + s.w.plan.Cluster.settling()
+	if c.failing[s.n] = max(c.failing[s.n], until); unaware {
+		c.unaware[s.n] = max(c.unaware[s.n], until)
+	}
+	return true
+}
+
+// mayMissMaster returns whether the shard's master may be silent for d, which causes an election if it is long enough.
+func (s shard) mayMissMaster(d time.Duration, runsOn bool) bool {
+	t := s.w.plan.Cluster
+	return d+t.settling() < t.NodeTimeout || s.mayFailOver(d, runsOn)
+}
+
+func (s shard) failOver() bool {
+	if s.replica == nil || !s.mayFailOver(0, false) || !s.replica.FailOver() {
+		return false
 	}
 	s.logf("%s fails over to %s", s.master.Name, s.replica.Name)
 	s.lasting = s.w.plan.Cluster.settling()
@@ -107,32 +123,53 @@ func (s shard) flush() bool {
 }
 
 func (s shard) kill() bool {
-	h, keeping, d := s.n.master(), s.toss(), s.lasts()
+	d := s.lasts()
+	if !s.mayMissMaster(d, false) {
+		return false
+	}
+	s.stops(d)
+	s.killFor(s.master, d)
+	return true
+}
+
+// killFor ends a member's process, and starts it again after d.
+func (s shard) killFor(m *peer.ClusterNode, d time.Duration) {
+	h, keeping := s.w.cluster.host(m), s.toss()
 	s.logf("%s is down for %v, keeping its data: %v", h.name, d, keeping)
-	s.master.Kill()
+	m.Kill()
 	h.crash()
 	s.w.during(d, func() {
-		s.master.Reboot(keeping)
-		s.w.cluster.lapse(s.master, s.w.nodes...)
+		m.Reboot(keeping)
+		s.w.cluster.lapse(m, s.w.nodes...)
 		h.open()
 	})
-	return true
 }
 
 func (s shard) freeze() bool {
 	h, d := s.n.master(), s.lasts()
+	if !s.mayMissMaster(d, true) {
+		return false
+	}
+	s.stops(d)
 	s.logf("%s frozen for %v", h.name, d)
 	s.master.Freeze()
 	h.frozen.shut(d)
 	s.w.during(d, func() { s.master.Thaw(); h.frozen.open() })
-	return s.toss() || s.cutMaster()
+	if s.toss() {
+		s.cutMaster()
+	}
+	return true
 }
 
 // cutMaster cuts the master off the bus, with some of the clients. An operator may not wait for the election.
 func (s shard) cutMaster() bool {
 	d := s.lasts()
+	if !s.mayMissMaster(d, true) {
+		return false
+	}
+	s.stops(d)
 	s.master.Isolate()
-	s.logf("%s cut off for %v, taken over: %v", s.master.Name, d, s.toss() && s.mayTakeOver() && s.promote(d))
+	s.logf("%s cut off for %v, taken over: %v", s.master.Name, d, s.toss() && s.replica != nil && s.mayFailOver(d, true) && s.replica.TakeOver())
 	s.divide(d, s.master)
 	s.w.during(d, s.master.Rejoin)
 	return true
@@ -140,10 +177,11 @@ func (s shard) cutMaster() bool {
 
 // takeOver promotes a replica that reaches only some members, and its master only the others.
 func (s shard) takeOver() bool {
-	if !s.mayTakeOver() {
+	side, d := []*peer.ClusterNode{s.replica}, s.lasts()
+	if s.replica == nil || !s.mayFailOver(d, true) {
 		return false
 	}
-	side, d := []*peer.ClusterNode{s.replica}, s.lasts()
+	s.stops(d)
 	for _, m := range s.allBut(s.master, s.replica) {
 		if s.rng.IntN(3) == 0 {
 			s.logf("%s is on the side of %s", m.Name, s.replica.Name)
@@ -153,25 +191,16 @@ func (s shard) takeOver() bool {
 	s.logf("%s takes over from %s, in a partition of %v", s.replica.Name, s.master.Name, d)
 	s.replica.Isolate(side...)
 	s.master.Partition(side...)
-	s.promote(d)
+	s.replica.TakeOver()
 	s.divide(d, side...)
 	s.w.during(d, func() { s.master.Rejoin(); s.replica.Rejoin() })
 	return true
 }
 
-// mayTakeOver keeps to one shard at a time. The old masters of several would be each other's witnesses: docs/safety.md has that limit.
-func (s shard) mayTakeOver() bool {
-	return s.replica != nil && !slices.ContainsFunc(s.w.nodes, func(n *node) bool { return n != s.n && n.split > s.w.now() })
-}
-
-// promote does a TAKEOVER, of which the master does not hear for d.
-func (s shard) promote(d time.Duration) bool {
-	s.n.split = max(s.n.split, s.w.now()+d+s.w.plan.Cluster.settling())
-	return s.replica.TakeOver()
-}
-
 func (s shard) cutClient() bool {
-	s.block(s.client(), s.lasts(), pick(s.rng, [][]*peer.ClusterNode{{s.master}, s.allBut(s.master), s.Members})...)
+	d := s.lasts()
+	s.stops(d)
+	s.block(s.client(), d, pick(s.rng, [][]*peer.ClusterNode{{s.master}, s.allBut(s.master), s.Members})...)
 	return true
 }
 

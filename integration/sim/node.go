@@ -20,7 +20,6 @@ type node struct {
 
 	slot   protocol.Slot // zero outside a cluster
 	copies []*process    // the slot on each of the cluster's hosts
-	split  time.Duration // until when a TAKEOVER may leave it two masters; only the nemesis uses it
 
 	trouble time.Duration // until when a fault is felt; guarded by the checker's mutex
 

@@ -16,9 +16,8 @@ var clusterScenarios = []*scenario{
 	{"partial-takeover", amnesia, oneVote, partialTakeover},
 	{"long-work", calm, anyVotes, longWork},
 	{"short-wait", calm, anyVotes, shortWait},
-	{"two-masters-cut-off", amnesia, partialCoverage, twoMastersCutOff},
+	{"dead-former-master", amnesia, partialCoverage, deadFormerMaster},
 	{"seed-moves", amnesia, smallerSuccessor, seedMoves},
-	{"witness-fails-over", amnesia, oneVote, witnessFailsOver},
 }
 
 // oneVote is a cluster in which no member ever stops by itself.
@@ -31,9 +30,10 @@ func anyVotes(p *plan, r *rand.Rand) {
 	p.Nodes = pick(r, []int{1, 3})
 }
 
-// partialCoverage is a cluster that holds elections, and in which most masters go on without the rest.
+// partialCoverage is a cluster with three votes that holds elections, and in which most masters go on without the rest.
 func partialCoverage(p *plan, r *rand.Rand) {
-	anyVotes(p, r)
+	oneVote(p, r)
+	p.Nodes, p.Cluster.Replicas = 3, 2
 	p.Cluster.Partial, p.Cluster.NodeTimeout = true, between(r, 2*time.Second, 20*time.Second)
 	p.Cluster.Ping = p.Cluster.NodeTimeout / 2
 }
@@ -97,42 +97,19 @@ func partialTakeover(s *stage) {
 	})
 }
 
-// twoMastersCutOff leaves a holder with two of the three masters. One TAKEOVER gives the rival's side a majority, which replaces the other.
-func twoMastersCutOff(s *stage) {
-	first, second, _ := s.shard()
-	old, d := []*peer.ClusterNode{first.master, second}, 3*s.plan.wait()
-	s.hold(s.holder, s.anyKind(), func(*hold) {
-		s.pass(time.Second, s.plan.TTL/3)
-		for _, m := range old {
-			m.Isolate(old...)
-			defer m.Rejoin()
-		}
-		first.block(s.holder, d, first.allBut(old...)...)
-		first.block(s.rival, d, old...)
-		pick(s.r, old).Replica().TakeOver()
-		s.holdWithin(d, s.rival, exclusive(), func(*hold) {})
-	})
-}
-
-// witnessFailsOver has both other masters confirm a successor. Then one hands its shard to a replica that still names the old master, and
-// a rival reaches only these two.
-func witnessFailsOver(s *stage) {
+// deadFormerMaster loses a zone with a server of each shard, while a master that died earlier is still listed. Two votes must go on.
+func deadFormerMaster(s *stage) {
 	first, second, third := s.shard()
-	uninformed := pick(s.r, []*peer.ClusterNode{second, third}).Replica()
-	defer first.master.Rejoin()
-	defer first.replica.Rejoin()
-	d := 3 * s.plan.wait()
-	first.master.Isolate(uninformed)
-	first.replica.Partition(uninformed)
-	first.block(s.holder, d, first.master, uninformed)
-	first.block(s.rival, d, first.allBut(first.master, uninformed)...)
-	first.replica.TakeOver()
-	s.holdWithin(d, s.holder, exclusive(), func(*hold) {
-		uninformed.FailOver()
-		ctx, cancel := context.WithTimeout(s.ctx, s.plan.TTL)
-		defer cancel()
-		_ = s.rival.with(ctx, exclusive(), func(*hold) {})
-	})
+	s.visit(s.holder)
+	first.killFor(first.master, s.plan.Time)
+	s.holder.keepTrying(2*s.plan.Cluster.NodeTimeout + 2*s.plan.wait())
+	for _, m := range []*peer.ClusterNode{s.cluster.master(first.n).Replica(), second, third.Replica()} {
+		first.killFor(m, s.plan.Time)
+	}
+	for range 5 {
+		s.pass(0, s.plan.Cluster.NodeTimeout/2)
+		s.mustRun()
+	}
 }
 
 // seedMoves points the only seed at an empty cluster with fewer shards, while the old one runs and a lock is held there.
