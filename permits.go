@@ -112,7 +112,7 @@ func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*lease.Lease, error) {
 			q.report.denied(err, &w.request)
 			return a, err
 		}
-		if !s.sem.Enter(call, s.permit, s.refused(failed)) {
+		if !s.sem.Enter(call, s.permit, s.refused(failed), !s.unsure) {
 			return nil, tooManyWaiters(q.lines.Most, w.Resources()[0])
 		}
 	}
@@ -144,7 +144,7 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lea
 	// A scan does not show whose a key is. One that this pool has given up looks taken, and only an acquire frees it.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
-			if ctx.Err() != nil || !try(i) {
+			if s.unsure = s.unsure || ctx.Err() != nil; s.unsure || !try(i) {
 				break
 			}
 		}
@@ -167,7 +167,7 @@ func (s *seeker) aimAt(i int, t lease.Ticket) {
 	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.q.voters.Keys)
 }
 
-// verdict returns the error of a search as that of the call. ErrHeld promises that no permit was free.
+// verdict returns the error of a search as that of the call.
 func (s *seeker) verdict(ctx context.Context, err error) error {
 	failed, ok := err.(*QuorumError)
 	if !ok {
@@ -178,15 +178,16 @@ func (s *seeker) verdict(ctx context.Context, err error) error {
 		return ErrClosed
 	default:
 	}
-	if failed = failed.withContext(ctx.Err()); s.unsure && failed.verdict == ErrHeld {
-		failed.verdict, failed.note = ErrNoQuorum, "the permits that it asked for were taken, but another may be free: try again"
-	}
-	return s.ofAll(failed)
+	return s.ofAll(failed.withContext(ctx.Err()))
 }
 
-// ofAll makes the denial of one permit that of the semaphore.
+// ofAll makes the denial of one permit that of the semaphore. ErrHeld promises that no permit was free.
 func (s *seeker) ofAll(e *QuorumError) *QuorumError {
-	if e.verdict == ErrHeld {
+	switch {
+	case e.verdict != ErrHeld:
+	case s.unsure:
+		e.verdict, e.note = ErrNoQuorum, "the permits that it asked for were taken, but another may be free: try again"
+	default:
 		e.note = fmt.Sprintf("all %d permits are taken", s.Permits)
 	}
 	return e
@@ -231,13 +232,17 @@ func (s *seeker) refused(failed *QuorumError) permit.Result {
 
 // giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
 func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
+	known := s.knownFrom(call.Last(), nil)
+	if known.verdict == ErrHeld {
+		s.unsure = call.IsUnsure()
+	}
 	call.Leave()
 	if s.unsure && ctx.Err() == nil {
 		a, err := s.try(ctx)
 		s.q.report.denied(err, &s.request)
 		return a, err
 	}
-	e := s.ofAll(s.knownFrom(call.Last(), nil).withContext(ctx.Err()))
+	e := s.ofAll(known.withContext(ctx.Err()))
 	if s.attempt == 1 {
 		s.reportDenied(e)
 	}

@@ -309,3 +309,28 @@ func TestEveryKindOfPoolIsWokenForAPermit(t *testing.T) {
 		}
 	})
 }
+
+// The line's last round was about one permit, and the nodes have failed since it last saw all of them.
+func TestACallThatGivesUpSaysThatAllPermitsAreTakenOnlyIfItKnows(t *testing.T) {
+	inBubbles(t, map[string]func(*testing.T, *Pool) (*Lock, error){
+		"its ctx ends": func(t *testing.T, p *Pool) (*Lock, error) {
+			return p.Lock(timeout(t, 5*time.Millisecond), "a", WithPermits(2))
+		},
+		"WithMaxWait": func(_ *testing.T, p *Pool) (*Lock, error) {
+			return p.Lock(bg, "a", WithPermits(2), WithMaxWait(5*time.Millisecond))
+		},
+	}, func(t *testing.T, _ string, lockBriefly func(*testing.T, *Pool) (*Lock, error)) {
+		ps := NewPeers(t, 3)
+		p := warmPool(t, ps)
+		occupyPermits(ps, 0, 2, 2*time.Second)
+		go func() { _, _ = p.Lock(t.Context(), "a", WithPermits(2)) }()
+		time.Sleep(time.Second)
+		_, err := lockBriefly(t, p)
+		require.ErrorIs(t, err, ErrHeld)
+
+		ps.refuse()
+		time.Sleep(3 * time.Second)
+		_, err = lockBriefly(t, p)
+		require.ErrorIs(t, err, ErrNoQuorum, "the permits have expired")
+	})
+}

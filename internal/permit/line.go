@@ -33,7 +33,8 @@ type line struct {
 	calls  []*Call // by arrival
 	queues []queue // by permit
 	ramp   ramp
-	last   any // see Call.Last
+	last   any  // see Call.Last
+	unsure bool // a permit may be free: a round or a scan has failed since the last look at all of them, or that has left one over
 
 	restUntil clock.Mono // no round begins before
 	scanAt    clock.Mono // when to scan next
@@ -111,7 +112,7 @@ func (l *line) remove(c *Call) {
 
 // retry has the line ask for a permit again after a pause.
 func (l *line) retry(q *queue, pause time.Duration) {
-	q.due, l.restUntil = 0, l.ls.Clock.Mono().Add(pause)
+	q.due, l.restUntil, l.unsure = 0, l.ls.Clock.Mono().Add(pause), true
 }
 
 // scanned takes as many free permits out of a view as calls wait.
@@ -138,6 +139,7 @@ func (l *line) scanned(v *view) {
 			l.giveTurn(c, q)
 		}
 	}
+	l.unsure = !v.quorate || len(v.free) > 0
 	l.advance()
 }
 
