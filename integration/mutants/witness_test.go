@@ -85,7 +85,8 @@ func needlessWait(test string) check { return check{locktest, test, "a needless 
 var simulatedWitnessMutants = []mutant{
 	{"simulated: fail-back: a successor is forgotten", returnUnseen, simulatedOwner("fail-back-seen")},
 	{"simulated: fail-back: denied resyncs are ignored", resyncsIgnored, simulatedOwner("fail-back-unseen")},
-	{"simulated: fail-back: a backup is a denied resync", copiesAreDenied, check{"integration/sim", simScenario + "backups", "a short-lived client"}},
+	{"simulated: fail-back: a backup is a denied resync", copiesAreDenied,
+		check{"integration/sim", simScenario + "backups", "a short-lived client"}},
 	{"simulated: counters leap by an hour", countersLeap, check{"integration/sim", simScenario + "slow-successor", "fence"}},
 	{"simulated: paused VM: it always costs the whole wait", resumedVMWaits, check{"integration/sim", simScenario + "resumed", "after a pause"}},
 	{"simulated: paused VM: restarts hide it", runsNotCompared, simulatedOwner("restart-in-pause")},

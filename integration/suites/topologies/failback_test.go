@@ -120,6 +120,7 @@ func backUp(t *testing.T, s *servers.Server) {
 	if _, err := exec.LookPath("redis-cli"); err != nil {
 		t.Skip("a backup needs redis-cli")
 	}
-	out, err := exec.CommandContext(t.Context(), "redis-cli", "-u", "redis://"+s.Addr(), "--rdb", filepath.Join(t.TempDir(), "dump.rdb")).CombinedOutput()
+	file := filepath.Join(t.TempDir(), "dump.rdb")
+	out, err := exec.CommandContext(t.Context(), "redis-cli", "-u", "redis://"+s.Addr(), "--rdb", file).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

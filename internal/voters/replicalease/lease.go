@@ -33,7 +33,7 @@ const (
 
 // Resynced is the fault of a master that may have had a successor, see Lease.TakeFailback.
 const Resynced = reason.Text("all its replicas were denied a partial resync, so one may have been the master meanwhile: it waits as after a " +
-	"failover. If they only restarted from old snapshots, keep two replicas, restart one at a time, and run redlock ready after each")
+	"failover. If they only restarted: keep two replicas, restart one at a time, and run redlock ready after each")
 
 // Config describes the node whose master holds a Lease.
 type Config struct {
@@ -95,8 +95,8 @@ func (l *Lease) HasLapsed() bool { return !l.overdue && l.Left() <= 0 }
 // Advice returns what an operator should change; nil if nothing.
 func (l *Lease) Advice() error { return l.noWait }
 
-// TakeFailback returns, once, that the master may have had a successor: no pool had a lease for a while, and all replicas were denied a partial
-// resynchronisation since the counts that the server stores. Until the caller has taken that, it is the lease's Fault.
+// TakeFailback returns, once, that the master may have had a successor: no pool has seen its replicas follow for a term, and all were denied
+// a partial resynchronisation since the counts that the server stores. Until the caller has taken that, it is the lease's Fault.
 func (l *Lease) TakeFailback() (suspected bool) {
 	suspected, l.failback = l.failback, false
 	return suspected
