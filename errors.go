@@ -158,7 +158,9 @@ func (e *QuorumError) found() *lease.Failure { return cmp.Or(e.round, &noRound) 
 var noRound lease.Failure
 
 // isTaken returns whether an acquire has failed for others' keys, and not for too few answers alone.
-func (e *QuorumError) isTaken() bool { return e.verdict == ErrHeld || e.found().Held || e.found().Outvoted }
+func (e *QuorumError) isTaken() bool {
+	return e.verdict == ErrHeld || e.found().Held || e.found().Outvoted
+}
 
 // withContext returns a copy of e that also unwraps to the error of a ctx. The caller may sort its slices.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {

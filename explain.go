@@ -156,7 +156,7 @@ func (x explainer) conflict(e *QuorumError) {
 // isOutage returns whether an acquire has failed only for want of nodes that may vote at any moment. That takes a pool without a restart
 // guard.
 func (x explainer) isOutage(failed *QuorumError) bool {
-	if x.voters.Guard > 0 || failed.verdict != ErrNoQuorum || failed.cause != nil || failed.found().Outvoted || failed.Granted >= failed.Need {
+	if x.voters.Guard > 0 || failed.verdict != ErrNoQuorum || failed.cause != nil || failed.isTaken() || failed.Granted >= failed.Need {
 		return false
 	}
 	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })

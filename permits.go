@@ -3,7 +3,6 @@ package redlock
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/redlock/redlock/internal/lease"
@@ -112,7 +111,7 @@ func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*lease.Lease, error) {
 			q.report.denied(err, &w.request)
 			return a, err
 		}
-		if !s.sem.Enter(call, s.permit, s.refused(failed), !s.unsure) {
+		if !s.sem.Enter(call, s.permit, s.refused(failed)) {
 			return nil, tooManyWaiters(q.lines.Most, w.Resources()[0])
 		}
 	}
@@ -152,11 +151,11 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lea
 	return a, err
 }
 
-// abandoned returns the permits for which the nodes may have a token that this pool has given up.
+// abandoned returns the permits that may look taken only because of tokens that this pool has given up.
 func (s *seeker) abandoned() (permits []int) {
 	for _, key := range s.q.nodes.Abandoned() {
 		name, i := permit.Parse(strings.TrimPrefix(key, string(s.q.voters.Keys)))
-		if name == s.Resources()[0] && i < s.Permits && !slices.Contains(permits, i) {
+		if name == s.Resources()[0] && i < s.Permits {
 			permits = append(permits, i)
 		}
 	}
@@ -233,15 +232,14 @@ func (s *seeker) refused(failed *QuorumError) permit.Result {
 // giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
 func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
 	known := s.knownFrom(call.Last(), nil)
-	if known.verdict == ErrHeld {
-		s.unsure = call.IsUnsure()
-	}
+	outdated := known.verdict == ErrHeld && call.FollowsFailure()
 	call.Leave()
-	if s.unsure && ctx.Err() == nil {
+	if (s.unsure || outdated) && ctx.Err() == nil {
 		a, err := s.try(ctx)
 		s.q.report.denied(err, &s.request)
 		return a, err
 	}
+	s.unsure = outdated // a search that has lost each free permit to others has met a busy semaphore, and no fault
 	e := s.ofAll(known.withContext(ctx.Err()))
 	if s.attempt == 1 {
 		s.reportDenied(e)

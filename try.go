@@ -132,11 +132,15 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *round, failed *QuorumError)
 		return ErrClosed
 	default:
 	}
-	failed = failed.withContext(ctx.Err())
-	if failed.verdict == ErrHeld {
-		failed.verdict, failed.note = ErrNoQuorum, "the vote was split between simultaneous calls: try again"
+	return failed.withContext(ctx.Err()).withoutWinner()
+}
+
+// withoutWinner corrects the verdict of a round that was refused although nobody has the lock. It returns e.
+func (e *QuorumError) withoutWinner() *QuorumError {
+	if e.verdict == ErrHeld {
+		e.verdict, e.note = ErrNoQuorum, "the vote was split between attempts of which none has won: try again"
 	}
-	return failed
+	return e
 }
 
 // schedule begins a timetable. The step doubles each time, for rivals may be farther from the nodes, or busy.

@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -84,12 +83,15 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*lease.Lease, error) {
 		case roundCtx.Err() != nil:
 			return nil, w.giveUp(ctx.Err(), failed)
 		}
+		if r != nil && failed.verdict == ErrHeld && r.Contest().Outcome() == lease.VoteHopeless {
+			failed = failed.withoutWinner()
+		}
 		w.reportDenied(failed)
 		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().HasNoWinner())
 		if w.awaited = failed.found().Key; len(w.Keys()) > 1 {
 			w.lost = r
 		}
-		w.holder, w.Ticket.Queued = failed.Holder, errors.Is(failed, ErrHeld) || failed.found().Outvoted
+		w.holder, w.Ticket.Queued = failed.Holder, failed.isTaken()
 		w.Refused(w.refusal(r, failed))
 	}
 }

@@ -32,7 +32,7 @@ var permitMutants = []mutant{
 	{"permits: a fair call uses the place of an earlier one",
 		one("internal/permit/line.go", "!c.Fair && ", ""),
 		check{locktest, "TestFairCallsGetPermitsInTheirOrder", "not served"}},
-	{"permits: a call that gives up goes by the last round", one("internal/permit/call.go", "return c.line.unsure || ", "return "),
+	{"permits: a call that gives up goes by the last round", one("internal/permit/call.go", "return c.line.failed", "return false"),
 		check{locktest, "TestACallThatGivesUpSaysThatAllPermitsAreTakenOnlyIfItKnows", "the permits have expired"}},
 	{"permits: a fair newcomer passes the queue",
 		one("permits.go", "if s.Fair {", "if false {"),

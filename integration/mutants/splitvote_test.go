@@ -15,7 +15,7 @@ var splitVoteMutants = []mutant{
 		one("internal/lease/round.go", "!r.limited && t.granted", "false && t.granted"),
 		check{locktest, "TestASlowMinorityDoesNotDelayASplitVote", "the slow nodes set the pace"}},
 	{"an unresolved split vote is ErrHeld",
-		one("try.go", "if failed.verdict == ErrHeld {", "if false {"),
+		one("try.go", "if e.verdict == ErrHeld {", "if false {"),
 		check{locktest, "TestASplitVoteThatIsCutShortIsNotErrHeld", "no quorum"}},
 }
 

@@ -95,7 +95,7 @@ func (p *Proposer) Next(mono clock.Mono) uint64 {
 	for {
 		top := p.top.Load()
 		f := max(now, top+1)
-		if TooFar(top, now) { // the clocks were years ahead. Proposing more would damage each counter again that an operator has deleted
+		if isFromTheFuture(top, now) {
 			f = now
 		}
 		if f > Max {
@@ -105,6 +105,18 @@ func (p *Proposer) Next(mono clock.Mono) uint64 {
 			return f
 		}
 	}
+}
+
+// IsFromTheFuture returns whether a fence is years ahead of the nodes' clocks, and of ours. It stems from a time in which theirs were wrong.
+// To propose a higher one, or to renew with it, would damage each counter again that an operator has deleted.
+func (p *Proposer) IsFromTheFuture(f uint64, mono clock.Mono) bool {
+	now := p.Micros(mono)
+	return now > 0 && isFromTheFuture(f, now)
+}
+
+// isFromTheFuture asks our own clock, too, because the nodes' may have fallen back by years instead. Tokens must not follow them.
+func isFromTheFuture(f, nodes uint64) bool {
+	return TooFar(f, nodes) && TooFar(f, uint64(max(0, time.Now().UnixMicro())))
 }
 
 // Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is wrong does not move it. 0 if

@@ -65,7 +65,7 @@ func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	if r.Op.MayCreate() {
 		r.Stripes = fence.StripesOf(l.Stored(env.Keys))
 		switch {
-		case l.phase == held && env.Fences.TooFar(l.fence, env.Clock.Mono()): // it would damage a counter again that an operator has deleted
+		case l.phase == held && env.Fences.IsFromTheFuture(l.fence, env.Clock.Mono()):
 			r.Fence = fence.Text(0)
 		case l.fence > 0: // an acquire proposes one when it leaves
 			r.Fence = fence.Text(l.fence)

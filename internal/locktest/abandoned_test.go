@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -109,6 +110,23 @@ func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {
 	}
 }
 
+func TestAMinorityThatRefusesReleasesDoesNotSlowASemaphore(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		const permits = 20
+		p := warmPool(t, ps)
+		ps[:1].fail("del", "MISCONF it cannot save")
+		for range 3 * permits {
+			require.NoError(t, unlocked(p.TryLock(bg, "a", WithPermits(permits))))
+			synctest.Wait()
+		}
+		occupyPermits(ps[1:], 0, permits, defaultTTL)
+		before := ps[1].Count("acquire")
+		_, err := p.TryLock(bg, "a", WithPermits(permits))
+		require.ErrorIs(t, err, ErrHeld)
+		require.Equal(t, 1, ps[1].Count("acquire")-before)
+	})
+}
+
 func TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
@@ -154,7 +172,9 @@ func TestTheDailyJobRunsOnceAfterAStall(t *testing.T) {
 // Each of several hosts would otherwise take the abandoned keys of the others for a holder, and none would report a failure.
 func TestKeysOfWhichNobodyHasAMajorityAreNoHolder(t *testing.T) {
 	old := func() string { return token.New(time.Now().Add(-time.Second), "another") }
-	for kind, try := range tryCalls {
+	calls := maps.Clone(tryCalls)
+	calls["a deadline"] = func(p *Pool) (*Lock, error) { return lockWithin(p, time.Second/4) }
+	for kind, try := range calls {
 		runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			ps[:1].setFor("lock:a", old(), defaultTTL)

@@ -114,3 +114,13 @@ func TestTheAdviceRepairsCountersOfAClockThatWasYearsAhead(t *testing.T) {
 		})
 	}
 }
+
+func TestTokensDoNotFollowAServerThatRestartsYearsBehind(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithBestEffort())
+		ps.step(-20 * 365 * 24 * time.Hour)
+		ps[0].Reboot(false)
+		_, err := lockWithin(p, 5*time.Second)
+		require.ErrorContains(t, err, "years ahead of its clock", "the token has fallen")
+	})
+}

@@ -245,13 +245,13 @@ func (m *mailbox) releaseOf(token string) *Request {
 	return nil
 }
 
-// appendUndoKeys appends the keys of the undo list, unless the node is down.
-func (m *mailbox) appendUndoKeys(keys []string) []string {
+func (m *mailbox) undoKeys() map[string]bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.down == nil {
-		for _, u := range m.undos.list.tokens {
-			keys = append(keys, u.keys...)
+	keys := map[string]bool{}
+	for _, u := range m.undos.list.tokens {
+		for _, key := range u.keys {
+			keys[key] = true
 		}
 	}
 	return keys

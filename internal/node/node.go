@@ -133,8 +133,8 @@ func (n *Node) IsUp() bool { return n.box.isUp() }
 // IsCrowded returns whether more acquires of this process wait than one pipeline takes.
 func (n *Node) IsCrowded() bool { return n.box.queuedAcquires() > MaxBatch }
 
-// AppendAbandoned appends the keys in which a server that answers may have a token that this pool has given up.
-func (n *Node) AppendAbandoned(keys []string) []string { return n.box.appendUndoKeys(keys) }
+// UndoKeys returns the set of keys in which the server may have a token that this pool has given up.
+func (n *Node) UndoKeys() map[string]bool { return n.box.undoKeys() }
 
 // IsSilent returns whether the connection will be replaced before its next use. now is a clock.Instant's Boot.
 func (n *Node) IsSilent(now time.Duration) bool { return n.link.isSilent(now) }

@@ -70,11 +70,27 @@ func (s *Set) RoundTrip() time.Duration {
 	return took[s.need-1]
 }
 
-// Abandoned returns the keys in which the nodes that are up may have a token that this pool has given up. A key may come more than once.
+// Abandoned returns the keys in which tokens that this pool has given up may be on enough nodes to refuse an acquire.
 func (s *Set) Abandoned() (keys []string) {
+	var undoing []*node.Node
 	for _, n := range s.All {
-		keys = n.AppendAbandoned(keys)
+		if c := n.Counts(); c.Down == nil && c.UndoPending > 0 {
+			undoing = append(undoing, n)
+		}
 	}
+	spare := len(s.All) - s.need
+	if len(undoing) <= spare { // a faulty minority may have very many
+		return nil
+	}
+	nodes := map[string]int{}
+	for _, n := range undoing {
+		for key := range n.UndoKeys() {
+			if nodes[key]++; nodes[key] == spare+1 {
+				keys = append(keys, key)
+			}
+		}
+	}
+	slices.Sort(keys)
 	return keys
 }
 

@@ -50,14 +50,14 @@ func (s *Semaphore) Follow(c *Call) bool {
 	return s.line != nil && s.line.firstIdle() != nil && s.line.add(c)
 }
 
-// Enter puts a call in line whose search has ended with r, and was settled or not. It returns false if too many calls wait.
-func (s *Semaphore) Enter(c *Call, permit int, r Result, settled bool) bool {
+// Enter puts a call in line whose search has ended with r. It returns false if too many calls wait.
+func (s *Semaphore) Enter(c *Call, permit int, r Result) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.line == nil {
 		s.line = newLine(s)
 	}
-	if s.line.last, s.line.unsure = r.Why, !settled; r.Outcome == Failed {
+	if s.line.last = r.Why; r.Outcome == Failed {
 		s.line.retry(&s.line.queues[permit], r.Pause)
 	}
 	return s.line.add(c)
@@ -99,11 +99,12 @@ func (c *Call) Last() any {
 	return c.line.last
 }
 
-// IsUnsure returns whether a permit may be free for the call, whatever the last round says: that was about one permit only.
-func (c *Call) IsUnsure() bool {
+// FollowsFailure returns whether a round or a scan has lacked a quorum since the line last saw all permits taken. One may then be free, whatever
+// Last says about another.
+func (c *Call) FollowsFailure() bool {
 	c.line.sem.mu.Lock()
 	defer c.line.sem.mu.Unlock()
-	return c.line.unsure || c.asks != nil
+	return c.line.failed
 }
 
 // Leave removes the call from its line, unless it has won. A turn that it has not finished goes to the next call.

@@ -34,7 +34,7 @@ type line struct {
 	queues []queue // by permit
 	ramp   ramp
 	last   any  // see Call.Last
-	unsure bool // a permit may be free: a round or a scan has failed since the last look at all of them, or that has left one over
+	failed bool // see Call.FollowsFailure
 
 	restUntil clock.Mono // no round begins before
 	scanAt    clock.Mono // when to scan next
@@ -112,7 +112,7 @@ func (l *line) remove(c *Call) {
 
 // retry has the line ask for a permit again after a pause.
 func (l *line) retry(q *queue, pause time.Duration) {
-	q.due, l.restUntil, l.unsure = 0, l.ls.Clock.Mono().Add(pause), true
+	q.due, l.restUntil, l.failed = 0, l.ls.Clock.Mono().Add(pause), true
 }
 
 // scanned takes as many free permits out of a view as calls wait.
@@ -120,6 +120,7 @@ func (l *line) scanned(v *view) {
 	now := l.ls.Clock.Mono()
 	l.planScan()
 	l.ramp.step(len(v.free) == 0)
+	l.failed = !v.quorate || l.failed && len(v.free) > 0
 	switch {
 	case !v.quorate:
 		l.joinAt = now // requests may have been lost
@@ -139,7 +140,6 @@ func (l *line) scanned(v *view) {
 			l.giveTurn(c, q)
 		}
 	}
-	l.unsure = !v.quorate || len(v.free) > 0
 	l.advance()
 }
 

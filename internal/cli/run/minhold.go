@@ -85,7 +85,8 @@ func (r *runner) tryUntilDecided(ctx context.Context, pool *redlock.Pool, keys [
 // findHold returns ErrHeld if so many nodes have each permit of a key, and nil if they do not. Waiting nodes deny no acquire, but they may
 // have the hold of a host that came before their restart, and the wait for their votes could outlast it.
 //
-// Only keys from before our first attempt count. Later ones may be our own, if the nodes have stalled and applied an attempt late.
+// Only keys from before our first attempt count. Later ones may be our own, if the nodes have stalled and applied an attempt late. So we
+// miss a hold if the nodes restart between the starts of two hosts that are less than ageSlack apart.
 func findHold(ctx context.Context, pool *redlock.Pool, key string, permits, need int, firstAttempt time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
