@@ -29,7 +29,7 @@ type round struct {
 	room [5]nodeRequest // saves the usual pool an allocation
 }
 
-// nodeRequest is what a round asks of one node. It implements node.Handler.
+// nodeRequest is what a round asks of one node. It implements node.Handler and node.Waiters.
 type nodeRequest struct {
 	node.Request
 	round *round
@@ -68,6 +68,10 @@ func (r *round) enqueue() {
 }
 
 func (req *nodeRequest) Sending(now clock.Instant) bool { return req.round.Sending(req.node, now) }
+
+func (req *nodeRequest) HasLeft(place protocol.Place, key string) bool {
+	return req.round.q.lines.HasLeft(place, key)
+}
 
 func (req *nodeRequest) Answered(answer protocol.Answer) {
 	r, q := req.round, req.round.q

@@ -19,12 +19,16 @@ var splitVoteMutants = []mutant{
 		check{locktest, "TestASplitVoteThatIsCutShortIsNotErrHeld", "no quorum"}},
 }
 
+const abandoned = "internal/node/abandoned.go"
+
 // abandonedMutants edit what the keys of an attempt that has timed out mean to later calls.
 var abandonedMutants = []mutant{
-	{"abandoned: our own key is a holder", one("internal/node/settle.go", "case release == nil:", "case true:"),
+	{"abandoned: our own key is a holder", one(abandoned, "case removal == nil:", "case true:"),
 		check{locktest, "TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool", "its own key is in the way"}},
-	{"abandoned: a key that cannot be released is a holder", one("internal/node/settle.go", "a.Answer = protocol.Failed(reasonOwnKey)", ""),
+	{"abandoned: a key that cannot be released is a holder", one(abandoned, "a.Answer = protocol.Failed(reasonOwnKey)", ""),
 		check{locktest, "TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder", "it is taken for a holder"}},
+	{"abandoned: an offer to our own waiter that has left is a holder", one(abandoned, "; !ok || ", "; true || !ok || "),
+		check{locktest, "TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool", "its own waiter is in the way"}},
 	{"abandoned: a missed release waits", one("internal/node/undo.go", "now.Add(retryIn)", "now.Add(undoRetry)"),
 		check{locktest, "TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers", "the release is late"}},
 	{"abandoned: a semaphore trusts its scan", one("permits.go", "range s.abandoned() {", "range s.abandoned()[:0] {"),

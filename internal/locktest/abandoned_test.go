@@ -12,6 +12,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
@@ -92,6 +93,23 @@ func TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The attempt of a waiting call was applied late, and has put it into a queue. The call has left without knowing that.
+func TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.setFor("lock:a", "another's", time.Second)
+		var waiter string
+		time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter = ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
+		_, err := lockWithin(p, 10*time.Millisecond)
+		require.ErrorIs(t, err, ErrHeld)
+		time.Sleep(time.Second)
+
+		ps.setFor("lock:a", string(protocol.NewPlace(1, protocol.Waiter(waiter))), protocol.OfferLasts)
+		_, err = p.TryLock(bg, "a")
+		require.NoError(t, err, "its own waiter is in the way")
+	})
 }
 
 func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {

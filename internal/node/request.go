@@ -49,6 +49,12 @@ type Handler interface {
 	Answered(protocol.Answer)
 }
 
+// Waiters is implemented by a Handler that knows the pool's waiting calls.
+type Waiters interface {
+	// HasLeft returns whether a place is the pool's own, and no call waits for the key under it any more.
+	HasLeft(place protocol.Place, key string) bool
+}
+
 // Events is told what an operator should know about a node. Its methods must neither block nor call the node.
 type Events interface {
 	NodeLost(name string, why error)                 // it does not answer any more

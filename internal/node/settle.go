@@ -91,32 +91,6 @@ func (s *sender) deliver(b *batch, answers []answer, heard clock.Instant) {
 	s.served.Add(uint64(len(answers)))
 }
 
-// maxOwnDenials is how often one acquire is sent again. A key may have several readers of ours, and a request several keys.
-const maxOwnDenials = 3
-
-// askAgain takes a denial, and returns true if the request will be sent again.
-//
-// An acquire may be denied for a token that this pool has given up: the server has applied an earlier attempt late, or has missed its release.
-// No caller must take that for a holder. So the token is released, and the acquire follows right behind. If that does not help, as when the
-// server refuses the release, the denial becomes a failure.
-func (s *sender) askAgain(a *answer) bool {
-	if !a.to.Op.Acquires() || a.Owner == "" {
-		return false
-	}
-	release := s.box.releaseOf(a.Owner)
-	switch {
-	case release == nil:
-		return false
-	case a.to.ownDenials == maxOwnDenials:
-		a.Answer = protocol.Failed(reasonOwnKey)
-		return false
-	}
-	a.to.ownDenials++
-	s.resend.push(release)
-	s.resend.push(a.to)
-	return true
-}
-
 // settleUpkeep takes the replies to sendUpkeep, as far as they have come.
 func (s *sender) settleUpkeep(b *batch, heard clock.Instant) {
 	var reading clockReading

@@ -3,6 +3,7 @@ package waiting
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -231,6 +232,17 @@ func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
 	if !ls.waitsAs(place.Waiter(), keys[0]) {
 		ls.Nodes.PassOn(node, keys, protocol.Leave(place))
 	}
+}
+
+// HasLeft returns whether a place is one of this process under which no call waits for a key any more.
+func (ls *Lines) HasLeft(place protocol.Place, key string) bool {
+	name := place.Waiter()
+	if !strings.HasPrefix(string(name), string(ls.name)) {
+		return false
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return !ls.waitsAs(name, key)
 }
 
 // find returns the line that waits for a key under a name, or nil. ls.mu must be held.

@@ -1,0 +1,42 @@
+package node
+
+import "github.com/redlock/redlock/internal/protocol"
+
+// An acquire may be denied for something that this pool has given up, because the server has applied an earlier attempt late, or has missed
+// its release. That is the attempt's token, or an offer to the place that the attempt has left in a queue. No caller must take either for a
+// holder. So the node removes it, and sends the acquire again right behind.
+
+// maxOwnDenials is how often one acquire is sent again. A key may have several readers of ours, and a request several keys.
+const maxOwnDenials = 3
+
+// askAgain takes a denial, and returns true if the request will be sent again. If that has not helped, as when the server refuses releases,
+// the denial becomes a failure.
+func (s *sender) askAgain(a *answer) bool {
+	removal := s.removalOf(a)
+	switch {
+	case removal == nil:
+		return false
+	case a.to.ownDenials == maxOwnDenials:
+		a.Answer = protocol.Failed(reasonOwnKey)
+		return false
+	}
+	a.to.ownDenials++
+	s.resend.push(removal)
+	s.resend.push(a.to)
+	return true
+}
+
+// removalOf returns the request that removes what has denied an acquire; nil unless this pool has given that up.
+func (s *sender) removalOf(denial *answer) *Request {
+	if !denial.to.Op.Acquires() || denial.Owner == "" {
+		return nil
+	}
+	if !protocol.IsOffer(denial.Owner) {
+		return s.box.releaseOf(denial.Owner)
+	}
+	place, keys := protocol.Place(denial.Owner), denial.to.Keys[denial.Key:denial.Key+1]
+	if waiters, ok := denial.to.Handler.(Waiters); !ok || !waiters.HasLeft(place, keys[0]) {
+		return nil
+	}
+	return &Request{Question: &protocol.Question{Op: protocol.Pass, Keys: keys, Next: protocol.Leave(place)}, Handler: unawaited{}}
+}
