@@ -109,9 +109,10 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	rivals := strings.Contains(lost.Error(), "is not ours there any more") || strings.Contains(lost.Error(), "did not hold the key")
 	switch {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
-	case lost.Reason == redlock.LossLease && k.w.now()-h.began < h.root.shortestLease()*98/100-2*time.Millisecond-h.root.grace:
+	case lost.Reason == redlock.LossLease && !h.leaseMayBeOver():
 		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
+	case lost.Reason == redlock.LossSilence && h.outranLongerLease():
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner
 	case lost.Reason == redlock.LossTaken && p.Class == clocks: // a wrong clock may expire a key while rivals occupy the spare nodes
 	case lost.Reason != redlock.LossTaken && rivals: // nodes were taken away, and rivals occupied the spare ones

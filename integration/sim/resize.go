@@ -18,6 +18,19 @@ func (h *hold) longestLease() time.Duration {
 	return max(time.Duration(h.resized.longest.Load()), h.lease)
 }
 
+// leaseMayBeOver returns whether the shortest lease that the lock has had may have reached its grace, or its end.
+func (h *hold) leaseMayBeOver() bool {
+	return h.c.w.now()-h.began >= h.root.shortestLease()*98/100-2*time.Millisecond-h.root.grace
+}
+
+// outranLongerLease returns whether a lease may be over while the nodes have yet to confirm a longer one. If that one is above the guard, it
+// lives by renewals, so the lock reports a missing renewal and not the end of its lease.
+func (h *hold) outranLongerLease() bool {
+	root := h.root
+	isUnderWay := root.extended.ago().Abs() < h.c.w.plan.NodeTimeout
+	return root.shortestLease() < root.longestLease() && root.longestLease() > h.c.guard && isUnderWay && h.leaseMayBeOver()
+}
+
 // resize calls ExtendFor several times, for leases on both sides of the guard, beside whatever else happens to the lock.
 func (c *client) resize(r *rand.Rand, h *hold, calls int) {
 	p := c.w.plan
@@ -64,5 +77,29 @@ func resizedLease(s *stage) {
 			defer l.mend()
 		}
 		s.holder.resize(s.r, h, calls)
+	})
+}
+
+// longerLeaseTooLate cuts a lease to little more than its grace, and asks for a long one before the nodes have answered. The grace is due
+// between their two answers, and must begin.
+func longerLeaseTooLate(s *stage) {
+	const trip = 100 * time.Millisecond
+	k := s.anyKind()
+	k.lease, k.grace = s.plan.TTL, between(s.r, time.Second, leaderGrace)
+	s.hold(s.holder, k, func(h *hold) {
+		extendFor := func(d time.Duration) {
+			s.check.resizing(h, d)
+			s.callers.Go(func() { _ = h.ExtendFor(always, d) })
+		}
+		s.pass(time.Second, 2*time.Second)
+		for _, l := range s.holder.links {
+			l.lag.Store(int64(trip))
+		}
+		extendFor((k.grace + trip*14/10) * 100 / 99) // the drift allowance takes a hundredth
+		sleep(s.ctx, trip*8/10)
+		extendFor(2 * s.plan.TTL)
+		if s.holder.stay(h, trip) && s.ctx.Err() == nil {
+			s.check.report(ruleGrace, "%v counts on a lease that no node has confirmed", h)
+		}
 	})
 }

@@ -24,7 +24,7 @@ var ownerScenarios = []*scenario{
 	{"majority-steps", storm, threeOrFive, majoritySteps},
 	{"clock-steps", clocks, threeOrFive, clockSteps},
 	{"client-pauses", isolation, threeOrFive, clientPauses},
-	{"late-top-up", isolation, func(p *plan, _ *rand.Rand) { p.Delay = min(p.Delay, time.Millisecond) }, lateTopUp},
+	{"late-top-up", isolation, nearby, lateTopUp},
 	{"adopter-cut-off", isolation, threeOrFive, adopterCutOff},
 	{"used-handoff", calm, threeOrFive, usedHandoff},
 	{"handoff-limit", minority, threeOrFive, handoffLimit},
@@ -33,6 +33,8 @@ var ownerScenarios = []*scenario{
 func threeOrFive(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{3, 5}) }
 
 func anySize(p *plan, r *rand.Rand) { p.Nodes = pick(r, []int{1, 3, 3, 5}) }
+
+func nearby(p *plan, _ *rand.Rand) { p.Delay = min(p.Delay, time.Millisecond) }
 
 func replicated(p *plan, _ *rand.Rand) { p.Nodes, p.Bounded = 1, true }
 

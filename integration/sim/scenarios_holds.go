@@ -8,6 +8,7 @@ var holdScenarios = []*scenario{
 	{"long-lease", rollout, anySize, longLease},
 	{"long-lease-ends-early", operator, anySize, longLeaseEndsEarly},
 	{"resized-lease", isolation, anySize, resizedLease},
+	{"longer-lease-too-late", calm, nearby, longerLeaseTooLate},
 }
 
 // minHold ends a process long before its minimum hold is over: after its work, which WithMaxHold may end, or with WithOnce in the middle of it.

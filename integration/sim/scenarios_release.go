@@ -1,12 +1,9 @@
 package sim
 
-import (
-	"math/rand/v2"
-	"time"
-)
+import "time"
 
 var releaseScenarios = []*scenario{
-	{"overtaken-reader", isolation, func(p *plan, _ *rand.Rand) { p.Delay = min(p.Delay, time.Millisecond) }, overtakenReader},
+	{"overtaken-reader", isolation, nearby, overtakenReader},
 	{"loss-under-new-names", operator, nil, lossUnderNewNames},
 }
 
