@@ -143,6 +143,8 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 		asks = check.asksForPermit
 	}
 	answered := asks(ctx, c, k)
+	claim, over := check.claims(pool, k)
+	defer over()
 
 	// 1. What happens under the lock. Lead may do it several times.
 	var h *hold
@@ -207,6 +209,7 @@ func (c *client) with(ctx context.Context, k call, body func(*hold)) error {
 	c.w.stats.failed()
 	check.gaveUp(ctx, c, k, began, err)
 	c.w.logf("%s did not get %v by %s, asked at %v: %v", c.name, k.names, k.method, began, err)
+	check.truthful(claim, err)
 	if outerLost && !errors.Is(err, redlock.ErrLost) && !errors.Is(err, redlock.ErrClosed) {
 		check.report(ruleNested, "%s asked for %v within %v: %v", c.name, k.names, k.outer, err)
 	}

@@ -29,6 +29,8 @@ const (
 	ruleTold     = "loss not told by the deadline"
 	ruleCause    = "loss without a cause"
 	ruleRefused  = "refused without a cause"
+	ruleFalse    = "a refusal is false"
+	ruleServes   = "a healthy majority does not serve"
 	ruleLeft     = "left behind"
 	ruleBack     = "valid again"
 	ruleSuspend  = "valid after a suspension longer than its TTL"
@@ -67,6 +69,7 @@ type checker struct {
 	minHolds []*hold                   // all that had a minimum hold
 	tampered map[string]tampering      // by token
 	calls    map[*waiting]bool         // that wait
+	claimed  map[*client][]*claim      // all calls, until they have failed or unlocked
 	led      []string                  // the resource of each call of Lead that has not returned
 	last     map[string]*hold          // by resource: its latest owner; of readers, the one with the highest fence
 	wrote    map[string]*hold          // by resource: the latest owner that was no reader
@@ -75,12 +78,14 @@ type checker struct {
 	loose    bool                      // nothing keeps fences in order any more: counters were lost, and the clocks differ
 	orphans  map[suspect]bool          // keys that no release can be expected to remove; without a node, on all of them
 	seen     map[suspect]time.Duration // since when a node has had a key that nobody wants
+	ended    bool                      // only the last calls are left, which find out whether the nodes serve
 	found    []Violation
 }
 
 func newChecker(w *world) *checker {
-	return &checker{w: w, tampered: map[string]tampering{}, calls: map[*waiting]bool{}, last: map[string]*hold{}, wrote: map[string]*hold{},
-		reads: map[string]bool{}, kepts: map[string]time.Duration{}, orphans: map[suspect]bool{}, seen: map[suspect]time.Duration{}}
+	return &checker{w: w, tampered: map[string]tampering{}, calls: map[*waiting]bool{}, claimed: map[*client][]*claim{},
+		last: map[string]*hold{}, wrote: map[string]*hold{}, reads: map[string]bool{}, kepts: map[string]time.Duration{},
+		orphans: map[suspect]bool{}, seen: map[suspect]time.Duration{}}
 }
 
 func (k *checker) violate(rule, format string, args ...any) {
@@ -95,6 +100,13 @@ func (k *checker) report(rule, format string, args ...any) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.violate(rule, format, args...)
+}
+
+// hasFound returns whether a promise was broken.
+func (k *checker) hasFound() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.found) > 0
 }
 
 // took notes a handle at the moment in which it was handed out. It returns false if its process is dead.
@@ -208,6 +220,9 @@ func (k *checker) watch() {
 func (k *checker) look() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.ended {
+		return
+	}
 	now := time.Now()
 	k.held = slices.DeleteFunc(k.held, func(h *hold) bool { return h.ended && !h.handsOff && !h.isOpen() && k.owns(h) <= 0 })
 	for _, h := range k.held {

@@ -11,17 +11,18 @@ import (
 // client is a process with a pool and some goroutines that use it.
 type client struct {
 	config
-	w       *world
-	index   int
-	name    string
-	machine *machine
-	links   []*link
-	via     func(*link) *redis.Client // how its next pool finds a node
-	rotates bool                      // its next pool gets a new go-redis client for each connection
-	pool    atomic.Pointer[pool]
-	calls   atomic.Int64  // acquiring calls under way
-	dead    atomic.Bool   // killed: cut off for good
-	trouble time.Duration // until when a fault is felt; guarded by the checker's mutex
+	w        *world
+	index    int
+	name     string
+	machine  *machine
+	links    []*link
+	spelling spelling
+	via      func(*link) *redis.Client // how its next pool finds a node
+	rotates  bool                      // its next pool gets a new go-redis client for each connection
+	pool     atomic.Pointer[pool]
+	calls    atomic.Int64  // acquiring calls under way
+	dead     atomic.Bool   // killed: cut off for good
+	trouble  time.Duration // until when a fault is felt; guarded by the checker's mutex
 }
 
 // config is what all clients of a keyspace must agree on.
@@ -32,8 +33,11 @@ type config struct {
 
 func (c config) majority() int { return c.nodes/2 + 1 }
 
-func newClient(w *world, i int, cfg config) *client {
-	c := &client{config: cfg, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w), via: (*link).redis}
+func newClient(w *world, i int, cfg config) *client { return newClientWho(w, i, cfg, spelling{}) }
+
+// newClientWho is newClient for one who writes the list in a way of its own.
+func newClientWho(w *world, i int, cfg config, s spelling) *client {
+	c := &client{config: cfg, spelling: s, w: w, index: i, name: fmt.Sprintf("c%d", i), machine: newMachine(w), via: (*link).redis}
 	for _, h := range w.hosts {
 		c.links = append(c.links, newLink(c, h))
 	}
@@ -42,8 +46,11 @@ func newClient(w *world, i int, cfg config) *client {
 }
 
 // guest starts one more process. The nemesis leaves it alone.
-func (w *world) guest() *client {
-	return newClient(w, len(w.clients)+int(w.guests.Add(1)), w.plan.config())
+func (w *world) guest() *client { return w.guestWho(spelling{}) }
+
+// guestWho is guest for one who writes the list in a way of its own.
+func (w *world) guestWho(s spelling) *client {
+	return newClientWho(w, len(w.clients)+int(w.guests.Add(1)), w.plan.config(), s)
 }
 
 // job makes one call, and ends the process.

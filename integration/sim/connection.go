@@ -159,11 +159,13 @@ func (l *link) execute(p *process, s *peer.Session, packet [][]string, refusal s
 	for _, args := range packet {
 		n, data := l.addressee(p, args)
 		c, before, marker, roster := false, len(reply), n.marker(p.server()), n.roster(p.server())
+		l.c.w.check.meets(l.c, n, p.server(), args)
 		if refusal != "" && args[0] == "evalsha" && args[1] == n.slot.LockScript().Digest {
 			reply = append(reply, "-"+refusal+"\r\n"...)
 		} else {
 			reply, c = p.server().Execute(s, args, reply)
 		}
+		l.c.w.check.meets(l.c, n, p.server(), args)
 		cut = cut || c
 		if tr := l.c.w.trace; tr != nil && tr.scripts && args[0] == "evalsha" {
 			l.c.w.logf("    %s > %s %v: %q", l.c.name, l.h.name, args[3:], reply[before:])

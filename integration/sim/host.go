@@ -187,6 +187,16 @@ func (h *host) noteSetBack() {
 	h.back = h.w.now()
 }
 
+// setBackAgo returns how long ago the clock was last set back.
+func (h *host) setBackAgo() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.back == 0 {
+		return forGood
+	}
+	return h.w.now() - h.back
+}
+
 // wasSetBack returns whether the clock was ever set back. Then it may let in requests although their latest second is over.
 func (h *host) wasSetBack() bool {
 	h.mu.Lock()

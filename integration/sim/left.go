@@ -93,7 +93,7 @@ func (k *checker) excused(n *node, token string) bool {
 		m.wasSetBack() // the server accepts late requests
 }
 
-// poolOf returns the pool that made a token, by the token's label. k.mu must be held.
+// poolOf returns the pool that made a token, by the token's label. It also takes the label alone. k.mu must be held.
 func (k *checker) poolOf(token string) *pool {
 	_, number, _ := strings.Cut(token, "#")
 	i, err := strconv.Atoi(number)
@@ -109,7 +109,7 @@ func (k *checker) leftovers() {
 	defer k.mu.Unlock()
 	for _, n := range k.w.nodes {
 		for _, e := range n.tokens() {
-			if !k.excused(n, e.token) {
+			if !n.dead.Load() && !k.excused(n, e.token) {
 				k.violate(ruleLeft, "%s on %s: %s, at the end", e.key, n.name, e.token)
 			}
 		}

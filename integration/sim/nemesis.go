@@ -36,11 +36,13 @@ func newNemesis(w *world) *nemesis {
 		x.kinds = slices.Concat([]fault{unpacedRollout, suddenRollout}, guardFaults[:2], operatorFaults[:2])
 	case paced:
 		x.kinds = []fault{pacedRollout}
+	case everyday:
+		x.kinds = everydayFaults
 	case minority:
 		x.victims = x.some()
 		x.kinds = slices.Concat(nodeFaults, []fault{stranger, simultaneousTries})
 	case storm:
-		x.kinds = slices.Concat(nodeFaults, machineFaults, clockFaults[:2], operatorFaults)
+		x.kinds = slices.Concat(nodeFaults, machineFaults, clockFaults[:2], operatorFaults, []fault{stallUnderRetries})
 	case isolation:
 		x.kinds = slices.Concat(machineFaults, operatorFaults, []fault{stranger})
 	case operator:

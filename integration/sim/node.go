@@ -24,6 +24,7 @@ type node struct {
 
 	trouble time.Duration // until when a fault is felt; guarded by the checker's mutex
 
+	dead     atomic.Bool // for the rest of the schedule
 	votes    record
 	restored atomic.Pointer[process] // the last old master that was given its vote
 
@@ -46,7 +47,7 @@ func newNode(w *world, i int) *node {
 	if w.plan.Bounded {
 		n.Info["connected_slaves"], n.Info["min_slaves_good_slaves"] = "2", "2"
 	}
-	if i < w.plan.Nodes {
+	if i < w.plan.Nodes && !w.plan.BestEffort {
 		n.Clear() // nothing is held yet
 	}
 	n.keys, n.fields = n.Server.Snapshot()

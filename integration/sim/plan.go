@@ -33,6 +33,8 @@ type plan struct {
 	Fair        bool          // all calls are fair
 	Polling     int           // so many clients have WithPolling
 	HandsOver   bool          // some locks are handed over to other clients
+	BestEffort  bool          // the clients have no restart guard
+	Spellings   bool          // each client names and orders the nodes in a way of its own
 	Rate        float64       // how much faster the nodes' clocks run than the clients' clocks: less than the drift factor
 }
 
@@ -50,6 +52,7 @@ const (
 	operator  class = "operator"  // locks are revoked and deleted, pools end, clients have other settings; nodes and machines are well
 	rollout   class = "rollout"   // all nodes restart, one by one or at once, without waiting for votes: no lock is lost
 	paced     class = "paced"     // each node restarts when the previous one votes: no lock is lost, no call fails
+	everyday  class = "everyday"  // short stalls of all nodes, clocks set back a little, a dead minority: no lock is lost, calls fail only in a stall
 	busy      class = "busy"      // nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails
 )
 
@@ -90,6 +93,8 @@ func newPlan(seed uint64) plan {
 		p.Calm = 2 * p.TTL
 	}
 	switch seed % 17 {
+	case 0:
+		p.relax(r)
 	case 9:
 		p.burden(r)
 	case 4:
@@ -108,6 +113,7 @@ func newPlan(seed uint64) plan {
 		if seed%17 == 11 {
 			p.Polling = 1 + r.IntN(p.Clients)
 		}
+		p.Spellings = seed%17 >= 15
 	}
 	if p.Class != storm && p.Class != clocks { // only one clock may go wrong during a wait
 		p.Wall = pick(r, []time.Duration{0, 0, -8 * time.Hour, 8 * time.Hour})
@@ -124,6 +130,15 @@ func (p *plan) deploy(r *rand.Rand) {
 	p.TTL, p.Failover, p.NodeTimeout, p.Retry = 30*time.Second, 15*time.Second, 250*time.Millisecond, 150*time.Millisecond
 	p.Time, p.Calm, p.Clocks, p.Ahead = 5*time.Minute, p.TTL, time.Second, false
 	p.Delay = pick(r, []time.Duration{p.Delay, between(r, p.Delay, p.farthest())})
+}
+
+// relax turns p into a plan of class everyday, with the library's default TTL.
+func (p *plan) relax(r *rand.Rand) {
+	p.Class, p.Reads, p.Spellings = everyday, true, r.IntN(2) == 0
+	p.TTL, p.Failover, p.Retry = 30*time.Second, 15*time.Second, 150*time.Millisecond
+	p.Time, p.Calm, p.Clocks, p.Ahead = 2*time.Minute, 2*time.Second, time.Second, false
+	anySetting(p, r)
+	p.Need, p.HandsOver = p.Nodes/2+1, !p.BestEffort && r.IntN(2) == 0
 }
 
 // pollPause returns the longest pause of a client that polls.
@@ -157,9 +172,9 @@ func (p plan) gentle() bool {
 	return p.steady() || p.available() || p.Class == clocks || p.Class == alone || p.Class == rollout
 }
 
-// available returns whether every call without a rival must succeed.
+// available returns whether every call without a rival must succeed, unless all nodes stall.
 func (p plan) available() bool {
-	return p.Class == calm || p.Class == minority || p.Class == busy || p.Class == paced
+	return p.Class == calm || p.Class == minority || p.Class == busy || p.Class == paced || p.Class == everyday
 }
 
 // steady returns whether every request is answered in time.

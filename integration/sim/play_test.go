@@ -16,7 +16,7 @@ type outcome struct {
 }
 
 // warmUp makes the schedules after it repeatable. A process does some things only once, and these use random numbers, too.
-func warmUp(t *testing.T) { play(t, 0, nil) }
+func warmUp(t *testing.T) { play(t, 32, nil) }
 
 // play runs the schedule of a seed in a bubble.
 func play(t *testing.T, seed uint64, tr *trace) outcome {

@@ -18,7 +18,8 @@ import (
 // pool is one of the pools that a client has in its life.
 type pool struct {
 	*redlock.Pool
-	c *client
+	c     *client
+	label string // in its tokens and in the queues
 
 	answered    moment      // a call has last got its answer
 	refuses     moment      // Close or Shutdown is called
@@ -46,7 +47,13 @@ func (m *moment) ago() time.Duration {
 func (p *pool) isClosed() bool { return p.closes.ago() >= 0 }
 
 // begin makes a new pool. It knows nothing that the previous pool has seen. The previous pool keeps its locks.
-func (c *client) begin() { c.beginWith(redlock.WithRestartGuard(c.guard)) }
+func (c *client) begin() {
+	if c.w.plan.BestEffort {
+		c.beginWith(redlock.WithBestEffort())
+	} else {
+		c.beginWith(redlock.WithRestartGuard(c.guard))
+	}
+}
 
 // beginWith is begin with another option for the restart guard.
 func (c *client) beginWith(guard redlock.Option) {
@@ -62,10 +69,11 @@ func (c *client) beginWith(guard redlock.Option) {
 	defer w.check.mu.Unlock()
 	clock.Simulate = c.machine.clocks
 	defer func() { clock.Simulate = nil }()
+	p.label = fmt.Sprintf("%s#%d", c.name, len(w.pools))
 	var err error
 	p.Pool, err = c.newPool(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
 		redlock.WithQuorum(redlock.AtLeast(c.need)), guard, redlock.WithFailover(c.failover),
-		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(fmt.Sprintf("%s#%d", c.name, len(w.pools))), redlock.WithLogger(nil),
+		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(p.label), redlock.WithLogger(nil),
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {
 			w.logf("%s sees a wrong clock: %s %v", c.name, e.Node, e.Err)
 			p.sawClock.in(0)
@@ -82,7 +90,7 @@ func (c *client) newPool(clients []redis.UniversalClient, opts ...redlock.Option
 		return redlock.NewUniversal(clients, opts...)
 	}
 	var funcs []redlock.ClientFunc
-	for _, l := range c.links[:c.nodes] {
+	for _, l := range c.spelling.arrange(c.links[:c.nodes]) {
 		funcs = append(funcs, func(context.Context) (redis.UniversalClient, error) {
 			r := c.via(l)
 			return r, r.Close()
@@ -102,7 +110,7 @@ func (c *client) servers() (all []redis.UniversalClient, _ []redlock.Option) {
 		r := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
 		return append(all, r), []redlock.Option{redlock.WithClusterVotes(c.nodes)}
 	}
-	for _, l := range c.links[:c.nodes] {
+	for _, l := range c.spelling.arrange(c.links[:c.nodes]) {
 		all = append(all, c.via(l))
 	}
 	return all, nil
@@ -110,7 +118,7 @@ func (c *client) servers() (all []redis.UniversalClient, _ []redlock.Option) {
 
 // redis returns a client that uses this link.
 func (l *link) redis() *redis.Client {
-	return redis.NewClient(&redis.Options{Addr: l.h.name, Dialer: l.dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
+	return redis.NewClient(&redis.Options{Addr: l.c.spelling.address(l.h), Dialer: l.dial, Protocol: 2, MaintNotificationsConfig: noMaintenance()})
 }
 
 // noMaintenance keeps a client from looking a host's name up in the real DNS.

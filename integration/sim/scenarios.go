@@ -6,14 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redlock/redlock/internal/testkit/peer"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 var scenarios = slices.Concat(ownerScenarios, restartScenarios, holdScenarios, turnScenarios, releaseScenarios, witnessScenarios,
-	sentinelScenarios, mistakeScenarios, bestEffortScenarios, rosterScenarios, delayScenarios, permitScenarios)
+	sentinelScenarios, mistakeScenarios, bestEffortScenarios, rosterScenarios, delayScenarios, permitScenarios, everydayScenarios, outageScenarios)
 
 var ownerScenarios = []*scenario{
 	{"longer-list", calm, func(p *plan, r *rand.Rand) { p.Nodes, p.Unused = pick(r, []int{1, 1, 3}), pick(r, []int{2, 4}) }, longerList},
@@ -48,16 +45,7 @@ func longerList(s *stage) {
 
 // shorterList lets the first client after "redlock init" name only some of the nodes.
 func shorterList(s *stage) {
-	var clients []*redis.Client
-	for _, l := range s.third.links {
-		c := l.redis()
-		defer c.Close()
-		clients = append(clients, c)
-		l.h.Do(func() { l.h.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" }) // it has no keys yet
-	}
-	if err := voters.Init(s.ctx, clients, prefix); err != nil {
-		s.check.report(ruleRefused, "init: %v", err)
-	}
+	s.initBy(spelling{})
 	cfg := s.plan.config()
 	cfg.nodes = 1 + s.r.IntN(cfg.nodes-1)
 	cfg.need = cfg.majority()

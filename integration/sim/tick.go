@@ -70,6 +70,8 @@ func (w *world) race(r *rand.Rand, clients ...*client) raceResult {
 	}
 	asking.Wait()
 	took := w.now() - began
-	calls.Wait()
+	if calls.Wait(); !won.Load() {
+		w.check.someoneTold(names, errs)
+	}
 	return raceResult{names, won.Load(), took, errors.Join(errs...)}
 }

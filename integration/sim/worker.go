@@ -58,7 +58,7 @@ func (c *client) uncontended(r *rand.Rand, own string) {
 	k := p.drawCall(r, []string{own})
 	k.method, k.minHold = byTry, 0 // the next call must find it free
 	err := c.with(always, k, func(h *hold) { c.use(r, h) })
-	if err != nil && p.available() && began > c.w.warmUp() {
+	if err != nil && p.available() && began > max(c.w.warmUp(), c.w.recovered()) {
 		c.refused(own, began, err)
 	}
 }

@@ -26,6 +26,7 @@ type world struct {
 	stop    context.CancelFunc
 	quiet   atomic.Bool    // the network does no harm any more
 	wrong   atomic.Bool    // a node's clock was set, or ran at a wrong rate
+	stalled atomic.Int64   // when the last stall of all nodes ends
 	guests  atomic.Int64   // processes that were started beside the clients
 	callers sync.WaitGroup // whoever uses a pool
 	behind  sync.WaitGroup // what happens later: ends of faults, replays
@@ -49,6 +50,8 @@ const (
 	actorNode
 	actorChecker
 	actorCaller
+	actorSpelling
+	actorEnding
 )
 
 // run plays a schedule. It has to be called in a bubble of testing/synctest.
@@ -66,7 +69,11 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 		}
 	}
 	for i := range p.Clients {
-		w.clients = append(w.clients, newClient(w, i, p.config()))
+		var s spelling
+		if p.Spellings {
+			s = drawSpelling(w.rng(actorSpelling, i), p.Nodes)
+		}
+		w.clients = append(w.clients, newClientWho(w, i, p.config(), s))
 	}
 	w.logf("plan %+v", p)
 
@@ -80,14 +87,18 @@ func run(p plan, stats *Stats, tr *trace) []Violation {
 	}
 	w.callers.Wait()
 
-	// 2. Repair everything. Then all leftover keys must go.
+	// 2. Repair everything but a minority of the nodes. Then all leftover keys must go, and the others must serve.
 	w.quiet.Store(true)
 	w.mend()
 	w.behind.Wait()
+	r := w.rng(actorEnding, 0)
+	w.loseMinority(r)
 	time.Sleep(p.Cluster.settling() + p.NodeTimeout + 3*time.Second)
 	w.check.leftovers()
 	if w.cluster != nil {
 		w.cluster.mustServe()
+	} else if !w.check.hasFound() {
+		w.mustServe(r)
 	}
 
 	// 3. The end.
