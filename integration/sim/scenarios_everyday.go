@@ -146,7 +146,7 @@ func clockSetBack(s *stage) {
 // mustLockAtOnce checks that each client gets a free resource at its first try. Guests end afterwards.
 func (s *stage) mustLockAtOnce(clients ...*client) {
 	for _, c := range clients {
-		s.hold(c, call{method: byTry, names: []string{"own" + c.name}}, func(*hold) {})
+		s.hold(c, call{method: byTry, names: []string{"free" + c.name}}, func(*hold) {})
 		if !slices.Contains(s.clients, c) {
 			c.pool.Load().end(0)
 		}

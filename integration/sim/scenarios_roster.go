@@ -16,7 +16,6 @@ var rosterScenarios = []*scenario{
 	{"reordered-lists", minority, oneSpare, reorderedLists},
 	{"rolled-back-address", minority, oneSpare, rolledBackAddress},
 	{"replaced-under-partition", amnesia, oneSpare, replacedUnderPartition},
-	{"deployed-into-partition", amnesia, oneSpare, deployedIntoPartition},
 	{"replaced-among-jobs", minority, oneSpare, replacedAmongJobs},
 	{"init-alone", minority, oneSpare, initAlone},
 	{"witness-restarts", amnesia, oneSpare, witnessRestarts},
@@ -68,7 +67,7 @@ func rolledBackAddress(s *stage) {
 }
 
 // replacedUnderPartition cuts a holder off from half of the shared servers, where its key expires. With those and the new server, the new
-// list has a majority. Its client may lose the other half later.
+// list has a majority. Its client may lose the other half later, but not at its start: docs/safety.md assumes that.
 func replacedUnderPartition(s *stage) {
 	before, after := s.lists()
 	old, d := s.establish(before), 3*s.plan.wait()
@@ -85,21 +84,6 @@ func replacedUnderPartition(s *stage) {
 		s.compete(end-s.now()+s.plan.Failover, old, next)
 	})
 	s.mustHeal(old)
-}
-
-// deployedIntoPartition starts the new list while no server is in reach of both sides. To its client that looks much like a restart beside
-// a dead node, which has to heal.
-func deployedIntoPartition(s *stage) {
-	before, after := s.lists()
-	old, d := s.establish(before), s.overAWait()
-	defer old.stop()
-	next := service{client: s.guestWith(after), list: after}
-	defer next.pool.Load().end(0)
-	s.cutOffFar(old, d)
-	s.cutOffFar(next, d)
-	s.compete(d+s.plan.Failover, old, next)
-	old.stop()
-	s.mustHeal(next)
 }
 
 // replacedAmongJobs has only processes that make one call. None of them sees a whole wait.

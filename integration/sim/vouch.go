@@ -58,6 +58,7 @@ func (r *record) said(token string) votes {
 
 // listen records the answers of a process. A vote vouches for nothing if the process may have forgotten keys less than a guard and F
 // earlier, whatever the node's marker said, or if it was replaced more than F earlier. It lasts for a guard at most, however long the key does.
+// Without a guard every vote counts, for as long as its key.
 func (n *node) listen(p *process) {
 	n.w.listen(p.server(), p.server() != n.Server, func() (*node, *process) { return n, p })
 }
@@ -73,7 +74,9 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 				lowest = min(lowest, n.counter(s, stripe))
 			}
 			n.votes.change(token, func(v *votes) {
-				if now := n.w.now(); now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
+				if now := n.w.now(); p.BestEffort {
+					v.until = max(v.until, now+ttl)
+				} else if now-time.Duration(process.lapsed.Load()) >= p.TTL+p.Failover && process.replaced.ago() <= p.Failover {
 					v.until = max(v.until, now+min(ttl, p.TTL))
 				}
 				v.first = cmp.Or(v.first, n.w.now())
