@@ -98,7 +98,7 @@ func (w *world) down() (nodes int) {
 
 // setBackALittle sets the clock back as a time sync or a leap second does.
 func (n *node) setBackALittle(r *rand.Rand) {
-	d := pick(r, []time.Duration{50 * time.Millisecond, time.Second, between(r, 0, smallStep*95/100)})
+	d := pick(r, []time.Duration{50 * time.Millisecond, time.Second, between(r, 0, smallStep), smallStep})
 	n.w.logf("  ! %s clock - %v", n.name, d)
 	n.setBack(d)
 }

@@ -19,12 +19,12 @@ func lockedBy(h *hold) []string {
 	return resources
 }
 
-// counted checks that a semaphore has no more owners than the largest limit that any of them has asked for. It does not go by the numbers of
+// counted checks that the shared semaphore has no more owners than the largest limit that any of them has asked for. It does not go by the numbers of
 // their permits. k.mu must be held.
 func (k *checker) counted() {
 	owners, limit := map[*hold]bool{}, 0
 	for _, h := range k.held {
-		if h.permits > 0 && k.owns(h) > 0 {
+		if h.permits > 0 && h.names[0] == semaphore && k.owns(h) > 0 {
 			owners[h.root], limit = true, max(limit, h.permits)
 		}
 	}

@@ -35,6 +35,8 @@ func (k *checker) claims(p *pool, what call) (c *claim, over func()) {
 		for i := range what.permits {
 			c.wanted = append(c.wanted, permit.Name(what.names[0], i))
 		}
+	} else if what.outer != nil { // its handle keeps all of the outer lock
+		c.wanted = slices.Concat(what.names, what.outer.root.names)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
