@@ -25,6 +25,8 @@
 //   - alone: the only node fails over. No lock acquired before is lost.
 //   - rollout, paced: all nodes restart, without or with readiness probes. No lock is lost; if paced, no uncontended call fails.
 //   - operator: revocations, deleted keys, Close, mismatched settings. No other lock is lost; Unlock reports these losses.
+//   - everyday: all nodes stall for up to 2 s, clocks are set back by up to 2 s, a minority dies; any node timeout, with or without a
+//     guard. No lock is lost, and an uncontended call fails only during a stall or just after it.
 //   - isolation, amnesia, storm: paused and partitioned clients; mass data loss; everything.
 //   - directed: scripted scenarios with default settings.
 //
@@ -33,11 +35,30 @@
 // frozen, flushed, cut off and taken over, and migrations are finished or abandoned, within the assumptions of docs/safety.md. After the
 // last fault, a new process must get a lock.
 //
+// # Refusals and recovery
+//
+// Two checks in every schedule look for outages, not for a second owner.
+//
+// A refusal is true (refusals.go). After ErrHeld, the call's requests must have met another pool's token, offer or place in a queue, or its
+// own pool must have had another call or hold for the resource. For a semaphore that goes for every permit. The error never names an attempt
+// that its own pool has given up. Of simultaneous calls for a free resource, one gets it or one reports a failure.
+//
+// A healthy majority serves (serves.go). After the last fault a minority may die for good, other nodes may restart, and the old processes
+// may end. Then each remaining process must get a lock within two waits, and so must a new one that names and orders the nodes in its own way.
+// It gets 5 s more, because the pauses between dials do not shrink with the short TTLs of most schedules.
+//
 // # Exemptions
 //
 // The checks exempt a paused VM's locks until it detects the pause, and a lock whose key an operator deleted. They also allow keys that
 // were left by replayed requests, releases that a wrong name led elsewhere, failovers, old snapshots, killed processes or a Close that
 // reported them. The bounds on waits begin later if a new cluster's first slot fails before a second one votes.
+//
+// A key that another pool has given up justifies ErrHeld, because no client can tell it from a holder's. It has to go in time, like every
+// leftover key. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay: after a replay, for example, or on a
+// server whose clock was set back. Of several readers, an error may name any.
+//
+// No minority dies at the end if the quorum is above a majority, or if the schedule has a server to replace another. Nor does one in a
+// cluster, which may stop as a whole. No scenario begins a replacement during a partition, which docs/safety.md rules out.
 //
 // # Replaying a seed
 //

@@ -22,7 +22,7 @@ var everydayFaults = []fault{
 	stallUnderRetries,
 	{"clock set back a little", 1, func(x *nemesis) bool {
 		n := x.node()
-		if x.w.now() < x.w.warmUp() || n.isDown() || n.setBackAgo() < x.w.plan.wait() {
+		if x.w.now() < x.w.warmUp() || n.isDead() || n.setBackAgo() < x.w.plan.wait() {
 			return false
 		}
 		n.setBackALittle(x.rng)
@@ -30,12 +30,10 @@ var everydayFaults = []fault{
 	}},
 	{"node dies for good", 1, func(x *nemesis) bool {
 		n := x.node()
-		if x.w.now() < x.w.warmUp() || n.isDown() || x.w.down() >= x.w.plan.spare() {
+		if x.w.now() < x.w.warmUp() || n.isDead() || x.w.deadNodes() >= x.w.plan.spare() {
 			return false
 		}
-		x.logf("%s dies", n.name)
-		n.crash()
-		x.lasting = x.w.plan.Time
+		n.die(x.rng)
 		return true
 	}},
 }
@@ -84,16 +82,6 @@ func (w *world) recovered() time.Duration {
 		return 0
 	}
 	return end + 2*w.plan.NodeTimeout + time.Second
-}
-
-// down returns how many of the list's nodes have no process.
-func (w *world) down() (nodes int) {
-	for _, n := range w.nodes[:w.plan.Nodes] {
-		if n.isDown() {
-			nodes++
-		}
-	}
-	return nodes
 }
 
 // setBackALittle sets the clock back as a time sync or a leap second does.

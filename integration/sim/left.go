@@ -109,7 +109,7 @@ func (k *checker) leftovers() {
 	defer k.mu.Unlock()
 	for _, n := range k.w.nodes {
 		for _, e := range n.tokens() {
-			if !n.dead.Load() && !k.excused(n, e.token) {
+			if !n.isDead() && !k.excused(n, e.token) {
 				k.violate(ruleLeft, "%s on %s: %s, at the end", e.key, n.name, e.token)
 			}
 		}

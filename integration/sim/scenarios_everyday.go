@@ -126,8 +126,7 @@ func clockSetBack(s *stage) {
 	s.hold(s.holder, s.anyKind(), func(h *hold) {
 		s.age()
 		for _, n := range nodes[:s.plan.spare()] {
-			n.crash()
-			s.check.troubled(n, s.plan.Time)
+			n.die(s.r)
 		}
 		alive := nodes[s.plan.spare():]
 		for range 2 {

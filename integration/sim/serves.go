@@ -13,7 +13,7 @@ import (
 // loseMinority ends some nodes for good, at most as many as may be away. Each refuses connections, or its machine is silent.
 func (w *world) loseMinority(r *rand.Rand) {
 	p := w.plan
-	if w.cluster != nil || p.Unused > 0 || p.Need > p.Nodes/2+1 { // see the exemptions
+	if w.cluster != nil || p.Unused > 0 || p.Need > p.Nodes/2+1 || w.deadNodes() > 0 { // see the exemptions in doc.go
 		return
 	}
 	for _, i := range r.Perm(p.Nodes)[:pick(r, []int{0, p.spare(), p.spare(), r.IntN(p.spare() + 1)})] {
@@ -34,14 +34,29 @@ func (n *node) die(r *rand.Rand) {
 	}
 }
 
+func (n *node) isDead() bool { return n.dead.Load() }
+
+// deadNodes returns how many nodes have ended for good.
+func (w *world) deadNodes() (dead int) {
+	for _, n := range w.nodes {
+		if n.isDead() {
+			dead++
+		}
+	}
+	return dead
+}
+
 // forGood outlasts every schedule.
 const forGood = 1000 * time.Hour
 
 // mustServe checks that the nodes that are left serve the old processes and a new one. Before that it may restart some of them, and end
 // the old processes.
 func (w *world) mustServe(r *rand.Rand) {
+	if w.deadNodes() > w.plan.spare() { // a scenario has moved on to another list
+		return
+	}
 	w.check.forget()
-	old := slices.DeleteFunc(slices.Clone(w.clients), func(c *client) bool { return c.gone() || c.pool.Load().refuses.ago() >= 0 || c.pool.Load().isClosed() })
+	old := slices.DeleteFunc(slices.Clone(w.clients), func(c *client) bool { return c.gone() || c.pool.Load().isClosed() })
 	if r.IntN(2) == 0 {
 		old = nil
 		for _, p := range w.pools {
@@ -49,7 +64,7 @@ func (w *world) mustServe(r *rand.Rand) {
 		}
 	}
 	for _, n := range w.nodes[:w.plan.Nodes] {
-		if w.plan.Unused == 0 && !n.dead.Load() && r.IntN(4) == 0 {
+		if w.plan.Unused == 0 && !n.isDead() && r.IntN(4) == 0 {
 			k := pick(r, []keeps{nothing, everything})
 			w.logf("  ! %s restarts, keeping %v", n.name, k)
 			n.crash()

@@ -135,7 +135,7 @@ func (w *world) improvise() {
 	newNemesis(w).run()
 }
 
-// mend repairs everything that the nemesis left broken.
+// mend repairs everything that the nemesis left broken, except the nodes that are dead for good.
 func (w *world) mend() {
 	for _, c := range w.clients {
 		c.machine.wake()
@@ -144,7 +144,9 @@ func (w *world) mend() {
 		}
 	}
 	for i, h := range w.hosts {
-		if h.frozen.open(); w.cluster == nil { // a cluster's other faults end with the schedule
+		if w.cluster != nil { // its other faults end with the schedule
+			h.frozen.open()
+		} else if !w.nodes[i].isDead() {
 			w.nodes[i].mend()
 		}
 	}
