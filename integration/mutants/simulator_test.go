@@ -5,6 +5,7 @@ import "slices"
 const (
 	simScenario  = "TestEveryScenarioBreaksNoPromise/"
 	simEarlyVote = "a vote before the wait is over"
+	simFalse     = "a refusal is false"
 	simUnvouched = "a majority does not vouch"
 )
 
@@ -32,6 +33,11 @@ var simulatorMutants = []mutant{
 	simulated("grace: the watchdog does not wake for it", "long-work", "no time to stop"),
 	simulated("work: the caller's ctx cuts work that runs to completion", "long-work", "work is cut short"),
 	simulated("work: a call gives up without an attempt", "short-wait", "WithMaxWait is not kept"),
+	simulated("abandoned: our own key is a holder", "late-acquire", simFalse),
+	simulated("abandoned: the keys of several attempts are a holder", "split-leftovers", "nobody reports a failure"),
+	simulated("a small step back costs the vote", "clock-set-back-beside-dead", "refused without a cause"),
+	simulated("roster: a contender claims a seat that it cannot get", "forgotten-job", "refused without a cause"),
+	simulated("roster: there is no fallback", "restart-beside-dead", "a healthy majority does not serve"),
 }
 
 // simulated returns another mutant's edits, with a scenario of the simulator as their killer.

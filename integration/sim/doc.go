@@ -55,7 +55,8 @@
 //
 // A key that another pool has given up justifies ErrHeld, because no client can tell it from a holder's. It has to go in time, like every
 // leftover key. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay: after a replay, for example, or on a
-// server whose clock was set back. Of several readers, an error may name any.
+// server whose clock was set back. Of several readers, an error may name any. Where a majority may miss that a waiter has given up, an offer
+// to that waiter justifies ErrHeld in its own pool, too; an offer lasts for 200 ms.
 //
 // No minority dies at the end if the quorum is above a majority, or if the schedule has a server to replace another. Nor does one in a
 // cluster, which may stop as a whole. No scenario begins a replacement during a partition, which docs/safety.md rules out.

@@ -22,7 +22,7 @@ type claim struct {
 	began     time.Duration
 	wanted    []string          // its resources as the nodes name them: for a semaphore, each permit
 	ours      map[string]bool   // those that another call or lock of the same pool has had meanwhile
-	theirs    map[string]bool   // those on which its client has met another pool, or an operator's mark
+	theirs    map[string]bool   // those on which its client has met another pool, or what counts as such
 	abandoned map[string]string // those on which it has met what its pool has given up, and what that was
 }
 
@@ -66,16 +66,15 @@ func (k *checker) meets(asker *client, n *node, s *peer.Server, command []string
 	for _, c := range k.claimed[asker] {
 		for _, r := range c.wanted {
 			if slices.Contains(command, n.keyspace().Lock(r)) {
-				tokens, waiters := n.occupants(s, r)
-				k.sortOut(c, n, r, tokens, waiters)
+				k.sortOut(c, n, r, n.occupants(s, r))
 			}
 		}
 	}
 }
 
 // sortOut notes whose tokens and waiters a call has met on a resource. k.mu must be held.
-func (k *checker) sortOut(c *claim, n *node, resource string, tokens []string, waiters []protocol.Waiter) {
-	for _, token := range tokens {
+func (k *checker) sortOut(c *claim, n *node, resource string, o occupants) {
+	for _, token := range o.tokens {
 		switch {
 		case isMark(token):
 			c.theirs[resource] = true
@@ -88,29 +87,40 @@ func (k *checker) sortOut(c *claim, n *node, resource string, tokens []string, w
 			c.abandoned[resource] = token
 		}
 	}
-	for _, w := range waiters {
+	for _, w := range o.queued {
 		if k.poolOf(w.Label()) != c.pool {
 			c.theirs[resource] = true
-		} else if c.abandoned[resource] == "" {
-			c.abandoned[resource] = string(w)
 		}
+	}
+	switch {
+	case o.offeredTo == "":
+	case k.poolOf(o.offeredTo.Label()) != c.pool, k.w.plan.losesMessages():
+		c.theirs[resource] = true
+	default:
+		c.abandoned[resource] = string(o.offeredTo)
 	}
 }
 
-// occupants returns who has a resource on a server, and who is offered it or waits for it.
-func (n *node) occupants(s *peer.Server, resource string) (tokens []string, waiters []protocol.Waiter) {
+// occupants is who is in the way of a resource on one server.
+type occupants struct {
+	tokens    []string
+	offeredTo protocol.Waiter // empty if there is no offer
+	queued    []protocol.Waiter
+}
+
+func (n *node) occupants(s *peer.Server, resource string) (o occupants) {
 	key := n.keyspace().Lock(resource)
 	s.Do(func() {
-		tokens = s.TokensIn(s.Keys, key, s.Now())
+		o.tokens = s.TokensIn(s.Keys, key, s.Now())
 		if v, _ := s.Get(key); protocol.IsOffer(v.S) {
-			waiters = append(waiters, protocol.Place(v.S).Waiter())
+			o.offeredTo = protocol.Place(v.S).Waiter()
 		}
 		queue, _ := s.Get(n.keyspace().Queue(resource))
 		for _, place := range queue.Set {
-			waiters = append(waiters, protocol.Waiter(place.Name))
+			o.queued = append(o.queued, protocol.Waiter(place.Name))
 		}
 	})
-	return tokens, waiters
+	return o
 }
 
 // truthful checks the error of a call that has got no lock.

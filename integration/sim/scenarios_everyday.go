@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -17,6 +18,8 @@ var everydayScenarios = []*scenario{
 	{"any-call-in-stall", everyday, anySetting, anyCallInStall},
 	{"adopt-in-stall", everyday, anySize, adoptInStall},
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
+	{"late-acquire", everyday, anySetting, lateAcquire},
+	{"split-leftovers", everyday, nearby, splitLeftovers},
 	{"clock-set-back", minority, func(p *plan, _ *rand.Rand) { p.Nodes = 1 }, clockSetBack},
 	{"clock-set-back-beside-dead", minority, threeOrFive, clockSetBack},
 }
@@ -31,9 +34,8 @@ func anySetting(p *plan, r *rand.Rand) {
 	p.Delay = min(p.Delay, p.farthest())
 }
 
-// stalls lets all nodes stall some times, for a little longer than a node timeout: 280 to 400 ms by default. It calls during at the start of
-// each stall.
-func (s *stage) stalls(during func()) {
+// eachRecovery connects the clients, and then plays a step a dozen times, each when they have recovered from the last.
+func (s *stage) eachRecovery(step func()) {
 	for _, c := range s.clients {
 		s.visit(c)
 	}
@@ -41,17 +43,18 @@ func (s *stage) stalls(during func()) {
 		if !sleep(s.ctx, max(0, s.recovered()-s.now())+between(s.r, 0, time.Second)) {
 			return
 		}
-		during()
+		step()
 	}
 }
 
+// stallBriefly stops all nodes for a little longer than a node timeout: 280 to 400 ms by default.
 func (s *stage) stallBriefly() {
 	s.stall(between(s.r, s.plan.NodeTimeout*112/100, s.plan.NodeTimeout*160/100))
 }
 
 // dailyJobInStall starts a job that runs once a day on three hosts.
 func dailyJobInStall(s *stage) {
-	s.stalls(func() {
+	s.eachRecovery(func() {
 		k := s.callForFree(s.r)
 		k = call{method: byDo, names: k.names[:1], terms: terms{minHold: 20 * time.Hour, once: true, maxWait: noWait}}
 		s.stallBriefly()
@@ -61,7 +64,7 @@ func dailyJobInStall(s *stage) {
 
 // retryInStall repeats a TryLock after ErrNoQuorum. It must get the lock.
 func retryInStall(s *stage) {
-	s.stalls(func() {
+	s.eachRecovery(func() {
 		k, began := call{method: byTry, names: s.callForFree(s.r).names}, s.now()
 		s.stallBriefly()
 		if err := s.holder.retry(k); err != nil {
@@ -72,7 +75,7 @@ func retryInStall(s *stage) {
 
 // anyCallInStall makes calls of every kind: alone, on several hosts, or twice in one process.
 func anyCallInStall(s *stage) {
-	s.stalls(func() {
+	s.eachRecovery(func() {
 		k := s.callForFree(s.r)
 		s.stallBriefly()
 		if callers := pick(s.r, [][]*client{nil, s.clients, {s.holder, s.holder}}); callers != nil {
@@ -85,7 +88,7 @@ func anyCallInStall(s *stage) {
 
 // adoptInStall repeats an Adopt after ErrNoQuorum. Nobody else has the string, so it is not spent.
 func adoptInStall(s *stage) {
-	s.stalls(func() {
+	s.eachRecovery(func() {
 		var o *handoff
 		k := call{method: byLock, names: s.callForFree(s.r).names}
 		if s.hold(s.holder, k, func(h *hold) { o = s.holder.handOff(h, s.plan.TTL) }); o == nil {
@@ -103,7 +106,7 @@ func adoptInStall(s *stage) {
 
 // unlockInStall asks for a resource again whose release the nodes have not confirmed.
 func unlockInStall(s *stage) {
-	s.stalls(func() {
+	s.eachRecovery(func() {
 		k := s.callForFree(s.r)
 		k.minHold = 0
 		s.hold(s.holder, k, func(*hold) {
@@ -116,6 +119,48 @@ func unlockInStall(s *stage) {
 		})
 		_ = s.holder.retry(k)
 	})
+}
+
+// lateAcquire lets an acquire arrive after its release, which has taken a new connection. Then the same pool asks again.
+func lateAcquire(s *stage) {
+	s.eachRecovery(func() {
+		k := s.callForFree(s.r)
+		k.minHold = 0
+		late := s.plan.NodeTimeout + between(s.r, 400*time.Millisecond, 600*time.Millisecond)
+		s.abandon(k, late, map[*client][]time.Duration{s.holder: make([]time.Duration, s.plan.Nodes)})
+		_ = s.holder.retry(k)
+	})
+}
+
+// splitLeftovers leaves each of three hosts with an abandoned key on another node. Then all ask again.
+func splitLeftovers(s *stage) {
+	const behind = 20 * time.Millisecond
+	s.eachRecovery(func() {
+		k := call{method: byTry, names: s.callForFree(s.r).names}
+		s.abandon(k, 3*s.plan.NodeTimeout, map[*client][]time.Duration{
+			s.holder: {0, behind, behind}, s.rival: {behind, 0, behind}, s.third: {behind, behind, 0}})
+		s.pass(behind, 2*behind)
+		s.rivals(s.r, k, s.clients...)
+	})
+}
+
+// abandon has clients make a call whose first requests arrive late, and on each node by so much later still. It returns once the calls have
+// ended, and the earliest of these requests have arrived.
+func (s *stage) abandon(k call, late time.Duration, further map[*client][]time.Duration) {
+	s.stalled.Store(int64(s.now() + 2*late))
+	var calls sync.WaitGroup
+	for _, c := range s.clients {
+		for i, d := range further[c] {
+			c.links[i].far.Store(int64(late + d))
+			s.check.troubled(s.nodes[i], 2*late)
+			s.during(time.Millisecond, func() { c.links[i].far.Store(0) })
+		}
+		if further[c] != nil {
+			calls.Go(func() { _ = c.with(s.ctx, k, func(*hold) {}) })
+		}
+	}
+	sleep(s.ctx, late+4*s.plan.Delay)
+	calls.Wait()
 }
 
 // clockSetBack sets a server's clock back a little, once in each wait, while as many nodes are dead as may be. The held lock must last, and
