@@ -52,7 +52,7 @@ const (
 	operator  class = "operator"  // locks are revoked and deleted, pools end, clients have other settings; nodes and machines are well
 	rollout   class = "rollout"   // all nodes restart, one by one or at once, without waiting for votes: no lock is lost
 	paced     class = "paced"     // each node restarts when the previous one votes: no lock is lost, no call fails
-	everyday  class = "everyday"  // short stalls of all nodes, clocks set back a little, a dead minority: no lock is lost, calls fail only in a stall
+	everyday  class = "everyday"  // short stalls, small clock steps, a dead minority: no lock is lost, calls fail only in a stall
 	busy      class = "busy"      // nodes are far away and busy with the many callers of the clients: no lock is lost, no call fails
 )
 
