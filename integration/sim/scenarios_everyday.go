@@ -18,6 +18,7 @@ var everydayScenarios = []*scenario{
 	{"any-call-in-stall", everyday, anySetting, anyCallInStall},
 	{"adopt-in-stall", everyday, anySize, adoptInStall},
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
+	{"waiter-leaves-in-stall", everyday, anySetting, waiterLeavesInStall},
 	{"late-acquire", everyday, anySetting, lateAcquire},
 	{"split-leftovers", everyday, nearby, splitLeftovers},
 	{"clock-set-back", minority, func(p *plan, _ *rand.Rand) { p.Nodes = 1 }, clockSetBack},
@@ -117,6 +118,25 @@ func unlockInStall(s *stage) {
 				}
 			}
 		})
+		_ = s.holder.retry(k)
+	})
+}
+
+// waiterLeavesInStall lets a call give up in a stall, before the nodes have queued it. The resource is freed and offered to it. Then the same
+// pool asks again.
+func waiterLeavesInStall(s *stage) {
+	s.eachRecovery(func() {
+		k := call{method: byTry, names: s.callForFree(s.r).names[:1]}
+		waits := call{method: byLock, names: []string{"a", k.names[0]}, terms: terms{fair: s.r.IntN(2) == 0, maxWait: s.plan.NodeTimeout / 2}}
+		var waiter sync.WaitGroup
+		s.hold(s.holder, k, func(*hold) {
+			_ = s.holder.with(s.ctx, waits, func(*hold) {}) // the pool subscribes to wake-ups
+			s.pass(s.plan.NodeTimeout, 2*s.plan.NodeTimeout)
+			s.stallBriefly()
+			waiter.Go(func() { _ = s.holder.with(s.ctx, waits, func(*hold) {}) })
+			s.pass(time.Millisecond, s.plan.NodeTimeout/2)
+		})
+		waiter.Wait()
 		_ = s.holder.retry(k)
 	})
 }
