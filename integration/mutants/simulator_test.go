@@ -35,6 +35,7 @@ var simulatorMutants = []mutant{
 	simulated("work: a call gives up without an attempt", "short-wait", "WithMaxWait is not kept"),
 	simulated("abandoned: our own key is a holder", "late-acquire", simFalse),
 	simulated("abandoned: the keys of several attempts are a holder", "split-leftovers", "nobody reports a failure"),
+	simulated("abandoned: an offer to our own waiter that has left is a holder", "waiter-leaves-in-stall", simFalse),
 	simulated("a small step back costs the vote", "clock-set-back-beside-dead", "refused without a cause"),
 	simulated("roster: a contender claims a seat that it cannot get", "forgotten-job", "refused without a cause"),
 	simulated("roster: there is no fallback", "restart-beside-dead", "a healthy majority does not serve"),

@@ -53,10 +53,9 @@
 // were left by replayed requests, releases that a wrong name led elsewhere, failovers, old snapshots, killed processes or a Close that
 // reported them. The bounds on waits begin later if a new cluster's first slot fails before a second one votes.
 //
-// A key that another pool has given up justifies ErrHeld, because no client can tell it from a holder's. It has to go in time, like every
-// leftover key. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay: after a replay, for example, or on a
-// server whose clock was set back. Of several readers, an error may name any. Where a majority may miss that a waiter has given up, an offer
-// to that waiter justifies ErrHeld in its own pool, too; an offer lasts for 200 ms.
+// A key or a place in a queue that another pool has given up justifies ErrHeld, because no client can tell it from a holder's or a waiter's.
+// The key has to go in time, like every leftover. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay:
+// after a replay, for example, or on a server whose clock was set back. Of several readers, an error may name any.
 //
 // No minority dies at the end if the quorum is above a majority, or if the schedule has a server to replace another. Nor does one in a
 // cluster, which may stop as a whole. No scenario begins a replacement during a partition, which docs/safety.md rules out.

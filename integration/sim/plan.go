@@ -180,9 +180,6 @@ func (p plan) available() bool {
 // steady returns whether every request is answered in time.
 func (p plan) steady() bool { return p.Class == calm || p.Class == operator }
 
-// losesMessages returns whether a majority of the nodes may miss a request, or a client their wake-ups.
-func (p plan) losesMessages() bool { return !p.steady() && !p.available() }
-
 // durable returns whether the nodes keep every key for as long as they were told to.
 func (p plan) durable() bool { return p.steady() || p.Class == isolation || p.Class == busy }
 
