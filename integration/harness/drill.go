@@ -74,10 +74,10 @@ func (c *Contest) measure(ctx context.Context, s Step) (cost Cost) {
 	return cost
 }
 
-// Checks returns [judge.All], and the bounds on what a fault may cost. Time in which this process stood still does not count.
+// Checks returns [judge.Complete], and the bounds on what a fault may cost. Time in which this process stood still does not count.
 func (d *Drill) Checks() []judge.Check {
 	isMinority := func(c Cost) bool { return len(d.w.Nodes) > 1 && c.Scope == OnNode }
-	return append(judge.All(),
+	return append(judge.Complete(),
 		judge.Check{Name: "recovered", Claim: "after each fault all nodes voted again within three times their wait",
 			Test: d.each(func(Cost) bool { return true }, d.checkRecovered)},
 		judge.Check{Name: "masked", Claim: "a fault of one node in three or more lost no held lock",

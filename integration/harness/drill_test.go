@@ -43,7 +43,7 @@ func TestOnlyAPauseCountsAsLate(t *testing.T) {
 		cost := Cost{Step: Step{Fault: &Fault{Scope: OnNode}}, Pause: 2 * s, Lost: []error{errors.New("lost")}, Recovered: time.Hour,
 			FailoverTimes: &FailoverTimes{OldWrote: s, Voted: time.Hour}}
 		d := &Drill{MaxPause: s, w: w, Costs: []Cost{cost}}
-		summary, err := (&judge.Evidence{Dir: t.TempDir(), History: redlocktest.NewHistory()}).Judge(d.Checks()[len(judge.All()):])
+		summary, err := (&judge.Evidence{Dir: t.TempDir(), History: redlocktest.NewHistory()}).Judge(d.Checks()[len(judge.Complete()):])
 		require.NoError(t, err)
 		for _, v := range summary.Checks {
 			failed[v.Name], late[v.Name] = failed[v.Name] || v.Broken != "", late[v.Name] || v.IsLate()

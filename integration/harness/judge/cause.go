@@ -28,8 +28,17 @@ type trouble struct {
 	inPlace, healing time.Duration // from when until when it surely had its effect
 	client, node     string        // "" is any
 	late             time.Duration // for a process: how long it did not run within this time; 0: all the time
+	measured         bool          // it is a delay that a process has measured, and no fault
 	effect           Effect
 	text             string
+}
+
+// lastChange returns when the fault was healed or, if it never was, when it was in place.
+func (t trouble) lastChange() time.Duration {
+	if t.healed-t.from >= never {
+		return t.inPlace
+	}
+	return t.healed
 }
 
 // checkSteady returns an error for each loss without a sufficient cause. It counts the losses that only a stall
@@ -42,7 +51,7 @@ func (e *Evidence) checkSteady() error {
 			e.sum.AtUnlock++
 		}
 		since := cmp.Or(rec.Began, rec.At) - e.TTL - 100*time.Millisecond
-		switch about := concern(troubles, rec, since); {
+		switch about := concern(troubles, rec.Client, since, rec.At); {
 		case majorityAway(about, since, e.Nodes), expiredEarly(about, rec), some(about, DeletesKeys):
 		case stoodStill(about, since, rec.At) >= e.stillFor():
 			e.sum.ByStalls++
@@ -57,13 +66,13 @@ func (e *Evidence) checkSteady() error {
 // never is the end of a fault that was not healed.
 const never = 1000 * time.Hour
 
-// concern returns the troubles that affected a client between since and its loss, in their order.
-func concern(troubles []trouble, loss redlocktest.Record, since time.Duration) (about []trouble) {
+// concern returns the troubles that affected a client between since and until, in their order.
+func concern(troubles []trouble, client string, since, until time.Duration) (about []trouble) {
 	for _, t := range troubles {
-		if t.from > loss.At {
+		if t.from > until {
 			break
 		}
-		if t.to >= since && (t.client == "" || t.client == loss.Client) {
+		if t.to >= since && (t.client == "" || t.client == client) {
 			about = append(about, t)
 		}
 	}
@@ -151,10 +160,12 @@ func (e *Evidence) troubles() (all []trouble) {
 				}
 			}
 		case redlocktest.Frozen:
-			all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, client: everybody(rec.Client), effect: Pauses, text: "stood still"})
+			all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, client: everybody(rec.Client), measured: true,
+				effect: Pauses, text: "stood still"})
 		case redlocktest.Delayed:
 			if rec.Late >= lateAtAll {
-				all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, late: rec.Late, client: everybody(rec.Client), effect: Pauses, text: "was late"})
+				all = append(all, trouble{from: rec.Began, healed: rec.At, to: rec.At, late: rec.Late, client: everybody(rec.Client), measured: true,
+					effect: Pauses, text: "was late"})
 			}
 		}
 	}

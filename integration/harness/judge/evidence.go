@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/redlocktest"
@@ -102,6 +103,22 @@ func Load(dir string) (*Evidence, error) {
 	return e, nil
 }
 
+// Split returns the run twice: without the clients whose names begin with prefix, and with only those, which use another library. Both have
+// the faults, and what the harness has measured.
+func (e *Evidence) Split(prefix string) (ours, theirs *Evidence) {
+	part := func(foreign bool) *Evidence {
+		p := &Evidence{Notes: e.Notes, Dir: e.Dir, History: redlocktest.NewHistory()}
+		for _, rec := range e.Records {
+			if rec.Client == "" || rec.Client == Harness || strings.HasPrefix(rec.Client, prefix) == foreign {
+				p.History.Add(rec)
+			}
+		}
+		p.Foreign, p.Records = foreign, p.History.Records()
+		return p
+	}
+	return part(false), part(true)
+}
+
 // Stalled returns for how long the harness's process did not run between from and to, plus twice the largest delay of its timers.
 func (e *Evidence) Stalled(from, to time.Duration) time.Duration {
 	var frozen, late time.Duration
@@ -150,7 +167,7 @@ func sharedStalls(records []redlocktest.Record, clients []string) (copies []redl
 	first, last := map[string]time.Duration{}, map[string]time.Duration{}
 	var stalls []redlocktest.Record
 	for _, rec := range records {
-		if rec.Client == Harness {
+		if rec.Client == Harness && rec.Kind != redlocktest.NodeEvent {
 			stalls = append(stalls, rec)
 		}
 		if last[rec.Client] = rec.At; first[rec.Client] == 0 {

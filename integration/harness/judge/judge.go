@@ -8,8 +8,11 @@
 //     where several runs share the machine); Unlock hid none.
 //   - steady, calm: no loss while a majority was healthy and the process ran; none at all without faults.
 //   - clean, tidy: no key is left a TTL after the end; with a TTL of 6 s or more, none stays for long after its release.
+//   - serves: a healthy majority grants free locks within two waits, whatever the other nodes do.
 //   - back, alive: every client recovers, and none exits by itself.
 //   - felt: the faults were injected, except for at most 5 % or one, and all were healed.
+//
+// [Complete] adds that each ErrHeld was true, and [Ordinary] that harmless events cost nothing.
 package judge
 
 import (
@@ -75,10 +78,16 @@ func All() []Check {
 		{"calm", "without faults no loss was told", ofLocks((*Evidence).checkCalm)},
 		{"clean", "nothing was left on the nodes", func(e *Evidence) error { return e.History.CheckClean() }},
 		{"tidy", "no key stayed on a node within reach for longer than a node timeout and three seconds after it was given back", (*Evidence).checkTidy},
+		{"serves", "while a majority was healthy, no client went without a free lock for more than two waits", (*Evidence).checkServes},
 		{"back", "once all was mended, every client got locks again", (*Evidence).checkBack},
 		{"alive", "no client process ended by itself", (*Evidence).checkAlive},
 		{"felt", "faults were done, and in a run of two rounds of them every kind", (*Evidence).checkFelt},
 	}
+}
+
+// Complete returns [All], and the check that needs a complete history: one with every call that anybody has made for its resources.
+func Complete() []Check {
+	return append(All(), Check{"refusals", "a call was refused only if somebody else had the resource or was taking it", (*Evidence).checkRefusals})
 }
 
 // Judge runs the checks, and writes summary.json and summary.html to the run's directory.

@@ -33,11 +33,11 @@ func TestEveryTopologyPassesEveryCheckUnderEachWorkload(t *testing.T) {
 			opts := []harness.Option{harness.WithSeed(freshSeed()), harness.WithSlack(250 * time.Millisecond)} // three runs share the machine
 			t.Run("locks", func(t *testing.T) {
 				t.Parallel()
-				harness.Run(t, topology, nemesis, &harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.All(), opts...)
+				harness.Run(t, topology, nemesis, &harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.Complete(), opts...)
 			})
 			t.Run("contest", func(t *testing.T) {
 				t.Parallel()
-				harness.Run(t, topology, nemesis, new(harness.Contest), judge.All(), opts...)
+				harness.Run(t, topology, nemesis, new(harness.Contest), judge.Complete(), opts...)
 			})
 			t.Run("payments", func(t *testing.T) {
 				t.Parallel()

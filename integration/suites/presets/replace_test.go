@@ -85,7 +85,7 @@ func (f *fleet) detour(node int) string {
 func (r *replacement) run(script harness.Script) {
 	r.service = &harness.Locks{Clients: 4, Workers: 2, Resources: 4, Held: 25, URLs: r.before}
 	evidence := harness.Record(r.t, r, script, r.service)
-	summary := harness.Judge(r.t, evidence, judge.All())
+	summary := harness.Judge(r.t, evidence, judge.Complete())
 	var lost, failed, timedOut []string
 	for _, rec := range evidence.Records {
 		switch text := fmt.Sprint(rec.Client, rec.Resources, " at ", rec.At-evidence.Began, ": ", rec.Text); {

@@ -53,7 +53,7 @@ func TestSoak(t *testing.T) {
 	if *soak.judge != "" {
 		evidence, err := judge.Load(*soak.judge)
 		require.NoError(t, err)
-		harness.Judge(t, evidence, judge.All())
+		harness.Judge(t, evidence, judge.Complete())
 		return
 	}
 	if *soak.out == "" {
@@ -72,7 +72,7 @@ func TestSoak(t *testing.T) {
 	require.True(t, locks.Calm || *soak.holds == 0, "-holds counts holds without faults: add -faults none")
 
 	t.Log("the output is in", *soak.out)
-	summary := harness.Run(t, topology, attended(soakFaults(locks), locks), locks, judge.All(),
+	summary := harness.Run(t, topology, attended(soakFaults(locks), locks), locks, judge.Complete(),
 		harness.WithOutput(*soak.out), harness.WithSeed(cmp.Or(*soak.seed, uint64(time.Now().UnixNano()))))
 	t.Logf("RESULT: soak: %s, with %d fenced writes and %d failovers. Running processes reported losses at most %v after the deadline.",
 		summary.Result(), summary.Writes, summary.Failovers, summary.MaxLate.Round(time.Millisecond))
@@ -109,7 +109,7 @@ func attended(faults harness.Schedule, locks *harness.Locks) harness.Script {
 func TestRandomFaultsBreakNoPromise(t *testing.T) {
 	t.Parallel()
 	harness.Run(t, harness.Replicated(brief), harness.Random{Duration: 25 * time.Second, Pace: 600 * time.Millisecond},
-		&harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.All(), harness.WithSeed(freshSeed()))
+		&harness.Locks{Clients: 3, Workers: 3, Resources: 6}, judge.Complete(), harness.WithSeed(freshSeed()))
 }
 
 // Starting a container takes seconds, and longer on a busy machine. With this TTL, a key that stays is seen before it expires.
@@ -118,14 +118,14 @@ func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 	needsContainers(t)
 	timing := harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, NodeTimeout: time.Second}
 	harness.Run(t, harness.Containers(timing), harness.Random{Duration: 15 * time.Second, Pace: time.Second},
-		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.All(), harness.WithSeed(freshSeed()))
+		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.Complete(), harness.WithSeed(freshSeed()))
 }
 
 // The random faults above end before a deadline.
 func TestASilentMajorityCostsHoldersTheirLocks(t *testing.T) {
 	t.Parallel()
 	silence := harness.Step{Fault: harness.Find("freeze-majority"), Nodes: []int{0, 1, 2}, For: 2 * brief.TTL}
-	summary := harness.Run(t, harness.Plain(brief), harness.InOrder(silence), new(harness.Contest), judge.All())
+	summary := harness.Run(t, harness.Plain(brief), harness.InOrder(silence), new(harness.Contest), judge.Complete())
 	require.Contains(t, summary.String(), "kept    told")
 }
 
