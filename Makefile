@@ -4,7 +4,7 @@ MODULES := . otel examples/payments integration integration/recipes integration/
 FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill acceptance rolling replace switching failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill ordinary acceptance rolling replace switching failover cluster soak soak-calm payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -62,7 +62,7 @@ test-oldest: ## some tests of clients on real servers with the oldest go-redis; 
 
 verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
-		'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
+		ordinary 'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
@@ -111,6 +111,9 @@ image: ## build the container image for tests from this machine's redis-server; 
 
 drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
+
+ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; six minutes
+	cd integration && REDLOCK_TEST_PROVIDER=processes ORDINARY=1 go test -count=1 -timeout 20m -v ./suites/presets -run '^TestAnOrdinaryDay'
 
 acceptance: rolling ## faults, restarts and schedules on five real nodes, with default settings; a quarter of an hour
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./suites/presets \

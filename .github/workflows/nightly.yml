@@ -24,6 +24,7 @@ jobs:
           - fuzz INPUTS=2000000
           - model STATES=100000000
           - mutants
+          - ordinary
           - payments SEED=${{ github.run_number }}
           - rolling RTT=70ms
           - replace

@@ -21,6 +21,8 @@ import (
 const (
 	keysEvery  = 500 * time.Millisecond
 	lookingFor = 300 * time.Millisecond // how long reading a node's keys may take; it may be frozen
+
+	othersPrefix = "others:" // of keys on the nodes that are not the workload's, and that no check looks at
 )
 
 // watchKeys records the keys on the nodes until ctx ends, for the check "tidy". With a short TTL all expire before they could be too late.
@@ -48,7 +50,10 @@ func (w *World) watchKeys(ctx context.Context) {
 // recordLeftovers waits for the nodes to be empty, and records the keys that stay. Those of killed clients expire by their TTL.
 func (w *World) recordLeftovers() {
 	end := time.Now().Add(max(w.nodeTimeout()+judge.UndoAfter, w.TTL+time.Second))
-	for i := range w.Nodes {
+	for i, n := range w.Nodes {
+		if server := n.Server(); server != nil && server.IsDead() {
+			continue
+		}
 		for ; ; time.Sleep(100 * time.Millisecond) {
 			over := time.Now().After(end)
 			keys, err := w.keysOn(i, time.Minute)
@@ -84,7 +89,9 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 
 	tag := strings.TrimSuffix(string(w.Keyspace(node)), keyPrefix) // in a cluster, the server may have other nodes' keys, too
 	keys, err := c.Keys(ctx, tag+"*").Result()
-	keys = slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, protocol.Reserved) })
+	keys = slices.DeleteFunc(keys, func(k string) bool {
+		return strings.Contains(k, protocol.Reserved) || strings.HasPrefix(k, othersPrefix)
+	})
 	at := w.History.Now() // read the clock first: a key that exists after this moment also existed at it
 	values, _ := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, k := range keys {

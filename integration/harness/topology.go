@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/url"
@@ -50,6 +51,7 @@ type Standalone struct {
 	Timing
 	Nodes      int
 	Replicated int           // how many of them, from the last, are a Group
+	Replicas   int           // of each of those; 0: two
 	MaxLag     time.Duration // their min-replicas-max-lag
 	RoundTrip  time.Duration // between clients and nodes
 
@@ -128,7 +130,7 @@ func (s Standalone) startNode(t testing.TB, i int) (node Node, addr string) {
 		server := servers.Start(t, 1, opts...).Server(0)
 		return single{server, has}, server.Addr()
 	}
-	g := StartGroup(t, 2, s.MaxLag, opts...)
+	g := StartGroup(t, cmp.Or(s.Replicas, 2), s.MaxLag, opts...)
 	g.hardware = has
 	return g, g.Addr()
 }

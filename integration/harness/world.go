@@ -32,7 +32,8 @@ type World struct {
 	Workload  Workload
 	Processes []*Process
 	links     []network
-	contest   *Contest // nil unless the workload has one
+	contest   *Contest  // nil unless the workload has one
+	everyday  *Everyday // nil unless that is the workload
 
 	steps, repeated, lossy atomic.Int64
 

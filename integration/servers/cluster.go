@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +50,8 @@ type Member struct {
 	port    int    // announced to clients
 	bus     int    // announced to other members
 	source  string // the IP address from which it dials other members; "" without Cuts
+
+	retired atomic.Bool
 }
 
 // WithUser adds an ACL user that outlasts restarts. rule is in the syntax of ACL SETUSER.

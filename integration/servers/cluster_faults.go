@@ -25,6 +25,13 @@ func (m *Member) Failover(mode FailoverMode) {
 	m.do(args...)
 }
 
+// Retire kills the member for good. Nobody sends CLUSTER FORGET, so it stays in CLUSTER NODES. The cluster is whole again once it has no slots.
+func (m *Member) Retire() {
+	m.t.Helper()
+	m.retired.Store(true)
+	m.Kill()
+}
+
 // Flush deletes all keys of a master.
 func (m *Member) Flush() {
 	m.t.Helper()

@@ -66,12 +66,12 @@ func (c *Cluster) AwaitMaster(slot int, old *Member) *Member {
 	return next
 }
 
-// AwaitWhole waits until all members run, agree on roles and slots and suspect nobody, and all replicas have their data.
+// AwaitWhole waits until all members run, except retired ones, agree on roles and slots and suspect nobody, and all replicas have their data.
 func (c *Cluster) AwaitWhole() {
 	c.t.Helper()
 	c.await("the cluster is whole", func() error {
 		var first string
-		for i, m := range c.members {
+		for i, m := range slices.DeleteFunc(c.All(), func(m *Member) bool { return m.retired.Load() }) {
 			layout, err := m.layout()
 			if i == 0 {
 				first = layout
@@ -98,6 +98,9 @@ func (m *Member) layout() (string, error) {
 	view, err := m.view()
 	var lines []string
 	for _, e := range view {
+		if other := m.cluster.member(e.id); other != nil && other.retired.Load() && len(e.slots) == 0 {
+			continue
+		}
 		if !e.linked || slices.Contains(e.flags, "fail") || slices.Contains(e.flags, "fail?") {
 			return "", fmt.Errorf("it sees %+v", e)
 		}

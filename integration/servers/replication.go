@@ -2,7 +2,9 @@ package servers
 
 import (
 	"context"
+	"errors"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -20,6 +22,24 @@ func (s *Server) Follow(master *Server) error {
 		return err
 	}
 	return s.client.ReplicaOf(context.Background(), host, port).Err()
+}
+
+// RestartFollowing restarts the server empty, and from now on with replicaof in its configuration. Unlike a server that is told to Follow
+// after its start, it has never been a master, and so asks for no partial resynchronization. Processes only.
+func (s *Server) RestartFollowing(master *Server) {
+	s.t.Helper()
+	s.inflict("restart", func(ctx context.Context) error {
+		p, ok := s.node.(*process)
+		if !ok {
+			return errors.New("only a process can change its configuration")
+		}
+		host, port, err := net.SplitHostPort(master.PeerAddr())
+		if err != nil {
+			return err
+		}
+		p.cfg.args = append(slices.Clone(s.cfg.args), "--replicaof", host, port)
+		return s.restartLocked(ctx, false)
+	})
 }
 
 // Promote makes the server a master. Its old master is not told.

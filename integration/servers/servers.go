@@ -244,6 +244,13 @@ func (s *Server) RestartKeeping() {
 	})
 }
 
+// IsDead returns whether the server was killed, and has not been restarted.
+func (s *Server) IsDead() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.dead
+}
+
 // CanDisconnect returns whether Disconnect and Reconnect work for this kind of server.
 func (s *Server) CanDisconnect() bool {
 	_, ok := s.node.(netNode)

@@ -11,6 +11,7 @@ import (
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -20,7 +21,8 @@ import (
 // because Valid is deprecated in favour of that.
 type redsyncLocker struct {
 	rs      *redsync.Redsync
-	clients []*redis.Client
+	clients []redis.UniversalClient
+	prefix  string // of its keys
 	rec     *redlocktest.Recorder
 	history func() time.Duration
 	ttl     time.Duration
@@ -28,20 +30,26 @@ type redsyncLocker struct {
 }
 
 func newRedsync(a Assignment, rec *redlocktest.Recorder) (locker, error) {
-	l := &redsyncLocker{rec: rec, history: redlocktest.NewHistory().Now, ttl: a.TTL, timeout: a.NodeTimeout}
-	var pools []redsyncredis.Pool
+	var clients []redis.UniversalClient
 	for _, u := range a.Nodes {
 		o, err := redis.ParseURL(u)
 		if err != nil {
 			return nil, err
 		}
 		o.ContextTimeoutEnabled = true
-		c := redis.NewClient(o)
-		l.clients = append(l.clients, c)
+		clients = append(clients, redis.NewClient(o))
+	}
+	return redsyncOn(clients, rec, "redsync:", a.TTL, a.NodeTimeout), nil
+}
+
+func redsyncOn(clients []redis.UniversalClient, rec *redlocktest.Recorder, prefix string, ttl, timeout time.Duration) *redsyncLocker {
+	var pools []redsyncredis.Pool
+	for _, c := range clients {
 		pools = append(pools, goredis.NewPool(c))
 	}
-	l.rs = redsync.New(pools...)
-	return l, nil
+	return &redsyncLocker{
+		rs: redsync.New(pools...), clients: clients, prefix: prefix, rec: rec, history: redlocktest.NewHistory().Now, ttl: ttl, timeout: timeout,
+	}
 }
 
 func (l *redsyncLocker) store(c *redis.Client) redlocktest.Store { return plainStore{c} }
@@ -58,14 +66,18 @@ func (l *redsyncLocker) close() error {
 // acquire takes only the first resource: redsync cannot lock several at once.
 func (l *redsyncLocker) acquire(ctx context.Context, p plan) (hold, error) {
 	began := l.history()
-	m := l.rs.NewMutex("redsync:"+p.resources[0], redsync.WithExpiry(l.ttl), redsync.WithTries(1_000_000),
+	m := l.rs.NewMutex(l.prefix+p.resources[0], redsync.WithExpiry(l.ttl), redsync.WithTries(1_000_000),
 		redsync.WithTimeoutFactor(float64(l.timeout)/float64(l.ttl)))
 	lock := m.LockContext
 	if p.try {
 		lock = m.TryLockContext
 	}
 	if err := lock(ctx); err != nil {
-		l.rec.Add(redlocktest.Record{Kind: redlocktest.Failed, Resources: p.resources[:1], Began: began, Text: err.Error()})
+		text := err.Error()
+		if _, taken := errors.AsType[*redsync.ErrTaken](err); taken {
+			text = judge.Refusal + ": " + text
+		}
+		l.rec.Add(redlocktest.Record{Kind: redlocktest.Failed, Resources: p.resources[:1], Began: began, Text: text})
 		return nil, err
 	}
 	h := &redsyncHold{
