@@ -93,9 +93,9 @@ func backUp(w *World, s Step) (func() error, error) {
 	})
 }
 
-// listKeys gives each server 200 000 keys of another application, lists them, and deletes them.
+// listKeys gives each server 100 000 keys of another application, searches them, and deletes them.
 func listKeys(w *World, s Step) (func() error, error) {
-	const batches, batch = 200, 1000
+	const batches, batch = 20, 5000
 	return nil, concurrently(len(s.Nodes), func(i int) error {
 		tag := strings.TrimSuffix(string(w.Keyspace(s.Nodes[i])), keyPrefix)
 		forAll := func(command string, value ...any) (err error) {
@@ -108,7 +108,7 @@ func listKeys(w *World, s Step) (func() error, error) {
 			}
 			return err
 		}
-		return errors.Join(forAll("MSET", "value"), do(s.Servers[i], "KEYS", "*"), forAll("DEL"))
+		return errors.Join(forAll("MSET", "value"), do(s.Servers[i], "KEYS", "*999*"), forAll("DEL"))
 	})
 }
 

@@ -22,7 +22,7 @@ const (
 	keysEvery  = 500 * time.Millisecond
 	lookingFor = 300 * time.Millisecond // how long reading a node's keys may take; it may be frozen
 
-	othersPrefix = "others:" // of keys on the nodes that are not the workload's, and that no check looks at
+	othersPrefix = "_" // of keys on the nodes that are not the workload's, and that no check looks at
 )
 
 // watchKeys records the keys on the nodes until ctx ends, for the check "tidy". With a short TTL all expire before they could be too late.
@@ -88,10 +88,8 @@ func (w *World) keysOn(node int, limit time.Duration) (found []judge.SeenKey, er
 	defer cancel()
 
 	tag := strings.TrimSuffix(string(w.Keyspace(node)), keyPrefix) // in a cluster, the server may have other nodes' keys, too
-	keys, err := c.Keys(ctx, tag+"*").Result()
-	keys = slices.DeleteFunc(keys, func(k string) bool {
-		return strings.Contains(k, protocol.Reserved) || strings.HasPrefix(k, othersPrefix)
-	})
+	keys, err := c.Keys(ctx, tag+"[^"+othersPrefix+"]*").Result()
+	keys = slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, protocol.Reserved) })
 	at := w.History.Now() // read the clock first: a key that exists after this moment also existed at it
 	values, _ := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, k := range keys {

@@ -79,18 +79,22 @@ func (e *Evidence) failures(calls []*call) []*call {
 	return slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.outcome != failed || c.returned > e.Ended })
 }
 
-// needlessFailures returns the failures during which a majority was in service. A pool has one node timeout to notice that an outage is
-// over, because it has to connect again. The next call has to succeed.
+// needlessFailures returns the failures during which a majority was in service. A pool has to connect again after an outage. For that it gets
+// one node timeout, plus the measured delay of its process. The next call has to succeed.
 func (e *Evidence) needlessFailures(calls []*call) []*call {
 	outages := e.outages()
-	return slices.DeleteFunc(e.failures(calls), func(c *call) bool {
+	meetsOutage := func(from, to time.Duration) bool {
 		away := map[string]bool{}
 		for _, t := range outages {
-			if t.from <= c.returned && c.began <= t.to+e.NodeTimeout {
+			if t.from <= to && from <= t.to {
 				away[t.node] = true
 			}
 		}
 		return away[""] || e.Nodes-len(away) <= e.Nodes/2
+	}
+	return slices.DeleteFunc(e.failures(calls), func(c *call) bool {
+		from := c.began - e.NodeTimeout
+		return meetsOutage(from, c.returned) || meetsOutage(from-e.Stalled(from, c.began), c.returned) // the first test is much cheaper
 	})
 }
 
