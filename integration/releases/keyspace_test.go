@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
@@ -34,19 +35,24 @@ const (
 	patience = 3 * time.Minute // for any one process or condition
 )
 
-// keyspace is five real servers, and the settings of their clients.
+// keyspace is real servers, and the settings of their clients.
 type keyspace struct {
 	*servers.Set
 	t                    *testing.T
 	ttl, guard, failover time.Duration
+	byName               bool // commands list the servers as localhost
 }
 
-// newKeyspace starts the servers. It first builds the commands of the clients, so that no test waits for them under a lock.
+// newKeyspace starts five servers. It first builds the commands of the clients, so that no test waits for them under a lock.
 func newKeyspace(t *testing.T, clients ...release) *keyspace {
+	return newKeyspaceOf(t, 5, nil, clients...)
+}
+
+func newKeyspaceOf(t *testing.T, n int, opts []servers.Option, clients ...release) *keyspace {
 	for _, r := range clients {
 		r.command(t)
 	}
-	k := &keyspace{Set: servers.Start(t, 5), t: t, ttl: 5 * time.Second, guard: 5 * time.Second}
+	k := &keyspace{Set: servers.Start(t, n, opts...), t: t, ttl: 5 * time.Second, guard: 5 * time.Second}
 	if k.Provider() == servers.Embedded {
 		t.Skip("needs real servers: install redis-server")
 	}
@@ -58,7 +64,11 @@ func newKeyspace(t *testing.T, clients ...release) *keyspace {
 
 // redlock starts a release's command for these servers.
 func (k *keyspace) redlock(r release, args ...string) *process {
-	return start(k.t, k.URLs(), r.command(k.t), args...)
+	urls := k.URLs()
+	if k.byName {
+		urls = harness.ByName(urls)
+	}
+	return start(k.t, urls, r.command(k.t), args...)
 }
 
 // run starts redlock run for the resource. Flags in args override the keyspace's settings.

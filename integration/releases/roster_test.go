@@ -14,7 +14,7 @@ func (r release) lacksRoster() bool { return r.revision == "675668d" || r.revisi
 
 // A wait would take an hour, and so outlast the test.
 func TestAnUpgradeWritesTheRosterWithoutAPause(t *testing.T) {
-	wanted := func(r release) bool { return r.lacksRoster() && (r.isLatest() || !testing.Short()) }
+	wanted := func(r release) bool { return r.lacksRoster() && (r.revision == "0249fba" || !testing.Short()) }
 	forReleases(t, wanted, func(t *testing.T, old release) {
 		k := newKeyspace(t, old, checkout)
 		k.guard = time.Hour
@@ -48,9 +48,8 @@ func TestReleasesWithAndWithoutARosterHealRestartsForEachOther(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				k := newKeyspace(t, old, checkout)
-				twoWaits := 2*(k.guard+k.failover) + 5*time.Second // with time for a busy machine
 				k.redlock(checkout, "init", "--yes").expect(0)
-				k.awaitReady(twoWaits)
+				k.awaitReady(k.twoWaits())
 				last := k.lockOnce(checkout)
 				for _, pair := range [][2]release{{old, checkout}, {checkout, old}} {
 					healer, other := pair[0], pair[1]
@@ -67,11 +66,11 @@ func TestReleasesWithAndWithoutARosterHealRestartsForEachOther(t *testing.T) {
 						k.requireRefused(other, exitHeld)
 					}
 					rival := k.startJob(other)
-					k.awaitReady(twoWaits)
+					k.awaitReady(k.twoWaits())
 					require.Equal(t, markers, k.fields("marker"), "a vote that one release has restored stays")
 
 					k.Server(k.Len() - 1).Restart()
-					k.awaitReady(twoWaits)
+					k.awaitReady(k.twoWaits())
 					k.awaitRosters()
 					k.requireRefused(other, exitHeld)
 					holder.expect(0)
