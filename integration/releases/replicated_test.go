@@ -61,21 +61,26 @@ func TestReleasesExcludeEachOtherAndHealRestartsOnAReplicatedNode(t *testing.T) 
 	})
 }
 
-func TestAfterABackupOnlyAReleaseBeginsAWaitAndWeEndIt(t *testing.T) {
+func (r replicated) backUp() {
+	r.t.Helper()
+	out, err := exec.Command("redis-cli", "-u", r.master.URL(), "--rdb", filepath.Join(r.t.TempDir(), "backup.rdb")).CombinedOutput()
+	require.NoError(r.t, err, "%s", out)
+}
+
+func TestABackupCostsAWaitOnlyIfAReleaseSeesItFirstAndWeEndThat(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too long for -short")
 	}
 	forReleases(t, release.countsResyncs, func(t *testing.T, old release) {
 		r := newReplicated(t, old)
 		r.lockOnce(old)
-		markers, resyncs := r.fields("marker"), r.fields(resyncsField)
-		out, err := exec.Command("redis-cli", "-u", r.master.URL(), "--rdb", filepath.Join(t.TempDir(), "backup.rdb")).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-
-		last := r.lockOnce(checkout)
+		markers := r.fields("marker")
+		r.backUp()
+		r.lockOnce(checkout)
+		last := r.lockOnce(old)
 		require.Equal(t, markers, r.fields("marker"), "the backup has cost a wait")
-		require.Equal(t, resyncs, r.fields(resyncsField), "the release would miss a fail-back")
 
+		r.backUp()
 		r.requireRefused(old, exitNoQuorum)
 		require.NotEqual(t, markers, r.fields("marker"))
 		r.requireHeals(checkout, old, last)
