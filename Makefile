@@ -112,7 +112,7 @@ image: ## build the container image for tests from this machine's redis-server; 
 drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
 
-ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; six minutes
+ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; seven minutes
 	cd integration && REDLOCK_TEST_PROVIDER=processes ORDINARY=1 go test -count=1 -timeout 20m -v ./suites/presets -run '^TestAnOrdinaryDay'
 
 acceptance: rolling ## faults, restarts and schedules on five real nodes, with default settings; a quarter of an hour

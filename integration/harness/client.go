@@ -5,6 +5,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
@@ -36,7 +37,9 @@ func (w *World) newClient(name string, conns []redis.UniversalClient, open func(
 		redlock.WithLabel(name), redlock.WithObserver(rec.Observer()), redlock.WithLogger(nil)))
 	require.NoError(w.T, err)
 	c := &Client{rec, pool, sync.OnceFunc(func() {
-		_ = rec.Close(pool)
+		if err := rec.Close(pool); err != nil {
+			rec.Add(redlocktest.Record{Kind: redlocktest.NodeEvent, Text: judge.ClosedUnconfirmed})
+		}
 		for _, conn := range conns {
 			_ = conn.Close()
 		}

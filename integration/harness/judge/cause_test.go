@@ -165,18 +165,19 @@ func TestAKeyThatStaysIsFoundUnlessSomethingKeptItThere(t *testing.T) {
 		seen    []SeenKey
 		want    string
 	}{
-		"given back long ago":       {held, []SeenKey{last}, stays},
-		"given back just before":    {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, ""},
-		"still held":                {held[:1], []SeenKey{last}, ""},
-		"nobody's":                  {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, stays},
-		"an unrecorded client's":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, unseen},
-		"a value that was not read": {append(fault("freeze", "", "n2", s, s), held...), []SeenKey{{10 * s, "n1", "lock:r", ""}, {10*s + limit, "n1", "lock:r", ""}}, unseen},
-		"nobody's, seen once":       {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, ""},
-		"nobody's, on two nodes":    {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, ""},
-		"the node was frozen":       {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, ""},
-		"another node was frozen":   {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, stays},
-		"it came back":              {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, ""},
-		"its client was killed":     {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, ""},
+		"given back long ago":        {held, []SeenKey{last}, stays},
+		"given back just before":     {held, []SeenKey{{12*s + limit - 1, "n1", "lock:r", "a c0"}}, ""},
+		"still held":                 {held[:1], []SeenKey{last}, ""},
+		"nobody's":                   {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n1", "lock:r", "b c0"}}, stays},
+		"an unrecorded client's":     {held, []SeenKey{{10 * s, "n1", "lock:r", "b host:7"}, {10*s + limit, "n1", "lock:r", "b host:7"}}, unseen},
+		"a value that was not read":  {append(fault("freeze", "", "n2", s, s), held...), []SeenKey{{10 * s, "n1", "lock:r", ""}, {10*s + limit, "n1", "lock:r", ""}}, unseen},
+		"nobody's, seen once":        {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}}, ""},
+		"nobody's, on two nodes":     {held, []SeenKey{{10 * s, "n1", "lock:r", "b c0"}, {10*s + limit, "n2", "lock:r", "b c0"}}, ""},
+		"the node was frozen":        {append(fault("freeze", "", "n1", 13*s, 14*s), held...), []SeenKey{last}, ""},
+		"another node was frozen":    {append(fault("freeze", "", "n2", 13*s, 14*s), held...), []SeenKey{last}, stays},
+		"it came back":               {append(fault("restart-aof", "", "n1", 2*s, 2*s), held...), []SeenKey{last}, ""},
+		"its Close has warned of it": {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.NodeEvent, Client: "c0", Text: ClosedUnconfirmed}}, held...), []SeenKey{last}, ""},
+		"its client was killed":      {append([]redlocktest.Record{{At: 8 * s, Kind: redlocktest.ClientEnded, Client: "c0", Text: "killed"}}, held...), []SeenKey{last}, ""},
 	} {
 		e := evidence(10*s, row.records...)
 		e.Dir = t.TempDir()

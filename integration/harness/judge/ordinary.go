@@ -49,11 +49,11 @@ func (e *Evidence) Cost() Cost {
 	}
 }
 
-// needlessWaits returns the first report for each node that has waited without a failover.
+// needlessWaits returns the first report for each node that has waited without a failover, after all clients were first served.
 func (e *Evidence) needlessWaits() (first []redlocktest.Record) {
 	troubles, told := e.troubles(), map[string]bool{}
 	for _, rec := range e.Records {
-		if rec.Kind != redlocktest.NodeEvent || !strings.HasPrefix(rec.Text, NodeWaits) || told[rec.Node] {
+		if rec.Kind != redlocktest.NodeEvent || !strings.HasPrefix(rec.Text, NodeWaits) || rec.At < e.Began || told[rec.Node] {
 			continue
 		}
 		failedOver := func(t trouble) bool {
@@ -74,9 +74,9 @@ func (e *Evidence) checkCalls() error {
 	return errors.Join(errs...)
 }
 
-// failures returns the calls that failed before the workload was told to stop.
+// failures returns the calls that failed after all clients were first served, and before they were told to stop.
 func (e *Evidence) failures(calls []*call) []*call {
-	return slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.outcome != failed || c.returned > e.Ended })
+	return slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.outcome != failed || c.began < e.Began || c.returned > e.Ended })
 }
 
 // needlessFailures returns the failures during which a majority was in service. A pool has to connect again after an outage. For that it gets

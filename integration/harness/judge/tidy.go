@@ -24,6 +24,10 @@ const KeysFile = "keys.log"
 // UndoAfter is how long a key may stay after it was given back, beyond a node timeout.
 const UndoAfter = 3 * time.Second
 
+// ClosedUnconfirmed is the Text of a NodeEvent record: the client's Close has reported releases that a node had not confirmed. Nobody is left
+// to repeat them, so those keys expire like those of a killed client.
+const ClosedUnconfirmed = "closed with unconfirmed releases"
+
 // keysSlack is the time that the machine may take to read the keys, and to run a client.
 const keysSlack = 1500 * time.Millisecond
 
@@ -113,8 +117,8 @@ func givenBack(records []redlocktest.Record) (over map[string]time.Duration, kil
 			if handles[token]--; handles[token] <= 0 {
 				over[token] = rec.At
 			}
-		case redlocktest.ClientEnded:
-			if rec.Text == "killed" || rec.Text == "crashed" {
+		case redlocktest.ClientEnded, redlocktest.NodeEvent:
+			if rec.Text == "killed" || rec.Text == "crashed" || rec.Text == ClosedUnconfirmed {
 				killed[rec.Client] = append(killed[rec.Client], rec.At)
 			}
 		}

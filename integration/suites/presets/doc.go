@@ -10,6 +10,8 @@
 //   - make soak-calm: the same, with a TTL of 5 s. Faults: none. Workload: 100 000 short holds.
 //   - make rolling: the pods of the manifest, as processes; default timings. Faults: all restart empty in turn, with and without the
 //     readiness probe. Workload: 100 held locks, a rival and steady calls.
+//   - make ordinary: one server, guarded and with best effort; one replicated node; three servers; a cluster. Default timings. Faults:
+//     harmless events. Workload: harness.Everyday, beside redsync.
 //   - make acceptance: five nodes at 70 ms, one of them replicated; default timings. Faults: restarts, a clock step, a stale master,
 //     misconfigured clients. Workload: the same with three locks, beside Do and redlock run.
 //
@@ -19,6 +21,22 @@
 // TestEveryTopologyPassesEveryCheckUnderEachWorkload runs the payments, the contest and the soak's workload under random faults on plain
 // nodes, replicated nodes, containers, Sentinel and a cluster. On the last two, the nemesis breaks no link of a client and takes no
 // majority.
+//
+// # An ordinary day
+//
+//	make ordinary
+//	ORDINARY=1 go test -v -run OrdinaryDay/cluster -out DIR    # in this package: one site, and keep its history
+//
+// The sites run side by side. Each gets four rounds of events, and the larger ones then lose servers for good. The run ends with a table
+// of what that has cost both libraries, and has three checks beside the usual ones:
+//
+//   - held: no held lock is lost.
+//   - votes: no node waits, except after its failover.
+//   - calls: a call fails only while a majority refuses writes or does not answer, or within a node timeout after that. The harness pings
+//     each master and measures its own delay, so an outage that a busy machine causes counts like a planned one.
+//
+// CI plays the first round without the cluster, in a quarter of the time. stalls_test.go aims a stall at each kind of call, and
+// majority_test.go requires service beside a dead node from clients that name the servers differently.
 //
 // # Soak test
 //
