@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/require"
@@ -93,6 +95,23 @@ func TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool(t *testing.T) {
 	}
 }
 
+// The attempt of a waiting call was applied late, and has put it into a queue. The call has left without knowing that.
+func TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.setFor("lock:a", "another's", time.Second)
+		var waiter string
+		time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter = ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
+		_, err := lockWithin(p, 10*time.Millisecond)
+		require.ErrorIs(t, err, ErrHeld)
+		time.Sleep(time.Second)
+
+		ps.setFor("lock:a", string(protocol.NewPlace(1, protocol.Waiter(waiter))), protocol.OfferLasts)
+		_, err = p.TryLock(bg, "a")
+		require.NoError(t, err, "its own waiter is in the way")
+	})
+}
+
 func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {
 	for range 20 { // a search begins at a random permit
 		onPeers(t, 1, func(t *testing.T, ps Peers) {
@@ -107,6 +126,23 @@ func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {
 			require.Zero(t, l.Permit())
 		})
 	}
+}
+
+func TestAMinorityThatRefusesReleasesDoesNotSlowASemaphore(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		const permits = 20
+		p := warmPool(t, ps)
+		ps[:1].fail("del", "MISCONF it cannot save")
+		for range 3 * permits {
+			require.NoError(t, unlocked(p.TryLock(bg, "a", WithPermits(permits))))
+			synctest.Wait()
+		}
+		occupyPermits(ps[1:], 0, permits, defaultTTL)
+		before := ps[1].Count("acquire")
+		_, err := p.TryLock(bg, "a", WithPermits(permits))
+		require.ErrorIs(t, err, ErrHeld)
+		require.Equal(t, 1, ps[1].Count("acquire")-before)
+	})
 }
 
 func TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder(t *testing.T) {
@@ -154,7 +190,9 @@ func TestTheDailyJobRunsOnceAfterAStall(t *testing.T) {
 // Each of several hosts would otherwise take the abandoned keys of the others for a holder, and none would report a failure.
 func TestKeysOfWhichNobodyHasAMajorityAreNoHolder(t *testing.T) {
 	old := func() string { return token.New(time.Now().Add(-time.Second), "another") }
-	for kind, try := range tryCalls {
+	calls := maps.Clone(tryCalls)
+	calls["a deadline"] = func(p *Pool) (*Lock, error) { return lockWithin(p, time.Second/4) }
+	for kind, try := range calls {
 		runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
 			p := warmPool(t, ps)
 			ps[:1].setFor("lock:a", old(), defaultTTL)
