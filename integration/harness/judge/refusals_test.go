@@ -104,8 +104,10 @@ func TestTheLibrarysRefusalsAreToldFromItsFailures(t *testing.T) {
 	}
 
 	require.NoError(t, held.Unlock(ctx))
-	nodes.Node(0).Fail("OOM command not allowed", "evalsha")
-	nodes.Node(1).Fail("OOM command not allowed", "evalsha")
+	for i := range 2 {
+		nodes.Node(i).Fail("OOM command not allowed", "evalsha")
+		defer nodes.Node(i).Fail("") // or Close would wait for them
+	}
 	nodes.Node(2).Set("lock:r", "another's", time.Minute)
 	_, err = open().TryLock(ctx, "r")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
