@@ -28,8 +28,8 @@ const (
 	busyAfter    = 2                  // changes of hands that show a busy lock, of which each node may name another holder
 )
 
-// try acquires without waiting for a holder. That is one round, unless the vote is split, a node fails while the fence is raised, or
-// there is an outage.
+// try acquires without waiting for a holder. That is one round, unless the vote is split, a node fails while the fence is raised or the
+// hold of WithOnce is stored, or there is an outage.
 func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 	t, spare := tiebreak{q: q}, len(q.nodes.All)-q.need
 	var out outage

@@ -29,6 +29,8 @@ var abandonedMutants = []mutant{
 		check{locktest, "TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder", "it is taken for a holder"}},
 	{"abandoned: an offer to our own waiter that has left is a holder", one(abandoned, "; !ok || ", "; true || !ok || "),
 		check{locktest, "TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool", "its own waiter is in the way"}},
+	{"abandoned: a reader's refused release counts", one("internal/protocol/readers.lua", "string.byte(token) == READER_BYTE and (before", "false and (before"),
+		check{locktest, "TestAReadLockIsReleasedOnceItsServerTakesWritesAgain", "the refusal is hidden"}},
 	{"abandoned: a missed release waits", one("internal/node/undo.go", "now.Add(retryIn)", "now.Add(undoRetry)"),
 		check{locktest, "TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers", "the release is late"}},
 	{"abandoned: a semaphore trusts its scan", one("permits.go", "range s.abandoned() {", "range s.abandoned()[:0] {"),

@@ -24,7 +24,7 @@ type Failure struct {
 	// For acquires.
 	Denial
 	Expiry           time.Duration // until enough of the keys in the way have expired; 0 if unknown
-	Unfenced         bool          // a minority failed while the fencing token was raised; the others could carry another one
+	Unfenced         bool          // a minority failed in a later round, for the fence or the hold of WithOnce; the others could grant another attempt
 	OnceNotStored    bool          // the lock was granted, but the round for the hold of WithOnce has failed
 	Spent, Contested bool          // of Adopt, see judgeAdoption
 }
@@ -42,6 +42,7 @@ func newFailure(r *Round) *Failure {
 		Ballots: slices.Clone(r.votes), Begun: r.begun, OnceNotStored: r.kind == storingOnce}
 	f.Key = r.votes.obstacle(r.firstKey, l.Fair)
 	if f.PartOf != protocol.Acquire || f.OnceNotStored {
+		f.Unfenced = f.OnceNotStored && r.verdict != Won && t.silent > 0 && t.nodes-t.silent >= l.env.K
 		return f
 	}
 	f.Held = r.verdict == Refused

@@ -157,6 +157,18 @@ func TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder(t *testing.T) {
 	})
 }
 
+func TestAReadLockIsReleasedOnceItsServerTakesWritesAgain(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		l := mustRLock(t, p, "a")
+		ps.fail("zrem", "NOREPLICAS Not enough good replicas to write.")
+		require.ErrorIs(t, l.Unlock(bg), ErrNotReleased, "the refusal is hidden")
+		ps[0].Do(func() { clear(ps[0].Errs) })
+		time.Sleep(time.Second)
+		mustTryLock(t, p, "a")
+	})
+}
+
 func TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, other := warmPool(t, ps), warmPool(t, ps)

@@ -130,6 +130,18 @@ func TestNoJobRunsUnlessItsHoldIsStored(t *testing.T) {
 	})
 }
 
+// The call has won with a bare majority, and one of those nodes dies before it has the hold.
+func TestOneNodesDeathDoesNotKeepAHoldFromBeingStored(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.delay(10 * time.Millisecond)
+		ps[1:2].setFor("lock:a", "a loser's", 15*time.Millisecond)
+		time.AfterFunc(15*time.Millisecond, ps[2].Refuse)
+		_, err := p.TryLock(bg, "a", WithOnce(time.Hour))
+		require.NoError(t, err, "a minority fails the call")
+	})
+}
+
 func TestAWaitingCallTriesAgainToStoreItsHold(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithLogger(nil))

@@ -73,15 +73,16 @@ function addReader(micros, key, joins, lasts, token, ttl, place)
   return nil, added > 0
 end
 
--- removeReader returns whether nobody else reads, so that the key is ours to free; and NOT_OURS if the token was no reader.
+-- removeReader returns whether nobody else reads, so that the key is ours to free; NOT_OURS if the token was no reader; and the error of
+-- a server that refuses to remove a reader.
 function removeReader(key, token)
   local readers = own .. READERS .. key
   local before = redis.pcall('ZRANGE', readers, '-1', '-1', 'WITHSCORES')
   local removed = before.err or before[2] and redis.pcall('ZREM', readers, token) or 0
   if removed == 0 then
     return false, NOT_OURS
-  elseif removed ~= 1 then -- the server refuses
-    return false
+  elseif removed ~= 1 then -- a writer has nothing to remove, and must work without these commands
+    return false, nil, string.byte(token) == READER_BYTE and (before.err or removed.err)
   end
   local after = redis.pcall('ZRANGE', readers, '-1', '-1', 'WITHSCORES')
   local left = after[2] and redis.call('PTTL', key) + after[2] - before[2] or 0

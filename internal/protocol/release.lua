@@ -72,7 +72,11 @@ function releaseKey(key, value, ours, token, verb, place)
 
   local loss
   if value == SHARED then
-    ours, loss = removeReader(key, token)
+    local err
+    ours, loss, err = removeReader(key, token)
+    if err then
+      return err
+    end
     if verb == LEAVE and not ours then
       wakeReaders(key, place) -- they may have waited behind us
     end

@@ -103,7 +103,11 @@ refused=_f(21)(key,_f(30)(place))
 end
 local loss
 if value=="&readers" then
-ours,loss=_f(17)(key,token)
+local err
+ours,loss,err=_f(17)(key,token)
+if err then
+return err
+end
 if verb=="-" and not ours then
 _f(24)(key,place)
 end
@@ -259,7 +263,7 @@ local removed=before.err or before[2] and redis.pcall('ZREM',readers,token) or 0
 if removed==0 then
 return false,0
 elseif removed~=1 then
-return false
+return false,nil,string.byte(token)==38 and (before.err or removed.err)
 end
 local after=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local left=after[2] and redis.call('PTTL',key)+after[2] - before[2] or 0
