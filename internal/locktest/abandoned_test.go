@@ -100,13 +100,13 @@ func TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps.setFor("lock:a", "another's", time.Second)
-		var waiter string
-		time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter = ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
+		waiter := make(chan string, 1)
+		time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter <- ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
 		_, err := lockWithin(p, 10*time.Millisecond)
 		require.ErrorIs(t, err, ErrHeld)
 		time.Sleep(time.Second)
 
-		ps.setFor("lock:a", string(protocol.NewPlace(1, protocol.Waiter(waiter))), protocol.OfferLasts)
+		ps.setFor("lock:a", string(protocol.NewPlace(1, protocol.Waiter(<-waiter))), protocol.OfferLasts)
 		_, err = p.TryLock(bg, "a")
 		require.NoError(t, err, "its own waiter is in the way")
 	})
