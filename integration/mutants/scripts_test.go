@@ -147,6 +147,6 @@ var scriptMutants = []mutant{
 		lua("release", "loss = lossOf(token, value)", ""),
 		transcript("release/unlock reports a missing token", "-> 0 released")},
 	{"unlock hides that a reader is gone",
-		lua("readers", "if removed == 0 then", "if false then"),
+		lua("readers", "return false, NOT_OURS", "return false"),
 		transcript("release/unlock reports a missing reader", "-> 0 released")},
 }

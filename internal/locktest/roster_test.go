@@ -185,6 +185,15 @@ func TestAnEvictedServerNeedsAllWitnessesToReturn(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		require.NoError(t, warmPool(t, ps).Close())
 		requireWholeWait(t, warmPool(t, replaced(t, ps)))
+
+		// It makes its claim while all nodes answer, but one of them does not record it.
+		ps[1:2].fail("hset", "MISCONF it cannot save")
+		first := testPool(t, ps)
+		_, _ = first.TryLock(bg, "b")
+		time.Sleep(time.Second)
+		require.NoError(t, first.Close())
+		ps[1].Do(func() { clear(ps[1].Errs) })
+
 		z := newZone(ps)
 		z.point(1, noSuchHost)
 		p := z.pool(t)
