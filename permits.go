@@ -222,6 +222,7 @@ func (s *seeker) wait(ctx context.Context, call *permit.Call) (*lease.Lease, err
 
 // refused reports a failed attempt, and returns what it means for the calls that wait.
 func (s *seeker) refused(failed *QuorumError) permit.Result {
+	s.weigh(failed)
 	s.reportDenied(failed)
 	if s.holder = failed.Holder; failed.isTaken() {
 		return permit.Result{Outcome: permit.Taken, Why: failed}

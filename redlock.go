@@ -114,6 +114,7 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 // request is one call for a lock.
 type request struct {
 	lease.Request
+	unanswered bool // an attempt has failed for want of answers, see weigh
 
 	// For events and errors.
 	since   clock.Mono // when the call began

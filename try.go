@@ -44,6 +44,7 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return a, nil
 		}
 		failed, ok := err.(*QuorumError)
+		req.unanswered = req.unanswered || ok && !failed.isTaken()
 		if ok && failed.found().Unfenced && spare > 0 && ctx.Err() == nil {
 			spare--
 			continue
@@ -62,8 +63,22 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return nil, err
 		}
 		if err := t.awaitTurn(ctx, r, failed); err != nil {
+			if last, ok := err.(*QuorumError); ok {
+				req.weigh(last)
+			}
 			return nil, err
 		}
+	}
+}
+
+// weigh notes why an attempt has failed, and corrects the verdict of a refusal that follows a lack of answers.
+//
+// The nodes may have applied the unanswered attempt, and refused all other callers for it. What those leave behind for a moment, such as
+// their places in the queue, must not refuse this call in turn: nobody would do the work, and nobody would report a failure.
+func (req *request) weigh(failed *QuorumError) {
+	req.unanswered = req.unanswered || !failed.isTaken()
+	if req.unanswered && failed.verdict == ErrHeld && !failed.found().HasHolder() {
+		failed.verdict, failed.note = ErrNoQuorum, "too few nodes answered an earlier attempt, and this one found no holder: try again"
 	}
 }
 

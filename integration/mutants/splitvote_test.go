@@ -37,6 +37,8 @@ var abandonedMutants = []mutant{
 		check{locktest, "TestAPermitThatItsOwnPoolHasAbandonedIsFree", "the semaphore looks full"}},
 	{"abandoned: the keys of several attempts are a holder", one("internal/lease/splitvote.go", "return c.old > 0 &&", "return false &&"),
 		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
+	{"abandoned: the callers that it has refused refuse its retry", one("try.go", "if req.unanswered && ", "if false && "),
+		check{locktest, "TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder", "nobody reports the failure"}},
 	{"abandoned: the first denials decide", one("internal/lease/round.go", "&& r.awaitsHolder():", "&& false:"),
 		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
 }

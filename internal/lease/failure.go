@@ -59,6 +59,23 @@ func newFailure(r *Round) *Failure {
 	return f
 }
 
+// HasHolder returns whether the keys of one owner are enough to refuse the acquire. A waiter to whom they are only offered is no owner.
+func (f *Failure) HasHolder() bool {
+	owned := map[string]int{}
+	for _, b := range f.Ballots {
+		if !b.Cast || b.Kind != protocol.Denied {
+			continue
+		}
+		if denial := b.Refusal(); !protocol.IsOffer(denial.Owner) {
+			name := ownerName(denial)
+			if owned[name]++; owned[name] > len(f.Ballots)-f.Need {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // CountLateDenials adds to a refused acquire the denials that came after its verdict: the first ones may have named a loser as the holder.
 // It returns nil if there are none.
 func (r *Round) CountLateDenials() *Failure {

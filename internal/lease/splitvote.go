@@ -57,11 +57,8 @@ func newContest(votes []Ballot, need int, began time.Time, longestRound time.Dur
 			c.silent++
 		default:
 			denial := b.Refusal()
-			name := denial.Owner
-			owner, isToken := token.Read(name)
-			if owner.Reads { // the readers of a key are one owner, and each node may name another of them
-				name = protocol.ReaderMark + strconv.Itoa(denial.Key)
-			}
+			name := ownerName(denial)
+			owner, isToken := token.Read(denial.Owner)
 			owned[name]++
 			c.largest = max(c.largest, owned[name])
 			switch rival := (contender{owner.Since, denial.Owner}); {
@@ -80,6 +77,14 @@ func newContest(votes []Ballot, need int, began time.Time, longestRound time.Dur
 		}
 	}
 	return c
+}
+
+// ownerName returns a name for the owner in a denial. The readers of a key are one owner, and each node may name another of them.
+func ownerName(denial protocol.Answer) string {
+	if owner, _ := token.Read(denial.Owner); owner.Reads {
+		return protocol.ReaderMark + strconv.Itoa(denial.Key)
+	}
+	return denial.Owner
 }
 
 // ContestOutcome is what a contest says about asking again.

@@ -223,3 +223,33 @@ func TestKeysOfWhichNobodyHasAMajorityAreNoHolder(t *testing.T) {
 		})
 	}
 }
+
+// The keys of an attempt that has timed out may have made all other hosts skip the job. Their places in the queue go only a moment later.
+func TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder(t *testing.T) {
+	calls := map[string]func(*Pool) (*Lock, error){
+		"TryLock":     tryCalls["TryLock"],
+		"WithMaxWait": func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Second)) },
+		"WithPermits": func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Second), WithPermits(2)) },
+	}
+	for kind, try := range calls {
+		runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithBestEffort())
+			occupy := func(value string) {
+				ps.setFor("lock:a", value, defaultTTL)
+				ps.setFor("lock:redlock:permit:0001:a", value, defaultTTL)
+			}
+			occupy(string(protocol.NewPlace(1, protocol.NewWaiter([8]byte{}, time.Second, "another"))))
+			ps.stall(defaultNodeTimeout + 30*time.Millisecond)
+			_, err := try(p)
+			require.ErrorIs(t, err, ErrNoQuorum, "nobody reports the failure")
+			time.Sleep(time.Second)
+			_, err = try(p)
+			require.ErrorIs(t, err, ErrHeld, "this call has kept nobody from the lock")
+
+			occupy(token.New(time.Now(), "another"))
+			ps.stall(defaultNodeTimeout + 30*time.Millisecond)
+			_, err = try(p)
+			require.ErrorIs(t, err, ErrHeld, "there is a holder")
+		})
+	}
+}
