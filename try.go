@@ -44,7 +44,9 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return a, nil
 		}
 		failed, ok := err.(*QuorumError)
-		req.unanswered = req.unanswered || ok && !failed.isTaken()
+		if ok && !failed.isTaken() && ctx.Err() == nil { // a round that ctx has cut short is the last
+			req.unanswered = true
+		}
 		if ok && failed.found().Unfenced && spare > 0 && ctx.Err() == nil {
 			spare--
 			continue
