@@ -44,7 +44,7 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return a, nil
 		}
 		failed, ok := err.(*QuorumError)
-		if ok && !failed.isTaken() && ctx.Err() == nil { // a round that ctx has cut short is the last
+		if ok && failed.found().MayHaveRefusedOthers() && ctx.Err() == nil { // a round that ctx has cut short is the last
 			req.unanswered = true
 		}
 		if ok && failed.found().Unfenced && spare > 0 && ctx.Err() == nil {
@@ -78,7 +78,7 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 // The nodes may have applied the unanswered attempt, and refused all other callers for it. What those leave behind for a moment, such as
 // their places in the queue, must not refuse this call in turn: nobody would do the work, and nobody would report a failure.
 func (req *request) weigh(failed *QuorumError) {
-	req.unanswered = req.unanswered || !failed.isTaken()
+	req.unanswered = req.unanswered || failed.found().MayHaveRefusedOthers()
 	if req.unanswered && failed.verdict == ErrHeld && !failed.found().HasHolder() {
 		failed.verdict, failed.note = ErrNoQuorum, "too few nodes answered an earlier attempt, and this one found no holder: try again"
 	}

@@ -59,6 +59,17 @@ func newFailure(r *Round) *Failure {
 	return f
 }
 
+// MayHaveRefusedOthers returns whether the acquire has failed for want of answers, and may have had enough keys to refuse other callers.
+func (f *Failure) MayHaveRefusedOthers() bool {
+	keys := 0
+	for _, b := range f.Ballots {
+		if b.Sent && (!b.Cast || b.Kind != protocol.Denied) {
+			keys++
+		}
+	}
+	return f.Unfenced || !f.Held && keys > len(f.Ballots)-f.Need
+}
+
 // HasHolder returns whether the keys of one owner are enough to refuse the acquire. A waiter to whom they are only offered is no owner.
 func (f *Failure) HasHolder() bool {
 	owned := map[string]int{}
