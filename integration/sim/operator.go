@@ -27,7 +27,7 @@ var deletion = fault{"key deleted on all nodes", 3, func(x *nemesis) bool {
 	key := keyOf(pick(x.rng, h.resources))
 	x.logf("%s of %.6s is deleted", key, h.Token())
 	for _, n := range x.w.nodes {
-		n.votes.change(h.Token(), func(v *votes) { v.deleted = true })
+		n.votes.change(h.Token(), func(v *votes) { v.deleted = x.w.now() })
 		if owners := n.Tokens(key); slices.Contains(owners, h.Token()) {
 			x.w.check.tamper(shaken, owners...)
 			n.delete(key)

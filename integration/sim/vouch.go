@@ -29,8 +29,8 @@ type votes struct {
 	endsIn  protocol.Run  // where its last request has stored a minimum hold, whose expiry takes the place of a release; "" if it has not
 	back    bool          // a failover has undone its release
 	barred  bool          // after a failover an earlier owner may be in its place
-	deleted bool          // an operator has deleted its key on all nodes
-	escaped bool          // its acquire has arrived here after that
+	deleted time.Duration // when an operator has deleted its key on all nodes; 0 if none has
+	escaped bool          // its acquire, or a renewal that was under way, has arrived here after that
 }
 
 func newRecord() record { return record{all: map[string]*votes{}} }
@@ -84,7 +84,7 @@ func (w *world) listen(s *peer.Server, isOld bool, answering func() (*node, *pro
 					v.answer = fence
 				}
 				v.carries = max(v.carries, lowest)
-				v.escaped = v.escaped || v.deleted && fence > 0
+				v.escaped = v.escaped || v.deleted > 0 && (fence > 0 || n.w.now()-v.deleted <= p.Delay)
 				v.barred = v.barred || isOld && fence > 0 // the new master does not know that the previous owner gave it back
 			})
 		}
@@ -181,7 +181,7 @@ func (k *checker) kept() {
 		switch {
 		case nodes < k.w.plan.Nodes/2+1:
 		case k.w.plan.Class == alone, k.w.plan.Class == rollout: // the node's clock, or the advance of its counters, makes the next fence higher
-		case k.w.plan.gentle():
+		case k.w.plan.gentle() && k.w.deadNodes() == 0: // the last node with the counters may die before another has copied them
 			k.violate(ruleKept, "%q: %d nodes have lower counters than %v", r, nodes, k.last[r])
 		case !k.w.clocksAgree():
 			k.loose = true
