@@ -55,8 +55,7 @@
 //
 // A key or a place in a queue that another pool has given up justifies ErrHeld, because no client can tell it from a holder's or a waiter's.
 // The key has to go in time, like every leftover. A pool's own key justifies ErrHeld only if it is one of those that are allowed to stay:
-// after a replay, for example, or on a server whose clock was set back. Of several readers, an error may name any. For a semaphore, every
-// offer justifies ErrHeld while it lasts, even one to a waiter of its own pool that has left.
+// after a replay, for example, or on a server whose clock was set back. Of several readers, an error may name any.
 //
 // No minority dies at the end if the quorum is above a majority, or if the schedule has a server to replace another. Nor does one in a
 // cluster, which may stop as a whole. No scenario begins a replacement during a partition, which docs/safety.md rules out.

@@ -94,7 +94,7 @@ func (k *checker) sortOut(c *claim, n *node, resource string, o occupants) {
 	}
 	switch {
 	case o.offeredTo == "":
-	case k.poolOf(o.offeredTo.Label()) != c.pool, c.permits > 1: // a semaphore's scan does not show for whom an offer is
+	case k.poolOf(o.offeredTo.Label()) != c.pool:
 		c.theirs[resource] = true
 	default:
 		c.abandoned[resource] = string(o.offeredTo)
