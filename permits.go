@@ -140,7 +140,7 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lea
 	}
 	s.unsure = !s.sem.Search(ctx, effort, try)
 
-	// A scan does not show whose a key is. One that this pool has given up looks taken, and only an acquire frees it.
+	// A scan does not show whose a token is. One that this pool has given up looks taken, and only an acquire frees it.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
 			if s.unsure = s.unsure || ctx.Err() != nil; s.unsure || !try(i) {

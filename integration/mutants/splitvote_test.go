@@ -35,6 +35,8 @@ var abandonedMutants = []mutant{
 		check{locktest, "TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers", "the release is late"}},
 	{"abandoned: a semaphore trusts its scan", one("permits.go", "range s.abandoned() {", "range s.abandoned()[:0] {"),
 		check{locktest, "TestAPermitThatItsOwnPoolHasAbandonedIsFree", "the semaphore looks full"}},
+	{"abandoned: a scan takes an offer to our own waiter that has left for a holder", one("internal/permit/scan.go", "a.TTLs[permit] = 0", ""),
+		check{locktest, "TestAPermitThatIsOfferedToAWaiterThatHasLeftIsFreeForItsOwnPool", "the semaphore looks full"}},
 	{"abandoned: the keys of several attempts are a holder", one("internal/lease/splitvote.go", "return c.old > 0 &&", "return false &&"),
 		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
 	{"abandoned: the callers that it has refused refuse its retry", one("try.go", "if req.unanswered && ", "if false && "),

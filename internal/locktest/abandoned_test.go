@@ -95,21 +95,50 @@ func TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool(t *testing.T) {
 	}
 }
 
+// formerPlace has a call wait for "a" and leave, and returns a place under its name.
+func formerPlace(t *testing.T, ps Peers, p *Pool) string {
+	t.Helper()
+	ps.setFor("lock:a", "another's", time.Second)
+	waiter := make(chan string, 1)
+	time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter <- ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
+	_, err := lockWithin(p, 10*time.Millisecond)
+	require.ErrorIs(t, err, ErrHeld)
+	time.Sleep(time.Second)
+	return string(protocol.NewPlace(1, protocol.Waiter(<-waiter)))
+}
+
 // The attempt of a waiting call was applied late, and has put it into a queue. The call has left without knowing that.
 func TestAnOfferToAWaiterThatHasLeftIsNoHolderForItsOwnPool(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
-		ps.setFor("lock:a", "another's", time.Second)
-		waiter := make(chan string, 1)
-		time.AfterFunc(time.Millisecond, func() { ps[0].Do(func() { waiter <- ps[0].Keys[protocol.Keyspace("lock:").Queue("a")].Set[0].Name }) })
-		_, err := lockWithin(p, 10*time.Millisecond)
-		require.ErrorIs(t, err, ErrHeld)
-		time.Sleep(time.Second)
-
-		ps.setFor("lock:a", string(protocol.NewPlace(1, protocol.Waiter(<-waiter))), protocol.OfferLasts)
-		_, err = p.TryLock(bg, "a")
+		ps.setFor("lock:a", formerPlace(t, ps, p), protocol.OfferLasts)
+		_, err := p.TryLock(bg, "a")
 		require.NoError(t, err, "its own waiter is in the way")
 	})
+}
+
+func TestAPermitThatIsOfferedToAWaiterThatHasLeftIsFreeForItsOwnPool(t *testing.T) {
+	const permits = 8
+	calls := map[string]func(*Pool) (*Lock, error){
+		"TryLock": func(p *Pool) (*Lock, error) { return p.TryLock(bg, "a", WithPermits(permits)) },
+		"WithMaxWait": func(p *Pool) (*Lock, error) {
+			return p.Lock(bg, "a", WithPermits(permits), WithMaxWait(protocol.OfferLasts/2))
+		},
+	}
+	for kind, try := range calls {
+		for range 10 { // a search begins at a random permit
+			runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
+				p, other := warmPool(t, ps), warmPool(t, ps)
+				ps.setFor("lock:a", formerPlace(t, ps, p), protocol.OfferLasts)
+				occupyPermits(ps, 1, permits, defaultTTL)
+				_, err := other.TryLock(bg, "a", WithPermits(permits))
+				require.ErrorIs(t, err, ErrHeld, "another pool cannot know that the waiter has left")
+				l, err := try(p)
+				require.NoError(t, err, "the semaphore looks full")
+				require.Zero(t, l.Permit())
+			})
+		}
+	}
 }
 
 func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {

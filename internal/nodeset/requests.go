@@ -62,12 +62,12 @@ func (s *Set) Poll(i int, keys []string, answered func(left []time.Duration)) {
 }
 
 // Peek implements permit.Nodes: it asks a node that votes how long the keys will last.
-func (s *Set) Peek(ctx context.Context, i int, keys []string, answered func(left []time.Duration)) {
+func (s *Set) Peek(ctx context.Context, i int, keys []string, answered func(protocol.Answer)) {
 	if !s.Voters.Votes(i) {
-		answered(nil)
+		answered(protocol.Answer{})
 		return
 	}
-	s.ask(ctx, i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.timeout}, func(a protocol.Answer) { answered(a.TTLs) })
+	s.ask(ctx, i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.timeout}, answered)
 }
 
 // Subscribe calls message for what a node publishes on a channel.

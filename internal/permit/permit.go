@@ -16,14 +16,15 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/waiting"
 )
 
 // Nodes is what this package needs from the nodes, besides waiting.Nodes.
 type Nodes interface {
-	// Peek asks a node how long the keys will last. It does not block, and calls answered once: with nil if the node fails or has no vote.
+	// Peek asks a node how long the keys will last. It does not block, and calls answered once: without TTLs if the node fails or has no vote.
 	// Once ctx has ended, a request that is still queued is dropped.
-	Peek(ctx context.Context, node int, keys []string, answered func(left []time.Duration))
+	Peek(ctx context.Context, node int, keys []string, answered func(protocol.Answer))
 }
 
 // Semaphores are those for which a pool has calls under way.

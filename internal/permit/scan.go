@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // view is what the nodes that have answered a scan say about the permits.
@@ -109,17 +110,17 @@ func (s *Semaphore) askNodes() view {
 	ls := s.pool.lines
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel() // or scans would pile up for a slow node, ahead of its acquires
-	arriving := make(chan []time.Duration, ls.N)
+	arriving := make(chan protocol.Answer, ls.N)
 	for node := range ls.N {
-		s.pool.nodes.Peek(ctx, node, s.keys(), func(left []time.Duration) { arriving <- left })
+		s.pool.nodes.Peek(ctx, node, s.keys(), func(a protocol.Answer) { arriving <- a })
 	}
 	var answers [][]time.Duration
 	v, late := newView(nil, s.permits, ls.K, ls.N), time.After(2*ls.Nodes.Timeout())
 	for pending := ls.N; pending > 0 && !v.isEnough(); pending-- {
 		select {
-		case left := <-arriving:
-			if left != nil {
-				answers = append(answers, left)
+		case a := <-arriving:
+			if a.TTLs != nil {
+				answers = append(answers, s.takenFor(a))
 				v = newView(answers, s.permits, ls.K, ls.N)
 			}
 		case <-late:
@@ -129,4 +130,15 @@ func (s *Semaphore) askNodes() view {
 		}
 	}
 	return v
+}
+
+// takenFor returns how long each permit is taken on a node. One that is offered to a waiter of this process which has left counts as free:
+// the node has missed the leaving, and an acquire removes that offer.
+func (s *Semaphore) takenFor(a protocol.Answer) []time.Duration {
+	for permit, place := range a.Offers {
+		if s.pool.lines.HasLeft(place, s.keys()[permit]) {
+			a.TTLs[permit] = 0
+		}
+	}
+	return a.TTLs
 }

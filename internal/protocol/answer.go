@@ -20,6 +20,7 @@ type Answer struct {
 	Micros   int64           // Granted or NoVoteOurs, of an acquire or a renewal: the server's time, in microseconds since 1970
 	Fence    uint64          // Granted, of an acquire: the node's fence
 	TTLs     []time.Duration // Granted, of Peek: how long each key will last
+	Offers   map[int]Place   // Granted, of Peek: to whom keys are offered, by index
 	Server   ServerID        // who has answered
 }
 

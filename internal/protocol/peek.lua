@@ -1,12 +1,16 @@
 -- PEEK: say how long the keys last.
 --
--- Replies
---   {ms, ...}  what PTTL says of each key
+-- Replies, in a list with one for each key
+--   ms           what PTTL says of it
+--   {ms, place}  the same, for a key that is offered to a waiter
 
 function peek(first, last)
-  local ttls = {}
+  local replies = {}
   for i = first, last do
-    ttls[#ttls + 1] = redis.call('PTTL', KEYS[i])
+    local ms = redis.call('PTTL', KEYS[i])
+    local value = ms >= 0 and ms <= OFFER_MS and redis.pcall('GETRANGE', KEYS[i], '0', VALUE_END) -- no offer lasts longer
+    local isOffer = value and not value.err and string.find(value, OFFER_PATTERN)
+    replies[#replies + 1] = isOffer and {ms, value} or ms
   end
-  return ttls
+  return replies
 end

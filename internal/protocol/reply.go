@@ -78,7 +78,7 @@ func (c *Call) Answer(i int, reply any) Answer {
 		case q.Op == Unlock:
 			return decodeAbsence(v, c.Marker)
 		case q.Op == Peek:
-			return q.decodeTTLs(v)
+			return q.decodePeek(v)
 		}
 	}
 	return unexpected
@@ -175,13 +175,24 @@ func decodeAbsence(list []any, voting Marker) Answer {
 	return v
 }
 
-// decodeTTLs reads the PTTL of each key, as the time after which it is gone for certain.
-func (q *Question) decodeTTLs(list []any) Answer {
+// decodePeek reads the PTTL of each key, as the time after which it is gone for certain, and the offers.
+func (q *Question) decodePeek(list []any) Answer {
 	if len(list) != len(q.Keys) {
 		return unexpected
 	}
 	ttls := make([]time.Duration, len(list))
+	var offers map[int]Place
 	for i, each := range list {
+		if pair, _ := each.([]any); len(pair) == 2 {
+			place, _ := pair[1].(string)
+			if !IsOffer(place) {
+				return unexpected
+			}
+			if offers == nil {
+				offers = map[int]Place{}
+			}
+			each, offers[i] = pair[0], Place(place)
+		}
 		switch ms, ok := each.(int64); {
 		case !ok || ms < TTLMissing:
 			return unexpected
@@ -191,7 +202,7 @@ func (q *Question) decodeTTLs(list []any) Answer {
 			ttls[i] = ttlOf(ms) + time.Millisecond
 		}
 	}
-	return Answer{Kind: Granted, TTLs: ttls}
+	return Answer{Kind: Granted, TTLs: ttls, Offers: offers}
 }
 
 // triple reads a list that begins with two numbers and a text.

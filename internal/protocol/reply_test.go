@@ -61,6 +61,9 @@ func TestRepliesAreDecoded(t *testing.T) {
 		{Unlock, replyOf(0, 4, "restarted"), Answer{Kind: Granted, Absent: true, Revoked: true}},
 		{Peek, replyOf(-2, 999), Answer{Kind: Granted, TTLs: []time.Duration{0, time.Second}}},
 		{Peek, replyOf(-1, 0), Answer{Kind: Granted, TTLs: []time.Duration{clock.Forever, time.Millisecond}}},
+		{Peek, replyOf(-2, replyOf(99, "0000000000000001@w")),
+			Answer{Kind: Granted, TTLs: []time.Duration{0, time.Second / 10}, Offers: map[int]Place{1: "0000000000000001@w"}}},
+		{Peek, replyOf(-2, replyOf(99, "a token")), unexpected},
 	} {
 		require.Equal(t, c.want, answerTo(c.op, replyOf(7, c.reply)), "%v: %v", c.op, c.reply)
 	}

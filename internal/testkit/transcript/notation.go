@@ -70,6 +70,9 @@ func formatReply(op string, reply any) string {
 		parts := make([]string, len(reply))
 		for i, part := range reply {
 			parts[i] = formatReply("", part)
+			if _, isOffer := part.([]any); isOffer && op == "peek" {
+				parts[i] = formatReply(op, part)
+			}
 			if ms, _ := part.(int64); ms > 0 && (op == "peek" || op != "unlock" && i == 1) {
 				parts[i] = formatDuration(time.Duration(ms) * time.Millisecond)
 			}

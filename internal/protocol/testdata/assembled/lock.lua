@@ -569,11 +569,14 @@ end reply,fence=__reply,__fence end
 at,stripe=at+(op=="shorten" and 5 or 4),stripe+more+1
 elseif op=="peek" then
 do local __reply do local first,last=first,last
-local ttls={}
+local replies={}
 for i=first,last do
-ttls[#ttls+1]=redis.call('PTTL',KEYS[i])
+local ms=redis.call('PTTL',KEYS[i])
+local value=ms>=0 and ms<=200 and redis.pcall('GETRANGE',KEYS[i],'0',"101")
+local isOffer=value and not value.err and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@")
+replies[#replies+1]=isOffer and {ms,value} or ms
 end
-__reply=ttls
+__reply=replies
 end reply=__reply end
 at=at+1
 else
