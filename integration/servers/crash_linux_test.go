@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -72,4 +74,24 @@ func gone(pid int) error {
 		return nil
 	}
 	return errors.Join(err, fmt.Errorf("process %d is still there", pid))
+}
+
+// The child would otherwise go on writing to the data directory, while that is removed or the next run uses it.
+func TestAServerThatIsKilledTakesItsChildAlong(t *testing.T) {
+	server := Start(t, 1, WithProvider(NeedsProcesses(t)), WithArgs("--rdb-key-save-delay", "10000000")).Server(0)
+	require.NoError(t, server.Client().Set(t.Context(), "slow to save", "v", 0).Err())
+	require.NoError(t, server.Client().BgSave(t.Context()).Err())
+	p := server.node.(*process)
+	log, err := os.ReadFile(filepath.Join(p.dir, "redis-1.log"))
+	require.NoError(t, err)
+	started := regexp.MustCompile(`saving started by pid (\d+)`).FindSubmatch(log)
+	require.NotNil(t, started, "%s", log)
+	child, err := strconv.Atoi(string(started[1]))
+	require.NoError(t, err)
+	require.Error(t, gone(child))
+
+	server.Kill()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	require.NoError(t, await(ctx, nil, func(context.Context) error { return gone(child) }))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -32,7 +33,7 @@ type process struct {
 	// The present or last run; changed by up alone, which is never called at the same time as another method.
 	runs   int
 	pid    int
-	exited chan struct{} // closed once the process has ended and was waited for
+	exited chan struct{} // closed once the process and its children have ended
 }
 
 // processesMissing returns nil if there is a redis-server, and otherwise an error that says what to install.
@@ -205,16 +206,27 @@ func (p *process) run(ctx context.Context, keepData bool) error {
 // kernel takes the end of the thread that forked for the parent's death.
 func (p *process) spawn(cmd *exec.Cmd) error {
 	dieWithParent(cmd)
+
+	// Redis forks to write a dump or an AOF. Its children inherit this pipe, so its end says that nobody writes any more.
+	ended, inherited, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	cmd.ExtraFiles = []*os.File{inherited}
+
 	exited := make(chan struct{})
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(exited)
+		defer ended.Close()
 		err := cmd.Start()
+		_ = inherited.Close()
 		started <- err
 		if err == nil {
 			_ = cmd.Wait() // how it ended does not matter: mostly we killed it
+			_, _ = io.Copy(io.Discard, ended)
 		}
 	}()
 	if err := <-started; err != nil {
@@ -226,7 +238,7 @@ func (p *process) spawn(cmd *exec.Cmd) error {
 
 // kill needs no thaw first: SIGKILL also ends a stopped process, before it can execute the requests that it was sent.
 func (p *process) kill(ctx context.Context) error {
-	if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.signal(withChildren(p.pid), syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH) {
 		return err
 	}
 	select {
@@ -239,21 +251,21 @@ func (p *process) kill(ctx context.Context) error {
 
 // freeze returns once the kernel has stopped the process; the signal alone takes a moment.
 func (p *process) freeze(ctx context.Context) error {
-	if err := p.signal(syscall.SIGSTOP); err != nil {
+	if err := p.signal(p.pid, syscall.SIGSTOP); err != nil {
 		return err
 	}
 	return await(ctx, p.exited, func(context.Context) error { return stopped(p.pid) })
 }
 
-func (p *process) thaw(context.Context) error { return p.signal(syscall.SIGCONT) }
+func (p *process) thaw(context.Context) error { return p.signal(p.pid, syscall.SIGCONT) }
 
 // signal never reaches a process that took over the pid: until exited is closed, the pid is still ours.
-func (p *process) signal(sig syscall.Signal) error {
+func (p *process) signal(target int, sig syscall.Signal) error {
 	select {
 	case <-p.exited:
 		return os.ErrProcessDone
 	default:
-		return syscall.Kill(p.pid, sig)
+		return syscall.Kill(target, sig)
 	}
 }
 

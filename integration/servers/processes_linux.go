@@ -14,6 +14,9 @@ func dieWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }
 
+// withChildren returns the target of a signal for a server and its children: the process group that dieWithParent has given it.
+func withChildren(pid int) int { return -pid }
+
 // stopped returns nil if every thread of the process has stopped.
 func stopped(pid int) error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))

@@ -8,5 +8,8 @@ import "os/exec"
 // servers by hand.
 func dieWithParent(*exec.Cmd) {}
 
+// withChildren returns the server alone, for it has no process group of its own. Its children end once they have written their files.
+func withChildren(pid int) int { return pid }
+
 // stopped returns nil at once: it trusts the signal.
 func stopped(int) error { return nil }
