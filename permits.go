@@ -88,7 +88,7 @@ func (p *Pool) tryAny(ctx context.Context, req *request) (*lease.Lease, error) {
 	s := seeker{waiter: &waiter{request: *req, q: q}, sem: p.semaphores.Open(req.Resources()[0], req.Permits)}
 	defer s.sem.Close()
 	a, err := s.try(ctx)
-	req.attempt = s.attempt
+	req.attempt, req.doubtUntil = s.attempt, s.doubtUntil
 	return a, err
 }
 
@@ -222,7 +222,7 @@ func (s *seeker) wait(ctx context.Context, call *permit.Call) (*lease.Lease, err
 
 // refused reports a failed attempt, and returns what it means for the calls that wait.
 func (s *seeker) refused(failed *QuorumError) permit.Result {
-	s.weigh(failed)
+	s.q.noteFailure(&s.request, failed)
 	s.reportDenied(failed)
 	if s.holder = failed.Holder; failed.isTaken() {
 		return permit.Result{Outcome: permit.Taken, Why: failed}

@@ -67,7 +67,8 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 // keep later calls out after a short job, use WithMinHold.
 //
 // A server that stalls may apply an attempt after it has timed out. The pool never takes such a key of its own for a holder. Other processes
-// cannot tell it from one until the pool has released it, which it does as soon as the server answers again.
+// cannot tell it from one until the pool has released it, which it does as soon as the server answers again. They may all have been
+// refused, so the call that has timed out returns ErrNoQuorum, and not ErrHeld, if its retry finds only waiters in its way.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.acquire(ctx, []string{resource}, false, opts)
 }
@@ -114,7 +115,7 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 // request is one call for a lock.
 type request struct {
 	lease.Request
-	unanswered bool // an attempt has failed for want of answers, see weigh
+	doubtUntil clock.Mono // see confirmRefusal; 0 if no attempt has lacked answers
 
 	// For events and errors.
 	since   clock.Mono // when the call began
@@ -182,7 +183,7 @@ func (p *Pool) tryLock(ctx context.Context, req *request) (*Lock, error) {
 	a, err := p.tryAny(ctx, req)
 	if err != nil {
 		q.report.denied(err, req)
-		return nil, err
+		return nil, q.confirmRefusal(req, err)
 	}
 	l := p.newHandle(ctx, a, req)
 	if (req.LongLease > 0 || req.attempt > 1) && l.discardIfLost() {
@@ -203,7 +204,7 @@ func (p *Pool) awaitLock(ctx context.Context, t *request, waits patience) (*Lock
 		return l, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, q.confirmRefusal(&caller.request, err)
 	}
 	l := p.newHandle(ctx, a, &caller.request)
 	if t.Kind == lease.Shared {

@@ -44,8 +44,8 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return a, nil
 		}
 		failed, ok := err.(*QuorumError)
-		if ok && failed.found().MayHaveRefusedOthers() && ctx.Err() == nil { // a round that ctx has cut short is the last
-			req.unanswered = true
+		if ok && ctx.Err() == nil { // a round that ctx has cut short is the last
+			q.noteFailure(req, failed)
 		}
 		if ok && failed.found().Unfenced && spare > 0 && ctx.Err() == nil {
 			spare--
@@ -65,23 +65,36 @@ func (q *quorum) try(ctx context.Context, req *request) (*lease.Lease, error) {
 			return nil, err
 		}
 		if err := t.awaitTurn(ctx, r, failed); err != nil {
-			if last, ok := err.(*QuorumError); ok {
-				req.weigh(last)
-			}
 			return nil, err
 		}
 	}
 }
 
-// weigh notes why an attempt has failed, and corrects the verdict of a refusal that follows a lack of answers.
+// leftoversLast is how long after a node timeout the keys and places of failed calls may stay on a node that answers.
+const leftoversLast = 3 * time.Second
+
+// noteFailure takes a failed attempt of a call, for confirmRefusal.
+func (q *quorum) noteFailure(req *request, failed *QuorumError) {
+	if failed.found().MayHaveRefusedOthers() {
+		req.doubtUntil = q.clock.Mono().Add(q.nodes.Timeout() + leftoversLast)
+	}
+}
+
+// confirmRefusal returns the error with which a call ends. Soon after an attempt that lacked answers, only a holder makes that ErrHeld.
 //
 // The nodes may have applied the unanswered attempt, and refused all other callers for it. What those leave behind for a moment, such as
 // their places in the queue, must not refuse this call in turn: nobody would do the work, and nobody would report a failure.
-func (req *request) weigh(failed *QuorumError) {
-	req.unanswered = req.unanswered || failed.found().MayHaveRefusedOthers()
-	if req.unanswered && failed.verdict == ErrHeld && !failed.found().HasHolder() {
-		failed.verdict, failed.note = ErrNoQuorum, "too few nodes answered an earlier attempt, and this one found no holder: try again"
+func (q *quorum) confirmRefusal(req *request, err error) error {
+	refusal, ok := err.(*QuorumError)
+	if !ok || req.doubtUntil == 0 || q.clock.Mono() > req.doubtUntil {
+		return err
 	}
+	if refusal.verdict != ErrHeld || refusal.round == nil || refusal.round.HasHolder() { // without a round, this process has the lock
+		return err
+	}
+	doubted := *refusal // other calls and events may have the same error
+	doubted.verdict, doubted.note = ErrNoQuorum, "too few nodes answered an earlier attempt, and the last one found no holder: try again"
+	return &doubted
 }
 
 // outage bounds how long one try asks again while its servers restart or fail over. The retries of go-redis do that for other libraries.

@@ -86,7 +86,7 @@ func (q *quorum) wait(ctx context.Context, w *waiter) (*lease.Lease, error) {
 		if r != nil && failed.verdict == ErrHeld && r.Contest().Outcome() == lease.VoteHopeless {
 			failed = failed.withoutWinner()
 		}
-		w.weigh(failed)
+		q.noteFailure(&w.request, failed)
 		w.reportDenied(failed)
 		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().HasNoWinner())
 		if w.awaited = failed.found().Key; len(w.Keys()) > 1 {

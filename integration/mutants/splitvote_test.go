@@ -39,8 +39,10 @@ var abandonedMutants = []mutant{
 		check{locktest, "TestAPermitThatIsOfferedToAWaiterThatHasLeftIsFreeForItsOwnPool", "the semaphore looks full"}},
 	{"abandoned: the keys of several attempts are a holder", one("internal/lease/splitvote.go", "return c.old > 0 &&", "return false &&"),
 		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
-	{"abandoned: the callers that it has refused refuse its retry", one("try.go", "if req.unanswered && ", "if false && "),
+	{"abandoned: the callers that it has refused refuse its retry", one("try.go", "req.doubtUntil == 0 ||", "true ||"),
 		check{locktest, "TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder", "nobody reports the failure"}},
+	{"abandoned: a timeout doubts refusals for ever", one("try.go", " || q.clock.Mono() > req.doubtUntil", ""),
+		check{locktest, "TestATimeoutDoubtsOnlyTheRefusalOfItsOwnCallAndOnlyForAMoment", "the stall is long past"}},
 	{"abandoned: the first denials decide", one("internal/lease/round.go", "&& r.awaitsHolder():", "&& false:"),
 		check{locktest, "TestKeysOfWhichNobodyHasAMajorityAreNoHolder", "nobody has the lock"}},
 }

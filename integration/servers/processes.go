@@ -259,7 +259,7 @@ func (p *process) freeze(ctx context.Context) error {
 
 func (p *process) thaw(context.Context) error { return p.signal(p.pid, syscall.SIGCONT) }
 
-// signal never reaches a process that took over the pid: until exited is closed, the pid is still ours.
+// signal sends nothing once the server and its children have ended, for another process may then have taken over the pid.
 func (p *process) signal(target int, sig syscall.Signal) error {
 	select {
 	case <-p.exited:

@@ -282,3 +282,24 @@ func TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder(t *testing.T) {
 		})
 	}
 }
+
+func TestATimeoutDoubtsOnlyTheRefusalOfItsOwnCallAndOnlyForAMoment(t *testing.T) {
+	for _, permits := range []int{1, 2} {
+		runOnPeers(t, fmt.Sprint(permits, " permits"), 3, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps, WithBestEffort())
+			offer := string(protocol.NewPlace(1, protocol.NewWaiter([8]byte{}, time.Second, "another")))
+			ps.setFor("lock:a", offer, time.Hour)
+			ps.setFor("lock:redlock:permit:0001:a", offer, time.Hour)
+			ps.stall(defaultNodeTimeout + 30*time.Millisecond)
+			var wg sync.WaitGroup
+			var stalled error
+			wg.Go(func() { _, stalled = p.Lock(bg, "a", WithPermits(permits), WithMaxWait(20*time.Second)) })
+
+			time.Sleep(time.Second)
+			_, later := p.Lock(bg, "a", WithPermits(permits), WithMaxWait(time.Second))
+			wg.Wait()
+			require.ErrorIs(t, later, ErrHeld, "it has the error of another call")
+			require.ErrorIs(t, stalled, ErrHeld, "the stall is long past")
+		})
+	}
+}
