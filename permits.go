@@ -233,14 +233,14 @@ func (s *seeker) refused(failed *QuorumError) permit.Result {
 // giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
 func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
 	known := s.knownFrom(call.Last(), nil)
-	outdated := known.verdict == ErrHeld && call.FollowsFailure()
+	outdated := known.verdict == ErrHeld && (call.FollowsFailure() || s.unsure && !call.IsSettled())
 	call.Leave()
 	if (s.unsure || outdated) && ctx.Err() == nil {
 		a, err := s.try(ctx)
 		s.q.report.denied(err, &s.request)
 		return a, err
 	}
-	s.unsure = outdated // a search that has lost each free permit to others has met a busy semaphore, and no fault
+	s.unsure = outdated // a call that has lost each free permit to others, in its line too, has met a busy semaphore and no fault
 	e := s.ofAll(known.withContext(ctx.Err()))
 	if s.attempt == 1 {
 		s.reportDenied(e)

@@ -238,6 +238,28 @@ func TestASearchThatIsCutShortIsNotErrHeld(t *testing.T) {
 	})
 }
 
+// The guess and the three tries of a search find the permits taken, and the scans between them find them free.
+func TestACallThatHasLostItsRacesIsErrHeldOnlyOnceItHasSeenTheSemaphoreFull(t *testing.T) {
+	const trip = 100 * time.Millisecond
+	for _, full := range []bool{false, true} {
+		runOnPeers(t, fmt.Sprint("full: ", full), 1, func(t *testing.T, ps Peers) {
+			p := warmPool(t, ps)
+			ps.delay(trip)
+			for try := range 4 {
+				time.AfterFunc(trip/2+2*trip*time.Duration(try), func() { occupyPermits(ps, 0, 3, trip) })
+			}
+			if !full {
+				_, err := p.Lock(timeout(t, 7*trip+trip/2), "a", WithPermits(3))
+				require.ErrorIs(t, err, ErrNoQuorum, "each scan has shown a free permit")
+				return
+			}
+			time.AfterFunc(7*trip+trip/2, func() { occupyPermits(ps, 0, 3, time.Hour) })
+			_, err := p.Lock(timeout(t, 10*trip), "a", WithPermits(3))
+			require.ErrorIs(t, err, ErrHeld, "a busy semaphore looks like an outage")
+		})
+	}
+}
+
 func TestASearchWhoseScanFailsIsNotErrHeld(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps, WithLogger(nil))

@@ -81,6 +81,7 @@ func (c *Call) Report(r Result) {
 	l.sem.mu.Lock()
 	defer l.sem.mu.Unlock()
 	q := c.endTurn()
+	l.settled = true
 	switch l.last = r.Why; r.Outcome {
 	case Won:
 		q.reset()
@@ -105,6 +106,14 @@ func (c *Call) FollowsFailure() bool {
 	c.line.sem.mu.Lock()
 	defer c.line.sem.mu.Unlock()
 	return c.line.failed
+}
+
+// IsSettled returns whether the line has finished a round, or has seen all permits taken. Until then, it knows no more than the search
+// with which it began.
+func (c *Call) IsSettled() bool {
+	c.line.sem.mu.Lock()
+	defer c.line.sem.mu.Unlock()
+	return c.line.settled
 }
 
 // Leave removes the call from its line, unless it has won. A turn that it has not finished goes to the next call.

@@ -27,14 +27,15 @@ const (
 //
 // The semaphore's mu guards it, and must be held for its unexported methods.
 type line struct {
-	sem    *Semaphore
-	ls     *waiting.Lines
-	name   protocol.Waiter
-	calls  []*Call // by arrival
-	queues []queue // by permit
-	ramp   ramp
-	last   any  // see Call.Last
-	failed bool // see Call.FollowsFailure
+	sem     *Semaphore
+	ls      *waiting.Lines
+	name    protocol.Waiter
+	calls   []*Call // by arrival
+	queues  []queue // by permit
+	ramp    ramp
+	last    any  // see Call.Last
+	failed  bool // see Call.FollowsFailure
+	settled bool // see Call.IsSettled
 
 	restUntil clock.Mono // no round begins before
 	scanAt    clock.Mono // when to scan next
@@ -121,6 +122,7 @@ func (l *line) scanned(v *view) {
 	l.planScan()
 	l.ramp.step(len(v.free) == 0)
 	l.failed = !v.quorate || l.failed && len(v.free) > 0
+	l.settled = l.settled || v.quorate && len(v.free) == 0
 	switch {
 	case !v.quorate:
 		l.joinAt = now // requests may have been lost
