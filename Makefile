@@ -22,7 +22,7 @@ large := $(large)|FencesRiseOverAFailover|CutOffTogether|AsManyRestarts|RunsOnce
 with-large := ./internal/locktest ./redlocktest
 
 # These start no goroutines, so the detector would find nothing.
-sequential := ./internal/model ./redlocktest/report
+sequential := ./redlocktest/report
 
 # make lint has vet. CI keeps the build cache, and must not take results from it.
 quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m $(if $(CI),-count=1)
@@ -86,7 +86,7 @@ lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module; cross-
 STATES := 3000000
 
 model: ## walk through the protocols' models; make model STATES=100000000 to go as far as memory allows (20 bytes a state)
-	go run ./internal/model -states $(STATES)
+	cd integration && go test ./model && go run ./model -states $(STATES)
 
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)

@@ -19,7 +19,7 @@ busy=(./suites/command ./releases)
 
 # tested PATTERN... lists the directories of the packages that have tests.
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' "$@" | sed "s|^$PWD|.|"; }
-others=$(tested ./... | grep -vxFf <(tested "${quick[@]}" "${raced[@]}" "${first[@]}" "${busy[@]}" ./sim ./bench))
+others=$(tested ./... | grep -vxFf <(tested "${quick[@]}" "${raced[@]}" "${first[@]}" "${busy[@]}" ./sim ./model ./bench))
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT

@@ -118,7 +118,7 @@ func (r *Round) askedAt(b *Ballot) clock.Instant {
 }
 
 // attribute makes each server count once. Votes and grants are kept by node, but while host names move, one server may answer for one
-// node and later for another; internal/model/names.go finds two owners if both answers count.
+// node and later for another; integration/model/names.go finds two owners if both answers count.
 //
 // So v fails if its server has voted in this round already. What that server has confirmed under another name moves to this one: it must
 // neither count twice, nor bridge by the confirmation of another server.

@@ -13,7 +13,7 @@ import (
 //
 // At no time could it grant the lock to another client, and a replaced master stops before its copy of the key expires. So the renewal
 // counts, and is the confirmation for the next one. The lock's own deadline proves none of this: it may rest on other nodes, while a rival
-// still counts a grant that this one has forgotten. internal/model/bridge.go checks the rule.
+// still counts a grant that this one has forgotten. integration/model/bridge.go checks the rule.
 //
 // It assumes that the waiting server succeeds the one that has confirmed. Round.attribute checks that by their seats, but an empty server
 // takes the seat of the name that leads to it. If that is another node's name, only F separates the grants that it has forgotten from the

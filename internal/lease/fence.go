@@ -10,7 +10,7 @@ import (
 )
 
 // A node carries a fencing token if it has the lock's keys, has answered no higher token, and its counter has reached this one. Once K nodes
-// do, every later owner needs a grant from one of them, and gets a higher token. internal/model/fence.go has the proof.
+// do, every later owner needs a grant from one of them, and gets a higher token. integration/model/fence.go has the proof.
 
 const reasonHigherFence = reason.Text("answered a higher fence than the lock's; it does not carry that")
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Keys may outlast a lock's validity: the restart guard bounds how long a lock is trusted without a confirmation, not how long its keys
-// stay. Three features rest on that, and internal/model/outlive.go checks the rules:
+// stay. Three features rest on that, and integration/model/outlive.go checks the rules:
 //
 //	                        expiry of the keys             deadline
 //	any acquire             TTL                            by the TTL

@@ -15,7 +15,7 @@
 //  6. A server that votes takes a vacant seat without a wait, so a keyspace gets its first roster without a pause. That record has the
 //     lowest generation: if it spreads late, it evicts nobody who has waited.
 //
-// internal/model/roster.go checks the rules. This package reads no clock and sends nothing; internal/voters takes the steps.
+// integration/model/roster.go checks the rules. This package reads no clock and sends nothing; internal/voters takes the steps.
 package roster
 
 import (

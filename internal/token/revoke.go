@@ -17,7 +17,7 @@ import (
 // If Revoke was interrupted, call it again.
 //
 // It asks each node twice. First it puts a mark in the token's place. Then it makes all marks last as long as the longest: otherwise the holder
-// could get the lock back where its mark ends first, and go on. internal/model/revoke.go has the proof.
+// could get the lock back where its mark ends first, and go on. integration/model/revoke.go has the proof.
 //
 // It returns on how many nodes the lock is revoked, and for how long the marks last. The holder loses the lock if they are a majority. errs is in
 // the order of the clients: why a node did not answer.

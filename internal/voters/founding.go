@@ -10,7 +10,7 @@ import (
 )
 
 // The quorums of pools with different lists need not share a node: [A] and [A, B, C] can both have one. So a foreign marker concerns the
-// whole pool, not only its node. internal/model/marker_founding.go finds two owners without each of these rules.
+// whole pool, not only its node. integration/model/marker_founding.go finds two owners without each of these rules.
 //
 // A pool founds the keyspace if none of its nodes votes under its settings.
 //

@@ -14,7 +14,7 @@ import (
 )
 
 // A node may be a hash slot of a Redis Cluster. Its server is the slot's master, so a slot that moves is in a new run. But a cluster can
-// also lose keys within a run, and have two masters for a slot. internal/model/cluster*.go finds two owners without each of these rules.
+// also lose keys within a run, and have two masters for a slot. integration/model/cluster*.go finds two owners without each of these rules.
 // With n masters:
 //
 //  1. A slot that migrates has no vote, and its marker is voided: an abandoned migration may leave it without its locks. The wait begins

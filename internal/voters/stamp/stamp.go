@@ -1,7 +1,7 @@
 // Package stamp lets several processes count one wait together. It reads no clock and sends nothing.
 //
 // A process may live for less than a wait. So the first one that sees a nonce stamps it with the time of day, and later ones take the
-// nonce's age off their wait. internal/model/stamp.go finds a wait that is too short without each of these rules.
+// nonce's age off their wait. integration/model/stamp.go finds a wait that is too short without each of these rules.
 //
 //  1. A stamp counts for one nonce in one run, see protocol.Watch.
 //  2. The clocks are read after the nonce was seen: ours, and those of a majority of the nodes.

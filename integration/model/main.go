@@ -4,9 +4,9 @@
 // Some runs must hold. Others break a rule of the protocol on purpose, and must be convicted: a checker that finds nothing wrong proves
 // something only if it also finds the known faults.
 //
-//	go run ./internal/model                       all runs
-//	go run ./internal/model -run '^fence' -trace  some of them, with the trace of each conviction
-//	go run ./internal/model -states 100000000     as far as memory allows
+//	go run ./model                       all runs, in the directory integration
+//	go run ./model -run '^fence' -trace  some of them, with the trace of each conviction
+//	go run ./model -states 100000000     as far as memory allows
 //
 // # Models
 //
