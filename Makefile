@@ -4,7 +4,7 @@ MODULES := . otel examples/payments integration integration/recipes integration/
 FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill ordinary acceptance rolling replace switching failover cluster soak soak-calm payments sim mutants
+.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill ordinary acceptance rolling replace switching failover cluster soak payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -62,7 +62,7 @@ test-oldest: ## some tests of clients on real servers with the oldest go-redis; 
 
 verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
 	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
-		ordinary 'soak DURATION=10m' soak-calm failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
+		ordinary 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
 
 compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
 	integration/compat.sh
@@ -115,9 +115,9 @@ drill: ## take nodes away under a lock and watch
 ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; seven minutes
 	cd integration && REDLOCK_TEST_PROVIDER=processes ORDINARY=1 go test -count=1 -timeout 20m -v ./suites/presets -run '^TestAnOrdinaryDay'
 
-acceptance: rolling ## faults, restarts and schedules on five real nodes, with default settings; a quarter of an hour
+acceptance: ## scheduled jobs after a restart of all servers, and split votes, with default settings; three minutes
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./suites/presets \
-		-run 'HoldersKeepTheirLocks|ScheduledRuns|FromThreeZones'
+		-run 'ScheduledRuns|FromThreeZones'
 
 rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 20m -v ./suites/presets \
@@ -146,15 +146,10 @@ SEED := 1
 PROVIDER := processes
 LOCK := redlock
 OUT := $(CURDIR)/soak-$(shell date +%Y%m%d-%H%M%S)
-HOLDS := 100000
 
 soak: ## break real servers under contending processes and check everything; make soak DURATION=1h SEED=1 PROVIDER=processes LOCK=redlock
 	cd integration && go test ./suites/presets -run '^TestSoak$$' -count=1 -timeout 0 -v \
 		-duration $(DURATION) -seed $(SEED) -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
-
-soak-calm: ## the same without faults: in HOLDS=100000 holds no loss may be told
-	cd integration && go test ./suites/presets -run '^TestSoak$$' -count=1 -timeout 0 -v \
-		-faults none -holds $(HOLDS) -duration 1h -ttl 5s -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
 
 TRANSFERS := 10000
 

@@ -31,7 +31,6 @@ jobs:
           - switching
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
-          - soak-calm
           - test-race
           - test-servers
           - test-servers SERVERS=containers

@@ -10,7 +10,6 @@ package harness
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -100,28 +99,4 @@ func Judge(t testing.TB, e *judge.Evidence, checks []judge.Check) *judge.Summary
 		}
 	}
 	return summary
-}
-
-// Together returns a workload that runs several side by side.
-func Together(workloads ...Workload) Workload { return together(workloads) }
-
-type together []Workload
-
-func (all together) Start(w *World) {
-	for _, one := range all {
-		one.Start(w)
-	}
-}
-
-func (all together) Ready(since time.Duration) (err error) {
-	for _, one := range all {
-		err = errors.Join(err, one.Ready(since))
-	}
-	return err
-}
-
-func (all together) Stop() {
-	for _, one := range all {
-		one.Stop()
-	}
 }

@@ -25,7 +25,6 @@ type Locks struct {
 	Clients   int            // processes
 	Workers   int            // goroutines in each
 	Resources int
-	Calm      bool     // they only take, hold and give back, and rarely meet
 	Held      int      // if positive, each is a service that keeps so many locks; see [worker.Assignment]
 	URLs      []string // their first list of nodes; nil: all of the site's, through proxies of their own
 
@@ -52,7 +51,7 @@ func (l *Locks) Start(w *World) {
 		a := worker.Assignment{
 			Name: name, Index: i, Library: l.Library, Store: l.store.Addr(), Seed: w.Seed + uint64(i),
 			TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.nodeTimeout(),
-			Workers: l.Workers, Resources: l.Resources, Calm: l.Calm, Held: l.Held,
+			Workers: l.Workers, Resources: l.Resources, Held: l.Held,
 		}
 		l.processes = append(l.processes, w.Spawn(name, func(run int) *exec.Cmd {
 			a.Nodes, a.Run, a.History = l.lists[i], run, filepath.Join(w.Dir, fmt.Sprintf("%s.%d.jsonl", name, run))

@@ -182,15 +182,8 @@ func (w *World) evidence() *judge.Evidence {
 
 // describe names a workload for the summary.
 func describe(workload Workload) string {
-	switch workload := workload.(type) {
-	case fmt.Stringer:
-		return workload.String()
-	case together:
-		var names []string
-		for _, one := range workload {
-			names = append(names, describe(one))
-		}
-		return strings.Join(names, " and ")
+	if named, ok := workload.(fmt.Stringer); ok {
+		return named.String()
 	}
 	return strings.TrimPrefix(fmt.Sprintf("%T", workload), "*")
 }

@@ -72,5 +72,5 @@
 //   - A worker gets TERM during a task: the task ends, with --single-child (TestWithSingleChildATaskOutlastsTerm).
 //   - A reload signal goes to lead on all hosts: only the leader's command gets it (TestAReloadSignalOnAllHostsHarmsNothing).
 //   - A run hangs, and later ones have -E 0: a warning (TestASkippedRunWarnsOfAnOverdueHolder).
-//   - A series of faults on five real nodes at 70 ms: no effect (TestHoldersKeepTheirLocksThroughFaults).
+//   - Restarts of five real nodes in turn, without a pause: no held lock is lost (TestAnUnpacedRollingRestartLosesNoLock).
 package locktest

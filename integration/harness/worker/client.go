@@ -36,8 +36,7 @@ type Assignment struct {
 	TTL, Guard, Failover, NodeTimeout time.Duration
 
 	Workers, Resources int
-	Calm               bool // no special cases: take, hold, give back
-	Held               int  // if positive, the client is a service: it keeps so many locks, and none of its calls should fail
+	Held               int // if positive, the client is a service: it keeps so many locks, and none of its calls should fail
 }
 
 // Command returns a command that starts this program again, as a client. The program must call Main.

@@ -29,9 +29,7 @@ type plan struct {
 func (c *worker) run(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		c.do(ctx, rng, c.think(rng))
-		if !c.a.Calm {
-			pause(ctx, upTo(rng, 100*time.Millisecond))
-		}
+		pause(ctx, upTo(rng, 100*time.Millisecond))
 	}
 }
 
@@ -49,13 +47,6 @@ func (c *worker) probe(ctx context.Context, rng *rand.Rand) {
 // think chooses what to do next.
 func (c *worker) think(rng *rand.Rand) plan {
 	p := plan{patience: 3 * c.a.TTL, resources: []string{c.resource(rng)}, hold: 2*time.Millisecond + upTo(rng, 60*time.Millisecond)}
-	if c.a.Calm {
-		p.patience, p.hold = time.Minute, upTo(rng, 2*time.Millisecond)
-		if rng.IntN(300) == 0 {
-			p.hold = 2 * c.a.TTL // renewals
-		}
-		return p
-	}
 	switch rng.IntN(20) {
 	case 0, 1: // two or three resources at once, in any order
 		p.resources = append(p.resources, c.resource(rng), c.resource(rng))
@@ -83,9 +74,6 @@ func (c *worker) think(rng *rand.Rand) plan {
 }
 
 func (c *worker) resource(rng *rand.Rand) string {
-	if c.a.Calm { // nobody should wait behind those who hold for long
-		return fmt.Sprint("r", rng.IntN(1000))
-	}
 	return fmt.Sprint("r", rng.IntN(c.a.Resources))
 }
 

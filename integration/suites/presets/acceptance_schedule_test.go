@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+const jobKey = "nightly-report"
+
 // schedule is a fleet whose only client is redlock run -n. A workload beside it would start the wait that these tests are about.
 type schedule struct{ *fleet }
 

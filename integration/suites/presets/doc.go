@@ -7,20 +7,13 @@
 //
 //   - make soak: five nodes, three of them replicated; TTL and guard 1.5 s. Faults: random. Workload: four processes contend for twelve
 //     resources, and write to a fenced store.
-//   - make soak-calm: the same, with a TTL of 5 s. Faults: none. Workload: 100 000 short holds.
 //   - make rolling: the pods of the manifest, as processes; default timings. Faults: all restart empty in turn, with and without the
 //     readiness probe. Workload: 100 held locks, a rival and steady calls.
 //   - make ordinary: one server, guarded and with best effort; one replicated node; three servers; a cluster. Default timings. Faults:
 //     harmless events. Workload: harness.Everyday, beside redsync.
-//   - make acceptance: five nodes at 70 ms, one of them replicated; default timings. Faults: restarts, a clock step, a stale master,
-//     misconfigured clients. Workload: the same with three locks, beside Do and redlock run.
 //
-// make rolling also runs the other files of docs/deploy. make acceptance adds scheduled jobs after a restart of all servers, and split
-// votes.
-//
-// TestEveryTopologyPassesEveryCheckUnderEachWorkload runs the payments, the contest and the soak's workload under random faults on plain
-// nodes, replicated nodes, containers, Sentinel and a cluster. On the last two, the nemesis breaks no link of a client and takes no
-// majority.
+// make rolling also runs the other files of docs/deploy. make acceptance runs scheduled jobs after a restart of all servers, and
+// simultaneous calls that split the vote. Both have default timings.
 //
 // # An ordinary day
 //

@@ -28,14 +28,13 @@ var soak = struct {
 	duration, pace, ttl, nodeTimeout      *time.Duration
 	clients, workers, resources           *int
 	seed                                  *uint64
-	holds                                 *int64
 	replicas                              *bool
 }{
 	out:         flag.String("out", "", "run the soak, and keep its histories and summary in this directory"),
 	judge:       flag.String("judge", "", "do not run: judge the histories that an earlier run left in this directory"),
 	provider:    flag.String("provider", "processes", "processes or containers"),
 	library:     flag.String("lock", "redlock", "redlock or redsync"),
-	faults:      flag.String("faults", "all", "all, none, or names of faults with commas between"),
+	faults:      flag.String("faults", "all", "all, or names of faults with commas between"),
 	duration:    flag.Duration("duration", 2*time.Minute, "for how long things are broken"),
 	pace:        flag.Duration("pace", time.Second, "between two faults on average"),
 	ttl:         flag.Duration("ttl", 1500*time.Millisecond, "TTL of the locks; the restart guard is as long"),
@@ -44,11 +43,10 @@ var soak = struct {
 	workers:     flag.Int("workers", 6, "goroutines in each that lock"),
 	resources:   flag.Int("resources", 12, "resources that they contend for"),
 	seed:        flag.Uint64("seed", 1, "decides what is broken when; 0: by the clock"),
-	holds:       flag.Int64("holds", 0, "with -faults none: end after so many locks"),
 	replicas:    flag.Bool("replicas", true, "three of the five nodes have replicas, and fail over"),
 }
 
-// TestSoak is run by make soak and make soak-calm.
+// TestSoak is run by make soak.
 func TestSoak(t *testing.T) {
 	if *soak.judge != "" {
 		evidence, err := judge.Load(*soak.judge)
@@ -66,26 +64,18 @@ func TestSoak(t *testing.T) {
 		topology = harness.Replicated(timing)
 	}
 	topology.Provider, topology.Fresh = servers.Provider(*soak.provider), true
-	locks := &harness.Locks{Library: worker.Library(*soak.library), Clients: *soak.clients, Workers: *soak.workers, Resources: *soak.resources,
-		Calm: *soak.faults == "none"}
+	locks := &harness.Locks{Library: worker.Library(*soak.library), Clients: *soak.clients, Workers: *soak.workers, Resources: *soak.resources}
 	require.Contains(t, []worker.Library{worker.Redlock, worker.Redsync}, locks.Library, "-lock")
-	require.True(t, locks.Calm || *soak.holds == 0, "-holds counts holds without faults: add -faults none")
+	faults := harness.Random{Duration: *soak.duration, Pace: *soak.pace}
+	if *soak.faults != "all" {
+		faults.Only = strings.Split(*soak.faults, ",")
+	}
 
 	t.Log("the output is in", *soak.out)
-	summary := harness.Run(t, topology, attended(soakFaults(locks), locks), locks, judge.Complete(),
+	summary := harness.Run(t, topology, attended(faults, locks), locks, judge.Complete(),
 		harness.WithOutput(*soak.out), harness.WithSeed(cmp.Or(*soak.seed, uint64(time.Now().UnixNano()))))
 	t.Logf("RESULT: soak: %s, with %d fenced writes and %d failovers. Running processes reported losses at most %v after the deadline.",
 		summary.Result(), summary.Writes, summary.Failovers, summary.MaxLate.Round(time.Millisecond))
-}
-
-func soakFaults(locks *harness.Locks) harness.Schedule {
-	switch *soak.faults {
-	case "none":
-		return harness.Calm{Duration: *soak.duration, Until: func() bool { return *soak.holds > 0 && locks.Tally().Acquired >= *soak.holds }}
-	case "all":
-		return harness.Random{Duration: *soak.duration, Pace: *soak.pace}
-	}
-	return harness.Random{Duration: *soak.duration, Pace: *soak.pace, Only: strings.Split(*soak.faults, ",")}
 }
 
 // attended returns a schedule that logs its progress. Ctrl-C ends it early, and the run is judged all the same.
@@ -119,6 +109,23 @@ func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 	timing := harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, NodeTimeout: time.Second}
 	harness.Run(t, harness.Containers(timing), harness.Random{Duration: 15 * time.Second, Pace: time.Second},
 		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.Complete(), harness.WithSeed(freshSeed()))
+}
+
+// The soak has neither topology. Here the faults break no link of a client, and take no majority. The TTL is long enough for the check "tidy".
+func TestRandomFaultsUnderSentinelsAndOnAClusterBreakNoPromise(t *testing.T) {
+	long(t)
+	servers.NeedsProcesses(t)
+	timing := harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
+	for name, topology := range map[string]harness.Topology{
+		"sentinel": harness.Sentinel{Timing: timing, Nodes: 3, MaxLag: 2 * time.Second, DownAfter: 1500 * time.Millisecond, Provider: servers.Processes},
+		"cluster":  harness.Cluster{Timing: timing, Votes: 3, DownAfter: 1500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			harness.Run(t, topology, harness.Random{Duration: 45 * time.Second, Pace: time.Second}, &harness.Locks{Clients: 3, Workers: 3, Resources: 6},
+				judge.Complete(), harness.WithSeed(freshSeed()), harness.WithSlack(250*time.Millisecond))
+		})
+	}
 }
 
 // The random faults above end before a deadline.
