@@ -3,6 +3,7 @@
 package drill
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -61,6 +62,7 @@ func TestADrillSkipsStepsThatStopTheUsersNodes(t *testing.T) {
 	ns := redlocktest.Start(t, 5)
 	out := tour(t, ns)
 	require.Contains(t, out, "it skips the steps")
+	require.Contains(t, out, `held by "client A"`)
 	require.Contains(t, out, "PASS 4 of 4 ")
 	for _, n := range ns.All() {
 		for _, k := range n.Keys() {
@@ -92,4 +94,13 @@ func TestADrillThatCannotLockFails(t *testing.T) {
 	require.Contains(t, r.Stdout.String(), "FAIL 0 of 1 ")
 	require.Contains(t, r.Stdout.String(), "acquire=FAIL")
 	require.Contains(t, r.Stdout.String(), "connection refused")
+}
+
+func TestAnInterruptedTourPrintsNoCleanUpAndNoSummary(t *testing.T) {
+	skipIfShort(t)
+	r := launch(t, "--ttl 10s")
+	require.Eventually(t, func() bool { return strings.Contains(r.Stdout.String(), "node 5 is stopped") }, clitest.Patience, 5*time.Millisecond)
+	r.Signal(os.Interrupt)
+	r.RequireExit(cli.ExitInterrupted, "the drill was interrupted")
+	require.NotRegexp(t, `is started|acquire:|promises kept`, r.Stdout.String())
 }

@@ -94,7 +94,7 @@ func (s *scenarioRun) checkLoss(lock *redlocktest.RecordedLock) {
 		return lock.Err() != nil
 	})
 	if r, ok := s.lossOf(lock.Token()); lost && ok {
-		s.showDeadline(deadline, r.At-r.Deadline, s.ttl)
+		s.showDeadline(deadline, r.At-r.Deadline)
 	}
 	s.promise("lost", "a lock that cannot be renewed is lost: its holder is told, and Valid() is false", lost && errors.Is(lock.Err(), redlock.ErrLost) && !lock.Valid())
 }

@@ -32,7 +32,7 @@ type client struct {
 func nodeTimeout(ttl time.Duration) time.Duration { return min(250*time.Millisecond, ttl/4) }
 
 // newClient makes a client. A proxy in front of each node can break its connections without touching the node.
-func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
+func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option) (*client, error) {
 	c := &client{name: name, quiet: quiet, record: s.history.Client(name)}
 	s.clients = append(s.clients, c)
 	var nodes []target.Target
@@ -53,7 +53,7 @@ func (s *scenarioRun) newClient(name string, quiet bool) (*client, error) {
 			default: // the scenario has ended, and nobody reads events
 			}
 		})))
-	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), append(opts, s.opts...)...); err != nil {
+	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), slices.Concat(opts, s.opts, more)...); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -149,18 +149,27 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 // acquire takes the lock for c.
 func (s *scenarioRun) acquire(c *client) (*redlocktest.RecordedLock, error) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(s.ctx, s.patience())
-	defer cancel()
 	s.step(c.name+" locks", "%s", s.resource)
-	defer s.timeline.await("the lock", s.patience())()
-	lock, err := c.record.Lock(ctx, c.pool, s.resource)
+	lock, err := s.waitForLock(c, "the lock", s.patience())
 	if err != nil {
 		s.timeline.event(time.Now(), red, "not acquired", "%s", s.explain(err))
 		return nil, errEnded
 	}
-	s.timeline.event(time.Now(), green, "acquired", "after %.1f ms, valid for %s, fence %d", milliseconds(time.Since(began)),
-		ms(time.Until(lock.ValidUntil())), lock.Fence())
+	s.timeline.event(time.Now(), green, "acquired", "%s, fence %d", acquiredText(began, lock), lock.Fence())
 	return lock, nil
+}
+
+// waitForLock takes the lock for c, unless the time is over first. It shows no events meanwhile.
+func (s *scenarioRun) waitForLock(c *client, what string, within time.Duration) (*redlocktest.RecordedLock, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, within)
+	defer cancel()
+	defer s.timeline.await(what, within)()
+	return c.record.Lock(ctx, c.pool, s.resource)
+}
+
+// acquiredText says how long it took to acquire a lock, and how long it is valid.
+func acquiredText(began time.Time, lock *redlocktest.RecordedLock) string {
+	return fmt.Sprintf("after %.1f ms, valid for %s", milliseconds(time.Since(began)), ms(time.Until(lock.ValidUntil())))
 }
 
 // acquireFully takes the lock for c, and waits until all nodes have it.
@@ -181,7 +190,7 @@ func (s *scenarioRun) acquireFully(c *client) (*redlocktest.RecordedLock, error)
 // release releases the lock.
 func (s *scenarioRun) release(c *client, lock *redlocktest.RecordedLock) bool {
 	s.step(c.name+" unlocks", "")
-	return s.unlock(s.ctx, lock)
+	return s.unlock(lock)
 }
 
 // handOver ends a scenario in which A still has the lock: A releases it, and B gets it.

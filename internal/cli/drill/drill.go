@@ -1,7 +1,8 @@
 // Package drill has the commands drill and report.
 //
-// A drill without a name is the tour. One with a name is a scenario: scenarios.go lists them, and play.go runs them. A scenario injects
-// faults (faults.go) between its clients and a nodeSet, and checks promises (checks.go).
+// A drill plays scenarios, each in a scenarioRun. A scenario injects faults (faults.go) between its clients and a nodeSet, and checks
+// promises (checks.go). scenarios.go lists those that have a name, and play.go runs them. A drill without a name plays the tour
+// (scenarios_tour.go), whose introduction and summary are in tour.go.
 package drill
 
 import (

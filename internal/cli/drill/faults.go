@@ -9,26 +9,30 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// stop stops nodes. It never stops more than the scenario allows. It stops none while another node does not answer.
+// stop stops nodes, and prints that. It stops none while another node does not answer.
 func (s *scenarioRun) stop(nodes ...int) error {
 	for _, i := range nodes {
-		if len(s.stopped)+1 > s.maxStopped {
-			return fmt.Errorf("the scenario must not stop node %d: %d nodes are stopped, and it may stop %d at most", i+1, len(s.stopped), s.maxStopped)
-		}
 		if err := s.checkReachable(s.ctx); err != nil {
 			return fmt.Errorf("%w: repair it first, because the drill stops no other node meanwhile", err)
 		}
-		s.stopped[i] = true // even if the command fails, because it may have stopped the node
-		s.record(redlocktest.Fault, "stopped", i, nil)
 		began := time.Now()
-		err := s.showWhile("the node to stop", func() error { return s.nodes.stop(s.ctx, i) })
-		if err != nil {
+		if err := s.showWhile("the node to stop", func() error { return s.stopNode(i) }); err != nil {
 			return err
 		}
 		left := fmt.Sprintf("%d of %d left", s.nodes.Len()-len(s.stopped), s.nodes.Len())
 		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is stopped", i+1), left+tookText(began))
 	}
 	return nil
+}
+
+// stopNode stops a node, and records that. It never stops more nodes than the scenario allows.
+func (s *scenarioRun) stopNode(i int) error {
+	if len(s.stopped)+1 > s.maxStopped {
+		return fmt.Errorf("the scenario must not stop node %d: %d nodes are stopped, and it may stop %d at most", i+1, len(s.stopped), s.maxStopped)
+	}
+	s.stopped[i] = true // even if the command fails, because it may have stopped the node
+	s.record(redlocktest.Fault, "stopped", i, nil)
+	return s.nodes.stop(s.ctx, i)
 }
 
 // tookText says how long a command took, if that was noticeable.
@@ -57,22 +61,33 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 	return nil
 }
 
-// start starts nodes again.
+// start starts nodes again, and prints that.
 func (s *scenarioRun) start(nodes ...int) error {
 	for _, i := range nodes {
 		began := time.Now()
-		if err := s.showWhile("the node to start", func() error { return s.nodes.start(s.ctx, i) }); err != nil {
+		if err := s.showWhile("the node to start", func() error { return s.startNode(s.ctx, i) }); err != nil {
 			return err
 		}
-		delete(s.stopped, i)
-		s.record(redlocktest.Healed, "stopped", i, nil)
 		s.timeline.row(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "it has no vote for a TTL, because it may have forgotten locks"+tookText(began))
 	}
 	return nil
 }
 
+// startNode starts a stopped node, and records that.
+func (s *scenarioRun) startNode(ctx context.Context, i int) error {
+	if err := s.nodes.start(ctx, i); err != nil {
+		return err
+	}
+	delete(s.stopped, i)
+	s.record(redlocktest.Healed, "stopped", i, nil)
+	return nil
+}
+
 // startStopped starts all stopped nodes, even if the drill was interrupted. It returns an error for each node that stays away.
 func (s *scenarioRun) startStopped() error {
+	if s.maxStopped == 0 {
+		return nil
+	}
 	ctx := context.WithoutCancel(s.ctx) // Ctrl-C must not leave nodes stopped
 	defer s.timeline.await("the stopped nodes to start", 0)()
 	var errs []error
@@ -80,16 +95,14 @@ func (s *scenarioRun) startStopped() error {
 		if !s.stopped[i] {
 			continue
 		}
-		if err := s.nodes.start(ctx, i); err != nil {
+		if err := s.startNode(ctx, i); err != nil {
 			s.timeline.event(time.Now(), red, "NOT STARTED", "node %d is still stopped: start it by hand", i+1)
 			errs = append(errs, fmt.Errorf("node %d (%s) is still stopped: %w", i+1, s.nodes.Addr(i), err))
 			continue
 		}
-		delete(s.stopped, i)
-		s.record(redlocktest.Healed, "stopped", i, nil)
 		s.timeline.event(time.Now(), bold, fmt.Sprintf("node %d is started", i+1), "at the end of the drill")
 	}
-	if err := s.checkReachable(ctx); err != nil && s.maxStopped > 0 {
+	if err := s.checkReachable(ctx); err != nil {
 		s.timeline.event(time.Now(), red, "NOT REACHABLE", "%v: if --stop-cmd has stopped it by mistake, start it by hand", err)
 		errs = append(errs, err)
 	}

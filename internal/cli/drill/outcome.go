@@ -12,7 +12,13 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// outcome is the result of one scenario, or of the tour.
+// result says whether a promise was kept.
+type result struct {
+	name, text string
+	kept       bool
+}
+
+// outcome is the result of one scenario.
 type outcome struct {
 	name, text string
 	took       time.Duration

@@ -79,26 +79,22 @@ func checkPossible(chosen []scenario, f nodeSet, all bool) error {
 	return nil
 }
 
-// play runs one scenario, with its own clients. Without --nodes it also starts its own nodes.
+// play runs one named scenario, with its own clients. Without --nodes it also starts its own nodes.
 func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, nodes cli.NodeList, path string, again bool) (out outcome) {
 	out = outcome{name: sc.name, text: sc.text}
 	began := time.Now()
 	defer func() { out.took = time.Since(began) }()
 
 	// 1. Reach the nodes, or start them.
-	var f nodeSet
 	space := keyspace{Guard: o.ttl}
 	if slices.Contains(sc.needs, canFailOver) {
 		if space.Failover = o.failover; len(nodes.URLs) == 0 {
 			space.Failover = o.ttl / 3 // we demote the old master ourselves
 		}
 	}
-	if len(nodes.URLs) > 0 {
-		f, out.err = openUserNodes(ctx, nodes, space, o.commands, o.allowOutage)
-	} else {
-		f, out.err = startEmbedded()
-	}
-	if out.err != nil {
+	f, err := o.openNodes(ctx, nodes, space)
+	if err != nil {
+		out.err = err
 		return out
 	}
 	defer f.Close()
@@ -120,15 +116,16 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	if o.nodeTimeout != 0 {
 		s.nodeTimeout = o.nodeTimeout
 	}
-	if sc.maxStopped != nil {
-		s.maxStopped = sc.maxStopped(f.Len())
-	}
 	s.printIntro(sc)
-	if again && s.maxStopped > 0 && s.settle > 0 {
+	if again && sc.maxStopped != nil && s.settle > 0 {
 		line.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that all nodes have their votes for other locks, too")
 		s.showFor("--settle to pass", s.settle)
 	}
-	err = s.run(sc)
+	finished, err := s.run(sc)
+	if finished {
+		s.checkClean()
+	}
+	s.close()
 
 	// 3. Check the history.
 	out.history, out.err = redlocktest.ReadHistory(path)
@@ -140,15 +137,25 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	if out.history != nil && (out.err != nil || !out.kept()) {
 		s.reportBusyMachine(out.history)
 	}
-	fmt.Fprintln(line.w)
 	s.printPromises()
 	return out
 }
 
-// run plays a scenario, starts the nodes that it has left stopped, and closes its clients. It returns why it was not finished.
-func (s *scenarioRun) run(sc scenario) error {
-	defer s.close()
-	err := sc.run(s)
+// openNodes returns the user's nodes, or starts embedded ones if the list is empty. The caller closes them.
+func (o *drillOptions) openNodes(ctx context.Context, list cli.NodeList, space keyspace) (nodeSet, error) {
+	if len(list.URLs) == 0 {
+		return startEmbedded()
+	}
+	return openUserNodes(ctx, list, space, o.commands, o.allowOutage)
+}
+
+// run plays a scenario, and starts the nodes that it has left stopped. It returns whether the scenario came to its end. If a broken promise
+// ended it early, that is no error.
+func (s *scenarioRun) run(sc scenario) (finished bool, err error) {
+	if sc.maxStopped != nil {
+		s.maxStopped = sc.maxStopped(s.nodes.Len())
+	}
+	err = sc.run(s)
 	startErr := s.startStopped()
 	switch { // if both errors have the same cause, keep the longer one
 	case err == nil || startErr == nil:
@@ -157,13 +164,11 @@ func (s *scenarioRun) run(sc scenario) error {
 	case strings.Contains(err.Error(), startErr.Error()):
 		startErr = nil
 	}
-	if err == nil && startErr == nil && s.ctx.Err() == nil {
-		s.checkClean()
-	}
 	if errors.Is(err, errEnded) {
-		return startErr
+		return false, startErr
 	}
-	return errors.Join(err, startErr)
+	err = errors.Join(err, startErr)
+	return err == nil && s.ctx.Err() == nil, err
 }
 
 // printIntro prints the settings, the expected duration and the columns' names.
@@ -177,16 +182,16 @@ func (s *scenarioRun) printIntro(sc scenario) {
 		nodes = "one node"
 	}
 	s.timeline.text(dim, "%*s  %s; TTL %v%s", timeWidth, "", nodes, s.ttl, about)
-	printSharing(s.timeline, s.nodes)
+	s.printSharing()
 	s.timeline.header("seconds", "what", "what the lock says")
 }
 
 // printSharing says so if slots share a master, because the drill's faults of one node are then milder than real ones.
-func printSharing(line *timeline, nodes nodeSet) {
-	if nodes.servers() < nodes.Len() {
-		line.text(plain, "The drill's %d slots are on only %d of the masters, so one real failure can take several votes. Your own locks have",
-			nodes.Len(), nodes.servers())
-		line.text(plain, "other slots: redlock doctor checks those.")
+func (s *scenarioRun) printSharing() {
+	if s.nodes.servers() < s.nodes.Len() {
+		s.timeline.text(plain, "The drill's %d slots are on only %d of the masters, so one real failure can take several votes. Your own locks have",
+			s.nodes.Len(), s.nodes.servers())
+		s.timeline.text(plain, "other slots: redlock doctor checks those.")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -13,7 +14,6 @@ import (
 
 // scenarioRun is one run of a scenario. Its goroutine does and prints everything. Observers and contenders only send events to it.
 type scenarioRun struct {
-	reporter
 	ctx         context.Context
 	nodes       nodeSet
 	ttl         time.Duration
@@ -29,7 +29,11 @@ type scenarioRun struct {
 	events      chan clientEvent
 	clients     []*client
 	opts        []redlock.Option
-	connected   bool // all nodes have voted for all clients; earlier events are not shown
+	connected   bool // events are shown from now on; waitReady sets it once all nodes have voted for all clients
+	timeline    *timeline
+	names       *strings.Replacer // addresses to "node 1"
+	failures    int               // renewals that failed in a row
+	results     []result
 }
 
 // clientEvent is an event of one client's pool.
@@ -43,11 +47,9 @@ var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
 func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl, settle time.Duration, h *redlocktest.History, path string) *scenarioRun {
-	s := &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: "drill-" + rand.Text()[:8],
-		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]bool{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14)}
-	s.timeline = line
-	s.names = shortNames(addresses(f))
-	return s
+	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: "drill-" + rand.Text()[:8],
+		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]bool{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
+		timeline: line, names: shortNames(addresses(f))}
 }
 
 func (s *scenarioRun) majority() int { return majorityOf(s.nodes.Len()) }
@@ -79,17 +81,25 @@ func (s *scenarioRun) waitFor(what string, within time.Duration, done func() boo
 	return true
 }
 
-// promise records whether a promise was kept. After an interruption it records nothing, because that may be the reason.
-func (s *scenarioRun) promise(name, text string, kept bool) {
+// promise records whether a promise was kept, and returns that. After an interruption it records nothing, because that may be the reason.
+func (s *scenarioRun) promise(name, text string, kept bool) bool {
 	if s.ctx.Err() == nil {
-		s.reporter.promise(name, text, kept)
+		s.results = append(s.results, result{name, text, kept})
 	}
+	return kept
 }
 
 // step prints what the scenario does next, after all events so far.
 func (s *scenarioRun) step(what, format string, args ...any) {
-	s.waitFor("pending events", 0, func() bool { return len(s.events) == 0 })
+	s.showPending()
 	s.timeline.step(what, format, args...)
+}
+
+// showPending shows the events that have arrived.
+func (s *scenarioRun) showPending() {
+	for range len(s.events) {
+		s.handle(<-s.events)
+	}
 }
 
 // showFor shows events for a while.

@@ -11,7 +11,7 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// scenario is a drill with a name.
+// scenario is a sequence of steps that checks promises.
 type scenario struct {
 	name, text    string
 	needs         []capability
@@ -32,7 +32,7 @@ func ttls(k int) estimator {
 	return func(_ int, ttl, _ time.Duration) time.Duration { return time.Duration(k)*ttl + 2*time.Second }
 }
 
-// scenarios are in the order of "all": the harmless ones come first.
+// scenarios can be selected by name. They are in the order of "all": the harmless ones come first.
 var scenarios = []scenario{
 	{name: "one-node", text: "one node crashes while a lock is held, and comes back empty", needs: []capability{canStop}, maxStopped: one,
 		estimate: ttls(5), run: withContender(stopNodes(one))},

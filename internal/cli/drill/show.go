@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,19 +13,7 @@ import (
 	"github.com/redlock/redlock/redlocktest"
 )
 
-// reporter prints what happens in a drill, and collects which promises were kept.
-type reporter struct {
-	timeline *timeline
-	names    *strings.Replacer // addresses to "node 1"
-	failures int               // renewals that failed in a row
-	results  []result
-}
-
-// result says whether a promise was kept.
-type result struct {
-	name, text string
-	kept       bool
-}
+// How a scenario prints events and promises.
 
 // shortNames returns a replacer from addresses to "node 1" and so on.
 func shortNames(addresses []string) *strings.Replacer {
@@ -39,27 +26,21 @@ func shortNames(addresses []string) *strings.Replacer {
 	return strings.NewReplacer(all...)
 }
 
-// promise records whether a promise was kept, and returns that.
-func (t *reporter) promise(name, text string, kept bool) bool {
-	t.results = append(t.results, result{name, text, kept})
-	return kept
-}
-
 // show prints one event.
-func (t *reporter) show(ev redlock.Event) {
-	say := func(style, what, format string, args ...any) { t.timeline.event(ev.Time, style, what, format, args...) }
+func (s *scenarioRun) show(ev redlock.Event) {
+	say := func(style, what, format string, args ...any) { s.timeline.event(ev.Time, style, what, format, args...) }
 	on := fmt.Sprintf("on %d of %d nodes, margin %d", ev.Granted, ev.Nodes, ev.Margin)
 	switch ev.Name {
 	case "renewed":
-		t.failures = 0
+		s.failures = 0
 		say(plain, "renewed", "%s, valid for %s", on, ms(ev.Validity))
 	case "renewal_failed":
-		t.failures++
-		if t.failures > 1 {
+		s.failures++
+		if s.failures > 1 {
 			say(red, "renewal failed", "again; valid for another %s", ms(ev.Validity))
 			return
 		}
-		say(red, "renewal failed", "valid for another %s; %s", ms(ev.Validity), t.explain(ev.Err))
+		say(red, "renewal failed", "valid for another %s; %s", ms(ev.Validity), s.explain(ev.Err))
 	case "degraded":
 		say(red, "degraded", "%s: %s", on, marginText(ev.Margin))
 	case "restored":
@@ -67,15 +48,15 @@ func (t *reporter) show(ev redlock.Event) {
 	case "lost":
 		say(red, "LOST", "held for %s; its owner must stop working", ms(ev.Hold))
 	case "node_lost":
-		say(red, t.names.Replace(ev.Node)+" lost", "%s", t.names.Replace(cli.Reason(ev.Err)))
+		say(red, s.names.Replace(ev.Node)+" lost", "%s", s.names.Replace(cli.Reason(ev.Err)))
 	case "node_back":
-		say(green, t.names.Replace(ev.Node)+" back", "it answers again")
+		say(green, s.names.Replace(ev.Node)+" back", "it answers again")
 	case "vote_lost":
-		say(red, t.names.Replace(ev.Node)+" has no vote", "%s", t.names.Replace(cli.Reason(ev.Err)))
+		say(red, s.names.Replace(ev.Node)+" has no vote", "%s", s.names.Replace(cli.Reason(ev.Err)))
 	case "vote_back":
-		say(green, t.names.Replace(ev.Node)+" votes", "it has its vote again")
+		say(green, s.names.Replace(ev.Node)+" votes", "it has its vote again")
 	case "clock_stepped":
-		say(red, t.names.Replace(ev.Node)+" clock", "%s", t.names.Replace(cli.Reason(ev.Err)))
+		say(red, s.names.Replace(ev.Node)+" clock", "%s", s.names.Replace(cli.Reason(ev.Err)))
 	case "warning":
 		if !isAboutTheDrill(ev.Err) {
 			say(red, "warning", "%s", cli.Reason(ev.Err))
@@ -90,20 +71,20 @@ func isAboutTheDrill(warning error) bool {
 }
 
 // unlock releases a lock, prints the result, and returns whether it worked.
-func (t *reporter) unlock(ctx context.Context, l *redlocktest.RecordedLock) bool {
-	if err := l.Unlock(ctx); err != nil {
-		t.timeline.event(time.Now(), red, "not unlocked", "%s", t.explain(err))
+func (s *scenarioRun) unlock(l *redlocktest.RecordedLock) bool {
+	if err := l.Unlock(s.ctx); err != nil {
+		s.timeline.event(time.Now(), red, "not unlocked", "%s", s.explain(err))
 		return false
 	}
-	t.timeline.event(time.Now(), green, "unlocked", "a majority of the nodes has released it")
+	s.timeline.event(time.Now(), green, "unlocked", "a majority of the nodes has released it")
 	return true
 }
 
 // showDeadline prints how late a loss was reported, and returns the time that was left until another client could own the lock.
-func (t *reporter) showDeadline(deadline time.Time, late, ttl time.Duration) (spare time.Duration) {
-	spare = driftAllowance(ttl) - late
-	t.timeline.event(time.Now(), plain, "deadline", "was at %.3f; reported %.1f ms later, %.1f ms before another client could own the lock",
-		deadline.Sub(t.timeline.start).Seconds(), milliseconds(late), milliseconds(spare))
+func (s *scenarioRun) showDeadline(deadline time.Time, late time.Duration) (spare time.Duration) {
+	spare = driftAllowance(s.ttl) - late
+	s.timeline.event(time.Now(), plain, "deadline", "was at %.3f; reported %.1f ms later, %.1f ms before another client could own the lock",
+		deadline.Sub(s.timeline.start).Seconds(), milliseconds(late), milliseconds(spare))
 	return spare
 }
 
@@ -120,37 +101,33 @@ func marginText(margin int) string {
 
 // explain returns why a round failed, with each node's reason on its own line. It leaves out the resource, which the drill has printed
 // before.
-func (t *reporter) explain(err error) string {
+func (s *scenarioRun) explain(err error) string {
 	text := cli.Reason(err)
 	if _, why, ok := strings.Cut(text, `": `); ok {
 		text = why
 	}
 	lines := strings.NewReplacer(": node ", ":\n  node ", "; node ", "\n  node ")
-	return t.names.Replace(lines.Replace(text))
+	return s.names.Replace(lines.Replace(text))
 }
 
 // ms returns a duration in whole milliseconds.
 func ms(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) }
 
-// printPromises prints each promise. It also returns all of them on one line, and how many were kept.
-func (t *reporter) printPromises() (all string, kept int) {
-	for _, r := range t.results {
+// printPromises prints each promise, after an empty line.
+func (s *scenarioRun) printPromises() {
+	fmt.Fprintln(s.timeline.w)
+	for _, r := range s.results {
 		mark, style := "ok", green
-		if r.kept {
-			kept++
-			all += " " + r.name + "=pass"
-		} else {
+		if !r.kept {
 			mark, style = "FAILED", red
-			all += " " + r.name + "=FAIL"
 		}
 		for i, text := range cli.Wrap(r.name+": "+r.text, whatWidth+2+textWidth) {
 			if i > 0 {
 				mark = ""
 			}
-			fmt.Fprintf(t.timeline.w, "%s  %s\n", t.timeline.paint(style, fmt.Sprintf("%*s", timeWidth, mark)), text)
+			fmt.Fprintf(s.timeline.w, "%s  %s\n", s.timeline.paint(style, fmt.Sprintf("%*s", timeWidth, mark)), text)
 		}
 	}
-	return all, kept
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
