@@ -127,8 +127,9 @@ func tourMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) 
 	// 1. The lock cannot be renewed. It is still held.
 	s.timeline.step("nodes 3 and 5 are stopped,", "only 2 of 5 answer: no majority")
 	s.timeline.row(time.Now(), bold, "node 4 is frozen", "")
-	thaw := s.breakLinks(frozen, []int{3}, a, b)
-	if err := errors.Join(s.stopNode(2), s.stopNode(4)); err != nil {
+	err := s.stopNode(2)
+	thaw := freezeNode(s, 3)
+	if err = errors.Join(err, s.stopNode(4)); err != nil {
 		return err
 	}
 	failed := waitForEvent(s, a, "a renewal to fail", "renewal_failed")
@@ -230,6 +231,17 @@ func waitForEvent(s *scenarioRun, c *client, what, name string) bool {
 
 func hasName(name string) func(redlock.Event) bool {
 	return func(ev redlock.Event) bool { return ev.Name == name }
+}
+
+// freezeNode makes a node hang for all clients, until thaw is called. The tour has faults only on embedded nodes.
+func freezeNode(s *scenarioRun, i int) (thaw func()) {
+	node := s.nodes.(*embeddedNodes).nodes.Node(i)
+	s.record(redlocktest.Fault, frozen.name, i, nil)
+	node.Freeze()
+	return func() {
+		node.Thaw()
+		s.record(redlocktest.Healed, frozen.name, i, nil)
+	}
 }
 
 // restart starts stopped nodes, and returns whether that worked. It prints only a failure.
