@@ -105,7 +105,8 @@ func TestAClockSetForwardDoesNotEndTheGuard(t *testing.T) {
 // the same time.
 func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 	const ttl, pause = 1200 * time.Millisecond, 300 * time.Millisecond
-	for _, jump := range []time.Duration{pause, -pause} {
+	const back = -3 * time.Second // one step back of up to 2 s is forgiven
+	for _, jump := range []time.Duration{pause, back} {
 		t.Run(jump.String(), func(t *testing.T) {
 			r := NewRig(t, Clocks, Timed)
 			var seen scenario.Recorder
