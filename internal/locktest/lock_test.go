@@ -10,6 +10,7 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
@@ -76,6 +77,7 @@ func TestAHungMinorityCostsNothing(t *testing.T) {
 		for _, n := range p.Stats().Nodes[:2] {
 			require.Contains(t, n.Down, "still connecting")
 			require.Zero(t, n.Queued)
+			require.LessOrEqual(t, n.Pipelines, uint64(3), "nothing piles up behind it")
 		}
 	})
 }
@@ -148,6 +150,43 @@ func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types, nested and 
 	}
 }
 
+// The servers send the same bytes for every command, so the handshake of each new connection gets them too.
+func TestAMajorityOfMalformedRepliesIsNoQuorumUntilTheyEnd(t *testing.T) {
+	inBubbles(t, map[string]string{
+		"nil": "$-1\r\n", "another's type": "+OK\r\n", "wrong shape": "*3\r\n:1\r\n:2\r\n:3\r\n", "huge bulk": "$9999999999\r\n",
+		"huge array": "*999999999\r\n", "deep": strings.Repeat("*1\r\n", 10_000), "noise": "\x00\xff\x17\r\n", "number": ":-77\r\n",
+		"HTTP": "HTTP/1.1 400 Bad Request\r\n\r\n", "endless line": "+" + strings.Repeat("x", 1<<20), "empty error": "-\r\n",
+	}, func(t *testing.T, _ string, reply string) {
+		ps := NewPeers(t, 5)
+		p := warmPool(t, ps)
+		forge := func(x *peer.Faulty) {
+			for _, command := range []string{"hello", "client", "time", "info", "hget", "hmget", "script", "acquire", "renew", "release"} {
+				x.Raw[command] = reply
+			}
+		}
+		ps[:2].locked(forge)
+		for range 3 {
+			l := mustLock(t, p)
+			require.NoError(t, l.Extend(bg))
+			require.NoError(t, l.Unlock(bg))
+			time.Sleep(time.Second) // the pool connects again
+		}
+
+		ps[2:3].locked(forge)
+		began := time.Now()
+		_, err := p.TryLock(bg, "b")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.LessOrEqual(t, time.Since(began), defaultNodeTimeout)
+		for _, x := range ps[:3] {
+			require.Contains(t, scenario.NodeReasons(t, err), x.Name)
+		}
+
+		ps.locked(func(x *peer.Faulty) { clear(x.Raw) })
+		time.Sleep(5 * time.Second) // longer than the pause between two connections
+		require.NotContains(t, grants(t, p, ps, "c"), false)
+	})
+}
+
 func TestLockWaitsForNodesToComeBack(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		ps.refuse()
@@ -166,6 +205,9 @@ func TestALostReplyCountsAsOurs(t *testing.T) {
 		l := mustTryLock(t, p, "a")
 		synctest.Wait()
 		require.Equal(t, 3, owners(ps, "lock:a", l.Token()))
+		for _, n := range p.Stats().Nodes {
+			require.NotZero(t, n.Reconnects, "the reply of %s was not lost", n.Node)
+		}
 		require.NoError(t, l.Unlock(bg))
 		time.Sleep(4 * time.Second)
 		require.Zero(t, leftovers(ps))

@@ -9,6 +9,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/node"
+	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
@@ -75,6 +76,23 @@ func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 	})
 }
 
+func TestARenewalRoundThatTimesOutLosesNothing(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		var r scenario.Recorder
+		l := mustLock(t, testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.Observer())))
+		time.Sleep(750 * time.Millisecond) // until just before the first renewal
+		ps.freeze()
+		time.Sleep(750 * time.Millisecond)
+		ps.thaw()
+		require.NotEmpty(t, r.Of("renewal_failed"))
+		require.ErrorContains(t, r.Of("renewal_failed")[0].Err, "no answer within 250ms")
+		time.Sleep(10 * time.Second)
+		require.True(t, l.Valid())
+		require.Empty(t, r.Of("lost"))
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
 func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r scenario.Recorder
@@ -91,6 +109,29 @@ func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
 		require.True(t, l.Valid())
 		require.Empty(t, r.Of("lost"))
 		require.EqualValues(t, 5, p.Stats().Refilled)
+	})
+}
+
+func TestWithoutAGuardRefillsAloneKeepALock(t *testing.T) {
+	inBubbles(t, map[string]func(*peer.Faulty){
+		"flushed":   (*peer.Faulty).Flush,
+		"restarted": func(x *peer.Faulty) { x.Reboot(false) },
+	}, func(t *testing.T, _ string, forget func(*peer.Faulty)) {
+		const ttl = 3 * time.Second
+		ps := NewPeers(t, 5)
+		p, rival := warmPool(t, ps, WithTTL(ttl), WithRestartGuard(0)), warmPool(t, ps, WithTTL(ttl), WithRestartGuard(0))
+		l := mustLock(t, p)
+		for _, x := range ps {
+			synctest.Wait()
+			forget(x)
+			requireHeld(t, rival, "a")
+			time.Sleep(ttl)
+			require.Equal(t, 5, owners(ps, "lock:a", l.Token()))
+			require.Equal(t, 2, l.Margin())
+		}
+		require.Zero(t, p.Stats().Lost)
+		require.GreaterOrEqual(t, p.Stats().Refilled, uint64(5))
+		require.NoError(t, l.Unlock(bg))
 	})
 }
 

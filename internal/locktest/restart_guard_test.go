@@ -155,6 +155,28 @@ func TestAFlushOfAMajorityIsNotAFirstUse(t *testing.T) {
 	}
 }
 
+func TestAFlushUnderALeaseKeepsRivalsOutForAGuard(t *testing.T) {
+	inBubbles(t, map[string]int{"a majority": 3, "all": 5}, func(t *testing.T, _ string, flushed int) {
+		ps := NewPeers(t, 5)
+		p, rival := guarded(t, ps), guarded(t, ps)
+		warm(t, p)
+		warm(t, rival)
+		l := mustLock(t, p, WithLease(guard)) // a lock that is renewed would outlast the wait
+		synctest.Wait()
+		began := time.Now()
+		ps[:flushed].flush()
+		_, err := rival.TryLock(bg, "a")
+		require.ErrorIs(t, err, ErrNoQuorum)
+		require.ErrorContains(t, err, "no vote for ")
+		newcomer := guarded(t, ps)
+		requireNoQuorum(t, newcomer, "a")
+		_, err = lockWithin(newcomer, 2*guard)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, time.Since(began), guard)
+		require.False(t, l.Valid())
+	})
+}
+
 // A on 1 and 2, with 3 refilled; 4 and 5 unreachable for A. The refilled node must not keep A alive.
 func TestARefilledNodeThatIsNotSteadyKeepsNoLockAlive(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {

@@ -41,6 +41,18 @@ func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
 	})
 }
 
+func TestALostMessageEndsNoSubscription(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Mute = true
+		p, other := warmPool(t, ps), testPool(t, ps)
+		waitsFor(t, mustLock(t, p), other, never)
+		before := dials(ps)
+		waitsFor(t, mustLock(t, p), other, never)
+		require.True(t, other.Stats().Nodes[0].Subscribed)
+		require.Equal(t, before, dials(ps))
+	})
+}
+
 func TestAReleaseBeforeTheSubscriptionIsNotMissed(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p, other := testPool(t, ps), warmPool(t, ps)
