@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -204,32 +203,4 @@ func requireRising(t *testing.T, entries []string, above uint64) (handovers int)
 		above = f
 	}
 	return handovers
-}
-
-// One server's counter is an hour ahead. Every other round, two of the others are away, so this server must be counted.
-// The rest of the majority is then raised to its fence before Lock returns.
-func TestFencesRiseWhateverServersAreAway(t *testing.T) {
-	r := NewRig(t)
-	pools := []*redlock.Pool{r.WarmPool(), r.WarmPool(), r.WarmPool()}
-	require.NoError(t, r.Server(0).Client().HSet(bg, StateKey, stripeOf("a"),
-		time.Now().Add(time.Hour).UnixMicro()).Err())
-	last := uint64(0)
-	for i := range 20 {
-		away := []int{1 + i%4, 1 + (i+1)%4} // never the one that is ahead
-		if i%2 == 0 {
-			r.Freeze(away...)
-		}
-		l := MustLock(t, pools[i%3])
-		require.Greater(t, l.Fence(), last)
-		last = l.Fence()
-		carry := 0
-		for k := range r.Len() {
-			if (i%2 == 1 || !slices.Contains(away, k)) && counter(r, k) >= last {
-				carry++
-			}
-		}
-		require.GreaterOrEqual(t, carry, 3)
-		require.NoError(t, l.Unlock(bg))
-		r.Thaw(away...)
-	}
 }

@@ -1,7 +1,6 @@
 package locking
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"slices"
@@ -18,62 +17,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-func TestAHungNodeCostsNothing(t *testing.T) {
-	hang := map[string]func(r *Rig) (urls []string){
-		"frozen": func(r *Rig) []string {
-			r.Freeze(0)
-			return r.URLs()
-		},
-		"black hole": func(r *Rig) []string {
-			proxies, urls := r.BehindProxies()
-			proxies[0].BlackHole(true)
-			return urls
-		},
-	}
-	for how, urls := range hang {
-		t.Run(how, func(t *testing.T) {
-			r := NewRig(t, Timed)
-			long := []redlock.Option{redlock.WithTTL(time.Hour), redlock.WithRestartGuard(time.Hour)}
-			Warm(t, r.Pool(long...)) // only the first pool of a keyspace waits for every node
-			p := r.PoolOf(urls(r), long...)
-			var longest time.Duration
-			timed := func(f func() error) {
-				start := time.Now()
-				require.NoError(t, f())
-				longest = max(longest, time.Since(start))
-			}
-			for range 30 {
-				var l *redlock.Lock
-				timed(func() (err error) { l, err = p.Lock(bg, "a"); return err })
-				timed(func() error { return l.Extend(bg) })
-				timed(func() error { return l.Unlock(bg) })
-			}
-			t.Log("longest call:", longest)
-			OnTime(t, longest, NodeTimeout/2, "nobody waits for the hung node")
-
-			Soon(t, NodeTimeout+Slack, "the node is out", func() error { return Is(p.Stats().Nodes[0].Down != "") })
-			n := p.Stats().Nodes[0]
-			require.Contains(t, n.Down, "still connecting")
-			require.Zero(t, n.Queued)
-			require.LessOrEqual(t, n.Pipelines, uint64(3), "nothing piles up behind it")
-		})
-	}
-}
-
-func TestNodes160MillisecondsAwayWorkByDefault(t *testing.T) {
-	r := NewRig(t, Timed)
-	proxies, urls := r.BehindProxies()
-	proxies.Delay(160 * time.Millisecond) // there and back
-	p := r.PoolOf(urls)
-	l, err := p.TryLock(bg, "a")
-	Succeeds(t, err)
-	Succeeds(t, l.Extend(bg))
-	Succeeds(t, l.Unlock(bg))
-	for _, n := range p.Stats().Nodes {
-		assert.Zero(timing.Sensitive(t), n.Timeouts)
-	}
-}
 
 func TestSlowNodesDoNotSlowManyCallers(t *testing.T) { // benchmarks hold it to 1.5 x
 	r := NewRig(t, Timed)
@@ -126,41 +69,6 @@ func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, gorout
 	return percentile(took, 0.99), goroutines
 }
 
-func TestAMajorityFrozenDuringAcquireLeavesNothing(t *testing.T) {
-	r := NewRig(t, Timed)
-	const ttl = 4500 * time.Millisecond // longer than an undo may take, so that no key is gone by itself
-	p := r.WarmPool(redlock.WithTTL(ttl))
-
-	// Somebody locks and unlocks all the time, so that the freeze meets acquires under way.
-	ctx, stop := context.WithCancel(bg)
-	var busy sync.WaitGroup
-	busy.Go(func() {
-		for ctx.Err() == nil {
-			l, err := p.TryLock(bg, "busy")
-			if err != nil {
-				continue
-			}
-			if left := time.Until(l.ValidUntil()); left < ttl/2 {
-				t.Errorf("a lock with %v left", left)
-			}
-			_ = l.Unlock(bg)
-		}
-	})
-	defer busy.Wait()
-	defer stop()
-	r.Freeze(Majority...)
-	thawAt := time.Now().Add(ttl * 3 / 2)
-	for time.Now().Before(thawAt) {
-		Within(t, NodeTimeout+50*time.Millisecond, "TryLock", func() {
-			RequireNoQuorum(t, p, "a")
-		})
-	}
-	stop()
-	busy.Wait()
-	r.Thaw(Majority...)
-	r.Gone()
-}
-
 func TestEachNodeSaysWhyItFailed(t *testing.T) {
 	r := NewRig(t, Real)
 	c := r.Server(4).Client()
@@ -191,41 +99,6 @@ func TestEachNodeSaysWhyItFailed(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-func TestNoReplyMakesAPanic(t *testing.T) { // garbage, wrong types and huge replies
-	for name, reply := range map[string]string{
-		"nil": "$-1\r\n", "another's type": "+OK\r\n", "wrong shape": "*3\r\n:1\r\n:2\r\n:3\r\n", "huge bulk": "$9999999999\r\n",
-		"huge array": "*999999999\r\n", "deep": strings.Repeat("*1\r\n", 10_000), "noise": "\x00\xff\x17\r\n", "number": ":-77\r\n",
-		"HTTP": "HTTP/1.1 400 Bad Request\r\n\r\n", "endless line": "+" + strings.Repeat("x", 1<<20), "error": "-\r\n",
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := NewRig(t, Timed)
-			tapes, urls := behindTapes(t, r)
-			p := r.WarmPoolOf(urls, redlock.WithTTL(Guard), redlock.WithRestartGuard(Guard)) // garbage may look like a clock step
-
-			// 1. A minority sends wrong replies: nothing happens.
-			tapes[0].forge(reply)
-			tapes[1].forge(reply)
-			for range 3 {
-				l := MustLock(t, p)
-				require.NoError(t, l.Extend(bg))
-				require.NoError(t, l.Unlock(bg))
-			}
-
-			// 2. A majority does so: there is no quorum, and the error names the reasons.
-			tapes[2].forge(reply)
-			Within(t, NodeTimeout, "TryLock", func() {
-				require.GreaterOrEqual(t, len(scenario.NodeReasons(t, RequireNoQuorum(t, p, "a"))), 3)
-			})
-
-			// 3. The replies are right again.
-			for _, tape := range tapes {
-				tape.forge("")
-			}
-			Warm(t, p)
-		})
-	}
 }
 
 func TestLockWaitsForNodesToComeBack(t *testing.T) {

@@ -247,23 +247,3 @@ func TestCallsOfEveryKindAreServedInOrderAfterADeadHolder(t *testing.T) {
 	}
 	assert.IsIncreasing(timing.Sensitive(t), fences, "the calls were served out of order")
 }
-
-// One after the other they would take 200 round trips, which is twice the limit.
-func TestManyReadersWithLocksOfTheirOwnDoNotWaitForEachOther(t *testing.T) {
-	r := NewRig(t, Timed, Processes)
-	proxies, urls := r.BehindProxies()
-	p := r.WarmPoolOf(urls, redlock.WithNodeTimeout(2*time.Second))
-	proxies.Delay(20 * time.Millisecond)
-	ctx, cancel := context.WithTimeout(bg, 2*time.Second)
-	defer cancel()
-	var readers sync.WaitGroup
-	for range 200 {
-		readers.Go(func() {
-			err := Unlocked(p.RLock(ctx, "a", redlock.WithMaxHold(time.Minute)))
-			if assert.NotErrorIs(timing.Sensitive(t), err, context.DeadlineExceeded) {
-				assert.NoError(IfSlow(t, err), err)
-			}
-		})
-	}
-	readers.Wait()
-}

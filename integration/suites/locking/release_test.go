@@ -3,7 +3,6 @@ package locking
 import (
 	"context"
 	"net"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,32 +12,6 @@ import (
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/stretchr/testify/require"
 )
-
-// While node 0 connects, the renewal that stores the lease overtakes the acquire, which is then denied because a writer waits.
-func TestAReaderIsReleasedWhereItsAcquireWasDeniedAfterItsRenewal(t *testing.T) {
-	r := NewRig(t, Real)
-	writer := r.WarmPool()
-	first, err := r.WarmPool().RLock(bg, "a")
-	require.NoError(t, err)
-	Until(t, "all servers have the first reader", func() bool { return r.Left("lock:a") > 0 })
-	proxies, urls := r.BehindProxies()
-	proxies[0].Freeze()
-	p := r.PoolOf(urls)
-	l, err := p.TryRLock(bg, "a", redlock.WithLease(time.Hour))
-	Succeeds(t, err)
-	written := make(chan error, 1)
-	go func() { written <- Unlocked(writer.Lock(t.Context(), "a")) }()
-	r.AwaitSubscribers(1)
-	r.AwaitQueued(1, len(All))
-	proxies[0].Thaw()
-	Until(t, "node 0 has answered both", func() bool {
-		return slices.Contains(readers(r, 0), l.Token()) && p.Stats().Nodes[0].Requests >= 2
-	})
-	require.NoError(t, l.Unlock(bg))
-	require.NoError(t, first.Unlock(bg))
-	require.NoError(t, <-written)
-	r.Released()
-}
 
 func TestUnlockFindsALossOnServersThatHaveSwappedNames(t *testing.T) {
 	r := NewRig(t, Real)

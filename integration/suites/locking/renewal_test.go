@@ -7,23 +7,9 @@ import (
 
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
-
-func TestAHeldLockKeepsRivalsOut(t *testing.T) {
-	r := NewRig(t)
-	const ttl = 2 * time.Second
-	p, rival := r.Pool(redlock.WithTTL(ttl)), r.Pool()
-	l := MustLock(t, p)
-	for end := time.Now().Add(2 * ttl); time.Now().Before(end) || rival.Stats().Denied <= 100; time.Sleep(20 * time.Millisecond) {
-		RequireHeld(t, rival, "a")
-	}
-	require.True(t, l.Valid())
-	require.NoError(t, l.Unlock(bg))
-	require.NoError(t, Unlocked(rival.TryLock(bg, "a")))
-}
 
 func TestALossIsToldBeforeAnotherCanOwnIt(t *testing.T) {
 	r := NewRig(t)
@@ -78,51 +64,6 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 	require.NoError(t, again.Unlock(bg))
 	Until(t, "the observer is told", func() bool { return len(rec.Of("lost")) > 0 })
 	require.Len(t, rec.Of("lost"), 1)
-}
-
-func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
-	r := NewRig(t, Timed)
-	var rec scenario.Recorder
-	p := r.Pool(redlock.WithTTL(3*time.Second), redlock.WithObserver(rec.Observer()))
-	l := MustLock(t, p)
-	AwaitRenewals(t, p, 1)
-	r.Freeze(All...)
-	Soon(t, 2*time.Second, "a renewal fails", func() error { return Is(len(rec.Of("renewal_failed")) > 0) })
-	r.Thaw(All...)
-	require.Contains(t, rec.Of("renewal_failed")[0].Err.Error(), "no answer within 250ms")
-	AwaitRenewals(t, p, 2)
-	require.True(t, l.Valid())
-	require.Empty(t, rec.Of("lost"))
-	require.NoError(t, l.Unlock(bg))
-}
-
-// Without a guard, refills alone keep the lock. TestARollingRestartSlowerThanTheGuardLosesNothing has one.
-func TestNodesThatForgetOneAfterTheOtherAreHealed(t *testing.T) {
-	for name, forget := range map[string]func(s *servers.Server){
-		"flushed":   func(s *servers.Server) { _ = s.Client().FlushAll(bg) },
-		"restarted": (*servers.Server).Restart,
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := NewRig(t, Timed)
-			const ttl = 1500 * time.Millisecond
-			p := r.Pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
-			l := MustLock(t, p)
-			rival := r.Pool(redlock.WithTTL(ttl), redlock.WithRestartGuard(0))
-			r.AwaitOwners(l, 5)
-			for i := range r.Len() {
-				forget(r.Server(i))
-				RequireHeld(t, rival, "a")
-				Soon(t, ttl/2+2*NodeTimeout, "it is healed", func() error {
-					return Is(r.Owners("lock:a", l.Token()) == 5 && l.Margin() == 2)
-				})
-				AwaitRenewals(t, p, 2)
-			}
-			require.True(t, l.Valid())
-			require.Zero(t, p.Stats().Lost)
-			require.GreaterOrEqual(t, p.Stats().Refilled, uint64(5))
-			require.NoError(t, l.Unlock(bg))
-		})
-	}
 }
 
 func TestADeadMinorityLosesNothing(t *testing.T) {

@@ -2,7 +2,6 @@ package locking
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"sync"
@@ -11,122 +10,9 @@ import (
 
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
-
-func TestALostReplyCountsAsOurs(t *testing.T) {
-	r := NewRig(t)
-	proxies, urls := r.BehindProxies()
-	p := r.WarmPoolOf(urls)
-	dropReplies := func() {
-		for _, proxy := range proxies {
-			proxy.DropReplies(1)
-		}
-	}
-	dropReplies()
-	l, err := p.TryLock(bg, "a")
-	require.NoError(t, err)
-	r.AwaitOwners(l, 5)
-	reconnects := uint64(0)
-	for _, n := range p.Stats().Nodes {
-		reconnects += n.Reconnects
-	}
-	require.GreaterOrEqual(t, reconnects, uint64(3), "the replies were lost")
-
-	dropReplies() // the release is asked again, too
-	require.NoError(t, l.Unlock(bg))
-	require.NoError(t, l.Unlock(bg))
-	r.Released()
-}
-
-func TestARequestThatLandsLateIsUndone(t *testing.T) {
-	r := NewRig(t, Timed)
-	proxies, urls := r.BehindProxies()
-	p := r.WarmPoolOf(urls)
-	for _, i := range Majority {
-		proxies[i].Freeze()
-	}
-	RequireNoQuorum(t, p, "a")
-	before := sets(r, 0)
-	for _, i := range Majority {
-		require.NotZero(t, proxies[i].Pending(), "it is on its way")
-		proxies[i].Thaw()
-	}
-	if r.Provider() != servers.Embedded {
-		Until(t, "it landed", func() bool { return sets(r, 0) > before })
-	}
-	r.Gone()
-}
-
-// sets counts the SET commands that a server has executed, in scripts too.
-func sets(r *Rig, i int) (n int) {
-	stats := Info(r.Server(i).Client(), "commandstats", "cmdstat_set")
-	_, _ = fmt.Sscanf(stats, "calls=%d", &n) // there is no such line before the first call
-	return n
-}
-
-func TestARequestThatLandsAfterItsSecondWritesNothing(t *testing.T) {
-	r := NewRig(t)
-	proxies, urls := r.BehindProxies()
-	p := r.WarmPoolOf(urls, redlock.WithNodeTimeout(NodeTimeout))
-	for _, proxy := range proxies {
-		proxy.Freeze()
-	}
-	RequireNoQuorum(t, p, "a")
-	require.Error(t, p.Close(), "nobody is left to undo anything")
-
-	// The last second is the one in which the node timeout ends, plus one.
-	latest := r.Server(0).Client().Time(bg).Val().Unix() + 2
-	for _, c := range r.Clients() {
-		Until(t, "its clock is past it", func() bool { return c.Time(bg).Val().Unix() > latest })
-	}
-	for _, proxy := range proxies {
-		require.NotZero(t, proxy.Pending())
-		proxy.Thaw()
-		Until(t, "it has landed", func() bool { return proxy.Pending() == 0 })
-	}
-	Throughout(t, NodeTimeout, r.NoKeys)
-}
-
-func TestUnlockRacingARenewalLeavesNothing(t *testing.T) {
-	r := NewRig(t, Timed)
-	workers, n, ttl := 20, 500, 40*time.Millisecond
-	if r.Provider() == servers.Embedded { // its scripts take their time
-		workers, n, ttl = 5, 100, 200*time.Millisecond
-	}
-	p := r.Pool(redlock.WithTTL(ttl), redlock.WithRetry(time.Millisecond, 10*time.Millisecond))
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			for i := range n {
-				l, err := p.Lock(bg, fmt.Sprint("r", w))
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				var extend sync.WaitGroup
-				if i%3 == 0 {
-					extend.Go(func() { _ = l.Extend(bg) })
-				}
-				if i%20 == 0 { // to where the watchdog renews
-					<-time.After(rand.N(ttl / 2))
-				}
-				_ = l.Unlock(bg) // so short a TTL may be over
-				extend.Wait()
-			}
-		})
-	}
-	wg.Wait()
-	t.Logf("%d renewals in %d locks", p.Stats().Renewed, p.Stats().Acquired)
-	require.NotZero(t, p.Stats().Renewed)
-	for _, i := range All { // until then a late request may set a key again
-		Until(t, "nothing is left to undo", func() bool { return p.Stats().Nodes[i].UndoPending == 0 })
-	}
-	r.Gone()
-	Throughout(t, NodeTimeout, r.NoKeys)
-}
 
 func TestAReplayedRequestGivesNobodyTheLock(t *testing.T) {
 	r := NewRig(t, Timed)

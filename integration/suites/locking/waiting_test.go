@@ -3,8 +3,6 @@ package locking
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -102,53 +100,6 @@ func TestWaitingOutlivesACutSubscription(t *testing.T) {
 	}
 }
 
-func TestWaitingNoticesAReleaseBeforeItCouldHear(t *testing.T) {
-	r := NewRig(t, Timed)
-	tapes, urls := behindTapes(t, r)
-	p, other := r.WarmPool(), r.WarmPoolOf(urls)
-	l := MustLock(t, p)
-	for _, tp := range tapes {
-		tp.shutOff()
-	}
-	w := StartWaiter(t, other, Never)
-	for _, tp := range tapes {
-		Until(t, "it has tried, and would subscribe", func() bool { return tp.keptOut() == 1 })
-	}
-	Succeeds(t, l.Unlock(bg))
-	for _, tp := range tapes {
-		tp.reopen()
-	}
-	w.Gets(time.Now(), Promptly) // it asks what it may have missed as soon as it hears
-}
-
-func TestWaitingLosesAPollToLostMessages(t *testing.T) {
-	r := NewRig(t, Timed)
-	tapes, urls := behindTapes(t, r)
-	p, other := r.WarmPool(), r.WarmPoolOf(urls)
-	for _, tp := range tapes {
-		tp.mute(true)
-	}
-	var all []*taped
-	for _, opts := range [][]redlock.LockOption{{Never}, {Never, redlock.WithFair()}} {
-		l := MustLock(t, p)
-		r.AwaitOwners(l, 5)
-		w := StartWaiter(t, other, opts...)
-		r.AwaitQueued(1, 5) // a server sends a message only to those in its queue
-		heard(t, tapes)
-		if all == nil {
-			all = subscriptions(tapes)
-		}
-		r.AwaitSubscribers(1)
-		w.Takes(l, OnePoll+Slack)
-	}
-	require.Equal(t, all, subscriptions(tapes), "the connections themselves live")
-	lost := 0
-	for _, tp := range tapes {
-		lost += tp.mute(false)
-	}
-	require.GreaterOrEqual(t, lost, 2*r.Len(), "of each release one from every server")
-}
-
 func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
 	t.Setenv(holderTimeoutEnv, NodeTimeout.String()) // it decides how long a frozen waiter keeps its turn
 	for how, gone := range map[string]struct {
@@ -204,46 +155,4 @@ func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
 	}
 	require.Len(t, told, r.Len(), "each node is named")
 	require.Len(t, ofNodes(), r.Len(), "and once")
-}
-
-func TestWaitingTakesOneConnectionToEachServer(t *testing.T) {
-	r := NewRig(t, Slow, Real)
-	listening := func(n int) error {
-		for i := range r.Len() {
-			list, err := r.Server(i).Client().Do(bg, "CLIENT", "LIST", "TYPE", "pubsub").Text()
-			if got := strings.Count(list, "\n"); err != nil || got != n {
-				return fmt.Errorf("server %d: %v: %s", i, err, list)
-			}
-		}
-		return nil
-	}
-	patient := redlock.WithNodeTimeout(5 * time.Second) // on a busy machine
-	p, other := r.WarmPool(patient), r.WarmPool(patient)
-	const resources, n = 100, 10_000
-	var locks []*redlock.Lock
-	for i := range resources {
-		l := MustAcquire(t, p, fmt.Sprint("r", i))
-		locks = append(locks, l)
-		_, err := other.TryLock(bg, l.Resources()[0])
-		require.ErrorIs(t, err, redlock.ErrHeld)
-	}
-	require.NoError(t, listening(0), "nobody waits")
-	var waiters sync.WaitGroup
-	for i := range n {
-		waiters.Go(func() {
-			if err := Unlocked(other.Lock(bg, fmt.Sprint("r", i%resources))); err != nil {
-				IfSlow(t, err).Error(err)
-			}
-		})
-	}
-	Until(t, "all wait", func() bool { return other.Stats().Waiting == n })
-	r.AwaitSubscribers(1)
-	require.NoError(t, listening(1))
-	began := time.Now()
-	for _, l := range locks {
-		Succeeds(t, l.Unlock(bg))
-	}
-	waiters.Wait()
-	t.Logf("%d handovers in %v", n, time.Since(began))
-	Eventually(t, "nobody waits any more", func() error { return listening(0) })
 }

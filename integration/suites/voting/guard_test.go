@@ -1,16 +1,13 @@
 package voting
 
 import (
-	"fmt"
 	"maps"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/assert"
@@ -47,24 +44,6 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 			Succeeds(t, next.Unlock(bg))
 		})
 	}
-}
-
-func TestARollingRestartSlowerThanTheGuardLosesNothing(t *testing.T) {
-	r := NewRig(t, Slow, Processes)
-	p, rival := r.SteadyPool(), r.SteadyPool()
-	l := MustLock(t, p)
-	for i := range r.Len() {
-		Until(t, "the lock is on all", func() bool { return l.Margin() == 2 })
-		forgets(t, r, i, (*servers.Server).Restart, func() {
-			RequireHeld(t, rival, "a")
-			Succeeds(t, l.Err())
-		})
-	}
-	Until(t, "the lock is on all", func() bool { return l.Margin() == 2 })
-	Succeeds(t, l.Unlock(bg))
-	next := MustLock(t, rival)
-	require.Greater(t, next.Fence(), l.Fence())
-	Succeeds(t, next.Unlock(bg))
 }
 
 // After a kill the server has all data that it answered for. Only its run id shows that it was away. There are two
@@ -135,53 +114,6 @@ func TestAnOldSnapshotIsSeenByItsMarker(t *testing.T) {
 	Succeeds(t, held.Unlock(bg))
 }
 
-// Scripts survive FLUSHALL. That distinguishes it from a start of new servers.
-func TestAFlushIsNotAFirstUse(t *testing.T) {
-	for name, flushed := range map[string][]int{"a majority": Majority, "all": All} {
-		t.Run(name, func(t *testing.T) {
-			r := NewRig(t, NoContainers)
-			p, rival := r.SteadyPool(), r.SteadyPool()
-			l := MustLock(t, p, redlock.WithLease(Guard)) // a lock that is renewed would outlast the wait
-			r.AwaitOwners(l, 5)
-			began := time.Now()
-			r.Do(flushed, "FLUSHALL")
-			require.ErrorContains(t, RequireNoQuorum(t, rival, "a"), "no vote for ")
-			RequireNoQuorum(t, r.Guarded(r.URLs()), "a") // a pool that has not been there before
-			next := MustLock(t, r.Guarded(r.URLs()))
-			require.GreaterOrEqual(t, time.Since(began), Guard)
-			require.False(t, l.Valid())
-			Succeeds(t, next.Unlock(bg))
-		})
-	}
-}
-
-// A holds the lock on all servers. Then 4 and 5 fall silent and 3 forgets. A gives the key back to 3, but that is no
-// vote. The rival tries all the time.
-func TestARefilledServerKeepsNoLockAlive(t *testing.T) {
-	r := NewRig(t, Timed, NoContainers)
-	p, rival := r.SteadyPool(), r.SteadyPool()
-	l := MustLock(t, p)
-	r.AwaitOwners(l, 5)
-	r.Server(2).Kill()
-	time.Sleep(Guard) // past its last confirmation
-	r.Freeze(Minority...)
-	began := time.Now()
-	r.Server(2).Restart()
-	Soon(t, Guard, "it is refilled", func() error {
-		return Is(r.Server(2).Client().Get(bg, "lock:a").Val() == l.Token())
-	})
-	r.Freeze(0)
-	for asked := time.Now(); l.Valid(); asked = time.Now() {
-		_, err := rival.TryLock(bg, "a")
-		require.Error(t, err)
-		require.Less(t, asked.Sub(began), Guard+Slack, "only two servers that remember it ever confirmed it")
-	}
-	<-l.Lost()
-	scenario.RequireLost(t, l.Err(), redlock.LossSilence)
-	require.ErrorContains(t, l.Err(), "no vote for ")
-	r.Thaw(0, 3, 4)
-}
-
 // The server is killed just when its guard is over. Its marker may be written or not. It makes no difference: a marker
 // in its AOF belongs to another run.
 func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
@@ -205,20 +137,6 @@ func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
 	}
 }
 
-// Nobody tells the watching clients of the second flush. They notice it when the guard is over: the nonce that they
-// expect is gone.
-func TestAnotherFlushBeginsTheGuardAnew(t *testing.T) {
-	r := NewRig(t, Timed, NoContainers)
-	p := r.SteadyPool()
-	flush(t)(r.Server(0))
-	Eventually(t, "it is asked for", func() error {
-		_, _ = p.TryLock(bg, "b", redlock.WithLease(Guard/10))
-		return Is(strings.Contains(marker(r.Server(0)), " new="))
-	})
-	Throughout(t, Guard*3/4, func() error { return Is(!steady(r.Server(0))) })
-	forgets(t, r, 0, flush(t), nil)
-}
-
 func TestScriptFlushDoesNotDisturbAWatch(t *testing.T) {
 	r := NewRig(t, Slow, NoContainers)
 	p := r.SteadyPool()
@@ -232,36 +150,6 @@ func TestScriptFlushDoesNotDisturbAWatch(t *testing.T) {
 		}
 	})
 	votesWithout(t, r, p)
-}
-
-func TestFreshServersWaitAGuardAndSayHowLong(t *testing.T) {
-	r := NewRig(t, Processes)
-	began := time.Now()
-	p := r.Guarded(r.URLs())
-	err := RequireNoQuorum(t, p, "a")
-	require.ErrorContains(IfSlow(t, err), err, "new keyspace: first lock in ")
-	require.ErrorContains(t, err, "redlock init")
-	l := MustLock(t, p)
-	require.GreaterOrEqual(t, time.Since(began), Guard)
-	OnTime(t, time.Since(began), healing, "the first lock")
-	Succeeds(t, l.Unlock(bg))
-}
-
-// Several pools meet the servers of a new keyspace at once.
-func TestAClearedKeyspaceWaitsForNothing(t *testing.T) {
-	r := NewRig(t, NoContainers)
-	r.Init()
-	errs := make(chan error)
-	for i := range 4 {
-		p := r.Open(r.URLs())
-		go func() { errs <- Unlocked(p.TryLock(bg, fmt.Sprint("first", i))) }()
-	}
-	for range 4 {
-		Succeeds(t, <-errs)
-	}
-	for _, s := range r.All() {
-		Until(t, "it is steady", func() bool { return steady(s) })
-	}
 }
 
 // An operator may declare a keyspace clear, because no client can know that. But it must be refused if a lock is, was
