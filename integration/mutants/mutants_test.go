@@ -24,7 +24,7 @@ var (
 
 func one(file, old, new string) []edit { return []edit{{file, old, new}} }
 
-// MUTANT is a regular expression for the names of the mutants to run.
+// MUTANT is a regular expression for the names of the mutants to run. If BASE names a commit, only those run that the changes since then affect.
 func TestEveryMutantIsKilled(t *testing.T) {
 	if os.Getenv("MUTANT") == "" {
 		t.Skip("run by make mutants")
@@ -33,6 +33,14 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	require.NoError(t, err)
 	chosen := slices.DeleteFunc(candidates(), func(m mutant) bool { return !only.MatchString(m.name) })
 	require.NotEmpty(t, chosen, "no mutant's name matches MUTANT=%s", only)
+	if base := os.Getenv("BASE"); base != "" {
+		changed, err := changesSince(checkout, base)
+		require.NoError(t, err)
+		chosen = slices.DeleteFunc(chosen, func(m mutant) bool { return !changed.affect(m) })
+		if len(chosen) == 0 {
+			t.Skipf("The %d files that have changed since %s affect no mutant. To compare with an earlier commit, set BASE.", len(changed), base)
+		}
+	}
 
 	// Whichever are chosen, all are built: then Go's build cache serves the next choice, too.
 	valid := slices.DeleteFunc(slices.Clone(all), func(m mutant) bool { return m.validate(checkout) != nil })
