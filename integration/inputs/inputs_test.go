@@ -103,6 +103,9 @@ func TestTheInputsOfEveryStepAreKnown(t *testing.T) {
 		return strings.ContainsAny(word, "=/")
 	})
 	require.ElementsMatch(t, steps, slices.Collect(maps.Keys(complete)))
+	if testing.Short() { // listing them all takes 20 s
+		steps = []string{"sim"}
+	}
 	for _, run := range slices.AppendSeq(steps, maps.Keys(likely)) {
 		_, err := list(c, strings.Fields(run))
 		require.NoError(t, err, run)
