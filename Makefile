@@ -4,38 +4,45 @@ MODULES := . otel examples/payments integration integration/recipes integration/
 FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help test test-api test-large test-packages test-modules test-race test-servers test-sim test-newest test-oldest verify compat releases install-check bench-release lint vuln model bench fuzz image drill ordinary acceptance rolling replace switching failover cluster soak payments sim mutants
+.PHONY: help check test test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
+	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-release fuzz image drill \
+	ordinary acceptance rolling replace switching failover cluster soak payments sim mutants
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
+
+side-by-side := --no-print-directory -j4 --keep-going --output-sync=target
+quick-tests := test-large test-api test-packages test-modules
+
+# The commit that make check compares with. On main itself, without a remote, that leaves the uncommitted changes.
+base = $(or $(BASE),$(firstword $(shell git for-each-ref --format='%(refname:short)' --sort=-refname refs/remotes/origin/main refs/heads/main) HEAD))
+
+check: ## what a change usually needs: lint, the quick tests, and the mutants of the files that differ from main, or from BASE=commit
+	@$(MAKE) $(side-by-side) lint $(quick-tests) mutants BASE=$(base)
 
 # The race detector. To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
 # On more than one core the detector of Go 1.26 crashes now and then in tests with virtual time: goroutines that receive from timers at the same
 # instant share one of its contexts.
 race := -race -cpu 1 -gcflags='github.com/yuin/gopher-lua/...=-race=false'
 
-# Tests with thousands of callers, locks or cases take many seconds under the detector. Only make test-race uses it for these.
-large := Thousand|NoLoadOfItsOwn|ReleasesOfManyLocks|ManyHeldLocks|MoreCallersDoNot|ServesAllWaiters|GivesUpBehindOthers|SlowForAMoment|InACrowd
-large := $(large)|CheckAgrees|LetsOthersGoFirst|BusyProcessesTakeTurns|ALoneCaller|SetBackAfterAGuard|OurOwnSlew|FairCallersOfSeveral|^TestRandom|Porcupine
-large := $(large)|UnlockRacingARenewal|OneGroupOfThree|AWrongNameCosts|DoNotLivelock|AtMost700Bytes|AllocateLittle|At(Every|Any)Distance|AboutARoundTrip
-large := $(large)|FencesRiseOverAFailover|CutOffTogether|AsManyRestarts|RunsOnceHowever|GrantsEveryTryLock|FounderWithoutAQuorum|ExtremeDurations
+large = "^($$(grep ^Test .ci/large-tests | paste -sd '|' -))\$$"
 with-large := ./internal/locktest ./redlocktest
 
-# These start no goroutines, so the detector would find nothing.
+# It starts no goroutines, so the detector would find nothing.
 sequential := ./redlocktest/report
 
 # make lint has vet. CI keeps the build cache, and must not take results from it.
 quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m $(if $(CI),-count=1)
 quick-race = $(quick) $(if $(RACE),$(race))
 
-test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector
-	@$(MAKE) --no-print-directory -j4 --keep-going --output-sync=target test-api test-large test-packages test-modules
+test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector for all but the large ones
+	@$(MAKE) $(side-by-side) $(quick-tests)
 
 test-api:
-	$(quick-race) -skip '$(large)' $(with-large)
+	$(quick-race) -skip $(large) $(with-large)
 
 test-large:
-	$(quick) -run '$(large)' $(with-large)
+	$(quick) -run $(large) $(with-large)
 	$(quick) $(sequential)
 
 test-packages:
@@ -46,7 +53,7 @@ test-modules:
 	cd examples/payments && $(quick) ./...
 	cd integration && $(quick) $$(./test.sh -quick)
 
-test-race:
+test-race: ## the race detector on the large tests too, and on the example service
 	$(quick) $(race) $(with-large)
 	cd examples/payments && $(quick) $(race) ./...
 	@echo "RESULT: The race detector finds nothing in the tests of the API, the large ones included, and of the example service."
@@ -54,39 +61,56 @@ test-race:
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
+test-containers: ## what can differ in containers: the servers' set-up, scripts, topologies and failovers
+	REDLOCK_TEST_PROVIDER=containers integration/test.sh ./servers ./suites/scripts ./suites/topologies './suites/presets:^TestFailoverNever'
+
 test-newest: ## the quick tests of clients with the newest go-redis; make test has the oldest
 	.ci/versions newest
 
 test-oldest: ## some tests of clients on real servers with the oldest go-redis; test-servers has the newest
 	.ci/versions oldest
 
-verify: ## all long runs, about three and a half hours, and the results table of docs/verification.md; the same command resumes it
-	@.ci/verify 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers 'test-servers SERVERS=containers' \
-		ordinary 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace switching compat
+# The steps of .ci/run that few changes can affect. The first group only computes, and the second runs in real time.
+builds-if-changed: ## install-check, cross-build, test-newest and test-model, each unless it has passed here with the same inputs
+	@for step in install-check cross-build test-newest test-model; do .ci/if-changed $$step || exit 1; done
 
-compat: ## test on Debian's versions of Redis and Valkey, and note them in docs/operations.md; half an hour, with SHORT=1 a minute
+servers-if-changed: ## the same for CI's share of releases and compat, and for test-oldest
+	@for step in 'releases SHORT=1' test-oldest 'compat SHORT=1'; do .ci/if-changed $$step || exit 1; done
+
+VERIFY := 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
+	ordinary 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
+
+verify: ## before a release: all long runs, and the results table of docs/verification.md; it resumes. VERIFY='model fuzz' for some
+	@.ci/verify $(VERIFY)
+
+compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/operations.md; SHORT=1 for CI's share
 	integration/compat.sh
 
-releases: ## test against builds of earlier releases: API, flags, stored state; test-servers includes it
-	cd integration && go test -count=1 -timeout 20m ./releases
+releases: ## test against builds of earlier releases: API, flags, stored state; SHORT=1 for CI's share
+	integration/test.sh $(if $(SHORT),-short) ./releases
 
 install-check: ## go get and go install the last commit outside the checkout, from a git URL and from module zips
 	.ci/install-check
 
-lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module; cross-builds what users get for macOS and Windows
+lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module
 	@! grep -nE '^(replace|exclude)' go.mod || { echo "go install .../cmd/redlock@latest refuses a module with these lines"; exit 1; }
 	@for m in . otel; do test "$$(go -C $$m list -m -f '{{.Version}}' go github.com/redis/go-redis/v9 | xargs)" = "$(FLOORS)" || \
 		{ echo "$$m/go.mod must require Go and go-redis $(FLOORS): take an older version of what has raised them"; exit 1; }; done
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
 	@for m in $(MODULES); do echo "lint $$m"; \
 		(cd $$m && go vet ./... && go run $(STATICCHECK) ./... && go mod tidy -diff) || exit 1; done
+
+cross-build: ## build what users get for macOS and Windows
 	@for target in darwin/arm64 windows/amd64; do for m in . otel; do echo "build $$m for $$target"; \
 		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l -dwarf=false' ./...) || exit 1; done; done
 
 STATES := 3000000
 
-model: ## walk through the protocols' models; make model STATES=100000000 to go as far as memory allows (20 bytes a state)
-	cd integration && go test ./model && go run ./model -states $(STATES)
+test-model:
+	cd integration && go test -vet=off -count=1 -timeout 30m ./model
+
+model: test-model ## walk through the protocols' models; make model STATES=100000000 to go as far as memory allows (20 bytes a state)
+	cd integration && go run ./model -states $(STATES)
 
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)
@@ -167,5 +191,5 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 test-sim: ## the simulator's scenarios, the seeds that found a bug, and 40 random schedules
 	cd integration && SCHEDULES=40 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
 
-mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, SHORT=1 for those with quick tests, COUNT=100 to repeat
-	cd integration && MUTANT="$${MUTANT:-.}" go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants
+mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, BASE=commit for changed files, SHORT=1 for those with quick tests, COUNT=100 to repeat
+	cd integration && MUTANT="$${MUTANT:-.}" BASE=$(BASE) go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs the suites of the library, and the presets of failovers and clusters, on the servers of several Debian releases, one server after the other. It writes the table
-# in docs/operations.md and takes half an hour. With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
+# Runs what can differ between versions on the servers of several Debian releases, one server after the other: the scripts, topologies and
+# failovers, and the tests of ACLs, TLS and error replies. It writes the table in docs/operations.md.
+# With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
 # ./runner says which failures get a second try.
 #
 # A server that cannot be fetched is reported as not tested. That fails the full run, and a short one that has tested no server at all.
@@ -14,13 +15,15 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
 go build -o "$bin/" ./runner
-go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,voting,scripts,topologies,presets}
+go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,scripts,topologies,presets}
 wait
 
 # selections SERVER prints the runner's arguments. In the short run each test has its own, so that one that was renamed is missed.
 selections() {
+	local waking='suites/locking:^TestWaitingEndsWithTheReleaseElsewhere$'
 	if [ -z "${SHORT:-}" ]; then
-		echo 'suites/presets:Failover|OldMaster|Cluster' suites/{locking,operations,voting,scripts,topologies}
+		echo 'suites/presets:Failover|OldMaster|Cluster' suites/{scripts,topologies} "$waking" \
+			"suites/operations:^($(sed -nE 's/^func (Test[[:alnum:]]+).*/\1/p' suites/operations/{acl,login,server_errors}_test.go | paste -sd '|' -))\$"
 		return
 	fi
 	if [[ $1 = *valkey* ]]; then
@@ -30,7 +33,7 @@ selections() {
 		echo 'suites/topologies:^TestAClusterIsRefusedBeforeRedis7$'
 	fi
 	printf 'suites/scripts:^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike
-	echo 'suites/operations:^TestAUserWithTheLeastRightsCanDoEverything$' 'suites/locking:^TestWaitingEndsWithTheReleaseElsewhere$'
+	echo 'suites/operations:^TestAUserWithTheLeastRightsCanDoEverything$' "$waking"
 }
 
 # tests PATTERN lists the tests that have such a line in the runner's results.
