@@ -23,9 +23,9 @@ jobs:
           - test RACE=1
           - test-servers SHORT=1
           - test-sim
-          - test-newest test-oldest
-          - compat SHORT=1
-          - lint vuln install-check
+          - lint vuln
+          - builds-if-changed
+          - servers-if-changed
     steps:
       - uses: actions/checkout@v5
         with:

@@ -22,18 +22,19 @@ jobs:
           - compat
           - failover
           - fuzz INPUTS=2000000
+          - install-check cross-build test-newest test-oldest
           - model STATES=100000000
           - mutants
           - ordinary
           - payments SEED=${{ github.run_number }}
-          - rolling RTT=70ms
+          - releases
           - replace
-          - switching
+          - rolling RTT=70ms
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
+          - test-containers
           - test-race
           - test-servers
-          - test-servers SERVERS=containers
     steps:
       - uses: actions/checkout@v5
         with:
@@ -45,7 +46,7 @@ jobs:
           cache: nightly-${{ strategy.job-index }}
       - name: Keep histories and failing inputs
         if: failure()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v6
         with:
           name: evidence-${{ strategy.job-index }}
           if-no-files-found: ignore

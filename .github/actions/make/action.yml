@@ -16,11 +16,18 @@ runs:
     - id: week
       shell: bash
       run: echo "week=$(date +%G-%V)" >>"$GITHUB_OUTPUT"
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       with:
         path: ~/.cache/redlock-ci
         key: ${{ inputs.cache }}-${{ hashFiles('**/go.sum') }}-${{ steps.week.outputs.week }}
         restore-keys: ${{ inputs.cache }}-
+    # The records of .ci/if-changed are small, and each run saves them.
+    - if: contains(inputs.target, 'if-changed')
+      uses: actions/cache@v5
+      with:
+        path: ~/.cache/redlock-ci/redlock-passed
+        key: passed-${{ inputs.cache }}-${{ github.sha }}
+        restore-keys: passed-${{ inputs.cache }}-
     - shell: bash
       run: .ci/debian $TARGET
       env:
