@@ -11,7 +11,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
 
-side-by-side := --no-print-directory -j4 --keep-going --output-sync=target
+side-by-side := --no-print-directory -j4 --keep-going $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 quick-tests := test-large test-api test-packages test-modules
 
 # The commit that make check compares with. On main itself, without a remote, that leaves the uncommitted changes.
@@ -61,8 +61,9 @@ test-race: ## the race detector on the large tests too, and on the example servi
 test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
-test-containers: ## what can differ in containers: the servers' set-up, scripts, topologies and failovers
-	REDLOCK_TEST_PROVIDER=containers integration/test.sh ./servers ./suites/scripts ./suites/topologies './suites/presets:^TestFailoverNever'
+test-containers: ## what can differ in containers: the servers' set-up, scripts, topologies, failovers and a cut network
+	REDLOCK_TEST_PROVIDER=containers integration/test.sh ./servers ./suites/scripts ./suites/topologies \
+		'./suites/presets:^TestFailoverNever' './suites/locking:^TestUnlockIsBounded'
 
 test-newest: ## the quick tests of clients with the newest go-redis; make test has the oldest
 	.ci/versions newest

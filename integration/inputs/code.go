@@ -14,12 +14,12 @@ import (
 	"strings"
 )
 
-// hash returns a line for each file, with a hash of its code. It leaves out Markdown files: the results are written into the manual.
+// hash returns a line for each file, with a hash of its code.
 func (c checkout) hash(names []string) (lines []string, err error) {
 	for _, name := range names {
 		text, err := os.ReadFile(filepath.Join(string(c), name))
 		switch {
-		case errors.Is(err, fs.ErrNotExist) || filepath.Ext(name) == ".md": // git lists a deleted file until the deletion is staged
+		case errors.Is(err, fs.ErrNotExist): // git lists a deleted file until the deletion is staged
 		case err != nil:
 			return nil, err
 		default:
@@ -34,19 +34,23 @@ var (
 	luaComment = regexp.MustCompile(`('(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*")|[ \t]*--.*`)
 	// shellComment matches only whole lines. Elsewhere it takes a parser to tell a comment from a pattern or a parameter's length.
 	shellComment = regexp.MustCompile(`(?m)^[ \t]*#( .*)?$`)
+	codeBlock    = regexp.MustCompile("(?ms)^```.*?^```|^    [^\n]*")
 	emptyLines   = regexp.MustCompile(`\n\n+`)
 	// meaningful matches the comments that the compiler or go test reads.
 	meaningful = regexp.MustCompile(`^//go:|(?i)^//\s*(unordered )?output:`)
 )
 
-// code returns a file without its comments. A file of another language than Go, Lua or shell is returned whole.
+// code returns Go, Lua, a shell script or a transcript without its comments, and the code blocks of a Markdown file. Any other file is
+// returned whole.
 func code(name string, text []byte) []byte {
 	switch {
 	case filepath.Ext(name) == ".go":
 		return goCode(text)
 	case filepath.Ext(name) == ".lua":
 		text = luaComment.ReplaceAll(text, []byte("$1"))
-	case bytes.HasPrefix(text, []byte("#!")):
+	case filepath.Ext(name) == ".md":
+		return bytes.Join(codeBlock.FindAll(text, -1), []byte("\n"))
+	case bytes.HasPrefix(text, []byte("#!")), filepath.Dir(name) == "internal/protocol/testdata":
 		text = shellComment.ReplaceAll(text, nil)
 	default:
 		return text

@@ -16,19 +16,23 @@ func TestOnlyCommentsAreIgnored(t *testing.T) {
 		file, before, after string
 		same                bool
 	}{
-		"a Go comment":         {"a.go", "package a\nvar x = 1\n", "// Package a.\npackage a\n\n// x is one.\nvar x = /* so */ 1 // really\n", true},
-		"a Go constant":        {"a.go", "package a\nvar x = 1\n", "package a\nvar x = 2\n", false},
-		"slashes in a string":  {"a.go", "package a\nvar x = `a // b`\n", "package a\nvar x = `a // c`\n", false},
-		"a build constraint":   {"a.go", "//go:build linux\n\npackage a\n", "//go:build unix\n\npackage a\n", false},
-		"after a constraint":   {"a.go", "//go:build linux\n\n// One.\npackage a\n", "//go:build linux\n\n// Two.\npackage a\n", true},
-		"an example's output":  {"a.go", "package a\nfunc Example() {\n// Output:\n// 1\n}\n", "package a\nfunc Example() {\n// Output:\n// 2\n}\n", false},
-		"after an example":     {"a.go", "package a\nfunc Example() {\n// Output: 1\n}\n", "package a\nfunc Example() {\n// Output: 1\n}\n// End.\n", true},
-		"a Lua comment":        {"a.lua", "local x = 1\nreturn x\n", "-- It's one.\nlocal x = 1 -- it's 'one'\n  -- So:\nreturn x\n", true},
-		"dashes in a string":   {"a.lua", "return 'a -- b'\n", "return 'a -- c'\n", false},
-		"Lua before a comment": {"a.lua", "return 1 -- one\n", "return 2 -- one\n", false},
-		"a shell comment":      {"run", "#!/bin/sh\ntrue\n", "#!/bin/sh\n# One.\n#\n\t# Two.\ntrue\n", true},
-		"an interpreter":       {"run", "#!/bin/sh\ntrue\n", "#!/bin/bash\ntrue\n", false},
-		"test data":            {"a.txt", "# one\n", "# two\n", false},
+		"a Go comment":           {"a.go", "package a\nvar x = 1\n", "// Package a.\npackage a\n\n// x is one.\nvar x = /* so */ 1 // really\n", true},
+		"a Go constant":          {"a.go", "package a\nvar x = 1\n", "package a\nvar x = 2\n", false},
+		"slashes in a string":    {"a.go", "package a\nvar x = `a // b`\n", "package a\nvar x = `a // c`\n", false},
+		"a build constraint":     {"a.go", "//go:build linux\n\npackage a\n", "//go:build unix\n\npackage a\n", false},
+		"after a constraint":     {"a.go", "//go:build linux\n\n// One.\npackage a\n", "//go:build linux\n\n// Two.\npackage a\n", true},
+		"an example's output":    {"a.go", "package a\nfunc Example() {\n// Output:\n// 1\n}\n", "package a\nfunc Example() {\n// Output:\n// 2\n}\n", false},
+		"after an example":       {"a.go", "package a\nfunc Example() {\n// Output: 1\n}\n", "package a\nfunc Example() {\n// Output: 1\n}\n// End.\n", true},
+		"a Lua comment":          {"a.lua", "local x = 1\nreturn x\n", "-- It's one.\nlocal x = 1 -- it's 'one'\n  -- So:\nreturn x\n", true},
+		"dashes in a string":     {"a.lua", "return 'a -- b'\n", "return 'a -- c'\n", false},
+		"Lua before a comment":   {"a.lua", "return 1 -- one\n", "return 2 -- one\n", false},
+		"a shell comment":        {"run", "#!/bin/sh\ntrue\n", "#!/bin/sh\n# One.\n#\n\t# Two.\ntrue\n", true},
+		"an interpreter":         {"run", "#!/bin/sh\ntrue\n", "#!/bin/bash\ntrue\n", false},
+		"a transcript's comment": {"internal/protocol/testdata/a.txt", "== a\n", "# One.\n== a\n", true},
+		"prose":                  {"a.md", "One.\n```go\nx\n```\n\n    ls\n", "Two.\n```go\nx\n```\nSo:\n\n    ls\n| a |\n", true},
+		"a fenced block":         {"a.md", "```go\nx\n```\n", "```go\ny\n```\n", false},
+		"an indented block":      {"a.md", "    ls\n", "    ls -l\n", false},
+		"test data":              {"a.txt", "# one\n", "# two\n", false},
 	} {
 		require.Equal(t, c.same, string(code(c.file, []byte(c.before))) == string(code(c.file, []byte(c.after))), name)
 	}
