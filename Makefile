@@ -4,7 +4,7 @@ MODULES := . otel examples/payments integration integration/recipes integration/
 FLOORS := 1.25.0 v9.21.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help check test test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
+.PHONY: help check test test-build test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
 	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-release fuzz image drill \
 	ordinary acceptance rolling replace switching failover cluster soak payments sim mutants
 
@@ -38,20 +38,25 @@ quick-race = $(quick) $(if $(RACE),$(race))
 test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector for all but the large ones
 	@$(MAKE) $(side-by-side) $(quick-tests)
 
-test-api:
+# Otherwise the three targets below would each compile the library at the same time.
+test-build:
+	@go list -test -export $(with-large) >/dev/null
+
+test-api: test-build
 	$(quick-race) -skip $(large) $(with-large)
 
-test-large:
-	$(quick) -run $(large) $(with-large)
+# On one core they need a third less processor time: their goroutines mostly wake each other.
+test-large: test-build
+	$(quick) -cpu 1 -run $(large) $(with-large)
 	$(quick) $(sequential)
 
-test-packages:
+test-packages: test-build
 	$(quick-race) $$(go list ./... | grep -vxF "$$(go list $(with-large) $(sequential))")
 
 test-modules:
 	cd otel && $(quick-race) ./...
 	cd examples/payments && $(quick) ./...
-	cd integration && $(quick) $$(./test.sh -quick)
+	cd integration && $(quick) ./mutants
 
 test-race: ## the race detector on the large tests too, and on the example service
 	$(quick) $(race) $(with-large)

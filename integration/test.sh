@@ -1,25 +1,22 @@
 #!/usr/bin/env bash
 # The tests in real time: integration/test.sh [-short] [DIR[:PATTERN]...]. They take the servers that REDLOCK_TEST_PROVIDER names, or else those
-# that are to be had here. Without a DIR it runs every package that has no make target of its own.
-# With -list it only prints those packages, and with -quick the packages of this module that belong to make test.
+# that are to be had here. Without a DIR it runs every package that has no make target of its own. With -list it only prints those.
 #
 # Most of these tests wait, for a deadline or a guard, so with -short several packages run side by side. ./runner says which failures get a second try.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-quick=(./mutants ./runner ./harness/...)
-elsewhere=(./bench ./model ./releases ./sim)
+elsewhere=(./bench ./model ./mutants ./releases ./sim)
 modules=(./recipes ./kubernetes)
 # The drills have short timeouts. So with -short they begin beside suites that use little CPU, and are over before those begin that start many processes.
 first=(./suites/presets ./suites/drill ./suites/locking ./suites/operations ./suites/voting ./suites/command)
 
 # tested PATTERN... lists the directories of the packages that have tests.
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' "$@" | sed "s|^$PWD|.|"; }
-all() { echo "${first[@]}" $(tested ./... | grep -vxFf <(tested "${quick[@]}" "${elsewhere[@]}" "${first[@]}")) "${modules[@]}"; }
+all() { echo "${first[@]}" $(tested ./... | grep -vxFf <(tested "${elsewhere[@]}" "${first[@]}")) "${modules[@]}"; }
 
 short=
 case "${1:-}" in
--quick) echo "${quick[@]}" && exit ;;
 -list) all && exit ;;
 -short) short=$1 && shift ;;
 esac
