@@ -58,8 +58,13 @@ func testScenario(t *testing.T, name string) {
 	page := clitest.ReadFile(t, base+".html")
 	require.Contains(t, page, "<h1>redlock drill: "+name+"</h1>")
 	require.Contains(t, page, ">node 5</text>")
-	if name == "contend" {
+	switch name {
+	case "contend":
 		testReportOf(t, base+".jsonl")
+	case "failover":
+		locks := regexp.MustCompile(`client A locks +(\S+)`).FindAllStringSubmatch(out, -1)
+		require.Len(t, locks, 2)
+		require.NotEqual(t, locks[0][1], locks[1][1], "the fences of two keyspaces are compared")
 	}
 }
 

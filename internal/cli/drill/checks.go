@@ -162,7 +162,8 @@ func (s *scenarioRun) checkClean() {
 
 // keysOn returns which keys of the locks node i still has.
 func (s *scenarioRun) keysOn(i int, space keyspace) (left []string) {
-	for _, key := range []string{s.resource, s.resource + "-other", s.resource + "-ready"} {
+	resource := s.keyspaces[space]
+	for _, key := range []string{resource, resource + "-other", resource + "-ready"} {
 		switch has, err := s.nodes.hasKey(s.ctx, i, space.keys().Lock(key)); {
 		case err != nil:
 			left = append(left, fmt.Sprintf("node %d does not answer", i+1))

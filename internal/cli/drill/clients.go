@@ -45,7 +45,7 @@ func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option)
 		nodes = append(nodes, behind(link, s.nodes.Target(i)))
 	}
 	var err error
-	s.keyspaces[s.keyspace] = true
+	s.keyspaces[s.keyspace] = s.resource
 	opts := append(s.keyspace.options(), redlock.WithTTL(s.ttl), redlock.WithNodeTimeout(s.nodeTimeout), redlock.WithLabel(label(name)),
 		redlock.WithObserver(withListener(c.record.Observer(), func(ev redlock.Event) {
 			select {

@@ -22,7 +22,7 @@ type scenarioRun struct {
 	history     *redlocktest.History
 	path        string // of the history's file; the paused holder opens it, too
 	keyspace    keyspace
-	keyspaces   map[keyspace]bool // all that the clients have used
+	keyspaces   map[keyspace]string // all that the clients have used, with their resource
 	resource    string
 	maxStopped  int          // how many nodes may be stopped at the same time
 	stopped     map[int]bool // nodes that the scenario has stopped
@@ -47,10 +47,12 @@ var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
 func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl, settle time.Duration, h *redlocktest.History, path string) *scenarioRun {
-	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: "drill-" + rand.Text()[:8],
-		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]bool{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
+	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: newResource(),
+		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]string{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
 		timeline: line, names: shortNames(addresses(f))}
 }
+
+func newResource() string { return "drill-" + rand.Text()[:8] }
 
 func (s *scenarioRun) majority() int { return majorityOf(s.nodes.Len()) }
 
