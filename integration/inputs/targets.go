@@ -15,10 +15,7 @@ var (
 	manual      = files("docs/tutorial.md", "docs/recipes.md", "docs/migration.md", "docs/fencing.md", "docs/*.json", "docs/*.yaml", "docs/deploy")
 )
 
-var (
-	presets    = tests("integration", "./suites/presets")
-	whatVaries = tests("integration", "./suites/scripts", "./suites/topologies", "./suites/locking", "./suites/presets")
-)
+var presets = tests("integration", "./suites/presets")
 
 // complete has all inputs of each step of make verify, package by package.
 var complete = map[string][]source{
@@ -29,10 +26,10 @@ var complete = map[string][]source{
 	"fuzz":      {testsWith(`^func Fuzz`)},
 
 	"test-servers": {files("integration/test.sh"), runner, realTimeTests, command, service, transcripts, aclRules, manual},
-	"test-containers": {files("integration/test.sh", "integration/image.sh"), runner, whatVaries, tests("integration", "./servers"),
-		command, transcripts, aclRules},
-	"compat": {files("integration/compat.sh", "integration/fetch.sh"), runner, whatVaries, tests("integration", "./suites/operations"),
-		command, transcripts, aclRules},
+	"test-containers": {files("integration/test.sh", "integration/image.sh"), runner, presets, transcripts,
+		tests("integration", "./servers", "./suites/scripts", "./suites/locking")},
+	"compat": {files("integration/compat.sh", "integration/fetch.sh"), runner, presets, command, transcripts, aclRules,
+		tests("integration", "./suites/scripts", "./suites/topologies", "./suites/operations", "./suites/locking")},
 	"releases": {files("integration/test.sh"), runner, tests("integration", "./releases"),
 		command, program(".", ".", "./fencesql", "./redlocktest/..."), program("otel", ".")},
 

@@ -111,8 +111,9 @@ func TestRandomFaultsOfFiveContainersBreakNoPromise(t *testing.T) {
 		&harness.Locks{Clients: 2, Workers: 3, Resources: 4}, judge.Complete(), harness.WithSeed(freshSeed()))
 }
 
-// The soak has neither topology. Here the faults break no link of a client, and take no majority. The TTL is long enough for the check "tidy".
-func TestRandomFaultsUnderSentinelsAndOnAClusterBreakNoPromise(t *testing.T) {
+// The soak has no Sentinels and no cluster. Here the faults break no link of a client, and take no majority.
+// The TTL is long enough for the check "tidy".
+func TestRandomFaultsOfOtherTopologiesBreakNoPromise(t *testing.T) {
 	long(t)
 	servers.NeedsProcesses(t)
 	timing := harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
