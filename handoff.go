@@ -220,6 +220,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 			if t.LongLease > 0 && l.discardIfLost() {
 				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)
 			}
+			noteInTransaction(ctx, l)
 			return l, nil
 		}
 		q.report.denied(err, &req)

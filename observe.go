@@ -88,6 +88,7 @@ const (
 	evClockStepped
 	evUndoPending
 	evWarning
+	evDanger // a warning about code that can lose data
 	evCount
 )
 
@@ -113,6 +114,7 @@ var kinds = [evCount]struct {
 	evClockStepped:  {"clock_stepped", slog.LevelWarn, func(o *Observer) func(Event) { return o.ClockStepped }},
 	evUndoPending:   {"undo_pending", slog.LevelWarn, func(o *Observer) func(Event) { return o.UndoPending }},
 	evWarning:       {"warning", slog.LevelWarn, func(o *Observer) func(Event) { return o.Warning }},
+	evDanger:        {"warning", slog.LevelError, func(o *Observer) func(Event) { return o.Warning }},
 }
 
 // eventQueue is how many events may wait for a slow observer.
@@ -132,7 +134,7 @@ type events struct {
 	lines   [evCount]int           // in it
 	omitted [evCount]atomic.Uint64 // events that have no line yet
 
-	warned sync.Map // what warnOnce has sent
+	warned sync.Map // what emitOnce has sent
 }
 
 type queued struct {
@@ -266,13 +268,15 @@ func (e *events) caught(who string) {
 }
 
 // warnOnce sends a warning, unless it was sent before. It returns whether it was sent.
-func (e *events) warnOnce(mistake string, ev Event) bool {
+func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
+
+func (e *events) emitOnce(k kind, mistake string, ev Event) bool {
 	if e == nil {
 		return false
 	}
 	_, warned := e.warned.LoadOrStore(mistake, true)
 	if !warned {
-		e.emit(evWarning, ev)
+		e.emit(k, ev)
 	}
 	return !warned
 }

@@ -129,7 +129,7 @@ func (p *Pool) newRequest(t lease.Settings, names lease.Names) request {
 }
 
 // acquire checks the arguments. Then it tries to get the lock, or waits for it.
-func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts []LockOption) (_ *Lock, err error) {
+func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts []LockOption) (acquired *Lock, err error) {
 	if ctx == nil {
 		return nil, errNilContext
 	}
@@ -151,7 +151,10 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		return q.nestedOrClosed(ctx, &req)
 	}
 	defer q.life.EndCall()
-	defer func() { q.report.gaveUp(ctx, &req, err) }()
+	defer func() {
+		q.report.gaveUp(ctx, &req, err)
+		noteInTransaction(ctx, acquired)
+	}()
 	if p.watchdog.sawDropped.Load() { // not before, as it costs a busy process 2 % of its locks
 		req.at = site.Caller(1)
 	}

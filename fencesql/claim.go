@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/txscope"
 )
 
 // claim is what the locks of a ctx write into the table.
@@ -39,13 +40,19 @@ func digestOf(text string) digest {
 	return digest(sum[:])
 }
 
+// newOutermostClaim is newClaim for a transaction that must not be inside another. Under the same lock it would wait for the outer one
+// until the idle limit, and then be committed without it.
+func (s *Store) newOutermostClaim(ctx context.Context) (*claim, error) {
+	if ctx != nil && txscope.Inside(ctx, tokensOf(locksOf(ctx))) {
+		return nil, errNested
+	}
+	return s.newClaim(ctx)
+}
+
 // newClaim returns the claim of ctx's locks.
 func (s *Store) newClaim(ctx context.Context) (*claim, error) {
 	if ctx == nil {
 		return nil, errNilContext
-	}
-	if isInside(ctx) {
-		return nil, errNested
 	}
 	c := &claim{locks: locksOf(ctx), idleLimit: longestIdle}
 	holders := map[string][]*redlock.Lock{}
@@ -89,6 +96,16 @@ func locksOf(ctx context.Context) (locks []*redlock.Lock) {
 		}
 	}
 	return locks
+}
+
+// tokensOf returns the owner tokens of the write locks.
+func tokensOf(locks []*redlock.Lock) (tokens []string) {
+	for _, l := range locks {
+		if excludesWriters(l) {
+			tokens = append(tokens, l.Token())
+		}
+	}
+	return tokens
 }
 
 // highest returns the lock whose token counts for a resource. During a move, two keyspaces hold it. Then the higher token is reserved in the

@@ -2,6 +2,7 @@ package fencesql
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ type Dialect int
 
 // The dialects.
 const (
-	Postgres Dialect = iota + 1 // PostgreSQL 12 or later, with pgx or lib/pq; also behind PgBouncer
+	Postgres Dialect = iota + 1 // PostgreSQL 12 or later, with pgx, lib/pq or bun's pgdriver; also behind PgBouncer
 	MySQL                       // MariaDB or MySQL, with InnoDB and go-sql-driver/mysql; only MariaDB is tested
 	SQLite                      // 3.24 or later; give its connections a busy timeout
 )
@@ -26,13 +27,15 @@ var dialects = map[Dialect]dialect{Postgres: postgres{}, MySQL: mysql{}, SQLite:
 type dialect interface {
 	quote(identifier string) string
 	createTable(table string) string
-	session(idleLimit time.Duration) session
+	// checkHidden fails if a table of this name, as WithTable has it, exists and only seems to be missing.
+	checkHidden(ctx context.Context, query queryRow, name string) error
+	session(db *sql.DB, conn *sql.Conn, idleLimit time.Duration) session
 
 	// raise locks the claim's rows in their order, and returns how many of them now have its token and owner. It writes a row even if that has
 	// them already: a row that was only locked would let the next claim keep a snapshot from before our commit.
 	raise(ctx context.Context, query queryRow, table string, c *claim) (ours int, err error)
-	// checkForeign comes before raise in a transaction that we have not begun.
-	checkForeign(ctx context.Context, query queryRow, table string, c *claim) error
+	// checkBegun comes before raise in a transaction that may have run other statements.
+	checkBegun(ctx context.Context, query queryRow, table string, c *claim) error
 
 	// olderThan is the condition for rows that were not claimed within so many seconds. deleteWhere deletes the rows that meet a condition.
 	olderThan(seconds int64) string
@@ -40,7 +43,11 @@ type dialect interface {
 	literal(d digest) string
 
 	lacksTable(err error) bool
-	// lacksTransaction returns whether an error of session.verify, COMMIT or ROLLBACK says that the transaction had ended before.
+	lacksColumn(err error) bool
+	lacksPermission(err error) bool
+	// lacksAnswer returns whether an error is about the connection, and not the server's answer to a statement.
+	lacksAnswer(err error) bool
+	// lacksTransaction returns whether an error of the session's checks, COMMIT or ROLLBACK says that the transaction had ended before.
 	lacksTransaction(err error) bool
 	// refusesCommit returns whether an error of COMMIT proves that the transaction was rolled back.
 	refusesCommit(err error) bool
@@ -49,15 +56,23 @@ type dialect interface {
 // session is what a dialect needs around the transaction of Tx. The zero value is nothing.
 type session struct {
 	enter, leave string // before BEGIN, and after the end
-	mark, verify string // before and after the caller's function; verify fails if the transaction is no longer the same
+	mark         string // before the caller's function
+
+	// After the function. Both fail if the transaction has ended, and beforeCommit also if it cannot be committed.
+	beforeCommit, beforeRollback string
+	excuses                      func(error) bool // whether an error of these two is no reason to stop; nil: never
 }
 
 // queryRow runs a query in a transaction, whichever library has begun that.
 type queryRow func(ctx context.Context, query string, args ...any) Row
 
-func queryRowOf(tx SQLTx) queryRow {
+type querier interface {
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+func queryRowOf(on querier) queryRow {
 	return func(ctx context.Context, query string, args ...any) Row {
-		return tx.QueryRowContext(ctx, query, args...)
+		return on.QueryRowContext(ctx, query, args...)
 	}
 }
 

@@ -22,8 +22,12 @@ var (
 	errNilContext = errors.New("fencesql: the ctx is nil")
 	errNoLock     = errors.New("fencesql: the ctx has no write lock; pass the ctx that Pool.Do gives its function, or Lock.Context " +
 		"(a read lock does not count, nor does a permit of a semaphore: they keep no other writer out)")
-	errNested = errors.New("fencesql: this call is inside the function of a Tx, and a second transaction could wait for the first; use its *sql.Tx")
+	errNested = errors.New("fencesql: this call is inside the function of a Tx, so use that *sql.Tx; if this is a second database, the two cannot " +
+		"commit together: write to it after the first Tx has returned")
 )
+
+// brokenOrBusy explains an error that is no answer of the server. Drivers have many for a statement that is sent while a result is unread.
+const brokenOrBusy = "close all rows first; if none were open, the connection is broken"
 
 // IsConflict returns whether the database has rolled a transaction back because of a concurrent one: a serialization failure or a deadlock.
 // Call Tx again then, under the same lock.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fake is a driver, a connection and a transaction in one, which grants every claim of one row. integration/fencesqltest has the real ones.
+// fake is a driver, a connection and a transaction in one, which grants every claim, on MySQL and SQLite of one row. integration/fencesqltest has the real ones.
 type fake struct {
 	driver.Conn // only the methods below are called
 
@@ -63,8 +64,14 @@ func (f *fake) ExecContext(ctx context.Context, statement string, _ []driver.Nam
 	return driver.ResultNoRows, f.send(ctx, statement)
 }
 
-func (f *fake) QueryContext(ctx context.Context, query string, _ []driver.NamedValue) (driver.Rows, error) {
-	row := map[string][]driver.Value{"WITH": {1, ""}, "SELECT": {1}}[strings.Fields(query)[0]]
+func (f *fake) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	var row []driver.Value
+	switch strings.Fields(query)[0] {
+	case "WITH":
+		row = []driver.Value{1 + strings.Count(args[0].Value.(string), ","), ""}
+	case "SELECT":
+		row = []driver.Value{1}
+	}
 	return &fakeRows{row: row}, f.send(ctx, query)
 }
 
@@ -91,8 +98,10 @@ type postgresError string
 func (e postgresError) Error() string    { return "SQLSTATE " + string(e) }
 func (e postgresError) SQLState() string { return string(e) }
 
-func newPool(t *testing.T) *redlock.Pool {
-	pool, err := redlock.Open(redlocktest.Start(t, 1).URLs(), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(nil))
+func newPool(t *testing.T) *redlock.Pool { return newLoggingPool(t, nil) }
+
+func newLoggingPool(t *testing.T, logger *slog.Logger) *redlock.Pool {
+	pool, err := redlock.Open(redlocktest.Start(t, 1).URLs(), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(logger))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
 	return pool
@@ -116,7 +125,5 @@ func forbidden(t *testing.T) func(context.Context, *sql.Tx) error {
 
 // inGoroutine runs an empty Tx in another goroutine, and waits for it.
 func inGoroutine(ctx context.Context, s *Store) error {
-	result := make(chan error)
-	go func() { result <- s.Tx(ctx, nothing) }()
-	return <-result
+	return elsewhere(func() error { return s.Tx(ctx, nothing) })
 }

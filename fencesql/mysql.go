@@ -2,6 +2,7 @@ package fencesql
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,9 +15,13 @@ type mysql struct{}
 // Error numbers of MySQL.
 const (
 	mysqlRecordChanged = "1020" // MariaDB's serialization failure
+	mysqlNoSuchColumn  = "1054"
+	mysqlTableDenied   = "1142"
+	mysqlColumnDenied  = "1143"
 	mysqlNoSuchTable   = "1146"
 	mysqlDeadlock      = "1213"
 	mysqlNoSavepoint   = "1305"
+	mysqlIdleTimeout   = "4031" // MariaDB closes the connection without a word
 )
 
 func (mysql) quote(identifier string) string { return enclose(identifier, "`") }
@@ -30,14 +35,17 @@ func (mysql) createTable(table string) string {
 ) ENGINE = InnoDB`
 }
 
+func (mysql) checkHidden(context.Context, queryRow, string) error { return nil }
+
 // session guards against a function that goes on after a deadlock. InnoDB has rolled back by then, the claim included, and would commit each
 // further statement at once. Without autocommit these stay pending, and the missing savepoint shows that they must not be committed.
-func (mysql) session(idleLimit time.Duration) session {
+func (mysql) session(_ *sql.DB, _ *sql.Conn, idleLimit time.Duration) session {
 	s := session{
 		enter: "SET @fencesql_autocommit = @@autocommit, autocommit = 0",
 		leave: "SET autocommit = @fencesql_autocommit",
-		mark:  "SAVEPOINT fencesql", verify: "RELEASE SAVEPOINT fencesql",
+		mark:  "SAVEPOINT fencesql", beforeCommit: "RELEASE SAVEPOINT fencesql",
 	}
+	s.beforeRollback = s.beforeCommit
 	if idleLimit == 0 {
 		return s
 	}
@@ -68,7 +76,7 @@ func (mysql) raise(ctx context.Context, query queryRow, table string, c *claim) 
 	return literals(c.rows).countOurs(ctx, query, table+mysqlByKey)
 }
 
-func (mysql) checkForeign(ctx context.Context, query queryRow, table string, c *claim) error {
+func (mysql) checkBegun(ctx context.Context, query queryRow, table string, c *claim) error {
 	if err := checkMySQLIdleLimit(ctx, query, roundUp(c.idleLimit, time.Second)); err != nil {
 		return err
 	}
@@ -88,7 +96,7 @@ func checkMySQLIdleLimit(ctx context.Context, query queryRow, most int64) error 
 		"(on MySQL wait_timeout), or accept that with WithIdleLimit(0)", seconds, most)
 }
 
-var errOldSnapshot = errors.New("an earlier statement has fixed a snapshot that lacks another transaction's writes; make Claim the first")
+var errOldSnapshot = errors.New("an earlier statement has fixed a snapshot that lacks another transaction's writes; begin again, and claim earlier if you can")
 
 // checkMySQLSnapshot does what PostgreSQL does by itself. Under REPEATABLE READ the first read of any table fixes the snapshot, and InnoDB
 // would let the claim pass all the same. So it locks the rows without a change, and compares the snapshot's version with the latest.
@@ -117,7 +125,17 @@ func (mysql) deleteWhere(table, condition string) string {
 
 func (mysql) literal(d digest) string { return hexLiteral(d) }
 
-func (mysql) lacksTable(err error) bool { return isMySQLError(err, mysqlNoSuchTable) }
+func (mysql) lacksTable(err error) bool  { return isMySQLError(err, mysqlNoSuchTable) }
+func (mysql) lacksColumn(err error) bool { return isMySQLError(err, mysqlNoSuchColumn) }
+
+func (mysql) lacksPermission(err error) bool {
+	return isMySQLError(err, mysqlTableDenied, mysqlColumnDenied)
+}
+
+// lacksAnswer only gets errors as the driver returns them.
+func (mysql) lacksAnswer(err error) bool {
+	return !mysqlErrorText.MatchString(err.Error()) || isMySQLError(err, mysqlIdleTimeout)
+}
 
 func (mysql) lacksTransaction(err error) bool { return isMySQLError(err, mysqlNoSavepoint) }
 

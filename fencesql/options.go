@@ -14,12 +14,26 @@ type options struct {
 	isolation     sql.IsolationLevel
 	idleLimit     time.Duration // or lockTTL
 	commitTimeout time.Duration
+	strict        bool
 }
 
 const (
 	lockTTL     time.Duration = -1
 	longestIdle               = 24 * 24 * time.Hour // the databases keep milliseconds in 32 bits
 )
+
+// WithStrict makes Tx commit nothing, and return an error, if its function has taken a write lock and has not passed that lock's ctx to
+// Claim. Such a lock protects nothing in the transaction: it is released before the commit, so the next owner can read the old data, and
+// an update is lost. New code should always use this option. Without it Tx commits, and the pool only logs an error.
+//
+// Reentrant locks, read locks and permits need no claim. Nor does a lock whose ctx has none of the transaction's locks, so take one that has
+// nothing to do with the database under redlock.Outside(ctx).
+func WithStrict() Option {
+	return func(o *options) error {
+		o.strict = true
+		return nil
+	}
+}
 
 // WithTable names the table: "fences", or with a schema "billing.fences". Both parts are quoted, so their case counts, and each may have 63
 // bytes. Tokens of different keyspaces are not comparable: give each keyspace its own table. Default "redlock_fence".

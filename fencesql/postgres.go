@@ -4,9 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +12,18 @@ import (
 )
 
 type postgres struct{}
+
+// SQLSTATE codes of PostgreSQL.
+const (
+	postgresNoTransaction     = "25P01"
+	postgresFailedTransaction = "25P02"
+	postgresIdleTimeout       = "25P03"
+	postgresSerialization     = "40001"
+	postgresDeadlock          = "40P01"
+	postgresNoPermission      = "42501"
+	postgresNoSuchColumn      = "42703"
+	postgresNoSuchTable       = "42P01"
+)
 
 func (postgres) quote(identifier string) string { return enclose(identifier, `"`) }
 
@@ -26,8 +36,31 @@ func (postgres) createTable(table string) string {
 )`
 }
 
-// session is empty: the claim sets the idle limit for its transaction alone, and after an error nothing can be committed.
-func (postgres) session(time.Duration) session { return session{} }
+// postgresHidden finds a table in a schema of the search_path that PostgreSQL skips in silence, because the role may not use it.
+const postgresHidden = `SELECT COALESCE(min(quote_ident(nspname)), '') FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+	WHERE relname = $1 AND NOT has_schema_privilege(relnamespace, 'USAGE')
+	AND quote_ident(nspname) = ANY (regexp_split_to_array(current_setting('search_path'), ' *, *'))`
+
+func (postgres) checkHidden(ctx context.Context, query queryRow, name string) error {
+	var schema string
+	if err := query(ctx, postgresHidden, name).Scan(&schema); err != nil || schema == "" {
+		return err
+	}
+	return fmt.Errorf("it exists in schema %s, and a second one would not fence that one's users; grant USAGE on the schema, "+
+		"or name another schema in WithTable", schema)
+}
+
+// session needs no settings, because the claim sets the idle limit for its transaction alone. Its checks are refused outside a
+// transaction. In a failed one, SAVEPOINT is refused, too; ROLLBACK AND CHAIN is not, and leaves an empty transaction for the driver to end.
+//
+// Behind a wrapper, pgx and lib/pq still commit with open rows: Commit closes those, and they report a failed transaction. If the connection
+// is really bad, Commit fails, too.
+func (postgres) session(db *sql.DB, conn *sql.Conn, _ time.Duration) session {
+	if reportsRollback(db, conn) {
+		return session{}
+	}
+	return session{beforeCommit: "SAVEPOINT fencesql", beforeRollback: "ROLLBACK AND CHAIN", excuses: mayBeBusy}
+}
 
 // postgresClaim has the same text for any number of rows, so a driver prepares it once. Lists come as text, which every driver can send.
 const postgresClaim = `WITH ours AS (
@@ -56,8 +89,8 @@ func (postgres) raise(ctx context.Context, query queryRow, table string, c *clai
 	return ours, err
 }
 
-// checkForeign has nothing to do: the claim fails in a snapshot that lacks an earlier claim.
-func (postgres) checkForeign(context.Context, queryRow, string, *claim) error { return nil }
+// checkBegun has nothing to do: the claim fails in a snapshot that lacks an earlier claim.
+func (postgres) checkBegun(context.Context, queryRow, string, *claim) error { return nil }
 
 func (postgres) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < now() - interval '%d seconds'", seconds)
@@ -70,31 +103,17 @@ func (postgres) deleteWhere(table, condition string) string {
 
 func (postgres) literal(d digest) string { return fmt.Sprintf("decode('%x', 'hex')", d) }
 
-func (postgres) lacksTable(err error) bool { return sqlState(err) == "42P01" }
+func (postgres) lacksTable(err error) bool      { return sqlState(err) == postgresNoSuchTable }
+func (postgres) lacksColumn(err error) bool     { return sqlState(err) == postgresNoSuchColumn }
+func (postgres) lacksPermission(err error) bool { return sqlState(err) == postgresNoPermission }
 
-// lacksTransaction knows the error of lib/pq. The server only warns, and pgx ignores that: see pgxIsIdle.
+func (postgres) lacksAnswer(err error) bool {
+	state := sqlState(err)
+	return state == "" || state == postgresIdleTimeout
+}
+
 func (postgres) lacksTransaction(err error) bool {
-	return strings.Contains(err.Error(), "pq: unexpected transaction status idle")
-}
-
-// pgxIsIdle returns whether conn belongs to pgx and is outside a transaction, which costs no statement. It calls Conn().PgConn().TxStatus() by
-// reflection, because we cannot import the types in between.
-func pgxIsIdle(conn *sql.Conn) (idle bool) {
-	_ = conn.Raw(func(driverConn any) error {
-		native := resultOf(reflect.ValueOf(driverConn).MethodByName("Conn"))
-		wire, ok := resultOf(native.MethodByName("PgConn")).Interface().(interface{ TxStatus() byte })
-		idle = ok && wire.TxStatus() == 'I'
-		return nil
-	})
-	return idle
-}
-
-// resultOf calls a getter. If it is none, the result is a value without methods.
-func resultOf(method reflect.Value) reflect.Value {
-	if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 || method.Type().Out(0).Kind() != reflect.Pointer {
-		return reflect.ValueOf(struct{}{})
-	}
-	return method.Call(nil)[0]
+	return sqlState(err) == postgresNoTransaction || saysNoTransaction(err)
 }
 
 func (postgres) refusesCommit(err error) bool {
@@ -104,20 +123,15 @@ func (postgres) refusesCommit(err error) bool {
 		doubtful := []string{"08", "53", "57", "58", "XX", "40003", "25P04"}
 		return !slices.ContainsFunc(doubtful, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
 	}
-	// An earlier statement has failed. pgx and lib/pq say so by errors of their own, which we cannot import.
-	return err.Error() == "commit unexpectedly resulted in rollback" || err.Error() == "pq: could not complete operation in a failed transaction"
+	return false
+}
+
+// isFailedTransaction returns whether err says that PostgreSQL has aborted the transaction at an earlier statement.
+func isFailedTransaction(err error) bool {
+	return sqlState(err) == postgresFailedTransaction || saysFailedTransaction(err)
 }
 
 func isPostgresConflict(err error) bool {
 	state := sqlState(err)
-	return state == "40001" || state == "40P01"
-}
-
-// sqlState returns the code of an error that PostgreSQL has sent; "" for any other.
-func sqlState(err error) string {
-	var sent interface{ SQLState() string }
-	if errors.As(err, &sent) {
-		return sent.SQLState()
-	}
-	return ""
+	return state == postgresSerialization || state == postgresDeadlock
 }

@@ -2,6 +2,7 @@ package fencesql
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strings"
 	"time"
@@ -21,9 +22,11 @@ func (sqlite) createTable(table string) string {
 ) WITHOUT ROWID`
 }
 
+func (sqlite) checkHidden(context.Context, queryRow, string) error { return nil }
+
 // session is empty. SQLite has no idle limit, and its COMMIT and ROLLBACK fail if the transaction has ended before. Unlike MySQL it cannot turn
 // autocommit off. Only a commit hook could refuse the statements that follow its own rollback, and that would replace the application's hook.
-func (sqlite) session(time.Duration) session { return session{} }
+func (sqlite) session(*sql.DB, *sql.Conn, time.Duration) session { return session{} }
 
 const sqliteNow = "CAST(strftime('%s', 'now') AS INTEGER)"
 
@@ -36,8 +39,8 @@ func (sqlite) raise(ctx context.Context, query queryRow, table string, c *claim)
 	return literals(c.rows).countOurs(ctx, query, table)
 }
 
-// checkForeign has nothing to do: a transaction with an old snapshot cannot write.
-func (sqlite) checkForeign(context.Context, queryRow, string, *claim) error { return nil }
+// checkBegun has nothing to do: a transaction with an old snapshot cannot write.
+func (sqlite) checkBegun(context.Context, queryRow, string, *claim) error { return nil }
 
 func (sqlite) olderThan(seconds int64) string {
 	return fmt.Sprintf("claimed_at < %s - %d", sqliteNow, seconds)
@@ -49,7 +52,12 @@ func (sqlite) deleteWhere(table, condition string) string {
 
 func (sqlite) literal(d digest) string { return hexLiteral(d) }
 
-func (sqlite) lacksTable(err error) bool { return strings.Contains(err.Error(), "no such table") }
+func (sqlite) lacksTable(err error) bool  { return strings.Contains(err.Error(), "no such table") }
+func (sqlite) lacksColumn(err error) bool { return strings.Contains(err.Error(), "no such column") }
+
+// SQLite has neither roles nor a connection that could break.
+func (sqlite) lacksPermission(error) bool { return false }
+func (sqlite) lacksAnswer(error) bool     { return false }
 
 func (sqlite) lacksTransaction(err error) bool {
 	return strings.Contains(err.Error(), "no transaction is active")

@@ -14,8 +14,6 @@
 package fencesql
 
 import (
-	"cmp"
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -55,33 +53,4 @@ func New(db *sql.DB, d Dialect, opts ...Option) (*Store, error) {
 		return nil, err
 	}
 	return s, nil
-}
-
-// CreateTable creates the table unless it exists, and checks its columns. Any number of processes may call it at once. If the table exists,
-// it needs no permission to create one.
-func (s *Store) CreateTable(ctx context.Context) error {
-	if ctx == nil {
-		return errNilContext
-	}
-	// The result decides: on PostgreSQL, IF NOT EXISTS fails if another process is quicker.
-	_, created := s.db.ExecContext(ctx, s.CreateTableSQL())
-	_, found := s.db.ExecContext(ctx, "SELECT "+columns+" FROM "+s.table+" WHERE 1 = 0")
-	if found == nil {
-		return nil
-	}
-	if created == nil && ctx.Err() == nil {
-		return fmt.Errorf("fencesql: cannot read table %s; if it has another purpose, choose a name with WithTable: %w", s.table, found)
-	}
-	return fmt.Errorf("fencesql: create table %s: %w", s.table, withoutDSN(cmp.Or(created, found)))
-}
-
-// CreateTableSQL returns the statement of CreateTable, for a migration tool.
-func (s *Store) CreateTableSQL() string { return s.dialect.createTable(s.table) }
-
-// explain adds advice to an error of one of our statements.
-func (s *Store) explain(err error) error {
-	if s.dialect.lacksTable(err) {
-		return fmt.Errorf("table %s is missing; call Store.CreateTable, or add Store.CreateTableSQL to your migrations: %w", s.table, err)
-	}
-	return withoutDSN(err)
 }

@@ -1,6 +1,7 @@
 package fencesql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -14,18 +15,20 @@ var errEndedEarly = commitUnknown("the transaction ended while the function of T
 
 // transaction is a sql.Tx that its caller's ctx does not end, with the connection that it runs on.
 type transaction struct {
-	store   *Store
-	conn    *sql.Conn
-	session session
-	life    context.Context // database/sql rolls back when it ends, and a driver may abandon a COMMIT
-	abort   context.CancelFunc
+	store     *Store
+	conn      *sql.Conn
+	session   session
+	idleLimit time.Duration   // 0: none
+	life      context.Context // database/sql rolls back when it ends, and a driver may abandon a COMMIT
+	abort     context.CancelFunc
 
-	tx    *sql.Tx // nil until begin has succeeded
-	ended bool
+	tx      *sql.Tx   // nil until begin has succeeded
+	claimed time.Time // when the caller's function could begin
+	ended   bool
 }
 
 func newTransaction(ctx context.Context, s *Store, conn *sql.Conn, idleLimit time.Duration) *transaction {
-	t := &transaction{store: s, conn: conn, session: s.dialect.session(idleLimit)}
+	t := &transaction{store: s, conn: conn, session: s.dialect.session(s.db, conn, idleLimit), idleLimit: idleLimit}
 	t.life, t.abort = context.WithCancel(context.WithoutCancel(ctx))
 	return t
 }
@@ -46,7 +49,7 @@ func (t *transaction) begin(ctx context.Context) (err error) {
 // commit returns nil if the transaction is committed, and ErrCommitUnknown unless it is certain that it is not.
 func (t *transaction) commit() error {
 	err := t.end(func() error {
-		if err := t.verify(); err != nil {
+		if err := t.verify(t.session.beforeCommit); err != nil {
 			_ = t.tx.Rollback()
 			return t.commitError(err, false)
 		}
@@ -58,12 +61,16 @@ func (t *transaction) commit() error {
 	return err
 }
 
-// verify fails if the transaction has ended, where COMMIT and ROLLBACK would not say so.
-func (t *transaction) verify() error {
-	if pgxIsIdle(t.conn) {
+// verify fails if the transaction has failed or ended, where COMMIT and ROLLBACK would not say so. check is a statement of the session.
+func (t *transaction) verify(check string) error {
+	if status, _ := pgxStatus(t.conn); status == pgxIdle {
 		return sql.ErrTxDone
 	}
-	return execIfAny(t.life, t.tx, t.session.verify)
+	err := execIfAny(t.life, t.tx, check)
+	if err != nil && t.session.excuses != nil && t.session.excuses(err) {
+		return nil
+	}
+	return err
 }
 
 // commitError interprets the driver's error. sent says whether it is that of COMMIT.
@@ -73,25 +80,51 @@ func (t *transaction) commitError(err error, sent bool) error {
 		return nil
 	case t.endedEarly(err):
 		return errEndedEarly
+	case isFailedTransaction(err):
+		return fmt.Errorf("fencesql: not committed, because a statement has failed; return its error from the function of Tx: %w", err)
 	case sent && !t.store.dialect.refusesCommit(err):
-		return commitUnknown(err.Error())
+		return commitUnknown(t.explainIdle(err, err).Error())
+	case !sent && t.store.dialect.lacksAnswer(err) && !t.mayHaveIdled():
+		return fmt.Errorf("fencesql: not committed: %s: %w", brokenOrBusy, err)
 	}
-	return fmt.Errorf("fencesql: not committed: %w", err)
+	return fmt.Errorf("fencesql: not committed: %w", t.explainIdle(err, err))
 }
 
 // fail rolls back after an error of the caller's function. It adds ErrCommitUnknown if the transaction had ended before, because a part of the
 // work may be committed then.
 func (t *transaction) fail(cause error) error {
 	err := t.end(func() error {
-		if IsConflict(cause) { // on MySQL that has ended it, with a rollback
-			return t.tx.Rollback()
+		var checked error
+		if !IsConflict(cause) { // on MySQL that has ended it, with a rollback
+			checked = t.verify(t.session.beforeRollback)
 		}
-		return errors.Join(t.verify(), t.tx.Rollback())
+		rolledBack := t.tx.Rollback()
+		if t.endedEarly(checked) {
+			return checked
+		}
+		return cmp.Or(rolledBack, checked)
 	})
-	if t.endedEarly(err) {
+	switch {
+	case t.endedEarly(err):
 		return errors.Join(cause, errEndedEarly)
+	case err == nil || errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded): // drivers hang up then
+		return cause
 	}
-	return cause
+	return t.explainIdle(cause, err)
+}
+
+// explainIdle adds the idle limit to err if that is the likely reason why our last statement has failed. Most drivers only see a closed
+// connection, so it goes by the time.
+func (t *transaction) explainIdle(err, last error) error {
+	if !t.store.dialect.lacksAnswer(last) || !t.mayHaveIdled() {
+		return err
+	}
+	return fmt.Errorf("%w (the database ends a transaction that is idle for %v, its idle limit: make slow calls outside of Tx, "+
+		"or raise the lock's TTL or WithIdleLimit)", err, t.idleLimit)
+}
+
+func (t *transaction) mayHaveIdled() bool {
+	return t.idleLimit > 0 && time.Since(t.claimed) >= t.idleLimit
 }
 
 // endedEarly returns whether an error of our last statements says that the transaction was over before them.

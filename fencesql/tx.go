@@ -5,8 +5,11 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/redlock/redlock/internal/txscope"
 )
 
 // Tx runs fn in a transaction, under all write locks that ctx has: pass the ctx that Pool.Do, Pool.MultiDo or Pool.Lead gives its function, or
@@ -24,24 +27,44 @@ import (
 // Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. If a statement of fn
 // ends the transaction, as DDL does on MySQL, the outcome is unknown. A Tx inside fn is refused. Goroutines that share a lock may each call Tx:
 // their transactions run one after another.
+//
+// A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see WithStrict.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
 	if fn == nil {
 		return errors.New("fencesql: the function of Tx is nil")
 	}
-	c, err := s.newClaim(ctx)
+	c, err := s.newOutermostClaim(ctx)
 	if err != nil {
 		return err
 	}
 	t, err := s.begin(ctx, c)
 	if err != nil {
-		s.catchUp(ctx, err)
+		s.catchUp(ctx, c, queryRowOf(s.db), err)
 		return err
 	}
 	defer t.rollback() // after a panic
-	if err := runInside(ctx, t.tx, fn); err != nil {
+	if err := s.run(ctx, c, t.tx, fn); err != nil {
 		return t.fail(err)
 	}
 	return t.commit()
+}
+
+// run calls fn, and returns why the transaction must not be committed.
+func (s *Store) run(ctx context.Context, c *claim, tx *sql.Tx, fn func(context.Context, *sql.Tx) error) error {
+	inner, err := txscope.Run(ctx, tx, tokensOf(c.locks), func(ctx context.Context) error { return fn(ctx, tx) })
+	if inner.Refused != nil && !errors.Is(err, inner.Refused) {
+		return errors.Join(inner.Refused, err)
+	}
+	if err != nil {
+		return err
+	}
+	for _, l := range inner.Unclaimed {
+		l.Log()
+	}
+	if s.strict && len(inner.Unclaimed) > 0 {
+		return fmt.Errorf("fencesql: not committed: %w", inner.Unclaimed[0].Mistake)
+	}
+	return nil
 }
 
 const claimAttempts = 100
@@ -81,5 +104,6 @@ func (s *Store) tryBegin(ctx context.Context, c *claim) (_ *transaction, err err
 	if err := execIfAny(ctx, t.tx, t.session.mark); err != nil {
 		return nil, c.failed(ctx, err)
 	}
+	t.claimed = time.Now()
 	return t, nil
 }

@@ -49,6 +49,7 @@ func TestTxRefusesATxInsideATx(t *testing.T) {
 	_, other := newFake(t, Postgres)
 	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, _ *sql.Tx) error {
 		require.ErrorIs(t, s.Tx(ctx, nothing), errNested)
+		require.ErrorContains(t, other.Tx(ctx, nothing), "if this is a second database")
 		require.ErrorIs(t, inGoroutine(ctx, other), errNested)
 		require.ErrorIs(t, inGoroutine(locked(ctx, t, "b"), other), errNested)
 		return inGoroutine(locked(redlock.Outside(ctx), t, "b"), other)
@@ -186,12 +187,29 @@ func TestOnlyACommitWithoutAClearAnswerIsUnknown(t *testing.T) {
 
 func TestIsConflictReadsOnlyTheDriversOwnError(t *testing.T) {
 	deadlock := errors.New("Error 1213 (40001): Deadlock found")
-	for _, err := range []error{postgresError("40001"), postgresError("40P01"), errors.Join(io.EOF, fmt.Errorf("pay: %w", deadlock))} {
+	for _, err := range []error{postgresError("40001"), postgresError("40P01"), bunError{io.EOF}, oldPqError{io.EOF}, errors.Join(io.EOF, fmt.Errorf("pay: %w", deadlock))} {
 		require.True(t, IsConflict(err), err)
 		require.False(t, IsConflict(errors.Join(err, ErrCommitUnknown)))
 	}
 	for _, err := range []error{nil, ErrStale, postgresError("23505"), fmt.Errorf("Error 1062 (23000): Duplicate entry '%v'", deadlock)} {
 		require.False(t, IsConflict(err), err)
+	}
+}
+
+// bunError and oldPqError are errors of the server, as bun's pgdriver and lib/pq before 1.10.6 have them.
+type (
+	bunError   struct{ error }
+	oldPqError struct{ error }
+)
+
+func (bunError) Field(k byte) string { return map[byte]string{'C': "40P01"}[k] }
+func (oldPqError) Get(k byte) string { return map[byte]string{'C': "40P01"}[k] }
+
+func TestAFailedTransactionIsARefusalInEachVersionOfLibPq(t *testing.T) {
+	f, s := newFake(t, Postgres)
+	for _, text := range []string{"pq: Could not complete operation in a failed transaction", "pq: could not complete operation in a failed transaction"} {
+		f.failAt("COMMIT", errors.New(text))
+		require.ErrorContains(t, s.Tx(locked(t.Context(), t, "a"), nothing), "not committed, because a statement has failed")
 	}
 }
 

@@ -1,0 +1,147 @@
+package fencesql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/redlock/redlock/internal/txscope"
+)
+
+// SQLTx is a transaction of database/sql: a *sql.Tx, or a library's type that embeds one, as those of bun and sqlx do. A *sql.DB is none,
+// because it has no Rollback.
+type SQLTx interface {
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+	Rollback() error
+}
+
+// Claim does steps 2 and 3 of Tx in a transaction that has already begun. Call it before you read what the locks of ctx protect, and with no
+// rows open. If it returns an error, tx commits nothing. If IsConflict is true of that error, begin the transaction again: for example, its
+// snapshot lacks what an earlier owner wrote.
+//
+// Inside the function of Tx, it adds a lock that was taken there to the transaction. You may unlock before the commit then, because the next
+// owner's claim waits for that. The idle limit stays as it is. If Claim fails, Tx returns its error.
+//
+// In a transaction that you or an ORM have begun, make it the first statement. If it fails, it has rolled tx back. Commit also if you have
+// only read, and take an error of the commit for an unknown outcome. On MySQL the idle limit is a setting of the session, which Claim could
+// not restore, so it refuses a session whose own limit is longer.
+func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
+	if tx == nil || tx == (*sql.Tx)(nil) {
+		return errNilTx
+	}
+	bare := unwrap(tx)
+	if scope := txscope.Of(bare); scope != nil {
+		return s.claimInside(ctx, queryRowOf(bare), scope)
+	}
+	return s.claimForeign(ctx, queryRowOf(bare), func() { _ = tx.Rollback() })
+}
+
+// unwrap returns the *sql.Tx that tx embeds, or else tx. The libraries' own methods would change our statements: bun replaces placeholders
+// by its own rules, and GORM's PrepareStmt keeps each statement that it has seen.
+func unwrap(tx SQLTx) SQLTx {
+	for v := reflect.ValueOf(tx); v.IsValid() && v.CanInterface(); {
+		if bare, ok := v.Interface().(*sql.Tx); ok && bare != nil {
+			return bare
+		}
+		if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+			v = v.Elem()
+		} else {
+			v = embeddedTx(v)
+		}
+	}
+	return tx
+}
+
+// embeddedTx returns the embedded field Tx of a struct; the zero Value if there is none.
+func embeddedTx(v reflect.Value) (field reflect.Value) {
+	if v.Kind() == reflect.Struct {
+		if f, ok := v.Type().FieldByName("Tx"); ok && f.Anonymous {
+			field, _ = v.FieldByIndexErr(f.Index) // it fails at a nil pointer
+		}
+	}
+	return field
+}
+
+// Row is the result of a query for one row, such as a pgx.Row.
+type Row interface{ Scan(dest ...any) error }
+
+// PgxTx is the part of pgx.Tx that ClaimPgx needs.
+type PgxTx[R Row] interface {
+	QueryRow(ctx context.Context, query string, args ...any) R
+	Rollback(ctx context.Context) error
+}
+
+// ClaimPgx is Store.Claim for a pgx.Tx. For the Store, pgx's stdlib.OpenDBFromPool makes a *sql.DB of a pool.
+func ClaimPgx[R Row](ctx context.Context, s *Store, tx PgxTx[R]) error {
+	switch {
+	case ctx == nil:
+		return errNilContext
+	case tx == nil:
+		return errNilTx
+	}
+	rollback := func() { _ = tx.Rollback(ctx) } // if ctx has ended, pgx closes the connection
+	if s == nil || s.dialect != dialects[Postgres] {
+		rollback()
+		return errors.New("fencesql: ClaimPgx needs a Store with the dialect Postgres")
+	}
+	return s.claimForeign(ctx, func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }, rollback)
+}
+
+var errNilTx = errors.New("fencesql: the transaction is nil; begin one, or use Store.Tx")
+
+// claimInside claims in a transaction of Tx. It leaves the rollback to Tx, which could not tell ours from a COMMIT by its function.
+func (s *Store) claimInside(ctx context.Context, query queryRow, scope *txscope.Scope) error {
+	c, err := s.newClaim(ctx)
+	if err == nil {
+		c.idleLimit = 0 // Tx has set one
+		err = s.raiseLate(ctx, c, query)
+	}
+	if err != nil {
+		scope.Refused(err)
+		s.catchUp(ctx, c, query, err) // now, while the lock is still held
+		return err
+	}
+	scope.Claimed(tokensOf(c.locks))
+	return nil
+}
+
+// claimForeign claims in a transaction that Tx has not begun.
+func (s *Store) claimForeign(ctx context.Context, query queryRow, rollback func()) error {
+	c, err := s.newOutermostClaim(ctx)
+	if err == nil {
+		err = s.raiseLate(ctx, c, query)
+	}
+	if err != nil {
+		rollback()
+		s.catchUp(ctx, c, queryRowOf(s.db), err)
+	}
+	return err
+}
+
+// raiseLate is raise for a transaction that may have run other statements.
+func (s *Store) raiseLate(ctx context.Context, c *claim, query queryRow) error {
+	query = s.withAdviceOnRows(query)
+	if err := s.dialect.checkBegun(ctx, query, s.table, c); err != nil {
+		return c.failed(ctx, s.explain(err))
+	}
+	return s.raise(ctx, c, query)
+}
+
+// withAdviceOnRows makes a query name open rows as a possible cause when it gets no answer.
+func (s *Store) withAdviceOnRows(query queryRow) queryRow {
+	return func(ctx context.Context, statement string, args ...any) Row {
+		return scanFunc(func(dest ...any) error {
+			err := query(ctx, statement, args...).Scan(dest...)
+			if err != nil && ctx.Err() == nil && s.dialect.lacksAnswer(err) {
+				return fmt.Errorf("%s: %w", brokenOrBusy, err)
+			}
+			return err
+		})
+	}
+}
+
+type scanFunc func(dest ...any) error
+
+func (f scanFunc) Scan(dest ...any) error { return f(dest...) }

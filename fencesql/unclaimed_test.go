@@ -1,0 +1,184 @@
+package fencesql
+
+import (
+	"context"
+	"database/sql"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+const notClaimed = "was taken inside a Tx of fencesql and not claimed"
+
+func idle(context.Context) error { return nil }
+
+// inside is what the function of a Tx has at hand.
+type inside struct {
+	outer, ctx context.Context // what Tx got, and what it has passed on
+	pool       *redlock.Pool
+	claim      func(context.Context) error
+}
+
+// strictTx runs fn in a strict Tx under a lock on "payer", and checks that it is committed if and only if it returns nil.
+func strictTx(t *testing.T, fn func(inside) error) error {
+	f, s := newFake(t, Postgres, WithStrict())
+	pool := newPool(t)
+	err := pool.Do(t.Context(), "payer", func(outer context.Context) error {
+		return s.Tx(outer, func(ctx context.Context, tx *sql.Tx) error {
+			return fn(inside{outer, ctx, pool, func(ctx context.Context) error { return s.Claim(ctx, tx) }})
+		})
+	})
+	require.Equal(t, err == nil, f.sent[len(f.sent)-1] == "COMMIT", "%v after %v", err, f.sent)
+	return err
+}
+
+func elsewhere(fn func() error) error {
+	result := make(chan error)
+	go func() { result <- fn() }()
+	return <-result
+}
+
+func TestAStrictTxRefusesAWriteLockThatItsFunctionHasNotClaimed(t *testing.T) {
+	for name, fn := range map[string]func(inside) error{
+		"Do": func(in inside) error {
+			return in.pool.Do(in.ctx, "payee", idle)
+		},
+		"still held": func(in inside) error {
+			_, err := in.pool.TryMultiLock(in.ctx, []string{"payee", "fees"})
+			return err
+		},
+		"another pool": func(in inside) error {
+			return newPool(t).Do(in.ctx, "payee", idle)
+		},
+		"another goroutine": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(in.ctx, "payee", idle) })
+		},
+		"the outer ctx": func(in inside) error {
+			return in.pool.Do(in.outer, "payee", idle)
+		},
+		"a claim with the wrong ctx": func(in inside) error {
+			return in.pool.Do(in.ctx, "payee", func(context.Context) error { return in.claim(in.ctx) })
+		},
+		"locked again after the claim": func(in inside) error {
+			require.NoError(t, in.pool.Do(in.ctx, "payee", in.claim))
+			return in.pool.Do(in.ctx, "payee", idle)
+		},
+		"adopted": func(in inside) error {
+			l, err := in.pool.Lock(redlock.Outside(in.ctx), "payee")
+			require.NoError(t, err)
+			handoff, err := l.Handoff(in.ctx, 10*time.Second)
+			require.NoError(t, err)
+			_, err = in.pool.Adopt(in.ctx, handoff)
+			return err
+		},
+	} {
+		err := strictTx(t, fn)
+		require.ErrorContains(t, err, notClaimed, name)
+		require.ErrorContains(t, err, `"payee"`, name)
+		require.ErrorContains(t, err, "unclaimed_test.go:", name)
+	}
+}
+
+func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
+	for name, fn := range map[string]func(inside) error{
+		"claimed": func(in inside) error {
+			return in.pool.Do(in.ctx, "payee", in.claim)
+		},
+		"claimed with the outer ctx": func(in inside) error {
+			return in.pool.Do(in.outer, "payee", in.claim)
+		},
+		"claimed under Outside": func(in inside) error {
+			return in.pool.Do(redlock.Outside(in.ctx), "payee", in.claim)
+		},
+		"reentrant": func(in inside) error {
+			return in.pool.Do(in.ctx, "payer", idle, redlock.WithNested())
+		},
+		"Outside": func(in inside) error {
+			return in.pool.Do(redlock.Outside(in.ctx), "cache", func(ctx context.Context) error { return in.pool.Do(ctx, "index", idle) })
+		},
+		"a read lock": func(in inside) error {
+			_, err := in.pool.RLock(in.ctx, "rates")
+			return err
+		},
+		"a permit": func(in inside) error {
+			return in.pool.Do(in.ctx, "exports", idle, redlock.WithPermits(2))
+		},
+		"a refused lock": func(in inside) error {
+			_, err := in.pool.Lock(redlock.Outside(in.ctx), "payee")
+			_, refusal := in.pool.TryLock(in.ctx, "payee")
+			require.ErrorIs(t, refusal, redlock.ErrHeld)
+			return err
+		},
+		"a goroutine that shares the outer lock": func(in inside) error {
+			return elsewhere(func() error { return in.pool.Do(in.outer, "payee", idle) })
+		},
+	} {
+		require.NoError(t, strictTx(t, fn), name)
+	}
+}
+
+func TestAFailedClaimFailsItsTx(t *testing.T) {
+	for _, result := range []error{nil, io.EOF} {
+		err := strictTx(t, func(in inside) error {
+			require.ErrorIs(t, in.claim(t.Context()), errNoLock)
+			return result
+		})
+		require.ErrorIs(t, err, errNoLock, "the refusal was ignored")
+		require.NotErrorIs(t, err, ErrCommitUnknown)
+	}
+}
+
+func TestClaimRefusesAnotherTransactionInsideATx(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	f, other := newFake(t, Postgres)
+	require.NoError(t, s.Tx(locked(t.Context(), t, "a"), func(ctx context.Context, _ *sql.Tx) error {
+		second, err := other.db.Begin()
+		require.NoError(t, err)
+		require.ErrorIs(t, other.Claim(ctx, second), errNested)
+		return nil
+	}))
+	require.Equal(t, []string{"BEGIN", "ROLLBACK"}, f.sent)
+}
+
+func TestThePoolLogsAnUnclaimedLockOnceForEachLineAndTxCommits(t *testing.T) {
+	var log strings.Builder
+	pool := newLoggingPool(t, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})))
+	_, s := newFake(t, Postgres)
+	ctx := locked(t.Context(), t, "payer")
+	for _, payee := range []string{"a", "b", "c"} {
+		require.NoError(t, s.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, pool.Do(ctx, "claimed", func(ctx context.Context) error { return s.Claim(ctx, tx) }))
+			require.NoError(t, pool.Do(ctx, payee, idle))
+			return pool.Do(ctx, "fees", idle)
+		}), "programs without WithStrict may take unrelated locks")
+		require.Equal(t, io.EOF, s.Tx(ctx, func(ctx context.Context, _ *sql.Tx) error {
+			return pool.Do(ctx, "rolled back", func(context.Context) error { return io.EOF })
+		}))
+	}
+	require.NoError(t, pool.Close())
+	require.Equal(t, 2, strings.Count(log.String(), notClaimed), "lines in the log: %s", &log)
+	require.Contains(t, log.String(), "take it before the Tx, call Store.Claim with its ctx, or use Outside(ctx)")
+}
+
+func TestUnwrapFindsOnlyAnEmbeddedTransaction(t *testing.T) {
+	type direct struct{ *sql.Tx }
+	type Tx interface{ SQLTx }
+	type viaInterface struct{ Tx }
+	type deep struct{ *direct }
+	type named struct {
+		SQLTx
+		Tx *sql.Tx
+	}
+	bare := new(sql.Tx)
+	for _, tx := range []SQLTx{bare, direct{bare}, &direct{bare}, &viaInterface{direct{bare}}, deep{&direct{bare}}} {
+		require.Same(t, bare, unwrap(tx), "%T", tx)
+	}
+	for _, tx := range []SQLTx{direct{}, viaInterface{}, deep{}, (*direct)(nil), named{Tx: bare}} {
+		require.Equal(t, tx, unwrap(tx))
+	}
+}

@@ -1,0 +1,33 @@
+package redlock
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/site"
+	"github.com/redlock/redlock/internal/txscope"
+)
+
+// noteInTransaction tells a transaction of fencesql that its function has taken the lock l, which may be nil. The transaction has to claim
+// it, unless it excludes no other writer or is another handle of a lock in ctx.
+func noteInTransaction(ctx context.Context, l *Lock) {
+	if l == nil || FromContext(ctx) == nil || l.Reads() || l.Permits() > 0 {
+		return
+	}
+	var held []string
+	for _, outer := range AllFromContext(ctx) {
+		held = append(held, outer.Token())
+	}
+	scope := txscope.Around(ctx, held)
+	if scope == nil || slices.Contains(held, l.Token()) {
+		return
+	}
+	at := site.Outside(reflect.TypeFor[Lock]().PkgPath())
+	mistake := usageError("the lock on %s was taken inside a Tx of fencesql and not claimed, so an update can be lost (%s); "+
+		"take it before the Tx, call Store.Claim with its ctx, or use Outside(ctx) if it protects nothing in that database",
+		reason.Names(l.Resources()), at)
+	events, warning := l.q.report.events, l.warning(mistake)
+	scope.Taken(txscope.Lock{Token: l.Token(), Mistake: mistake, Log: func() { events.emitOnce(evDanger, "unclaimed "+at, warning) }})
+}
