@@ -58,9 +58,12 @@ func startPgBouncer(postgresAddr string) (*server, error) {
 	})
 }
 
-// startMariaDB saves the seconds of mariadb-install-db: without accounts and stored statistics, the server needs no system tables.
 func startMariaDB(noSync bool) (*server, error) {
 	binary, err := find("mariadbd", "mariadb-server", "/usr/sbin")
+	if err != nil {
+		return nil, err
+	}
+	install, err := find("mariadb-install-db", "mariadb-server", "/usr/bin")
 	if err != nil {
 		return nil, err
 	}
@@ -69,9 +72,11 @@ func startMariaDB(noSync bool) (*server, error) {
 		flush = "0"
 	}
 	return start(program{
+		setup: []string{install, "--no-defaults", "--datadir=./data", "--auth-root-authentication-method=normal", "--skip-test-db",
+			"--skip-name-resolve", "--innodb-log-file-size=16M"},
 		command: func(dir, port string) ([]string, error) {
-			return []string{binary, "--no-defaults", "--datadir=" + dir, "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
-				"--port=" + port, "--skip-grant-tables", "--skip-name-resolve", "--innodb-stats-persistent=0", "--innodb-log-file-size=16M",
+			return []string{binary, "--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
+				"--port=" + port, "--skip-name-resolve", "--innodb-stats-persistent=0", "--innodb-log-file-size=16M",
 				"--max-connections=500", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=" + flush}, nil
 		},
 		ready: "ready for connections",

@@ -141,7 +141,7 @@ func TestResourceNamesStayText(t *testing.T) {
 }
 
 func TestPostgresGetsOneMoreStatementForAnyNumberOfResources(t *testing.T) {
-	on(t, postgreses, func(t *testing.T, s *site) {
+	onEach(t, postgreses, func(t *testing.T, s *site) {
 		statements := 0
 		db, err := openSpy(string(s.driver), s.dsn, func(statement string) {
 			if statement != rowsRead {
@@ -153,10 +153,14 @@ func TestPostgresGetsOneMoreStatementForAnyNumberOfResources(t *testing.T) {
 		require.NoError(t, unfenced(t.Context(), db, add(1)))
 		plain := statements
 		require.Equal(t, 4, plain)
+		added := 1
+		if s.driver == onBun.driver || s.driver == wrappedPgx { // these do not report a rollback
+			added = 2
+		}
 		for _, n := range []int{1, 100} {
 			statements = 0
-			require.NoError(t, s.newStore(db).Tx(s.own(numbered(n)...), add(1)))
-			require.Equal(t, plain+1, statements)
+			require.NoError(t, s.newStore(db, fencesql.WithStrict()).Tx(s.own(numbered(n)...), add(1)))
+			require.Equal(t, plain+added, statements, "statements")
 		}
 	})
 }

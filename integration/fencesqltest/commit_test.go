@@ -145,7 +145,7 @@ func TestACommitThatTheDatabaseRefusesIsAnOrdinaryError(t *testing.T) {
 }
 
 func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
-	on(t, []backend{onPgx.at(sql.LevelSerializable), onPq.at(sql.LevelSerializable)}, func(t *testing.T, s *site) {
+	onEach(t, []backend{onPgx.at(sql.LevelSerializable), onPq.at(sql.LevelSerializable), onBun.at(sql.LevelSerializable)}, func(t *testing.T, s *site) {
 		skew := func(id int) work {
 			return func(ctx context.Context, tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, "INSERT INTO wallet SELECT $1, sum(cents) FROM wallet", id)
@@ -159,13 +159,14 @@ func TestASerializationFailureAtTheCommitIsAConflict(t *testing.T) {
 }
 
 func TestASwallowedErrorOnPostgresIsNoCommit(t *testing.T) {
-	on(t, postgreses, func(t *testing.T, s *site) {
+	onEach(t, postgreses, func(t *testing.T, s *site) {
 		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
 			require.NoError(t, add(1)(ctx, tx))
 			_, _ = tx.ExecContext(ctx, "SELECT 1 / 0")
 			return nil
 		})
 		require.Equal(t, rolledBack, outcomeOf(err), err)
+		require.ErrorContains(t, err, "return its error")
 		require.EqualValues(t, 100, s.balance())
 	})
 }
@@ -204,7 +205,7 @@ func TestASwallowedDeadlockOnMariaDBCommitsNothing(t *testing.T) {
 }
 
 func TestAFunctionThatEndsTheTransactionGetsNoWrongAnswer(t *testing.T) {
-	on(t, drivers, func(t *testing.T, s *site) {
+	onEach(t, drivers, func(t *testing.T, s *site) {
 		for _, result := range []error{nil, errRefused} {
 			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
 				return errors.Join(add(1)(ctx, tx), tx.Commit(), result)

@@ -24,8 +24,10 @@ func TestDocsShowTheWholeLedger(t *testing.T) {
 	require.NoError(t, err)
 	code, err := os.ReadFile("ledger/ledger.go")
 	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## A ledger\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var blocks []string
-	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, block[1])
 	}
 	require.Equal(t, string(code), strings.Join(blocks, "\n"))

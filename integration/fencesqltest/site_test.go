@@ -16,6 +16,7 @@ import (
 	"github.com/redlock/redlock/integration/databases"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
+	_ "github.com/uptrace/bun/driver/pgdriver"
 	_ "modernc.org/sqlite"
 )
 
@@ -53,18 +54,21 @@ var (
 	onPq       = backend{"pq", fencesql.Postgres, servers.Postgres, databases.PQ, "", sql.LevelDefault}
 	onPooled   = backend{"pgbouncer-pgx", fencesql.Postgres, servers.PgBouncer, databases.PGX, "", sql.LevelDefault}
 	onPooledPq = backend{"pgbouncer-pq", fencesql.Postgres, servers.PgBouncer, databases.PQ, "", sql.LevelDefault}
+	onBun      = backend{"pgdriver", fencesql.Postgres, servers.Postgres, "pg", "", sql.LevelDefault}
+	onWrapped  = backend{"wrapped-pgx", fencesql.Postgres, servers.Postgres, wrappedPgx, "", sql.LevelDefault}
 	onMariaDB  = backend{"mariadb", fencesql.MySQL, servers.MariaDB, databases.MySQL, "", sql.LevelDefault}
 	onSQLite   = backend{"sqlite", fencesql.SQLite, nil, "sqlite", "&_pragma=busy_timeout(20000)", sql.LevelDefault}
 
-	postgreses = []backend{onPgx, onPq, onPooled, onPooledPq}
+	postgreses = []backend{onPgx, onPq, onBun, onWrapped, onPooled, onPooledPq}
 	dialects   = []backend{onPgx, onMariaDB, onSQLite}
+	direct     = []backend{onPgx, onPq, onBun, onWrapped, onMariaDB}
 	networked  = slices.Concat(postgreses, []backend{onMariaDB})
 	drivers    = slices.Concat(networked, []backend{onSQLite})
 
 	// By default PostgreSQL is at READ COMMITTED, and MariaDB at REPEATABLE READ.
 	levels = slices.Concat(drivers, []backend{
 		onPgx.at(sql.LevelReadUncommitted), onPgx.at(sql.LevelRepeatableRead), onPgx.at(sql.LevelSerializable),
-		onPq.at(sql.LevelRepeatableRead), onPq.at(sql.LevelSerializable),
+		onPq.at(sql.LevelRepeatableRead), onPq.at(sql.LevelSerializable), onBun.at(sql.LevelSerializable),
 		onPooled.at(sql.LevelRepeatableRead), onPooled.at(sql.LevelSerializable),
 		onMariaDB.at(sql.LevelReadUncommitted), onMariaDB.at(sql.LevelReadCommitted), onMariaDB.at(sql.LevelSerializable),
 		onMariaDB.with("snapshots", "&innodb_snapshot_isolation=ON&clientFoundRows=true"),
@@ -95,8 +99,13 @@ func chosen(backends []backend) (some []backend) {
 
 // on runs a test on each chosen backend, in parallel.
 func on(t *testing.T, backends []backend, test func(t *testing.T, s *site)) {
+	onEach(t, chosen(backends), test)
+}
+
+// onEach is on for a test of what differs between drivers, which leaves none out with -short.
+func onEach(t *testing.T, backends []backend, test func(t *testing.T, s *site)) {
 	t.Parallel()
-	for _, b := range chosen(backends) {
+	for _, b := range backends {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newSite(t, b))

@@ -4,6 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 )
 
 // spy is a driver that reports each statement before it is sent, and rowsRead after the result of a count.
@@ -30,7 +33,33 @@ func (s spy) Connect(context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if native, ok := c.(*stdlib.Conn); ok {
+		return pgxSpyConn{spyConn{native, s.report}, native.Conn()}, nil
+	}
 	return spyConn{c.(fullConn), s.report}, nil
+}
+
+// pgxSpyConn can still be recognised as a connection of pgx.
+type pgxSpyConn struct {
+	spyConn
+	native *pgx.Conn
+}
+
+func (c pgxSpyConn) Conn() *pgx.Conn { return c.native }
+
+// wrappedPgx is a driver that hides pgx, as those that add tracing do.
+const wrappedPgx = "wrapped-pgx"
+
+func init() { sql.Register(wrappedPgx, wrapper{}) }
+
+type wrapper struct{}
+
+func (wrapper) Open(dsn string) (driver.Conn, error) {
+	c, err := stdlib.GetDefaultDriver().Open(dsn)
+	if err != nil {
+		return nil, err
+	}
+	return struct{ fullConn }{c.(fullConn)}, nil
 }
 
 type fullConn interface {

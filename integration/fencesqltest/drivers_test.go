@@ -1,0 +1,94 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/fencesql"
+	"github.com/stretchr/testify/require"
+)
+
+func TestADeadlockOnPostgresIsAConflict(t *testing.T) {
+	onEach(t, []backend{onPgx, onPq, onBun}, func(t *testing.T, s *site) {
+		s.exec("INSERT INTO wallet VALUES (2, 0)")
+		rival, err := s.db.Begin()
+		require.NoError(t, err)
+		_, err = rival.Exec("SET LOCAL deadlock_timeout = '1h'; UPDATE wallet SET cents = 1 WHERE id = 2") // so the other one is the victim
+		require.NoError(t, err)
+		var crossed func() error
+		err = s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, add(1)(ctx, tx))
+			crossed = background(func() error { return errors.Join(add(0)(ctx, rival), rival.Rollback()) })
+			s.awaitWaiters(1)
+			_, err := tx.ExecContext(ctx, "UPDATE wallet SET cents = 2 WHERE id = 2")
+			return err
+		})
+		require.True(t, fencesql.IsConflict(err), "no conflict: %v", err)
+		require.NoError(t, crossed())
+		require.EqualValues(t, 100, s.balance())
+	})
+}
+
+// pgdriver closes a connection on which a statement is sent into a failed transaction.
+func TestAFailedStatementCostsNoConnection(t *testing.T) {
+	onEach(t, direct, func(t *testing.T, s *site) {
+		err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO wallet VALUES (1, 0)")
+			return err
+		})
+		require.Equal(t, rolledBack, outcomeOf(err), err)
+		require.Equal(t, 1, s.db.Stats().Idle, "the connection was closed")
+		require.NoError(t, s.store.Tx(s.own(resource), add(1)))
+	})
+}
+
+// openRows reads the first row of a result, and leaves the rest.
+func openRows(ctx context.Context, t *testing.T, tx *sql.Tx, query string) {
+	rows, err := tx.QueryContext(ctx, query)
+	require.NoError(t, err)
+	require.True(t, rows.Next())
+}
+
+// After the only row, a driver has yet to read the end of the result.
+var oneRowAndMore = []string{"SELECT 1", "SELECT 1 UNION ALL SELECT 2"}
+
+func TestRowsThatAreLeftOpenAreNamedOrHarmless(t *testing.T) {
+	onEach(t, direct, func(t *testing.T, s *site) {
+		for _, query := range oneRowAndMore {
+			before := s.balance()
+			err := s.store.Tx(s.own(resource), func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, add(1)(ctx, tx))
+				openRows(ctx, t, tx, query)
+				return nil
+			})
+			if err == nil {
+				require.Equal(t, before+1, s.balance())
+				continue
+			}
+			require.Contains(t, []string{onMariaDB.name, onBun.name}, s.name, "this driver can commit with open rows: %v", err)
+			require.ErrorContains(t, err, "not committed: close all rows")
+			require.Equal(t, before, s.balance())
+		}
+	})
+}
+
+func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
+	onEach(t, append([]backend{onPooled}, direct...), func(t *testing.T, s *site) {
+		store := s.newStore(s.db, fencesql.WithIdleLimit(time.Second))
+		ended := func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, add(1)(ctx, tx))
+			s.exec("UPDATE wallet SET cents = cents") // waits until the database has ended the transaction
+			return nil
+		}
+		for name, fn := range map[string]work{
+			"at the commit":  ended,
+			"at a statement": func(ctx context.Context, tx *sql.Tx) error { return errors.Join(ended(ctx, tx), add(1)(ctx, tx)) },
+		} {
+			require.ErrorContains(t, store.Tx(s.own(resource), fn), "idle for 1s, its idle limit", name)
+			require.EqualValues(t, 100, s.balance())
+		}
+	})
+}

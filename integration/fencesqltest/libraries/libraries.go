@@ -1,0 +1,48 @@
+// Package libraries has the lines that docs/fencing.md shows for each database library.
+package libraries
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jmoiron/sqlx"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/uptrace/bun"
+	"gorm.io/gorm"
+)
+
+// Pgxpool runs fn in a fenced transaction of pgx.
+func Pgxpool(ctx context.Context, store *fencesql.Store, db *pgxpool.Pool, fn func(pgx.Tx) error) error {
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		if err := fencesql.ClaimPgx(ctx, store, tx); err != nil {
+			return err
+		}
+		return fn(tx)
+	})
+}
+
+// GORM runs fn in a fenced transaction.
+func GORM(ctx context.Context, store *fencesql.Store, db *gorm.DB, fn func(*gorm.DB) error) error {
+	return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		session := db.WithContext(ctx)
+		session.Statement.ConnPool = tx
+		return fn(session)
+	})
+}
+
+// Sqlx runs fn in a fenced transaction.
+func Sqlx(ctx context.Context, store *fencesql.Store, db *sqlx.DB, fn func(*sqlx.Tx) error) error {
+	return store.Tx(ctx, func(_ context.Context, tx *sql.Tx) error {
+		return fn(&sqlx.Tx{Tx: tx, Mapper: db.Mapper})
+	})
+}
+
+// Bun updates a model in a fenced transaction.
+func Bun(ctx context.Context, store *fencesql.Store, db *bun.DB, account any) error {
+	return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := db.NewUpdate().Conn(tx).Model(account).WherePK().Exec(ctx)
+		return err
+	})
+}

@@ -1,0 +1,86 @@
+package fencesqltest
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlock/redlock/fencesql"
+	"github.com/stretchr/testify/require"
+)
+
+// newRole connects as a user without permissions. It is named after the database, because a server's databases share their users.
+func (s *site) newRole() (name string, db *sql.DB) {
+	name = s.database.Name
+	if s.dialect == fencesql.MySQL {
+		s.exec("CREATE USER %s@'127.0.0.1'", name)
+		s.exec("GRANT ALL ON wallet TO %s@'127.0.0.1'", name)
+		return name + "@'127.0.0.1'", s.open(strings.Replace(s.dsn, "root@", name+"@", 1))
+	}
+	s.exec("CREATE ROLE %s LOGIN", name)
+	s.exec("GRANT ALL ON wallet TO %s", name)
+	return name, s.open(strings.Replace(s.dsn, "postgres@", name+"@", 1))
+}
+
+const countTables = "SELECT count(*) FROM pg_tables WHERE tablename = 'redlock_fence'"
+
+// By default PostgreSQL searches the schema with the role's name first, and then public.
+func TestCreateTableFindsATableInALaterSchema(t *testing.T) {
+	on(t, []backend{onPgx, onPq, onBun}, func(t *testing.T, s *site) {
+		role, db := s.newRole()
+		s.exec("CREATE SCHEMA AUTHORIZATION %s", role)
+		store := s.newStore(db)
+
+		require.ErrorContains(t, store.CreateTable(t.Context()), "grant SELECT, INSERT and UPDATE")
+		s.exec("GRANT SELECT, INSERT, UPDATE ON redlock_fence TO %s", role)
+		s.exec("REVOKE USAGE ON SCHEMA public FROM PUBLIC")
+		require.ErrorContains(t, store.CreateTable(t.Context()), "it exists in schema public", "a table that the role cannot see")
+		s.exec("GRANT USAGE ON SCHEMA public TO PUBLIC")
+		require.NoError(t, store.CreateTable(t.Context()))
+		require.EqualValues(t, 1, s.number(countTables), "a second table")
+
+		former := s.own(resource)
+		require.NoError(t, s.store.Tx(s.own(resource), nothing))
+		require.ErrorIs(t, store.Tx(former, forbidden(t)), fencesql.ErrStale)
+	})
+}
+
+func TestCreateTableLeavesOtherTenantsSchemasAlone(t *testing.T) {
+	on(t, []backend{onPgx}, func(t *testing.T, s *site) {
+		role, db := s.newRole()
+		s.exec("CREATE SCHEMA AUTHORIZATION %[1]s; ALTER ROLE %[1]s SET search_path = %[1]s; REVOKE USAGE ON SCHEMA public FROM PUBLIC", role)
+		require.NoError(t, s.newStore(db).CreateTable(t.Context()))
+		require.EqualValues(t, 2, s.number(countTables))
+	})
+}
+
+func TestCreateTableFindsATableInAnAttachedDatabase(t *testing.T) {
+	on(t, []backend{onSQLite}, func(t *testing.T, s *site) {
+		db := s.open(":memory:")
+		db.SetMaxOpenConns(1)
+		_, err := db.Exec("ATTACH ? AS shared", s.dsn)
+		require.NoError(t, err)
+		require.NoError(t, s.newStore(db).CreateTable(t.Context()))
+		require.NoError(t, s.newStore(db).Tx(s.own(resource), nothing))
+		require.EqualValues(t, 1, s.number("SELECT count(*) FROM redlock_fence"), "a second table")
+	})
+}
+
+func TestAMissingPermissionSaysWhatToGrant(t *testing.T) {
+	on(t, direct, func(t *testing.T, s *site) {
+		role, db := s.newRole()
+		store := s.newStore(db)
+		require.ErrorContains(t, s.newStore(db, fencesql.WithTable("other")).CreateTable(t.Context()), "grant")
+		for _, permission := range []string{"SELECT", "INSERT", "UPDATE"} {
+			require.ErrorContains(t, store.Tx(s.own(resource), forbidden(t)), "grant SELECT, INSERT and UPDATE on table", permission)
+			s.exec("GRANT %s ON redlock_fence TO %s", permission, role)
+		}
+		require.NoError(t, store.CreateTable(t.Context()))
+		require.NoError(t, store.Tx(s.own(resource), add(1)))
+
+		s.age()
+		_, err := store.Prune(t.Context(), time.Hour)
+		require.ErrorContains(t, err, "DELETE for Prune")
+	})
+}
