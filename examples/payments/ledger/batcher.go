@@ -26,7 +26,11 @@ const (
 	aside               // one of them was found locked, so it must not hold up the others
 )
 
-var errClosed = errors.New("the ledger is closed")
+var (
+	errClosed = errors.New("the ledger is closed")
+	// errRejected says that the database has refused a batch because of one of its transfers, and not which.
+	errRejected = errors.New("a constraint of the database has rejected a transfer")
+)
 
 // busyError names the account whose lock a batch could not get. It matches ErrBusy.
 type busyError struct{ account string }
@@ -122,13 +126,23 @@ func (b *batcher) drain(account string) {
 		if len(batch) == 0 {
 			return
 		}
-		transfers := make([]Transfer, len(batch))
-		for i, r := range batch {
-			transfers[i] = r.Transfer
-		}
-		receipts, err := b.settle(transfers, lane)
-		b.finish(account, batch, receipts, err)
+		b.run(account, batch, lane)
 	}
+}
+
+// run settles a batch. If the database rejects it, run halves it until the transfer to blame is alone, so that the others are booked.
+func (b *batcher) run(account string, batch []*request, l lane) {
+	transfers := make([]Transfer, len(batch))
+	for i, r := range batch {
+		transfers[i] = r.Transfer
+	}
+	receipts, err := b.settle(transfers, l)
+	if half := len(batch) / 2; half > 0 && errors.Is(err, errRejected) {
+		b.run(account, batch[:half], l)
+		b.run(account, batch[half:], l)
+		return
+	}
+	b.finish(account, batch, receipts, err)
 }
 
 // next takes a batch from the front of a queue. If there is none, it removes the queue.
@@ -158,7 +172,7 @@ func (b *batcher) next(account string) (batch []*request, l lane) {
 }
 
 // finish answers the requests of a batch, or returns them to the front of their queue. A locked account costs only its own transfers an
-// attempt.
+// attempt. A rejected transfer gets no other, because it would fail the next batch, too.
 func (b *batcher) finish(account string, batch []*request, receipts map[string]Receipt, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -172,7 +186,7 @@ func (b *batcher) finish(account string, batch []*request, receipts map[string]R
 		if !isBusy || r.From == busy.account || r.To == busy.account {
 			r.attempts++
 		}
-		if err == nil || r.attempts == maxAttempts {
+		if err == nil || r.attempts == maxAttempts || errors.Is(err, errRejected) {
 			b.answerLocked(r, receipts[r.Key], err)
 		} else {
 			again = append(again, r)

@@ -177,6 +177,25 @@ func TestAFailedBatchIsTriedThreeTimes(t *testing.T) {
 	})
 }
 
+func TestARejectedBatchIsHalvedUntilOnlyTheCulpritFails(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.fail = func(batch []Transfer) error {
+			if slices.ContainsFunc(batch, func(t Transfer) bool { return t.To == "bad" }) {
+				return errRejected
+			}
+			return nil
+		}
+		results := map[string]<-chan error{}
+		for _, to := range []string{"first", "a", "b", "bad", "c", "d", "e", "f", "g"} {
+			results[to] = r.send(r.t.Context(), "hot", to)
+		}
+		for to, result := range results {
+			require.Equal(r.t, to == "bad", <-result != nil, to)
+		}
+		require.Equal(r.t, []int{1, 8, 4, 2, 2, 1, 1, 4}, r.sizes())
+	})
+}
+
 func TestAnAccountsQueueIsBounded(t *testing.T) {
 	withRig(t, func(r *rig) {
 		for i := range maxPerAccount {

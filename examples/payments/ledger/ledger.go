@@ -48,7 +48,7 @@ func Open(ctx context.Context, cfg Config) (*Ledger, error) {
 		return nil, errors.New("the ledger needs PostgreSQL or SQLite")
 	}
 	var err error
-	if l.store, err = fencesql.New(cfg.DB, cfg.Dialect); err != nil {
+	if l.store, err = fencesql.New(cfg.DB, cfg.Dialect, fencesql.WithStrict()); err != nil {
 		return nil, err
 	}
 	if _, err := cfg.DB.ExecContext(ctx, l.sql.schema); err != nil {
@@ -151,6 +151,12 @@ func (l *Ledger) settle(batch []Transfer, lane lane) (receipts map[string]Receip
 	if denied, ok := errors.AsType[*redlock.QuorumError](err); ok && errors.Is(err, redlock.ErrHeld) && denied.Holder != nil {
 		l.cfg.Log.Info("account is busy", "transfers", len(batch), "holder", denied.Holder)
 		return nil, &busyError{account: strings.TrimPrefix(denied.Holder.Resource, accountPrefix)}
+	}
+	if isRejection(err) {
+		if len(batch) == 1 {
+			l.cfg.Log.Warn("transfer rejected", "key", batch[0].Key, "error", err)
+		}
+		return nil, fmt.Errorf("%w: %w", errRejected, err)
 	}
 	l.cfg.Log.Warn("batch failed", "transfers", len(batch), "error", err)
 	return nil, err

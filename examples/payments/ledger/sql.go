@@ -1,7 +1,9 @@
 package ledger
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/redlock/redlock/fencesql"
 )
@@ -66,6 +68,7 @@ var postgres = statements{
 	forget: `DELETE FROM outbox WHERE seq = ANY(ARRAY(SELECT json_array_elements_text($1)::bigint))`,
 }
 
+// OR IGNORE would also skip a transfer that breaks a CHECK. Without a WHERE, SQLite reads ON CONFLICT as a join.
 var sqlite = statements{
 	schema: fmt.Sprintf(schema, "INTEGER PRIMARY KEY AUTOINCREMENT"),
 	read: `
@@ -78,7 +81,23 @@ var sqlite = statements{
 		UPDATE accounts SET balance = b.value FROM json_each($1) AS b WHERE accounts.id = b.key;
 		INSERT INTO entries (key, account, amount) SELECT value ->> 'key', value ->> 'account', value ->> 'amount' FROM json_each($2);
 		INSERT INTO outbox (event) SELECT value FROM json_each($3) WHERE value ->> 'status' = 'booked';
-		INSERT OR IGNORE INTO transfers (key, payer, payee, amount, status)
-		SELECT value ->> 'key', value ->> 'from', value ->> 'to', value ->> 'amount', value ->> 'status' FROM json_each($3)`,
+		INSERT INTO transfers (key, payer, payee, amount, status)
+		SELECT value ->> 'key', value ->> 'from', value ->> 'to', value ->> 'amount', value ->> 'status' FROM json_each($3)
+		WHERE true ON CONFLICT DO NOTHING`,
 	forget: `DELETE FROM outbox WHERE seq IN (SELECT value FROM json_each($1))`,
+}
+
+// isRejection returns whether the database has refused the values of a write, by a column's type, a constraint or a trigger.
+func isRejection(err error) bool {
+	var postgres interface{ SQLState() string }
+	var sqlite interface{ Code() int }
+	switch {
+	case errors.As(err, &postgres): // a data exception, an integrity violation, or RAISE EXCEPTION
+		state := postgres.SQLState()
+		return strings.HasPrefix(state, "22") || strings.HasPrefix(state, "23") || state == "P0001"
+	case errors.As(err, &sqlite):
+		const constraint = 19 // the higher bits say which kind
+		return sqlite.Code()&0xff == constraint
+	}
+	return false
 }

@@ -59,7 +59,7 @@ var (
 	keyPattern = regexp.MustCompile(`^[!-~]{1,128}$`)
 )
 
-// validate refuses all that the database could reject, so that no transfer can fail the batch that it joins.
+// validate refuses all that our schema could reject, so that no batch has to be halved.
 func (t Transfer) validate() error {
 	switch {
 	case !keyPattern.MatchString(t.Key):

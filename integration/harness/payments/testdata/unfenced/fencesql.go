@@ -18,7 +18,11 @@ const (
 
 type Store struct{ db *sql.DB }
 
-func New(db *sql.DB, _ Dialect) (*Store, error) { return &Store{db}, nil }
+type Option struct{}
+
+func WithStrict() Option { return Option{} }
+
+func New(db *sql.DB, _ Dialect, _ ...Option) (*Store, error) { return &Store{db}, nil }
 
 func (s *Store) CreateTable(context.Context) error { return nil }
 
