@@ -55,7 +55,8 @@ func BenchmarkPayments(b *testing.B) {
 		name string
 		open func(testing.TB) payFunc
 	}{
-		{"row locks", bank.byRowLocks}, {redsyncName, bank.byRedsync}, {redlockName, bank.byRedlock}, {batchedName, bank.byLedger},
+		{"row locks", bank.byRowLocks}, {redsyncName, bank.byRedsync}, {redlockName, bank.byRedlock},
+		{"redlock, payer only", bank.byPayersLock}, {batchedName, bank.byLedger},
 	} {
 		if selected(b, v.name) {
 			ls = append(ls, locker{name: v.name})
@@ -172,11 +173,29 @@ func (k *bank) byRedsync(b testing.TB) payFunc {
 
 func (k *bank) byRedlock(b testing.TB) payFunc {
 	pool := k.openPool(b)
-	store, err := fencesql.New(k.db, fencesql.Postgres)
+	store, err := fencesql.New(k.db, fencesql.Postgres, fencesql.WithStrict())
 	require.NoError(b, err)
 	return func(ctx context.Context, t ledger.Transfer) error {
 		return pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {
 			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { return pay(ctx, tx, t, readForPayment) })
+		})
+	}
+}
+
+// byPayersLock locks only the account whose balance it decides on.
+func (k *bank) byPayersLock(b testing.TB) payFunc {
+	pool := k.openPool(b)
+	store, err := fencesql.New(k.db, fencesql.Postgres, fencesql.WithStrict())
+	require.NoError(b, err)
+	return func(ctx context.Context, t ledger.Transfer) error {
+		return pool.Do(ctx, "account:"+t.From, func(ctx context.Context) error {
+			return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+				if _, err := approve(ctx, tx, t, readForPayment); err != nil {
+					return err
+				}
+				_, err := tx.ExecContext(ctx, addToBalances+recordPayment, t.Key, t.From, t.To, t.Amount)
+				return err
+			})
 		})
 	}
 }
@@ -219,10 +238,15 @@ func (k *bank) unfenced(ctx context.Context, t ledger.Transfer, read string) err
 
 const (
 	readForPayment = `SELECT id, balance, EXISTS (SELECT FROM transfers WHERE key = $1) FROM accounts WHERE id IN ($2, $3) ORDER BY id`
-	writePayment   = `
+
+	// A write is one of these two, followed by recordPayment.
+	setBalances   = `WITH balances AS (UPDATE accounts SET balance = CASE id WHEN $2 THEN $5::bigint ELSE $6::bigint END WHERE id IN ($2, $3))`
+	addToBalances = `
 		WITH balances AS (
-			UPDATE accounts SET balance = CASE id WHEN $2 THEN $5::bigint ELSE $6::bigint END WHERE id IN ($2, $3)
-		), entries AS (
+			UPDATE accounts SET balance = balance + CASE id WHEN $2 THEN -$4::bigint ELSE $4 END
+			WHERE id = ANY (ARRAY(SELECT id FROM accounts WHERE id IN ($2, $3) ORDER BY id FOR UPDATE))
+		)`
+	recordPayment = `, entries AS (
 			INSERT INTO entries (key, account, amount) VALUES ($1, $2, -$4::bigint), ($1, $3, $4)
 		), events AS (
 			INSERT INTO outbox (event) VALUES (json_build_object('key', $1, 'from', $2, 'to', $3, 'amount', $4, 'status', 'booked'))
@@ -232,9 +256,19 @@ const (
 
 // pay does for one transfer what the ledger does for a batch, also with two statements.
 func pay(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) error {
-	rows, err := tx.QueryContext(ctx, read, t.Key, t.From, t.To)
+	balances, err := approve(ctx, tx, t, read)
 	if err != nil {
 		return err
+	}
+	_, err = tx.ExecContext(ctx, setBalances+recordPayment, t.Key, t.From, t.To, t.Amount, balances[t.From]-t.Amount, balances[t.To]+t.Amount)
+	return err
+}
+
+// approve returns the two balances, unless the key is used or the funds are insufficient.
+func approve(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) (map[string]int64, error) {
+	rows, err := tx.QueryContext(ctx, read, t.Key, t.From, t.To)
+	if err != nil {
+		return nil, err
 	}
 	defer rows.Close()
 	balances, repeated := map[string]int64{}, false
@@ -242,13 +276,12 @@ func pay(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) error 
 		var id string
 		var balance int64
 		if err := rows.Scan(&id, &balance, &repeated); err != nil {
-			return err
+			return nil, err
 		}
 		balances[id] = balance
 	}
 	if repeated || len(balances) < 2 || balances[t.From] < t.Amount {
-		return cmp.Or(rows.Err(), errors.New("refused"))
+		return nil, cmp.Or(rows.Err(), errors.New("refused"))
 	}
-	_, err = tx.ExecContext(ctx, writePayment, t.Key, t.From, t.To, t.Amount, balances[t.From]-t.Amount, balances[t.To]+t.Amount)
-	return err
+	return balances, nil
 }
