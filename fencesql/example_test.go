@@ -26,7 +26,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	store, err := fencesql.New(db, fencesql.Postgres)
+	store, err := fencesql.New(db, fencesql.Postgres, fencesql.WithStrict())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -35,14 +35,15 @@ func Example() {
 	}
 
 	const key, account, cents = "order-1001", "42", 1500
-	errRefused := errors.New("no such account, or insufficient funds")
+	errRefused := errors.New("no such account, insufficient funds, or a key of another withdrawal")
 	// The tables are account (id TEXT PRIMARY KEY, cents BIGINT) and withdrawal (key TEXT PRIMARY KEY, account TEXT, cents BIGINT).
 	withdraw := func(ctx context.Context, tx *sql.Tx) error {
-		var booked bool
-		err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM withdrawal WHERE key = $1 AND account = $2 AND cents = $3)`,
-			key, account, cents).Scan(&booked)
-		if err != nil || booked {
-			return err
+		var same bool
+		err := tx.QueryRowContext(ctx, `SELECT account = $2 AND cents = $3 FROM withdrawal WHERE key = $1`, key, account, cents).Scan(&same)
+		if err == nil && !same {
+			return errRefused
+		} else if !errors.Is(err, sql.ErrNoRows) {
+			return err // nil: it was booked before
 		}
 		var balance int64
 		err = tx.QueryRowContext(ctx, `UPDATE account SET cents = cents - $2 WHERE id = $1 RETURNING cents`, account, cents).Scan(&balance)
@@ -51,7 +52,7 @@ func Example() {
 		} else if err != nil {
 			return err
 		}
-		// key is the primary key, so another withdrawal cannot use it again.
+		// key is the primary key, so a withdrawal from another account cannot use it at the same time.
 		_, err = tx.ExecContext(ctx, `INSERT INTO withdrawal (key, account, cents) VALUES ($1, $2, $3)`, key, account, cents)
 		return err
 	}

@@ -35,7 +35,7 @@ type bank struct {
 }
 
 func newBank(t *testing.T, db *sql.DB, dialect fencesql.Dialect) *bank {
-	store, err := fencesql.New(db, dialect)
+	store, err := fencesql.New(db, dialect, fencesql.WithStrict())
 	require.NoError(t, err)
 	require.NoError(t, store.CreateTable(t.Context()))
 	b := &bank{t, redlocktest.Start(t, 3), db, store}
@@ -71,7 +71,11 @@ func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
 		ctx := t.Context()
 		require.NoError(t, <-b.withdraw(ctx, "first", "ann", 60))
 		require.NoError(t, <-b.withdraw(ctx, "first", "ann", 60), "a retry")
-		require.Error(t, <-b.withdraw(ctx, "first", "ann", 10), "the same key for another payment")
+		require.ErrorIs(t, <-b.withdraw(ctx, "first", "ann", 10), ErrRefused, "the same key for another amount")
+		require.ErrorIs(t, <-b.withdraw(ctx, "deposit", "ann", -100), ErrRefused, "the key and the amount of a deposit")
+		b.exec(`INSERT INTO entries VALUES ('gift', 'bob', 60)`)
+		require.ErrorIs(t, <-b.withdraw(ctx, "first", "bob", 60), ErrRefused, "the same key for another account")
+		b.exec(`DELETE FROM entries WHERE account = 'bob'`)
 		require.ErrorIs(t, <-b.withdraw(ctx, "too much", "ann", 41), ErrRefused)
 		require.ErrorIs(t, <-b.withdraw(ctx, "negative", "ann", -1), ErrRefused)
 		require.ErrorIs(t, <-b.withdraw(ctx, "mistyped", "an", 1), ErrRefused)

@@ -118,7 +118,7 @@ func (w worker) incrementRow(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	store, err := fencesql.New(db, fencesql.SQLite)
+	store, err := fencesql.New(db, fencesql.SQLite, fencesql.WithStrict())
 	if err != nil {
 		return err
 	}

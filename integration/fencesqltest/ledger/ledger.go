@@ -31,7 +31,7 @@ type Ledger struct {
 }
 
 func New(ctx context.Context, pool *redlock.Pool, db *sql.DB) (*Ledger, error) {
-	store, err := fencesql.New(db, fencesql.Postgres)
+	store, err := fencesql.New(db, fencesql.Postgres, fencesql.WithStrict())
 	if err != nil {
 		return nil, err
 	}
