@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/fencesqltest/snippets"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,12 +37,15 @@ func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 		store := s.newStore(s.db, fencesql.WithStrict())
 		var workers []func() error
 		for w := range 2 {
-			payer, credit := s.own(fmt.Sprint("payer", w)), underLock(s.newPool(), claimed(store, add(1)))
+			payer, pool := s.own(fmt.Sprint("payer", w)), s.newPool()
+			credit := func(ctx context.Context, tx *sql.Tx) error {
+				return snippets.LockPayee(ctx, pool, store, tx, "a", add(1))
+			}
 			workers = append(workers, background(func() error {
 				for paid := 0; paid < payments; {
 					if err := store.Tx(payer, credit); err == nil {
 						paid++
-					} else if !fencesql.IsConflict(err) {
+					} else if payer.Err() != nil || !fencesql.IsConflict(err) && !errors.Is(err, redlock.ErrHeld) {
 						return err
 					}
 				}

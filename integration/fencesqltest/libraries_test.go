@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/integration/fencesqltest/libraries"
+	"github.com/redlock/redlock/integration/fencesqltest/snippets"
 	"github.com/stretchr/testify/require"
 	"github.com/uptrace/bun"
 	"github.com/uptrace/bun/dialect/pgdialect"
@@ -76,7 +76,7 @@ func TestPgxpoolIsFencedAndTruthful(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close()
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return libraries.Pgxpool(ctx, s.store, db, func(tx pgx.Tx) error {
+			return snippets.Pgxpool(ctx, s.store, db, func(tx pgx.Tx) error {
 				_, err := tx.Exec(ctx, "UPDATE wallet SET cents = cents + 1")
 				return m.after(err, func(statement string) { _, _ = tx.Exec(ctx, statement) })
 			})
@@ -107,7 +107,7 @@ func TestGORMIsFencedAndTruthful(t *testing.T) {
 	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
 		db := s.openGORM()
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return libraries.GORM(ctx, s.store, db, func(tx *gorm.DB) error { return depositByGORM(tx, m) })
+			return snippets.GORM(ctx, s.store, db, func(tx *gorm.DB) error { return depositByGORM(tx, m) })
 		})
 		require.NoError(t, db.First(new(wallet)).Error, "the session has changed its parent")
 	})
@@ -144,7 +144,7 @@ func TestSqlxIsFencedAndTruthful(t *testing.T) {
 	onEach(t, []backend{onPgx, onPq, onMariaDB}, func(t *testing.T, s *site) {
 		db := sqlx.NewDb(s.db, string(s.driver))
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return libraries.Sqlx(ctx, s.store, db, func(tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
+			return snippets.Sqlx(ctx, s.store, db, func(tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
 		})
 	})
 }
@@ -176,7 +176,7 @@ func TestBunIsFenced(t *testing.T) {
 	onEach(t, []backend{onBun, onPgx}, func(t *testing.T, s *site) {
 		db := bun.NewDB(s.db, pgdialect.New())
 		for name, set := range map[string]func(context.Context, *wallet) error{
-			"Tx": func(ctx context.Context, w *wallet) error { return libraries.Bun(ctx, s.store, db, w) },
+			"Tx": func(ctx context.Context, w *wallet) error { return snippets.Bun(ctx, s.store, db, w) },
 			"Claim": func(ctx context.Context, w *wallet) error {
 				return db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
 					claimed := s.store.Claim(ctx, tx)

@@ -1,17 +1,29 @@
-// Package libraries has the lines that docs/fencing.md shows for each database library.
-package libraries
+// Package snippets has the code that docs/fencing.md shows beside its ledger.
+package snippets
 
 import (
 	"context"
 	"database/sql"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/uptrace/bun"
 	"gorm.io/gorm"
 )
+
+// LockPayee runs credit under another lock, inside the function of a Tx.
+func LockPayee(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, tx *sql.Tx, payee string, credit func(context.Context, *sql.Tx) error) error {
+	return pool.Do(ctx, "account:"+payee, func(ctx context.Context) error {
+		if err := store.Claim(ctx, tx); err != nil { // before any read of the payee's data
+			return err
+		}
+		return credit(ctx, tx)
+	}, redlock.WithMaxWait(2*time.Second))
+}
 
 // Pgxpool runs fn in a fenced transaction of pgx.
 func Pgxpool(ctx context.Context, store *fencesql.Store, db *pgxpool.Pool, fn func(pgx.Tx) error) error {
