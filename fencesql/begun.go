@@ -134,7 +134,7 @@ func (s *Store) withAdviceOnRows(query queryRow) queryRow {
 	return func(ctx context.Context, statement string, args ...any) Row {
 		return scanFunc(func(dest ...any) error {
 			err := query(ctx, statement, args...).Scan(dest...)
-			if err != nil && ctx.Err() == nil && s.dialect.lacksAnswer(err) {
+			if err != nil && ctx.Err() == nil && !errors.Is(err, sql.ErrTxDone) && s.dialect.lacksAnswer(err) {
 				return fmt.Errorf("%s: %w", brokenOrBusy, err)
 			}
 			return err

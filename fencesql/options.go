@@ -26,8 +26,9 @@ const (
 // Claim. Such a lock protects nothing in the transaction: it is released before the commit, so the next owner can read the old data, and
 // an update is lost. New code should always use this option. Without it Tx commits, and the pool only logs an error.
 //
-// Reentrant locks, read locks and permits need no claim. Nor does a lock whose ctx has none of the transaction's locks, so take one that has
-// nothing to do with the database under redlock.Outside(ctx).
+// Reentrant locks, read locks and permits need no claim. Take a lock that has nothing to do with the database under redlock.Outside(ctx).
+//
+// Take all others with the ctx that the function gets. A lock on an earlier ctx needs a claim just as much, but Tx may not notice it.
 func WithStrict() Option {
 	return func(o *options) error {
 		o.strict = true

@@ -39,7 +39,7 @@ func (postgres) createTable(table string) string {
 // postgresHidden finds a table in a schema of the search_path that PostgreSQL skips in silence, because the role may not use it.
 const postgresHidden = `SELECT COALESCE(min(quote_ident(nspname)), '') FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
 	WHERE relname = $1 AND NOT has_schema_privilege(relnamespace, 'USAGE')
-	AND quote_ident(nspname) = ANY (regexp_split_to_array(current_setting('search_path'), ' *, *'))`
+	AND lower(nspname) = ANY (regexp_split_to_array(lower(replace(current_setting('search_path'), '"', '')), ' *, *'))`
 
 func (postgres) checkHidden(ctx context.Context, query queryRow, name string) error {
 	var schema string

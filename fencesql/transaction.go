@@ -84,8 +84,8 @@ func (t *transaction) commitError(err error, sent bool) error {
 		return fmt.Errorf("fencesql: not committed, because a statement has failed; return its error from the function of Tx: %w", err)
 	case sent && !t.store.dialect.refusesCommit(err):
 		return commitUnknown(t.explainIdle(err, err).Error())
-	case !sent && t.store.dialect.lacksAnswer(err) && !t.mayHaveIdled():
-		return fmt.Errorf("fencesql: not committed: %s: %w", brokenOrBusy, err)
+	case !sent && t.store.dialect.lacksAnswer(err):
+		return fmt.Errorf("fencesql: not committed: %s: %w", brokenOrBusy, t.explainIdle(err, err))
 	}
 	return fmt.Errorf("fencesql: not committed: %w", t.explainIdle(err, err))
 }
@@ -116,15 +116,11 @@ func (t *transaction) fail(cause error) error {
 // explainIdle adds the idle limit to err if that is the likely reason why our last statement has failed. Most drivers only see a closed
 // connection, so it goes by the time.
 func (t *transaction) explainIdle(err, last error) error {
-	if !t.store.dialect.lacksAnswer(last) || !t.mayHaveIdled() {
+	if !t.store.dialect.lacksAnswer(last) || t.idleLimit == 0 || time.Since(t.claimed) < t.idleLimit {
 		return err
 	}
 	return fmt.Errorf("%w (the database ends a transaction that is idle for %v, its idle limit: make slow calls outside of Tx, "+
 		"or raise the lock's TTL or WithIdleLimit)", err, t.idleLimit)
-}
-
-func (t *transaction) mayHaveIdled() bool {
-	return t.idleLimit > 0 && time.Since(t.claimed) >= t.idleLimit
 }
 
 // endedEarly returns whether an error of our last statements says that the transaction was over before them.

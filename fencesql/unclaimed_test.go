@@ -122,6 +122,27 @@ func TestAStrictTxAcceptsLocksThatNeedNoClaimOrHaveOne(t *testing.T) {
 	}
 }
 
+func TestALockFromInsideATxServesTheNextOne(t *testing.T) {
+	_, s := newFake(t, Postgres, WithStrict())
+	var inner context.Context
+	require.NoError(t, s.Tx(locked(t.Context(), t, "payer"), func(ctx context.Context, tx *sql.Tx) error {
+		inner = locked(ctx, t, "payee")
+		return s.Claim(inner, tx)
+	}))
+	require.NoError(t, s.Tx(inner, nothing), "the first Tx has returned")
+}
+
+func TestAStrictTxIsNotRefusedForALockOfAnotherDatabasesTx(t *testing.T) {
+	_, s := newFake(t, Postgres, WithStrict())
+	_, other := newFake(t, Postgres, WithStrict())
+	leader := locked(t.Context(), t, "leader")
+	require.NoError(t, s.Tx(leader, func(context.Context, *sql.Tx) error {
+		return elsewhere(func() error {
+			return other.Tx(leader, func(_ context.Context, tx *sql.Tx) error { return other.Claim(locked(leader, t, "payee"), tx) })
+		})
+	}), "it has taken no lock")
+}
+
 func TestAFailedClaimFailsItsTx(t *testing.T) {
 	for _, result := range []error{nil, io.EOF} {
 		err := strictTx(t, func(in inside) error {

@@ -68,7 +68,7 @@ func TestRowsThatAreLeftOpenAreNamedOrHarmless(t *testing.T) {
 				require.Equal(t, before+1, s.balance())
 				continue
 			}
-			require.Contains(t, []string{onMariaDB.name, onBun.name}, s.name, "this driver can commit with open rows: %v", err)
+			require.Equal(t, fencesql.MySQL, s.dialect, "this driver can commit with open rows: %v", err)
 			require.ErrorContains(t, err, "not committed: close all rows")
 			require.Equal(t, before, s.balance())
 		}

@@ -107,7 +107,7 @@ func TestGORMIsFencedAndTruthful(t *testing.T) {
 	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
 		db := s.openGORM()
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return snippets.GORM(ctx, s.store, db, func(tx *gorm.DB) error { return depositByGORM(tx, m) })
+			return snippets.GORM(ctx, s.store, db, func(_ context.Context, tx *gorm.DB) error { return depositByGORM(tx, m) })
 		})
 		require.NoError(t, db.First(new(wallet)).Error, "the session has changed its parent")
 	})
@@ -144,7 +144,7 @@ func TestSqlxIsFencedAndTruthful(t *testing.T) {
 	onEach(t, []backend{onPgx, onPq, onMariaDB}, func(t *testing.T, s *site) {
 		db := sqlx.NewDb(s.db, string(s.driver))
 		s.requireTruthful(func(ctx context.Context, m mishap) error {
-			return snippets.Sqlx(ctx, s.store, db, func(tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
+			return snippets.Sqlx(ctx, s.store, db, func(ctx context.Context, tx *sqlx.Tx) error { return depositBySqlx(ctx, db, tx, m) })
 		})
 	})
 }

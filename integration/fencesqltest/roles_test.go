@@ -36,6 +36,11 @@ func TestCreateTableFindsATableInALaterSchema(t *testing.T) {
 		s.exec("GRANT SELECT, INSERT, UPDATE ON redlock_fence TO %s", role)
 		s.exec("REVOKE USAGE ON SCHEMA public FROM PUBLIC")
 		require.ErrorContains(t, store.CreateTable(t.Context()), "it exists in schema public", "a table that the role cannot see")
+		if s.driver == onPgx.driver { // it passes the setting on as it is typed
+			quoted := s.open(s.dsn + "&user=" + role + "&search_path=%22$user%22,%22public%22")
+			require.ErrorContains(t, s.newStore(quoted).CreateTable(t.Context()), "it exists in schema public")
+		}
+		require.ErrorContains(t, s.newStore(db, fencesql.WithTable("public.redlock_fence")).CreateTable(t.Context()), "USAGE on its schema")
 		s.exec("GRANT USAGE ON SCHEMA public TO PUBLIC")
 		require.NoError(t, store.CreateTable(t.Context()))
 		require.EqualValues(t, 1, s.number(countTables), "a second table")

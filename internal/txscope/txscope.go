@@ -79,7 +79,8 @@ func Inside(ctx context.Context, tokens []string) bool {
 // Around returns the transaction that a call with these locks in its ctx belongs to; nil if there is none.
 //
 // The function may have gone on with the ctx that Tx got, which has no mark. An open transaction under the same lock does not tell by
-// itself, because other goroutines may share that lock, as a leader's do. So then the stack decides, and only then is it walked.
+// itself, because other goroutines may share that lock, as a leader's do. So then the stack decides, and only then is it walked. The
+// stack cannot say which transaction it is in, so if the lock has open ones on two databases, neither is blamed.
 func Around(ctx context.Context, tokens []string) *Scope {
 	if s := marked(ctx, tokens); s != nil {
 		return s
@@ -95,18 +96,20 @@ func Of(tx any) *Scope { return find(func(s *Scope) bool { return s.tx == tx }) 
 
 func marked(ctx context.Context, tokens []string) *Scope {
 	if s, ok := ctx.Value(key{}).(*Scope); ok && s.isUnder(tokens) {
-		return s
+		return Of(s.tx) // the ctx may outlive the function, in a goroutine or in a lock's Context
 	}
 	return nil
 }
 
+// find returns the running scope that matches; nil if none does, or several do.
 func find(match func(*Scope) bool) *Scope {
 	running.RLock()
 	defer running.RUnlock()
-	if i := slices.IndexFunc(running.scopes, match); i >= 0 {
-		return running.scopes[i]
+	i := slices.IndexFunc(running.scopes, match)
+	if i < 0 || slices.ContainsFunc(running.scopes[i+1:], match) {
+		return nil
 	}
-	return nil
+	return running.scopes[i]
 }
 
 func (s *Scope) isUnder(tokens []string) bool {
@@ -134,7 +137,7 @@ func (s *Scope) Refused(err error) {
 	})
 }
 
-// update does nothing once the function has returned: a goroutine that it has started may keep its ctx for ever.
+// update does nothing once the function has returned, because Tx is reading the outcome then.
 func (s *Scope) update(change func(*Outcome)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -36,18 +36,18 @@ func Pgxpool(ctx context.Context, store *fencesql.Store, db *pgxpool.Pool, fn fu
 }
 
 // GORM runs fn in a fenced transaction.
-func GORM(ctx context.Context, store *fencesql.Store, db *gorm.DB, fn func(*gorm.DB) error) error {
+func GORM(ctx context.Context, store *fencesql.Store, db *gorm.DB, fn func(context.Context, *gorm.DB) error) error {
 	return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		session := db.WithContext(ctx)
 		session.Statement.ConnPool = tx
-		return fn(session)
+		return fn(ctx, session)
 	})
 }
 
 // Sqlx runs fn in a fenced transaction.
-func Sqlx(ctx context.Context, store *fencesql.Store, db *sqlx.DB, fn func(*sqlx.Tx) error) error {
-	return store.Tx(ctx, func(_ context.Context, tx *sql.Tx) error {
-		return fn(&sqlx.Tx{Tx: tx, Mapper: db.Mapper})
+func Sqlx(ctx context.Context, store *fencesql.Store, db *sqlx.DB, fn func(context.Context, *sqlx.Tx) error) error {
+	return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return fn(ctx, &sqlx.Tx{Tx: tx, Mapper: db.Mapper})
 	})
 }
 
