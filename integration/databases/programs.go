@@ -73,7 +73,7 @@ func startMariaDB(noSync bool) (*server, error) {
 	}
 	return start(program{
 		setup: []string{install, "--no-defaults", "--datadir=./data", "--auth-root-authentication-method=normal", "--skip-test-db",
-			"--skip-name-resolve", "--innodb-log-file-size=16M"},
+			"--skip-name-resolve", "--innodb-log-file-size=16M", "--tmpdir=."}, // in a shared one, servers delete each other's tables
 		command: func(dir, port string) ([]string, error) {
 			return []string{binary, "--no-defaults", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir, "--socket=socket", "--bind-address=" + host,
 				"--port=" + port, "--skip-name-resolve", "--innodb-stats-persistent=0", "--innodb-log-file-size=16M",
