@@ -288,8 +288,8 @@ func TestAServerThatRefusesTIMEIsAskedNoMoreOften(t *testing.T) {
 		synctest.Wait()
 		p.Do(func() { p.Errs["time"] = "NOPERM this user has no permissions to run the 'time' command" })
 		before := n.Counts().Pipelines
-		time.Sleep(20 * time.Second)
-		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(21))
+		time.Sleep(19500 * time.Millisecond) // not a whole second, at which a pipeline is due
+		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(20))
 	})
 }
 
