@@ -91,7 +91,7 @@ servers-if-changed: ## the same for CI's share of releases and compat, and for t
 VERIFY := 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
 	ordinary 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
 
-verify: ## before a release: all long runs, and the results table of docs/verification.md; it resumes. VERIFY='model fuzz' for some
+verify: ## before a release: all long runs, and the results table of docs/internals/verification.md; it resumes. VERIFY='model fuzz' for some
 	@.ci/verify $(VERIFY)
 
 compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/operations.md; SHORT=1 for CI's share

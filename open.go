@@ -46,7 +46,7 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 
 // New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
 // dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
-// and other timeouts; docs/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
+// and other timeouts; docs/internals/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
 // error that names it.
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)

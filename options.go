@@ -193,7 +193,7 @@ func WithKeyPrefix(s string) Option {
 // it their pauses, which for redsync are 50 ms and 250 ms by default. min must be positive, and max at least min. Default off.
 //
 // Calls are then served in no order, also within the pool, and the pauses replace those of WithRetry. A call still joins the queue where
-// polling would starve it, such as behind a pool without this option. So a rolling deploy can remove the option. See docs/waiting.md.
+// polling would starve it, such as behind a pool without this option. So a rolling deploy can remove the option. See docs/internals/waiting.md.
 //
 // Unlock waits for all nodes, as redsync's does, but at most twice as long as for its quorum.
 //

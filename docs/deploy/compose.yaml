@@ -1,4 +1,4 @@
-# Five Redis servers for redlock on one host, for development and CI. See docs/deploy.md.
+# Five Redis servers for redlock on one host, for development and CI. See docs/setup.md.
 
 x-server: &server
   image: ${REDIS_IMAGE:-redis:8}

@@ -5,7 +5,7 @@
 //   - A [Workload] uses locks meanwhile, and records a history.
 //   - The checks of package judge read that history afterwards.
 //
-// The combinations that we run are in integration/suites/presets, and docs/verification.md describes them.
+// The combinations that we run are in integration/suites/presets, and docs/internals/verification.md describes them.
 package harness
 
 import (

@@ -28,9 +28,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// documentedOptions returns the effect of each field, by the table in docs/clients.md.
+// documentedOptions returns the effect of each field, by the table in docs/internals/clients.md.
 func documentedOptions(t *testing.T) map[string]string {
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/internals/clients.md")
 	require.NoError(t, err)
 	effects := map[string]string{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| (honoured|unsuitable|replaced|ignored) \|`).FindAllStringSubmatch(string(page), -1) {
@@ -52,7 +52,7 @@ func TestDocsListEveryOptionOfAClient(t *testing.T) {
 		}
 	}
 	require.Subset(t, slices.Collect(maps.Keys(documentedOptions(t))), slices.Collect(maps.Keys(fields)), // older versions have fewer
-		"decide what a pool does with each new field of go-redis, and add it to docs/clients.md")
+		"decide what a pool does with each new field of go-redis, and add it to docs/internals/clients.md")
 }
 
 const sentinelAddr, masterName = "10.9.0.1:26379", "locks"
