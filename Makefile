@@ -94,7 +94,7 @@ VERIFY := 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-co
 verify: ## before a release: all long runs, and the results table of docs/internals/verification.md; it resumes. VERIFY='model fuzz' for some
 	@.ci/verify $(VERIFY)
 
-compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/operations.md; SHORT=1 for CI's share
+compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/setup.md; SHORT=1 for CI's share
 	integration/compat.sh
 
 releases: ## test against builds of earlier releases: API, flags, stored state; SHORT=1 for CI's share

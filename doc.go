@@ -6,30 +6,37 @@
 //		return nil
 //	}, redlock.WithMaxWait(10*time.Second), redlock.WithRunToCompletion(), redlock.WithMaxHold(time.Minute))
 //
-// Create one [Pool] per process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close].
+// Create one [Pool] per process with [Open] or [New], and end it with [Pool.Shutdown] or [Pool.Close]. [Pool.Do] runs a function under a lock;
+// [Pool.Lock] and [Pool.TryLock] return a [Lock] that you unlock yourself.
 //
-// [Pool.Do] runs a function under a lock; [Pool.Lock] and [Pool.TryLock] return a [Lock] that you unlock yourself. There are also multi-key
-// locks ([Pool.MultiDo]), read-write locks ([Pool.RLock]), reentrant locks ([WithNested]), fair locks ([WithFair]), leader election
-// ([Pool.Lead]), jobs that run once ([WithOnce]) and handoff between processes ([Lock.Handoff]).
+// There are also multi-key locks ([Pool.MultiDo]), read-write locks ([Pool.RLock]), semaphores ([WithPermits]), reentrant locks ([WithNested]),
+// fair locks ([WithFair]), leader election ([Pool.Lead]), jobs that run once ([WithOnce]) and handoff between processes ([Lock.Handoff]).
+//
+// This page is the reference. The manual has a [tutorial], [patterns] for each task, and the [guarantees and their assumptions].
+//
+// # One server or a quorum
+//
+// On one Redis that you already have, pass [WithBestEffort]. The pool then needs no set-up, and locks whenever the server answers. As with
+// other Redis lock libraries, a restart, failover or eviction can then give a lock two owners.
+//
+// Without that option, the pool rules this out: a node that may have forgotten a lock has no vote until that lock must have expired (see
+// [WithRestartGuard]). With three or five nodes, the others go on granting locks during this restart delay. New servers look like servers
+// that have lost their data, so their first lock takes the restart delay, too, unless you run "redlock init", or redlocktest.Init in tests.
+//
+// One key prefix on one list of nodes is called a keyspace. All of its clients need the same settings, so either all use best effort or none.
 //
 // # Payments
 //
-// A lock alone does not make a payment safe. The README's example, and the service in examples/payments, add these:
+// A lock alone does not make a payment safe. The [example service] adds these:
 //
 //   - [WithRunToCompletion], so that a caller who hangs up does not cut a commit short, and [WithMaxHold] to limit the work instead.
 //   - [WithMaxWait], so that a busy account is refused in time.
 //   - Package [github.com/redlock/redlock/fencesql], so that the database rejects a process that was paused and has lost its lock.
 //   - An idempotency key, stored with the payment, so that it can be retried after any error.
 //
-// # New servers
-//
-// New servers grant their first lock after 45 seconds, because they look like servers that have lost their data and forgotten a held lock.
-// The wait applies to each keyspace: a set of nodes together with a key prefix. The command "redlock init" skips it; in tests,
-// redlocktest.Init does. See [WithRestartGuard].
-//
 // # Lock loss
 //
-// A lock is a lease that the pool renews in the background. If no majority confirms it in time, it ends at [Lock.ValidUntil], before another
+// The pool renews a lock in the background. If no majority confirms a renewal in time, the lock ends at [Lock.ValidUntil], before another
 // client can own the resource. [Lock.Valid] is false from then on. [Lock.Context] and [Lock.Lost] fire at that moment, or when a paused
 // process resumes. [WithGrace] ends the context earlier, to give the work time to stop.
 //
@@ -46,4 +53,9 @@
 //   - [ErrNotReleased], from [Lock.Unlock] only: it is done. Others may have to wait until the lock expires.
 //
 // A [QuorumError] names the holder, or each node's reason. A [LostError] has the cause of a loss.
+//
+// [tutorial]: https://github.com/redlock/redlock/blob/main/docs/tutorial.md
+// [patterns]: https://github.com/redlock/redlock/blob/main/docs/patterns.md
+// [guarantees and their assumptions]: https://github.com/redlock/redlock/blob/main/docs/safety.md
+// [example service]: https://github.com/redlock/redlock/blob/main/examples/payments/README.md
 package redlock

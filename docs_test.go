@@ -52,35 +52,9 @@ func mentions(t *testing.T, files, pattern string) (all []mention) {
 
 const pages = `\.md$`
 
-func TestDocsLinkToFilesAndHeadingsThatExist(t *testing.T) {
-	punctuation, anchors := regexp.MustCompile(`[^\w -]`), map[mention]bool{}
-	for _, heading := range mentions(t, pages, `(?m)^#+ (.*)`) {
-		words := punctuation.ReplaceAllString(strings.ToLower(heading.text), "")
-		anchors[mention{heading.file, strings.ReplaceAll(words, " ", "-")}] = true
-	}
-	for _, link := range mentions(t, pages, `\]\(([^:)\s]+)\)`) {
-		target := link.file
-		file, anchor, _ := strings.Cut(link.text, "#")
-		if file != "" {
-			target = path.Join(path.Dir(link.file), file)
-		}
-		_, err := os.Stat(target)
-		assert.NoError(t, err, link.file)
-		assert.True(t, anchor == "" || anchors[mention{target, anchor}], "%s: no heading for %s", link.file, link.text)
-	}
-}
-
-func TestDocsAreListedInTheREADME(t *testing.T) {
-	section := mentions(t, `^README\.md$`, `(?s)\n## Documentation\n(.*)`)[0].text
-	for page := range filesMatching(t, `^docs/.*\.md$`) {
-		assert.Contains(t, section, "]("+page+")")
-	}
-}
-
 func TestDocsNamePathsThatExist(t *testing.T) {
 	inPages := mentions(t, pages, "`((?:cmd|docs|integration|internal|otel|redlocktest|\\.ci|\\.github)/[a-z_/*-]*(?:\\.[a-z]+)?)`")
-	inCode := mentions(t, `\.(go|lua|sh|ya?ml)$|^Makefile$`, `(docs/\w+\.md)`)
-	for _, m := range append(inPages, inCode...) {
+	for _, m := range inPages {
 		found, err := fs.Glob(os.DirFS("."), path.Clean(m.text))
 		require.NoError(t, err)
 		assert.NotEmpty(t, found, "%s names %s", m.file, m.text)

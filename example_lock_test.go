@@ -22,34 +22,69 @@ func ExamplePool_Lock() {
 		panic(err)
 	}
 	defer pool.Close()
-	ctx := context.Background()
-
-	lock, err := pool.Lock(ctx, "import", redlock.WithMaxWait(10*time.Second))
-	if err != nil {
-		fmt.Println(err) // it says who holds the lock, or why each node did not grant it
-		return
-	}
-	defer lock.Unlock(ctx) // for an early return or a panic; it works even if ctx has ended
-
-	for row := 1; row <= 2 && lock.Valid(); row++ { // Valid asks no server. Give calls that block lock.Context()
-		fmt.Println("row", row)
+	importRows := func(context.Context) error {
+		fmt.Println("importing")
+		return nil
 	}
 
-	switch err := lock.Unlock(ctx); {
+	runImport := func(ctx context.Context) error {
+		lock, err := pool.Lock(ctx, "import", redlock.WithMaxWait(10*time.Second))
+		if err != nil {
+			return err // it says who holds the lock, or why the nodes did not grant it
+		}
+		defer lock.Unlock(ctx)                    // if importRows panics; it works even if ctx has ended
+		err = importRows(lock.Context())          // this context ends if the lock is lost
+		return errors.Join(err, lock.Unlock(ctx)) // Unlock may be the first to see a loss
+	}
+
+	switch err := runImport(context.Background()); {
 	case err == nil:
 		fmt.Println("done")
-	case errors.Is(err, redlock.ErrNotReleased):
-		fmt.Println("done, but others may have to wait until the lock has expired")
-	default: // ErrLost, which Unlock may be the first to see
+	case errors.Is(err, redlock.ErrLost):
 		fmt.Println("check what was done:", err)
+	default:
+		fmt.Println(err)
 	}
 	// Output:
-	// row 1
-	// row 2
+	// importing
 	// done
 }
 
 func ExamplePool_TryLock() {
+	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
+	if err != nil {
+		panic(err)
+	}
+	defer nodes.Close()
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	if err != nil {
+		panic(err)
+	}
+	defer pool.Close()
+	refill := func(context.Context) error {
+		fmt.Println("refilling")
+		return nil
+	}
+
+	refresh := func(ctx context.Context) error {
+		lock, err := pool.TryLock(ctx, "price-cache")
+		if errors.Is(err, redlock.ErrHeld) {
+			return nil // somebody else is refilling it
+		}
+		if err != nil {
+			return err
+		}
+		defer lock.Unlock(ctx) // if refill panics
+		return errors.Join(lock.Do(refill), lock.Unlock(ctx))
+	}
+	if err := refresh(context.Background()); err != nil {
+		fmt.Println(err)
+	}
+	// Output: refilling
+}
+
+// A refusal says who holds the resource.
+func ExamplePool_TryLock_holder() {
 	nodes, err := redlocktest.New(3) // embedded servers; give Open the URLs of yours
 	if err != nil {
 		panic(err)

@@ -29,8 +29,8 @@ var errUnguardedHandoff = usageError("with WithBestEffort or WithRestartGuard(0)
 // one more TTL at most. A node that restarts forgets the lock, and does not get it back before Adopt. So with three nodes the string survives one such
 // restart, and with five nodes two.
 //
-// Only voting nodes take part. While the lock rests on nodes that have restarted, Handoff keeps it and waits for their votes (45 s by
-// default), unless ctx or the lock ends sooner.
+// Only voting nodes take part. While the lock rests on nodes that have restarted, Handoff keeps it and waits for their votes,
+// unless ctx or the lock ends sooner.
 //
 // Handoff refuses read locks, locks with WithOnce or other handles (see WithNested), and pools without a restart guard. Then, and after a
 // mistake in the arguments, the lock is still held. After any other error it is released, or was lost or revoked before: then the error matches

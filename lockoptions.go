@@ -193,7 +193,9 @@ func WithRetry(min, max time.Duration) LockOption {
 // WithFair serves waiting calls in the order in which they came, across all processes: Lock, RLock and MultiLock alike. Calls that came
 // within about 20 ms of each other may swap. Use it for all calls for a resource. It costs each acquire one more read on the servers.
 // Default off: all calls of a pool then share one place in the queue, and keep it for 8 locks or 20 ms, whichever ends first.
-// See docs/internals/waiting.md.
+// The manual lists the [cases in which the order is not exact].
+//
+// [cases in which the order is not exact]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#fair-locks
 func WithFair() LockOption {
 	return lockOption(func(o *lockOptions) { o.fair = true })
 }

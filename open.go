@@ -46,8 +46,10 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 
 // New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
 // dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
-// and other timeouts; docs/internals/clients.md lists every option. New sends nothing: if something is wrong with a node, each acquire returns an
+// and other timeouts; the manual lists [every option]. New sends nothing: if something is wrong with a node, each acquire returns an
 // error that names it.
+//
+// [every option]: https://github.com/redlock/redlock/blob/main/docs/internals/clients.md#options
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {

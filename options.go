@@ -103,9 +103,10 @@ func WithDrift(factor float64, floor time.Duration) Option {
 	})
 }
 
-// WithRestartGuard sets for how long a node has no vote after it restarted, failed over, lost its data or had its clock set. In that time
-// every lock that it may have forgotten expires. WithFailover is added to it. Default 30 s. No TTL may be longer, so you can
-// change TTLs freely up to the guard. You seldom need a longer guard, because the watchdog renews a lock for as long as it is held.
+// WithRestartGuard sets the restart guard, which is the longest TTL that any client may use. Default 30 s. A node that restarted, failed over,
+// lost its data or had its clock set has no vote for the restart delay: this time plus that of WithFailover. By then every lock that it may
+// have forgotten has expired. You can change TTLs freely up to the guard. You seldom need a longer guard, because the watchdog renews a lock
+// for as long as it is held.
 //
 // All clients of a keyspace must have the same guard, WithFailover, WithQuorum and number of nodes. A pool with other settings gets no
 // votes, and an error that names the difference. If best-effort clients have used most of its nodes, a pool needs this option
@@ -128,7 +129,7 @@ func WithRestartGuard(d time.Duration) Option {
 // a flush or a failover, accepts any eviction policy, and needs neither "redlock init" nor INFO. Default off.
 //
 // In return, a server that loses a lock's key can give the lock a second owner. The first one learns that at its next renewal. Fencing
-// tokens may then repeat or fall. Package fencesql keeps transactions apart even so; see docs/safety.md.
+// tokens may then repeat or fall. Package fencesql keeps transactions apart even so. The manual says [what best effort promises].
 //
 // While its servers restart or fail over, TryLock asks again for 1 s (four times WithNodeTimeout, if that is set) before it fails. A pool of
 // one node waits for an answer for up to 3 s, and forgets a minimum hold once it is stored. Handoff is refused.
@@ -136,15 +137,22 @@ func WithRestartGuard(d time.Duration) Option {
 // The option stands for WithRestartGuard(0) and WithEvictionAllowed, and shares a keyspace with such pools. A keyspace that has a
 // restart guard refuses it with ErrSettings, and a pool that forgets the option is refused in turn. It cannot be combined with a guard, or
 // with several votes of a cluster.
+//
+// [what best effort promises]: https://github.com/redlock/redlock/blob/main/docs/safety.md#best-effort
 func WithBestEffort() Option {
 	return poolOption(func(o *poolOptions) { o.bestEffort, o.evicting = true, true })
 }
 
-// WithFailover sets for how long the old master of a replicated node may go on granting locks after its replica was promoted. Default 15 s,
-// which fits min-replicas-max-lag 10 on the servers; see docs/operations.md. 0 says that the nodes have no replicas: then a restarted node
-// waits 15 s less. All clients of a keyspace must have the same value. It also covers a server that lives on after its host name has
-// moved: a pool looks names up often enough to leave it within that time. So do not lower it where a name can lead to another node's
-// server; see docs/safety.md.
+// WithFailover sets the failover time: how long the old master of a replicated node may go on granting locks after its replica was promoted.
+// Default 15 s, which fits the recommended [settings for replicas]. It is part of the restart delay, see WithRestartGuard. All clients of a
+// keyspace must have the same value.
+//
+// 0 says that the nodes have no replicas. That shortens the restart delay, and lets held locks survive a longer downtime of all nodes.
+// But the failover time also covers a server that lives on after its host name has moved, because a pool looks names up often enough to
+// leave that server in time. So do not lower it where [a name can lead to another node's server].
+//
+// [settings for replicas]: https://github.com/redlock/redlock/blob/main/docs/setup.md#replicas-and-sentinel
+// [a name can lead to another node's server]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#names-that-move
 func WithFailover(d time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if d < 0 || d > longest {
@@ -192,12 +200,14 @@ func WithKeyPrefix(s string) Option {
 // another library lock the same keys (see WithKeyPrefix): they know nothing of the queues, so on a busy resource one side would starve. Give
 // it their pauses, which for redsync are 50 ms and 250 ms by default. min must be positive, and max at least min. Default off.
 //
-// Calls are then served in no order, also within the pool, and the pauses replace those of WithRetry. A call still joins the queue where
-// polling would starve it, such as behind a pool without this option. So a rolling deploy can remove the option. See docs/internals/waiting.md.
+// Calls are then served in no order, also within the pool, and the pauses replace those of WithRetry. A call still joins the queue
+// [where polling would starve it], such as behind a pool without this option. So a rolling deploy can remove the option.
 //
 // Unlock waits for all nodes, as redsync's does, but at most twice as long as for its quorum.
 //
 // It cannot be combined with WithFair, or with a Redis Cluster, where other libraries have other keys.
+//
+// [where polling would starve it]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#polling
 func WithPolling(min, max time.Duration) Option {
 	return poolOption(func(o *poolOptions) {
 		if min <= 0 || max < min || max > longest {

@@ -94,9 +94,11 @@ func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption
 
 // MultiLock waits for all of the resources and takes them together, or none: at most 1 024 resources, with 256 KiB of names. It returns one
 // handle and takes one round trip per node. Order and duplicates do not matter, and calls for overlapping sets cannot deadlock. While one
-// of the resources is held, other calls can take the rest. If they are busy in turn for more than a second, the call reserves the free ones
-// for a limited time, so that it gets its turn; see docs/internals/waiting.md. If a majority of nodes loses one of the resources, the whole
-// lock is lost.
+// of the resources is held, other calls can take the rest. If they are busy in turn for more than a second, the call
+// [reserves the free ones] for a limited time, so that it gets its turn. If a majority of nodes loses one of the resources, the whole lock is
+// lost.
+//
+// [reserves the free ones]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#a-multilock-of-busy-resources
 func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
 	if err := p.opts.checkSingle(opts); err != nil {
 		return nil, err

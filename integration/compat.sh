@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs what can differ between versions on the servers of several Debian releases, one server after the other: the scripts, topologies and
-# failovers, and the tests of ACLs, TLS and error replies. It writes the table in docs/operations.md.
+# failovers, and the tests of ACLs, TLS and error replies. It writes the table in docs/setup.md.
 # With SHORT=1 it runs a few tests on the oldest Redis and the newest Valkey, and writes nothing.
 # ./runner says which failures get a second try.
 #
@@ -78,6 +78,6 @@ fi
 if [ -z "${SHORT:-}" ]; then
 	sed -i -e '/^<!-- make compat -->$/,/^<!-- end -->$/{//!d}' -e "/^<!-- make compat -->\$/a\\
 ${table//\\n/\\
-}" ../docs/operations.md
+}" ../docs/setup.md
 fi
 [ -z "$failed" ]

@@ -7,7 +7,9 @@
 //	defer pool.Close()
 //	defer telemetry.Watch(pool)()
 //
-// docs/telemetry.md has the list of the metrics, a dashboard and alerts.
+// The manual has the [list of the metrics], a dashboard and alerts.
+//
+// [list of the metrics]: https://github.com/redlock/redlock/blob/main/docs/telemetry.md#metrics
 package redlockotel
 
 import (

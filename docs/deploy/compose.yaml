@@ -1,4 +1,4 @@
-# Five Redis servers for redlock on one host, for development and CI. See docs/setup.md.
+# Five Redis servers for redlock on one host, for development and CI. See docs/setup.md#docker-compose.
 
 x-server: &server
   image: ${REDIS_IMAGE:-redis:8}

@@ -1,4 +1,4 @@
-# Five independent Redis servers for redlock. They need an image and a Secret: see docs/setup.md.
+# Five independent Redis servers for redlock. They need an image and a Secret: see docs/setup.md#kubernetes.
 apiVersion: v1
 kind: Service
 metadata:

@@ -11,7 +11,7 @@ var (
 	service     = program("examples/payments", ".")
 	runner      = program("integration", "./runner")
 	transcripts = files("internal/protocol/testdata")
-	aclRules    = files("docs/operations.md", "docs/cluster.md")
+	aclRules    = files("docs/setup.md", "docs/cluster.md")
 	manual      = files("README.md", "docs/tutorial.md", "docs/recipes.md", "docs/migration.md", "docs/fencing.md", "docs/*.json", "docs/*.yaml", "docs/deploy")
 )
 

@@ -42,7 +42,7 @@ func TestInitTookAForgetfulNodeForAFreeOne(t *testing.T) { breaks(t, "marker/ini
 func TestInitDidNotWaitForTheOldMaster(t *testing.T)     { breaks(t, "marker/init/early", forgotten) }
 func TestALateInitHidAFlush(t *testing.T)                { breaks(t, "marker/init/from-any", forgotten) }
 
-// What the marker cannot show; docs/safety.md names it.
+// What the marker cannot show; docs/internals/rare-cases.md names it.
 func TestTheMarkerDoesNotShowOldDataInTheSameRun(t *testing.T) {
 	breaks(t, "marker/limit/rollback", forgotten)
 }

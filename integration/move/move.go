@@ -6,7 +6,7 @@
 //
 // Neighbouring steps share a keyspace, which orders their owners and their fences. Steps 1 and 3 share none. So step 2 logs in to the old
 // servers as another ACL user, and that of step 1 is deleted before step 3: a forgotten process then gets no lock.
-// docs/operations.md has the procedure. With fencesql, step 2 is just one Do inside the other: Tx chooses and reserves the fence.
+// docs/operations.md#moving-without-stopping has the procedure. With fencesql, step 2 is just one Do inside the other: Tx chooses and reserves the fence.
 package move
 
 import (

@@ -25,7 +25,7 @@ func (s *Server) RedisVersion() int {
 	return 100*a + b
 }
 
-// Differs skips a test, or a part of one, that this version of the server cannot pass. make compat writes the reason into docs/operations.md.
+// Differs skips a test, or a part of one, that this version of the server cannot pass. make compat writes the reason into docs/setup.md.
 func Differs(t testing.TB, how string) {
 	t.Helper()
 	t.Skip("this server differs: " + how)

@@ -17,7 +17,7 @@ import (
 //
 // It assumes that the waiting server succeeds the one that has confirmed. Round.attribute checks that by their seats, but an empty server
 // takes the seat of the name that leads to it. If that is another node's name, only F separates the grants that it has forgotten from the
-// expiry of our key; see docs/safety.md.
+// expiry of our key; see docs/internals/voting.md#bridging.
 
 // maxRenewalsPerTTL bounds the load that a waiting node with a flapping connection causes.
 const maxRenewalsPerTTL = 30

@@ -48,7 +48,7 @@ func Explain(why error) error {
 		return Explained{Text: `CROSSSLOT: it has hash slots; use WithKeyPrefix("{lock}:"), in two deploys if locks are in use`,
 			Detail: `CROSSSLOT: it has hash slots, and all our keys must share one: use WithKeyPrefix("{lock}:"), or a redis+cluster:// URL if it ` +
 				`is one server of a cluster. Locks with different prefixes do not exclude each other, so leaving keys that are in use takes ` +
-				`two deploys: see docs/operations.md`, Cause: why}
+				`two deploys: see docs/operations.md#moving-without-stopping`, Cause: why}
 	case strings.HasPrefix(text, NoTime):
 		const what = "ERR its scripts cannot read the clock with TIME, which every lock needs: use another server"
 		return Explained{Text: what, Detail: what + " (" + Short(strings.TrimPrefix(text, NoTime)) + ")", Cause: why}

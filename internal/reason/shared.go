@@ -7,5 +7,5 @@ const (
 	NoWakeUps = Text("it cannot tell waiting calls when it is their turn, so they have to ask again and again")
 
 	UnexpectedReplicas = Text("it has replicas, but WithFailover(0) says that there are none, so a failover could let two owners in: " +
-		`remove the replicas, or change that option as docs/operations.md says under "Changes"`)
+		"remove the replicas, or change that option: see docs/operations.md#changes")
 )

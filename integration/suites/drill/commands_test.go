@@ -44,7 +44,7 @@ func newTeam(t *testing.T) *team {
 	for range 5 {
 		g.ports = append(g.ports, strconv.Itoa(servers.ReservePort(t)))
 	}
-	_, rule, found := strings.Cut(clitest.ReadFile(t, "../../../docs/operations.md"), "\nuser redlock reset on >PASSWORD ")
+	_, rule, found := strings.Cut(clitest.ReadFile(t, "../../../docs/setup.md"), "\nuser redlock reset on >PASSWORD ")
 	require.True(t, found)
 	rule, _, _ = strings.Cut(rule, "\n")
 	acl := clitest.TempFile(t, "user default reset on >"+teamPassword+" "+rule)

@@ -22,7 +22,7 @@ import (
 var bg = context.Background()
 
 func TestTheRuleOfTheDocumentsIsTheOneThatIsTested(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/operations.md")
+	text, err := os.ReadFile("../../../docs/setup.md")
 	require.NoError(t, err)
 	require.Contains(t, string(text), "ACL SETUSER redlock reset on >PASSWORD "+LeastKeys+" "+LeastChannels+" "+LeastCommands+"\n")
 	require.Contains(t, string(text), "\nuser redlock reset on >PASSWORD "+LeastKeys+" "+LeastChannels+" "+LeastCommands+"\n", "for an ACL file")

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// service is a row of the table of services in docs/operations.md, with what is true of its imitation.
+// service is a row of the table of services in docs/setup.md, with what is true of its imitation.
 type service struct {
 	quirk  servers.Quirk
 	prefix string

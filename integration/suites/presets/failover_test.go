@@ -17,7 +17,7 @@ import (
 var quickFailover = harness.Timing{TTL: 6 * time.Second, Guard: 6 * time.Second, Failover: 4 * time.Second}
 
 // failovers returns a drill on the topology that its faults need. With the default failover time, the servers have the settings that
-// docs/operations.md asks for.
+// docs/setup.md asks for.
 func failovers(timing harness.Timing, nodes int, provider servers.Provider, faults ...*harness.Fault) drill {
 	maxLag, downAfter := 2*time.Second, 1500*time.Millisecond
 	if timing.Failover == harness.Defaults.Failover {

@@ -113,7 +113,7 @@ func TestAUserWhoMayNotCallInfoIsToldWhatToGrant(t *testing.T) {
 	AwaitVotes(t, p, All...)
 }
 
-// This is the procedure of docs/operations.md.
+// This is the procedure of docs/operations.md#changes.
 func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 	r := NewRig(t, Slow, Processes)
 	old := r.SteadyPool()

@@ -107,7 +107,7 @@ func (e *embeddedNodes) hasKey(_ context.Context, i int, key string) (bool, erro
 func (e *embeddedNodes) stepClock(i int, d time.Duration) { e.nodes.Node(i).StepClock(d) }
 
 func (e *embeddedNodes) stopReplication(i int) (err error) {
-	e.nodes.Node(i).SetReplicas(2, 1) // the settings of docs/operations.md
+	e.nodes.Node(i).SetReplicas(2, 1) // the settings of docs/setup.md
 	e.replicas[i], err = e.nodes.Node(i).Snapshot()
 	return err
 }

@@ -19,7 +19,7 @@ const (
 )
 
 // allClients follows the advice to change WithFailover. A client that simply deploys another value gets ErrSettings.
-const allClients = `, which all clients have to change together, as docs/operations.md says under "Changes"`
+const allClients = ", which all clients have to change together: see docs/operations.md#changes"
 
 // Advice returns what INFO shows to be missing for safe failovers.
 func (s Server) Advice(failover time.Duration) (advice []error) {
