@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The effects of the servers' settings: these benchmarks give the figures of docs/performance.md.
+// The effects of the servers' settings: these benchmarks give the figures of docs/performance.md#memory and
+// docs/internals/benchmarks.md#server-settings.
 
 var stateKey = protocol.Keyspace("lock:").State()
 
