@@ -65,6 +65,7 @@ func TestEveryDurationMayBeSeconds(t *testing.T) {
 			if f.Value.Type() == "duration" {
 				help, _ := clitest.Execute(t, cli.ExitOK, cmd.Name(), "--"+f.Name, "1.5", "--help")
 				require.NotContains(t, help, "(default 0s)")
+				require.NotContains(t, help, "(default )")
 				_, said := clitest.Execute(t, cli.ExitUsage, cmd.Name(), "--"+f.Name, "1d")
 				require.Contains(t, said, "1h30m")
 			}

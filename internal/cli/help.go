@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -17,6 +18,7 @@ func putExamplesFirst(root *cobra.Command) {
 			standard(cmd, args)
 			return
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\n\nFlags:\n%s", cmd.UseLine(), cmd.Example, cmd.Long, cmd.Flags().FlagUsages())
+		flags := strings.ReplaceAll(cmd.Flags().FlagUsages(), " (default )", "") // older versions of pflag print the default that acceptSeconds empties
+		fmt.Fprintf(cmd.OutOrStdout(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\n\nFlags:\n%s", cmd.UseLine(), cmd.Example, cmd.Long, flags)
 	})
 }
