@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"go/parser"
+	"go/token"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +27,17 @@ func TestTheManualNamesEveryFlag(t *testing.T) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			assert.True(t, f.Name == "help" || regexp.MustCompile("`--"+f.Name+"[` ]").MatchString(page), "%s --%s", cmd.Name(), f.Name)
 		})
+	}
+}
+
+func TestThePackageCommentNamesEveryCommand(t *testing.T) {
+	file, err := parser.ParseFile(token.NewFileSet(), "../../cmd/redlock/main.go", nil, parser.PackageClauseOnly|parser.ParseComments)
+	require.NoError(t, err)
+	s := cli.Streams{}
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		if !cmd.Hidden {
+			assert.Regexp(t, `(?m)^\t`+cmd.Name()+`  +\w`, file.Doc.Text())
+		}
 	}
 }
 
