@@ -30,13 +30,19 @@ func newDoctor(s cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check whether each node votes, and say what to do if not",
-		Long: `Doctor checks the nodes before you trust them, or when locks fail: one line for each node, with
-the reason if it has no vote, and what to do. It tries the lock script, and lists all ACL
-permissions that the user in the nodes' URLs lacks. It changes no data: to bring a new or restarted
-node to its vote, use redlock ready.
+		Long: `Doctor checks the nodes before you trust them, or when locks fail. It says
+whether each node votes and, if not, why and what to do. It tries the lock
+script, checks replication, and lists all ACL permissions that the user in the
+nodes' URLs lacks.
 
-Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if nobody gets a new lock, 125 for wrong
-arguments, 130 if it was interrupted.`,
+A node's line also has its round-trip time, version, role, uptime, clock offset
+and memory. "seat" is its place among the nodes, which a replacement takes over.
+
+Doctor changes no data, so it does not start the restart delay of a new or
+restarted node. To bring such a node to its vote, use redlock ready.
+
+Exit codes: 0 if all nodes vote, 1 if enough of them do, 2 if nobody gets a new
+lock, 125 for wrong arguments, 130 if it was interrupted.`,
 		Example: `  redlock doctor --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +52,7 @@ arguments, 130 if it was interrupted.`,
 	}
 	r.register(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, 0 if they lock without a guard, or else 30s)")
+	f.DurationVar(&r.guard, "guard", 0, "your services' WithRestartGuard (default: what they have agreed on, 0 if they lock without a restart guard, or else 30s)")
 	f.DurationVar(&r.failover, "failover", 0, "your services' WithFailover (default: what they have agreed on, or 15s)")
 	f.IntVar(&r.quorum, "quorum", 0, "your services' WithQuorum, as a number of nodes (default: what they have agreed on, or a majority)")
 	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed, so servers that may evict locks vote")

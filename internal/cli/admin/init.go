@@ -26,13 +26,15 @@ func newInit(s cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Let new nodes grant locks at once",
-		Long: `Init lets new nodes grant locks at once. Without it, the first lock takes 45s,
-because nobody can tell a new node from one that has lost its data. redlock
-ready --wait 1m sits that time out instead.
+		Long: `Init lets new nodes grant locks at once. Without it, they grant none during the
+restart delay (45s by default), because nobody can tell a new node from one that
+has lost its data. Give init all nodes. To let the restart delay pass instead,
+run redlock ready --wait 1m.
 
 Use init only if nobody can hold a lock there: the nodes are new, or all their
-clients are stopped. It refuses if a node has the key of a lock. On an existing
-keyspace it changes nothing, but servers that have all lost their data look new.
+clients are stopped. It refuses a new node that has a key under --prefix.
+Repeating init on initialised nodes changes nothing, but servers that have all
+lost their data look new.
 
 Exit codes: 0 if it is done or was done before, 2 if not, 125 for wrong
 arguments, 130 if it was interrupted.`,

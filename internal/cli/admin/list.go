@@ -24,13 +24,26 @@ type listRun struct {
 	watch  bool
 }
 
+const jsonHelp = `With -o json, each line is an object with these fields:
+  resource  the key
+  label     the holder
+  id        the ID for redlock release
+  since     the acquire time by the nodes' clocks; null if another program
+            has set the key
+  held      the seconds since then
+  left      the seconds until it expires without renewal; null for never
+  permit    the permit of a semaphore; 0 for other locks
+  nodes     how many nodes name this holder
+  majority  whether those nodes are a majority
+  waiting   the labels of the waiters`
+
 func newList(s cli.Streams) *cobra.Command {
 	r := &listRun{operator: operator{Streams: s}}
 	cmd := &cobra.Command{
 		Use:   "list [PATTERN]",
 		Short: "Show who holds which locks",
 		Long: `List shows the locks whose key matches PATTERN, the oldest first. In PATTERN, *
-stands for any text. It needs only the nodes, and changes nothing.
+stands for any text. It changes nothing, and works even while no node votes.
 
 NODES says how many of the nodes that answered name the holder. An entry on a
 minority keeps nobody out by itself, and expires after LEFT. A lock with --once
@@ -38,7 +51,9 @@ or --min-hold stays listed after its job is done. A semaphore has a line for
 each permit that is held.
 
 To free a lock, use redlock release. Never delete lock:* keys in Redis: two
-processes would work at once, or all locks would stop for 45s.
+processes would work at once, or all locks would stop for the restart delay.
+
+` + jsonHelp + `
 
 Exit codes: 0, or 2 if too few nodes answered to know, 125 for wrong arguments,
 130 if it was interrupted.`,
@@ -65,7 +80,8 @@ func newInspect(s cli.Streams) *cobra.Command {
 		Use:   "inspect KEY",
 		Short: "Show who holds one lock, and who waits for it",
 		Long: `Inspect shows who holds the lock of KEY, since when, how much time it has left,
-and who waits for it. It needs only the nodes, and changes nothing.
+and who waits for it. It changes nothing, and works even while no node votes.
+For the fields of -o json, see redlock list --help.
 
 Exit codes: 0, or 2 if too few nodes answered to know, 125 for wrong arguments,
 130 if it was interrupted.`,

@@ -22,17 +22,19 @@ const readyDialTimeout = 2 * time.Second
 // searchInterval is the pause between two searches for the server of --node.
 const searchInterval = 500 * time.Millisecond
 
-const readyHelp = `Ready checks that all nodes vote, or the one that --node names. Use it to pace a
-rolling restart, and as a readiness probe. Never use it as a liveness probe:
-each restart begins the wait anew.
+const readyHelp = `Ready checks that all nodes vote, or the one that --node names. A new or
+restarted node has no vote during the restart delay, which is --guard plus
+--failover. Use ready to pace a rolling restart, and as a readiness probe. Never
+use it as a liveness probe: each restart begins the restart delay again.
 
-Unlike doctor, it acts as a client: it begins the restart guard of a new or
-restarted node, and gives the node its vote afterwards. So give it all nodes,
-and the settings of your services. If those have no restart guard, give
---best-effort: a --guard above 0 would shut them out.
+Unlike doctor, ready acts as a client: it starts a node's restart delay, and
+gives the node its vote afterwards. So give it all nodes, and the settings of
+your services. If your services have no restart guard, give --best-effort: a
+--guard above 0 would shut them out.
 
-Repeated short runs count one wait together. With a single node they do not:
-give a --wait above --guard and --failover together, such as 1m.
+A check need not last for the whole restart delay. The node records when the
+delay began, and later checks count from there. If you have only one node, each
+check counts from zero, so give a --wait above the restart delay, such as 1m.
 
 In a cluster, --node names a slot or any server, which is ready when the slots
 of its shard vote. Under Sentinels it names the master or a connected replica.
@@ -55,7 +57,7 @@ func newReady(s cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "ready [--node ADDR] [--wait DURATION]",
 		SuggestFor: []string{"wait", "probe"},
-		Short:      "Check or wait until a node votes, or all of them",
+		Short:      "Check that all nodes vote, or one of them",
 		Long:       readyHelp,
 		Example: `  redlock ready --wait 2m              # before and after each restart
   redlock ready --node 10.0.0.1:6379   # a readiness probe`,
@@ -71,7 +73,7 @@ func newReady(s cli.Streams) *cobra.Command {
 	f := cmd.Flags()
 	r.given = f.Changed
 	f.StringVar(&r.node, "node", "", "`ADDR` of the one node that must vote: host:port, a URL, an unambiguous host, or a slot's number (default: all nodes)")
-	f.DurationVarP(&r.wait, "wait", "w", 0, "how long to wait, as 60 or 1m (default: check once)")
+	f.DurationVarP(&r.wait, "wait", "w", 0, "how long to keep checking, as 60 or 1m (default: check once)")
 	r.register(cmd)
 	f.DurationVar(&r.guard, "guard", cli.DefaultGuard, "your services' WithRestartGuard")
 	f.DurationVar(&r.failover, "failover", cli.DefaultFailover, "your services' WithFailover")

@@ -28,19 +28,21 @@ func newRelease(s cli.Streams) *cobra.Command {
 		SuggestFor: []string{"unlock", "delete", "free", "revoke"},
 		Short:      "Take a lock away from a holder that does not give it back",
 		Long: `Release revokes the lock of KEY, with all its keys and readers; of a semaphore,
-only one permit. "redlock list" shows the ID. It shows the holder and asks, so
-without a terminal it needs --yes.
+only one permit. "redlock list" shows the ID. Release shows the holder and asks
+for confirmation, so without a terminal it needs --yes.
 
-The holder learns of it at its next renewal, and stops its work. Nobody else
-gets the lock before the holder's deadline, one TTL later at most. A holder that
-locks again, as redlock lead does, may get it back, so stop that one.
+The holder learns of the loss at its next renewal, and stops its work. Nobody
+else gets the lock before the holder's deadline, one TTL later at most. So work
+overlaps only if the holder is paused or ignores the loss. A holder that locks
+again, as redlock lead does, may get the lock back, so stop that process.
 
-A hold (--once, --min-hold) or a long lease is free within the restart guard,
-30s by default. If its process has ended, release each of its keys. Without a
-guard, a writer's hold is free within 30s, and all else when it expires.
+A minimum hold (--once, --min-hold) or a long lease is free within the restart
+guard, 30s by default. If its process has ended, release each of its keys.
+Without a restart guard, a writer's minimum hold is free within 30s, and any
+other lock when it expires.
 
 Never delete lock:* keys in Redis instead: two processes would work at once, or
-all locks would stop for 45s.
+all locks would stop for the restart delay.
 
 Exit codes: 0 if the lock is revoked or free, 2 if nothing was changed or too
 few nodes answered, 125 for wrong arguments.`,

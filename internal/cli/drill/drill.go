@@ -74,8 +74,9 @@ those: "all" plays all of them, and "list" lists them.
 
 With --nodes or --nodes-file it uses your nodes, with keys of its own, and cuts
 only its own connections. It stops and starts nodes only through --stop-cmd and
---start-cmd, and always starts what it has stopped. It stops no server of a
-cluster or under Sentinels. It skips what it cannot do, and says so.
+--start-cmd, and unless it is killed, it starts what it has stopped. It stops no
+server of a cluster or under Sentinels. It skips what it cannot do, and says so.
+It ignores REDLOCK_NODES, so that it cannot reach production by accident.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,
@@ -108,8 +109,8 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	f.DurationVar(&o.failover, "failover", cli.DefaultFailover, "how long an old master may go on after a failover, for the scenario failover")
 	f.DurationVar(&o.commands.timeout, "cmd-timeout", time.Minute, "how long each of these commands may take")
 	f.BoolVar(&o.allowOutage, "allow-outage", false, "allow scenarios that stop a majority of your nodes; all locks on them are lost")
-	f.DurationVar(&o.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "how long to wait after one of your nodes was started again, before the next one is stopped: "+
-		"at least the restart guard and the failover time of your own locks")
+	f.DurationVar(&o.settle, "settle", cli.DefaultGuard+cli.DefaultFailover, "pause between starting one of your nodes and stopping the next: "+
+		"at least your services' restart delay (restart guard plus failover time)")
 	f.StringVar(&o.report, "report", "", "write a web page with a picture of what happened to `FILE`")
 	f.StringVar(&o.history, "history", "", "write everything that happened to `FILE`, one JSON object on each line")
 	f.StringVar(&o.json, "json", "", "write the results to `FILE`")

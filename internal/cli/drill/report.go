@@ -20,8 +20,11 @@ func newReport(log *cli.Logger) *cobra.Command {
 		Use:   "report HISTORY... -o FILE",
 		Short: "Draw recorded histories as a web page",
 		Long: `Report draws histories as one web page, which needs no network. A drill writes a
-history with --history, and a test with redlocktest.OpenHistory. If a history
-breaks a rule, the page begins with that, and the exit code is 1.`,
+history with --history, and a test with redlocktest.OpenHistory. Report reads up
+to 2 GiB of histories, and needs about six times their size in memory.
+
+If they show two owners, a decreasing fencing token, a lost update or an
+orphaned key, the page begins with that, and the exit code is 1.`,
 		Example: `  redlock report history.jsonl -o page.html`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, paths []string) error { return runReport(paths, out, title, log) },

@@ -39,9 +39,11 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 
 const runHelp = `Run waits for the lock of all KEYs, renews it while COMMAND runs, and releases
 it. If the lock is lost, run ends the command and the processes that it started.
-With --once or --min-hold it waits for no holder, and the lock outlasts the job.
+With --once or --min-hold, the lock stays after the job has ended, and run exits
+instead of waiting if another client holds the lock.
 
 A node is host:port or redis://user:password@host:port/db, with rediss for TLS.
+A duration is a number of seconds, or has units, as in 1h30m.
 For clusters, Sentinels, signals and cron jobs, see the manual:
 ` + cli.Manual + `
 
