@@ -57,9 +57,9 @@ func TestScenariosAreListedAndDescribed(t *testing.T) {
 			require.Regexp(t, `(?m)^`+sc.name+` +[a-z]`, out)
 		}
 	}
-	docs := clitest.ReadFile(t, "../../../docs/command.md")
+	docs := clitest.ReadFile(t, "../../../docs/internals/command.md")
 	for _, sc := range scenarios {
-		require.Contains(t, docs, "\n| `"+sc.name+"` |", "docs/command.md leaves it out")
+		require.Contains(t, docs, "\n| `"+sc.name+"` |", "docs/internals/command.md leaves it out")
 	}
 }
 
