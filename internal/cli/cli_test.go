@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"go/parser"
+	"go/token"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +27,17 @@ func TestTheManualNamesEveryFlag(t *testing.T) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			assert.True(t, f.Name == "help" || regexp.MustCompile("`--"+f.Name+"[` ]").MatchString(page), "%s --%s", cmd.Name(), f.Name)
 		})
+	}
+}
+
+func TestThePackageCommentNamesEveryCommand(t *testing.T) {
+	file, err := parser.ParseFile(token.NewFileSet(), "../../cmd/redlock/main.go", nil, parser.PackageClauseOnly|parser.ParseComments)
+	require.NoError(t, err)
+	s := cli.Streams{}
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		if !cmd.Hidden {
+			assert.Regexp(t, `(?m)^\t`+cmd.Name()+`  +\w`, file.Doc.Text())
+		}
 	}
 }
 
@@ -65,6 +78,7 @@ func TestEveryDurationMayBeSeconds(t *testing.T) {
 			if f.Value.Type() == "duration" {
 				help, _ := clitest.Execute(t, cli.ExitOK, cmd.Name(), "--"+f.Name, "1.5", "--help")
 				require.NotContains(t, help, "(default 0s)")
+				require.NotContains(t, help, "(default )")
 				_, said := clitest.Execute(t, cli.ExitUsage, cmd.Name(), "--"+f.Name, "1d")
 				require.Contains(t, said, "1h30m")
 			}
