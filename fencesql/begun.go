@@ -24,9 +24,26 @@ type SQLTx interface {
 // Inside the function of Tx, it adds a lock that was taken there to the transaction. You may unlock before the commit then, because the next
 // owner's claim waits for that. The idle limit stays as it is. If Claim fails, Tx returns its error.
 //
-// In a transaction that you or an ORM have begun, make it the first statement. If it fails, it has rolled tx back. Commit also if you have
-// only read, and take an error of the commit for an unknown outcome. On MySQL the idle limit is a setting of the session, which Claim could
-// not restore, so it refuses a session whose own limit is longer.
+// Limit the wait for such a lock, because it can be a deadlock. Two transactions may lock in opposite orders. One transaction may also lock
+// the same resource twice, while an owner in between has the lock and waits for the commit. Prefer READ COMMITTED: at higher levels, which
+// include MariaDB's default, Claim fails with a conflict if another transaction has claimed the resource since yours began. On a busy resource
+// that can happen dozens of times in a row.
+//
+// # Transactions that a library begins
+//
+// In a transaction that you or an ORM have begun, make Claim the first statement. The transactions of sqlx and bun can be passed as they are.
+// For GORM, pass tx.Statement.ConnPool.(fencesql.SQLTx). If Claim fails, it has rolled tx back. The rest is up to you: commit even if you have
+// only read, and treat an error of the commit as an unknown outcome. Never ignore a failed statement, because bun's pgdriver then returns nil
+// from a commit that was a rollback.
+//
+// On MariaDB and MySQL the idle limit is a setting of the session, which Claim could not restore. So Claim refuses a session whose own limit is
+// longer than [WithIdleLimit]. Set the limit in the DSN, for example idle_write_transaction_timeout=30 on MariaDB, or wait_timeout on MySQL.
+//
+// ent hides its *sql.Tx, so Claim cannot take an ent.Tx. Instead, make an ent client inside the function of Tx, on
+// entsql.NewDriver(dialect, entsql.Conn{ExecQuerier: tx}). Embed that driver in a type whose method Tx returns dialect.NopTx of the driver, or
+// updates panic when they begin a transaction. ent is not tested. The manual has tested code for [other libraries].
+//
+// [other libraries]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#database-libraries
 func (s *Store) Claim(ctx context.Context, tx SQLTx) error {
 	if tx == nil || tx == (*sql.Tx)(nil) {
 		return errNilTx

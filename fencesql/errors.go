@@ -12,6 +12,9 @@ import (
 var (
 	// ErrStale says that a later owner has claimed one of the resources. The transaction has written nothing, and no other under this lock
 	// will: unlock, and begin anew. It also matches redlock.ErrLost.
+	//
+	// If tokens have fallen, as they can with redlock.WithBestEffort, a refused transaction raises them again with Lock.ReserveFence, so the
+	// next lock is accepted. That fails if the stored token is too far ahead of the nodes' clocks.
 	ErrStale = fmt.Errorf("fencesql: stale fencing token: %w", redlock.ErrLost)
 	// ErrCommitUnknown says that the transaction may or may not be committed. Look for its idempotency key in the next Tx on the same
 	// resources, which waits until the database has decided.
@@ -30,7 +33,7 @@ var (
 const brokenOrBusy = "close all rows first; if none were open, the connection is broken"
 
 // IsConflict returns whether the database has rolled a transaction back because of a concurrent one: a serialization failure or a deadlock.
-// Call Tx again then, under the same lock.
+// Call Tx again then, under the same lock. PostgreSQL can report a serialization failure even between transactions on different resources.
 func IsConflict(err error) bool {
 	return !errors.Is(err, ErrCommitUnknown) && (isPostgresConflict(err) || isMySQLConflict(err))
 }

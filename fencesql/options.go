@@ -28,7 +28,9 @@ const (
 //
 // Reentrant locks, read locks and permits need no claim. Take a lock that has nothing to do with the database under redlock.Outside(ctx).
 //
-// Take all others with the ctx that the function gets. A lock on an earlier ctx needs a claim just as much, but Tx may not notice it.
+// Take all others with the ctx that the function gets, because only then is Tx sure to notice a missing claim. If you lock with the ctx that
+// you gave to Tx, it notices only in the same goroutine. If you lock with an earlier ctx, such as the request's, or in a transaction that you
+// have begun yourself, nothing notices, and updates are lost in silence.
 func WithStrict() Option {
 	return func(o *options) error {
 		o.strict = true
@@ -37,7 +39,11 @@ func WithStrict() Option {
 }
 
 // WithTable names the table: "fences", or with a schema "billing.fences". Both parts are quoted, so their case counts, and each may have 63
-// bytes. Tokens of different keyspaces are not comparable: give each keyspace its own table. Default "redlock_fence".
+// bytes. Default "redlock_fence".
+//
+// Stores with different tables do not fence each other. But pools with different servers or key prefixes need different tables, because their
+// tokens are not comparable, and the owners of one pool would be refused. The exception is a move from one pool to the other, which keeps the
+// table.
 func WithTable(name string) Option {
 	return func(o *options) error {
 		o.name = name
@@ -59,7 +65,13 @@ func WithIsolation(level sql.IsolationLevel) Option {
 
 // WithIdleLimit sets how long the database waits for the client during a transaction. Then it rolls back and closes the connection, so that a
 // frozen owner does not block later ones. d is at most 24 days, and MySQL rounds it up to the second. With 0 the server's own settings apply.
-// SQLite has no such limit. Default: the shortest TTL of the write locks.
+// Default: the shortest TTL of the write locks.
+//
+// There are three cases in which no limit applies, so that a frozen owner does block later ones:
+//
+//   - SQLite has no such limit. A frozen owner blocks all writers there.
+//   - PostgreSQL has none during COPY FROM. Keep that statement out of transactions on a busy resource.
+//   - On a Unix socket, PostgreSQL has none for a client that freezes while it receives a large result.
 func WithIdleLimit(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 0 || d > longestIdle {

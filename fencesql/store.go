@@ -9,8 +9,22 @@
 // of its locks, and the database keeps these locked until the transaction has ended. So the transactions of a resource run one after another,
 // in the order of their tokens, at any isolation level. That also holds if a process is paused, or if it unlocks while its COMMIT is on the way.
 //
-// Every writer of the protected data must go through this package, with the same resource names and table. docs/fencing.md has complete
-// examples, and says when row locks are the better choice.
+// Every writer of the protected data must go through this package, with the same resource names and table. The manual has a
+// [complete example], and the [rules for your code].
+//
+// # Databases
+//
+// [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in transaction mode), MariaDB 10.11 and
+// modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and bun's pgdriver can block on a silent server after their ctx was cancelled.
+//
+// MySQL itself, poolers for MySQL, clusters with several writers and compatible databases are not tested. Two are known to differ:
+//
+//   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that, use its pessimistic mode together with
+//     WithIsolation(sql.LevelReadCommitted).
+//   - CockroachDB before 26.2 lacks the setting tcp_user_timeout, so every claim fails unless you use WithIdleLimit(0).
+//
+// [complete example]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#a-ledger
+// [rules for your code]: https://github.com/redlock/redlock/blob/main/docs/fencing.md#rules-for-your-code
 package fencesql
 
 import (

@@ -24,9 +24,14 @@ import (
 //
 // After ErrCommitUnknown the transaction may be committed. After any other error it is not. See IsConflict for when to call Tx again.
 //
-// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. If a statement of fn
-// ends the transaction, as DDL does on MySQL, the outcome is unknown. A Tx inside fn is refused. Goroutines that share a lock may each call Tx:
-// their transactions run one after another.
+// Read what you decide on inside a Tx that commits. A read outside, or in a Tx that was rolled back, is not fenced. Close all rows before fn
+// returns, or the transaction can fail. A Tx inside fn is refused, even one on another database.
+//
+// fn must return the errors of its statements, and must not end the transaction. DDL ends it on MySQL, and SQLite rolls back by itself after a
+// full disk or a cancelled write. Later statements could then be committed without a claim, so Tx returns ErrCommitUnknown.
+//
+// Goroutines that share a lock may each call Tx: their transactions run one after another. So do all transactions under the ctx of Pool.Lead,
+// because each claims the leader's lock. Start work that does not depend on the leadership with redlock.Outside(ctx).
 //
 // A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see WithStrict.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
