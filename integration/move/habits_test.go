@@ -8,12 +8,38 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
+
+// runWithLoop is a service's own renewal loop around redsync.
+func runWithLoop(ctx context.Context, rs *redsync.Redsync, name string, work func(context.Context) error) error {
+	mutex := rs.NewMutex(name, redsync.WithExpiry(30*time.Second))
+	if err := mutex.LockContext(ctx); err != nil {
+		return err
+	}
+	defer mutex.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(10 * time.Second):
+				if ok, _ := mutex.ExtendContext(ctx); !ok {
+					return
+				}
+			}
+		}
+	}()
+	return work(ctx)
+}
 
 // service is one server in virtual time, and a client of it.
 type service struct {
@@ -62,7 +88,7 @@ type lockerFunc func(ctx context.Context, name string, work func(context.Context
 func (s service) beforeAndAfter() (loop, do lockerFunc) {
 	rs, pool := NewOldLocks(s.client).rs, s.newPool(nil)
 	loop = func(ctx context.Context, name string, work func(context.Context) error) error {
-		return RunWithLoop(ctx, rs, name, work)
+		return runWithLoop(ctx, rs, name, work)
 	}
 	do = func(ctx context.Context, name string, work func(context.Context) error) error {
 		return Run(ctx, pool, name, work)

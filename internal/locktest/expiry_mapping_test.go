@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests follow the sections "Long leases" and "Minimum holds" of docs/migration.md, and the godoc of their options.
+// These tests follow the godoc of WithLease, WithMinHold and WithOnce, which replace other libraries' long expiries.
 
 const mappedExpiry = 15 * time.Minute
 
