@@ -40,6 +40,8 @@
 // The recorder records renewals and losses by itself. Your test must record each fault, as [Fault] and [Healed], and the death of a
 // process, as [ClientEnded].
 //
+// To check another lock library, [History.Add] its [Acquired] records (with their deadlines), and its [Releasing] and [Lost] records.
+//
 // Several processes can open the same file with [OpenHistory]. Their times come from a clock that they share. You may kill a process: what
 // it has recorded is in the file. In a test with real time, run [Recorder.MeasureDelay] in each process. Without it, a loss that was
 // reported late because the machine was busy looks like a bug of the lock.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -50,6 +51,30 @@ func TestAFailoverLosesWhatTheReplicaHasNotReceived(t *testing.T) {
 	require.ElementsMatch(t, []string{"known", "lost", "later"}, early.Keys(ctx, "*").Val())
 	require.Equal(t, before, group(t, early))
 	require.Equal(t, []string{"known"}, late.Keys(ctx, "*").Val())
+}
+
+func TestAPromotedReplicaDoesNotGrantAHeldLock(t *testing.T) {
+	nodes := Start(t, 1)
+	open := func() *redlock.Pool {
+		pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = pool.Close() })
+		return pool
+	}
+	pool, rival := open(), open()
+
+	n := nodes.Node(0)
+	n.SetReplicas(2, 1)          // INFO shows two replicas; writes need one (min-replicas-to-write)
+	replica, err := n.Snapshot() // from now on the replica receives nothing
+	require.NoError(t, err)
+	_, err = pool.Lock(t.Context(), "import", redlock.WithMaxWait(time.Minute))
+	require.NoError(t, err)
+
+	old, err := n.Failover(replica) // new connections reach the replica, open ones the old master
+	require.NoError(t, err)
+	_, err = rival.TryLock(t.Context(), "import") // another pool
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	require.NoError(t, old.Demote()) // it answers READONLY; or old.Stop(), and its connections break
 }
 
 func TestInfoShowsAPromotion(t *testing.T) {

@@ -21,11 +21,17 @@ const (
 )
 
 // Init lets new servers grant locks at once, for example the containers of an integration test. Without it, the first lock takes as long as
-// the restart guard and the failover time together, 45 s by default. It works for the default key prefix. For others, use [InitUniversal].
-// Nodes of [Start] and [New] do not need it. A pool with fewer servers than Init was given is refused.
+// the restart delay, which is the restart guard plus the failover time. It works for plain clients and the default key prefix. For a cluster,
+// a wrapped client or another prefix, use [InitUniversal]. Nodes of [Start] and [New] do not need it. A pool with fewer servers than Init was
+// given is refused.
 //
 // Each test may call it, also in parallel and while locks are held: it changes nothing where a majority votes already. Otherwise it ends
 // the test if a server does not answer, has the key of a lock, or has restarted with its data.
+//
+// Tests that share servers and a key prefix must also share the [settings] that all pools of a prefix have to agree on. A flushed server looks
+// new, so close all pools before you flush, and call Init afterwards.
+//
+// [settings]: https://github.com/redlock/redlock/blob/main/docs/operations.md#mismatched-settings
 func Init(t testing.TB, clients ...*redis.Client) {
 	t.Helper()
 	var all []redis.UniversalClient

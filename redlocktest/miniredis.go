@@ -15,6 +15,12 @@ import (
 //
 // It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. SetError and Restart
 // remove the hook: call InitMiniredis again after them. For tests of faults, use [Start].
+//
+//   - Since keys expire in real time, compare the result of miniredis's TTL with a tolerance.
+//   - FastForward expires keys, but a holder learns of that only at its next renewal, Extend or Unlock.
+//   - After FlushAll, a lock that is still held can be granted a second time.
+//   - Avoid SetTime, because pools distrust a clock that stands still or jumps.
+//   - A pool with several cluster votes warns that its slots share a master. Ignore that warning.
 func InitMiniredis(m *miniredis.Miniredis) {
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.
 	process := sha1hex.Sum(m.Addr())

@@ -54,30 +54,6 @@ func TestAnExportStopsWhenItsLockIsLost(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrLost)
 }
 
-func TestAPromotedReplicaDoesNotGrantAHeldLock(t *testing.T) {
-	nodes := redlocktest.Start(t, 1)
-	open := func() *redlock.Pool {
-		pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil))
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = pool.Close() })
-		return pool
-	}
-	pool, rival := open(), open()
-
-	n := nodes.Node(0)
-	n.SetReplicas(2, 1)          // INFO shows two replicas; writes need one (min-replicas-to-write)
-	replica, err := n.Snapshot() // from now on the replica receives nothing
-	require.NoError(t, err)
-	_, err = pool.Lock(t.Context(), "import", redlock.WithMaxWait(time.Minute))
-	require.NoError(t, err)
-
-	old, err := n.Failover(replica) // new connections reach the replica, open ones the old master
-	require.NoError(t, err)
-	_, err = rival.TryLock(t.Context(), "import") // another pool
-	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.NoError(t, old.Demote()) // it answers READONLY; or old.Stop(), and its connections break
-}
-
 func TestAHistoryWithAFrozenNodePassesItsChecks(t *testing.T) {
 	nodes := redlocktest.Start(t, 3)
 	h, store := redlocktest.NewHistory(), redlocktest.NewStore()
@@ -91,7 +67,7 @@ func TestAHistoryWithAFrozenNodePassesItsChecks(t *testing.T) {
 
 	lock, err := r.Lock(t.Context(), pool, "counter", redlock.WithMaxWait(time.Minute)) // as pool.Lock, but recorded
 	require.NoError(t, err)
-	require.NoError(t, lock.Write(t.Context(), store)) // with the lock's fence
+	require.NoError(t, lock.Write(t.Context(), store)) // with the lock's fencing token
 	require.NoError(t, lock.Unlock(t.Context()))
 
 	n.Thaw()
