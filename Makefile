@@ -130,7 +130,7 @@ model: test-model ## walk through the protocols' models; make model STATES=10000
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)
 
-bench: ## the figures of docs/performance.md, on redis-server processes, and its plot; a quarter of an hour
+bench: ## the figures of docs/performance.md and docs/internals/benchmarks.md, on redis-server processes, and the plot; a quarter of an hour
 	cd integration && REDLOCK_BENCH_PLOT=$(CURDIR)/docs/latency.svg go test -run '^$$' -bench . -benchtime 1x -timeout 1h ./bench
 
 TURNS := 10

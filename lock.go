@@ -63,9 +63,11 @@ func (l *Lock) Token() string {
 	return l.lease().Token
 }
 
-// Fence returns the fencing token, which rises with every new owner of a resource, over all clients. It is never 0. Send it with each write. The store
-// must refuse a write whose fence is lower than the highest fence that it has seen, in the same step as the write. Nothing else stops a
-// process that was paused while it held the lock. A lock of several resources has one fence for all of them.
+// Fence returns the fencing token, which rises with every new owner of a resource, over all clients. Send it with each write. The store must
+// refuse a write whose token is lower than the highest that it has seen, in the same step as the write. Nothing else stops a process that was
+// paused while it held the lock.
+//
+// A token is from 1 to 9e15, so it fits a JSON number. Renewals do not change it, and a lock of several resources has one for all of them.
 func (l *Lock) Fence() uint64 {
 	if l.isZero() {
 		return 0

@@ -221,7 +221,7 @@ func WithPolling(min, max time.Duration) Option {
 var (
 	errPollingAndFair   = usageError("WithPolling and WithFair exclude each other: fair calls would starve the other library's clients; add WithFair once those are gone")
 	errPollingOnCluster = usageError("WithPolling cannot be used with a Redis Cluster, where other libraries have other keys: switch in two deploys, " +
-		"see docs/migration.md")
+		"see docs/migration.md#switching-in-two-deploys")
 )
 
 // WithMaxWaiters sets how many Lock, RLock and MultiLock calls of this pool may be under way for one resource. The next call fails at once with

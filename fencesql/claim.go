@@ -136,7 +136,7 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	}
 	if ours != len(c.rows) {
 		return fmt.Errorf("%w: a later owner has claimed %s, so this transaction wrote nothing; if new locks are refused too, "+
-			"table %s has tokens of another keyspace: see docs/fencing.md#when-new-locks-are-refused", ErrStale, reason.Names(c.resources), s.table)
+			"table %s has tokens of other servers or another prefix: see docs/fencing.md#when-new-locks-are-refused", ErrStale, reason.Names(c.resources), s.table)
 	}
 	// The row of a later owner may have been pruned. Only a check after the rows are locked is early enough for the next owner to wait for us,
 	// and late enough to know of every earlier one.

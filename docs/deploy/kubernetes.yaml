@@ -93,7 +93,7 @@ spec:
           ports:
             - name: redis
               containerPort: 6379
-          readinessProbe: # never a liveness probe: each restart would begin the wait anew
+          readinessProbe: # never a liveness probe: each restart would begin the restart delay anew
             exec:
               command: [sh, -c, 'exec redlock ready --node "$NODE" $KEYSPACE_FLAGS']
             periodSeconds: 5

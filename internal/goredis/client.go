@@ -24,7 +24,7 @@ const maxWrappers = 32
 const (
 	errNil = reason.Text("nil")
 	// A Ring keeps each lock on one shard, which no pool over its servers is sure to ask.
-	errRing    = reason.Text("a Ring: use one server instead. That does not exclude the Ring's locks, so deploy twice, first with both locks; see docs/migration.md")
+	errRing    = reason.Text("a Ring: use one server instead. That does not exclude the Ring's locks, so deploy twice, first with both locks; see docs/migration.md#other-clients-and-habits")
 	forTesting = "in a test, give the pool the clients of redlocktest.Start"
 )
 

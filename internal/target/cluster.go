@@ -95,7 +95,7 @@ func soleMaster(ctx context.Context, o *redis.ClusterOptions) (addr string, _ er
 			continue
 		}
 		if addr = cmp.Or(addr, span.Nodes[0].Addr); addr != span.Nodes[0].Addr {
-			return "", reason.Text("its ClusterSlots names several masters: give one server, or Addrs alone. To replace other locks, deploy twice; see docs/migration.md")
+			return "", reason.Text("its ClusterSlots names several masters: give one server, or Addrs alone. To replace other locks, deploy twice; see docs/migration.md#other-clients-and-habits")
 		}
 	}
 	if addr == "" {
