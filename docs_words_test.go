@@ -14,7 +14,7 @@ import (
 const usersPages = `^(README|docs/[^/]*)\.md$`
 
 // notProse matches code, and the targets of links.
-var notProse = regexp.MustCompile("(?s:```.*?```)|`[^`]*`|\\]\\([^)]*\\)|(?m:^    \\S.*)")
+var notProse = regexp.MustCompile("(?s:```.*?```)|`[^`]*`|\\]\\([^)]*\\)|\n\n(?:    .*\n)+")
 
 // prose returns the text of each of the users' pages, as one line without code.
 func prose(t *testing.T) map[string]string {
@@ -58,8 +58,9 @@ func TestDocsHaveTheDefaultsOfTheGodoc(t *testing.T) {
 // An operator looks a message up by its words, so a table that quotes words which the code no longer has is of no use.
 func TestDocsQuoteMessagesThatTheCodeHas(t *testing.T) {
 	var literals []string
+	notTheLibrary := regexp.MustCompile(`_test\.go$|^internal/(cli|testkit)/`)
 	for _, literal := range mentions(t, `^(internal/.*/)?\w+\.go$`, "(?m)^[^/\n]*?([\"`].*)") {
-		if !strings.HasSuffix(literal.file, "_test.go") {
+		if !notTheLibrary.MatchString(literal.file) {
 			literals = append(literals, literal.text)
 		}
 	}

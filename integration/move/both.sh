@@ -1,5 +1,5 @@
 #!/bin/sh
-# Step 2 of a move, for users of redlock run: runs a command under KEY in two keyspaces, with a REDLOCK_FENCE that is valid in both.
+# Version 2 of a move, for users of redlock run: runs a command under KEY in two keyspaces, with a REDLOCK_FENCE that is valid in both.
 #
 #   FROM='--nodes-file old.txt' TO='--nodes-file new.txt --prefix lock2:' FLAGS='-n' both.sh KEY -- COMMAND...
 #

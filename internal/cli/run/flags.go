@@ -53,7 +53,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "signal only the command, not its workers")
 	cli.RegisterBestEffort(set)
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "restart guard of all clients; 0 is as --best-effort")
-	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "failover time of all clients; 0 if there are no replicas")
+	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "failover time of all clients; 0 is only for servers without replicas")
 	set.IntVar(&f.quorum, "quorum", 0, "quorum of all clients (default: a majority)")
 	set.BoolVar(&f.evicting, "eviction-allowed", false, "accept servers that may evict a lock, and so give it two owners")
 	set.BoolVarP(&f.quiet, "quiet", "q", false, "print only errors and a loss of the lock")

@@ -30,7 +30,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 	f.BoolVarP(&r.nonblock, "nonblock", "n", false, "try once, as --wait 0")
 	f.IntVarP(&r.heldExit, "conflict-exit-code", "E", cli.ExitHeld, "exit code if the lock is held")
 	f.BoolVarP(&r.shared, "shared", "s", false, "take a read lock; for one key")
-	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command after this time")
+	f.DurationVar(&r.maxHold, "max-hold", 0, "end the command within this time; TERM comes a grace earlier")
 	f.DurationVar(&r.minHold, "min-hold", 0, "keep others out this long, except after a crash")
 	f.DurationVar(&r.once, "once", 0, "keep others out this long, even after a crash")
 	r.register(cmd)
