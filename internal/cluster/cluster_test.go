@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -58,9 +59,16 @@ func (s *sketch) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis
 	return []*redis.Cmd{redis.NewCmdResult(nodes, nil), redis.NewCmdResult(slots, nil)}[:len(cmds)], nil
 }
 
-func (s *sketch) requireEachAskedOnce(t *testing.T) {
+// questions returns how often each address was asked, once all other goroutines are blocked.
+func (s *sketch) questions() map[string]int {
 	synctest.Wait()
-	for addr, n := range s.asked {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.asked)
+}
+
+func (s *sketch) requireEachAskedOnce(t *testing.T) {
+	for addr, n := range s.questions() {
 		require.Equal(t, 1, n, addr)
 	}
 }
@@ -94,7 +102,7 @@ func TestAServerThatLeavesAndReturnsIsNotAskedWhileItsAnswerIsOutstanding(t *tes
 			require.NoError(t, err)
 			time.Sleep(time.Second)
 		}
-		require.GreaterOrEqual(t, s.asked["a:2"], 3)
-		require.Equal(t, 1, s.asked["a:4"])
+		require.GreaterOrEqual(t, s.questions()["a:2"], 3)
+		require.Equal(t, 1, s.questions()["a:4"])
 	})
 }
