@@ -135,7 +135,7 @@ bench: ## the figures of docs/performance.md and docs/internals/benchmarks.md, o
 
 TURNS := 10
 
-bench-release: ## throughput and p50 as ratios to a release, 15 s a turn; make bench-release RELEASE=675668d TURNS=10
+bench-release: ## throughput as ratios to a release, on five servers and on one, 20 s a turn; make bench-release RELEASE=675668d TURNS=10
 	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
 # The limit is a count: when a duration ends, Go's fuzzer now and then reports its own deadline as a failure.

@@ -1,4 +1,4 @@
-// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per second and their p50 in microseconds.
+// Load locks and unlocks with default settings, a resource for each caller. It prints the pairs per second.
 package main
 
 import (
@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -27,49 +27,46 @@ func main() {
 		check(err)
 		return pool
 	}
-	measure := func(d time.Duration) []time.Duration { return firstPairs(open, d) }
+	measure := func(d time.Duration) int64 { return firstPairs(open, d) }
 	if !*first {
 		pool := open()
 		defer pool.Close()
-		measure = func(d time.Duration) []time.Duration { return load(pool, *callers, d) }
+		measure = func(d time.Duration) int64 { return load(pool, *callers, d) }
 	}
 
-	measure(300 * time.Millisecond) // connect and warm up
+	measure(200 * time.Millisecond) // connect and warm up
 	began := time.Now()
-	times := measure(1500 * time.Millisecond)
-	perSecond := float64(len(times)) / time.Since(began).Seconds()
-	slices.Sort(times)
-	fmt.Println(perSecond, times[len(times)/2].Seconds()*1e6)
+	fmt.Println(float64(measure(800*time.Millisecond)) / time.Since(began).Seconds())
 }
 
-// load returns how long each pair took.
-func load(pool *redlock.Pool, callers int, d time.Duration) []time.Duration {
-	ctx, end := context.Background(), time.Now().Add(d)
-	times := make([][]time.Duration, callers)
+// load returns how many pairs the callers have made in d.
+func load(pool *redlock.Pool, callers int, d time.Duration) int64 {
+	var pairs atomic.Int64
+	var stop atomic.Bool
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
-			resource := fmt.Sprint("account:", i)
-			for began := time.Now(); began.Before(end); began = time.Now() {
-				check(pair(ctx, pool, resource))
-				times[i] = append(times[i], time.Since(began))
+			resource, n := fmt.Sprint("account:", i), int64(0)
+			for ; !stop.Load(); n++ {
+				check(pair(context.Background(), pool, resource))
 			}
+			pairs.Add(n)
 		})
 	}
+	time.Sleep(d)
+	stop.Store(true)
 	wg.Wait()
-	return slices.Concat(times...)
+	return pairs.Load()
 }
 
-// firstPairs returns how long it took each time to open a pool, and for its first pair.
-func firstPairs(open func() *redlock.Pool, d time.Duration) (times []time.Duration) {
-	end := time.Now().Add(d)
-	for began := time.Now(); began.Before(end); began = time.Now() {
+// firstPairs returns how often in d a pool was opened, made one pair, and was closed.
+func firstPairs(open func() *redlock.Pool, d time.Duration) (pairs int64) {
+	for end := time.Now().Add(d); time.Now().Before(end); pairs++ {
 		pool := open()
 		check(pair(context.Background(), pool, "account"))
-		times = append(times, time.Since(began))
 		check(pool.Close())
 	}
-	return times
+	return pairs
 }
 
 func pair(ctx context.Context, pool *redlock.Pool, resource string) error {
