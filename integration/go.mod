@@ -3,6 +3,7 @@ module github.com/redlock/redlock/integration
 go 1.26.0
 
 require (
+	github.com/bsm/redislock v0.10.0
 	github.com/containerd/errdefs v1.0.0
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/go-sql-driver/mysql v1.11.0

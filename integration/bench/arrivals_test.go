@@ -42,8 +42,21 @@ type latencies struct {
 func (l latencies) p50() time.Duration { return quantile(l.pairs, 0.5) }
 func (l latencies) p99() time.Duration { return quantile(l.pairs, 0.99) }
 
-// openLoop offers each variant the same schedules, in rounds of length each. It returns each one's samples of all rounds.
-func openLoop(b testing.TB, ls []locker, rate, rounds int, each time.Duration) []latencies {
+// offerTogether offers each variant a schedule of its own, all at the same time. A stall of the machine then delays them alike, whereas in
+// turns it would set the p99 of one of them.
+func offerTogether(b testing.TB, ls []locker, rate int, d time.Duration) []latencies {
+	all := make([]latencies, len(ls))
+	var wg sync.WaitGroup
+	for i, l := range ls {
+		sleepUntil := newAlarm(b)
+		wg.Go(func() { all[i] = offer(l, poisson(rate, d, i), sleepUntil) })
+	}
+	wg.Wait()
+	return all
+}
+
+// offerInTurns offers each variant the same schedules, in rounds of length each. It returns each one's samples of all rounds.
+func offerInTurns(b testing.TB, ls []locker, rate, rounds int, each time.Duration) []latencies {
 	sleepUntil := newAlarm(b)
 	pooled := make([]latencies, len(ls))
 	for i, results := range alternate(ls, rounds, func(l locker, round int) latencies {

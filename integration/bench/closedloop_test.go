@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,6 @@ type sample struct {
 	pairs    int
 	perSec   float64
 	p50, p99 time.Duration // of Lock alone
-	allocs   float64       // per pair, in the whole process
 	failed   int
 }
 
@@ -51,8 +49,6 @@ func measure(l locker, callers int, d time.Duration) sample {
 	var took []time.Duration
 	var s sample
 
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
 	start := time.Now()
 	for own := range slices.Chunk(resources, perCaller) {
 		wg.Go(func() {
@@ -68,12 +64,10 @@ func measure(l locker, callers int, d time.Duration) sample {
 	stop.Store(true)
 	wg.Wait()
 	elapsed := time.Since(start)
-	runtime.ReadMemStats(&after)
 
 	s.pairs = len(took)
 	s.perSec = float64(s.pairs) / elapsed.Seconds()
 	s.p50, s.p99 = quantile(took, 0.5), quantile(took, 0.99)
-	s.allocs = float64(after.Mallocs-before.Mallocs) / float64(max(1, s.pairs))
 	return s
 }
 
@@ -95,7 +89,6 @@ func loop(ctx context.Context, l locker, resources []string, stop *atomic.Bool) 
 type figure interface{ float64 | time.Duration }
 
 func perSec(s sample) float64    { return s.perSec }
-func allocs(s sample) float64    { return s.allocs }
 func p50(s sample) time.Duration { return s.p50 }
 func p99(s sample) time.Duration { return s.p99 }
 
@@ -108,12 +101,17 @@ func median[T figure](ss []sample, f func(sample) T) T {
 	return vs[len(vs)/2]
 }
 
-// ratio returns the median, over all rounds, of a's figure divided by b's of the same round.
-func ratio[T figure](a, b []sample, f func(sample) T) float64 {
-	var rs []float64
+// ratios returns, for each round, a's figure divided by b's.
+func ratios[T figure](a, b []sample, f func(sample) T) (rs []float64) {
 	for i := range a {
 		rs = append(rs, float64(f(a[i]))/float64(f(b[i])))
 	}
+	return rs
+}
+
+// ratio returns the median of ratios.
+func ratio[T figure](a, b []sample, f func(sample) T) float64 {
+	rs := ratios(a, b, f)
 	slices.Sort(rs)
 	return rs[len(rs)/2]
 }

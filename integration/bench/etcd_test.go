@@ -14,10 +14,9 @@ import (
 
 const etcdName = "etcd"
 
-// etcdVariant returns etcd's mutex on three new members, with a session for each client. The round-trip time between the members is the
-// same as from the clients to them. The members sync their logs to one disk. The result is empty if onlyEnv excludes etcd, or if it is not
-// installed.
-func etcdVariant(b testing.TB, d distance, clients int) []locker {
+// etcdVariant returns etcd's mutex on three new members. The round-trip time between them is the same as from the client to them, and they
+// sync their logs to one disk. The result is empty if onlyEnv excludes etcd, or if it is not installed.
+func etcdVariant(b testing.TB, d distance) []locker {
 	if !selected(b, etcdName) {
 		return nil
 	}
@@ -28,7 +27,7 @@ func etcdVariant(b testing.TB, d distance, clients int) []locker {
 	heartbeat := max(100, d.longest().Milliseconds()) // the default, or a round trip
 	endpoints := far(b, servers.StartEtcd(b, 3, func(peers []string) []string { return far(b, peers, d) },
 		fmt.Sprint("--heartbeat-interval=", heartbeat), fmt.Sprint("--election-timeout=", 10*heartbeat)), d)
-	return []locker{inTurn(etcdName, several(b, clients, func() lockFunc { return openEtcd(b, endpoints) }))}
+	return []locker{{etcdName, openEtcd(b, endpoints)}}
 }
 
 func openEtcd(b testing.TB, endpoints []string) lockFunc {

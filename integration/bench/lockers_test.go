@@ -5,8 +5,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,19 +34,16 @@ type locker struct {
 	lock lockFunc
 }
 
-// variants returns redlock with default settings and the four variants of redsync, as far as onlyEnv selects them. Each has that many
-// clients, which take the calls in turn. Each client is connected, and prepared for that many concurrent calls.
-func variants(b testing.TB, urls []string, clients, concurrent int) []locker {
-	peers := redsyncVariants(b, urls, clients, concurrent) // first: their many new connections could make a pool's requests time out
+// variants returns redlock with default settings and the four variants of redsync, as far as onlyEnv selects them. Each is connected, and
+// prepared for that many concurrent calls.
+func variants(b testing.TB, urls []string, concurrent int) []locker {
+	peers := redsyncVariants(b, urls, concurrent) // first: their many new connections could make a pool's requests time out
 	if !selected(b, redlockName) {
 		return peers
 	}
-	pools := several(b, clients, func() lockFunc {
-		p := openPool(b, urls)
-		awaitAllNodes(b, p)
-		return ours(p.Lock).lock
-	})
-	return append([]locker{inTurn(redlockName, pools)}, peers...)
+	p := openPool(b, urls)
+	awaitAllNodes(b, p)
+	return append([]locker{ours(p.Lock)}, peers...)
 }
 
 // selected returns whether onlyEnv lets the variant take part.
@@ -56,33 +51,6 @@ func selected(b testing.TB, name string) bool {
 	match, err := regexp.MatchString(os.Getenv(onlyEnv), name)
 	require.NoError(b, err, onlyEnv)
 	return match
-}
-
-// several opens n clients, five at a time. All at once, they would overload the machine that they share with the servers.
-func several[T any](b testing.TB, n int, open func() T) []T {
-	all := make([]T, n)
-	for some := range slices.Chunk(all, 5) {
-		var wg sync.WaitGroup
-		for i := range some {
-			wg.Go(func() { some[i] = open() })
-		}
-		wg.Wait()
-		if b.Failed() {
-			b.FailNow()
-		}
-	}
-	return all
-}
-
-// inTurn returns a locker that spreads the calls evenly over clients.
-func inTurn(name string, clients []lockFunc) locker {
-	if len(clients) == 1 {
-		return locker{name, clients[0]}
-	}
-	var calls atomic.Uint64
-	return locker{name, func(ctx context.Context, resource string) (func() error, error) {
-		return clients[calls.Add(1)%uint64(len(clients))](ctx, resource)
-	}}
 }
 
 // indexOf returns the position of the variant with that name, or -1.

@@ -9,39 +9,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// openLoopRate is the number of calls per second, of all pools together.
-const openLoopRate = 300
+const (
+	openLoopRate = 300              // calls per second, for each variant
+	openLoopTime = 10 * time.Second // of a round
+)
 
 // deployment is a row of BenchmarkOpenLoop.
 type deployment struct {
 	distance   distance
-	pools      int
 	replicated bool
 	etcd       bool // etcd's mutex is measured too
-	rounds     int
 }
 
 var deployments = []deployment{
-	{distance: distance{0}, pools: 1, etcd: true, rounds: 5},
-	{distance: distance{2}, pools: 1, etcd: true, rounds: 9},
-	{distance: distance{20}, pools: 1, etcd: true, rounds: 8},
-	{distance: distance{160}, pools: 1, etcd: true, rounds: 2},
-	{distance: unequal, pools: 1, rounds: 3},
-	{distance: distance{2}, pools: 50, etcd: true, rounds: 5},
-	{distance: distance{2}, pools: 1, replicated: true, rounds: 5},
-	{distance: distance{20}, pools: 50, replicated: true, rounds: 5},
+	{distance: distance{0}, etcd: true},
+	{distance: distance{2}, etcd: true},
+	{distance: distance{20}, etcd: true},
+	{distance: unequal},
+	{distance: distance{2}, replicated: true},
 }
 
 func (d deployment) String() string {
-	kind := "plain"
 	if d.replicated {
-		kind = "replicated"
+		return fmt.Sprint(d.distance, ",replicated")
 	}
-	return fmt.Sprintf("%v,pools=%d,%s", d.distance, d.pools, kind)
+	return fmt.Sprint(d.distance, ",plain")
 }
 
 // BenchmarkOpenLoop measures the latency of Lock + Unlock on free resources, with default settings, for 300 calls a second that arrive at
-// random.
+// random. The variants of Redis run at the same time.
 func BenchmarkOpenLoop(b *testing.B) {
 	details := newTable("deployment", "variant", "p50", "p99", "pairs", "failed")
 	summary := newTable("deployment", "redlock p50", "p99", "p50 vs best redsync", "p99 vs best redsync", "failed")
@@ -75,19 +71,17 @@ func (d deployment) measure(b *testing.B) ([]locker, []latencies) {
 		set = startNodes(b)
 	}
 	// Twice the mean number of a pool's requests that are under way to a node (Little's law), and some for clusters of arrivals.
-	concurrent := int(2*(2*openLoopRate*d.distance.longest().Seconds())+16)/d.pools + 2
-	ls := variants(b, far(b, set.URLs(), d.distance), d.pools, concurrent)
-	each := max(500*time.Millisecond, 8*d.distance.longest()) // most pairs find others under way
-	rounds := roundsOr(b, d.rounds)
-	run := func(some []locker, rounds int) []latencies {
-		warmUp(b, some, max(d.pools, 16))
-		return openLoop(b, some, openLoopRate, rounds, each)
+	concurrent := int(2*(2*openLoopRate*d.distance.longest().Seconds())) + 18
+	ls := variants(b, far(b, set.URLs(), d.distance), concurrent)
+	run := func(some []locker, length time.Duration) []latencies {
+		warmUp(b, some, 16)
+		return offerTogether(b, some, openLoopRate, length)
 	}
-	all := run(ls, rounds)
+	all := run(ls, time.Duration(roundsOr(b, 2))*openLoopTime)
 	if d.etcd {
 		// It starts afterwards, so that its heartbeats and disk writes disturb no other variant. No ratio needs its samples.
-		etcd := etcdVariant(b, d.distance, d.pools)
-		ls, all = append(ls, etcd...), append(all, run(etcd, (rounds+2)/3)...)
+		etcd := etcdVariant(b, d.distance)
+		ls, all = append(ls, etcd...), append(all, run(etcd, openLoopTime/4)...)
 	}
 	return ls, all
 }

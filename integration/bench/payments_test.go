@@ -30,8 +30,6 @@ const (
 	bankInstances = 4 // of each variant, as of a service; each has its own Redis clients
 	bankCallers   = 512
 	bankConns     = 16 * bankInstances
-
-	batchedName = "redlock, batched"
 )
 
 // payFunc books one transfer.
@@ -55,12 +53,14 @@ func BenchmarkPayments(b *testing.B) {
 		name string
 		open func(testing.TB) payFunc
 	}{
-		{"row locks", bank.byRowLocks}, {redsyncName, bank.byRedsync}, {redlockName, bank.byRedlock},
-		{"redlock, payer only", bank.byPayersLock}, {batchedName, bank.byLedger},
+		{"row locks", bank.byRowLocks}, {"row locks, batched", bank.byBatchedRowLocks}, {redsyncName, bank.byRedsync},
+		{redlockName, bank.byRedlock}, {"redlock, payer only", bank.byPayersLock}, {"redlock, batched", bank.byLedger},
 	} {
 		if selected(b, v.name) {
 			ls = append(ls, locker{name: v.name})
-			instances[v.name] = several(b, bankInstances, func() payFunc { return v.open(b) })
+			for range bankInstances {
+				instances[v.name] = append(instances[v.name], v.open(b))
+			}
 			bank.measure(b, instances[v.name], time.Second, betweenAny) // opens connections, and prepares statements
 		}
 	}
@@ -264,24 +264,33 @@ func pay(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) error 
 	return err
 }
 
-// approve returns the two balances, unless the key is used or the funds are insufficient.
+var errRefused = errors.New("the key is used, or the funds are insufficient")
+
+// approve returns the two balances, or errRefused.
 func approve(ctx context.Context, tx *sql.Tx, t ledger.Transfer, read string) (map[string]int64, error) {
-	rows, err := tx.QueryContext(ctx, read, t.Key, t.From, t.To)
+	balances, err := readBalances(ctx, tx, read, t.Key, t.From, t.To)
+	if err == nil && (len(balances) < 2 || balances[t.From] < t.Amount) {
+		return nil, errRefused
+	}
+	return balances, err
+}
+
+// readBalances runs a query whose rows have an account, its balance, and whether an idempotency key is used.
+func readBalances(ctx context.Context, tx *sql.Tx, query string, args ...any) (map[string]int64, error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	balances, repeated := map[string]int64{}, false
+	balances := map[string]int64{}
 	for rows.Next() {
 		var id string
 		var balance int64
-		if err := rows.Scan(&id, &balance, &repeated); err != nil {
-			return nil, err
+		var repeated bool
+		if err := rows.Scan(&id, &balance, &repeated); err != nil || repeated {
+			return nil, cmp.Or(err, errRefused)
 		}
 		balances[id] = balance
 	}
-	if repeated || len(balances) < 2 || balances[t.From] < t.Amount {
-		return nil, cmp.Or(rows.Err(), errors.New("refused"))
-	}
-	return balances, nil
+	return balances, rows.Err()
 }

@@ -17,11 +17,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const redsyncName = "redsync"
+const (
+	redsyncName    = "redsync"
+	failFastSuffix = " FailFast"
+)
 
 // redsyncVariants returns redsync on both drivers, with and without FailFast, as far as onlyEnv selects them. The two variants of a
 // driver share its connections.
-func redsyncVariants(b testing.TB, urls []string, clients, concurrent int) []locker {
+func redsyncVariants(b testing.TB, urls []string, concurrent int) []locker {
 	var ls []locker
 	for _, driver := range []struct {
 		name string
@@ -30,20 +33,15 @@ func redsyncVariants(b testing.TB, urls []string, clients, concurrent int) []loc
 		{"go-redis", func() *redsync.Redsync { return onGoRedis(b, urls, concurrent) }},
 		{"rueidis", func() *redsync.Redsync { return onRueidis(b, urls) }},
 	} {
-		open := sync.OnceValue(func() []*redsync.Redsync { return several(b, clients, driver.open) })
+		open := sync.OnceValue(driver.open)
 		for _, failFast := range []bool{false, true} {
 			name := redsyncName + " " + driver.name
 			if failFast {
-				name += " FailFast"
+				name += failFastSuffix
 			}
-			if !selected(b, name) {
-				continue
+			if selected(b, name) {
+				ls = append(ls, locker{name, redsyncLocker(open(), redsync.WithExpiry(defaultTTL), redsync.WithFailFast(failFast)).lock})
 			}
-			var locks []lockFunc
-			for _, rs := range open() {
-				locks = append(locks, redsyncLocker(rs, redsync.WithExpiry(defaultTTL), redsync.WithFailFast(failFast)).lock)
-			}
-			ls = append(ls, inTurn(name, locks))
 		}
 	}
 	return ls
@@ -51,20 +49,27 @@ func redsyncVariants(b testing.TB, urls []string, clients, concurrent int) []loc
 
 func (l locker) isRedsync() bool { return strings.HasPrefix(l.name, redsyncName) }
 
-// onGoRedis returns redsync with an open connection to each node for each concurrent call. It may open as many again, as FailFast leaves
-// requests behind, and at least as many as go-redis allows by default on a machine with six cores.
+func (l locker) failsFast() bool { return strings.HasSuffix(l.name, failFastSuffix) }
+
+// onGoRedis returns redsync with a client of openGoRedis for each node.
 func onGoRedis(b testing.TB, urls []string, concurrent int) *redsync.Redsync {
+	var pools []redsyncredis.Pool
+	for _, u := range urls {
+		pools = append(pools, goredis.NewPool(openGoRedis(b, u, concurrent)))
+	}
+	return redsync.New(pools...)
+}
+
+// openGoRedis returns a client with an open connection for each concurrent call. It may open as many again, as FailFast leaves requests
+// behind, and at least as many as go-redis allows by default on a machine with six cores.
+func openGoRedis(b testing.TB, url string, concurrent int) *redis.Client {
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
-	var pools []redsyncredis.Pool
-	var conns []*redis.Conn
-	for _, u := range urls {
-		c := redis.NewClient(&redis.Options{Addr: hostPort(b, u), PoolSize: max(60, 2*concurrent)})
-		b.Cleanup(func() { _ = c.Close() })
-		pools = append(pools, goredis.NewPool(c))
-		for range concurrent {
-			conns = append(conns, c.Conn())
-		}
+	c := redis.NewClient(&redis.Options{Addr: hostPort(b, url), PoolSize: max(60, 2*concurrent)})
+	b.Cleanup(func() { _ = c.Close() })
+	conns := make([]*redis.Conn, concurrent)
+	for i := range conns {
+		conns[i] = c.Conn()
 	}
 
 	// A Conn keeps its connection until Close returns it to the pool, so each PING opens a new one.
@@ -77,7 +82,7 @@ func onGoRedis(b testing.TB, urls []string, concurrent int) *redsync.Redsync {
 	for i, conn := range conns {
 		require.NoError(b, errors.Join(errs[i], conn.Close()))
 	}
-	return redsync.New(pools...)
+	return c
 }
 
 // onRueidis returns redsync with one open connection to each node, on which rueidis pipelines concurrent requests.

@@ -19,7 +19,7 @@ var sweepRates = []int{100, 300, 1000, 2000, 3000, 5000, 7000, 10_000, 15_000, 2
 func BenchmarkSweep(b *testing.B) {
 	const each = 750 * time.Millisecond
 	d := distance{2}
-	ls := append(variants(b, far(b, startNodes(b).URLs(), d), 1, 64), etcdVariant(b, d, 1)...)
+	ls := append(variants(b, far(b, startNodes(b).URLs(), d), 64), etcdVariant(b, d)...)
 	require.NotEmpty(b, ls, "%s matches no variant", onlyEnv)
 	warmUp(b, ls, 64)
 	curves := make([]curve, len(ls))
@@ -39,7 +39,7 @@ func BenchmarkSweep(b *testing.B) {
 		}
 		b.Run(fmt.Sprint("rate=", rate), func(b *testing.B) {
 			rounds := roundsOr(b, 2)
-			for i, r := range openLoop(b, left, rate, rounds, each) {
+			for i, r := range offerInTurns(b, left, rate, rounds, each) {
 				c := &curves[indexOf(ls, left[i].name)]
 				require.True(b, len(r.pairs) > 0 || len(c.points) > 0, "%s: all %d calls failed", c.name, r.failed)
 				c.points = append(c.points, point{rate, r.p50(), r.p99(), r.failed, r.isSaturated(time.Duration(rounds) * each)})
