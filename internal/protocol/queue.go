@@ -137,6 +137,9 @@ func (p Place) IsFair() bool {
 	return strings.HasPrefix(string(p), string(Fair)) || strings.HasPrefix(string(p), string(FairSubscribing))
 }
 
+// hasStanding returns whether p begins with the letter of a Standing.
+func (p Place) hasStanding() bool { return p != NoPlace && p[0] > '9' }
+
 func (p Place) withoutStanding() string {
 	return strings.TrimLeft(string(p), string(Queued+Fair+FairSubscribing))
 }

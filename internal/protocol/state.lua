@@ -74,8 +74,8 @@ function raiseCounters(counters, raised, firstStripe, lastStripe, fence)
 end
 
 -- storeCounters writes what was raised, and guard if there is one. If that fails, every grant and renewal is answered with the error, so
--- that it is undone. replies is nil for a single request that is GRANTED.
-function storeCounters(raised, guard, micros, replies)
+-- that it is undone. replies is nil if the call has count requests, and all are GRANTED.
+function storeCounters(raised, guard, micros, replies, count)
   if guard then
     local n = #raised
     raised[n + 1] = GUARD_FIELD
@@ -83,7 +83,7 @@ function storeCounters(raised, guard, micros, replies)
   end
   local done = redis.pcall('HSET', KEYS[#KEYS], unpack(raised))
   if type(done) == 'table' then
-    replies = replies or {micros, GRANTED}
+    replies = replies or usualReplies(micros, count)
     for i = 2, #replies do
       if type(replies[i]) == 'number' and replies[i] >= GRANTED then
         replies[i] = done.err

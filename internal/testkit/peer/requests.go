@@ -3,6 +3,7 @@ package peer
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
@@ -85,7 +86,7 @@ func (s *Server) lock(code script, keys, args []string) resp.Value {
 	} else {
 		reply = s.lua.run(code, keys, args)
 	}
-	if answers := longForm(reply); len(answers) == 1+len(b.requests) {
+	if answers := longForm(reply, len(b.requests)); len(answers) == 1+len(b.requests) {
 		s.observe(b.requests, answers[1:])
 	}
 	return reply
@@ -102,7 +103,7 @@ func (s *Server) runUnrefused(code script, b batch) resp.Value {
 			return reply
 		}
 	}
-	answers := longForm(reply)
+	answers := longForm(reply, len(rest.requests))
 	for i, r := range b.requests {
 		if r.isRefused() {
 			answers = slices.Insert(answers, 1+i, bulk(r.refusal))
@@ -111,15 +112,16 @@ func (s *Server) runUnrefused(code script, b batch) resp.Value {
 	return array(answers...)
 }
 
-// longForm returns the time and the answers of a reply, also of one that is the time alone.
-func longForm(reply resp.Value) []resp.Value {
-	switch {
-	case reply.Kind != resp.Int:
+// longForm returns the time and the answers of a reply to so many requests, also of one that is the time alone.
+func longForm(reply resp.Value, requests int) []resp.Value {
+	if reply.Kind != resp.Int {
 		return reply.Elems
-	case reply.Text == "0":
-		return []resp.Value{reply, number(protocol.ReplyReleased)}
 	}
-	return []resp.Value{reply, number(protocol.ReplyGranted)}
+	usual := number(protocol.ReplyGranted)
+	if reply.Text == "0" {
+		usual = number(protocol.ReplyReleased)
+	}
+	return append([]resp.Value{reply}, slices.Repeat([]resp.Value{usual}, requests)...)
 }
 
 // observe calls Voted, Released, Renewed and Asked.
@@ -171,7 +173,7 @@ func (b *batch) decode(keys, args []string) {
 	if len(stripes) > 0 {
 		b.header = take(&args, 2)
 	}
-	for len(args) > 0 {
+	for args = spellOut(args); len(args) > 0; {
 		n, at := 1, 0
 		if args[0] == protocol.KeysWord {
 			n, at = atoi(args[1]), 2
@@ -183,6 +185,24 @@ func (b *batch) decode(keys, args []string) {
 		}
 		b.requests = append(b.requests, r)
 	}
+}
+
+// spellOut returns the requests of a call in their long form.
+func spellOut(args []string) (long []string) {
+	switch args[0] {
+	case protocol.BulkAcquireWord:
+		ttl, places, pairs := args[1], strings.Split(args[2], " "), args[3:]
+		for i := range len(pairs) / 2 {
+			long = append(long, protocol.Acquire.String(), pairs[2*i], ttl, pairs[2*i+1], places[i])
+		}
+	case protocol.BulkUnlockWord:
+		for _, token := range args[1:] {
+			long = append(long, protocol.Unlock.String(), token, "")
+		}
+	default:
+		return args
+	}
+	return long
 }
 
 func (b *batch) encode() (keys, args []string) {
