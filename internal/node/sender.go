@@ -82,7 +82,7 @@ func (s *sender) requestsDue(st status) clock.Mono {
 	case st.ready >= s.pacer.FullBatch(): // a full one has nothing to wait for
 		return pace.AtOnce
 	}
-	return s.pacer.Due()
+	return s.pacer.Due(st.ready)
 }
 
 // upkeepDue returns when the server's clock has to be read, or something has to be undone.

@@ -32,7 +32,7 @@ type Pacer struct {
 }
 
 const (
-	minGap = 250 * time.Microsecond // between pipelines in flight, on average; a shorter round trip has one at a time
+	minGap = 250 * time.Microsecond // between pipelines in flight, on average; on a shorter round trip, requests gather
 
 	minLimit  = 16
 	maxLimit  = 8 * MaxBatch
@@ -56,10 +56,13 @@ func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
 	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
 }
 
-// Due returns when the next pipeline may leave; clock.Never if it has to wait for those in flight.
-func (p *Pacer) Due() clock.Mono {
+// Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
+//
+// It does not wait for a few that it matches in size. Otherwise a few callers would move in step, and the client and the server would
+// work in turns instead of side by side. Larger pipelines gain more from their size than from that.
+func (p *Pacer) Due(ready int) clock.Mono {
 	switch {
-	case p.inFlight == 0:
+	case p.inFlight <= min(ready, minLimit):
 		return AtOnce
 	case p.Gathers():
 		return clock.Never
@@ -107,6 +110,9 @@ func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
+	if load <= minLimit { // so little cannot have caused a delay: that was a stall, and to hold requests back would add to it
+		beyond = min(beyond, p.queueing)
+	}
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)
 
 	if load <= minLimit || took < p.unloaded || p.unloaded == 0 {

@@ -38,29 +38,59 @@ func TestPipelinesGatherWhileTheWaitIsAProcessors(t *testing.T) {
 			for i := range 40 {
 				p.Measure(0, 100, c.recent[i%len(c.recent)])
 			}
-			require.Equal(t, AtOnce, p.Due(), "nothing is in flight")
-			p.Sent(clock.Mono(time.Second), 1)
-			require.Equal(t, c.gathers, p.Due() == clock.Never, "gathers")
+			require.Equal(t, AtOnce, p.Due(1), "nothing is in flight")
+			p.Sent(clock.Mono(time.Second), 2)
+			require.Equal(t, c.gathers, p.Due(1) == clock.Never, "gathers")
 		})
+	}
+}
+
+func TestAStallIsNotTakenForLoad(t *testing.T) {
+	for load, gathers := range map[int]bool{1: false, minLimit: false, minLimit + 1: true} {
+		p := pacerAt(2 * ms)
+		for _, took := range []time.Duration{2 * ms, 2 * ms, 12 * ms, 12 * ms} {
+			p.Measure(0, load, took)
+		}
+		p.Sent(0, 2)
+		require.Equal(t, gathers, p.Due(1) == clock.Never, "load %d", load)
+	}
+}
+
+func TestAFastRoundTripAtLittleLoadEndsTheGathering(t *testing.T) {
+	p := pacerAt(2 * ms)
+	p.Measure(0, 100, 50*ms)
+	require.True(t, p.Gathers())
+	p.Measure(0, 1, 3*ms)
+	require.False(t, p.Gathers())
+}
+
+func TestAPipelineJoinsSmallOnesThatItMatches(t *testing.T) {
+	for _, c := range []struct {
+		inFlight, ready int
+		want            clock.Mono
+	}{{1, 1, AtOnce}, {4, 3, clock.Never}, {4, 4, AtOnce}, {minLimit, 100, AtOnce}, {minLimit + 1, 100, clock.Never}} {
+		p := pacerAt(100 * time.Microsecond)
+		p.Sent(0, c.inFlight)
+		require.Equal(t, c.want, p.Due(c.ready), "%+v", c)
 	}
 }
 
 func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
 	p, now, sent := pacerAt(20*ms), clock.Mono(time.Second), 0
-	for ; p.Due() <= now && sent < 100; sent++ {
+	for ; p.Due(1) <= now && sent < 100; sent++ {
 		p.Sent(now, 1)
 	}
 	require.Equal(t, MaxBurst+1, sent)
-	require.Equal(t, now.Add(minGap), p.Due())
+	require.Equal(t, now.Add(minGap), p.Due(1))
 }
 
 func TestARouteThatGetsLongerIsNotTakenForLoadForLong(t *testing.T) {
 	p := pacerAt(2 * ms)
-	p.Sent(0, 1)
+	p.Sent(0, 2)
 	for now := time.Duration(0); now <= 2*minPeriod; now += 20 * ms {
 		p.Measure(clock.Mono(now), 1, 20*ms)
 	}
-	require.Less(t, p.Due(), clock.Never)
+	require.Less(t, p.Due(1), clock.Never)
 }
 
 func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {
