@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -25,8 +24,6 @@ type round struct {
 	// Who waits for the verdict, if anybody does.
 	done     chan struct{} // a caller: closed at the verdict
 	watchdog *watchdog
-
-	room [5]nodeRequest // saves the usual pool an allocation
 }
 
 // nodeRequest is what a round asks of one node. It implements node.Handler and node.Waiters.
@@ -55,8 +52,7 @@ func (q *quorum) newRound(question *lease.Round, done chan struct{}) *round {
 
 // enqueue gives each node its request. It does not wake the nodes, so that many rounds can leave together.
 func (r *round) enqueue() {
-	n := len(r.q.nodes.All)
-	requests := slices.Grow(r.room[:0], n)[:n]
+	requests := make([]nodeRequest, len(r.q.nodes.All))
 	r.q.nodes.Submit(r.Op, func(i int) *node.Request {
 		if !r.Asks(i) {
 			return nil

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
@@ -36,7 +35,6 @@ type Round struct {
 	tally       tally
 	bridged     int // grants of waiting nodes, also after the verdict
 	outstanding int // requests without an answer
-	room        [usualNodes]Ballot
 }
 
 // Progress is what an answer or a timeout has done to the verdict.
@@ -55,10 +53,9 @@ func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	r := &Round{
 		Question: protocol.Question{Op: roundKinds[kind].op, Keys: l.Keys(), Token: l.Token, TTL: ttl, Timeout: l.NodeTimeout,
 			Millis: Millis(ttl), Proposed: l.fence},
-		kind: kind, Lease: l, outstanding: env.N,
+		kind: kind, Lease: l, outstanding: env.N, votes: make(ballots, env.N),
 		tally: tally{nodes: env.N, need: env.K, rivalNeeds: env.K},
 	}
-	r.votes = slices.Grow(r.room[:0], env.N)[:env.N]
 	if roundKinds[kind].needs == byMajority {
 		r.tally.need = Majority(env.N)
 	}
