@@ -96,7 +96,7 @@ func (x *nemesis) revoke(nodes []*node) bool {
 func (n *node) mark(resource, id string, least time.Duration) (_ time.Duration, ok bool) {
 	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 	keys := []string{n.keyspace().Lock(resource), n.keyspace().Readers(resource)}
-	reply := n.master().Eval(protocol.RevokeScript.Source, keys, id, millis(least), millis(n.w.plan.TTL))
+	reply := n.master().Eval(protocol.RevokeScript().Source, keys, id, millis(least), millis(n.w.plan.TTL))
 	lasts, err := time.ParseDuration(reply.Text + "ms")
 	if err != nil && !strings.HasSuffix(reply.Text, "the cluster is down") {
 		n.w.check.report(ruleRefused, "revoking %q on %s: %s", resource, n.name, reply.Text)

@@ -27,13 +27,13 @@ func ReadGuardField(key string) *redis.StringCmd { return readField(key, GuardFi
 // ReadGuardUse returns the commands that load GuardScript, and call it for the hash with this key.
 func ReadGuardUse(key string) []redis.Cmder {
 	ctx := context.Background()
-	return []redis.Cmder{redis.NewStringCmd(ctx, "script", "load", GuardScript.Source), redis.NewStringCmd(ctx, "evalsha", GuardScript.Digest, 1, key)}
+	return []redis.Cmder{redis.NewStringCmd(ctx, "script", "load", GuardScript().Source), redis.NewStringCmd(ctx, "evalsha", GuardScript().Digest, 1, key)}
 }
 
 // ParseGuardUse finds the answer to ReadGuardUse among the replies. It returns GuardUnknown if there is none.
 func ParseGuardUse(replies []redis.Cmder) (GuardUse, error) {
 	for _, reply := range replies {
-		if reply.Name() == "evalsha" && reply.Args()[1] == GuardScript.Digest {
+		if reply.Name() == "evalsha" && reply.Args()[1] == GuardScript().Digest {
 			return GuardUse(reply.(*redis.StringCmd).Val()), reply.Err()
 		}
 	}

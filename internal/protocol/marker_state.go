@@ -128,7 +128,7 @@ const markReplaced = 1
 
 // Commands returns the call, and a read of what its reply leaves out. The script must be loaded.
 func (m Mark) Commands() []redis.Cmder {
-	args := []any{"evalsha", MarkScript.Digest, 1, m.Key, string(m.From.Marker), string(m.To.Marker)}
+	args := []any{"evalsha", MarkScript().Digest, 1, m.Key, string(m.From.Marker), string(m.To.Marker)}
 	if m.Roster != (Swap{}) {
 		args = append(args, RosterField, m.Roster.From, m.Roster.To)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestARequestThatIsRepeatedAfterAFlushWritesAnotherNonce(t *testing.T) {
 	onFake(t, func(t *testing.T, c *redis.Client) {
-		require.NoError(t, c.ScriptLoad(t.Context(), protocol.MarkScript.Source).Err())
+		require.NoError(t, c.ScriptLoad(t.Context(), protocol.MarkScript().Source).Err())
 		send := func(nonce protocol.Marker) (protocol.Marker, bool) {
 			time.Sleep(time.Microsecond)
 			mark := protocol.Mark{Key: "node", To: protocol.State{Marker: nonce}}

@@ -31,5 +31,5 @@ type Revocation struct {
 // token nor a mark.
 func (r Revocation) Command() *redis.DurationCmd {
 	return redis.NewDurationCmd(context.Background(), time.Millisecond,
-		"evalsha", RevokeScript.Digest, 2, r.Key, r.Readers, r.ID, r.Least.Milliseconds(), r.Most.Milliseconds())
+		"evalsha", RevokeScript().Digest, 2, r.Key, r.Readers, r.ID, r.Least.Milliseconds(), r.Most.Milliseconds())
 }

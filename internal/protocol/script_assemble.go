@@ -60,11 +60,10 @@ func assemble(constants map[string]any, main string, libraries ...string) string
 }
 
 // cutWord cuts off a string, a field, a name (with the parenthesis if it is called), an operator (without its spaces), or else one byte.
-// Every program runs this at its start, where a regular expression would allocate 40 MB under the race detector.
+// A regular expression would allocate 40 MB under the race detector.
 func cutWord(code string) (word, rest string) {
-	const inNames, inOperators = "_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz", ",=~<>+"
 	name, operator := strings.TrimPrefix(code, "."), strings.TrimPrefix(code, " ")
-	afterName, afterOperator := strings.TrimLeft(name, inNames), strings.TrimLeft(operator, inOperators)
+	afterName, afterOperator := strings.TrimLeftFunc(name, isInNames), strings.TrimLeftFunc(operator, isInOperators)
 	switch {
 	case code[0] == '\'':
 		_, rest, _ = strings.Cut(code[1:], "'")
@@ -76,6 +75,14 @@ func cutWord(code string) (word, rest string) {
 		rest = code[1:]
 	}
 	return strings.TrimSuffix(code, rest), rest
+}
+
+func isInNames(r rune) bool {
+	return r == '_' || '0' <= r && r <= '9' || 'A' <= r && r <= 'Z' || 'a' <= r && r <= 'z'
+}
+
+func isInOperators(r rune) bool {
+	return r == ',' || r == '=' || r == '~' || r == '<' || r == '>' || r == '+'
 }
 
 var (

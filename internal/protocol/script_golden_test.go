@@ -13,8 +13,8 @@ import (
 // The golden files are byte for byte what servers run. A diff shows the effect of a changed constant or assembler, and the line
 // number in a server's error refers to them.
 func TestAssembledScriptsMatchTheirGoldenFiles(t *testing.T) {
-	for name, script := range map[string]protocol.Script{
-		"lock": protocol.LockScript, "mark": protocol.MarkScript, "guard": protocol.GuardScript, "revoke": protocol.RevokeScript,
+	for name, script := range map[string]*protocol.Script{
+		"lock": protocol.LockScript(), "mark": protocol.MarkScript(), "guard": protocol.GuardScript(), "revoke": protocol.RevokeScript(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join("testdata", "assembled", name+".lua")

@@ -13,7 +13,7 @@ import (
 // To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
 func TestScriptsHaveNoUnknownNames(t *testing.T) {
 	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs")
-	for _, script := range []Script{LockScript, MarkScript, GuardScript, RevokeScript} {
+	for _, script := range []*Script{LockScript(), MarkScript(), GuardScript(), RevokeScript()} {
 		require.Subset(t, known, globals(t, script.Source))
 	}
 	require.Equal(t, []string{"a", "GRANTD", "n"}, globals(t, assemble(luaConstants, "a = GRANTED", "function f()\n return GRANTD, n\nend")))
@@ -21,7 +21,7 @@ func TestScriptsHaveNoUnknownNames(t *testing.T) {
 
 // An inlined function could see the locals of lock.lua, which its source does not show.
 func TestFunctionsUseNoLocalsOfTheMainFile(t *testing.T) {
-	require.Subset(t, globals(t, LockScript.Source), globals(t, assemble(luaConstants, "", libraries(t)...)))
+	require.Subset(t, globals(t, LockScript().Source), globals(t, assemble(luaConstants, "", libraries(t)...)))
 }
 
 func libraries(t *testing.T) (texts []string) {
@@ -50,7 +50,8 @@ func UseLockScriptAsWritten(t *testing.T) {
 	}
 	assembled := LockScript
 	t.Cleanup(func() { LockScript = assembled })
-	LockScript = withDigest(assemble(luaConstants, locals+functions+string(main)))
+	asWritten := withDigest(assemble(luaConstants, locals+functions+string(main)))
+	LockScript = func() *Script { return asWritten }
 }
 
 func globals(t *testing.T, source string) (names []string) {

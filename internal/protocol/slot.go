@@ -36,9 +36,9 @@ func (s Slot) Keys(k Keyspace) Keyspace { return Keyspace(s.Tag) + k }
 // LockScript returns the lock script for the node's server.
 func (s Slot) LockScript() *Script {
 	if s.InCluster() {
-		return &SlotLockScript
+		return SlotLockScript()
 	}
-	return &LockScript
+	return LockScript()
 }
 
 // Messaging returns the commands that publish and subscribe. In a cluster only SPUBLISH tells whether anybody listens.

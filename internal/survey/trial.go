@@ -33,7 +33,7 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	key, channel, script := c.Keys.Own(trialName), c.Keys.Channel(trialName), trialCall(c.Keys)
 	publish, subscribe := c.Slot.Messaging()
 	run := redis.NewCmd(s.ctx, script.AppendArgs([]any{"evalsha", c.Slot.LockScript().Digest})...)
-	onServer := s.commands([]any{"time"}, []any{"script", "load", protocol.GuardScript.Source}) // any script will do, and this one is short
+	onServer := s.commands([]any{"time"}, []any{"script", "load", protocol.GuardScript().Source}) // any script will do, and this one is short
 	onKeys := s.commands(
 		[]any{"hset", key, "x", "x", "x"}, // fails for its odd argument, but only after those checks
 		[]any{"hmget", key, "x"}, []any{"pexpire", key, 1}, []any{"pttl", key}, []any{"del", key},

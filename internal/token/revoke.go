@@ -34,7 +34,7 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 		call := call
 		call.Key, call.Readers = keysOf(i)
 		cmd := call.Command()
-		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript.Source).Err(); errs[i] == nil {
+		if errs[i] = clients[i].ScriptLoad(ctx, protocol.RevokeScript().Source).Err(); errs[i] == nil {
 			errs[i] = clients[i].Process(ctx, cmd)
 		}
 		marks[i] = cmd.Val()

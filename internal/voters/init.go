@@ -199,7 +199,7 @@ func ownLocks(ctx context.Context, client *redis.Client, keys []string) (locks [
 
 // replaceAlone returns the state that mark has written.
 func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
-	if err := client.ScriptLoad(ctx, protocol.MarkScript.Source).Err(); err != nil {
+	if err := client.ScriptLoad(ctx, protocol.MarkScript().Source).Err(); err != nil {
 		return protocol.State{}, err
 	}
 	for range maxRosterWrites { // a waiting pool may write the roster meanwhile

@@ -140,7 +140,7 @@ func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
 
 // mark sends m, and returns its result. ok is false if the connection broke.
 func (v *Voter) mark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
-	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript.Source)
+	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript().Source)
 	cmds, asked := m.Commands(), v.rules.Now()
 	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
 	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {

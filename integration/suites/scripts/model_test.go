@@ -102,8 +102,8 @@ var modelKeys = []string{"k1", "k2", "k3"}
 // begin empties the server and sets the model's clock to the server's.
 func (p *pair) begin() {
 	p.ask("FLUSHALL")
-	p.both("script", "load", protocol.LockScript.Source)
-	p.both("script", "load", protocol.MarkScript.Source)
+	p.both("script", "load", protocol.LockScript().Source)
+	p.both("script", "load", protocol.MarkScript().Source)
 	now := p.now()
 	p.model.Rate, p.model.Since = -1, time.Now().Round(0) // by the wall clock alone, to the nanosecond
 	p.model.Clock = now.Sub(p.model.Since)
@@ -338,7 +338,7 @@ func (p *pair) call(rt *rapid.T, calls map[string]int) {
 		o, k, c, r := p.request(rt)
 		op, keys, counters, requests = o, append(keys, k...), append(counters, c...), append(requests, r...)
 	}
-	args := append([]string{"evalsha", protocol.LockScript.Digest, strconv.Itoa(len(keys) + 1)}, keys...)
+	args := append([]string{"evalsha", protocol.LockScript().Digest, strconv.Itoa(len(keys) + 1)}, keys...)
 	args = append(append(args, stateName, strconv.Itoa(len(counters))), counters...)
 	if len(counters) > 0 {
 		latest := p.model.Now().Unix() + int64(rapid.SampledFrom([]int{0, 1, 5, 5, 5, 5, 5, 5, -1}).Draw(rt, "latest"))
@@ -415,7 +415,7 @@ func (p *pair) reads(key string) bool {
 }
 
 func (p *pair) mark(rt *rapid.T) []string {
-	args := []string{"evalsha", protocol.MarkScript.Digest, "1", stateName, p.marker(rt), rapid.SampledFrom([]string{"m1", "m2"}).Draw(rt, "new")}
+	args := []string{"evalsha", protocol.MarkScript().Digest, "1", stateName, p.marker(rt), rapid.SampledFrom([]string{"m1", "m2"}).Draw(rt, "new")}
 	if rapid.Bool().Draw(rt, "heals") {
 		args = append(args, "1", "0000000000000600", "2", "0000000000000800")
 	}

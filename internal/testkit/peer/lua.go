@@ -23,7 +23,7 @@ type script struct {
 var precompiled = map[string]script{}
 
 func init() {
-	for _, s := range []protocol.Script{protocol.LockScript, protocol.SlotLockScript, protocol.MarkScript, protocol.GuardScript, protocol.RevokeScript} {
+	for _, s := range []*protocol.Script{protocol.LockScript(), protocol.SlotLockScript(), protocol.MarkScript(), protocol.GuardScript(), protocol.RevokeScript()} {
 		if compiled, err := compile(s.Source); err == nil { // else SCRIPT LOAD reports it
 			precompiled[s.Source] = compiled
 		}

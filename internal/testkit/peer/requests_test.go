@@ -22,7 +22,7 @@ func TestEachRequestIsObservedOrRefusedByItself(t *testing.T) {
 		s.Released = func(token string) { seen = append(seen, "released "+token) }
 		s.Renewed = func(token string, _ time.Duration) { seen = append(seen, "renewed "+token) }
 		s.Fields[protocol.MarkerField], s.Errs["prolong"] = "m", "OOM"
-		s.load(protocol.LockScript.Source)
+		s.load(protocol.LockScript().Source)
 
 		expand := strings.NewReplacer("STATE", "redlock:node", "LATEST", "9999999999", "FENCE", "0000000000000007", "''", "")
 		for _, step := range []struct{ name, call, replyEnd, seen string }{
@@ -36,7 +36,7 @@ func TestEachRequestIsObservedOrRefusedByItself(t *testing.T) {
 			{"adoption, undone", "3 a a STATE 1 x m LATEST adopt u 5 FENCE t release u ''", ":8 :0 ", "released t; voted u[x] 5ms 8; released u"},
 		} {
 			seen = nil
-			reply, _ := s.Execute(&Session{}, strings.Split("evalsha "+protocol.LockScript.Digest+" "+expand.Replace(step.call), " "), nil)
+			reply, _ := s.Execute(&Session{}, strings.Split("evalsha "+protocol.LockScript().Digest+" "+expand.Replace(step.call), " "), nil)
 			require.True(t, strings.HasSuffix(string(reply), strings.ReplaceAll(step.replyEnd, " ", "\r\n")), "%s: %q", step.name, reply)
 			require.Equal(t, step.seen, strings.Join(seen, "; "), step.name)
 		}

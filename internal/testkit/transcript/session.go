@@ -32,7 +32,7 @@ type Session struct {
 // NewSession flushes the server and loads the scripts. The caller calls Close.
 func NewSession(t *testing.T, c *redis.Client) *Session {
 	require.NoError(t, c.FlushAll(t.Context()).Err())
-	for _, script := range []protocol.Script{protocol.LockScript, protocol.MarkScript, protocol.RevokeScript} {
+	for _, script := range []*protocol.Script{protocol.LockScript(), protocol.MarkScript(), protocol.RevokeScript()} {
 		digest, err := c.ScriptLoad(t.Context(), script.Source).Result()
 		require.NoError(t, err)
 		require.Equal(t, script.Digest, digest)
@@ -82,7 +82,7 @@ func (s *Session) command(args []string) {
 func (s *Session) Do(requests ...string) (replies, changes []string) {
 	before := s.snapshot()
 	first := words(requests[0])
-	if script, ok := map[string]protocol.Script{"mark": protocol.MarkScript, "revoke": protocol.RevokeScript}[first[0]]; ok {
+	if script, ok := map[string]*protocol.Script{"mark": protocol.MarkScript(), "revoke": protocol.RevokeScript()}[first[0]]; ok {
 		replies = []string{formatReply(first[0], s.eval(script, strings.Split(first[1], ","), first[2:]))}
 	} else {
 		replies = s.lock(requests)
@@ -149,7 +149,7 @@ func (s *Session) lock(lines []string) (replies []string) {
 	if stripes != nil {
 		head = slices.Concat(head, stripes, []string{options["marker"], fmt.Sprint(last)})
 	}
-	reply := s.eval(protocol.LockScript, append(keys, "redlock:node"), append(head, args...))
+	reply := s.eval(protocol.LockScript(), append(keys, "redlock:node"), append(head, args...))
 	s.stalled = s.stalled || sent.Unix() == last && s.now().Unix() > last
 	s.stalled = s.stalled || slices.Contains(ops, "shorten") && s.now().Unix() > sent.Unix() // its note lasts for whole seconds
 
@@ -172,7 +172,7 @@ func (s *Session) lock(lines []string) (replies []string) {
 	return replies
 }
 
-func (s *Session) eval(script protocol.Script, keys, args []string) any {
+func (s *Session) eval(script *protocol.Script, keys, args []string) any {
 	reply, err := s.Caller.EvalSha(s.t.Context(), script.Digest, keys, anys(args)...).Result()
 	require.NoError(s.t, err)
 	return reply
