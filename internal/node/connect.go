@@ -82,7 +82,7 @@ func (n *Node) useConn(made dial.Result) error {
 	n.link.open(made.Conn, n.wake)
 	n.link.used(n.clock.Now().Boot) // the wait for it was no silence
 	n.ledger.connected(n.box, server)
-	n.sender.connected(made.Clock)
+	n.sender.connected(made.Handshake)
 	n.box.markUp()
 	n.voter.Reached(made.Location)
 	n.voter.Connected(made.Inspection, made.Clock)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // sender takes requests from a mailbox, sends them in batches on a link, and answers them. It never connects: it reports a fault, and is
@@ -36,11 +36,11 @@ type sender struct {
 	shortestTrip atomic.Int64  // and the shortest recent one
 }
 
-// connected begins anew on a connection whose handshake has brought this reading of the clock.
-func (s *sender) connected(handshake voters.Sample) {
-	s.encoder.scriptLost, s.serverClock.stale = false, false
-	s.pacer.Connected(handshake.Heard.Mono, handshake.Heard.Mono.Sub(handshake.Asked.Mono))
-	s.noteClock(clockReading{handshake.Micros, handshake.Asked.Mono})
+// connected begins anew on another connection.
+func (s *sender) connected(h dial.Handshake) {
+	s.encoder.scriptLost, s.serverClock.stale = !h.HasScript, false
+	s.pacer.Connected(h.Clock.Heard.Mono, h.Clock.Heard.Mono.Sub(h.Clock.Asked.Mono))
+	s.noteClock(clockReading{h.Clock.Micros, h.Clock.Asked.Mono})
 }
 
 // freeMemory lets go of what the buffers have grown to.

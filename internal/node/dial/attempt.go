@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Attempt is the work in the background for one new connection, or for one census. Its owner has to cancel it, also after its result.
@@ -14,6 +15,7 @@ type Attempt struct {
 	cancel  context.CancelFunc
 	running semaphore
 	purpose Purpose
+	script  *protocol.Script // to load; nil for none
 	route   func(context.Context) (Route, error)
 	done    chan Result
 	until   clock.Mono // the end of the dial timeout

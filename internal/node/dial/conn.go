@@ -50,8 +50,8 @@ func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 // defaultDialTimeout is that of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// newConn speaks to the server behind nc for the first time: it authenticates, loads the script, reads the server's clock
-// and runs the voters' inspection, all before ctx ends. On an error nc is closed.
+// newConn speaks to the server behind nc for the first time: it authenticates, loads the script unless that is nil, reads the server's
+// clock and runs the voters' inspection, all before ctx ends. On an error nc is closed.
 func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script *protocol.Script, now func() clock.Instant,
 	inspection []redis.Cmder) (*Conn, Handshake, error) {
 	c := wrapConn(nc, opts)
@@ -105,6 +105,7 @@ func handOver(w *wire.Conn, opts *redis.Options) *redis.Options {
 type Handshake struct {
 	Clock      voters.Sample
 	Inspection []redis.Cmder // with their replies
+	HasScript  bool          // the lock script was loaded
 	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
 }
 
@@ -112,13 +113,17 @@ type Handshake struct {
 func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
 	defer wire.Recover(&err)
 	asked := now()
-	load := redis.NewStringCmd(ctx, "script", "load", script.Source)
-	err = c.send(ctx, append([]redis.Cmder{c.Time, load}, inspection...))
+	cmds, load := []redis.Cmder{c.Time}, new(redis.StringCmd) // has no error unless it is sent
+	if script != nil {
+		load = redis.NewStringCmd(ctx, "script", "load", script.Source)
+		cmds = append(cmds, load)
+	}
+	err = c.send(ctx, append(cmds, inspection...))
 	// Where the connection itself was refused no command has an answer; one that the server refused has its own error.
 	if err != nil && (!wire.IsServerError(err) || errors.Is(c.Time.Err(), wire.ErrUnanswered)) {
 		return Handshake{}, err
 	}
-	found := Handshake{Clock: voters.Sample{Asked: asked, Heard: now()}, Inspection: inspection}
+	found := Handshake{Clock: voters.Sample{Asked: asked, Heard: now()}, Inspection: inspection, HasScript: script != nil}
 	if refusal := cmp.Or(load.Err(), c.Time.Err()); reason.IsDenied(refusal) {
 		found.Forbidden = refusal
 		return found, nil
@@ -127,7 +132,7 @@ func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() cl
 		return Handshake{}, scriptRefused{err}
 	} else if err != nil {
 		return Handshake{}, err
-	} else if sha != script.Digest {
+	} else if script != nil && sha != script.Digest {
 		return Handshake{}, reason.Text("SCRIPT LOAD answered another digest")
 	}
 	var ok bool

@@ -88,12 +88,13 @@ func New(cfg Config) *Dialer {
 
 // Start connects in the background. roundTrip is the network's round-trip time, or 0 if that is unknown.
 func (d *Dialer) Start(p Purpose, roundTrip time.Duration) *Attempt {
-	return d.start(p, roundTrip, d.currentRoute)
+	return d.start(p, d.cfg.Slot.LockScript(), roundTrip, d.currentRoute)
 }
 
 // StartLookup is Start for a connection that shows where the node's address leads by now. It does not depend on Route.Current to answer.
+// It loads no script: nearly all such connections are closed at once, and the script would be most of an idle pool's traffic.
 func (d *Dialer) StartLookup(roundTrip time.Duration) *Attempt {
-	return d.start(ForRequests, roundTrip, d.latestRoute)
+	return d.start(ForRequests, nil, roundTrip, d.latestRoute)
 }
 
 // Timeout returns the dial timeout of the user's client.
@@ -142,9 +143,9 @@ func (d *Dialer) Close(limit time.Duration) {
 
 // start runs one patient try. TCP retransmits a lost SYN only after seconds, so a second goroutine makes short tries beside it: once the
 // first has dialed for the pause of backoff, or has waited for credentials for a dial timeout.
-func (d *Dialer) start(p Purpose, roundTrip time.Duration, route func(context.Context) (Route, error)) *Attempt {
+func (d *Dialer) start(p Purpose, script *protocol.Script, roundTrip time.Duration, route func(context.Context) (Route, error)) *Attempt {
 	a := newAttempt(d.running[p])
-	a.purpose, a.route, a.until = p, route, d.cfg.Clock.Mono().Add(d.opts.DialTimeout)
+	a.purpose, a.script, a.route, a.until = p, script, route, d.cfg.Clock.Mono().Add(d.opts.DialTimeout)
 	eachTry := d.cfg.Timeout + connectTrips*min(roundTrip, d.cfg.Timeout)
 	go a.run(func() {
 		second := time.AfterFunc(d.opts.DialTimeout, func() { a.run(func() { d.keepTrying(a, eachTry) }) })
@@ -204,7 +205,7 @@ func (d *Dialer) try(a *Attempt, forCredentials, forConn time.Duration, beforeDi
 	ctx, cancel = overtime.WithTimeout(a.ctx, forConn, overtime.ForConnection)
 	defer cancel()
 	made, err := callOrAbandon(ctx, &d.hung, d.opts.DialTimeout, func() (Result, error) {
-		r := d.dialAndCheck(ctx, a.purpose, pass.opts, forConn)
+		r := d.dialAndCheck(ctx, a, pass.opts, forConn)
 		return r, r.Err
 	})
 	if err != nil {
@@ -218,7 +219,7 @@ func (d *Dialer) try(a *Attempt, forCredentials, forConn time.Duration, beforeDi
 
 // dialAndCheck makes a connection that is ready for requests, before ctx ends. The dialer gets a deadline, as from go-redis: it may
 // have no other limit.
-func (d *Dialer) dialAndCheck(ctx context.Context, p Purpose, opts *redis.Options, forDial time.Duration) (r Result) {
+func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, opts *redis.Options, forDial time.Duration) (r Result) {
 	defer wire.Recover(&r.Err)
 	limited, cancel := context.WithTimeout(ctx, forDial)
 	defer cancel()
@@ -230,7 +231,7 @@ func (d *Dialer) dialAndCheck(ctx context.Context, p Purpose, opts *redis.Option
 	// go-redis heeds a ctx's deadline, but not its cancellation.
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
-	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, d.cfg.Slot.LockScript(), d.cfg.Inspector.Now, d.cfg.Inspector.Inspection(d.cfg.Index))
+	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, d.cfg.Inspector.Now, d.cfg.Inspector.Inspection(d.cfg.Index))
 	if wire.IsTimeout(cmp.Or(ctx.Err(), r.Err)) {
 		d.backoff.grow()
 	} else {
@@ -244,13 +245,13 @@ func (d *Dialer) dialAndCheck(ctx context.Context, p Purpose, opts *redis.Option
 		return Result{Err: ctx.Err()} // the true reason; a closed connection is only its effect
 	case r.Err != nil:
 		return Result{Err: withAdvice(reason.WithoutSecrets(r.Err, opts.Username, opts.Password))}
-	case r.Forbidden != nil && p != ForSession: // a session goes on, to find out what else is missing
+	case r.Forbidden != nil && a.purpose != ForSession: // a session goes on, to find out what else is missing
 		r.Conn.Close()
 		return Result{Err: r.Forbidden}
 	case !r.Conn.Wire.KeepsDeadlines(d.cfg.Timeout):
 		r.Conn.Close()
 		d.lacksDeadlines.Store(true)
-		return d.dialAndCheck(ctx, p, opts, forDial)
+		return d.dialAndCheck(ctx, a, opts, forDial)
 	}
 	return r
 }
