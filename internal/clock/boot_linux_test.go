@@ -93,13 +93,11 @@ func TestTheBootClockIsRightWhateverComesBetween(t *testing.T) {
 
 func TestTheRealBootClockAgreesWithTheKernel(t *testing.T) {
 	c := newBootClock()
-	start := readBootTime() - c()
+	earliest, at, latest := readBootTime(), c(), readBootTime() // the thread may be preempted between them
 	for range 1000 {
-		before := readBootTime()
-		got := c() + start
-		after := readBootTime()
-		require.GreaterOrEqual(t, got, before-time.Millisecond)
-		require.LessOrEqual(t, got, after+time.Millisecond)
+		before, since, after := readBootTime(), c()-at, readBootTime()
+		require.GreaterOrEqual(t, latest+since, before-time.Millisecond)
+		require.LessOrEqual(t, earliest+since, after+time.Millisecond)
 	}
 }
 
