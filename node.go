@@ -20,6 +20,7 @@ import (
 type round struct {
 	*lease.Round // read-only once the round is sent, like the fields below
 	q            *quorum
+	requests     []nodeRequest // by node
 
 	// Who waits for the verdict, if anybody does.
 	done     chan struct{} // a caller: closed at the verdict
@@ -43,7 +44,8 @@ func (q *quorum) ask(question *lease.Round) *round {
 
 // newRound returns a round that is not sent yet. done may be nil.
 func (q *quorum) newRound(question *lease.Round, done chan struct{}) *round {
-	r := &round{Round: question, q: q, done: done}
+	r, requests := lease.NewPerNode[round, nodeRequest](len(q.nodes.All))
+	*r = round{Round: question, q: q, requests: requests, done: done}
 	if done != nil && r.Verdict() != lease.Undecided { // by the nodes that it need not ask
 		close(done)
 	}
@@ -52,12 +54,11 @@ func (q *quorum) newRound(question *lease.Round, done chan struct{}) *round {
 
 // enqueue gives each node its request. It does not wake the nodes, so that many rounds can leave together.
 func (r *round) enqueue() {
-	requests := make([]nodeRequest, len(r.q.nodes.All))
 	r.q.nodes.Submit(r.Op, func(i int) *node.Request {
 		if !r.Asks(i) {
 			return nil
 		}
-		req := &requests[i]
+		req := &r.requests[i]
 		req.Question, req.Handler, req.round, req.node = &r.Question, req, r, i
 		return &req.Request
 	})

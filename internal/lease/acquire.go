@@ -52,9 +52,6 @@ func (r *Round) Take(allowed bool) *Failure {
 	return failure
 }
 
-// usualNodes is for how many nodes a bid and a round have room in themselves. More nodes cost further allocations.
-const usualNodes = 5
-
 // bid is what a lease needs to get its keys, and to leave the queues of waiters afterwards.
 type bid struct {
 	Ticket
@@ -62,12 +59,11 @@ type bid struct {
 	denial      Denial   // if it has failed
 	pending     int      // nodes that have yet to answer a plain acquire, and may still queue its place
 	fences      []uint64 // by node: the fencing token in its grant; 0 before
-	room        [usualNodes]uint64
 }
 
 func newBid(r *Request, nodes int) *bid {
-	b := &bid{Ticket: r.Ticket, predecessor: r.Predecessor, pending: nodes}
-	b.fences = slices.Grow(b.room[:0], nodes)[:nodes]
+	b, fences := NewPerNode[bid, uint64](nodes)
+	*b = bid{Ticket: r.Ticket, predecessor: r.Predecessor, pending: nodes, fences: fences}
 	return b
 }
 

@@ -50,10 +50,11 @@ const longestBackstop = 30 * time.Second
 // newRound makes a round for all nodes, which gives the keys an expiry of ttl.
 func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	env := l.env
-	r := &Round{
+	r, votes := NewPerNode[Round, Ballot](env.N)
+	*r = Round{
 		Question: protocol.Question{Op: roundKinds[kind].op, Keys: l.Keys(), Token: l.Token, TTL: ttl, Timeout: l.NodeTimeout,
 			Millis: Millis(ttl), Proposed: l.fence},
-		kind: kind, Lease: l, outstanding: env.N, votes: make(ballots, env.N),
+		kind: kind, Lease: l, outstanding: env.N, votes: votes,
 		tally: tally{nodes: env.N, need: env.K, rivalNeeds: env.K},
 	}
 	if roundKinds[kind].needs == byMajority {

@@ -211,17 +211,18 @@ func TestAStrayClientThatGoesOnNeitherStopsAServiceNorLowersItsTokens(t *testing
 
 func TestAPoolAsksAboutTheGuardOnlyUntilItHasSeenOne(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		sentBy := func(opts ...Option) int {
+		sentBy := func(opts ...Option) (inspections, loads int) {
 			p := warmPool(t, ps, opts...)
 			defer p.Close()
 			time.Sleep(time.Second)
-			before := counts(ps, "script load")
+			inspections, loads = counts(ps, "info"), counts(ps, "script load")
 			time.Sleep(45 * time.Second)
-			return counts(ps, "script load") - before
+			return counts(ps, "info") - inspections, counts(ps, "script load") - loads
 		}
-		named := sentBy(WithRestartGuard(guard))
-		require.Positive(t, named)
-		require.Equal(t, named, sentBy())
+		inspections, named := sentBy(WithRestartGuard(guard))
+		require.Positive(t, inspections)
+		_, assumed := sentBy()
+		require.Equal(t, named, assumed)
 	})
 }
 

@@ -23,6 +23,7 @@ type Pacer struct {
 	// When.
 	shortest recentMin     // round trip: the network's part
 	queueing time.Duration // what even the faster ones of the last round trips took beyond that
+	slow     bool          // the last round trip took so much longer that one behind it might have timed out
 	nextAt   clock.Mono    // before then no pipeline joins others in flight
 
 	// How much.
@@ -53,7 +54,7 @@ func New(timeout time.Duration) Pacer { return Pacer{timeout: timeout, limit: Fi
 
 // Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
 func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
-	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
+	p.shortest, p.queueing, p.slow, p.nextAt = recentMin{began: now, current: took, last: took}, 0, false, 0
 }
 
 // Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
@@ -62,7 +63,7 @@ func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
 // work in turns instead of side by side. Larger pipelines gain more from their size than from that.
 func (p *Pacer) Due(ready int) clock.Mono {
 	switch {
-	case p.inFlight <= min(ready, minLimit):
+	case p.inFlight == 0, p.inFlight <= min(ready, minLimit) && !p.slow:
 		return AtOnce
 	case p.Gathers():
 		return clock.Never
@@ -110,7 +111,8 @@ func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
-	if load <= minLimit { // so little cannot have caused a delay: that was a stall, and to hold requests back would add to it
+	p.slow = beyond > p.timeout/workShare
+	if load <= minLimit && !p.slow { // so little cannot have caused a delay: that was a stall, and to hold requests back would add to it
 		beyond = min(beyond, p.queueing)
 	}
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)

@@ -56,6 +56,14 @@ func TestAStallIsNotTakenForLoad(t *testing.T) {
 	}
 }
 
+// A server with a slow disk takes that long for each pipeline, however small.
+func TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime(t *testing.T) {
+	p := pacerAt(2 * ms)
+	p.Measure(0, 1, timeout*3/4)
+	p.Sent(0, 1)
+	require.Equal(t, clock.Never, p.Due(1))
+}
+
 func TestAFastRoundTripAtLittleLoadEndsTheGathering(t *testing.T) {
 	p := pacerAt(2 * ms)
 	p.Measure(0, 100, 50*ms)

@@ -1,0 +1,23 @@
+package lease
+
+// NewPerNode returns a new T, and an E for each node. For the usual pools they share one allocation that is no larger than it must be: a
+// busy pool spends a fifth of its time on garbage collection.
+func NewPerNode[T, E any](nodes int) (*T, []E) {
+	switch nodes {
+	case 1:
+		both := new(pair[T, [1]E])
+		return &both.whole, both.parts[:]
+	case 3:
+		both := new(pair[T, [3]E])
+		return &both.whole, both.parts[:]
+	case 5:
+		both := new(pair[T, [5]E])
+		return &both.whole, both.parts[:]
+	}
+	return new(T), make([]E, nodes)
+}
+
+type pair[T, Array any] struct {
+	whole T
+	parts Array
+}
