@@ -32,7 +32,7 @@ selections() {
 	else
 		echo 'suites/topologies:^TestAClusterIsRefusedBeforeRedis7$'
 	fi
-	printf 'suites/scripts:^Test%s$\n' Transcripts ScriptLeavesForeignValuesWhateverTheyLookLike
+	printf 'suites/scripts:^Test%s$\n' Transcripts BulkCallsDoWhatTheirLongFormsDo ScriptLeavesForeignValuesWhateverTheyLookLike
 	echo 'suites/operations:^TestAUserWithTheLeastRightsCanDoEverything$' "$waking"
 }
 

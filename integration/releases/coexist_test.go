@@ -1,15 +1,18 @@
 package releases
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/redlock/redlock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -72,30 +75,82 @@ func TestContendingReleasesNeverOverlapAndTheirFencesRise(t *testing.T) {
 		journal := filepath.Join(t.TempDir(), "journal")
 		var jobs []*process
 		for _, r := range slices.Repeat([]release{a, b}, 8) {
-			jobs = append(jobs, k.run(r, "--", "sh", "-c", `echo begin $REDLOCK_FENCE >>"$0"; sleep 0.02; echo end $REDLOCK_FENCE >>"$0"`, journal))
+			jobs = append(jobs, k.runIntoJournal(r, journal))
 		}
 		var results []result
 		for _, j := range jobs {
 			results = append(results, j.finish())
 		}
-		text, err := os.ReadFile(journal)
-		require.NoError(t, err)
-		for line := range strings.Lines(string(text)) {
-			var event string
-			var fence uint64
-			_, err := fmt.Sscan(line, &event, &fence)
-			require.NoError(t, err)
-			if event == "begin" {
-				require.Greater(t, fence, last, "a fence did not rise:\n%s", text)
-			} else {
-				require.Equal(t, last, fence, "two owners:\n%s", text)
-			}
-			last = fence
-		}
+		requireTurns(t, journal, last)
 		for _, r := range results {
 			r.requireCode(t, 0)
 		}
 	})
+}
+
+func TestReleasesTakeTurnsWithABusyPool(t *testing.T) {
+	forReleases(t, release.coexists, func(t *testing.T, old release) {
+		k := newKeyspace(t, old, checkout)
+		k.redlock(checkout, "init", "--yes").expect(0)
+		pool, err := redlock.Open(k.URLs(), redlock.WithTTL(k.ttl), redlock.WithRestartGuard(k.guard), redlock.WithFailover(k.failover))
+		require.NoError(t, err)
+		defer pool.Close()
+		k.lockOnce(old)
+		journal, err := os.OpenFile(filepath.Join(t.TempDir(), "journal"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		require.NoError(t, err)
+		defer journal.Close()
+
+		// The callers of other resources put the requests for the contended one into bulk calls.
+		ctx, stop := context.WithCancel(t.Context())
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		defer stop()
+		loop := func(name string, work func(fence uint64)) {
+			for ctx.Err() == nil {
+				if l, err := pool.Lock(ctx, name); err == nil {
+					work(l.Fence())
+					_ = l.Unlock(ctx)
+				}
+				time.Sleep(time.Millisecond) // leaves processor time for other tests
+			}
+		}
+		for i := range 32 {
+			callers.Go(func() { loop(fmt.Sprint("other-", i), func(uint64) {}) })
+		}
+		callers.Go(func() {
+			loop(resource, func(fence uint64) { fmt.Fprintf(journal, "begin %d\nend %[1]d\n", fence) })
+		})
+		for range 8 {
+			k.runIntoJournal(old, journal.Name()).expect(0)
+		}
+		stop()
+		callers.Wait()
+		require.Greater(t, requireTurns(t, journal.Name(), 0), 8, "the pool has had no turn")
+	})
+}
+
+// runIntoJournal starts a short job that appends its begin and its end to a file.
+func (k *keyspace) runIntoJournal(r release, journal string) *process {
+	return k.run(r, "--", "sh", "-c", `echo begin $REDLOCK_FENCE >>"$0"; sleep 0.02; echo end $REDLOCK_FENCE >>"$0"`, journal)
+}
+
+// requireTurns checks that the jobs in a journal do not overlap, and that their fences rise from last. It returns their number.
+func requireTurns(t *testing.T, journal string, last uint64) int {
+	text, err := os.ReadFile(journal)
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		var event string
+		var fence uint64
+		_, err := fmt.Sscan(line, &event, &fence)
+		require.NoError(t, err)
+		if event == "begin" {
+			require.Greater(t, fence, last, "a fence did not rise:\n%s", text)
+		} else {
+			require.Equal(t, last, fence, "two owners:\n%s", text)
+		}
+		last = fence
+	}
+	return strings.Count(string(text), "begin")
 }
 
 // A waiter that the other release could not wake would be overtaken by the next one.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,6 +27,29 @@ func MustAcquire(t *testing.T, p *redlock.Pool, resource string, opts ...redlock
 	l, err := p.Lock(ctx, resource, opts...)
 	require.NoError(t, err)
 	return l
+}
+
+// LockManyAtOnce has enough callers lock and unlock at the same time for the pool to send bulk calls. It checks that the fencing tokens of each
+// resource rise, and returns the number of locks.
+func LockManyAtOnce(t *testing.T, p *redlock.Pool) (locks int) {
+	const callers, each = 100, 10
+	var wg sync.WaitGroup
+	for i := range callers {
+		wg.Go(func() {
+			var last uint64
+			for range each {
+				l, err := p.TryLock(bg, fmt.Sprint("many-", i))
+				if !assert.NoError(IfSlow(t, err), err) {
+					return
+				}
+				assert.Greater(t, l.Fence(), last)
+				last, err = l.Fence(), l.Unlock(bg)
+				assert.NoError(IfSlow(t, err), err)
+			}
+		})
+	}
+	wg.Wait()
+	return callers * each
 }
 
 // RequireHeld checks that a try fails because another has the lock.

@@ -127,6 +127,35 @@ func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
 	})
 }
 
+func TestLookupsUploadNoScriptUntilANodeMoves(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		z, next := newZone(ps), replaced(t, ps)[2]
+		p := z.pool(t, WithRestartGuard(0))
+		mustLock(t, p, WithLease(time.Hour))
+		time.Sleep(time.Second)
+		lookups, loads := dials(ps), counts(ps, "script load")
+		time.Sleep(2 * time.Minute)
+		require.Greater(t, dials(ps), lookups)
+		require.Equal(t, loads, counts(ps, "script load"), "a lookup has uploaded the script")
+
+		z.point(2, next.Dial)
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, next.Count("script load"), "ahead of the first call")
+		lockAndUnlock(t, p, "b")
+		time.Sleep(time.Second)
+		require.Equal(t, 1, next.Count("acquire"))
+	})
+}
+
+func TestAServerWithoutARunIDIsNotLookedUp(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Info["run_id"] = ""
+		mustLock(t, bestEffortPool(t, ps))
+		time.Sleep(5 * time.Minute)
+		require.Equal(t, 1, dials(ps), "a lookup cannot move this node")
+	})
+}
+
 func TestAnIdlePoolHoldsLittleMemory(t *testing.T) {
 	heap := func() int {
 		runtime.GC()

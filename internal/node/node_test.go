@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -330,6 +331,33 @@ func TestRequestsAreAskedTogetherWhereTheyEndTogether(t *testing.T) {
 			k, _ := nextCall(c.batch)
 			require.Equal(t, c.want, k)
 		})
+	}
+}
+
+func TestACallIsSplitOnlyForABulkThatPays(t *testing.T) {
+	ops := map[rune]protocol.Op{'a': protocol.Acquire, 'u': protocol.Unlock, 'r': protocol.Renew}
+	for batch, want := range map[string]string{ // bulk calls are in capitals
+		"a":                 "a",
+		"aa":                "AA",
+		"uuuuaaaa":          "uuuuaaaa",
+		"uuuuuuuuaaa":       "UUUUUUUU AAA",
+		"rruaaaaaaaaua":     "rru AAAAAAAA ua",
+		"rrrrrrrrrruuuuuuu": "rrrrrrrrrruuuuuuu",
+	} {
+		var requests []*Request
+		for _, op := range batch {
+			requests = append(requests, &Request{Question: &protocol.Question{Op: ops[op], Keys: []string{"key"}, Token: "token"}})
+		}
+		var calls []string
+		for at := 0; at < len(batch); {
+			k, isBulk := cutAtBulk(requests[at:])
+			call := batch[at : at+k]
+			if isBulk {
+				call = strings.ToUpper(call)
+			}
+			calls, at = append(calls, call), at+k
+		}
+		require.Equal(t, want, strings.Join(calls, " "))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
@@ -25,6 +26,13 @@ func TestTranscripts(t *testing.T) {
 func TestTheLuaAsWrittenHasTheSameTranscripts(t *testing.T) {
 	protocol.UseLockScriptAsWritten(t)
 	transcript.Run(t, "testdata", onFake)
+}
+
+func TestBulkCallsDoWhatTheirLongFormsDo(t *testing.T) {
+	onFake(t, func(t *testing.T, c *redis.Client) {
+		const seeds = 600
+		require.InDelta(t, 0.5, float64(transcript.CompareBulk(t, c, c, seeds))/seeds, 0.25, "the share of calls that the shortcut serves alone")
+	})
 }
 
 func onFake(t *testing.T, play func(*testing.T, *redis.Client)) {

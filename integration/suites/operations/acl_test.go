@@ -287,3 +287,17 @@ func TestCheckNamesOnlyThePermissionThatIsMissing(t *testing.T) {
 		require.Equal(t, []string{" " + right}, regexp.MustCompile(` [+~&]\S+`).FindAllString(said, -1), said)
 	}
 }
+
+func TestBulkCallsNeedNoFurtherRight(t *testing.T) {
+	r := NewRig(t, Slow, Processes)
+	p := r.Guarded(r.LeastUser(LeastCommands))
+	Warm(t, p)
+	pairs := LockManyAtOnce(t, p)
+	for _, s := range r.All() {
+		require.Empty(t, s.Client().ACLLog(bg, 10).Val(), "the ACL log")
+		var deletions int
+		_, err := fmt.Sscanf(s.Client().InfoMap(bg, "commandstats").Item("Commandstats", "cmdstat_del"), "calls=%d", &deletions)
+		require.NoError(t, err)
+		require.Less(t, deletions, pairs/2, "unlocks share a DEL")
+	}
+}

@@ -21,6 +21,22 @@ func TestTranscripts(t *testing.T) {
 	transcript.Run(t, "../../../internal/protocol/testdata", func(t *testing.T, play func(*testing.T, *redis.Client)) { play(t, c) })
 }
 
+func TestBulkCallsDoWhatTheirLongFormsDo(t *testing.T) {
+	c := servers.Start(t, 1).Server(0).Client()
+	require.Positive(t, transcript.CompareBulk(t, c, c, 300), "no call took the shortcut")
+}
+
+func TestBulkCallsFailAsTheirLongFormsDo(t *testing.T) {
+	server := servers.Start(t, 1, servers.WithProvider(servers.NeedsProcesses(t))).Server(0)
+	for _, refused := range []string{"-set", "-hmget", "-hset", "-getrange", "-del"} {
+		t.Run(refused, func(t *testing.T) {
+			s := shell{transcript.NewSession(t, server.Client()), t, server, server.Client()}
+			s.restrict("~* " + refused)
+			transcript.CompareBulk(t, s.c, s.Caller, 40)
+		})
+	}
+}
+
 // shell is for what a transcript cannot say: large inputs, combinations, and settings of the server.
 type shell struct {
 	*transcript.Session
@@ -29,14 +45,14 @@ type shell struct {
 	c      *redis.Client
 }
 
-// inShell runs a claim with single requests, and with batched ones.
+// inShell runs a claim with calls of each form.
 func inShell(t *testing.T, claim func(*testing.T, shell), opts ...servers.Option) {
 	server := servers.Start(t, 1, opts...).Server(0)
-	for name, batched := range map[string]bool{"alone": false, "batched": true} {
-		t.Run(name, func(t *testing.T) {
+	for _, form := range transcript.Forms {
+		t.Run(string(form), func(t *testing.T) {
 			s := shell{transcript.NewSession(t, server.Client()), t, server, server.Client()}
 			defer s.Close()
-			s.Batched = batched
+			s.Form = form
 			claim(t, s)
 		})
 	}

@@ -47,6 +47,7 @@ var calls = []struct {
 	test func(t *testing.T, s *site)
 }{
 	{"Lock", testLock},
+	{"many callers", func(t *testing.T, s *site) { rig.LockManyAtOnce(t, s.pool()) }},
 	{"RLock", testRLock},
 	{"MultiLock", testMultiLock},
 	{"Do and Lead", testDoAndLead},

@@ -102,6 +102,8 @@ func keysOf(name string, args []string) (keys []string, channels bool) {
 	switch {
 	case name == "evalsha":
 		return args[2 : 2+atoi(args[1])], false
+	case name == "del":
+		return args, false
 	case name == "ssubscribe", name == "sunsubscribe":
 		return args, true
 	case len(args) > 0 && (hasKey || name == "spublish"):

@@ -172,6 +172,8 @@ func (s *Server) command(name string, args []string) resp.Value {
 	case name == "publish":
 		s.deliver(args[0], args[1])
 		return number(len(s.Subscribers[args[0]]))
+	case name == "del" && len(args) > 1:
+		return s.deleteAll(args)
 	case !known:
 		return failure("ERR unknown command")
 	case len(args)-1 < c.least || len(args)-1 > c.most:
@@ -186,6 +188,18 @@ func (s *Server) command(name string, args []string) resp.Value {
 		return wrongType
 	}
 	return c.run(e, args[1:])
+}
+
+// deleteAll answers a DEL of several keys.
+func (s *Server) deleteAll(keys []string) resp.Value {
+	if slices.ContainsFunc(keys, s.forbids) {
+		return noAccess
+	}
+	deleted := 0
+	for _, key := range keys {
+		deleted += atoi(s.lookup(key, s.now).del(nil).Text)
+	}
+	return number(deleted)
 }
 
 // allKeys answers KEYS *.

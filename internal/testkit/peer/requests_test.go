@@ -34,9 +34,15 @@ func TestEachRequestIsObservedOrRefusedByItself(t *testing.T) {
 			{"refusal writes nothing", "3 b b STATE 1 y m LATEST peek prolong t 9 FENCE", "*1 :5 $3 OOM ", ""},
 			{"release", "3 b b STATE 0 release u '' release t ''", ":0 :0 ", "released t"},
 			{"adoption, undone", "3 a a STATE 1 x m LATEST adopt u 5 FENCE t release u ''", ":8 :0 ", "released t; voted u[x] 5ms 8; released u"},
+			{"bulk grants", "3 c d STATE 2 y z m LATEST acquires 5 __ t FENCE u FENCE", "", "voted t[y] 5ms 8; voted u[z] 5ms 7"},
+			{"bulk unlocks", "3 c d STATE 0 unlocks t u", ":0 ", "released t; released u"},
 		} {
 			seen = nil
-			reply, _ := s.Execute(&Session{}, strings.Split("evalsha "+protocol.LockScript().Digest+" "+expand.Replace(step.call), " "), nil)
+			args := strings.Split("evalsha "+protocol.LockScript().Digest+" "+expand.Replace(step.call), " ")
+			for i := range args {
+				args[i] = strings.ReplaceAll(args[i], "_", " ")
+			}
+			reply, _ := s.Execute(&Session{}, args, nil)
 			require.True(t, strings.HasSuffix(string(reply), strings.ReplaceAll(step.replyEnd, " ", "\r\n")), "%s: %q", step.name, reply)
 			require.Equal(t, step.seen, strings.Join(seen, "; "), step.name)
 		}

@@ -14,20 +14,37 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
+const stateKey = "redlock:node"
+
 // Session sends requests to one server. It spells out the wire format itself, so that a change in package protocol fails the transcripts.
 type Session struct {
-	Caller  *redis.Client // calls the scripts; at first the client that also reads the keys
-	Batched bool          // each call has a request without effect before and after the others
+	Caller *redis.Client // calls the scripts; at first the client that also reads the keys
+	Form   Form
 
 	t        *testing.T
 	c        *redis.Client
 	sub      *redis.PubSub
 	channels []string
 
+	shortcuts int // bulk calls that were answered with the time alone
+
 	began     time.Time
 	unoffered time.Time // when the server was last known to have no offer
 	stalled   bool      // an offer may have expired, or a request's last second may have passed on its way
 }
+
+// Form is how a session writes its calls of the lock script. The results must not depend on it.
+type Form string
+
+// The forms.
+const (
+	Alone   Form = "alone"
+	Batched Form = "batched" // each call has a request without effect before and after the others
+	Bulk    Form = "bulk"    // a call has the short form of bulk.lua wherever that can express it
+)
+
+// Forms has all of them.
+var Forms = []Form{Alone, Batched, Bulk}
 
 // NewSession flushes the server and loads the scripts. The caller calls Close.
 func NewSession(t *testing.T, c *redis.Client) *Session {
@@ -134,14 +151,20 @@ func (s *Session) parse(line string) request {
 // lock calls the lock script, and checks the frame of its reply.
 func (s *Session) lock(lines []string) (replies []string) {
 	options := s.parse(lines[0]).options
-	if s.Batched {
+	if s.Form == Batched {
 		idle := []string{"release nothing nobody"}
 		lines = slices.Concat(idle, lines, idle)
 	}
+	var requests []request
 	var ops, keys, stripes, args []string
 	for _, line := range lines {
 		r := s.parse(line)
+		requests = append(requests, r)
 		ops, keys, stripes, args = append(ops, r.op), append(keys, r.keys...), append(stripes, r.stripes...), append(args, r.args...)
+	}
+	isBulk := s.Form == Bulk && fitBulk(requests)
+	if isBulk {
+		args = bulkArgs(requests)
 	}
 	sent := s.now()
 	last := sent.Unix() + s.number(options["last"])
@@ -149,22 +172,26 @@ func (s *Session) lock(lines []string) (replies []string) {
 	if stripes != nil {
 		head = slices.Concat(head, stripes, []string{options["marker"], fmt.Sprint(last)})
 	}
-	reply := s.eval(protocol.LockScript(), append(keys, "redlock:node"), append(head, args...))
+	reply := s.eval(protocol.LockScript(), append(keys, stateKey), append(head, args...))
 	s.stalled = s.stalled || sent.Unix() == last && s.now().Unix() > last
 	s.stalled = s.stalled || slices.Contains(ops, "shorten") && s.now().Unix() > sent.Unix() // its note lasts for whole seconds
 
 	usual := int64(min(len(stripes), 1))
 	list, isList := reply.([]any)
 	if !isList {
-		list = []any{reply, usual}
+		list = append([]any{reply}, slices.Repeat([]any{usual}, len(lines))...)
 	}
 	require.Len(s.t, list, 1+len(lines))
-	require.Equal(s.t, len(lines) > 1 || list[1] != usual, isList, "the usual reply to a single request is the time alone")
+	if !isBulk {
+		require.Equal(s.t, len(lines) > 1 || list[1] != usual, isList, "the usual reply to a single request is the time alone")
+	} else if !isList {
+		s.shortcuts++
+	}
 	require.InDelta(s.t, usual*sent.UnixMicro(), list[0], float64(usual*time.Minute.Microseconds()), "the server's time, or 0")
 	for i, op := range ops {
 		replies = append(replies, formatReply(op, list[i+1]))
 	}
-	if s.Batched {
+	if s.Form == Batched {
 		require.Contains(s.t, []string{"0 released", "-1 no queues"}, replies[0])
 		require.Equal(s.t, replies[0], replies[len(replies)-1])
 		return replies[1 : len(replies)-1]

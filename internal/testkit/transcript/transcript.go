@@ -27,6 +27,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/timing"
 )
 
@@ -40,8 +41,7 @@ var (
 	seconds  = regexp.MustCompile(`\b[\d.]+s\b`)
 )
 
-// Run checks the transcripts in dir, with a subtest for each file and case. Each case is played twice: with a call for each request, and
-// with each request in the middle of a batch.
+// Run checks the transcripts in dir, with a subtest for each file and case. Each case is played in each [Form].
 func Run(t *testing.T, dir string, on Server) {
 	eachFile(t, dir, func(t *testing.T, _ string, cases []string) {
 		for _, text := range cases[1:] {
@@ -51,11 +51,11 @@ func Run(t *testing.T, dir string, on Server) {
 					want := step.FindAllString(body, -1)
 					require.Empty(t, stray.FindString(step.ReplaceAllString(body, "")), "a line is neither a comment nor part of a step")
 					require.Regexp(t, `(?m)^[a-z]`, body, "the case has no request")
-					for _, batched := range []bool{false, true} {
-						got, took := play(t, c, want, batched)
+					for _, form := range Forms {
+						got := play(t, c, c, want, form)
 						for i := range want {
-							if !matches(want[i], got[i], took) {
-								t.Fatalf("step %d (batched: %v)\nwant %s\ngot  %s", i+1, batched, want[i], got[i])
+							if !matches(want[i], got.steps[i], got.took) {
+								t.Fatalf("step %d (%s)\nwant %s\ngot  %s", i+1, form, want[i], got.steps[i])
 							}
 						}
 					}
@@ -95,22 +95,32 @@ func eachFile(t *testing.T, dir string, test func(t *testing.T, file string, cas
 	}
 }
 
-// play returns the steps as the server answers them. A real server's clock runs on while a busy machine holds the test up. Such a play is
-// discarded unread: only the clock decides that, never a result.
-func play(t *testing.T, c *redis.Client, steps []string, batched bool) (got []string, took time.Duration) {
+// played is a case as a server has answered it.
+type played struct {
+	steps     []string
+	took      time.Duration
+	shortcuts int    // see Session
+	guard     string // the field that the steps do not show
+}
+
+// play makes the steps, and has caller call the scripts. A real server's clock runs on while a busy machine holds the test up. Such a play
+// is discarded unread: only the clock decides that, never a result.
+func play(t *testing.T, c, caller *redis.Client, steps []string, form Form) played {
 	for range 100 {
 		s := NewSession(t, c)
-		s.Batched, got = batched, nil
+		s.Caller, s.Form = caller, form
+		var got played
 		for _, text := range steps {
-			got = append(got, s.replay(text))
+			got.steps = append(got.steps, s.replay(text))
 		}
+		got.shortcuts, got.guard = s.shortcuts, c.HGet(t.Context(), stateKey, protocol.GuardField).Val()
 		s.Close()
-		if took = time.Since(s.began); !s.stalled && took < newExpiry {
-			return got, took
+		if got.took = time.Since(s.began); !s.stalled && got.took < newExpiry {
+			return got
 		}
 	}
 	timing.Sensitive(t).Fatal("the machine is too busy to read an offer before it expires")
-	return nil, 0
+	return played{}
 }
 
 // replay makes a step of a transcript, and returns its text with the present results.
