@@ -13,7 +13,7 @@ import (
 const checkout = "../.."
 
 var (
-	quick = slices.Concat(delayMutants, libraryMutants, stampMutants, scriptMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
+	quick = slices.Concat(delayMutants, libraryMutants, stampMutants, scriptMutants, bulkMutants, clusterMutants, fencesqlMutants, releaseMutants, witnessMutants,
 		sentinelMutants, clientMutants, censusMutants, mistakeMutants, bestEffortMutants, rosterMutants, permitMutants)
 	all = slices.Concat(quick, initMutants, simulatedDelayMutants,
 		simulatorMutants, simulatedClusterMutants, commandMutants, databaseMutants, simulatedReleaseMutants,
