@@ -48,7 +48,7 @@ func (g *Group) Add(r dial.Route) *Node {
 		Clock: vs.Clock, Inspector: vs, Index: i, MasterMoved: n.link.abort, Ended: n.ended})
 	n.sender = sender{
 		timeout: vs.Patience, clock: vs.Clock, box: n.box, link: &n.link, ledger: &g.ledger,
-		pacer:       pace.New(vs.Timeout),
+		pacer:       pace.New(vs.Timeout, len(vs.Nodes)),
 		encoder:     encoder{slot: vs.Slot(i), stateKey: vs.Keys.State()},
 		verifier:    verifier{index: i, voters: vs, voter: n.voter, identity: n.identity, events: g.events, isSlot: n.cluster != nil},
 		serverClock: serverClock{maxAge: vs.MaxClockAge(), timeout: vs.Timeout},

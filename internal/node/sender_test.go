@@ -372,7 +372,7 @@ func TestWhatMayLeaveBehindABatchInFlight(t *testing.T) {
 		"a lost script":     {forCallers, (*sender).reloadScript, false, true},
 		"a refused request": {forCallers, func(s *sender, b *batch) { s.resendRefused(b, []*Request{{}}) }, true, true},
 	} {
-		s, b, st := sender{pacer: pace.New(timeout)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
+		s, b, st := sender{pacer: pace.New(timeout, 3)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
 		if s.inFlight.push(b); c.then != nil {
 			c.then(&s, b)
 		}

@@ -19,6 +19,7 @@ import (
 // Work is counted in keys. A Pacer belongs to one goroutine.
 type Pacer struct {
 	timeout time.Duration
+	nodes   int // of the pool
 
 	// When.
 	shortest recentMin     // round trip: the network's part
@@ -27,9 +28,10 @@ type Pacer struct {
 	nextAt   clock.Mono    // before then no pipeline joins others in flight
 
 	// How much.
-	inFlight int
-	limit    int           // of inFlight
-	unloaded time.Duration // the last round trip with next to nothing in flight, or a shorter one since
+	inFlight  int
+	pipelines int           // that have this work
+	limit     int           // of inFlight
+	unloaded  time.Duration // the last round trip with next to nothing in flight, or a shorter one since
 }
 
 const (
@@ -49,8 +51,10 @@ const (
 	AtOnce = -clock.Never
 )
 
-// New returns a Pacer for a node with the given node timeout.
-func New(timeout time.Duration) Pacer { return Pacer{timeout: timeout, limit: FirstLimit} }
+// New returns a Pacer for one of so many nodes, with the given node timeout.
+func New(timeout time.Duration, nodes int) Pacer {
+	return Pacer{timeout: timeout, nodes: nodes, limit: FirstLimit}
+}
 
 // Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
 func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
@@ -58,17 +62,21 @@ func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
 }
 
 // Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
-//
-// It does not wait for a few that it matches in size. Otherwise a few callers would move in step, and the client and the server would
-// work in turns instead of side by side. Larger pipelines gain more from their size than from that.
 func (p *Pacer) Due(ready int) clock.Mono {
 	switch {
-	case p.inFlight == 0, p.inFlight <= min(ready, minLimit) && !p.slow:
+	case p.inFlight == 0, !p.slow && p.overlaps(ready):
 		return AtOnce
 	case p.Gathers():
 		return clock.Never
 	}
 	return p.nextAt
+}
+
+// overlaps returns whether a pipeline gains more by leaving at once than by growing. Callers that wait for one pipeline move in step, so
+// the client and the server work in turns. That wastes most if the pipelines are small, or if the client has no other server's answers to
+// attend to meanwhile.
+func (p *Pacer) overlaps(ready int) bool {
+	return p.inFlight <= min(ready, minLimit) || p.nodes == 1 && p.pipelines == 1
 }
 
 // Gathers returns whether the wait is a processor's rather than the network's.
@@ -98,13 +106,19 @@ func (p *Pacer) Sent(now clock.Mono, work int) (load int) {
 	if work > 0 {
 		gap := max(minGap, p.queueing)
 		p.nextAt = min(max(p.nextAt, now.Add(-MaxBurst*gap)), now).Add(gap)
+		p.pipelines++
 	}
 	p.inFlight += work
 	return p.inFlight
 }
 
 // Done notes that a pipeline is no longer in flight.
-func (p *Pacer) Done(work int) { p.inFlight -= work }
+func (p *Pacer) Done(work int) {
+	if work > 0 {
+		p.pipelines--
+	}
+	p.inFlight -= work
+}
 
 // Measure takes the round trip of a pipeline that left with the given load.
 func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {

@@ -83,6 +83,21 @@ func TestAPipelineJoinsSmallOnesThatItMatches(t *testing.T) {
 	}
 }
 
+func TestAnOnlyNodeHasTwoPipelinesInFlight(t *testing.T) {
+	p := New(timeout, 1)
+	p.Connected(0, 100*time.Microsecond)
+	p.Sent(0, 50)
+	p.Sent(0, 0) // a reading of the clock
+	require.Equal(t, AtOnce, p.Due(1))
+	p.Sent(0, 1)
+	require.Equal(t, clock.Never, p.Due(1))
+	p.Done(50)
+	p.Done(0)
+	p.Sent(0, 50)
+	p.Done(1)
+	require.Equal(t, AtOnce, p.Due(1))
+}
+
 func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
 	p, now, sent := pacerAt(20*ms), clock.Mono(time.Second), 0
 	for ; p.Due(1) <= now && sent < 100; sent++ {
