@@ -21,17 +21,12 @@ type sample struct {
 
 // sideBySide lets the variants take turns in short closed-loop rounds, and returns each one's samples.
 func sideBySide(b testing.TB, ls []locker, callers int) [][]sample {
-	return sideBySideIn(b, 7, ls, callers)
-}
-
-// sideBySideIn is sideBySide with another usual number of rounds.
-func sideBySideIn(b testing.TB, rounds int, ls []locker, callers int) [][]sample {
 	const each = 400 * time.Millisecond
 	require.NotEmpty(b, ls, "%s matches no variant", onlyEnv)
 	for _, l := range ls { // warm up
 		measure(l, callers, each/2)
 	}
-	return alternate(ls, roundsOr(b, rounds), func(l locker, _ int) sample {
+	return alternate(ls, roundsOr(b, 7), func(l locker, _ int) sample {
 		s := measure(l, callers, each)
 		require.Positive(b, s.pairs, "%s: all %d calls failed", l.name, s.failed)
 		return s

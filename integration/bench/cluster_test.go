@@ -16,37 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkClusterVotes compares the throughput of three votes on three shards with that of three plain servers.
-func BenchmarkClusterVotes(b *testing.B) {
-	t := newTable("replicas of each master", "callers", "plain, pairs/s", "cluster, pairs/s", "cluster's throughput", "plain, Lock p50",
-		"cluster, Lock p50", "failed")
-	defer t.print()
-	for replicas := range 2 {
-		b.Run(fmt.Sprint("replicas=", replicas), func(b *testing.B) {
-			cluster := servers.StartCluster(b, servers.ClusterSpec{Shards: 3, Replicas: replicas})
-			var plain *servers.Set
-			if replicas > 0 {
-				plain = startReplicated(b, 3)
-			} else {
-				plain = servers.Start(b, 3, servers.WithProvider(servers.Processes))
-				redlocktest.Init(b, plain.Clients()...)
-			}
-			onPlain := openPool(b, plain.URLs())
-			awaitAllNodes(b, onPlain)
-			ls := []locker{{"plain", ours(onPlain.Lock).lock}, {"cluster", ours(openOnCluster(b, cluster, "lock:", 3).Lock).lock}}
-			for _, callers := range []int{1, 8, 64, 256} {
-				b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {
-					all := sideBySideIn(b, 5, ls, callers)
-					p, c := all[0], all[1]
-					r := ratio(c, p, perSec)
-					b.ReportMetric(r, "x_plain")
-					t.add(replicas, callers, median(p, perSec), median(c, perSec), times(r), median(p, p50), median(c, p50), failures(p)+failures(c))
-				})
-			}
-		})
-	}
-}
-
 // BenchmarkShards measures how much processor time a pair of Lock and Unlock takes on the busiest master of a cluster without replicas.
 // A master runs commands on one core, so that time limits the cluster. One caller shows the cost without batching. Pools batch
 // separately, so several prefixes are also measured with 64 callers for each.

@@ -24,30 +24,9 @@ const contenderEnv = "REDLOCK_BENCH_CONTENDER"
 type contender struct {
 	URLs    []string
 	Redsync bool // by redsync instead
-	Fair    bool
-	Reads   bool          // by RLock
-	Apart   bool          // each caller has a resource of its own
-	Callers int           // loops of Lock + Unlock on one resource
-	For     time.Duration // how long
-	Begin   time.Time     // when all begin
-	Hold    int           // instead: how many resources it holds until its input ends
+	Hold    int  // how many resources it holds until its input ends; 0: it locks and unlocks one on command
 
 	Routes []route // instead: it only relays connections
-}
-
-// played is the result of a contender's callers.
-type played struct {
-	Locks    []int // of each caller
-	Longest  time.Duration
-	Requests uint64 // sent to all nodes
-	Took     time.Duration
-}
-
-func (p played) sum() (n int) {
-	for _, k := range p.Locks {
-		n += k
-	}
-	return n
 }
 
 // contenderMain is the main function of such a process.
@@ -65,10 +44,6 @@ func contenderMain(text string) {
 			c.relay(b)
 		case c.Hold > 0:
 			c.hold(b)
-		case c.Callers > 0:
-			out, err := json.Marshal(c.play(b))
-			require.NoError(b, err)
-			fmt.Println(string(out))
 		default:
 			c.obey(b)
 		}
@@ -79,59 +54,10 @@ func (c contender) locker(b testing.TB) (*redlock.Pool, locker) {
 	if c.Redsync {
 		return nil, redsyncLocker(onGoRedis(b, c.URLs, 1), redsync.WithExpiry(shortTTL), redsync.WithFailFast(true))
 	}
-	var opts []redlock.Option
-	if c.Fair {
-		opts = append(opts, redlock.WithFair())
-	}
-	p, l := newRedlock(b, c.URLs, opts...)
-	if c.Reads {
-		l = ours(p.RLock)
-	}
-	return p, l
-}
-
-// play runs the callers.
-func (c contender) play(b testing.TB) played {
-	p, l := c.locker(b)
-	out := played{Locks: make([]int, c.Callers)}
-	before := requests(p)
-	time.Sleep(time.Until(c.Begin))
-	start := time.Now()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	ctx, cancel := context.WithTimeout(context.Background(), c.For)
-	defer cancel()
-	for i := range c.Callers {
-		wg.Go(func() {
-			longest, resource := time.Duration(0), "wanted"
-			if c.Apart {
-				resource = fmt.Sprint(os.Getpid(), "-", i)
-			}
-			for ctx.Err() == nil {
-				began := time.Now()
-				unlock, err := l.lock(ctx, resource)
-				longest = max(longest, time.Since(began))
-				if err == nil {
-					out.Locks[i]++
-					_ = unlock()
-				}
-			}
-			mu.Lock()
-			out.Longest = max(out.Longest, longest)
-			mu.Unlock()
-		})
-	}
-	wg.Wait()
-	out.Took = time.Since(start)
-	require.Positive(b, out.sum(), "no caller got a lock")
-	out.Requests = requests(p) - before
-	return out
+	return newRedlock(b, c.URLs)
 }
 
 func requests(p *redlock.Pool) (n uint64) {
-	if p == nil {
-		return 0
-	}
 	for _, node := range p.Stats().Nodes {
 		n += node.Requests
 	}
@@ -215,10 +141,4 @@ func (p *process) hear() string {
 	}
 	p.b.Fatal("the other process has ended")
 	return ""
-}
-
-// result returns the result of its callers.
-func (p *process) result() (out played) {
-	require.NoError(p.b, json.Unmarshal([]byte(p.hear()), &out))
-	return out
 }

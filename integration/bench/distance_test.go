@@ -2,9 +2,7 @@ package bench
 
 import (
 	"bufio"
-	"bytes"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"runtime"
@@ -14,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
@@ -98,43 +95,4 @@ func punctual(b testing.TB, oneWay time.Duration) relay.Latency {
 		}
 		return oneWay
 	}
-}
-
-// BenchmarkDistance shows that the relay adds the round-trip time that it should, and is no bottleneck. It sends PINGs as long as our
-// requests: first one at a time, then without waiting for their answers.
-func BenchmarkDistance(b *testing.B) {
-	const size, batch, batches = 300, 100, 2000
-	ping := fmt.Appendf(nil, "*2\r\n$4\r\nPING\r\n$%d\r\n%s\r\n", size, strings.Repeat("x", size))
-	answer := make([]byte, len("$300\r\n\r\n")+size)
-	urls := servers.Start(b, 1).URLs()
-	t := newTable("distance", "PING p50", "PING p90", "pipelined PINGs/s")
-	for _, d := range []distance{{0}, {2}, {20}, {160}} {
-		c, err := net.Dial("tcp", hostPort(b, far(b, urls, d)[0]))
-		require.NoError(b, err)
-		require.NoError(b, c.SetDeadline(time.Now().Add(time.Minute)))
-		var took []time.Duration
-		for end := time.Now().Add(time.Second); time.Now().Before(end); {
-			began := time.Now()
-			_, err = c.Write(ping)
-			require.NoError(b, err)
-			_, err = io.ReadFull(c, answer)
-			require.NoError(b, err)
-			took = append(took, time.Since(began))
-		}
-
-		began := time.Now()
-		var writing sync.WaitGroup
-		writing.Go(func() {
-			many := bytes.Repeat(ping, batch)
-			for range batches {
-				_, _ = c.Write(many) // the reader notices a failure
-			}
-		})
-		_, err = io.CopyN(io.Discard, c, int64(batches*batch*len(answer)))
-		writing.Wait()
-		require.NoError(b, err)
-		t.add(d, quantile(took, 0.5), quantile(took, 0.9), batches*batch/(time.Since(began)-d.longest()).Seconds())
-		require.NoError(b, c.Close())
-	}
-	t.print()
 }

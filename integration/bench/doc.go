@@ -1,10 +1,11 @@
-// Package bench compares redlock with redsync, on go-redis and on rueidis, and with etcd's mutex. Machines are noisy, so the variants take
-// turns in short rounds on the same five servers, and the results are ratios within one run. They are printed as Markdown tables.
+// Package bench compares redlock with redsync, on go-redis and on rueidis, with bsm/redislock, and with etcd's mutex. Machines are noisy,
+// so the variants take turns in short rounds on the same servers, and the results are ratios within one run. They are printed as Markdown
+// tables.
 //
 // `make bench` runs all benchmarks. Their figures are in docs/performance.md and docs/internals/benchmarks.md. A row of a table is a
 // sub-benchmark:
 //
-//	go test -run '^$' -benchtime 1x -bench 'OpenLoop/^2ms,pools=1,plain' ./bench
+//	go test -run '^$' -benchtime 1x -bench 'OpenLoop/^2ms,plain' ./bench
 //
 // With -v, the pools' warnings are shown. The environment can change a run:
 //

@@ -2,10 +2,8 @@ package bench
 
 import (
 	"flag"
-	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -14,10 +12,6 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if !testing.Verbose() { // pools with default settings log their warnings there
 		slog.SetDefault(slog.New(slog.DiscardHandler))
-	}
-	if urls := os.Getenv(peerEnv); urls != "" {
-		testing.Benchmark(func(b *testing.B) { fmt.Println(counted(contend(b, strings.Fields(urls)))) })
-		os.Exit(0)
 	}
 	if c := os.Getenv(contenderEnv); c != "" {
 		contenderMain(c)

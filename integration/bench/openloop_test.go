@@ -9,9 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The calls per second of each variant. At the same time they get fewer, so that the machine is not busy: that would hide their differences.
 const (
-	openLoopRate = 300              // calls per second, for each variant
-	openLoopTime = 10 * time.Second // of a round
+	rateInTurns  = 300
+	rateTogether = 60
 )
 
 // deployment is a row of BenchmarkOpenLoop.
@@ -36,54 +37,48 @@ func (d deployment) String() string {
 	return fmt.Sprint(d.distance, ",plain")
 }
 
-// BenchmarkOpenLoop measures the latency of Lock + Unlock on free resources, with default settings, for 300 calls a second that arrive at
-// random. The variants of Redis run at the same time.
+// BenchmarkOpenLoop measures the latency of Lock + Unlock on free resources, with default settings, for calls that arrive at random. The
+// variants take turns for the p50, and run at the same time for the p99.
 func BenchmarkOpenLoop(b *testing.B) {
-	details := newTable("deployment", "variant", "p50", "p99", "pairs", "failed")
-	summary := newTable("deployment", "redlock p50", "p99", "p50 vs best redsync", "p99 vs best redsync", "failed")
+	t := newTable("deployment", "variant", "p50", "p99", "p50 vs best redsync", "p99 vs best redsync", "failed")
+	defer t.print()
 	for _, d := range deployments {
 		b.Run(d.String(), func(b *testing.B) {
-			ls, all := d.measure(b)
-			if len(ls) == 0 {
-				b.Skipf("%s matches no variant of this row", onlyEnv)
+			const turn, together = 500 * time.Millisecond, 6 * time.Second
+			rounds, ls := roundsOr(b, 5), d.variants(b)
+			warmUp(b, ls, 16)
+			inTurns := offerInTurns(b, ls, rateInTurns, rounds, turn)
+			atOnce := offerTogether(b, ls, rateTogether, time.Duration(rounds)*together)
+			for i, l := range ls {
+				require.NotEmpty(b, inTurns[i].pairs, "%s: all %d calls failed", l.name, inTurns[i].failed)
+				var p50, p99 any
+				if l.name == redlockName {
+					p50, p99 = againstBest(b, ls, inTurns, "p50", latencies.p50), againstBest(b, ls, atOnce, "p99", latencies.p99)
+				}
+				t.add(d, l.name, inTurns[i].p50(), atOnce[i].p99(), p50, p99, inTurns[i].failed+atOnce[i].failed)
 			}
-			for i, r := range all {
-				require.NotEmpty(b, r.pairs, "%s: all %d calls failed", ls[i].name, r.failed)
-				details.add(d, ls[i].name, r.p50(), r.p99(), len(r.pairs), r.failed)
-			}
-			if us := indexOf(ls, redlockName); us >= 0 {
-				ours := all[us]
-				summary.add(d, ours.p50(), ours.p99(), againstBest(b, ls, all, "p50", latencies.p50),
-					againstBest(b, ls, all, "p99", latencies.p99), ours.failed)
+			if d.etcd { // it starts only now, so that its heartbeats and disk writes disturb no other variant
+				etcd := etcdVariant(b, d.distance)
+				warmUp(b, etcd, 16)
+				for _, r := range offerInTurns(b, etcd, rateInTurns, rounds, turn) {
+					t.add(d, etcdName, r.p50(), nil, nil, nil, r.failed)
+				}
 			}
 		})
 	}
-	details.print()
-	summary.print()
 }
 
-// measure sets the deployment up, and returns its variants and their results.
-func (d deployment) measure(b *testing.B) ([]locker, []latencies) {
+// variants sets the deployment up, and returns the variants that use Redis.
+func (d deployment) variants(b *testing.B) []locker {
 	var set *servers.Set
 	if d.replicated {
 		set = startReplicated(b, nodes)
 	} else {
 		set = startNodes(b)
 	}
-	// Twice the mean number of a pool's requests that are under way to a node (Little's law), and some for clusters of arrivals.
-	concurrent := int(2*(2*openLoopRate*d.distance.longest().Seconds())) + 18
-	ls := variants(b, far(b, set.URLs(), d.distance), concurrent)
-	run := func(some []locker, length time.Duration) []latencies {
-		warmUp(b, some, 16)
-		return offerTogether(b, some, openLoopRate, length)
-	}
-	all := run(ls, time.Duration(roundsOr(b, 2))*openLoopTime)
-	if d.etcd {
-		// It starts afterwards, so that its heartbeats and disk writes disturb no other variant. No ratio needs its samples.
-		etcd := etcdVariant(b, d.distance)
-		ls, all = append(ls, etcd...), append(all, run(etcd, openLoopTime/4)...)
-	}
-	return ls, all
+	// Twice the mean number of requests that are under way to a node (Little's law), and some for clusters of arrivals.
+	concurrent := int(2*(2*rateInTurns*d.distance.longest().Seconds())) + 18
+	return variants(b, far(b, set.URLs(), d.distance), concurrent)
 }
 
 // againstBest reports a quantile of redlock as a multiple of the lowest of any redsync variant. It returns a cell that names the variant.

@@ -3,12 +3,9 @@ package bench
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/redlocktest"
@@ -47,38 +44,6 @@ func BenchmarkPersistence(b *testing.B) {
 		b.ReportMetric(ratio(all[2], all[0], perSec), fmt.Sprintf("x_always_%d", callers))
 	}
 	t.print()
-}
-
-// BenchmarkEviction holds 200 locks on servers that may use no more than 4 MB, and fills these with data that does not
-// expire. It counts the locks' keys that remain.
-func BenchmarkEviction(b *testing.B) {
-	const locks = 200
-	ctx := context.Background()
-	for _, policy := range []string{"noeviction", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru"} {
-		set := servers.Start(b, 1, servers.WithArgs("--maxmemory", "4mb", "--maxmemory-policy", policy))
-		p, _ := newRedlock(b, set.URLs(), redlock.WithRestartGuard(0), redlock.WithLease(time.Minute))
-		for i := range locks {
-			_, err := p.Lock(ctx, fmt.Sprint("r", i))
-			require.NoError(b, err)
-		}
-		c := set.Server(0).Client()
-		var err error
-		added := 0
-		for err == nil && added < 20_000 {
-			pipe := c.Pipeline()
-			for range 200 {
-				pipe.Set(ctx, fmt.Sprint("data", added), strings.Repeat("x", 400), 0)
-				added++
-			}
-			_, err = pipe.Exec(ctx)
-		}
-		left := 0
-		for i := range locks {
-			left += int(c.Exists(ctx, fmt.Sprint("lock:r", i)).Val())
-		}
-		fmt.Printf("%s: %d of %d locks left, %d of our hash; other data: %d written, last error %v\n",
-			policy, left, locks, c.Exists(ctx, stateKey).Val(), added, err)
-	}
 }
 
 // BenchmarkServerMemory measures how much memory a server uses for us.

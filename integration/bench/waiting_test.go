@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -70,78 +69,14 @@ func BenchmarkHandover(b *testing.B) {
 	b.ReportMetric(float64(quantile(theirs, 0.5))/float64(quantile(ours, 0.5)), "x_redsync")
 }
 
-// BenchmarkLocalWaiters compares 1 000 callers of one process on one resource with a single caller.
+// BenchmarkLocalWaiters measures 1 000 callers of one pool that lock one resource without a pause.
 func BenchmarkLocalWaiters(b *testing.B) {
-	const rounds = 5
-	set := startNodes(b)
-	var many, one []float64
-	var longest time.Duration
-	var commands, plain float64
-	for range rounds {
-		a := contender{URLs: set.URLs(), Callers: 1, For: time.Second}.play(b)
-		m := contender{URLs: set.URLs(), Callers: 1000, For: time.Second}.play(b)
-		one = append(one, float64(a.sum())/a.Took.Seconds())
-		many = append(many, float64(m.sum())/m.Took.Seconds())
-		commands, plain = float64(m.Requests)/float64(m.sum()), float64(a.Requests)/float64(a.sum())
-		longest = max(longest, m.Longest)
-	}
-	slices.Sort(many)
-	slices.Sort(one)
-	fmt.Printf("\n1 000 local waiters: %.0f handovers/s, one caller alone %.0f; %.2f requests each, %.2f alone; longest wait %v\n",
-		many[rounds/2], one[rounds/2], commands, plain, longest)
-	b.ReportMetric(many[rounds/2]/one[rounds/2], "x_one_caller")
-	b.ReportMetric(commands/plain, "requests_of_uncontended")
-}
-
-// BenchmarkLoneWaiter measures 4 callers of one process against 1 of another.
-func BenchmarkLoneWaiter(b *testing.B) {
-	set := startNodes(b)
-	begin := time.Now().Add(2 * time.Second)
-	busy := start(b, contender{URLs: set.URLs(), Callers: 4, For: 10 * time.Second, Begin: begin})
-	lone := start(b, contender{URLs: set.URLs(), Callers: 1, For: 10 * time.Second, Begin: begin})
-	many, one := busy.result(), lone.result()
-	fmt.Printf("\n4 callers of one process: %d; 1 of another: %d, longest wait %v\n", many.sum(), one.sum(), one.Longest)
-	b.ReportMetric(float64(one.sum())/float64(many.sum()+one.sum()), "share_of_the_lone")
-	b.ReportMetric(one.Longest.Seconds()*1000, "ms_longest_wait")
-}
-
-// jain is Jain's fairness index: 1 if all have the same, 1/n if one has everything.
-// R. Jain, D. Chiu, W. Hawe: A Quantitative Measure of Fairness and Discrimination, 1984.
-func jain(all []int) float64 {
-	sum, squares := 0.0, 0.0
-	for _, x := range all {
-		sum += float64(x)
-		squares += float64(x) * float64(x)
-	}
-	return sum * sum / (float64(len(all)) * squares)
-}
-
-// BenchmarkFairness measures 5 processes of 40 callers each on one resource, with and without WithFair.
-func BenchmarkFairness(b *testing.B) {
-	set := startNodes(b)
-	for _, fair := range []bool{true, false} {
-		begin := time.Now().Add(2 * time.Second)
-		var all []*process
-		for range 5 {
-			all = append(all, start(b, contender{URLs: set.URLs(), Fair: fair, Callers: 40, For: 10 * time.Second, Begin: begin}))
-		}
-		var locks []int
-		var longest time.Duration
-		var asked uint64
-		for _, p := range all {
-			r := p.result()
-			locks = append(locks, r.Locks...)
-			longest = max(longest, r.Longest)
-			asked += r.Requests
-		}
-		total := played{Locks: locks}.sum()
-		name := map[bool]string{true: "fair", false: "plain"}[fair]
-		fmt.Printf("\n5 processes of 40 callers, %s: %d handovers, %.1f requests each, Jain's index %.4f, each caller %d to %d, longest wait %v\n",
-			name, total, float64(asked)/float64(total), jain(locks), slices.Min(locks), slices.Max(locks), longest)
-		b.ReportMetric(jain(locks), "jain_"+name)
-		b.ReportMetric(longest.Seconds(), "s_longest_"+name)
-		b.ReportMetric(float64(total), "handovers_"+name)
-	}
+	_, l := newRedlock(b, startNodes(b).URLs())
+	shared := locker{l.name, func(ctx context.Context, _ string) (func() error, error) { return l.lock(ctx, "wanted") }}
+	s := measure(shared, 1000, 5*time.Second)
+	t := newTable("locks/s", "Lock p50", "Lock p99", "failed")
+	t.add(s.perSec, s.p50, s.p99, s.failed)
+	t.print()
 }
 
 // BenchmarkIdleWaiters measures 10 000 calls that wait for 10 000 resources. Another process holds these.
