@@ -90,7 +90,7 @@ func TestALateAnswerToExtendDoesNotConfirmALongerLease(t *testing.T) {
 func TestAnAnswerFromBeforeACutConfirmsNoLongerLease(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		resources := []string{"a"}
-		for i := range 64 { // so that each request has a script call to itself
+		for i := range 128 { // so that each request has a script call to itself
 			resources = append(resources, fmt.Sprint(i))
 		}
 		l, err := warmPool(t, ps, WithLogger(nil)).MultiLock(bg, resources, WithLease(20*time.Second))

@@ -12,7 +12,7 @@ import (
 
 // To Lua, a misspelt constant, function or variable is a global. A server would report it only when its line runs.
 func TestScriptsHaveNoUnknownNames(t *testing.T) {
-	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs")
+	known := strings.Fields("KEYS ARGV redis string math type tonumber unpack ipairs pcall")
 	for _, script := range []*Script{LockScript(), MarkScript(), GuardScript(), RevokeScript()} {
 		require.Subset(t, known, globals(t, script.Source))
 	}

@@ -2,6 +2,7 @@ package protocol_test
 
 import (
 	"flag"
+	"maps"
 	"testing"
 	"testing/synctest"
 
@@ -29,16 +30,23 @@ func TestTheLuaAsWrittenHasTheSameTranscripts(t *testing.T) {
 }
 
 func TestBulkCallsDoWhatTheirLongFormsDo(t *testing.T) {
-	onFake(t, func(t *testing.T, c *redis.Client) {
-		const seeds = 600
-		require.InDelta(t, 0.5, float64(transcript.CompareBulk(t, c, c, seeds))/seeds, 0.25, "the share of calls that the shortcut serves alone")
-	})
+	for _, refusal := range []map[string]string{{}, {"mget": "NOPERM"}, {"mget": "ERR", "exists": "ERR"}} {
+		onFakeWith(t, refusal, func(t *testing.T, c *redis.Client) {
+			const seeds = 400
+			share := float64(transcript.CompareBulk(t, c, c, seeds)) / seeds
+			require.InDelta(t, 0.5, share, 0.2, "the share of calls that the shortcut serves alone, with %v", refusal)
+		})
+	}
 }
 
-func onFake(t *testing.T, play func(*testing.T, *redis.Client)) {
+func onFake(t *testing.T, play func(*testing.T, *redis.Client)) { onFakeWith(t, nil, play) }
+
+// onFakeWith plays on a server that answers some commands with errors.
+func onFakeWith(t *testing.T, errs map[string]string, play func(*testing.T, *redis.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		server := peer.NewFaulty("127.0.0.1:1")
 		defer server.Stop()
+		maps.Copy(server.Errs, errs)
 		c := redis.NewClient(&redis.Options{Addr: server.Name, Dialer: server.Dial, Protocol: 2})
 		defer c.Close()
 		play(t, c)

@@ -289,7 +289,7 @@ func TestCheckNamesOnlyThePermissionThatIsMissing(t *testing.T) {
 }
 
 func TestBulkCallsNeedNoFurtherRight(t *testing.T) {
-	r := NewRig(t, Slow, Processes)
+	r := NewRig(t, Processes)
 	p := r.Guarded(r.LeastUser(LeastCommands))
 	Warm(t, p)
 	pairs := LockManyAtOnce(t, p)

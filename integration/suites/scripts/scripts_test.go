@@ -28,7 +28,7 @@ func TestBulkCallsDoWhatTheirLongFormsDo(t *testing.T) {
 
 func TestBulkCallsFailAsTheirLongFormsDo(t *testing.T) {
 	server := servers.Start(t, 1, servers.WithProvider(servers.NeedsProcesses(t))).Server(0)
-	for _, refused := range []string{"-set", "-hmget", "-hset", "-getrange", "-del"} {
+	for _, refused := range []string{"-set", "-hmget", "-hset", "-getrange -mget", "-mget", "-exists", "-del"} {
 		t.Run(refused, func(t *testing.T) {
 			s := shell{transcript.NewSession(t, server.Client()), t, server, server.Client()}
 			s.restrict("~* " + refused)

@@ -102,7 +102,7 @@ func keysOf(name string, args []string) (keys []string, channels bool) {
 	switch {
 	case name == "evalsha":
 		return args[2 : 2+atoi(args[1])], false
-	case name == "del":
+	case name == "del", name == "mget", name == "exists":
 		return args, false
 	case name == "ssubscribe", name == "sunsubscribe":
 		return args, true

@@ -172,8 +172,8 @@ func (s *Server) command(name string, args []string) resp.Value {
 	case name == "publish":
 		s.deliver(args[0], args[1])
 		return number(len(s.Subscribers[args[0]]))
-	case name == "del" && len(args) > 1:
-		return s.deleteAll(args)
+	case name == "mget", name == "exists", name == "del" && len(args) > 1:
+		return s.onSeveralKeys(name, args)
 	case !known:
 		return failure("ERR unknown command")
 	case len(args)-1 < c.least || len(args)-1 > c.most:
@@ -190,16 +190,32 @@ func (s *Server) command(name string, args []string) resp.Value {
 	return c.run(e, args[1:])
 }
 
-// deleteAll answers a DEL of several keys.
-func (s *Server) deleteAll(keys []string) resp.Value {
+// onSeveralKeys answers MGET, EXISTS and DEL.
+func (s *Server) onSeveralKeys(name string, keys []string) resp.Value {
 	if slices.ContainsFunc(keys, s.forbids) {
 		return noAccess
 	}
-	deleted := 0
-	for _, key := range keys {
-		deleted += atoi(s.lookup(key, s.now).del(nil).Text)
+	values, found := slices.Repeat([]resp.Value{null}, len(keys)), 0
+	for i, key := range keys {
+		e := s.lookup(key, s.now)
+		if !e.exists {
+			continue
+		}
+		if found++; name == "del" {
+			e.del(nil)
+		} else if e.dataType() == stringType {
+			values[i] = e.get(nil)
+		}
 	}
-	return number(deleted)
+	if name == "mget" {
+		return array(values...)
+	}
+	return number(found)
+}
+
+// allows answers redis.acl_check_cmd. A command that a test makes fail with NOPERM is not allowed.
+func (s *Server) allows(name string) bool {
+	return !strings.HasPrefix(s.Errs[strings.ToLower(name)], "NOPERM")
 }
 
 // allKeys answers KEYS *.

@@ -59,7 +59,7 @@ type interpreter struct {
 	ok      lua.LValue                     // the reply OK; reused, as a table costs more than a command
 }
 
-func newInterpreter(execute func(args []string) resp.Value) *interpreter {
+func newInterpreter(execute func(args []string) resp.Value, allows func(command string) bool) *interpreter {
 	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 32, RegistrySize: 512, RegistryMaxSize: 8000}) // Redis's limit for unpack
 	in := &interpreter{state: l, execute: execute}
 	in.ok = in.tagged("ok", done.Text)
@@ -67,7 +67,12 @@ func newInterpreter(execute func(args []string) resp.Value) *interpreter {
 		l.Pop(open(l))
 	}
 	l.SetField(l.GetGlobal("string"), "byte", l.NewFunction(stringByte))
-	l.SetGlobal("redis", l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"call": in.call, "pcall": in.pcall, "sha1hex": luaDigest}))
+	checkACL := func(l *lua.LState) int {
+		l.Push(lua.LBool(allows(l.CheckString(1))))
+		return 1
+	}
+	api := map[string]lua.LGFunction{"call": in.call, "pcall": in.pcall, "sha1hex": luaDigest, "acl_check_cmd": checkACL}
+	l.SetGlobal("redis", l.SetFuncs(l.NewTable(), api))
 	l.SetMetatable(l.G.Global, l.SetFuncs(l.NewTable(), map[string]lua.LGFunction{"__index": refuseGlobal, "__newindex": refuseGlobal}))
 	return in
 }

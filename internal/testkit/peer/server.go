@@ -70,7 +70,7 @@ func NewServer() *Server {
 		Run: newRun(), Promoted: strings.Repeat("0", 40), Info: map[string]string{},
 		Counts: map[string]int{}, Errs: map[string]string{}, Raw: map[string]string{},
 	}
-	s.lua = newInterpreter(s.fromScript)
+	s.lua = newInterpreter(s.fromScript, s.allows)
 	return s
 }
 

@@ -12,11 +12,14 @@ local function _f(_n)
 
 
 local own=string.sub(KEYS[#KEYS],1,-#"node" - 1)
-local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
+local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
 _f=function(_n)
 local _g=_defined[_n]
 if not _g then
-if _n<23 then if _n<12 then if _n<6 then if _n<3 then if _n<2 then _g=function(at,served)
+if _n<24 then if _n<12 then if _n<6 then if _n<3 then if _n<2 then _g=function(command,key)
+local known,allowed=pcall(redis.acl_check_cmd,command,key)
+return known and allowed
+end else _g=function(at,served)
 local ARGV,last=ARGV,#ARGV
 if ARGV[at]=="unlocks" then
 for i=served+1,#KEYS - 1 do
@@ -35,52 +38,52 @@ last=last+5
 end
 from=space+1
 end
-end else _g=function(micros,count)
+end end else if _n<4 then _g=function(micros,count)
 local replies={micros or 0}
 for i=2,count+1 do
 replies[i]=micros and 1 or 0
 end
 return replies
-end end else if _n<4 then _g=function(first,last,token,ttl,place,standing)
-local replaced,obstacle,value,left=_f(39)(first,last,token,place)
+end else if _n<5 then _g=function(first,last,token,ttl,place,standing)
+local replaced,obstacle,value,left=_f(40)(first,last,token,place)
 if standing and replaced then
-obstacle,value,left=_f(25)(first,last,replaced,place)
+obstacle,value,left=_f(26)(first,last,replaced,place)
 end
 if obstacle then
-local holder=value=="&readers" and _f(20)(KEYS[obstacle]) or value
-return value.err or {obstacle - first+1,left,holder,_f(4)(obstacle,first,last,place,standing)}
+local holder=value=="&readers" and _f(21)(KEYS[obstacle]) or value
+return value.err or {obstacle - first+1,left,holder,_f(5)(obstacle,first,last,place,standing)}
 end
 for i=first,last do
 local err
 if replaced and replaced[i] then
-err=_f(29)(KEYS[i],replaced[i],token,ttl,place)
+err=_f(30)(KEYS[i],replaced[i],token,ttl,place)
 else
-err=_f(41)(KEYS[i],ttl)
+err=_f(42)(KEYS[i],ttl)
 end
 if err then
 return err
 end
 end
-end else if _n<5 then _g=function(obstacle,first,last,place,standing)
+end else _g=function(obstacle,first,last,place,standing)
 for i=first,last do
 if i~=obstacle and standing==113 then
-_f(23)(KEYS[i],_f(32)(place))
+_f(24)(KEYS[i],_f(33)(place))
 elseif i~=obstacle and standing then
-_f(21)(KEYS[i],place,standing)
+_f(22)(KEYS[i],place,standing)
 end
 end
-return _f(21)(KEYS[obstacle],place,standing)
-end else _g=function(token,serial,micros)
+return _f(22)(KEYS[obstacle],place,standing)
+end end end end else if _n<9 then if _n<7 then _g=function(token,serial,micros)
 local note,lastSecond=own .. "shortened:" .. serial .. ':' .. token,ARGV[3+ARGV[1]]
-local lasts=_f(43)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
+local lasts=_f(44)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
 if redis.pcall('PEXPIRE',note,lasts)==1 then
 return "lengthen"
 end
 return "hold",redis.pcall('SET',note,'1','PX',lasts).err
-end end end end else if _n<9 then if _n<7 then _g=function(first,last,token,ttl,votes)
-local replaced,obstacle,value=_f(39)(first,last,token,"0")
+end else if _n<8 then _g=function(first,last,token,ttl,votes)
+local replaced,obstacle,value=_f(40)(first,last,token,"0")
 if obstacle then
-return _f(8)(value,token,votes)
+return _f(9)(value,token,votes)
 end
 for i=first,last do
 local offered=replaced and replaced[i] and replaced[i]~=''
@@ -93,67 +96,67 @@ if not replaced then
 return nil,false
 end
 for i=first,last do
-local err=replaced[i] and _f(29)(KEYS[i],replaced[i],token,ttl,"0")
+local err=replaced[i] and _f(30)(KEYS[i],replaced[i],token,ttl,"0")
 if err then
 return err
 end
 end
 return nil,true
-end else if _n<8 then _g=function(key,micros)
+end else _g=function(key,micros)
 local ends=redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1','WITHSCORES')[2]
 local left=ends and ends - math.floor(micros / 1000)+1
 if left and left<redis.call('PTTL',key) then
-redis.pcall('PEXPIRE',key,_f(43)(left))
+redis.pcall('PEXPIRE',key,_f(44)(left))
 end
-end else _g=function(value,token,votes)
-if value.err and not _f(45)(value.err) then
+end end end else if _n<10 then _g=function(value,token,votes)
+if value.err and not _f(46)(value.err) then
 return value.err
 end
-local loss=value.err and 0 or _f(40)(token,value)
+local loss=value.err and 0 or _f(41)(token,value)
 return (votes or loss==4) and loss or (-2)
-end end end else if _n<10 then _g=function(key,value,ours,token,verb,place)
+end else if _n<11 then _g=function(key,value,ours,token,verb,place)
 if value.err then
-return _f(45)(value.err) and 0 or value.err,0
+return _f(46)(value.err) and 0 or value.err,0
 end
 local offered,refused,later
 if verb=="*" then
-if _f(30)(value,place) then
+if _f(31)(value,place) then
 redis.pcall('PEXPIRE',key,"200")
 else
 redis.pcall('SET',key,place,'NX','PX',"200")
 end
 return 0
 elseif verb=="+" then
-_f(21)(key,place)
+_f(22)(key,place)
 elseif verb=="-" then
-refused=_f(23)(key,_f(32)(place))
+refused=_f(24)(key,_f(33)(place))
 end
 local loss
 if value=="&readers" then
 local err
-ours,loss,err=_f(19)(key,token)
+ours,loss,err=_f(20)(key,token)
 if err then
 return err
 end
 if verb=="-" and not ours then
-_f(26)(key,place)
+_f(27)(key,place)
 end
 elseif value~=token then
-loss=_f(40)(token,value)
-_f(14)(key,token)
+loss=_f(41)(token,value)
+_f(15)(key,token)
 end
 local missing=value=='' and redis.call('PTTL',key)==(-2)
 if verb=="<" then
-local reply=not ours and 0 or _f(13)(key,place)
+local reply=not ours and 0 or _f(14)(key,place)
 if reply then
 return reply,loss
 end
 place=""
-elseif not (ours or missing or _f(30)(value,place)) then
+elseif not (ours or missing or _f(31)(value,place)) then
 return 0,loss
 end
 if not refused then
-offered,refused,later=_f(24)(key,place,verb==">")
+offered,refused,later=_f(25)(key,place,verb==">")
 end
 if later then
 offered=not redis.pcall('SET',key,place,'PX',"200").err
@@ -165,18 +168,18 @@ return deleted.err
 end
 end
 return refused and (-1) or 0,loss
-end else if _n<11 then _g=function(op,first,last,token,ttl,from)
-local replaced,obstacle,value,left=_f(39)(first,last,token,"",from)
+end else _g=function(op,first,last,token,ttl,from)
+local replaced,obstacle,value,left=_f(40)(first,last,token,"",from)
 if obstacle then
 local key=KEYS[obstacle]
-return value.err or {obstacle - first+1,left,value=="&readers" and _f(20)(key) or value,op=="adopt" and _f(15)(key,from) or nil}
+return value.err or {obstacle - first+1,left,value=="&readers" and _f(21)(key) or value,op=="adopt" and _f(16)(key,from) or nil}
 end
 for i=first,last do
 local err
 if not (replaced and replaced[i]) then
-err=_f(41)(KEYS[i],ttl)
+err=_f(42)(KEYS[i],ttl)
 elseif op=="adopt" then
-err=_f(12)(KEYS[i],token,ttl,from)
+err=_f(13)(KEYS[i],token,ttl,from)
 else
 err=redis.pcall('SET',KEYS[i],token,'PX',ttl).err
 end
@@ -184,29 +187,29 @@ if err then
 return err
 end
 end
-end else _g=function(first,last,token,ttl,votes)
+end end end end end else if _n<18 then if _n<15 then if _n<13 then _g=function(first,last,token,ttl,votes)
 if not votes then
 return (-2)
 end
-local _,obstacle,value=_f(39)(first,last,token,"",token)
+local _,obstacle,value=_f(40)(first,last,token,"",token)
 if obstacle then
-return _f(8)(value,token,votes)
+return _f(9)(value,token,votes)
 end
 for i=first,last do
-local err=_f(44)(redis.pcall('PEXPIRE',KEYS[i],_f(42)(ttl,redis.call('PTTL',KEYS[i]))))
+local err=_f(45)(redis.pcall('PEXPIRE',KEYS[i],_f(43)(ttl,redis.call('PTTL',KEYS[i]))))
 if err then
 return err
 end
 end
-end end end end end else if _n<17 then if _n<14 then if _n<13 then _g=function(key,token,ttl,from)
+end else if _n<14 then _g=function(key,token,ttl,from)
 local left=redis.call('PTTL',key)
-local err=redis.pcall('SET',key,token,'PX',_f(42)(ttl,left)).err
+local err=redis.pcall('SET',key,token,'PX',_f(43)(ttl,left)).err
 if left>0 and not err then
-redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(43)(left))
+redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(44)(left))
 end
 return err
 end else _g=function(key,from)
-local try=_f(15)(key,from)
+local try=_f(16)(key,from)
 if not try then
 return redis.pcall('SET',key,from,'KEEPTTL').err or 0
 end
@@ -215,12 +218,12 @@ if left<=0 then
 return nil
 end
 redis.pcall('DEL',own .. "adopting:" .. key)
-return redis.pcall('SET',key,from,'PX',_f(43)(left)).err or 0
-end end else if _n<15 then _g=function(key,from)
-if from~='' and _f(15)(key,from)==1 then
+return redis.pcall('SET',key,from,'PX',_f(44)(left)).err or 0
+end end end else if _n<16 then _g=function(key,from)
+if from~='' and _f(16)(key,from)==1 then
 redis.pcall('DEL',own .. "adopting:" .. key)
 end
-end else if _n<16 then _g=function(key,from)
+end else if _n<17 then _g=function(key,from)
 local record=redis.pcall('GETRANGE',own .. "adopting:" .. key,'0',"102") or ''
 if not record.err then
 return record=="<" .. from and 1 or 0
@@ -229,42 +232,42 @@ end else _g=function(at,token,ttl,place,standing,micros)
 local key,lasts,claimant=KEYS[at],ttl,place
 local value=redis.pcall('GETRANGE',key,'0',"101") or ''
 local joins=value=="&readers"
-if joins or value~='' and not value.err and _f(31)(value) and _f(28)(value,"0") and not _f(30)(value,place) then
-local writer=_f(26)(key,place)
+if joins or value~='' and not value.err and _f(32)(value) and _f(29)(value,"0") and not _f(31)(value,place) then
+local writer=_f(27)(key,place)
 if writer and place~="0" and (place=="" or writer<place) then
-return {1,redis.call('PTTL',key),writer,_f(21)(key,place,standing)}
+return {1,redis.call('PTTL',key),writer,_f(22)(key,place,standing)}
 elseif writer and standing then
-_f(23)(key,_f(32)(place))
+_f(24)(key,_f(33)(place))
 end
 claimant,standing="0",nil
 end
 if joins then
-lasts=_f(42)(ttl,redis.call('PTTL',key))
+lasts=_f(43)(ttl,redis.call('PTTL',key))
 end
-return _f(3)(at,at,"&readers",lasts,claimant,standing) or _f(18)(micros,key,joins,lasts,token,ttl,place)
-end end end end else if _n<20 then if _n<18 then _g=function(at,token,ttl,votes,micros,onlyLater)
+return _f(4)(at,at,"&readers",lasts,claimant,standing) or _f(19)(micros,key,joins,lasts,token,ttl,place)
+end end end end else if _n<21 then if _n<19 then _g=function(at,token,ttl,votes,micros,onlyLater)
 local key,lasts=KEYS[at],ttl
 local joins=redis.pcall('GETRANGE',key,'0',"101")=="&readers"
 if joins then
-_f(26)(key,"")
-lasts=_f(42)(ttl,redis.call('PTTL',key))
+_f(27)(key,"")
+lasts=_f(43)(ttl,redis.call('PTTL',key))
 end
-local refusal=_f(6)(at,at,"&readers",lasts,votes)
+local refusal=_f(7)(at,at,"&readers",lasts,votes)
 if refusal then
 return refusal
 end
-return _f(18)(micros,key,joins,lasts,token,ttl,onlyLater and "")
-end else if _n<19 then _g=function(micros,key,joins,lasts,token,ttl,place)
+return _f(19)(micros,key,joins,lasts,token,ttl,onlyLater and "")
+end else if _n<20 then _g=function(micros,key,joins,lasts,token,ttl,place)
 local readers,now=own .. "readers:" .. key,math.floor(micros / 1000)
 if not joins then
 redis.pcall('DEL',readers)
-_f(26)(key,place or "")
+_f(27)(key,place or "")
 end
 local earliest=redis.pcall('ZRANGE',readers,'0','0','WITHSCORES')
 if earliest[2] and tonumber(earliest[2])<now then
 redis.pcall('ZREM',readers,earliest[1])
 end
-local ends,added=_f(43)(now+ttl),nil
+local ends,added=_f(44)(now+ttl),nil
 if earliest.err then
 added=earliest
 elseif place then
@@ -281,7 +284,7 @@ redis.call('DEL',key)
 end
 return added.err
 end
-redis.pcall('PEXPIRE',readers,_f(43)(lasts+1000))
+redis.pcall('PEXPIRE',readers,_f(44)(lasts+1000))
 return nil,added>0
 end else _g=function(key,token)
 local readers=own .. "readers:" .. key
@@ -295,123 +298,123 @@ end
 local after=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local left=after[2] and redis.call('PTTL',key)+after[2] - before[2] or 0
 if left>0 and after[2]~=before[2] then
-redis.pcall('PEXPIRE',key,_f(43)(left))
+redis.pcall('PEXPIRE',key,_f(44)(left))
 end
 return left<=0
-end end end else if _n<21 then _g=function(key)
+end end end else if _n<22 then _g=function(key)
 return redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1')[1]
-end else if _n<22 then _g=function(key,place,standing)
+end else if _n<23 then _g=function(key,place,standing)
 if place=="" or place=="0" then
 return nil
 elseif standing==115 then
-_f(36)(key,_f(32)(place))
+_f(37)(key,_f(33)(place))
 else
-_f(35)(key,_f(32)(place))
+_f(36)(key,_f(33)(place))
 end
-return _f(22)(key,place)
+return _f(23)(key,place)
 end else _g=function(key,place)
 local queue=own .. "queue:" .. key
-local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(32)(place))
+local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(33)(place))
 redis.pcall('PEXPIRE',queue,"600000")
-return _f(44)(added)
-end end end end end end else if _n<34 then if _n<28 then if _n<25 then if _n<24 then _g=function(key,waiter)
-_f(35)(key,waiter)
-return _f(44)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
+return _f(45)(added)
+end end end end end end else if _n<35 then if _n<29 then if _n<26 then if _n<25 then _g=function(key,waiter)
+_f(36)(key,waiter)
+return _f(45)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
 end else _g=function(key,ourPlace,retake)
 for _=1,1000 do
-local waiter,place,err=_f(27)(key,'0')
+local waiter,place,err=_f(28)(key,'0')
 if not waiter or retake and ourPlace<place then
 return false,err,waiter
 end
-local us,waits,answers=_f(32)(ourPlace),false,false
+local us,waits,answers=_f(33)(ourPlace),false,false
 if not (retake and waiter==us) then
-waits,answers,err=_f(33)(key,waiter,us,'')
+waits,answers,err=_f(34)(key,waiter,us,'')
 end
 if not (answers or err) then
-err=_f(23)(key,waiter)
+err=_f(24)(key,waiter)
 end
 if waits or err then
 err=err or redis.pcall('SET',key,place,'PX',"200").err
 return not err and place,err
 end
 end
-end end else if _n<26 then _g=function(first,last,replaced,place)
+end end else if _n<27 then _g=function(first,last,replaced,place)
 for i=first,last do
-if replaced[i] and (replaced[i]~='' or _f(27)(KEYS[i],'0')) then
-_f(23)(KEYS[i],_f(32)(place))
-local offer=_f(24)(KEYS[i],place,true)
+if replaced[i] and (replaced[i]~='' or _f(28)(KEYS[i],'0')) then
+_f(24)(KEYS[i],_f(33)(place))
+local offer=_f(25)(KEYS[i],place,true)
 if offer then
 return i,offer,200
 end
 end
 end
-end else if _n<27 then _g=function(key,ourPlace)
+end else if _n<28 then _g=function(key,ourPlace)
 local expected,rank=0,'0'
 for _=1,1000 do
-local waiter,place=_f(27)(key,rank)
+local waiter,place=_f(28)(key,rank)
 if not waiter then
 return nil
 end
-local us,writes=_f(32)(ourPlace),not _f(31)(waiter)
+local us,writes=_f(33)(ourPlace),not _f(32)(waiter)
 local waits,answers,err
 if waiter~=us then
-answers=not writes and _f(34)(key,waiter)
+answers=not writes and _f(35)(key,waiter)
 if not answers then
-waits,answers,err=_f(33)(key,waiter,us,writes and "?" or '')
+waits,answers,err=_f(34)(key,waiter,us,writes and "?" or '')
 end
 end
 if waits and writes then
 return place
 elseif answers and expected<32 then
 expected=expected+1
-rank=_f(43)(expected)
-elseif err or _f(23)(key,waiter) then
+rank=_f(44)(expected)
+elseif err or _f(24)(key,waiter) then
 return nil
 end
 end
 end else _g=function(key,rank)
 local found=redis.pcall('ZRANGE',own .. "queue:" .. key,rank,rank,'WITHSCORES')
 return found[1],found[1] and string.format("%016.0f",tonumber(found[2])) .. found[1],found.err
-end end end end else if _n<31 then if _n<29 then _g=function(value,place)
-return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(30)(value,place))
-end else if _n<30 then _g=function(key,value,token,ttl,place)
+end end end end else if _n<32 then if _n<30 then _g=function(value,place)
+return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(31)(value,place))
+end else if _n<31 then _g=function(key,value,token,ttl,place)
 local err=redis.pcall('SET',key,token,'PX',ttl).err
-if not err and value~='' and not _f(30)(value,place) then
-_f(22)(key,value)
+if not err and value~='' and not _f(31)(value,place) then
+_f(23)(key,value)
 end
 return err
 end else _g=function(value,place)
-return #place>16 and _f(32)(value)==_f(32)(place)
-end end end else if _n<32 then _g=function(name)
+return #place>16 and _f(33)(value)==_f(33)(place)
+end end end else if _n<33 then _g=function(name)
 return string.byte(name,-1)==38
-end else if _n<33 then _g=function(place)
+end else if _n<34 then _g=function(place)
 return string.sub(place,16+1)
 end else _g=function(key,waiter,us,mark)
 local listeners=redis.pcall('PUBLISH',own .. "turn:" .. string.match(waiter,"^[^/&]*"),mark .. waiter .. ' ' .. us .. ' ' .. key)
 if type(listeners)=='table' then
 return false,false,listeners.err
-elseif not _f(37)(waiter) then
+elseif not _f(38)(waiter) then
 return listeners>0,false
 end
-local noted=listeners>0 and redis.pcall('SET',_f(38)(key,waiter),"summoned",'NX','PX',"600000")
+local noted=listeners>0 and redis.pcall('SET',_f(39)(key,waiter),"summoned",'NX','PX',"600000")
 if noted then
 return true,not noted.err
 end
-local waits=listeners>0 and _f(34)(key,waiter) or redis.pcall('GETRANGE',_f(38)(key,waiter),'0',"101")=="subscribing"
+local waits=listeners>0 and _f(35)(key,waiter) or redis.pcall('GETRANGE',_f(39)(key,waiter),'0',"101")=="subscribing"
 return waits,waits
-end end end end end else if _n<40 then if _n<37 then if _n<35 then _g=function(key,waiter)
-local patience=_f(37)(waiter)
-local left=patience and redis.pcall('PTTL',_f(38)(key,waiter))
+end end end end end else if _n<41 then if _n<38 then if _n<36 then _g=function(key,waiter)
+local patience=_f(38)(waiter)
+local left=patience and redis.pcall('PTTL',_f(39)(key,waiter))
 return type(left)=='number' and "600000" - left<=patience
-end else if _n<36 then _g=function(key,waiter)
-if _f(37)(waiter) then
-redis.pcall('DEL',_f(38)(key,waiter))
+end else if _n<37 then _g=function(key,waiter)
+if _f(38)(waiter) then
+redis.pcall('DEL',_f(39)(key,waiter))
 end
 end else _g=function(key,waiter)
-redis.pcall('SET',_f(38)(key,waiter),"subscribing",'PX',_f(43)(5 * _f(37)(waiter)))
-end end end else if _n<38 then _g=function(waiter)
+redis.pcall('SET',_f(39)(key,waiter),"subscribing",'PX',_f(44)(5 * _f(38)(waiter)))
+end end end else if _n<39 then _g=function(waiter)
 return tonumber(string.match(waiter,"^[^.~]*~(%d+)") or '')
-end else if _n<39 then _g=function(key,waiter)
+end else if _n<40 then _g=function(key,waiter)
 return own .. "queue:" .. key .. waiter
 end else _g=function(first,last,token,place,from)
 local replaced
@@ -421,7 +424,7 @@ if value~=token then
 local left=redis.call('PTTL',KEYS[i])
 local yields=value==from
 if not (from or value.err) then
-yields=left==(-2) or left>=0 and left<=200 and _f(28)(value,place)
+yields=left==(-2) or left>=0 and left<=200 and _f(29)(value,place)
 end
 if not yields then
 return nil,i,value,left
@@ -431,19 +434,19 @@ replaced[i]=value
 end
 end
 return replaced
-end end end end else if _n<43 then if _n<41 then _g=function(token,value)
+end end end end else if _n<44 then if _n<42 then _g=function(token,value)
 local revoked=string.byte(value)==33
 and (string.byte(token)==38 or string.sub(value,22+1)==string.sub(token,22+1))
 return revoked and 4 or 0
-end else if _n<42 then _g=function(key,ttl)
+end else if _n<43 then _g=function(key,ttl)
 if redis.call('PTTL',key)<tonumber(ttl) then
-return _f(44)(redis.pcall('PEXPIRE',key,ttl))
+return _f(45)(redis.pcall('PEXPIRE',key,ttl))
 end
 end else _g=function(ttl,left)
-return left>tonumber(ttl) and _f(43)(left) or ttl
-end end end else if _n<44 then _g=function(number)
+return left>tonumber(ttl) and _f(44)(left) or ttl
+end end end else if _n<45 then _g=function(number)
 return string.format('%.0f',number)
-end else if _n<45 then _g=function(result)
+end else if _n<46 then _g=function(result)
 return type(result)=='table' and result.err or nil
 end else _g=function(err)
 return string.find(err,'WRONGTYPE',1,true)
@@ -501,9 +504,17 @@ end served,raised=__served,__raised end
 elseif ARGV[at]=="unlocks" then
 do local __served do local at=at
 local call,queue,served=redis.pcall,string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:",0
+local values,noQueues={},false
+if _f(1)('MGET',KEYS[1]) and _f(1)('EXISTS',queue .. KEYS[1]) then
+local queues={}
 for i=1,#KEYS - 1 do
-local key=KEYS[i]
-if call('GETRANGE',key,'0',"101")~=ARGV[at+i] or call('PTTL',queue .. key)~=(-2) then
+queues[i]=queue .. KEYS[i]
+end
+values,noQueues=call('MGET',unpack(KEYS,1,#queues)),call('EXISTS',unpack(queues))==0
+end
+for i=1,#KEYS - 1 do
+local value=values[i] or call('GETRANGE',KEYS[i],'0',"101")
+if value~=ARGV[at+i] or not noQueues and call('PTTL',queue .. KEYS[i])~=(-2) then
 break
 end
 served=i
@@ -514,8 +525,8 @@ end
 if served then
 local rest=#ARGV+1
 if served<#KEYS - 1 then
-_f(1)(at,served)
-length,replies=served+1,_f(2)(micros,served)
+_f(2)(at,served)
+length,replies=served+1,_f(3)(micros,served)
 end
 at,stripe,first=rest,stripe+served,first+served
 end
@@ -555,16 +566,16 @@ refusal=refusal or (-2)
 elseif not fence then
 refusal=(-3)
 elseif op~="acquire" then
-refusal=_f(10)(op,first,last,token,ttl,ARGV[at+4])
+refusal=_f(11)(op,first,last,token,ttl,ARGV[at+4])
 elseif string.byte(token)==38 then
-refusal=_f(16)(first,token,ttl,place,standing,micros)
+refusal=_f(17)(first,token,ttl,place,standing,micros)
 else
 local hasQueue=standing and redis.pcall('PTTL',string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:" .. KEYS[first])~=(-2)
 local set=first==last and not hasQueue and redis.pcall('SET',KEYS[first],token,'NX','PX',ttl)
 if set then
 refusal=set.err
 else
-refusal=_f(3)(first,last,token,ttl,place,standing)
+refusal=_f(4)(first,last,token,ttl,place,standing)
 end
 end
 __reply,__fence=refusal or (fence==proposal and 1 or tonumber(fence)),not refusal and fence
@@ -585,10 +596,10 @@ local ours=value==token and token~='' and token~="&readers"
 local queue=ours and not verb and redis.pcall('ZRANGE',own .. "queue:" .. key,'0','0')
 if queue and not (queue[1] or queue.err) then
 local deleted=redis.pcall('DEL',key)
-outcome=deleted~=1 and _f(44)(deleted) or 0
+outcome=deleted~=1 and _f(45)(deleted) or 0
 else
 local lost
-outcome,lost=_f(9)(key,value,ours,token,verb,place)
+outcome,lost=_f(10)(key,value,ours,token,verb,place)
 if lost and loss~=4 then
 loss=lost
 end
@@ -610,21 +621,21 @@ elseif op=="renew" or op=="prolong" or op=="lengthen" or op=="hold" or op=="shor
 do local __reply,__fence do local op,at,first,last,micros,votes,refusal=op,at,first,last,micros,votes,refusal
 local token,ttl,fence,refilled=ARGV[at+1],ARGV[at+2],ARGV[at+3],false
 if op=="shorten" and not refusal then
-op,refusal=_f(5)(token,ARGV[at+4],micros)
+op,refusal=_f(6)(token,ARGV[at+4],micros)
 end
 if not refusal then
 if op=="prolong" then
-refusal=_f(11)(first,last,token,ttl,votes)
+refusal=_f(12)(first,last,token,ttl,votes)
 elseif string.byte(token)==38 then
-refusal,refilled=_f(17)(first,token,ttl,votes,micros,op=="lengthen")
+refusal,refilled=_f(18)(first,token,ttl,votes,micros,op=="lengthen")
 if op=="hold" and not refusal then
-_f(7)(KEYS[first],micros)
+_f(8)(KEYS[first],micros)
 end
 else
 if op=="lengthen" then
-ttl=_f(42)(ttl,redis.call('PTTL',KEYS[first]))
+ttl=_f(43)(ttl,redis.call('PTTL',KEYS[first]))
 end
-refusal,refilled=_f(6)(first,last,token,ttl,votes)
+refusal,refilled=_f(7)(first,last,token,ttl,votes)
 end
 end
 local vote=refilled and 2 or 1
@@ -681,7 +692,7 @@ raised[n+2]=guard
 end
 local done=redis.pcall('HSET',KEYS[#KEYS],unpack(raised))
 if type(done)=='table' then
-replies=replies or _f(2)(micros,count)
+replies=replies or _f(3)(micros,count)
 for i=2,#replies do
 if type(replies[i])=='number' and replies[i]>=1 then
 replies[i]=done.err
