@@ -147,13 +147,21 @@ func TestLookupsUploadNoScriptUntilANodeMoves(t *testing.T) {
 	})
 }
 
-func TestAServerWithoutARunIDIsNotLookedUp(t *testing.T) {
-	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		ps[0].Info["run_id"] = ""
-		mustLock(t, bestEffortPool(t, ps))
-		time.Sleep(5 * time.Minute)
-		require.Equal(t, 1, dials(ps), "a lookup cannot move this node")
-	})
+// A lookup cannot tell two such servers apart, but it also asks who is the master by now.
+func TestLookupsFollowAFailoverWithoutRunIDs(t *testing.T) {
+	for _, kind := range []string{"Sentinel URL", "ClusterSlots"} {
+		runOnPeers(t, kind, 2, func(t *testing.T, ps Peers) {
+			ps.fail("info", "NOPERM no permissions to run the 'info' command")
+			ps[0].Flush()
+			b := newSplitBrain(ps)
+			p := b.pool(t, kind, WithBestEffort())
+			mustLock(t, p)
+			b.promote(func(*splitBrain) {})
+			time.Sleep(40 * time.Second)
+			lockAndUnlock(t, p, "b")
+			require.Equal(t, 1, ps[1].Count("acquire"), "it has stayed with the old master")
+		})
+	}
 }
 
 func TestAnIdlePoolHoldsLittleMemory(t *testing.T) {

@@ -83,9 +83,6 @@ func (n *Node) followName() {
 }
 
 func (n *Node) lookupDue() bool {
-	if n.identity.server() == protocol.UnknownServer && n.voters.Votes(n.index) {
-		return false // its server shows no run_id, so a lookup could not tell whether it has reached another one
-	}
 	now := n.clock.Mono()
 	age := now.Sub(n.lookup.last)
 	return n.lookup.isDue(now, n.voters.Failover) || n.voter.WantsLookup(age) ||

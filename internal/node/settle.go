@@ -141,7 +141,7 @@ func (s *sender) reloadScript(refused *batch) {
 // timedOut tells the pacer that the oldest batch got no answer.
 func (s *sender) timedOut(now clock.Mono) {
 	oldest := s.inFlight.batches.front()
-	s.pacer.TimedOut(oldest.load, now.Sub(oldest.asked.Mono))
+	s.pacer.TimedOut(now, oldest.load, now.Sub(oldest.asked.Mono))
 }
 
 // failInFlight closes the window, and fails the requests that it leaves unanswered.

@@ -24,8 +24,12 @@ type Pacer struct {
 	// When.
 	shortest recentMin     // round trip: the network's part
 	queueing time.Duration // what even the faster ones of the last round trips took beyond that
-	slow     bool          // the last round trip took so much longer that one behind it might have timed out
 	nextAt   clock.Mono    // before then no pipeline joins others in flight
+
+	// A slow server has lately timed out, or taken so long that a pipeline behind another one could. A fast round trip or a new
+	// connection does not disprove that: only writes may be slow.
+	slow   bool
+	slowAt clock.Mono // when it was last seen
 
 	// How much.
 	inFlight  int
@@ -36,6 +40,8 @@ type Pacer struct {
 
 const (
 	minGap = 250 * time.Microsecond // between pipelines in flight, on average; on a shorter round trip, requests gather
+
+	slowLasts = 10 * time.Second
 
 	minLimit  = 16
 	maxLimit  = 8 * MaxBatch
@@ -58,7 +64,7 @@ func New(timeout time.Duration, nodes int) Pacer {
 
 // Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
 func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
-	p.shortest, p.queueing, p.slow, p.nextAt = recentMin{began: now, current: took, last: took}, 0, false, 0
+	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
 }
 
 // Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
@@ -125,7 +131,11 @@ func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
-	p.slow = beyond > p.timeout/workShare
+	if beyond > p.timeout/workShare {
+		p.slow, p.slowAt = true, now
+	} else if now.Sub(p.slowAt) >= slowLasts {
+		p.slow = false
+	}
 	if load <= minLimit && !p.slow { // so little cannot have caused a delay: that was a stall, and to hold requests back would add to it
 		beyond = min(beyond, p.queueing)
 	}
@@ -140,7 +150,8 @@ func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
 }
 
 // TimedOut takes a pipeline that left with the given load, and got no answer. A load within the least limit is not the cause.
-func (p *Pacer) TimedOut(load int, waited time.Duration) {
+func (p *Pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
+	p.slow, p.slowAt = true, now
 	if load > minLimit {
 		p.adjust(load, waited)
 	}

@@ -56,12 +56,28 @@ func TestAStallIsNotTakenForLoad(t *testing.T) {
 	}
 }
 
-// A server with a slow disk takes that long for each pipeline, however small.
+// A server with a slow disk takes that long for each pipeline that writes, however small. A second one behind it would time out.
 func TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime(t *testing.T) {
+	for name, show := range map[string]func(*Pacer){
+		"a slow answer": func(p *Pacer) { p.Measure(0, 1, timeout*3/4) },
+		"a timeout":     func(p *Pacer) { p.TimedOut(0, 1, timeout) },
+	} {
+		const network = 100 * time.Microsecond
+		p := pacerAt(network)
+		show(p)
+		p.Connected(0, network)
+		p.Measure(clock.Mono(slowLasts-1), 0, network) // a reading of the clock
+		p.Sent(0, 1)
+		require.Equal(t, clock.Never, p.Due(1), name)
+		p.Measure(clock.Mono(slowLasts), 1, network)
+		require.Equal(t, AtOnce, p.Due(1), "long after %s", name)
+	}
+}
+
+func TestTheDelayOfSuchAServerIsNoStall(t *testing.T) {
 	p := pacerAt(2 * ms)
 	p.Measure(0, 1, timeout*3/4)
-	p.Sent(0, 1)
-	require.Equal(t, clock.Never, p.Due(1))
+	require.True(t, p.Gathers())
 }
 
 func TestAFastRoundTripAtLittleLoadEndsTheGathering(t *testing.T) {
@@ -150,7 +166,7 @@ func TestAClockThatStepsBackDoesNotCloseTheWindow(t *testing.T) {
 func TestATimeoutLowersTheLimitOnlyIfTheLoadMayBeItsCause(t *testing.T) {
 	for load, want := range map[int]int{minLimit: FirstLimit, FirstLimit: FirstLimit / workShare} {
 		p := pacerAt(10 * ms)
-		p.TimedOut(load, timeout)
+		p.TimedOut(0, load, timeout)
 		require.Equal(t, want, p.Limit(), "load %d", load)
 	}
 }
