@@ -299,7 +299,7 @@ func TestUnlockReportsALossThoughTheHoldEndsBeforeItsRequestLeaves(t *testing.T)
 			l := mustLock(t, p, WithMinHold(time.Second))
 			time.Sleep(time.Second - 5*time.Millisecond)
 			ps.delay(20 * time.Millisecond)
-			go func() { _, _ = p.TryLock(bg, "b") }()
+			go func() { _ = occupyNodes(p) }()
 			synctest.Wait()
 			time.AfterFunc(10*time.Millisecond, func() { _ = l.Unlock(bg) }) // it finds the hold over
 			if lost {
@@ -394,7 +394,7 @@ func TestAQueuedAcquireDoesNotProlongAShortHold(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps[2].Freeze()
-		mustAcquire(t, p, "in flight")
+		require.NoError(t, occupyNodes(p))
 		synctest.Wait()
 		require.NoError(t, mustLock(t, p, WithMinHold(time.Second)).Unlock(bg))
 		ps[2].Thaw()

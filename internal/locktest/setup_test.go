@@ -247,3 +247,9 @@ func grants(t *testing.T, p *Pool, ps Peers, resource string) (granted []bool) {
 	time.Sleep(10 * time.Millisecond)
 	return granted
 }
+
+// occupyNodes takes a lock of so many keys that a near node gets no other request before it has answered.
+func occupyNodes(p *Pool) error {
+	_, err := p.TryMultiLock(bg, strings.Split("BCDEFGHIJKLMNOPQRSTUVWXYZ", ""))
+	return err
+}

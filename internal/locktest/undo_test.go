@@ -159,8 +159,7 @@ func TestAnAcquireStillQueuedAtUnlockIsDropped(t *testing.T) {
 		p := testPool(t, ps)
 		warmOthers(t, p)
 		ps[2].Do(func() { ps[2].Delay = 100 * time.Millisecond })
-		_, err := p.Lock(bg, "b") // keeps the slow node busy
-		require.NoError(t, err)
+		require.NoError(t, occupyNodes(p)) // keeps the slow node busy
 		synctest.Wait()
 		lockAndUnlock(t, p, "a")
 		time.Sleep(time.Second)
