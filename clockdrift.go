@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // The validity of a lock:
@@ -116,5 +117,5 @@ func smallestTTL(d clock.Drift) time.Duration {
 
 // wholeMillis returns d as the nodes will count it.
 func wholeMillis(d time.Duration) time.Duration {
-	return time.Duration(lease.Millis(d)) * time.Millisecond
+	return time.Duration(protocol.Millis(d)) * time.Millisecond
 }

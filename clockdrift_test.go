@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
 
@@ -49,6 +49,6 @@ func FuzzValidityEndsBeforeTheNodeForgets(f *testing.F) {
 		rate := factor * share
 		forgets := float64(ttl) / (1 + rate)
 		require.LessOrEqual(t, float64(v), forgets*(1+1e-12))
-		require.GreaterOrEqual(t, lease.Millis(time.Duration(ttl)), ttl/int64(time.Millisecond))
+		require.GreaterOrEqual(t, protocol.Millis(time.Duration(ttl)), ttl/int64(time.Millisecond))
 	})
 }

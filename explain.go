@@ -9,7 +9,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/nodeset"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
@@ -17,7 +17,7 @@ import (
 
 // explainer words failed rounds and losses as the errors that callers get. It adds what the pool knows about nodes that did not answer.
 type explainer struct {
-	nodes  *nodeset.Set
+	nodes  *node.Set
 	voters *voters.Voters
 	need   int
 	clock  clock.Clock

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/handoff"
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/token"
 )
 
 var errOnceAndHandoff = usageError("a lock with WithOnce cannot be handed over or adopted, for a handoff ends its hold: use WithMinHold in the " +
@@ -92,7 +92,7 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 
 	// 4. Keep them for the other process.
 	q.watch(kept)
-	return handoff.Lock{Token: kept.Token, Resources: a.Resources(), Permit: l.Permit(), Permits: a.Permits}.Encode(q.voters.Keys), nil
+	return token.Handoff{Token: kept.Token, Resources: a.Resources(), Permit: l.Permit(), Permits: a.Permits}.Encode(q.voters.Keys), nil
 }
 
 // confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.
@@ -103,7 +103,7 @@ func (q *quorum) confirmEverywhere(ctx context.Context, a *lease.Lease) {
 	}
 	_ = q.awaitRenewal(ctx, q.ask(a.Renewal(lease.ToConfirm)), q.life.Closing())
 	n := len(q.nodes.All)
-	for spare := n - lease.Majority(n); q.checkDeadline(a) && spare > 0 && a.Status().Holding < n; spare-- {
+	for spare := n - protocol.Majority(n); q.checkDeadline(a) && spare > 0 && a.Status().Holding < n; spare-- {
 		_ = q.ask(a.Renewal(lease.ToSpread)).await(ctx, q.life.Closing())
 	}
 }
@@ -245,8 +245,8 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 }
 
 // readHandoff returns what a string from Handoff says, and the names of that lock.
-func readHandoff(keyspace protocol.Keyspace, encoded string) (handoff.Lock, lease.Names, error) {
-	from, err := handoff.Decode(keyspace, encoded)
+func readHandoff(keyspace protocol.Keyspace, encoded string) (token.Handoff, lease.Names, error) {
+	from, err := token.DecodeHandoff(keyspace, encoded)
 	if err != nil {
 		return from, nil, usageError("%v", err)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/node"
-	"github.com/redlock/redlock/internal/nodeset"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/readiness"
 	"github.com/redlock/redlock/internal/reason"
@@ -89,7 +88,7 @@ func (q *quorum) checkVotes(ctx context.Context, probe *readiness.Probe) *Quorum
 		switch {
 		case probe != nil && !slices.Contains(probe.Nodes, i):
 			continue
-		case !nodeset.IsVote(answer):
+		case !node.IsVote(answer):
 			why = cmp.Or[error](answer.Why, q.voters.Why(i), reasonUnanswered)
 		case probe != nil:
 			why = q.nodes.All[i].Namesake()

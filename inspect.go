@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/survey"
@@ -103,7 +102,7 @@ func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
 
 // tooFew returns an error if fewer than a majority of the nodes have answered.
 func (p *Pool) tooFew(ctx context.Context, s *survey.Survey, resource string) error {
-	silent, need := p.silent(s), lease.Majority(len(p.quorum.nodes.All))
+	silent, need := p.silent(s), protocol.Majority(len(p.quorum.nodes.All))
 	if answered := len(s.Nodes) - len(silent); answered < need {
 		return &QuorumError{Op: "inspect", Resources: []string{resource}, Need: need, Granted: answered, Nodes: silent, verdict: ErrNoQuorum,
 			ctxErr: ctx.Err()}
@@ -128,7 +127,7 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 				places = append(places, protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string))))
 			}
 		}
-		h.judge(found, lease.Majority(len(p.quorum.nodes.All)))
+		h.judge(found, protocol.Majority(len(p.quorum.nodes.All)))
 		h.list(places, len(nodes)-len(silent)-p.quorum.need+1)
 		all[j] = h
 	}

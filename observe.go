@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/site"
 )
 
 // Event is something that happened to a lock or a node. Fields that do not apply are zero.
@@ -260,7 +259,7 @@ const theLogger = "the logger's handler"
 // stderr.
 func (e *events) caught(who string) {
 	if p := recover(); p != nil {
-		err := usageError("%s panicked at %s: %v", who, site.OfPanic(), p)
+		err := usageError("%s panicked at %s: %v", who, reason.PanicSite(), p)
 		if e.warnOnce(who, Event{Err: err}) && who == theLogger {
 			fmt.Fprintln(os.Stderr, err)
 		}

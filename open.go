@@ -12,14 +12,11 @@ import (
 	"github.com/redlock/redlock/internal/agenda"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/lifecycle"
-	"github.com/redlock/redlock/internal/nodeset"
-	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
-	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/redlock/redlock/internal/waiting"
@@ -103,7 +100,7 @@ func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
 
 // parseURLs returns the nodes of Open, and adds the warnings about them to o.
 func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
-	nodes, warnings, err := nodeurl.ParseAll(urls)
+	nodes, warnings, err := target.ParseURLs(urls)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +124,7 @@ func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) 
 	}
 	o.setNodes(len(nodes))
 	p := start(nodes, o, need, clock.New())
-	p.register(nodes, site.Caller(1))
+	p.register(nodes, reason.Caller(1))
 	return p, nil
 }
 
@@ -152,7 +149,7 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 // start builds a pool and starts its goroutines. Close ends them and waits.
 func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool {
 	events := newEvents(o.observer, o.logger, o.silent)
-	q := &quorum{need: need, timeout: o.nodeTimeout, clock: c, life: lifecycle.New(), watched: agenda.New[*lease.Lease](c),
+	q := &quorum{need: need, timeout: o.nodeTimeout, clock: c, life: newLifecycle(), watched: agenda.New[*lease.Lease](c),
 		report: &reporter{events: events, nodes: len(nodes), need: need, clock: c}}
 	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, watchdog: &watchdog{q: q, stop: make(chan struct{})}}
 	p.leading, p.resign = context.WithCancel(context.Background())
@@ -162,10 +159,10 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
 		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.pace,
 		Patience: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{q, p.watchdog}})
-	q.nodes = nodeset.New(nodes, q.voters, events, q.life.Stopping())
+	q.nodes = node.NewSet(nodes, q.voters, events, q.life.Stopping())
 	q.explain = explainer{nodes: q.nodes, voters: q.voters, need: need, clock: c}
 	q.leases = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
-		ForgetsHolds: o.lone, Clock: c, Wall: time.Now, Nodes: q.nodes, Fences: &q.nodes.Fences, Handles: &q.life.InUse, LossError: q.explain.loss}
+		ForgetsHolds: o.lone, Clock: c, Wall: time.Now, Voters: q.voters, Servers: q.nodes, Fences: &q.nodes.Fences, Handles: &q.life.InUse, LossError: q.explain.loss}
 	q.lines = waiting.New(waiting.Options{Nodes: q.nodes, N: len(nodes), K: need, Keyspace: keys, Most: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})
 	p.semaphores = permit.New(q.nodes, q.lines, q.life.Stopping())
@@ -221,7 +218,7 @@ var (
 
 // register warns if the process has made another pool for the same keyspace. It warns only once: a program that makes a pool for each
 // message makes thousands.
-func (p *Pool) register(nodes []target.Target, at site.Line) {
+func (p *Pool) register(nodes []target.Target, at reason.CallSite) {
 	var servers []string
 	for _, t := range nodes {
 		servers = append(servers, t.Identity)

@@ -9,8 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/agenda"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/lifecycle"
-	"github.com/redlock/redlock/internal/nodeset"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/redlock/redlock/internal/voters"
@@ -42,12 +41,12 @@ func (q Quorum) of(n int) (int, error) {
 	k := int(q)
 	switch q {
 	case Majority:
-		k = lease.Majority(n)
+		k = protocol.Majority(n)
 	case All:
 		k = n
 	}
-	if k < lease.Majority(n) {
-		return 0, usageError("WithQuorum: below a majority two callers could hold one lock; of %d nodes at least %d must grant", n, lease.Majority(n))
+	if k < protocol.Majority(n) {
+		return 0, usageError("WithQuorum: below a majority two callers could hold one lock; of %d nodes at least %d must grant", n, protocol.Majority(n))
 	}
 	if k > n {
 		return 0, usageError("WithQuorum: AtLeast(%d) can never be reached with %d nodes; use at most %d", k, n, n)
@@ -60,12 +59,12 @@ type quorum struct {
 	need    int           // grants that an acquire needs, K. Set by start, then read-only, like the others of this group
 	timeout time.Duration // how long a node may take to answer
 	clock   clock.Clock
-	nodes   *nodeset.Set
+	nodes   *node.Set
 	voters  *voters.Voters // which of them may vote
 	leases  *lease.Env
 	watched *agenda.Agenda[*lease.Lease] // the locks that are held or draining, by when the watchdog attends to them
 	lines   *waiting.Lines               // the calls that wait
-	life    *lifecycle.State
+	life    *lifecycle
 	report  *reporter
 	explain explainer
 

@@ -10,7 +10,6 @@ import (
 	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/site"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -120,11 +119,11 @@ type request struct {
 	doubtUntil clock.Mono // see confirmRefusal; 0 if no attempt has lacked answers
 
 	// For events and errors.
-	since   clock.Mono // when the call began
-	attempt int        // number of the round that comes next, or that was won, from 1
-	holder  *Holder    // who was in the way in the last round; nil if nobody is known
-	at      site.Line  // the line of code that called; 0: unknown
-	waits   bool       // a failed attempt does not end the call
+	since   clock.Mono      // when the call began
+	attempt int             // number of the round that comes next, or that was won, from 1
+	holder  *Holder         // who was in the way in the last round; nil if nobody is known
+	at      reason.CallSite // the line of code that called; 0: unknown
+	waits   bool            // a failed attempt does not end the call
 }
 
 func (p *Pool) newRequest(t lease.Settings, names lease.Names) request {
@@ -159,7 +158,7 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 		noteInTransaction(ctx, acquired)
 	}()
 	if p.watchdog.sawDropped.Load() { // not before, as it costs a busy process 2 % of its locks
-		req.at = site.Caller(1)
+		req.at = reason.Caller(1)
 	}
 	switch l, err := q.nested(ctx, &req); {
 	case l != nil || err != nil:

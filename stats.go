@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Stats returns the pool's counters. It never waits for a node.
@@ -198,7 +199,7 @@ func (r *reporter) lateness(late time.Duration) {
 func (r *reporter) renewed(renewal *lease.Round) {
 	r.counters.renewed.Add(1)
 	ev := r.event(evRenewed, renewal.Lease)
-	ev.Lateness, ev.Need = renewal.Lateness, lease.Majority(r.nodes)
+	ev.Lateness, ev.Need = renewal.Lateness, protocol.Majority(r.nodes)
 	r.events.emit(evRenewed, ev)
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/site"
 	"github.com/redlock/redlock/internal/txscope"
 )
 
@@ -24,7 +23,7 @@ func noteInTransaction(ctx context.Context, l *Lock) {
 	if scope == nil || slices.Contains(held, l.Token()) {
 		return
 	}
-	at := site.Outside(reflect.TypeFor[Lock]().PkgPath())
+	at := reason.CallerOutside(reflect.TypeFor[Lock]().PkgPath())
 	mistake := usageError("the lock on %s was taken inside a Tx of fencesql and not claimed, so an update can be lost (%s); "+
 		"take it before the Tx, call Store.Claim with its ctx, or use Outside(ctx) if it protects nothing in that database",
 		reason.Names(l.Resources()), at)

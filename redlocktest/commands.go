@@ -12,7 +12,6 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // redisVersion is the version that INFO shows. The embedded server's HELLO shows the same.
@@ -93,7 +92,7 @@ func (e *engine) answerSelf(c *server.Peer, s *session, cmd string, answer func(
 // machine that makes other requests time out, whose pools then connect again.
 func (e *engine) loadScript(c *server.Peer, s *session, source string) {
 	const exists = "*1\r\n:1\r\n"
-	if sha := sha1hex.Sum(source); e.capture(c, "SCRIPT", []string{"EXISTS", sha}) == exists {
+	if sha := protocol.SHA1Hex(source); e.capture(c, "SCRIPT", []string{"EXISTS", sha}) == exists {
 		c.WriteBulk(sha)
 		return
 	}
@@ -153,7 +152,7 @@ func scriptError(reply, cmd string, args []string) string {
 	}
 	sha := args[0]
 	if !strings.HasPrefix(cmd, "EVALSHA") {
-		sha = sha1hex.Sum(args[0])
+		sha = protocol.SHA1Hex(args[0])
 	}
 	return "-" + text + " script: " + sha + ", on " + at + ".\r\n"
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // InitMiniredis lets a running miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
@@ -23,7 +22,7 @@ import (
 //   - A pool with several cluster votes warns that its slots share a master. Ignore that warning.
 func InitMiniredis(m *miniredis.Miniredis) {
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.
-	process := sha1hex.Sum(m.Addr())
+	process := protocol.SHA1Hex(m.Addr())
 	info := "redis_version:" + redisVersion + "\r\nrun_id:" + process + "\r\nmaxmemory:0\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid2:" + noID + "\r\n"
 	cleared := protocol.Cleared(protocol.NewRun(process, noID))
 

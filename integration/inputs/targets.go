@@ -45,7 +45,7 @@ var complete = map[string][]source{
 
 var (
 	requirements = files("go.mod", "go.sum", "otel/go.mod", "otel/go.sum")
-	clients      = files(".ci/versions", "go.mod", "integration/go.mod", "internal/goredis", "internal/nodeurl", "internal/sentinel", "internal/target")
+	clients      = files(".ci/versions", "go.mod", "integration/go.mod", "internal/goredis", "internal/sentinel", "internal/target")
 	useGoRedis   = filesWith(`redis/go-redis`, forUsers("*.go")...)
 )
 

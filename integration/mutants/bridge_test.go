@@ -5,7 +5,7 @@ const ownConfirmation = "TestAWaitingNodeCountsOnlyByItsOwnConfirmation/"
 // bridgeMutants edit the rules that keep locks through restarts, and fences through a move.
 var bridgeMutants = []mutant{
 	{"a waiting node bridges no lock",
-		one("internal/lease/bridge.go", "why == Waiting &&", "false &&"),
+		one("internal/lease/bridge.go", "why == protocol.Waiting &&", "false &&"),
 		check{locktest, "TestUnpacedRestartsLoseNoLock/all at once", "p.Stats().Lost"}},
 	{"a node that could bridge gets no early renewal",
 		one("internal/lease/bridge.go", "if due {", "if due && false {"),
@@ -29,7 +29,7 @@ var bridgeMutants = []mutant{
 		one("internal/lease/grant.go", "protocol.Denied, protocol.NoVote:", "protocol.Denied:"),
 		check{locktest, ownConfirmation + "refused while waiting", "row.want"}},
 	{"a node bridges while it is out for its clock",
-		one("internal/lease/bridge.go", "why == Waiting &&", ""),
+		one("internal/lease/bridge.go", "why == protocol.Waiting &&", ""),
 		check{locktest, ownConfirmation + "out for its clock", "row.want"}},
 	{"a wait goes on after a step of the node's clock",
 		one(restore, "|| v.table.isRevoked(v.node)", "|| s == hasVote"),
@@ -38,7 +38,7 @@ var bridgeMutants = []mutant{
 		one(voter, "n.revoked && s.Marker.IsVote()", "false"),
 		check{locktest, "TestAWaitBeginsAnewWhenTheClockOfABridgingNodeSteps/as another client gives it its vote", "two owners"}},
 	{"a flush that a renewal finds first is not bridged",
-		one("internal/lease/bridge.go", "why == Unexplained:", "false:"),
+		one("internal/lease/bridge.go", "why == protocol.Unexplained:", "false:"),
 		check{locktest, "TestEveryKindOfLockOutlastsTheWaitOfAllNodes/majority/flushed", "requireHeld"}},
 	{"a new master that lacked replicas bridges no lock",
 		one(voter, "case v.fault != nil, v.wantedMarker == protocol.Unmatched:", "case false:"),

@@ -42,6 +42,6 @@ var orderMutants = []mutant{
 		one("internal/lease/failure.go", "first > others", "first >= others"),
 		check{locktest, "TestAMultiLockDoesNotWaitForAKeyThatOneNodeHasKept/b", "a call that cannot use it"}},
 	{"a place is drawn from the earlier of two clocks",
-		one("internal/nodeset/view.go", "known[(len(s.All)-1)/2]", "known[(len(known)-1)/2]"),
+		one("internal/node/set_state.go", "known[(len(s.All)-1)/2]", "known[(len(known)-1)/2]"),
 		check{locktest, "TestANewPoolHasItsPlaceAmongNodesWhoseClocksDiffer", "served out of order"}},
 }

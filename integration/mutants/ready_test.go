@@ -3,7 +3,7 @@ package mutants
 // readyMutants make Pool.Ready and redlock ready say yes too early.
 var readyMutants = []mutant{
 	{"Ready believes what the pool saw earlier",
-		one("health.go", "case !nodeset.IsVote(answer):", "case !nodeset.IsVote(answer) && !q.voters.Votes(i):"),
+		one("health.go", "case !node.IsVote(answer):", "case !node.IsVote(answer) && !q.voters.Votes(i):"),
 		check{command, "TestReadyAsksOneNodeOrAll", "expected: 1"}},
 	{"Ready ignores a quarantine",
 		one("health.go", "bar <= 0 && q.voters.Quarantine() <= 0", "bar <= 0"),

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
-	"github.com/redlock/redlock/internal/sha1hex"
 	"github.com/redlock/redlock/internal/testkit/relay"
 )
 
@@ -91,7 +91,7 @@ func (im *imitation) rewrite(args []string) []string {
 		// The request goes on as it is, so that the client gets the digest that it expects.
 		digest, err := im.server.Client().ScriptLoad(context.Background(), im.wrap(args[2])).Result()
 		if err == nil {
-			im.digests.Store(sha1hex.Sum(args[2]), digest)
+			im.digests.Store(protocol.SHA1Hex(args[2]), digest)
 		}
 	case name == "getrange" && im.quirk == NilGetRange:
 		return append([]string{"eval", im.wrap("return redis.call('GETRANGE', KEYS[1], ARGV[1], ARGV[2])"), "1"}, args[1:]...)

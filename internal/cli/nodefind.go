@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/target"
 )
 
 // Find returns the index of the node that --node names, or -1 if it may name a server of a cluster or under Sentinels. A server is named
@@ -78,7 +78,7 @@ func Resolve(ctx context.Context, name string) (addrs []string) {
 
 func parseName(name string) endpoint {
 	name = strings.TrimSpace(name)
-	if n, err := nodeurl.Parse(name); err == nil && nodeurl.WithScheme(name) == name {
+	if n, err := target.ParseURL(name); err == nil && target.WithScheme(name) == name {
 		name = n.Addrs()[0]
 	}
 	return parseEndpoint(name)
@@ -86,9 +86,9 @@ func parseName(name string) endpoint {
 
 // IsOneOfEnvNodes returns whether EnvNodes lists several nodes, and addr among them.
 func IsOneOfEnvNodes(addr string) bool {
-	entries, _ := nodeurl.Split(os.Getenv(EnvNodes))
-	return len(entries) > 1 && slices.ContainsFunc(entries, func(e nodeurl.Entry) bool {
-		n, err := nodeurl.Parse(e.Text)
+	entries, _ := target.SplitList(os.Getenv(EnvNodes))
+	return len(entries) > 1 && slices.ContainsFunc(entries, func(e target.ListEntry) bool {
+		n, err := target.ParseURL(e.Text)
 		return err == nil && parseEndpoint(n.Addrs()[0]) == parseEndpoint(addr)
 	})
 }

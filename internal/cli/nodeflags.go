@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/redlock/redlock/internal/nodeurl"
+	"github.com/redlock/redlock/internal/target"
 	"github.com/spf13/pflag"
 )
 
@@ -52,7 +52,7 @@ func (s *NodeFlags) Read() (NodeList, error) {
 		Cert:   cmp.Or(s.tls.Cert, os.Getenv(envCert)),
 		Key:    cmp.Or(s.tls.Key, os.Getenv(envKey)),
 	}
-	_, list.Warnings, err = nodeurl.ParseNamed(list.URLs, list.name)
+	_, list.Warnings, err = target.ParseNamedURLs(list.URLs, list.name)
 	if err != nil {
 		return NodeList{}, ExitWith(ExitUsage, err)
 	}
@@ -60,7 +60,7 @@ func (s *NodeFlags) Read() (NodeList, error) {
 }
 
 // entries reads the one source that counts.
-func (s *NodeFlags) entries() (entries []nodeurl.Entry, err error) {
+func (s *NodeFlags) entries() (entries []target.ListEntry, err error) {
 	source := EnvNodes
 	switch {
 	case len(s.list) > 0 && s.file != "":
@@ -71,9 +71,9 @@ func (s *NodeFlags) entries() (entries []nodeurl.Entry, err error) {
 		return nil, Usagef("--nodes has a password, which ps shows to every user of this machine: %s", s.passwordHint())
 	case len(s.list) > 0:
 		source = "--nodes"
-		entries, err = nodeurl.Split(strings.Join(s.list, "\n"))
+		entries, err = target.SplitList(strings.Join(s.list, "\n"))
 	case s.UseEnv:
-		entries, err = nodeurl.Split(os.Getenv(EnvNodes))
+		entries, err = target.SplitList(os.Getenv(EnvNodes))
 	}
 	if err != nil {
 		return nil, Usagef("%s: %v", source, err)
@@ -81,10 +81,10 @@ func (s *NodeFlags) entries() (entries []nodeurl.Entry, err error) {
 	return entries, nil
 }
 
-func readNodesFile(path string) (entries []nodeurl.Entry, err error) {
+func readNodesFile(path string) (entries []target.ListEntry, err error) {
 	content, err := readFile(path)
 	if err == nil {
-		entries, err = nodeurl.SplitFile(content)
+		entries, err = target.SplitFile(content)
 	}
 	if err != nil {
 		return nil, Usagef("--nodes-file: %v", err)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/goredis"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/target"
 )
 
@@ -21,10 +20,10 @@ type NodeList struct {
 	lines []int  // of each URL in that file
 }
 
-func newNodeList(entries []nodeurl.Entry, file string) NodeList {
+func newNodeList(entries []target.ListEntry, file string) NodeList {
 	l := NodeList{file: file}
 	for _, e := range entries {
-		l.URLs, l.lines = append(l.URLs, nodeurl.WithScheme(e.Text)), append(l.lines, e.Line)
+		l.URLs, l.lines = append(l.URLs, target.WithScheme(e.Text)), append(l.lines, e.Line)
 	}
 	return l
 }
@@ -63,7 +62,7 @@ func (l NodeList) OpenRotating(warn func(error), opts ...redlock.Option) (*redlo
 	return redlock.NewUniversal(target.AsClients(targets), opts...)
 }
 
-func (l NodeList) targets(entries []nodeurl.Node) ([]target.Target, error) {
+func (l NodeList) targets(entries []target.URL) ([]target.Target, error) {
 	targets, err := target.FromURLs(entries, l.Prefix, 0)
 	if err != nil {
 		return nil, ExitWith(ExitUsage, err)
@@ -72,8 +71,8 @@ func (l NodeList) targets(entries []nodeurl.Node) ([]target.Target, error) {
 }
 
 // Parse returns the entries of the list, with the certificates. Its errors never quote a URL.
-func (l NodeList) Parse() ([]nodeurl.Node, error) {
-	nodes, _, err := nodeurl.ParseNamed(l.URLs, l.name)
+func (l NodeList) Parse() ([]target.URL, error) {
+	nodes, _, err := target.ParseNamedURLs(l.URLs, l.name)
 	if err != nil {
 		return nil, ExitWith(ExitUsage, err)
 	}
@@ -96,7 +95,7 @@ func (l NodeList) Parse() ([]nodeurl.Node, error) {
 	return nodes, nil
 }
 
-func tlsOf(n nodeurl.Node) *tls.Config {
+func tlsOf(n target.URL) *tls.Config {
 	switch {
 	case n.Cluster != nil:
 		return n.Cluster.TLSConfig
@@ -106,7 +105,7 @@ func tlsOf(n nodeurl.Node) *tls.Config {
 	return n.Server.TLSConfig
 }
 
-func tlsScheme(n nodeurl.Node) string {
+func tlsScheme(n target.URL) string {
 	switch {
 	case n.Cluster != nil:
 		return "rediss+cluster://"

@@ -9,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/target"
@@ -27,7 +26,7 @@ type Nodes struct {
 	List    NodeList
 	Targets []target.Target // they dial with the clients' timeouts
 	Clients []*redis.Client
-	entries []nodeurl.Node
+	entries []target.URL
 }
 
 // NewNodes makes the clients. It sends nothing yet.
@@ -54,7 +53,7 @@ func NewNodes(list NodeList) (*Nodes, error) {
 
 // TargetsWith returns the nodes with other dial timeouts. given is that of the URL, or 0. A group is a cluster or a set of Sentinels.
 func (n *Nodes) TargetsWith(dialTimeout func(given time.Duration, isGroup bool) time.Duration) ([]target.Target, error) {
-	var entries []nodeurl.Node
+	var entries []target.URL
 	for _, e := range n.entries {
 		switch e = e.Clone(); {
 		case e.Cluster != nil:
@@ -93,7 +92,7 @@ func (n *Nodes) Addr(i int) string { return n.Targets[i].Options.Addr }
 func (n *Nodes) Names() []string { return target.Names(n.Targets) }
 
 // Entry returns the entry of the list that node i comes from. A cluster with several votes is the only entry.
-func (n *Nodes) Entry(i int) nodeurl.Node { return n.entries[min(i, len(n.entries)-1)] }
+func (n *Nodes) Entry(i int) target.URL { return n.entries[min(i, len(n.entries)-1)] }
 
 // Keys returns the list's keyspace as node i has it.
 func (n *Nodes) Keys(i int) protocol.Keyspace {

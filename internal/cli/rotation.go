@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/target"
 )
@@ -18,16 +17,16 @@ import (
 // connection. Nothing else of a node may change: a lock would then rest on other servers than those that granted it.
 type rotation struct {
 	list  NodeList // read-only, like the others of this group
-	first []nodeurl.Node
+	first []target.URL
 	warn  func(error)
 
 	mu     sync.Mutex      // guards the fields below
-	logins []nodeurl.Node  // each node as it was last read
+	logins []target.URL    // each node as it was last read
 	files  *tls.Config     // nil until the files are read again
 	failed map[string]bool // what warn was told
 }
 
-func newRotation(list NodeList, nodes []nodeurl.Node, warn func(error)) *rotation {
+func newRotation(list NodeList, nodes []target.URL, warn func(error)) *rotation {
 	return &rotation{list: list, first: nodes, warn: warn, logins: slices.Clone(nodes), failed: map[string]bool{}}
 }
 
@@ -35,7 +34,7 @@ type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error
 
 // targets returns nodes that follow the files.
 func (r *rotation) targets() ([]target.Target, error) {
-	var entries []nodeurl.Node
+	var entries []target.URL
 	for i := range r.first {
 		entries = append(entries, r.follow(i))
 	}
@@ -56,7 +55,7 @@ func (r *rotation) targets() ([]target.Target, error) {
 }
 
 // follow returns entry i with a dialer and a provider of credentials.
-func (r *rotation) follow(i int) nodeurl.Node {
+func (r *rotation) follow(i int) target.URL {
 	n := r.first[i].Clone()
 	switch dialer := r.dialer(tlsOf(n)); {
 	case n.Cluster != nil:
@@ -73,7 +72,7 @@ func (r *rotation) follow(i int) nodeurl.Node {
 }
 
 // login returns node i as the file has it now, or as it last had it.
-func (r *rotation) login(i int) nodeurl.Node {
+func (r *rotation) login(i int) target.URL {
 	now, err := r.readNode(i)
 	r.report(err)
 	r.mu.Lock()
@@ -85,7 +84,7 @@ func (r *rotation) login(i int) nodeurl.Node {
 }
 
 // readNode returns nil if there is no file to read again.
-func (r *rotation) readNode(i int) (*nodeurl.Node, error) {
+func (r *rotation) readNode(i int) (*target.URL, error) {
 	if !isRegular(r.list.file) {
 		return nil, nil
 	}
@@ -94,7 +93,7 @@ func (r *rotation) readNode(i int) (*nodeurl.Node, error) {
 		return nil, err
 	}
 	list := newNodeList(entries, r.list.file)
-	nodes, _, err := nodeurl.ParseNamed(list.URLs, list.name)
+	nodes, _, err := target.ParseNamedURLs(list.URLs, list.name)
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func (r *Round) discountEvicted(v *Reply) {
 	if !r.Op.MayCreate() {
 		return
 	}
-	for _, lapse := range r.Lease.env.Nodes.Lapses() {
+	for _, lapse := range r.Lease.env.Voters.Lapses() {
 		g, b := &r.Lease.proof.grants[lapse.Node], &r.votes[lapse.Node]
 		if g.holds() && lapse.Covers(g.server, g.confirmedAt) {
 			g.confirmedAt = clock.Earliest(g.confirmedAt, lapse.From)
@@ -134,7 +134,7 @@ func (r *Round) attribute(v *Reply) {
 		}
 	}
 	own := &l.proof.grants[i]
-	if v.Absent && !v.Revoked && l.env.Nodes.HasMoved(i, r.epoch) {
+	if v.Absent && !v.Revoked && l.env.Servers.HasMoved(i, r.epoch) {
 		v.Absent = false // this very release may have reached it under its last name
 	}
 	for j := range l.proof.grants {
@@ -177,6 +177,6 @@ func (r *Round) record(v *Reply) {
 		}
 	}
 	if r.Op.Renews() && l.phase == held {
-		l.proof.moveDeadline(Majority(l.env.N), l.env.Clock.Now)
+		l.proof.moveDeadline(protocol.Majority(l.env.N), l.env.Clock.Now)
 	}
 }

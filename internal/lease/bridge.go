@@ -38,11 +38,11 @@ func (l *Lease) RenewToBridge(i int) bool {
 // bridge returns whether node i's renewal counts although it has no vote.
 func (r *Round) bridge(i int) bool {
 	l := r.Lease
-	switch why := l.env.Nodes.Abstention(i); {
+	switch why := l.env.Voters.Abstention(i); {
 	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
 		return true
-	case why == Unexplained: // its confirmation stands, as if it had not answered
-	case why == Waiting && l.proof.mayBridge(i, l.env.Clock.Now(), l.env):
+	case why == protocol.Unexplained: // its confirmation stands, as if it had not answered
+	case why == protocol.Waiting && l.proof.mayBridge(i, l.env.Clock.Now(), l.env):
 		return true
 	default:
 		l.proof.grants[i].keys = keysUnproven

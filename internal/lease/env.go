@@ -22,7 +22,8 @@ type Env struct {
 
 	Clock     Clock
 	Wall      func() time.Time // the time of day, in which callers get deadlines
-	Nodes     Nodes
+	Voters    Voters
+	Servers   Servers
 	Fences    *fence.Proposer
 	Handles   Counter           // of those that are not unlocked
 	LossError func(*Loss) error // words a loss for callers
@@ -45,33 +46,22 @@ type Counter interface {
 	Done()
 }
 
-// Nodes is what the pool knows about its nodes apart from their answers.
-type Nodes interface {
+// Voters is what the pool knows about the votes of its nodes, see package voters.
+type Voters interface {
 	// Votes returns whether node i has a vote.
 	Votes(i int) bool
 	// VotesApart is Votes, but counts the slots of a cluster that share a master once.
 	VotesApart(i int) bool
 	// Abstention returns why node i has just answered without a vote. Only the goroutine that delivers this answer may ask.
-	Abstention(i int) Abstention
+	Abstention(i int) protocol.Abstention
 	// Lapses returns the times in which the pool has counted a server that was evicted from the roster.
 	Lapses() []roster.Lapse
-	// Epoch returns the present epoch.
-	Epoch() Epoch
-	// HasMoved returns whether the server of node i has left a node since an epoch, so that it may have run the requests of another node.
-	HasMoved(i int, since Epoch) bool
 }
 
-// Epoch counts how often a node of the pool has got another server.
-type Epoch uint64
-
-// Abstention is why a node has answered without a vote.
-type Abstention uint8
-
-const (
-	Unexplained Abstention = iota // its next inspection will tell
-	Waiting                       // it sits out the restart guard: it grants nothing, and keeps the keys that it is given
-	Unsound                       // it may drop keys early, or was evicted from the roster
-)
-
-// Majority returns the smallest number that is more than half of n.
-func Majority(n int) int { return n/2 + 1 }
+// Servers is what the pool knows about servers that move from one node to another, as they do when host names change.
+type Servers interface {
+	// Epoch returns the present epoch.
+	Epoch() protocol.Epoch
+	// HasMoved returns whether the server of node i has left a node since an epoch, so that it may have run the requests of another node.
+	HasMoved(i int, since protocol.Epoch) bool
+}

@@ -6,7 +6,7 @@ import (
 	"weak"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/site"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // Handle is one caller's share of a lease. It is a field of the caller's own object, and must not move once it is open. The lease refers
@@ -22,7 +22,7 @@ type Handle struct {
 type user struct {
 	lease  *Lease
 	next   *user
-	at     site.Line            // the line of code that took the lock; 0: unknown
+	at     reason.CallSite      // the line of code that took the lock; 0: unknown
 	strong *Handle              // until the first renewal: short locks need no weak pointer
 	weak   weak.Pointer[Handle] // from then on
 
@@ -41,7 +41,7 @@ type user struct {
 }
 
 // Open makes h the first handle of a lease that was just taken. at is the line of code that takes it.
-func (h *Handle) Open(l *Lease, at site.Line) {
+func (h *Handle) Open(l *Lease, at reason.CallSite) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h.join(l, at)
@@ -54,7 +54,7 @@ func (h *Handle) Open(l *Lease, at site.Line) {
 }
 
 // Share makes h a further handle of a lease. It returns false if the lease has ended, or all its handles have.
-func (h *Handle) Share(l *Lease, at site.Line) bool {
+func (h *Handle) Share(l *Lease, at reason.CallSite) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.phase != held || l.users == nil {
@@ -65,7 +65,7 @@ func (h *Handle) Share(l *Lease, at site.Line) bool {
 }
 
 // Nest makes h a further handle beside outer. It returns false if outer has ended, or a loss has shown.
-func (h *Handle) Nest(outer *Handle, at site.Line) bool {
+func (h *Handle) Nest(outer *Handle, at reason.CallSite) bool {
 	l := outer.lease
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +76,7 @@ func (h *Handle) Nest(outer *Handle, at site.Line) bool {
 	return true
 }
 
-func (h *Handle) join(l *Lease, at site.Line) {
+func (h *Handle) join(l *Lease, at reason.CallSite) {
 	h.user = &user{lease: l, next: l.users, at: at, strong: h, graced: l.trouble.hasGrace()}
 	l.users = h.user
 	l.env.Handles.Add()
@@ -178,7 +178,7 @@ func (h *Handle) EndWork() (mustUnlock bool) {
 }
 
 // FindDropped returns whether the garbage collector has taken a handle of a lock that does not end by itself, and which line took it.
-func (l *Lease) FindDropped() (at site.Line, found bool) {
+func (l *Lease) FindDropped() (at reason.CallSite, found bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for u := l.users; u != nil && !l.proof.IsLease(); u = u.next {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock/internal/agenda"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Lease is the life of one owner token in this process. A pool may hold a million, so what only some need is behind pointers.
@@ -20,8 +21,8 @@ type Lease struct {
 	mu       sync.Mutex // guards the fields below, and the lease's rounds and handles
 	phase    phase
 	coverage coverage
-	fence    uint64 // first the proposal, 0 for none; then what K nodes carry. Read-only once the lease is held
-	epoch    Epoch  // in which its first request left
+	fence    uint64         // first the proposal, 0 for none; then what K nodes carry. Read-only once the lease is held
+	epoch    protocol.Epoch // in which its first request left
 	proof    proof
 	plan     renewalPlan
 	users    *user    // the list of its handles

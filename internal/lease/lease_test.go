@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/lifecycle"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/roster"
 	"github.com/stretchr/testify/require"
@@ -21,26 +20,31 @@ type pool struct {
 
 func newPool() *pool { return new(pool) }
 
-func (p *pool) Now() clock.Instant      { return clock.At(p.now) }
-func (p *pool) Mono() clock.Mono        { return clock.Mono(p.now) }
-func (*pool) Votes(int) bool            { return true }
-func (*pool) VotesApart(int) bool       { return true }
-func (*pool) Abstention(int) Abstention { return Waiting }
-func (p *pool) Lapses() []roster.Lapse  { return p.lapses }
-func (*pool) Epoch() Epoch              { return 0 }
-func (*pool) HasMoved(int, Epoch) bool  { return false }
+func (p *pool) Now() clock.Instant               { return clock.At(p.now) }
+func (p *pool) Mono() clock.Mono                 { return clock.Mono(p.now) }
+func (*pool) Votes(int) bool                     { return true }
+func (*pool) VotesApart(int) bool                { return true }
+func (*pool) Abstention(int) protocol.Abstention { return protocol.Waiting }
+func (p *pool) Lapses() []roster.Lapse           { return p.lapses }
+func (*pool) Epoch() protocol.Epoch              { return 0 }
+func (*pool) HasMoved(int, protocol.Epoch) bool  { return false }
 
 type lostBy Reason
 
 func (l lostBy) Error() string { return fmt.Sprint("lost for reason ", uint8(l)) }
+
+type uncounted struct{}
+
+func (uncounted) Add()  {}
+func (uncounted) Done() {}
 
 func usual() *Settings {
 	return &Settings{Terms{TTL: 30 * time.Second, Validity: 29 * time.Second}, Policy{NodeTimeout: 250 * time.Millisecond}}
 }
 
 func (p *pool) acquire(s *Settings, owner string) *Round {
-	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, Failover: 15 * time.Second, Clock: p, Wall: time.Now, Nodes: p,
-		Fences: new(fence.Proposer), Handles: &lifecycle.New().InUse, LossError: func(l *Loss) error { return lostBy(l.Reason) }}
+	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, Failover: 15 * time.Second, Clock: p, Wall: time.Now, Voters: p, Servers: p,
+		Fences: new(fence.Proposer), Handles: uncounted{}, LossError: func(l *Loss) error { return lostBy(l.Reason) }}
 	return Acquire(env, &Request{Settings: s, Names: Names{"a", "a"}}, owner)
 }
 

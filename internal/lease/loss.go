@@ -197,7 +197,7 @@ func (r *Round) lossReason() Reason {
 
 // unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that FinishRenewal will not find it.
 func (r *Round) unclaimedLoss() *Loss {
-	if r.kind != renewing || !r.evidence().isLost() || r.verdict == Undecided || r.verdict == Refused && r.tally.need == Majority(r.tally.nodes) {
+	if r.kind != renewing || !r.evidence().isLost() || r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes) {
 		return nil
 	}
 	return r.Lease.seenLoss

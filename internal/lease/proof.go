@@ -117,12 +117,3 @@ func (s Span) left(now clock.Instant) time.Duration {
 	}
 	return remaining(s.Length, s.From, now)
 }
-
-// Millis returns d in milliseconds as the nodes count them, rounded up. A key may live longer than we think, but never shorter.
-func Millis(d time.Duration) int64 {
-	ms := d / time.Millisecond
-	if d%time.Millisecond > 0 {
-		ms++
-	}
-	return int64(ms)
-}

@@ -11,10 +11,10 @@ import (
 )
 
 func TestMillisRoundUp(t *testing.T) {
-	require.EqualValues(t, 1, Millis(1))
-	require.EqualValues(t, 1, Millis(time.Millisecond))
-	require.EqualValues(t, 2, Millis(time.Millisecond+1))
-	require.Equal(t, int64(9223372036855), Millis(math.MaxInt64))
+	require.EqualValues(t, 1, protocol.Millis(1))
+	require.EqualValues(t, 1, protocol.Millis(time.Millisecond))
+	require.EqualValues(t, 2, protocol.Millis(time.Millisecond+1))
+	require.Equal(t, int64(9223372036855), protocol.Millis(math.MaxInt64))
 }
 
 func TestMarginFormula(t *testing.T) {

@@ -82,15 +82,14 @@ func (l *Lease) Release() (*Round, ReleasePlan) {
 	}
 	l.bid.Ticket = Ticket{}
 
-	nodes := l.env.Nodes
 	r := newRound(kind, l, l.proof.longestExpiry(l.Policy, l.env.Drift))
-	r.epoch = nodes.Epoch()
+	r.epoch = l.env.Servers.Epoch()
 	for i, g := range l.proof.grants {
 		if g.mayHold() && !l.outcome.keysStay {
 			continue
 		}
-		votes := kind == unlocking && nodes.Votes(i) // first, or it might be the vote of a server that has just moved here
-		if l.outcome.keysStay || !nodes.HasMoved(i, l.epoch) {
+		votes := kind == unlocking && l.env.Voters.Votes(i) // first, or it might be the vote of a server that has just moved here
+		if l.outcome.keysStay || !l.env.Servers.HasMoved(i, l.epoch) {
 			r.skip(i)
 			r.tally.add(protocol.Granted)
 			if votes { // it has never had the token, which counts towards a loss
@@ -103,7 +102,7 @@ func (l *Lease) Release() (*Round, ReleasePlan) {
 }
 
 // Epochs returns in which epoch the lease of a release was first asked for, and in which the release has chosen its nodes. Neither changes.
-func (r *Round) Epochs() (acquired, released Epoch) { return r.Lease.epoch, r.epoch }
+func (r *Round) Epochs() (acquired, released protocol.Epoch) { return r.Lease.epoch, r.epoch }
 
 // Released is what has come of a release.
 type Released struct {

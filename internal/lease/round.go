@@ -22,7 +22,7 @@ type Round struct {
 	kind              roundKind
 	firstKey          int            // index of the lease's key with which Keys begins, see BeginWith
 	countsFrom        *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease
-	epoch             Epoch          // releases: in which their nodes were chosen
+	epoch             protocol.Epoch // releases: in which their nodes were chosen
 
 	// Guarded by Lease.mu.
 	begun       bool // a request has left
@@ -53,12 +53,12 @@ func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	r, votes := NewPerNode[Round, Ballot](env.N)
 	*r = Round{
 		Question: protocol.Question{Op: roundKinds[kind].op, Keys: l.Keys(), Token: l.Token, TTL: ttl, Timeout: l.NodeTimeout,
-			Millis: Millis(ttl), Proposed: l.fence},
+			Millis: protocol.Millis(ttl), Proposed: l.fence},
 		kind: kind, Lease: l, outstanding: env.N, votes: votes,
 		tally: tally{nodes: env.N, need: env.K, rivalNeeds: env.K},
 	}
 	if roundKinds[kind].needs == byMajority {
-		r.tally.need = Majority(env.N)
+		r.tally.need = protocol.Majority(env.N)
 	}
 	if r.Op.MayCreate() {
 		r.Stripes = fence.StripesOf(l.Stored(env.Keys))
@@ -71,7 +71,7 @@ func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
 	}
 	switch {
 	case l.Kind == InTransit && r.Op.MayCreate(): // the keys expire at the handoff's limit, so that the limit holds without us
-		r.Millis = max(1, min(r.Millis, Millis(l.proof.keep().left(env.Clock.Now()))))
+		r.Millis = max(1, min(r.Millis, protocol.Millis(l.proof.keep().left(env.Clock.Now()))))
 	case r.Op == protocol.Renew && (l.MinHold > 0 || l.proof.IsLease()): // applied late, it must not shorten a long expiry
 		r.Op = protocol.Lengthen
 	}
@@ -107,7 +107,7 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 	if !r.begun {
 		r.begun, r.start = true, now
 		if r.Op.Acquires() && l.phase == asking {
-			l.proof.began, l.proof.confirmedAt, l.epoch = now, now, l.env.Nodes.Epoch()
+			l.proof.began, l.proof.confirmedAt, l.epoch = now, now, l.env.Servers.Epoch()
 			l.fence = l.env.Fences.Next(now.Mono)
 			r.Fence, r.Proposed = fence.Text(l.fence), l.fence
 		}
@@ -198,7 +198,7 @@ func (r *Round) conclude() Progress {
 		// The first K answers show a split vote, so the other nodes get only a quarter longer. The contenders can settle it without them,
 		// but only if all give their grants back at about the same time.
 		return r.limit(max(ShortestStep, env.Clock.Mono().Sub(r.start.Mono)/4))
-	case v == Refused && t.pending() > 0 && t.granted+t.denied < Majority(t.nodes) && r.isSplitTry():
+	case v == Refused && t.pending() > 0 && t.granted+t.denied < protocol.Majority(t.nodes) && r.isSplitTry():
 		// Fewer than a majority can refuse a try, but they cannot tell a new holder from a split vote.
 	case v == Refused && t.pending() > 0 && r.awaitsHolder():
 		// The denials so far may all be for abandoned attempts.

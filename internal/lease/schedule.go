@@ -94,7 +94,7 @@ func (l *Lease) Attend(now clock.Instant, slack time.Duration) (Duty, *Round) {
 	case l.plan.round != nil:
 		return ExpireAnswers, l.plan.round
 	case due > now.Mono.Add(slack):
-	case l.plan.onlyTopUp && p.holding(now, l.env.Nodes.Votes) == l.env.N:
+	case l.plan.onlyTopUp && p.holding(now, l.env.Voters.Votes) == l.env.N:
 		l.plan.set(nextRenewal(p.Terms, p.began.Mono))
 	case p.Fixed:
 		l.plan.set(clock.Never)

@@ -117,7 +117,7 @@ func (c Contest) Outcome() ContestOutcome {
 }
 
 func (c Contest) majority() int {
-	return Majority(c.ours + c.pending + c.silent + c.settled + c.rivals)
+	return protocol.Majority(c.ours + c.pending + c.silent + c.settled + c.rivals)
 }
 
 // lacksHolder returns whether the old tokens in the way are those of failed attempts: no owner has a majority, even with so many further nodes.

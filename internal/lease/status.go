@@ -19,7 +19,7 @@ func (l *Lease) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.env.Clock.Now()
-	return l.status(now, l.proof.holding(now, l.env.Nodes.Votes))
+	return l.status(now, l.proof.holding(now, l.env.Voters.Votes))
 }
 
 func (l *Lease) status(now clock.Instant, holding int) Status {
@@ -27,7 +27,7 @@ func (l *Lease) status(now clock.Instant, holding int) Status {
 		Age:      clock.Elapsed(l.proof.began, now),
 		Validity: max(0, l.proof.remaining(now)),
 		Holding:  holding,
-		Margin:   margin(l.proof.holding(now, l.env.Nodes.VotesApart), l.env.K, l.env.N),
+		Margin:   margin(l.proof.holding(now, l.env.Voters.VotesApart), l.env.K, l.env.N),
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *Lease) Gauges() (inUseFor time.Duration, degraded bool) {
 	if l.phase == held && l.users != nil {
 		inUseFor = clock.Elapsed(l.proof.began, now)
 	}
-	return inUseFor, l.expectsAllNodes() && l.proof.holding(now, l.env.Nodes.Votes) < l.env.N
+	return inUseFor, l.expectsAllNodes() && l.proof.holding(now, l.env.Voters.Votes) < l.env.N
 }
 
 // margin returns how many of the g nodes that hold a lock may forget it, unnoticed, before another client could get need grants from n
@@ -71,7 +71,7 @@ func (l *Lease) CheckCoverage() (CoverageChange, Status) {
 		return NothingToReport, Status{}
 	}
 	now := l.env.Clock.Now()
-	holding, before := l.proof.holding(now, l.env.Nodes.Votes), l.coverage.missing
+	holding, before := l.proof.holding(now, l.env.Voters.Votes), l.coverage.missing
 	l.coverage.missing = int16(l.env.N - holding)
 	switch {
 	case l.coverage.missing > before:

@@ -22,7 +22,7 @@ func TestAChangeOfCoverageComesWithTheCountThatShowedIt(t *testing.T) {
 	p := newPool()
 	r := p.play(p.acquire(usual(), "token"), "+++")
 	require.Nil(t, r.Take(true))
-	r.Lease.env.Nodes = &returning{pool: p}
+	r.Lease.env.Voters = &returning{pool: p}
 	for _, want := range []struct {
 		change  CoverageChange
 		holding int

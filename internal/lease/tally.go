@@ -68,13 +68,13 @@ func (t tally) abandoned() Verdict {
 func (t tally) isRefused() bool { return t.nodes-t.denied < t.need }
 
 // isLost returns whether no majority can have had the token.
-func (t tally) isLost() bool { return t.nodes-t.lacking < Majority(t.nodes) }
+func (t tally) isLost() bool { return t.nodes-t.lacking < protocol.Majority(t.nodes) }
 
 // isSettled returns whether a release need not wait for the answers that are pending: they cannot show a loss that is not known yet. So a
 // majority that had the token settles it. A node that a renewal has just refilled is not part of that majority: the other answers to that
 // renewal may still show a loss.
 func (t tally) isSettled(refills int) bool {
-	return t.pending() == 0 || t.isLost() || t.nodes-t.lacking-t.pending()-refills >= Majority(t.nodes)
+	return t.pending() == 0 || t.isLost() || t.nodes-t.lacking-t.pending()-refills >= protocol.Majority(t.nodes)
 }
 
 // lossReason returns Revoked only if the marks, and the nodes that still hold the lock, leave a rival too few nodes.

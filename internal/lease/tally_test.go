@@ -52,7 +52,7 @@ func TestAVerdictIsFinalAndAsEarlyAsPossible(t *testing.T) {
 		return want
 	}
 	for n := 1; n <= 7; n++ {
-		for need := Majority(n); need <= n; need++ {
+		for need := protocol.Majority(n); need <= n; need++ {
 			certain(tally{nodes: n, need: need})
 		}
 	}

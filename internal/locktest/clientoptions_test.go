@@ -21,7 +21,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/resp"
 	targets "github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/testkit/peer"
@@ -119,7 +118,7 @@ var clientKinds = map[string]clientKind{
 		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))
 	}},
 	"Sentinel URL": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		nodes, err := targets.FromURLs([]nodeurl.Node{{Sentinel: o.(*redis.FailoverOptions)}}, "lock:", 0)
+		nodes, err := targets.FromURLs([]targets.URL{{Sentinel: o.(*redis.FailoverOptions)}}, "lock:", 0)
 		require.NoError(t, err)
 		return targets.AsClients(nodes)[0]
 	}},

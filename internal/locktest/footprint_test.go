@@ -42,7 +42,7 @@ func TestLockAndUnlockAllocateLittleAboveTheTransport(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		isOwner := func(pkg string) bool {
-			return slices.Contains([]string{"", "/internal/lease", "/internal/nodeset", "/internal/agenda", "/internal/token", "/internal/fence"}, pkg)
+			return slices.Contains([]string{"", "/internal/lease", nodeSet, "/internal/agenda", "/internal/token", "/internal/fence"}, pkg)
 		}
 		before := footprintOf(isOwner)
 		for range n {
@@ -92,6 +92,9 @@ func footprintOf(counts func(pkg string) bool) (sum footprint) {
 	return sum
 }
 
+// nodeSet counts as a package of its own: unlike the rest of the transport, it has no buffers.
+const nodeSet = "/internal/node.(*Set)"
+
 // innermostPackage returns the first package of this module on a stack, without the module's path.
 func innermostPackage(stack []uintptr) (pkg string, ok bool) {
 	frames := runtime.CallersFrames(stack)
@@ -99,6 +102,9 @@ func innermostPackage(stack []uintptr) (pkg string, ok bool) {
 		var f runtime.Frame
 		f, more = frames.Next()
 		pkg, ok = strings.CutPrefix(f.Function, "github.com/redlock/redlock")
+	}
+	if strings.HasPrefix(pkg, nodeSet) {
+		return nodeSet, ok
 	}
 	pkg, _, _ = strings.Cut(pkg, ".")
 	return pkg, ok

@@ -1,4 +1,5 @@
-// Package node sends requests to one Redis server, and answers each of them exactly once.
+// Package node is the transport. A [Node] sends requests to one Redis server, and answers each of them exactly once. A [Set] is all nodes of
+// a pool.
 //
 //	Submit --> renewals --+
 //	       --> releases --+--> batches in flight --> verifier --> Handler.Answered
@@ -20,7 +21,7 @@
 //  4. The node does not release that token by itself, because the lock may be held on the other nodes. The caller submits a release when
 //     its acquire has failed or its lock has ended.
 //  5. A release goes on the undo list if it fails, or if its token is in doubt. It is repeated until the server has run it after the
-//     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (Ledger).
+//     latest second, or the keys have expired (undoer). If the server moves to another node, the list follows it (ledger).
 //  6. An acquire that is denied for a token on the undo list is sent again, behind the release of that token (sender.askAgain).
 //
 // The request is part of a round, which asks all nodes the same question (lease.Round). The round counts this node as silent, which is no
@@ -42,16 +43,16 @@
 // Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and changes these:
 //
 //	link     the connection, and for how long it was silent
-//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, yielder and pace.Pacer
+//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, yielder and pacer
 //	health   when to try an unreachable server again, and what the operator was told
 //	lookup   the dials that show whether the address leads to another server by now
 //
 // Other goroutines only read their atomic fields, or close the socket. They reach Run through these:
 //
 //	mailbox      of one node: its queues, its undo list, and whether it is down or closing
-//	throttle     of the Group: keeps fast nodes from running ahead of the quorum
-//	identities   of the Group: which node speaks for which server
-//	Ledger       of the Group: releases for servers that have left their node
+//	throttle     of the group: keeps fast nodes from running ahead of the quorum
+//	identities   of the group: which node speaks for which server
+//	ledger       of the group: releases for servers that have left their node
 //
 // Each connection has a goroutine that reads replies and wakes Run (package wire). Connections are made by goroutines of package dial.
 // A subscription and a Session have their own connections, and run on their callers' goroutines.
@@ -61,7 +62,7 @@
 // A goroutine that holds a mutex on the left may take those on its right, one at a time:
 //
 //	identities.mu --> mailbox.mu, or the mutex of voters.Voters (in Voters.Expect)
-//	Ledger.mu     --> mailbox.mu
+//	ledger.mu     --> mailbox.mu
 //	mailbox.mu    --> whatever Events.UndoPending takes
 //
 // Expect and UndoPending are the only calls out that are made under a mutex of this package, and must not call a node. None is held during

@@ -3,36 +3,35 @@ package node
 import (
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/node/dial"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// Group makes the nodes of one pool, and holds what they share.
-type Group struct {
+// group makes the nodes of one pool, and holds what they share.
+type group struct {
 	voters *voters.Voters
 	events Events
 	added  int
 
 	throttle   throttle
 	identities identities
-	ledger     Ledger
+	ledger     ledger
 
 	described *cluster.Description // of the last node that is a hash slot
 	cluster   *dial.Cluster        // made for it
 }
 
-// NewGroup returns a group without nodes. Add all nodes of vs, in their order, before any of them runs.
-func NewGroup(vs *voters.Voters, ev Events) *Group {
-	return &Group{
+// newGroup returns a group without nodes. Add all nodes of vs, in their order, before any of them runs.
+func newGroup(vs *voters.Voters, ev Events) *group {
+	return &group{
 		voters: vs, events: ev,
 		throttle:   throttle{need: vs.Need, votes: vs.Votes},
 		identities: identities{expect: vs.Expect},
-		ledger:     Ledger{clock: vs.Clock, limit: accountsPerNode * len(vs.Nodes)},
+		ledger:     ledger{clock: vs.Clock, limit: accountsPerNode * len(vs.Nodes)},
 	}
 }
 
 // Add makes the next node. The slots of one cluster must be added in a row.
-func (g *Group) Add(r dial.Route) *Node {
+func (g *group) Add(r dial.Route) *Node {
 	vs, i, wake := g.voters, g.added, make(wakeup, 1)
 	g.added++
 	n := &Node{
@@ -48,7 +47,7 @@ func (g *Group) Add(r dial.Route) *Node {
 		Clock: vs.Clock, Inspector: vs, Index: i, MasterMoved: n.link.abort, Ended: n.ended})
 	n.sender = sender{
 		timeout: vs.Patience, clock: vs.Clock, box: n.box, link: &n.link, ledger: &g.ledger,
-		pacer:       pace.New(vs.Timeout, len(vs.Nodes)),
+		pacer:       newPacer(vs.Timeout, len(vs.Nodes)),
 		encoder:     encoder{slot: vs.Slot(i), stateKey: vs.Keys.State()},
 		verifier:    verifier{index: i, voters: vs, voter: n.voter, identity: n.identity, events: g.events, isSlot: n.cluster != nil},
 		serverClock: serverClock{maxAge: vs.MaxClockAge(), timeout: vs.Timeout},
@@ -57,7 +56,7 @@ func (g *Group) Add(r dial.Route) *Node {
 }
 
 // clusterOf returns what the slots of r's cluster share; nil for a standalone server.
-func (g *Group) clusterOf(r dial.Route) *dial.Cluster {
+func (g *group) clusterOf(r dial.Route) *dial.Cluster {
 	if r.Cluster == nil {
 		return nil
 	}

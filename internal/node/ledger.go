@@ -10,14 +10,14 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Ledger makes releases follow servers whose names change. The nodes of a pool share one.
+// ledger makes releases follow servers whose names change. The nodes of a pool share one.
 //
 // A server belongs to the node that has last connected to it, and that node's undo list covers its outages. It leaves the node when either
 // connects to another partner. One rule covers that: a server that has left a node is owed the release of every acquisition from before
 // then, and gets it from its next node.
 //
 // Sending each release to all nodes would not do: the server may have no node just then, and a slow node's queue would grow without bound.
-type Ledger struct {
+type ledger struct {
 	clock clock.Clock
 	limit int           // of accounts
 	epoch atomic.Uint64 // written under mu
@@ -26,14 +26,11 @@ type Ledger struct {
 	accounts []*account // by their last connection, oldest first
 }
 
-// Epoch counts how often a node of the pool has got another server.
-type Epoch uint64
-
 // account holds the releases that one server is owed.
 type account struct {
 	server       protocol.ServerID
-	node         *mailbox // of its present or last node
-	joined, left Epoch    // when it has last got a node, and lost one
+	node         *mailbox       // of its present or last node
+	joined, left protocol.Epoch // when it has last got a node, and lost one
 	leftAt       clock.Mono
 	misnamed     bool     // its node went on to another node's server, which no restart or failover explains
 	owed         undoList // while it is away; entries are due when they expire
@@ -45,10 +42,10 @@ const accountsPerNode = 5
 func (a *account) isAway() bool { return a.left > a.joined }
 
 // Epoch returns the present epoch.
-func (l *Ledger) Epoch() Epoch { return Epoch(l.epoch.Load()) }
+func (l *ledger) Epoch() protocol.Epoch { return protocol.Epoch(l.epoch.Load()) }
 
 // HasMoved returns whether n's server has left a node after an epoch. It may then have run requests of another node.
-func (l *Ledger) HasMoved(n *Node, since Epoch) bool {
+func (l *ledger) HasMoved(n *Node, since protocol.Epoch) bool {
 	if l.Epoch() == since {
 		return false
 	}
@@ -60,7 +57,7 @@ func (l *Ledger) HasMoved(n *Node, since Epoch) bool {
 }
 
 // Owe takes a release that its nodes have answered. Those must include all whose server had moved between the two epochs.
-func (l *Ledger) Owe(r *Request, acquired, released Epoch) {
+func (l *ledger) Owe(r *Request, acquired, released protocol.Epoch) {
 	if l.Epoch() == acquired {
 		return
 	}
@@ -75,7 +72,7 @@ func (l *Ledger) Owe(r *Request, acquired, released Epoch) {
 }
 
 // connected makes n the node of a server.
-func (l *Ledger) connected(n *mailbox, server protocol.ServerID) {
+func (l *ledger) connected(n *mailbox, server protocol.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	next := &account{server: server, node: n}
@@ -84,7 +81,7 @@ func (l *Ledger) connected(n *mailbox, server protocol.ServerID) {
 			return
 		}
 	}
-	epoch := Epoch(l.epoch.Add(1))
+	epoch := protocol.Epoch(l.epoch.Add(1))
 	for _, a := range l.accounts {
 		if !a.isAway() && (a.node == n || a == next) {
 			a.left, a.leftAt, a.misnamed = epoch, l.clock.Mono(), next.node != n
@@ -103,7 +100,7 @@ func (l *Ledger) connected(n *mailbox, server protocol.ServerID) {
 }
 
 // prune drops the releases for n's former servers whose keys have expired. It returns how many are left for misnamed ones.
-func (l *Ledger) prune(n *mailbox) (pending int) {
+func (l *ledger) prune(n *mailbox) (pending int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.accounts {
@@ -117,7 +114,7 @@ func (l *Ledger) prune(n *mailbox) (pending int) {
 }
 
 // extend is undoList.extend for n's former servers.
-func (l *Ledger) extend(n *mailbox, jump time.Duration) {
+func (l *ledger) extend(n *mailbox, jump time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.accounts {

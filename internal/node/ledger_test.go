@@ -10,9 +10,9 @@ import (
 
 // A lock was acquired while node a had server 1.
 func TestAReleaseFollowsItsServerToItsNextNode(t *testing.T) {
-	var l *Ledger
+	var l *ledger
 	var a, b *mailbox
-	var acquired Epoch
+	var acquired protocol.Epoch
 	fails := func() { a.undoLater(request(protocol.Release)) }
 	answered := func() { l.Owe(request(protocol.Release), acquired, l.Epoch()) }
 	aStays, aLeaves, bTakes := func() { l.connected(a, 1) }, func() { l.connected(a, 2) }, func() { l.connected(b, 1) }
@@ -27,7 +27,7 @@ func TestAReleaseFollowsItsServerToItsNextNode(t *testing.T) {
 		"failed before a takeover":         {[]func(){fails, bTakes}, 0, 1},
 		"failed before a possible restart": {[]func(){fails, aLeaves, bTakes}, 1, 1},
 	} {
-		l, a, b = &Ledger{clock: clock.New(), limit: accountsPerNode}, testMailbox(), testMailbox()
+		l, a, b = &ledger{clock: clock.New(), limit: accountsPerNode}, testMailbox(), testMailbox()
 		l.connected(a, 1)
 		acquired = l.Epoch()
 		for _, step := range c.steps {

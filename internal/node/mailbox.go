@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/reason"
 )
 
@@ -29,7 +28,7 @@ type mailbox struct {
 }
 
 func newMailbox(name string, c clock.Clock, ev Events, wake wakeup, t *throttle) *mailbox {
-	return &mailbox{name: name, clock: c, events: ev, wake: wake, throttle: t, backlog: t.add(wake), room: pace.FirstLimit}
+	return &mailbox{name: name, clock: c, events: ev, wake: wake, throttle: t, backlog: t.add(wake), room: firstLimit}
 }
 
 // submit queues a request, or returns why not. A release that is not queued goes on the undo list.

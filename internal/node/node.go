@@ -5,16 +5,12 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// MaxBatch is the most requests in one pipeline.
-const MaxBatch = pace.MaxBatch
-
-// Node is the transport to one Redis server that votes. Group.Add makes one.
+// Node is the transport to one Redis server that votes. group.Add makes one.
 type Node struct {
 	// Read-only, or safe for concurrent use.
 	index    int
@@ -27,7 +23,7 @@ type Node struct {
 	dialer   *dial.Dialer
 	box      *mailbox
 	identity *identity
-	ledger   *Ledger
+	ledger   *ledger
 	wake     wakeup
 	ended    chan struct{} // closed when Run has ended
 
@@ -83,7 +79,7 @@ func (n *Node) nextDue(st status) clock.Mono {
 	case st.down:
 		due = n.health.retryAt
 	case !n.link.isOpen() && (n.link.reconnect || n.voters.Started()):
-		due = pace.AtOnce
+		due = atOnce
 	case !n.link.isOpen():
 		due = min(due, st.undoDue)
 	case st.closing:
@@ -147,9 +143,6 @@ func (n *Node) Namesake() error { return n.identity.conflict() }
 
 // TwinError returns why another node that reaches this node's server does not count.
 func (n *Node) TwinError() error { return sameServerAs(n.name) }
-
-// Ledger returns that of the node's group.
-func (n *Node) Ledger() *Ledger { return n.ledger }
 
 // Micros returns the server's time at the pool's epoch, in microseconds since 1970; 0 while it is unknown.
 func (n *Node) Micros() int64 { return n.sender.serverClock.atEpoch.Load() }

@@ -13,7 +13,6 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node/dial"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/voters"
@@ -89,7 +88,7 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, Timeout: timeout,
 		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
-	g := NewGroup(vs, nobody{})
+	g := newGroup(vs, nobody{})
 	g.throttle.votes = func(int) bool { return false } // only the window limits the node, as if the others were faster
 	n := g.Add(dial.Route{Options: opts})
 	go n.Run()
@@ -132,7 +131,7 @@ func TestABurstLeavesInFewPipelines(t *testing.T) {
 		}
 		time.Sleep(time.Second / 2)
 		require.Len(t, v.all(), 1001)
-		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(pace.MaxBurst+12), "a few at once, then 128, twice as many, ...")
+		require.LessOrEqual(t, n.Counts().Pipelines-before, uint64(maxBurst+12), "a few at once, then 128, twice as many, ...")
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
@@ -19,11 +18,11 @@ type sender struct {
 	clock   clock.Clock
 	box     *mailbox
 	link    *link
-	ledger  *Ledger
+	ledger  *ledger
 
 	inFlight    inFlight
 	resend      fifo[*Request] // cut off, refused, or denied for our own key: they leave before the queues
-	pacer       pace.Pacer
+	pacer       pacer
 	yielder     yielder
 	encoder     encoder
 	verifier    verifier
@@ -74,13 +73,13 @@ func (s *sender) requestsDue(st status) clock.Mono {
 	case s.inFlight.isBlocked(), s.resend.len() > 0 && s.pacer.Room()+s.pacer.Limit() <= 0:
 		return clock.Never
 	case s.resend.len() > 0:
-		return pace.AtOnce
+		return atOnce
 	case s.serverClock.stale: // the server would refuse them as late
 		return clock.Never
 	case s.inFlight.hasBarrier(), !st.sendable:
 		return clock.Never
 	case st.ready >= s.pacer.FullBatch(): // a full one has nothing to wait for
-		return pace.AtOnce
+		return atOnce
 	}
 	return s.pacer.Due(st.ready)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/relay"
@@ -122,12 +121,12 @@ func TestARequestDoesNotWaitForThoseInFlight(t *testing.T) {
 // Each pipeline costs a busy server a turn of its own, behind its other clients.
 func TestAcquiresThatHaveNoRoomDoNotMakeEachRenewalAPipeline(t *testing.T) {
 	withDistant(t, func(t *testing.T, d *distant) {
-		d.series(protocol.Acquire, 4*pace.FirstLimit, 0)
+		d.series(protocol.Acquire, 4*firstLimit, 0)
 		before := d.Counts().Pipelines
 		d.series(protocol.Renew, 60, 0)
-		require.LessOrEqual(t, d.Counts().Pipelines-before, uint64(pace.MaxBurst+1), "one by one")
+		require.LessOrEqual(t, d.Counts().Pipelines-before, uint64(maxBurst+1), "one by one")
 		d.pass(time.Second)
-		require.Len(t, d.answered, 4*pace.FirstLimit+60)
+		require.Len(t, d.answered, 4*firstLimit+60)
 	})
 }
 
@@ -372,7 +371,7 @@ func TestWhatMayLeaveBehindABatchInFlight(t *testing.T) {
 		"a lost script":     {forCallers, (*sender).reloadScript, false, true},
 		"a refused request": {forCallers, func(s *sender, b *batch) { s.resendRefused(b, []*Request{{}}) }, true, true},
 	} {
-		s, b, st := sender{pacer: pace.New(timeout, 3)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
+		s, b, st := sender{pacer: newPacer(timeout, 3)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
 		if s.inFlight.push(b); c.then != nil {
 			c.then(&s, b)
 		}

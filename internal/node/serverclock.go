@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node/pace"
 )
 
 // serverClock is what a node knows of its server's clock, and when it has to read that again.
@@ -33,7 +32,7 @@ func (c *serverClock) note(r clockReading, now clock.Mono) {
 func (c *serverClock) due(closing bool) clock.Mono {
 	switch {
 	case c.stale:
-		return pace.AtOnce
+		return atOnce
 	case closing:
 		return clock.Never
 	}

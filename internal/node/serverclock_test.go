@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/node/pace"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,7 +43,7 @@ func TestWhenTheServersClockIsReadAgain(t *testing.T) {
 		"a grant brought the time": {50, false, false, 110},
 		"TIME was refused":         {200, false, false, 210},
 		"closing":                  {50, false, true, clock.Never},
-		"closing, but wrong":       {50, true, true, pace.AtOnce},
+		"closing, but wrong":       {50, true, true, atOnce},
 	} {
 		s := serverClock{maxAge: 10, lastAsked: c.lastAsked, stale: c.stale}
 		s.note(clockReading{micros: 1, asked: 100}, 100)

@@ -99,7 +99,7 @@ func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clo
 	}
 	seat := v.voter.Seat()
 	e.seated, e.seat = seat.Counts(), protocol.Seat(seat.Seat)
-	e.unread = seat.Stage == roster.Unread && v.voter.Abstention() == voters.Unexplained
+	e.unread = seat.Stage == roster.Unread && v.voter.Abstention() == protocol.Unexplained
 	// The voter asks for another marker after a clock step, a failover or a fault. What was asked under the old one is void.
 	e.outdated = b.marker != v.voter.Marker()
 	e.master = v.wasMaster(b, later) && !e.outdated

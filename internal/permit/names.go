@@ -9,8 +9,8 @@ import (
 
 // One request names all permits of a semaphore, so these limits keep it at the size of the largest MultiLock.
 const (
-	Most        = 1024 // permits of a semaphore
-	LongestName = 256  // bytes of its name
+	Most        = protocol.MaxPermits // permits of a semaphore
+	LongestName = 256                 // bytes of its name
 )
 
 const stem = protocol.Reserved + protocol.PermitPart

@@ -43,6 +43,9 @@ type Seat uint8
 // UnknownServer stands for no server, and for one that shows no run_id.
 const UnknownServer ServerID = 0
 
+// Epoch counts how often a node of the pool has got another server. Like a ServerID, it has no meaning outside this process.
+type Epoch uint64
+
 // Failed is the Answer of a node that did not give one.
 func Failed(why error) Answer { return Answer{Kind: NoAnswer, Why: why} }
 
@@ -59,6 +62,16 @@ const (
 	TooLate                // it arrived after its latest second: nothing was written
 	NoVote                 // the node has no vote: nothing was written
 	NoVoteOurs             // Renew: the node has no vote; the keys are ours there, set again where they were missing
+)
+
+// Abstention is why a server has answered a renewal without a vote.
+type Abstention uint8
+
+// The reasons for an abstention.
+const (
+	Unexplained Abstention = iota // its next inspection will tell
+	Waiting                       // it grants nothing until its restart delay is over, and keeps the keys that it is given
+	Unsound                       // it may drop keys early, or vote for other clients or under another name
 )
 
 // Try says whether a key's owner is an adopter that may still give it back.

@@ -14,6 +14,9 @@ const (
 	ChannelPart = "turn:"
 )
 
+// MaxPermits is the most permits that a semaphore has.
+const MaxPermits = 1024
+
 // Keyspace is a key prefix. It names every key and channel of the pools that share the prefix.
 type Keyspace string
 

@@ -1,5 +1,5 @@
 // Package reason says why a node did not grant, as text that is safe to show: short, without passwords, and never taken by
-// errors.Is for an error of the caller's own.
+// errors.Is for an error of the caller's own. It also names the line of a user's program that a warning is about.
 package reason
 
 import (

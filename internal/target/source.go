@@ -13,7 +13,6 @@ import (
 	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
-	"github.com/redlock/redlock/internal/site"
 )
 
 // firstClientTimeout is how long FromFuncs waits.
@@ -70,7 +69,7 @@ type source struct {
 func (s *source) current(ctx context.Context) (_ dial.Route, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = reason.Format("its ClientFunc panicked at %s: %v", site.OfPanic(), s.redact(p))
+			err = reason.Format("its ClientFunc panicked at %s: %v", reason.PanicSite(), s.redact(p))
 		}
 	}()
 	wrapped, err := s.ask(ctx)

@@ -1,4 +1,7 @@
 // Package target turns clients and URLs into the nodes of a pool: servers, masters that Sentinels name, and hash slots of clusters.
+//
+// It reads lists and URLs as people write them, for Open and for the command. Errors about them never quote their input: the part that does
+// not parse may be a password.
 package target
 
 import (
@@ -10,7 +13,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/node/dial"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/sentinel"
@@ -75,7 +77,7 @@ func appendClient(all []Target, t Target) ([]Target, error) {
 }
 
 // FromURLs returns the nodes of a list. votes is WithClusterVotes; 0 if it is not set.
-func FromURLs(nodes []nodeurl.Node, prefix string, votes int) (all []Target, err error) {
+func FromURLs(nodes []URL, prefix string, votes int) (all []Target, err error) {
 	for i, n := range nodes {
 		var t Target
 		switch {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,9 +16,9 @@ func TestAURLsPoolSizesAndDisabledDialTimeoutDoNoHarm(t *testing.T) {
 	require.NoError(t, err)
 	defer server.Close()
 	for _, query := range []string{"dial_timeout=0", "dial_timeout=-1", "pool_size=-1", "max_active_conns=99999999999", "max_idle_conns=99999999999"} {
-		n, err := nodeurl.Parse("redis://" + server.Addr().String() + "?" + query)
+		n, err := ParseURL("redis://" + server.Addr().String() + "?" + query)
 		require.NoError(t, err)
-		nodes, err := FromURLs([]nodeurl.Node{n}, "", 0)
+		nodes, err := FromURLs([]URL{n}, "", 0)
 		require.NoError(t, err)
 		o := nodes[0].Options
 		conn, err := o.Dialer(t.Context(), o.Network, o.Addr)
@@ -30,9 +29,9 @@ func TestAURLsPoolSizesAndDisabledDialTimeoutDoNoHarm(t *testing.T) {
 
 func TestAURLMayHaveTheTuningOfANewerGoRedis(t *testing.T) {
 	for _, start := range []string{"redis://a:1?", "unix:///a?", "redis+cluster://a:1?", "redis+sentinel://a:1?master_name=m&"} {
-		n, err := nodeurl.Parse(start + "pipeline_pool_size=-1&client_name=joe&route_by_latency_tolerance=5ms&disable_identity=true")
+		n, err := ParseURL(start + "pipeline_pool_size=-1&client_name=joe&route_by_latency_tolerance=5ms&disable_identity=true")
 		require.NoError(t, err, start)
-		nodes, err := FromURLs([]nodeurl.Node{n}, "", 0)
+		nodes, err := FromURLs([]URL{n}, "", 0)
 		require.NoError(t, err)
 		require.Equal(t, "joe", nodes[0].Options.ClientName)
 	}

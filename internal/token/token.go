@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // New makes a token for an acquire that begins now. crypto/rand does not fail.
@@ -84,5 +83,5 @@ func ID(token string) string {
 	if strings.HasPrefix(token, protocol.RevokedPrefix) {
 		return token[len(protocol.RevokedPrefix):protocol.TokenBitsLen]
 	}
-	return sha1hex.Sum(token)[:protocol.TokenIDLen] // scripts have no other hash
+	return protocol.SHA1Hex(token)[:protocol.TokenIDLen] // scripts have no other hash
 }

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/redlock/redlock/internal/site"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // Scope is one run of a transaction's function.
@@ -73,7 +73,7 @@ func (s *Scope) end() Outcome {
 // Inside returns whether a call runs in the goroutine of a transaction's function, or has that function's ctx. tokens are those of ctx's
 // locks: redlock.Outside drops them, and so leaves the transaction behind.
 func Inside(ctx context.Context, tokens []string) bool {
-	return marked(ctx, tokens) != nil || site.Within(runName)
+	return marked(ctx, tokens) != nil || reason.IsCalledFrom(runName)
 }
 
 // Around returns the transaction that a call with these locks in its ctx belongs to; nil if there is none.
@@ -85,7 +85,7 @@ func Around(ctx context.Context, tokens []string) *Scope {
 	if s := marked(ctx, tokens); s != nil {
 		return s
 	}
-	if s := find(func(s *Scope) bool { return s.isUnder(tokens) }); s != nil && site.Within(runName) {
+	if s := find(func(s *Scope) bool { return s.isUnder(tokens) }); s != nil && reason.IsCalledFrom(runName) {
 		return s
 	}
 	return nil

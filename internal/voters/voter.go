@@ -118,32 +118,26 @@ func (v *Voter) Compare(s Sample) bool {
 // ClockStats returns the last comparison. Any goroutine may call it.
 func (v *Voter) ClockStats() ClockStats { return v.tracker.Stats() }
 
-// Abstention is why a server has answered a renewal without a vote.
-type Abstention uint8
-
-const (
-	Unexplained Abstention = iota // the next inspection will tell; Pool.BeganToWait follows if it waits
-	Waiting                       // it grants nothing until its wait is over, and keeps the keys that it is given
-	Unsound                       // it may drop keys early, or vote for other clients or under another name
-)
+// Abstention is that of node i's Voter.
+func (vs *Voters) Abstention(i int) protocol.Abstention { return vs.Voter(i).Abstention() }
 
 // Abstention explains the answer that the node's goroutine has just read.
-func (v *Voter) Abstention() Abstention {
+func (v *Voter) Abstention() protocol.Abstention {
 	switch {
 	case v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.Seat().Contends:
-		return Unsound
+		return protocol.Unsound
 	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicates(v.node) != nil:
-		return Unsound
+		return protocol.Unsound
 	case v.wantedMarker == protocol.Unmatched && v.table.isRevoked(v.node):
-		return Unsound
+		return protocol.Unsound
 	case v.fault != nil, v.wantedMarker == protocol.Unmatched: // it was a replica, lacked replicas or refused a command, which may be over
-		return Unexplained
+		return protocol.Unexplained
 	case !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
-		return Unsound
+		return protocol.Unsound
 	case v.isWaiting && v.Seat().Stage != roster.Unread:
-		return Waiting
+		return protocol.Waiting
 	}
-	return Unexplained
+	return protocol.Unexplained
 }
 
 // Next returns when to call Step.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/nodeurl"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/redlocktest"
 )
@@ -67,9 +66,9 @@ func startEmbedded() (nodeSet, error) {
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitIncomplete, "cannot start nodes: %v", err)
 	}
-	var entries []nodeurl.Node
+	var entries []target.URL
 	for _, n := range nodes.All() {
-		entries = append(entries, nodeurl.Node{Server: &redis.Options{Addr: n.Addr()}})
+		entries = append(entries, target.URL{Server: &redis.Options{Addr: n.Addr()}})
 	}
 	targets, err := target.FromURLs(entries, "", 0)
 	if err != nil {

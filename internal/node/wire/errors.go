@@ -9,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/site"
 )
 
 // ErrUnanswered marks commands until their reply is read, however their pipeline ends.
@@ -31,7 +30,7 @@ func IsTimeout(err error) bool {
 // into an error: that node has failed, nothing else has. It must be deferred directly.
 func Recover(err *error) {
 	if p := recover(); p != nil {
-		*err = fmt.Errorf("its connection panicked at %s: %v", site.OfPanic(), p)
+		*err = fmt.Errorf("its connection panicked at %s: %v", reason.PanicSite(), p)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
-	"github.com/redlock/redlock/internal/sha1hex"
 )
 
 // Execute runs one command and appends the reply to out. If cut is set, the caller must close the connection instead of replying.
@@ -101,7 +101,7 @@ func compileFailure(err error) resp.Value {
 }
 
 func digest(text string) string {
-	return sha1hex.Sum(text)
+	return protocol.SHA1Hex(text)
 }
 
 func (s *Server) evalsha(sha string, keys, args []string) resp.Value {

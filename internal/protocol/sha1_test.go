@@ -1,4 +1,4 @@
-package sha1hex
+package protocol
 
 import (
 	"crypto/sha1"
@@ -12,9 +12,9 @@ import (
 func TestSumAgreesWithTheStandardLibrary(t *testing.T) {
 	text := make([]byte, 1<<16)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(text)
-	for n := range 3 * blockSize { // every length of the padding
+	for n := range 3 * sha1BlockSize { // every length of the padding
 		for _, part := range [][]byte{text[:n], text[n:]} {
-			require.Equal(t, fmt.Sprintf("%x", sha1.Sum(part)), Sum(string(part)), "%d bytes", len(part))
+			require.Equal(t, fmt.Sprintf("%x", sha1.Sum(part)), SHA1Hex(string(part)), "%d bytes", len(part))
 		}
 	}
 }

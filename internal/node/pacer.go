@@ -1,5 +1,4 @@
-// Package pace is the batching and congestion control of one connection. It does no I/O and reads no clock.
-package pace
+package node
 
 import (
 	"math"
@@ -8,7 +7,8 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// Pacer decides when a pipeline may leave, and how much work may be in flight. It goes by round-trip times alone:
+// pacer is the batching and congestion control of one connection. It decides when a pipeline may leave, and how much work may be in
+// flight. It does no I/O and reads no clock, and goes by round-trip times alone:
 //
 //	|<------------- a pipeline's round trip ------------->|
 //	|------ the network's ------|-- the server's, ours ---|
@@ -16,8 +16,8 @@ import (
 // While the wait is the network's, requests leave at once. While it is a processor's, they gather: one system call and one call of the
 // script for many of them leave that processor more time.
 //
-// Work is counted in keys. A Pacer belongs to one goroutine.
-type Pacer struct {
+// Work is counted in keys. A pacer belongs to one goroutine.
+type pacer struct {
 	timeout time.Duration
 	nodes   int // of the pool
 
@@ -49,29 +49,29 @@ const (
 
 	// MaxBatch is the most requests in one pipeline.
 	MaxBatch = 1024
-	// MaxBurst is how many pipelines may leave without a gap, after a pause.
-	MaxBurst = 8
-	// FirstLimit is how much work may be in flight before anything was measured.
-	FirstLimit = 128
-	// AtOnce is a time that has always passed.
-	AtOnce = -clock.Never
+	// maxBurst is how many pipelines may leave without a gap, after a pause.
+	maxBurst = 8
+	// firstLimit is how much work may be in flight before anything was measured.
+	firstLimit = 128
+	// atOnce is a time that has always passed.
+	atOnce = -clock.Never
 )
 
-// New returns a Pacer for one of so many nodes, with the given node timeout.
-func New(timeout time.Duration, nodes int) Pacer {
-	return Pacer{timeout: timeout, nodes: nodes, limit: FirstLimit}
+// newPacer returns a pacer for one of so many nodes, with the given node timeout.
+func newPacer(timeout time.Duration, nodes int) pacer {
+	return pacer{timeout: timeout, nodes: nodes, limit: firstLimit}
 }
 
 // Connected begins anew on a connection whose handshake took so long. The limit stays: the last one may have timed out.
-func (p *Pacer) Connected(now clock.Mono, took time.Duration) {
+func (p *pacer) Connected(now clock.Mono, took time.Duration) {
 	p.shortest, p.queueing, p.nextAt = recentMin{began: now, current: took, last: took}, 0, 0
 }
 
 // Due returns when a pipeline of so many requests may leave; clock.Never if it has to wait for those in flight.
-func (p *Pacer) Due(ready int) clock.Mono {
+func (p *pacer) Due(ready int) clock.Mono {
 	switch {
 	case p.inFlight == 0, !p.slow && p.overlaps(ready):
-		return AtOnce
+		return atOnce
 	case p.Gathers():
 		return clock.Never
 	}
@@ -81,37 +81,37 @@ func (p *Pacer) Due(ready int) clock.Mono {
 // overlaps returns whether a pipeline gains more by leaving at once than by growing. Callers that wait for one pipeline move in step, so
 // the client and the server work in turns. That wastes most if the pipelines are small, or if the client has no other server's answers to
 // attend to meanwhile.
-func (p *Pacer) overlaps(ready int) bool {
+func (p *pacer) overlaps(ready int) bool {
 	return p.inFlight <= min(ready, minLimit) || p.nodes == 1 && p.pipelines == 1
 }
 
 // Gathers returns whether the wait is a processor's rather than the network's.
-func (p *Pacer) Gathers() bool { return p.shortest.value() < max(minGap, p.queueing) }
+func (p *pacer) Gathers() bool { return p.shortest.value() < max(minGap, p.queueing) }
 
 // Room returns how much more work may leave. Renewals have as much again to themselves.
-func (p *Pacer) Room() int { return p.limit - p.inFlight }
+func (p *pacer) Room() int { return p.limit - p.inFlight }
 
 // Limit returns how much work may be in flight.
-func (p *Pacer) Limit() int { return p.limit }
+func (p *pacer) Limit() int { return p.limit }
 
 // Shortest returns the shortest recent round trip.
-func (p *Pacer) Shortest() time.Duration { return p.shortest.value() }
+func (p *pacer) Shortest() time.Duration { return p.shortest.value() }
 
 // Unloaded returns the round trip of a pipeline with next to nothing before it.
-func (p *Pacer) Unloaded() time.Duration { return p.unloaded }
+func (p *pacer) Unloaded() time.Duration { return p.unloaded }
 
 // FullBatch returns the work of a full pipeline: what the server does in its share of the node timeout. The rest of the limit is on the wire.
-func (p *Pacer) FullBatch() int {
+func (p *pacer) FullBatch() int {
 	return min(max(minLimit, scale(p.limit, p.share(), p.unloaded+p.share())), MaxBatch)
 }
 
-func (p *Pacer) share() time.Duration { return max(1, (p.timeout-p.unloaded)/workShare) }
+func (p *pacer) share() time.Duration { return max(1, (p.timeout-p.unloaded)/workShare) }
 
 // Sent notes a pipeline, and returns the work in flight with it.
-func (p *Pacer) Sent(now clock.Mono, work int) (load int) {
+func (p *pacer) Sent(now clock.Mono, work int) (load int) {
 	if work > 0 {
 		gap := max(minGap, p.queueing)
-		p.nextAt = min(max(p.nextAt, now.Add(-MaxBurst*gap)), now).Add(gap)
+		p.nextAt = min(max(p.nextAt, now.Add(-maxBurst*gap)), now).Add(gap)
 		p.pipelines++
 	}
 	p.inFlight += work
@@ -119,7 +119,7 @@ func (p *Pacer) Sent(now clock.Mono, work int) (load int) {
 }
 
 // Done notes that a pipeline is no longer in flight.
-func (p *Pacer) Done(work int) {
+func (p *pacer) Done(work int) {
 	if work > 0 {
 		p.pipelines--
 	}
@@ -127,7 +127,7 @@ func (p *Pacer) Done(work int) {
 }
 
 // Measure takes the round trip of a pipeline that left with the given load.
-func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
+func (p *pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
@@ -150,7 +150,7 @@ func (p *Pacer) Measure(now clock.Mono, load int, took time.Duration) {
 }
 
 // TimedOut takes a pipeline that left with the given load, and got no answer. A load within the least limit is not the cause.
-func (p *Pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
+func (p *pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
 	p.slow, p.slowAt = true, now
 	if load > minLimit {
 		p.adjust(load, waited)
@@ -158,7 +158,7 @@ func (p *Pacer) TimedOut(now clock.Mono, load int, waited time.Duration) {
 }
 
 // adjust sets the limit by a pipeline that took so long, or has timed out. A server that is given too much would look silent.
-func (p *Pacer) adjust(load int, took time.Duration) {
+func (p *pacer) adjust(load int, took time.Duration) {
 	if behind := took - p.unloaded; behind > p.share() {
 		p.limit = max(minLimit, scale(load, p.share(), behind))
 	} else {

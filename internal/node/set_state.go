@@ -1,38 +1,18 @@
-package nodeset
+package node
 
 import (
 	"slices"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/node"
-	"github.com/redlock/redlock/internal/roster"
-	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Votes implements lease.Nodes, like the five methods that follow.
-func (s *Set) Votes(i int) bool { return s.Voters.Votes(i) }
+// Epoch returns the present epoch, see ledger.
+func (s *Set) Epoch() protocol.Epoch { return s.ledger.Epoch() }
 
-func (s *Set) VotesApart(i int) bool { return s.Voters.VotesApart(i) }
-
-func (s *Set) Abstention(i int) lease.Abstention {
-	switch s.Voters.Voter(i).Abstention() {
-	case voters.Unexplained:
-		return lease.Unexplained
-	case voters.Waiting:
-		return lease.Waiting
-	}
-	return lease.Unsound
-}
-
-func (s *Set) Lapses() []roster.Lapse { return s.Voters.Lapses() }
-
-func (s *Set) Epoch() lease.Epoch { return lease.Epoch(s.All[0].Ledger().Epoch()) }
-
-func (s *Set) HasMoved(i int, since lease.Epoch) bool {
-	return s.All[0].Ledger().HasMoved(s.All[i], node.Epoch(since))
-}
+// HasMoved returns whether the server of node i has left a node since an epoch.
+func (s *Set) HasMoved(i int, since protocol.Epoch) bool { return s.ledger.HasMoved(s.All[i], since) }
 
 // Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
 func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
@@ -42,7 +22,7 @@ func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
 			known = append(known, atEpoch)
 		}
 	}
-	if len(known) < lease.Majority(len(s.All)) {
+	if len(known) < protocol.Majority(len(s.All)) {
 		return 0, len(known)
 	}
 	slices.Sort(known)
@@ -75,7 +55,7 @@ func (s *Set) RoundTrip() time.Duration {
 
 // Abandoned returns the keys in which tokens that this pool has given up may be on enough nodes to refuse an acquire.
 func (s *Set) Abandoned() (keys []string) {
-	var undoing []*node.Node
+	var undoing []*Node
 	for _, n := range s.All {
 		if c := n.Counts(); c.Down == nil && c.UndoPending > 0 {
 			undoing = append(undoing, n)
@@ -106,5 +86,5 @@ func (s *Set) MajorityVotesIn() time.Duration {
 		}
 	}
 	slices.Sort(waits)
-	return waits[lease.Majority(len(s.All))-1]
+	return waits[protocol.Majority(len(s.All))-1]
 }

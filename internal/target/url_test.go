@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 )
 
 // describe prints what a connection to the node depends on.
-func describe(n Node) string {
+func describe(n URL) string {
 	addrs := strings.Join(n.Addrs(), " ")
 	switch {
 	case n.Cluster != nil:
@@ -45,7 +45,7 @@ var accepted = map[string]string{
 
 func TestNodesAreReadAsPeopleWriteThem(t *testing.T) {
 	for text, want := range accepted {
-		n, err := Parse(text)
+		n, err := ParseURL(text)
 		require.NoError(t, err, text)
 		require.Equal(t, want, describe(n), text)
 		require.NoError(t, n.doubt, text)
@@ -54,7 +54,7 @@ func TestNodesAreReadAsPeopleWriteThem(t *testing.T) {
 
 func TestAnIPv6AddressNeedsNoPort(t *testing.T) {
 	for _, text := range []string{"[::1]", "rediss://u:p@[::1]/2", "redis+cluster://[::1]", "redis+sentinel://[::1]?master_name=m"} {
-		n, err := Parse(text)
+		n, err := ParseURL(text)
 		require.NoError(t, err, text)
 		require.Equal(t, []string{"[::1]:6379"}, n.Addrs(), text)
 	}
@@ -94,7 +94,7 @@ var refused = map[string]string{
 
 func TestARefusalSaysWhyWithoutThePassword(t *testing.T) {
 	for text, want := range refused {
-		_, err := Parse(text)
+		_, err := ParseURL(text)
 		require.ErrorContains(t, err, want, text)
 		require.NotContains(t, err.Error(), "hunter2")
 	}
@@ -109,23 +109,23 @@ func TestAMisplacedPasswordIsRefused(t *testing.T) {
 		"redis+sentinel://a?master_name=m?password=hunter2",
 	} {
 		t.Run(text, func(t *testing.T) {
-			entries, err := Split(text)
+			entries, err := SplitList(text)
 			require.NoError(t, err)
-			_, _, err = ParseAll(texts(entries))
+			_, _, err = ParseURLs(texts(entries))
 			require.ErrorContains(t, err, "password")
 			require.NotContains(t, err.Error(), "hunter2")
 		})
 	}
-	_, err := Parse("u:password=x@a:1")
+	_, err := ParseURL("u:password=x@a:1")
 	require.NoError(t, err)
 }
 
 func TestAGroupAtIPAddressesNeedsACertificateForEach(t *testing.T) {
 	for host, want := range map[string]string{"10.0.0.1": "", "redis.example": "redis.example"} {
-		n, err := Parse("rediss+cluster://" + host)
+		n, err := ParseURL("rediss+cluster://" + host)
 		require.NoError(t, err)
 		require.Equal(t, want, n.Cluster.TLSConfig.ServerName)
-		n, err = Parse("rediss+sentinel://" + host + "?master_name=m")
+		n, err = ParseURL("rediss+sentinel://" + host + "?master_name=m")
 		require.NoError(t, err)
 		require.Equal(t, want, n.Sentinel.TLSConfig.ServerName)
 	}
@@ -133,7 +133,7 @@ func TestAGroupAtIPAddressesNeedsACertificateForEach(t *testing.T) {
 
 func TestAClusterIsVerifiedUnlessItsURLSaysOtherwise(t *testing.T) {
 	for query, skips := range map[string]bool{"": false, "?skip_verify=false": false, "?skip_verify=true": true} {
-		n, err := Parse("rediss+cluster://a" + query)
+		n, err := ParseURL("rediss+cluster://a" + query)
 		require.NoError(t, err)
 		require.Equal(t, skips, n.Cluster.TLSConfig.InsecureSkipVerify, query)
 	}
@@ -148,13 +148,13 @@ func TestAListThatCanLockIsWarnedOf(t *testing.T) {
 		"redis://$HOST b c":      "node 1 of 3: it can never vote: its host",
 		"a:6379 redis://A/1 b":   "node 2 of 3 has the same address as node 1 of 3",
 	} {
-		nodes, warnings, err := ParseAll(strings.Fields(list))
+		nodes, warnings, err := ParseURLs(strings.Fields(list))
 		require.NoError(t, err)
 		require.Len(t, nodes, 3)
 		require.Len(t, warnings, 1)
 		require.ErrorContains(t, warnings[0], want)
 	}
-	_, warnings, err := ParseAll(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n " +
+	_, warnings, err := ParseURLs(strings.Fields("unix:///a unix:///A redis+sentinel://s?master_name=m redis+sentinel://s?master_name=n " +
 		"redis+cluster://c:1?addr=c:1"))
 	require.NoError(t, err)
 	require.Empty(t, warnings)
@@ -167,7 +167,7 @@ func TestAWrongListIsRefused(t *testing.T) {
 		"the same master as node 1":  {"redis+sentinel://a?master_name=m", "redis+sentinel://a?master_name=m"},
 		"give at most 1000":          slices.Repeat([]string{"a"}, 100_000),
 	} {
-		_, _, err := ParseAll(list)
+		_, _, err := ParseURLs(list)
 		require.ErrorContains(t, err, want)
 	}
 }

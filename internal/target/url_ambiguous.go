@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"net"
@@ -52,7 +52,7 @@ func checkWord(word string) error {
 }
 
 // checkLine looks at the entries of one line. earlier are those of the lines before it.
-func checkLine(entries []string, earlier []Entry) error {
+func checkLine(entries []string, earlier []ListEntry) error {
 	before := ""
 	if len(earlier) > 0 {
 		before = earlier[len(earlier)-1].Text
@@ -85,7 +85,7 @@ func checkEntry(entry, before string) error {
 	}
 	parts := addrOfURL.FindStringSubmatch(WithScheme(entry))
 	switch {
-	case parts == nil: // Parse says what is wrong
+	case parts == nil: // ParseURL says what is wrong
 	case len(parts[1]) > longestAddr: // messages would show all of it
 		return errLongHost
 	case hasUnclearPort(parts[1]):
@@ -105,7 +105,7 @@ func hasUnclearPort(addr string) bool {
 
 // mayLendHost returns whether an entry names another machine, on which a further server could have this port.
 func mayLendHost(entry, port string) bool {
-	n, err := Parse(entry)
+	n, err := ParseURL(entry)
 	if err != nil {
 		return false
 	}

@@ -1,4 +1,4 @@
-package handoff
+package token
 
 import (
 	"encoding/base64"
@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/stretchr/testify/require"
 )
@@ -25,7 +24,7 @@ func seal(fields string) string {
 }
 
 func TestTheStoredFormatStays(t *testing.T) {
-	require.Equal(t, seal(ownerField+"\x01a\x02bc"), Lock{Token: owner, Resources: []string{"a", "bc"}}.Encode(keyspace))
+	require.Equal(t, seal(ownerField+"\x01a\x02bc"), Handoff{Token: owner, Resources: []string{"a", "bc"}}.Encode(keyspace))
 }
 
 func TestDecodeReadsWhatEncodeWrote(t *testing.T) {
@@ -36,11 +35,11 @@ func TestDecodeReadsWhatEncodeWrote(t *testing.T) {
 		"one resource":          {resources: []string{"a"}},
 		"long and binary names": {resources: []string{"\x00\xff", strings.Repeat("a", 300)}},
 		"the first permit":      {[]string{"a"}, 0, 1},
-		"the last permit":       {[]string{"a"}, permit.Most - 1, permit.Most},
+		"the last permit":       {[]string{"a"}, protocol.MaxPermits - 1, protocol.MaxPermits},
 	} {
 		t.Run(name, func(t *testing.T) {
-			want := Lock{owner, c.resources, c.permit, c.permits}
-			got, err := Decode(keyspace, " "+want.Encode(keyspace)+"\n")
+			want := Handoff{owner, c.resources, c.permit, c.permits}
+			got, err := DecodeHandoff(keyspace, " "+want.Encode(keyspace)+"\n")
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		})
@@ -58,10 +57,10 @@ func TestDecodeRefusesABadStringWithoutShowingIt(t *testing.T) {
 		"no token":              {seal("\x01a\x01b"), "damaged"},
 		"a length past the end": {seal(ownerField + "\x02a"), "damaged"},
 		"half a length":         {seal(ownerField + "\x80"), "damaged"},
-		"another keyspace":      {Lock{Token: owner, Resources: []string{"a"}}.Encode("other:"), "WithKeyPrefix"},
+		"another keyspace":      {Handoff{Token: owner, Resources: []string{"a"}}.Encode("other:"), "WithKeyPrefix"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := Decode(keyspace, c.encoded)
+			_, err := DecodeHandoff(keyspace, c.encoded)
 			require.ErrorContains(t, err, c.why)
 			require.NotContains(t, err.Error(), c.encoded)
 		})

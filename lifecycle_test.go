@@ -1,4 +1,4 @@
-package lifecycle
+package redlock
 
 import (
 	"testing"
@@ -18,7 +18,7 @@ func isClosed(c <-chan struct{}) bool {
 
 func TestEveryStopRefusesNewCallsAndWaitsForTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, returned := New(), make(chan bool, 2)
+		s, returned := newLifecycle(), make(chan bool, 2)
 		require.True(t, s.BeginCall())
 		for range 2 {
 			go func() { s.Stop(func() {}); returned <- true }()
@@ -36,7 +36,7 @@ func TestEveryStopRefusesNewCallsAndWaitsForTheOthers(t *testing.T) {
 }
 
 func TestOnlyTheFirstStopInterrupts(t *testing.T) {
-	s, interrupts := New(), 0
+	s, interrupts := newLifecycle(), 0
 	for range 2 {
 		s.Stop(func() { interrupts++ })
 	}
@@ -44,7 +44,7 @@ func TestOnlyTheFirstStopInterrupts(t *testing.T) {
 }
 
 func TestAPoolIsIdleOnceItIsStoppedAndUnused(t *testing.T) {
-	s := New()
+	s := newLifecycle()
 	s.InUse.Add()
 	s.InUse.Done()
 	require.False(t, isClosed(s.InUse.Idle()), "it is open")
@@ -58,7 +58,7 @@ func TestAPoolIsIdleOnceItIsStoppedAndUnused(t *testing.T) {
 }
 
 func TestOnlyTheFirstCallerCloses(t *testing.T) {
-	s := New()
+	s := newLifecycle()
 	require.True(t, s.BeginClose())
 	require.False(t, s.BeginClose())
 	require.True(t, isClosed(s.Closing()))

@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"encoding/binary"
@@ -12,19 +12,19 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Entry is the text of one node in a list.
-type Entry struct {
+// ListEntry is the text of one node in a list.
+type ListEntry struct {
 	Text string
 	Line int // from 1; 0 in a JSON list
 }
 
-// Split cuts the value of a flag or a variable into its entries. Commas, semicolons and white space separate them. It drops what other
+// SplitList cuts the value of a flag or a variable into its entries. Commas, semicolons and white space separate them. It drops what other
 // formats put around a list: quotes, brackets, the dashes and the key of YAML, REDLOCK_NODES=, and comments from a # that begins a word.
 // It refuses a list that can be read in two ways.
-func Split(text string) ([]Entry, error) { return split(text, false) }
+func SplitList(text string) ([]ListEntry, error) { return split(text, false) }
 
-// SplitFile is Split for the content of a file, in UTF-8 or UTF-16. There a password may have a comma, and a line of prose is refused.
-func SplitFile(content []byte) ([]Entry, error) { return split(decode(content), true) }
+// SplitFile is SplitList for the content of a file, in UTF-8 or UTF-16. There a password may have a comma, and a line of prose is refused.
+func SplitFile(content []byte) ([]ListEntry, error) { return split(decode(content), true) }
 
 var (
 	lineEnd    = regexp.MustCompile(`\r\n|\r|\n`)
@@ -45,7 +45,7 @@ const (
 	errComment  = reason.Text("an address follows a # and would be ignored: remove either")
 )
 
-func split(text string, inFile bool) (all []Entry, err error) {
+func split(text string, inFile bool) (all []ListEntry, err error) {
 	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text) // invisible; the last ends a file of DOS
 	if list := []string(nil); json.Unmarshal([]byte(text), &list) == nil {
 		for _, entry := range list {
@@ -55,7 +55,7 @@ func split(text string, inFile bool) (all []Entry, err error) {
 			if err := checkLine([]string{entry}, all); err != nil {
 				return nil, err
 			}
-			all = append(all, Entry{Text: entry})
+			all = append(all, ListEntry{Text: entry})
 		}
 		return all, nil
 	}
@@ -67,7 +67,7 @@ func split(text string, inFile bool) (all []Entry, err error) {
 	var open wrapping
 	separators := 0
 	for i, line := range lines {
-		refuse := func(err error) ([]Entry, error) {
+		refuse := func(err error) ([]ListEntry, error) {
 			if inFile {
 				err = reason.Format("line %d: %v", i+1, err)
 			}
@@ -106,7 +106,7 @@ func split(text string, inFile bool) (all []Entry, err error) {
 			return refuse(err)
 		}
 		for _, entry := range entries {
-			all = append(all, Entry{entry, i + 1})
+			all = append(all, ListEntry{entry, i + 1})
 		}
 	}
 	if open != "" {
@@ -121,7 +121,7 @@ func beginsComment(word string) bool {
 }
 
 // splitLine returns the entries of one line. It refuses what would silently become other nodes than the writer meant.
-func splitLine(words []string, inFile bool, open *wrapping, earlier []Entry) (entries []string, err error) {
+func splitLine(words []string, inFile bool, open *wrapping, earlier []ListEntry) (entries []string, err error) {
 	for _, word := range words {
 		if err := checkWord(word); err != nil {
 			return nil, err

@@ -1,4 +1,4 @@
-package nodeset
+package node
 
 import (
 	"context"
@@ -6,14 +6,12 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
 )
 
 // Submit queues the requests of one round, without waking the nodes. request returns that for node i, or nil.
-func (s *Set) Submit(op protocol.Op, request func(i int) *node.Request) {
+func (s *Set) Submit(op protocol.Op, request func(i int) *Request) {
 	if op.Acquires() {
 		// Preempted between two nodes, a caller would be first in one queue and last in the others, and its validity would run out there.
 		s.queueing.Lock()
@@ -28,8 +26,8 @@ func (s *Set) Submit(op protocol.Op, request func(i int) *node.Request) {
 
 // ForwardRelease has a release follow the servers that have left their nodes since the lock was acquired. Call it after the last answer:
 // any earlier, it could overtake a request of the same round.
-func (s *Set) ForwardRelease(r *node.Request, acquired, released lease.Epoch) {
-	s.All[0].Ledger().Owe(r, node.Epoch(acquired), node.Epoch(released))
+func (s *Set) ForwardRelease(r *Request, acquired, released protocol.Epoch) {
+	s.ledger.Owe(r, acquired, released)
 }
 
 // ReleaseToken releases a token that is nobody's any more.
@@ -41,7 +39,7 @@ func (s *Set) ReleaseToken(owner string, keys []string) {
 func (s *Set) RecordDone(owner string, rest time.Duration) {
 	o, _ := token.Read(owner)
 	s.tellAll(&protocol.Question{Op: protocol.Renew, Keys: []string{token.DoneKey(s.Voters.Keys, token.ID(owner), o.Since)}, Token: "done",
-		Stripes: []string{protocol.ReadyField}, Fence: fence.Text(0), TTL: rest, Millis: lease.Millis(rest), Timeout: s.Patience()})
+		Stripes: []string{protocol.ReadyField}, Fence: fence.Text(0), TTL: rest, Millis: protocol.Millis(rest), Timeout: s.Patience()})
 }
 
 // PassOn has a node offer the keys to the next process, if it had offered them to us.
@@ -94,9 +92,13 @@ func (s *Set) TestVotes(ctx context.Context, need int) []protocol.Answer {
 	const name = protocol.ReadyField
 	question := &protocol.Question{Op: protocol.Acquire, Keys: []string{s.Voters.Keys.Own(name)}, Stripes: []string{name},
 		Token: token.New(s.Fences.Time(s.clock.Mono()), ""), Fence: fence.Text(0), TTL: time.Millisecond, Millis: 1, Timeout: s.Patience()}
-	replies := make(chan lease.Reply, len(s.All))
-	s.Submit(question.Op, func(i int) *node.Request {
-		return newRequest(context.Background(), question, func(a protocol.Answer) { replies <- lease.Reply{Answer: a, Node: i} })
+	type reply struct {
+		protocol.Answer
+		node int
+	}
+	replies := make(chan reply, len(s.All))
+	s.Submit(question.Op, func(i int) *Request {
+		return newLoneRequest(context.Background(), question, func(a protocol.Answer) { replies <- reply{a, i} })
 	})
 	s.Wake()
 
@@ -104,7 +106,7 @@ func (s *Set) TestVotes(ctx context.Context, need int) []protocol.Answer {
 	for open := len(s.All); open > 0 && need > 0; open-- {
 		select {
 		case r := <-replies:
-			if answers[r.Node] = r.Answer; IsVote(r.Answer) {
+			if answers[r.node] = r.Answer; IsVote(r.Answer) {
 				need--
 			}
 		case <-ctx.Done():
@@ -126,24 +128,24 @@ func (s *Set) tellAll(question *protocol.Question) {
 }
 
 func (s *Set) ask(ctx context.Context, i int, question *protocol.Question, answered func(protocol.Answer)) {
-	s.All[i].Submit(newRequest(ctx, question, answered))
+	s.All[i].Submit(newLoneRequest(ctx, question, answered))
 	s.All[i].Wake()
 }
 
 func ignore(protocol.Answer) {}
 
-// request implements node.Handler. It is dropped if its ctx ends before it is sent.
-type request struct {
-	node.Request
+// request implements Handler. It is dropped if its ctx ends before it is sent.
+type loneRequest struct {
+	Request
 	ctx      context.Context
 	answered func(protocol.Answer)
 }
 
-func newRequest(ctx context.Context, question *protocol.Question, answered func(protocol.Answer)) *node.Request {
-	r := &request{ctx: ctx, answered: answered}
+func newLoneRequest(ctx context.Context, question *protocol.Question, answered func(protocol.Answer)) *Request {
+	r := &loneRequest{ctx: ctx, answered: answered}
 	r.Question, r.Handler = question, r
 	return &r.Request
 }
 
-func (r *request) Sending(clock.Instant) bool { return r.ctx.Err() == nil }
-func (r *request) Answered(a protocol.Answer) { r.answered(a) }
+func (r *loneRequest) Sending(clock.Instant) bool { return r.ctx.Err() == nil }
+func (r *loneRequest) Answered(a protocol.Answer) { r.answered(a) }

@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"strings"
@@ -10,7 +10,7 @@ import (
 func TestANumberIsNoHostInAnyLayout(t *testing.T) {
 	for _, layout := range layouts {
 		text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", "127.0.0.1:7001", "B", "7002", "C", "7003").Replace(layout)
-		_, err := Split(text)
+		_, err := SplitList(text)
 		require.ErrorContains(t, err, "a number", text)
 		_, err = SplitFile([]byte(text))
 		require.ErrorContains(t, err, "a number", text)
@@ -42,7 +42,7 @@ func TestAListWithTwoReadingsIsRefused(t *testing.T) {
 		"a:1;u:hunter2@b:2":                 "%3B",
 		strings.Repeat("hunter2", 100):      "too long",
 	} {
-		_, inValue := Split(text)
+		_, inValue := SplitList(text)
 		_, inFile := SplitFile([]byte(text))
 		for _, err := range []error{inValue, inFile} {
 			require.ErrorContains(t, err, cause, text)
@@ -51,7 +51,7 @@ func TestAListWithTwoReadingsIsRefused(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"redis://u:12,hunter2@a:1", ":12,hunter2@a:1"} { // in a file, the comma is a part of the password
-		_, err := Split(text)
+		_, err := SplitList(text)
 		require.ErrorContains(t, err, "%2C", text)
 	}
 }
@@ -64,12 +64,12 @@ func TestAListWithOneReadingIsKept(t *testing.T) {
 		"redis://u:p@a:1,u:p@b:2", "rediss://a:1,redis://b:2,c:3", "u:p@a:1,b:2", "redis://a:1,u:p@b:2,c:3", "a:1,u@b:2", "redis://u@a:1,u@b:2",
 		"redis://:" + strings.Repeat("p", 2000) + "@a:1",
 	} {
-		got, err := Split(text)
+		got, err := SplitList(text)
 		require.NoError(t, err, text)
 		require.Equal(t, strings.Split(text, ","), texts(got))
 	}
 	for _, text := range []string{"a\nb\nc:7000", "rediss://a:1 b:2", `"rediss://a:1","b:2"`} {
-		_, err := Split(text)
+		_, err := SplitList(text)
 		require.NoError(t, err, text)
 	}
 }

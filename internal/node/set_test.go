@@ -1,4 +1,4 @@
-package nodeset
+package node
 
 import (
 	"context"
@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	timeout  = 250 * time.Millisecond
 	guard    = 30 * time.Second
 	failover = 15 * time.Second
 )
@@ -66,7 +65,7 @@ func start(servers []*peer.Faulty) (s *Set, stop func()) {
 	vs := voters.New(voters.Options{Nodes: target.Names(targets), Keys: "lock:", Need: 2, Guard: guard, Failover: failover,
 		Timeout: timeout, Drift: clock.Drift{Factor: 0.01}, Pool: p,
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
-	s = New(targets, vs, p, nil)
+	s = NewSet(targets, vs, p, nil)
 	p.Set = s
 	var running sync.WaitGroup
 	for _, n := range s.All {

@@ -1,7 +1,4 @@
-// Package sha1hex computes the names that Redis gives to scripts, and what redis.sha1hex returns in them. These names protect nothing.
-//
-// It exists because crypto/sha1 panics under GODEBUG=fips140=only. From Go 1.26 on, fips140.WithoutEnforcement can replace it.
-package sha1hex
+package protocol
 
 import (
 	"encoding/binary"
@@ -10,25 +7,28 @@ import (
 	"slices"
 )
 
-const blockSize = 64
+const sha1BlockSize = 64
 
-// Sum returns the SHA-1 of text (FIPS 180-4, section 6.1) in lower-case hex.
-func Sum(text string) string {
+// SHA1Hex returns the SHA-1 of text (FIPS 180-4, section 6.1) in lower-case hex. That is the name that Redis gives to a script, and
+// what redis.sha1hex returns in one. These names protect nothing.
+//
+// crypto/sha1 panics under GODEBUG=fips140=only. From Go 1.26 on, fips140.WithoutEnforcement can replace this function.
+func SHA1Hex(text string) string {
 	padded := append([]byte(text), 0x80)
-	for len(padded)%blockSize != blockSize-8 {
+	for len(padded)%sha1BlockSize != sha1BlockSize-8 {
 		padded = append(padded, 0)
 	}
 	padded = binary.BigEndian.AppendUint64(padded, 8*uint64(len(text)))
 
 	h := [5]uint32{0x67452301, 0xefcdab89, 0x98badcfe, 0x10325476, 0xc3d2e1f0}
-	for block := range slices.Chunk(padded, blockSize) {
-		h = compress(h, block)
+	for block := range slices.Chunk(padded, sha1BlockSize) {
+		h = sha1Compress(h, block)
 	}
 	return fmt.Sprintf("%08x%08x%08x%08x%08x", h[0], h[1], h[2], h[3], h[4])
 }
 
-// compress returns the state after one more block.
-func compress(h [5]uint32, block []byte) [5]uint32 {
+// sha1Compress returns the state after one more block.
+func sha1Compress(h [5]uint32, block []byte) [5]uint32 {
 	var w [80]uint32
 	a, b, c, d, e := h[0], h[1], h[2], h[3], h[4]
 	for t := range w {

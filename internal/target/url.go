@@ -1,6 +1,4 @@
-// Package nodeurl reads nodes as people write them, for Open and for the command. Its errors never quote their input: the part that does
-// not parse may be a password.
-package nodeurl
+package target
 
 import (
 	"net/url"
@@ -13,8 +11,8 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Node is one entry of a list of nodes. Exactly one of its pointers is set.
-type Node struct {
+// URL is one entry of a list of nodes. Exactly one of its pointers is set.
+type URL struct {
 	Server   *redis.Options
 	Sentinel *redis.FailoverOptions
 	Cluster  *redis.ClusterOptions
@@ -24,7 +22,7 @@ type Node struct {
 }
 
 // Addrs returns the address of a server, the seeds of a cluster, or the addresses of the Sentinels.
-func (n Node) Addrs() []string {
+func (n URL) Addrs() []string {
 	switch {
 	case n.Cluster != nil:
 		return n.Cluster.Addrs
@@ -35,7 +33,7 @@ func (n Node) Addrs() []string {
 }
 
 // Clone returns a node whose options may be set without changing those of n.
-func (n Node) Clone() Node {
+func (n URL) Clone() URL {
 	n.Server, n.Sentinel, n.Cluster = clone(n.Server), clone(n.Sentinel), clone(n.Cluster)
 	return n
 }
@@ -76,7 +74,7 @@ var (
 	passwordAsHost = regexp.MustCompile(`(?i)^[^/]*//[^/?:@]*password=`)
 )
 
-// Parse reads one node, with or without blanks around it:
+// ParseURL reads one node, with or without blanks around it:
 //
 //	host:port
 //	redis://user:password@host:port/db
@@ -86,27 +84,27 @@ var (
 //
 // In a scheme, rediss means TLS, and valkey and valkeys may replace redis and rediss. Other query parameters are those of go-redis. As
 // there, a user and a password before the host of a Sentinel URL are those of the Sentinels.
-func Parse(text string) (Node, error) {
+func ParseURL(text string) (URL, error) {
 	// 1. Make it a URL.
 	if text = strings.TrimSpace(text); text == "" {
-		return Node{}, errEmpty
+		return URL{}, errEmpty
 	}
 	u, err := url.Parse(WithScheme(text))
 	if err != nil {
-		return Node{}, errSyntax
+		return URL{}, errSyntax
 	}
 	u.RawQuery = strings.Join(slices.DeleteFunc(strings.Split(u.RawQuery, "&"), tuning.MatchString), "&")
 	switch {
 	case u.Scheme != "unix" && !schemes.MatchString(u.Scheme):
-		return Node{}, errScheme
+		return URL{}, errScheme
 	case u.Fragment != "":
-		return Node{}, errFragment
+		return URL{}, errFragment
 	case u.Scheme == "unix":
 		return parseSocket(u)
 	case passwordAsHost.MatchString(WithScheme(text)):
-		return Node{}, errSetting
+		return URL{}, errSetting
 	case !hasScheme.MatchString(text) && checkHost(u.Hostname()) == errHost:
-		return Node{}, errHost
+		return URL{}, errHost
 	}
 
 	// 2. Let go-redis read it, under a scheme that it knows.
@@ -116,7 +114,7 @@ func Parse(text string) (Node, error) {
 		u.Host += ":6379"
 	}
 	if scheme[2] != "cluster" && !slices.Contains([]string{"", "0", "1", "false", "true"}, u.Query().Get("skip_verify")) {
-		return Node{}, errParameter // go-redis 9.21 would take it for false
+		return URL{}, errParameter // go-redis 9.21 would take it for false
 	}
 	switch scheme[2] {
 	case "cluster":
@@ -135,26 +133,26 @@ func WithScheme(entry string) string {
 	return "redis://" + entry
 }
 
-func parseSocket(u *url.URL) (Node, error) {
+func parseSocket(u *url.URL) (URL, error) {
 	o, err := redis.ParseURL(u.String())
 	if err != nil {
-		return Node{}, errSocket
+		return URL{}, errSocket
 	}
-	return Node{Server: o, doubt: checkQuery(u)}, nil
+	return URL{Server: o, doubt: checkQuery(u)}, nil
 }
 
-func parseServer(u *url.URL) (Node, error) {
+func parseServer(u *url.URL) (URL, error) {
 	o, err := redis.ParseURL(u.String())
 	switch query := u.Query(); {
 	case err == nil:
 	case query.Has("master_name"):
-		return Node{}, reason.Text("its URL has a master_name: for Sentinels, start it with redis+sentinel://")
+		return URL{}, reason.Text("its URL has a master_name: for Sentinels, start it with redis+sentinel://")
 	case query.Has("addr") || query.Has("votes"):
-		return Node{}, reason.Text("its URL has addr or votes: for a cluster, start it with redis+cluster://")
+		return URL{}, reason.Text("its URL has addr or votes: for a cluster, start it with redis+cluster://")
 	default:
-		return Node{}, whyRefused(u)
+		return URL{}, whyRefused(u)
 	}
-	n := Node{Server: o}
+	n := URL{Server: o}
 	switch err := checkAddress(u); err {
 	case nil:
 		n.doubt = checkQuery(u)

@@ -1,4 +1,4 @@
-package pace
+package node
 
 import (
 	"testing"
@@ -8,14 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const (
-	ms      = time.Millisecond
-	timeout = 250 * ms
-)
-
 // pacerAt returns a pacer that has seen this round trip without load.
-func pacerAt(network time.Duration) *Pacer {
-	p := &Pacer{timeout: timeout, limit: FirstLimit}
+func pacerAt(network time.Duration) *pacer {
+	p := &pacer{timeout: timeout, limit: firstLimit}
 	p.Connected(0, 3*network)
 	p.Measure(0, 1, network)
 	return p
@@ -38,7 +33,7 @@ func TestPipelinesGatherWhileTheWaitIsAProcessors(t *testing.T) {
 			for i := range 40 {
 				p.Measure(0, 100, c.recent[i%len(c.recent)])
 			}
-			require.Equal(t, AtOnce, p.Due(1), "nothing is in flight")
+			require.Equal(t, atOnce, p.Due(1), "nothing is in flight")
 			p.Sent(clock.Mono(time.Second), 2)
 			require.Equal(t, c.gathers, p.Due(1) == clock.Never, "gathers")
 		})
@@ -58,9 +53,9 @@ func TestAStallIsNotTakenForLoad(t *testing.T) {
 
 // A server with a slow disk takes that long for each pipeline that writes, however small. A second one behind it would time out.
 func TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime(t *testing.T) {
-	for name, show := range map[string]func(*Pacer){
-		"a slow answer": func(p *Pacer) { p.Measure(0, 1, timeout*3/4) },
-		"a timeout":     func(p *Pacer) { p.TimedOut(0, 1, timeout) },
+	for name, show := range map[string]func(*pacer){
+		"a slow answer": func(p *pacer) { p.Measure(0, 1, timeout*3/4) },
+		"a timeout":     func(p *pacer) { p.TimedOut(0, 1, timeout) },
 	} {
 		const network = 100 * time.Microsecond
 		p := pacerAt(network)
@@ -70,7 +65,7 @@ func TestAServerThatIsNearlyTooSlowGetsOnePipelineAtATime(t *testing.T) {
 		p.Sent(0, 1)
 		require.Equal(t, clock.Never, p.Due(1), name)
 		p.Measure(clock.Mono(slowLasts), 1, network)
-		require.Equal(t, AtOnce, p.Due(1), "long after %s", name)
+		require.Equal(t, atOnce, p.Due(1), "long after %s", name)
 	}
 }
 
@@ -92,7 +87,7 @@ func TestAPipelineJoinsSmallOnesThatItMatches(t *testing.T) {
 	for _, c := range []struct {
 		inFlight, ready int
 		want            clock.Mono
-	}{{1, 1, AtOnce}, {4, 3, clock.Never}, {4, 4, AtOnce}, {minLimit, 100, AtOnce}, {minLimit + 1, 100, clock.Never}} {
+	}{{1, 1, atOnce}, {4, 3, clock.Never}, {4, 4, atOnce}, {minLimit, 100, atOnce}, {minLimit + 1, 100, clock.Never}} {
 		p := pacerAt(100 * time.Microsecond)
 		p.Sent(0, c.inFlight)
 		require.Equal(t, c.want, p.Due(c.ready), "%+v", c)
@@ -100,18 +95,18 @@ func TestAPipelineJoinsSmallOnesThatItMatches(t *testing.T) {
 }
 
 func TestAnOnlyNodeHasTwoPipelinesInFlight(t *testing.T) {
-	p := New(timeout, 1)
+	p := newPacer(timeout, 1)
 	p.Connected(0, 100*time.Microsecond)
 	p.Sent(0, 50)
 	p.Sent(0, 0) // a reading of the clock
-	require.Equal(t, AtOnce, p.Due(1))
+	require.Equal(t, atOnce, p.Due(1))
 	p.Sent(0, 1)
 	require.Equal(t, clock.Never, p.Due(1))
 	p.Done(50)
 	p.Done(0)
 	p.Sent(0, 50)
 	p.Done(1)
-	require.Equal(t, AtOnce, p.Due(1))
+	require.Equal(t, atOnce, p.Due(1))
 }
 
 func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
@@ -119,7 +114,7 @@ func TestABurstOfPipelinesIsFollowedByGaps(t *testing.T) {
 	for ; p.Due(1) <= now && sent < 100; sent++ {
 		p.Sent(now, 1)
 	}
-	require.Equal(t, MaxBurst+1, sent)
+	require.Equal(t, maxBurst+1, sent)
 	require.Equal(t, now.Add(minGap), p.Due(1))
 }
 
@@ -139,11 +134,11 @@ func TestTheLimitFollowsHowFarTheServerIsBehind(t *testing.T) {
 		behind time.Duration
 		want   int
 	}{
-		"not needed":      {20, 0, FirstLimit},
-		"full, and fast":  {FirstLimit, ms, 2 * FirstLimit},
-		"nearly too much": {FirstLimit, share * 4 / 5, FirstLimit * 5 / 4},
-		"twice too much":  {FirstLimit, 2 * share, FirstLimit / 2},
-		"far too much":    {FirstLimit, 100 * share, minLimit},
+		"not needed":      {20, 0, firstLimit},
+		"full, and fast":  {firstLimit, ms, 2 * firstLimit},
+		"nearly too much": {firstLimit, share * 4 / 5, firstLimit * 5 / 4},
+		"twice too much":  {firstLimit, 2 * share, firstLimit / 2},
+		"far too much":    {firstLimit, 100 * share, minLimit},
 		"the most":        {maxLimit, 0, 2 * MaxBatch * 7 / 6},
 	} {
 		p := pacerAt(network)
@@ -160,11 +155,11 @@ func TestAClockThatStepsBackDoesNotCloseTheWindow(t *testing.T) {
 		p.Measure(0, p.limit, ms)
 		p.Measure(0, 1, ms)
 	}
-	require.GreaterOrEqual(t, p.limit, FirstLimit, "it opens again")
+	require.GreaterOrEqual(t, p.limit, firstLimit, "it opens again")
 }
 
 func TestATimeoutLowersTheLimitOnlyIfTheLoadMayBeItsCause(t *testing.T) {
-	for load, want := range map[int]int{minLimit: FirstLimit, FirstLimit: FirstLimit / workShare} {
+	for load, want := range map[int]int{minLimit: firstLimit, firstLimit: firstLimit / workShare} {
 		p := pacerAt(10 * ms)
 		p.TimedOut(0, load, timeout)
 		require.Equal(t, want, p.Limit(), "load %d", load)

@@ -1,5 +1,4 @@
-// Package site names lines of code, for warnings about a program that uses the library.
-package site
+package reason
 
 import (
 	"iter"
@@ -8,36 +7,36 @@ import (
 	"strings"
 )
 
-// Line is a line of code; cheap to note, and only looked up where it is shown.
-type Line uintptr
+// CallSite is a line of code, for warnings about a program that uses the library. It is cheap to note, and only looked up where it is shown.
+type CallSite uintptr
 
 // Caller is the line that called the function which called Caller, or, for up above 0, a function so many calls above that.
-func Caller(up int) Line {
+func Caller(up int) CallSite {
 	var at [1]uintptr
 	runtime.Callers(3+up, at[:])
-	return Line(at[0])
+	return CallSite(at[0])
 }
 
 // String is its file and number.
-func (l Line) String() string {
+func (l CallSite) String() string {
 	f, _ := runtime.CallersFrames([]uintptr{uintptr(l)}).Next()
-	return text(f)
+	return fileAndLine(f)
 }
 
-func text(f runtime.Frame) string { return f.File + ":" + strconv.Itoa(f.Line) }
+func fileAndLine(f runtime.Frame) string { return f.File + ":" + strconv.Itoa(f.Line) }
 
-// Outside is the innermost line on this goroutine's stack that is not in the package with this import path.
-func Outside(pkg string) string {
+// CallerOutside is the innermost line on this goroutine's stack that is not in the package with this import path.
+func CallerOutside(pkg string) string {
 	for f := range frames() {
 		if !strings.HasPrefix(f.Function, pkg+".") {
-			return text(f)
+			return fileAndLine(f)
 		}
 	}
 	return ""
 }
 
-// Within returns whether this goroutine is in a call of the function with this full name.
-func Within(function string) bool {
+// IsCalledFrom returns whether this goroutine is in a call of the function with this full name.
+func IsCalledFrom(function string) bool {
 	for f := range frames() {
 		if f.Function == function {
 			return true
@@ -63,12 +62,12 @@ func frames() iter.Seq[runtime.Frame] {
 	}
 }
 
-// OfPanic is where the panic began that a deferred function has just recovered; to be called by that, or by what it calls.
-func OfPanic() string {
+// PanicSite is where the panic began that a deferred function has just recovered; to be called by that, or by what it calls.
+func PanicSite() string {
 	panicked := false
 	for f := range frames() {
 		if panicked && !strings.HasPrefix(f.Function, "runtime.") {
-			return text(f)
+			return fileAndLine(f)
 		}
 		panicked = panicked || f.Function == "runtime.gopanic"
 	}

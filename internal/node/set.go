@@ -1,6 +1,4 @@
-// Package nodeset is the nodes of one pool, taken together. It connects and closes them, says what they show as a whole, and sends the
-// requests that belong to no lock's round.
-package nodeset
+package node
 
 import (
 	"context"
@@ -9,20 +7,21 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// Set is the nodes of a pool.
+// Set is the nodes of one pool, taken together. It connects and closes them, says what they show as a whole, and sends the requests that
+// belong to no lock's round.
 type Set struct {
-	All         []*node.Node // set by New, then read-only, like the others of this group
+	All         []*Node // set by NewSet, then read-only, like the others of this group
 	Voters      *voters.Voters
 	DialTimeout time.Duration // the longest of any node
 	need        int           // grants for a new lock
 	timeout     time.Duration // voters.Options.Timeout
 	clock       clock.Clock
+	ledger      *ledger
 	stopping    <-chan struct{}
 
 	Fences   fence.Proposer
@@ -30,12 +29,13 @@ type Set struct {
 	queueing sync.Mutex       // held while an acquire joins the nodes' queues, so that all have the same order
 }
 
-// New makes a node for each target. The caller runs them. The set's waits end once stopping is closed.
-func New(targets []target.Target, vs *voters.Voters, events node.Events, stopping <-chan struct{}) *Set {
+// NewSet makes a node for each target. The caller runs them. The set's waits end once stopping is closed.
+func NewSet(targets []target.Target, vs *voters.Voters, events Events, stopping <-chan struct{}) *Set {
 	s := &Set{Voters: vs, need: vs.Need, timeout: vs.Timeout, clock: vs.Clock, stopping: stopping}
-	group := node.NewGroup(vs, events)
+	shared := newGroup(vs, events)
+	s.ledger = &shared.ledger
 	for _, t := range targets {
-		n := group.Add(t.Route)
+		n := shared.Add(t.Route)
 		s.All, s.Fences.Clocks = append(s.All, n), append(s.Fences.Clocks, n)
 		s.DialTimeout = max(s.DialTimeout, n.DialTimeout())
 	}

@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"fmt"
@@ -21,23 +21,23 @@ var nodeInLogin = regexp.MustCompile(`^[^/]*//([\w.-]+[,;]|([^/?]*@)?[\w.-]+(:\d
 const errNodeInLogin = reason.Text("a node seems to stand before an @, so the list may be a node short: begin each with redis://; " +
 	"in a password write ; as %3B and , as %2C")
 
-// ParseAll reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
+// ParseURLs reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
 //
 // The caller must show the warnings. They are about a server without a host, with an impossible address or query, with another node in
 // its credentials, or listed twice. These are mistakes, but such a list can lock, and refusing it would stop a service at its next
 // upgrade. It is safe: a server that is listed twice gets one vote. An empty list is no error here.
-func ParseAll(entries []string) (nodes []Node, warnings []error, err error) {
-	return ParseNamed(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
+func ParseURLs(entries []string) (nodes []URL, warnings []error, err error) {
+	return ParseNamedURLs(entries, func(i int) string { return fmt.Sprintf("node %d of %d", i+1, len(entries)) })
 }
 
-// ParseNamed is ParseAll with the caller's names for the entries.
-func ParseNamed(entries []string, name func(i int) string) (nodes []Node, warnings []error, err error) {
+// ParseNamedURLs is ParseURLs with the caller's names for the entries.
+func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, warnings []error, err error) {
 	if len(entries) > MaxNodes {
 		return nil, nil, errTooMany
 	}
 	first := map[identity]int{}
 	for i, entry := range entries {
-		n, err := Parse(entry)
+		n, err := ParseURL(entry)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
 		}
@@ -72,7 +72,7 @@ type identity struct {
 	master  string // of Sentinels
 }
 
-func (n Node) identities() (all []identity) {
+func (n URL) identities() (all []identity) {
 	for _, addr := range n.Addrs() {
 		id := identity{addr: addr, cluster: n.Cluster != nil}
 		if !strings.HasPrefix(addr, "/") {
@@ -87,7 +87,7 @@ func (n Node) identities() (all []identity) {
 }
 
 // Is returns whether two entries mean the same node, whatever their credentials.
-func (n Node) Is(other Node) bool {
+func (n URL) Is(other URL) bool {
 	theirs := other.identities()
 	return slices.ContainsFunc(n.identities(), func(id identity) bool { return slices.Contains(theirs, id) })
 }

@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"cmp"
@@ -15,28 +15,28 @@ import (
 
 // The URLs of this file name a group of servers: a cluster, or the Sentinels of a master.
 
-func parseCluster(u *url.URL) (Node, error) {
+func parseCluster(u *url.URL) (URL, error) {
 	query, err := checkGroup(u)
 	if err != nil {
-		return Node{}, err
+		return URL{}, err
 	}
 
 	// 1. What go-redis would ignore or refuse.
-	var n Node
+	var n URL
 	for _, db := range append(query["db"], strings.Trim(u.Path, "/")) {
 		if strings.Trim(db, "0") != "" {
-			return Node{}, reason.Text("a cluster has only database 0: leave the database out of its URL, and keep locks apart by their key prefix")
+			return URL{}, reason.Text("a cluster has only database 0: leave the database out of its URL, and keep locks apart by their key prefix")
 		}
 	}
 	if votes := query["votes"]; votes != nil {
 		if n.Votes, _ = strconv.Atoi(votes[0]); len(votes) > 1 || !slices.Contains([]int{1, 3, 5}, n.Votes) {
-			return Node{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
+			return URL{}, reason.Text("votes must be 1, 3 or 5, and given once: an even number survives no more faults than the odd one below it")
 		}
 	}
 	skipVerify := false
 	if u.Scheme == "rediss" && query.Has("skip_verify") {
 		if skipVerify, err = strconv.ParseBool(query.Get("skip_verify")); err != nil {
-			return Node{}, errParameter
+			return URL{}, errParameter
 		}
 		query.Del("skip_verify")
 	}
@@ -46,7 +46,7 @@ func parseCluster(u *url.URL) (Node, error) {
 
 	// 2. The rest.
 	if n.Cluster, err = redis.ParseClusterURL(u.String()); err != nil {
-		return Node{}, errParameter
+		return URL{}, errParameter
 	}
 	if c := n.Cluster.TLSConfig; c != nil {
 		c.MinVersion, c.InsecureSkipVerify = tls.VersionTLS12, skipVerify
@@ -55,25 +55,25 @@ func parseCluster(u *url.URL) (Node, error) {
 	return n, nil
 }
 
-func parseSentinel(u *url.URL) (Node, error) {
+func parseSentinel(u *url.URL) (URL, error) {
 	if _, err := checkGroup(u); err != nil {
-		return Node{}, err
+		return URL{}, err
 	}
 	o, err := redis.ParseFailoverURL(u.String())
 	switch {
 	case err != nil:
-		return Node{}, whyRefused(u)
+		return URL{}, whyRefused(u)
 	case o.MasterName == "":
-		return Node{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
+		return URL{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
 	case strings.Contains(o.MasterName, "password="): // messages show the name
-		return Node{}, reason.Text("its master_name runs into the password: join parameters with &")
+		return URL{}, reason.Text("its master_name runs into the password: join parameters with &")
 	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
-		return Node{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
+		return URL{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
 	}
 	if o.TLSConfig != nil {
 		shareServerName(o.TLSConfig)
 	}
-	return Node{Sentinel: o}, nil
+	return URL{Sentinel: o}, nil
 }
 
 // checkGroup checks the addresses of a group, and returns its query.

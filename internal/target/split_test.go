@@ -1,4 +1,4 @@
-package nodeurl
+package target
 
 import (
 	"encoding/binary"
@@ -22,7 +22,7 @@ var layouts = []string{
 	`[ 'A', '', 'B', 'C', ]`, "redis:\n  nodes:\n  - A\n  - B\n  - C", "A\n# old:1\nB # since 12 May\nC",
 }
 
-func texts(entries []Entry) (all []string) {
+func texts(entries []ListEntry) (all []string) {
 	for _, e := range entries {
 		all = append(all, e.Text)
 	}
@@ -46,7 +46,7 @@ func requireSameInEveryLayout(t *testing.T, nodes []string) {
 func requireSameInLayout(t *testing.T, nodes []string, layout string) {
 	t.Helper()
 	text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
-	got, err := Split(text)
+	got, err := SplitList(text)
 	require.NoError(t, err, text)
 	require.Equal(t, nodes, texts(got), text)
 	for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
@@ -75,12 +75,12 @@ func TestAFileMayHaveCommasInsideAURL(t *testing.T) {
 	for _, text := range []string{"redis://u:pa,ss@a:1", "redis://u:1,2@a", ":p@s,s@a:1", "unix:///a,b.sock", "redis://a?client_name=x,y"} {
 		got, err := SplitFile([]byte("\n" + text))
 		require.NoError(t, err)
-		require.Equal(t, []Entry{{text, 2}}, got)
+		require.Equal(t, []ListEntry{{text, 2}}, got)
 	}
 }
 
 func TestOutsideAFileEveryCommaSeparates(t *testing.T) {
-	got, err := Split("a:1,u:p@b:2,unix:///s,c")
+	got, err := SplitList("a:1,u:p@b:2,unix:///s,c")
 	require.NoError(t, err)
 	require.Equal(t, []string{"a:1", "u:p@b:2", "unix:///s", "c"}, texts(got))
 }
@@ -116,7 +116,7 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 		"```a:1\nb:2":                          "not closed",
 	} {
 		t.Run(text, func(t *testing.T) {
-			_, err := Split(text)
+			_, err := SplitList(text)
 			require.ErrorContains(t, err, want)
 			_, err = SplitFile([]byte(text))
 			require.ErrorContains(t, err, want)
@@ -130,7 +130,7 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 	}
 	for _, text := range []string{"a:1, #b:2, c:3", "a:1 # first b:2 # second c:3"} { // the second has lost its line ends
 		t.Run(text, func(t *testing.T) {
-			_, err := Split(text)
+			_, err := SplitList(text)
 			require.ErrorContains(t, err, "follows a #")
 		})
 	}
@@ -155,7 +155,7 @@ func TestANodeThatEndsUpInCredentialsIsRefusedOrWarnedOf(t *testing.T) {
 	} {
 		t.Run(text, func(t *testing.T) {
 			entries, err := SplitFile([]byte(text))
-			_, warnings, parseErr := ParseAll([]string{text})
+			_, warnings, parseErr := ParseURLs([]string{text})
 			require.NoError(t, parseErr)
 			if !warns {
 				require.NoError(t, err)
@@ -176,7 +176,7 @@ func TestAPasswordIsNoPartOfTheSocketBeforeIt(t *testing.T) {
 	for _, nodes := range []string{"unix:///run/s u:p@b:2 u:p@c:3", "unix://u:p;w:d@/run/s b:2/0 :p@c:3"} {
 		requireSameInEveryLayout(t, strings.Fields(nodes))
 	}
-	got, err := Split("unix:/run/s;:p@b")
+	got, err := SplitList("unix:/run/s;:p@b")
 	require.NoError(t, err)
 	require.Equal(t, []string{"unix:/run/s", ":p@b"}, texts(got))
 }
@@ -208,11 +208,11 @@ func FuzzNoMessageShowsAPassword(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {
 		text := before + secret + after
-		inValue, err1 := Split(text)
+		inValue, err1 := SplitList(text)
 		inFile, err2 := SplitFile([]byte(text))
 		messages := []error{err1, err2}
 		for _, list := range [][]string{{text, text}, texts(inValue), texts(inFile)} {
-			nodes, warnings, err := ParseAll(list)
+			nodes, warnings, err := ParseURLs(list)
 			messages = append(append(messages, err), warnings...)
 			for _, n := range nodes {
 				require.NotEmpty(t, describe(n))
@@ -238,7 +238,7 @@ func FuzzCredentialsSurviveAList(f *testing.F) {
 		list := []string{login + addr, "rediss+cluster://" + login + addr + "?votes=5",
 			"valkey+sentinel://" + login + addr + "?master_name=m&password=" + encode(password)}
 		requireSameInLayout(t, list, layouts[int(layout)%len(layouts)])
-		nodes, warnings, err := ParseAll(list)
+		nodes, warnings, err := ParseURLs(list)
 		require.NoError(t, err)
 		require.Empty(t, warnings)
 		pair := " " + addr + " " + user + ":" + password

@@ -1,8 +1,4 @@
-// Package handoff encodes the string with which one process passes a lock to another.
-//
-// It is a stored format. In unpadded URL-safe base64, it has a CRC-32 of the rest, a CRC-32 of the keyspace, and then the token and the
-// resources, each after its length as a varint.
-package handoff
+package token
 
 import (
 	"encoding/base64"
@@ -12,15 +8,16 @@ import (
 	"hash/crc32"
 	"strings"
 
-	"github.com/redlock/redlock/internal/permit"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/token"
 )
 
-// Lock is what the string says.
-type Lock struct {
+// Handoff is what the string says with which one process passes a lock to another.
+//
+// That string is a stored format. In unpadded URL-safe base64, it has a CRC-32 of the rest, a CRC-32 of the keyspace, and then the token and
+// the resources, each after its length as a varint.
+type Handoff struct {
 	Token           string
-	Resources       []string // Decode does not check them
+	Resources       []string // DecodeHandoff does not check them
 	Permit, Permits int      // which permit of how many; both 0 unless the resource is a semaphore
 }
 
@@ -28,7 +25,7 @@ type Lock struct {
 const permitFormat = protocol.Reserved + protocol.PermitPart + "%d/%d"
 
 // Encode returns the string for pools of this keyspace.
-func (l Lock) Encode(keyspace protocol.Keyspace) string {
+func (l Handoff) Encode(keyspace protocol.Keyspace) string {
 	texts := append([]string{l.Token}, l.Resources...)
 	if l.Permits > 0 {
 		texts = append(texts, fmt.Sprintf(permitFormat, l.Permit, l.Permits))
@@ -40,34 +37,34 @@ func (l Lock) Encode(keyspace protocol.Keyspace) string {
 	return base64.RawURLEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body)), body...))
 }
 
-// Decode reads a result of Encode. Its errors do not show the string, which is a secret.
-func Decode(keyspace protocol.Keyspace, encoded string) (Lock, error) {
+// DecodeHandoff reads a result of Encode. Its errors do not show the string, which is a secret.
+func DecodeHandoff(keyspace protocol.Keyspace, encoded string) (Handoff, error) {
 	damaged := fmt.Errorf("this is no string from Handoff, or it was damaged on the way: it has %d bytes", len(encoded))
 	all, err := base64.RawURLEncoding.DecodeString(strings.TrimSpace(encoded))
 	if err != nil || len(all) < 8 || binary.BigEndian.Uint32(all) != crc32.ChecksumIEEE(all[4:]) {
-		return Lock{}, damaged
+		return Handoff{}, damaged
 	}
 	if binary.BigEndian.Uint32(all[4:]) != crc32.ChecksumIEEE([]byte(keyspace.State())) {
-		return Lock{}, errors.New("the string from Handoff is of a pool with another WithKeyPrefix")
+		return Handoff{}, errors.New("the string from Handoff is of a pool with another WithKeyPrefix")
 	}
 	var texts []string
 	for rest := all[8:]; len(rest) > 0; {
 		size, n := binary.Uvarint(rest)
 		if n <= 0 || size > uint64(len(rest)-n) {
-			return Lock{}, damaged
+			return Handoff{}, damaged
 		}
 		texts = append(texts, string(rest[n:n+int(size)]))
 		rest = rest[n+int(size):]
 	}
 	if len(texts) < 2 {
-		return Lock{}, damaged
+		return Handoff{}, damaged
 	}
-	if _, ok := token.Read(texts[0]); !ok {
-		return Lock{}, damaged
+	if _, ok := Read(texts[0]); !ok {
+		return Handoff{}, damaged
 	}
 	var i, n int
-	if _, err := fmt.Sscanf(texts[len(texts)-1], permitFormat, &i, &n); err == nil && len(texts) == 3 && 0 <= i && i < n && n <= permit.Most {
-		return Lock{Token: texts[0], Resources: texts[1:2], Permit: i, Permits: n}, nil
+	if _, err := fmt.Sscanf(texts[len(texts)-1], permitFormat, &i, &n); err == nil && len(texts) == 3 && 0 <= i && i < n && n <= protocol.MaxPermits {
+		return Handoff{Token: texts[0], Resources: texts[1:2], Permit: i, Permits: n}, nil
 	}
-	return Lock{Token: texts[0], Resources: texts[1:]}, nil
+	return Handoff{Token: texts[0], Resources: texts[1:]}, nil
 }
