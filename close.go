@@ -20,15 +20,15 @@ func (p *Pool) Shutdown(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	life := p.quorum.life
-	life.Stop(p.quorum.lines.Close)
+	life := p.life
+	life.Stop(p.lines.Close)
 	p.resign()
 	select {
 	case <-life.InUse.Idle():
 	case <-life.Closed():
 	case <-ctx.Done():
 		if !life.InUse.IsZero() {
-			p.quorum.retireAll()
+			p.retireAll()
 			return errors.Join(ctx.Err(), p.Close())
 		}
 	}
@@ -36,9 +36,9 @@ func (p *Pool) Shutdown(ctx context.Context) error {
 }
 
 // retireAll ends all handles, and leaves it to their callers to unlock them.
-func (q *quorum) retireAll() {
-	for _, a := range q.watched.All() {
-		q.checkDeadline(a)
+func (p *Pool) retireAll() {
+	for _, a := range p.watchdog.locks.All() {
+		p.checkDeadline(a)
 		a.Retire(ErrUnlocked)
 	}
 }
@@ -54,48 +54,51 @@ func (q *quorum) retireAll() {
 // Releases that a node has not confirmed are logged and returned as an error; those keys expire with their TTL or lease. A minimum hold
 // that no majority has stored is an error that matches ErrNotReleased. A second Close waits for the first and returns nil.
 func (p *Pool) Close() error {
-	q, events := p.quorum, p.quorum.report.events
-	if !q.life.BeginClose() {
-		<-q.life.Closed()
+	events := p.report.events
+	if !p.life.BeginClose() {
+		<-p.life.Closed()
 		return nil
 	}
-	defer q.life.EndClose()
-	firstMadeAt.Delete(p.keyspace)                   // another pool may take its place
-	began, pace := q.clock.Mono(), q.nodes.Timeout() // only the waits for answers are as long as a lone node's timeout
-	giveUp := began.Add(2 * q.timeout)
-	forWork, cancel := context.WithTimeout(context.Background(), pace)
+	defer p.life.EndClose()
+	firstMadeAt.Delete(p.keyspace) // another pool may take its place
+
+	// Close has two node timeouts in all. Its steps share them, so that silent nodes in an early one leave time for the later ones. Only the
+	// waits for answers get the long timeout of a best-effort pool's only node; the others go by the usual one.
+	began, unit := p.clock.Mono(), p.nodes.Timeout()
+	giveUp := began.Add(2 * p.timeout)
+	forWork, cancel := context.WithTimeout(context.Background(), unit)
 	defer cancel()
-	firstHalf, cancel := context.WithTimeout(context.Background(), q.timeout)
+	firstHalf, cancel := context.WithTimeout(context.Background(), p.timeout)
 	defer cancel()
-	most, cancel := context.WithTimeout(context.Background(), 2*q.timeout-q.timeout/4)
+	most, cancel := context.WithTimeout(context.Background(), 2*p.timeout-p.timeout/4)
 	defer cancel()
-	whole, cancel := context.WithTimeout(context.Background(), 2*q.timeout)
+	whole, cancel := context.WithTimeout(context.Background(), 2*p.timeout)
 	defer cancel()
 
 	// 1. Calls under way end at once; then give back what no work needs.
-	q.life.Stop(q.lines.Close)
-	locks := lockCloser{q: q}
+	p.life.Stop(p.lines.Close)
+	locks := lockCloser{pool: p}
 	locks.end(firstHalf.Done())
 
 	// 2. Work that returns in time unlocks as always. It may leave a minimum hold or a handoff behind.
 	select {
-	case <-q.life.InUse.Idle():
+	case <-p.life.InUse.Idle():
 	case <-forWork.Done():
 	}
 	locks.startEarlyHolds()
 	locks.end(whole.Done())
 	unstored := locks.awaitHolds(whole.Done())
-	if busy := q.watched.All(); len(busy) > 0 {
+	if busy := p.watchdog.locks.All(); len(busy) > 0 {
 		events.emit(evWarning, Event{Resources: busy[0].Resources(), Err: usageError("closed while work still runs under %d of its locks, such as %s: "+
 			"their keys are left to expire. Give Shutdown time to let work finish", len(busy), reason.Names(busy[0].Resources()))})
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.
-	q.voters.FinishHealing(most.Done()) // or else short-lived clients would leave a restarted node without its vote
+	p.voters.FinishHealing(most.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
-	q.nodes.AwaitLoneNode(most)
-	lastTry := min(giveUp, max(began.Add(2*pace), q.clock.Mono().Add(pace)))
-	if left := q.nodes.Close(lastTry); left > 0 {
+	p.nodes.AwaitLoneNode(most)
+	lastTry := min(giveUp, max(began.Add(2*unit), p.clock.Mono().Add(unit)))
+	if left := p.nodes.Close(lastTry); left > 0 {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
 		events.emit(evUndoPending, Event{Pending: left, Err: err})
 	}
@@ -109,73 +112,68 @@ func (p *Pool) Close() error {
 	close(p.watchdog.stop)
 	_ = p.goroutines.Wait()
 	p.semaphores.Wait()
-	events.close(max(0, giveUp.Sub(q.clock.Mono())))
+	events.close(max(0, giveUp.Sub(p.clock.Mono())))
 	return err
 }
 
 // lockCloser ends the locks of a pool that closes, and remembers those whose keys stay.
 type lockCloser struct {
-	q       *quorum
-	staying []lastRound // minimum holds and handoffs
-	early   []*round    // minimum holds of work that still runs
+	pool    *Pool
+	staying []lastRound    // minimum holds and handoffs
+	early   []*lease.Round // minimum holds of work that still runs
 }
 
 // lastRound is the round with which Close ends a lock.
 type lastRound struct {
-	*round
+	*lease.Round
 	released Event
 }
 
-// end ends all handles, and all locks under which no work runs. It waits for the releases until enough is closed.
-func (c *lockCloser) end(enough <-chan struct{}) {
-	q := c.q
+// end ends all handles, and all locks under which no work runs. It waits for the releases until stop is closed.
+func (c *lockCloser) end(stop <-chan struct{}) {
+	p := c.pool
 	var releases []lastRound
-	q.unlocking.Lock()
-	for _, a := range q.watched.All() {
-		q.checkDeadline(a)
-		switch released := q.report.event(evReleased, a); a.Close(ErrUnlocked) {
-		case lease.ReleaseHeld:
-			releases = append(releases, lastRound{q.startRelease(a, make(chan struct{})), released})
-		case lease.ReleaseLost:
-			q.startRelease(a, nil)
-		case lease.RenewAndLeave:
-			r := q.newRound(a.Renewal(lease.ToKeep), make(chan struct{}))
-			r.enqueue()
-			q.watched.Remove(a)
-			c.staying = append(c.staying, lastRound{r, released})
-		case lease.Reschedule:
-			q.schedule(a)
+	p.unlocking.Lock()
+	for _, a := range p.watchdog.locks.All() {
+		p.checkDeadline(a)
+		released := p.report.event(evReleased, a)
+		e := a.Close(ErrUnlocked)
+		switch release := p.carryOut(a, e); {
+		case e.Await != nil:
+			releases = append(releases, lastRound{release, released})
+		case e.Send != nil: // its keys stay, and nothing renews them after this round
+			p.watchdog.locks.Remove(a)
+			c.staying = append(c.staying, lastRound{e.Send, released})
 		}
 	}
-	q.unlocking.Unlock()
-	q.nodes.Wake()
+	p.unlocking.Unlock()
 	for _, last := range releases {
-		_ = q.finishRelease(last.round, last.released, enough)
+		_ = p.finishRelease(last.Round, last.released, stop)
 	}
 }
 
 // startEarlyHolds stores the minimum holds of work that outlasts Close, and so cannot store them itself.
 func (c *lockCloser) startEarlyHolds() {
-	for _, a := range c.q.watched.All() {
+	for _, a := range c.pool.watchdog.locks.All() {
 		if r := a.EarlyHold(); r != nil {
-			c.early = append(c.early, c.q.ask(r))
+			c.early = append(c.early, c.pool.ask(r))
 		}
 	}
 }
 
-// awaitHolds waits for the rounds of the locks whose keys stay, until enough is closed. It returns the error of the first minimum hold that
+// awaitHolds waits for the rounds of the locks whose keys stay, until stop is closed. It returns the error of the first minimum hold that
 // is not stored.
-func (c *lockCloser) awaitHolds(enough <-chan struct{}) (unstored error) {
+func (c *lockCloser) awaitHolds(stop <-chan struct{}) (unstored error) {
 	for _, last := range c.staying {
 		if last.Op == protocol.Hold {
-			unstored = cmp.Or(unstored, c.q.awaitHold(last.round, enough))
+			unstored = cmp.Or(unstored, c.pool.awaitHold(last.Round, stop))
 		} else {
-			_ = last.await(context.Background(), enough)
+			_ = c.pool.await(context.Background(), last.Round, stop)
 		}
 	}
 	for _, r := range c.early {
-		_ = c.q.awaitRenewal(context.Background(), r, enough)
-		unstored = cmp.Or(unstored, c.q.explain.hold(r.HoldFailure()))
+		_ = c.pool.awaitRenewal(context.Background(), r, stop)
+		unstored = cmp.Or(unstored, c.pool.explain.hold(r.HoldFailure()))
 	}
 	return unstored
 }
@@ -183,8 +181,8 @@ func (c *lockCloser) awaitHolds(enough <-chan struct{}) (unstored error) {
 // leaveBehind ends locks without releasing them. Call it when the nodes have ended: slower ones would drop the last round of a dead lock.
 func (c *lockCloser) leaveBehind() {
 	for _, last := range c.staying {
-		if last.Lease.End(ErrUnlocked).Report == lease.ReportReleased {
-			c.q.report.released(last.released)
+		if last.Acquisition.End(ErrUnlocked).Report == lease.ReportReleased {
+			c.pool.report.released(last.released)
 		}
 	}
 }

@@ -31,7 +31,7 @@ var lossReasons = [...]LossReason{
 	lease.Silence: LossSilence, lease.LeaseOver: LossLease, lease.MaxHold: LossMaxHold, lease.Taken: LossTaken, lease.Revoked: LossRevoked,
 }
 
-// loss returns a *LostError. The lease calls it with its mutex held.
+// loss returns a *LostError. It is called with the acquisition's mutex held.
 func (x explainer) loss(l *lease.Loss) error {
 	e := &LostError{Reason: lossReasons[l.Reason], Deadline: l.Deadline, resources: l.Resources, ahead: l.Ahead}
 	if l.Failure != nil {

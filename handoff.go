@@ -39,29 +39,29 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	if l.isZero() {
 		return "", errZeroLock
 	}
-	q, a := l.q, l.lease()
+	p, a := l.pool, l.acquisition()
 	switch {
 	case ctx == nil:
 		return "", errNilContext
 	case limit <= 0 || limit > longest:
 		return "", usageError("Handoff(%v): say for how long the other process may take the lock, at most a year", limit)
-	case a.Kind == lease.Shared:
+	case a.Mode == lease.Shared:
 		return "", usageError("a read lock cannot be handed over: the other process can read by itself")
 	case a.Once:
 		return "", errOnceAndHandoff
-	case q.voters.Guard == 0:
+	case p.voters.Guard == 0:
 		return "", errUnguardedHandoff
 	}
-	q.life.InUse.Add()
-	defer q.life.InUse.Done()
+	p.life.InUse.Add()
+	defer p.life.InUse.Done()
 	if err := l.Err(); err != nil {
 		return "", err
 	}
 
 	// 1. Make sure that the lock is still ours, on as many nodes as possible.
-	q.confirmEverywhere(ctx, a)
+	p.confirmEverywhere(ctx, a)
 	if l.outwaitRestarts(ctx) {
-		q.confirmEverywhere(ctx, a)
+		p.confirmEverywhere(ctx, a)
 	}
 
 	// 2. End the handle. That may end ctx, too, which is no reason to give up.
@@ -73,38 +73,38 @@ func (l *Lock) Handoff(ctx context.Context, limit time.Duration) (string, error)
 	} else if err != nil {
 		return "", err
 	}
-	released := q.report.event(evReleased, a)
+	released := p.report.event(evReleased, a)
 
 	// 3. Give the keys a new token.
-	kept, err := q.acquire(ctx, &transit)
-	q.startRelease(a, nil)
+	kept, _, err := p.acquire(ctx, &transit)
+	p.startRelease(a, nil)
 	if lost := l.handle.LostInHandoff(refusalOf(err)); lost != nil {
-		q.report.lost(a, lease.Ending{Err: lost})
+		p.report.lost(a, lease.Effects{Err: lost})
 		if err == nil {
-			q.carryOut(kept, kept.End(lost))
+			p.carryOut(kept, kept.End(lost))
 		}
 		return "", lost
 	}
-	q.report.released(released)
+	p.report.released(released)
 	if err != nil {
 		return "", notHandedOver(err)
 	}
 
 	// 4. Keep them for the other process.
-	q.watch(kept)
-	return token.Handoff{Token: kept.Token, Resources: a.Resources(), Permit: l.Permit(), Permits: a.Permits}.Encode(q.voters.Keys), nil
+	p.watchdog.watch(kept)
+	return token.Handoff{Token: kept.Token, Resources: a.Resources(), Permit: l.Permit(), Permits: a.Permits}.Encode(p.voters.Keys), nil
 }
 
 // confirmEverywhere renews a lock, which ends it if it was lost. Then it gives it to the nodes that lack it: after a handoff, nothing does.
 // Such a round ends with the first node that lacked it, so the others may need one more. A lease is not prolonged.
-func (q *quorum) confirmEverywhere(ctx context.Context, a *lease.Lease) {
-	if !q.checkDeadline(a) {
+func (p *Pool) confirmEverywhere(ctx context.Context, a *lease.Acquisition) {
+	if !p.checkDeadline(a) {
 		return
 	}
-	_ = q.awaitRenewal(ctx, q.ask(a.Renewal(lease.ToConfirm)), q.life.Closing())
-	n := len(q.nodes.All)
-	for spare := n - protocol.Majority(n); q.checkDeadline(a) && spare > 0 && a.Status().Holding < n; spare-- {
-		_ = q.ask(a.Renewal(lease.ToSpread)).await(ctx, q.life.Closing())
+	_ = p.awaitRenewal(ctx, p.ask(a.Renewal(lease.ToConfirm)), p.life.Closing())
+	n := len(p.nodes.All)
+	for spare := n - protocol.Majority(n); p.checkDeadline(a) && spare > 0 && a.Snapshot().Holding < n; spare-- {
+		_ = p.await(ctx, p.ask(a.Renewal(lease.ToSpread)), p.life.Closing())
 	}
 }
 
@@ -114,20 +114,20 @@ const healTimeouts = 4
 // outwaitRestarts waits until a majority votes, if that is only a matter of time and the lock lasts so long. It returns whether it has
 // waited. A further restart does not prolong the wait.
 func (l *Lock) outwaitRestarts(ctx context.Context) bool {
-	q := l.q
-	wait := q.nodes.MajorityVotesIn()
+	p := l.pool
+	wait := p.nodes.MajorityVotesIn()
 	if wait == 0 || wait == clock.Forever {
 		return false
 	}
-	wait += healTimeouts * q.timeout
+	wait += healTimeouts * p.timeout
 	if l.handle.LifeLeft() < wait {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for ctx.Err() == nil && q.nodes.MajorityVotesIn() > 0 {
+	for ctx.Err() == nil && p.nodes.MajorityVotesIn() > 0 {
 		select {
-		case <-time.After(min(q.timeout, lastReadyPause)):
+		case <-time.After(min(p.timeout, lastReadyPause)):
 		case <-ctx.Done():
 		case <-l.Context().Done():
 			return false
@@ -188,7 +188,6 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	q := p.quorum
 	t, _, err := p.opts.settings(opts)
 	if err != nil {
 		return nil, err
@@ -196,51 +195,55 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 	if t.Once {
 		return nil, errOnceAndHandoff
 	}
-	if q.voters.Guard == 0 {
+	if p.voters.Guard == 0 {
 		return nil, errUnguardedHandoff
 	}
-	from, names, err := readHandoff(q.voters.Keys, handoff)
+	from, names, err := readHandoff(p.voters.Keys, handoff)
 	if err != nil {
 		return nil, err
 	}
-	if !q.life.BeginCall() {
+	if !p.life.BeginCall() {
 		return nil, ErrClosed
 	}
-	defer q.life.EndCall()
+	defer p.life.EndCall()
 	t.Permits = from.Permits
-	req := p.newRequest(t, names)
-	req.Predecessor = from.Token
-	defer func() { q.report.gaveUp(ctx, &req, err) }()
+	c := p.newCall(t, waitOptions{}, names)
+	c.Predecessor = from.Token
+	defer func() { p.report.gaveUp(ctx, &c, err) }()
 	for {
-		began := q.clock.Mono()
-		a, err := q.acquire(ctx, &req.Request)
+		began := p.clock.Mono()
+		a, _, err := p.acquire(ctx, &c.Spec)
 		if err == nil {
-			q.nodes.ReleaseToken(from.Token, req.Keys()) // closes our try, and frees the nodes that have not granted
-			l := p.newHandle(ctx, a, &req)
+			p.nodes.ReleaseToken(from.Token, c.Keys()) // closes our try, and frees the nodes that have not granted
+			l := p.newHandle(ctx, a, &c)
 			if t.LongLease > 0 && l.discardIfLost() {
 				return nil, fmt.Errorf("%w: the lock was adopted, but lost before the call could return it", ErrHandoffSpent)
 			}
 			noteInTransaction(ctx, l)
 			return l, nil
 		}
-		q.report.denied(err, &req)
+		p.report.denied(err, &c)
 		failed, ok := err.(*QuorumError)
-		now := q.clock.Mono()
-		enough := now.Sub(req.since) > adoptTimeouts*q.timeout
+		if !ok {
+			return nil, err
+		}
+		found, now := failed.found(), p.clock.Mono()
+		timeIsUp := now.Sub(c.since) > adoptTimeouts*p.timeout
+		mayChange := found.Contested || found.Unfenced
 		switch {
-		case ok && failed.found().Spent && (!failed.found().Contested || enough):
+		case found.Spent && (!found.Contested || timeIsUp):
 			return nil, fmt.Errorf("%w: %w", ErrHandoffSpent, errors.New(err.Error())) // not ErrHeld: to wait is no use
-		case !ok || !failed.found().Contested && !failed.found().Unfenced || ctx.Err() != nil || enough:
+		case !mayChange || timeIsUp || ctx.Err() != nil:
 			return nil, err
 		}
 		// Several processes adopt it at once, and have split the nodes. All give them back, and ask again after different pauses. So
 		// does a call whose fence could not be raised.
 		select {
-		case <-time.After(rand.N((time.Millisecond + max(0, now.Sub(began))) << min(req.attempt, 5))):
+		case <-time.After(rand.N((time.Millisecond + max(0, now.Sub(began))) << min(c.attempt, 5))):
 		case <-ctx.Done():
-		case <-q.life.Stopping():
+		case <-p.life.Stopping():
 		}
-		req.attempt++
+		c.attempt++
 	}
 }
 

@@ -36,26 +36,26 @@ func (p *Pool) Ready(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	if !p.quorum.life.BeginCall() {
+	if !p.life.BeginCall() {
 		return ErrClosed
 	}
-	defer p.quorum.life.EndCall()
-	q, probe := p.quorum, readiness.From(ctx)
-	if probe != nil && len(q.nodes.All) == 1 {
-		q.voters.IgnoreStamps() // no second clock would show a step of the server's
+	defer p.life.EndCall()
+	probe := readiness.From(ctx)
+	if probe != nil && len(p.nodes.All) == 1 {
+		p.voters.IgnoreStamps() // no second clock would show a step of the server's
 	}
-	return q.awaitVotes(ctx, probe)
+	return p.awaitVotes(ctx, probe)
 }
 
 // awaitVotes asks until one attempt succeeds. probe may be nil.
-func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
+func (p *Pool) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 	var last *QuorumError
 	for pause := firstReadyPause; ; pause = min(2*pause, lastReadyPause) {
-		connecting, cancel := context.WithTimeout(ctx, q.timeout) // a node that hangs must not hide what the others say
-		q.nodes.Connect(connecting)
+		connecting, cancel := context.WithTimeout(ctx, p.timeout) // a node that hangs must not hide what the others say
+		p.nodes.Connect(connecting)
 		cancel()
-		settled := q.voters.Settled() // first, or the answers could miss a vote that is just being given
-		failed := q.checkVotes(ctx, probe)
+		settled := p.voters.Settled() // first, or the answers could miss a vote that is just being given
+		failed := p.checkVotes(ctx, probe)
 		switch {
 		case failed == nil:
 			return nil
@@ -69,41 +69,41 @@ func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return notReadyError{last.withContext(ctx.Err())}
-		case <-q.life.Stopping():
+		case <-p.life.Stopping():
 			return ErrClosed
 		}
 	}
 }
 
 // checkVotes asks all nodes once. It returns nil if a quorum votes, or else the probe's nodes, and the pool may take new locks.
-func (q *quorum) checkVotes(ctx context.Context, probe *readiness.Probe) *QuorumError {
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: []string{protocol.Reserved + protocol.ReadyField}, Need: q.need, verdict: ErrNoQuorum}
-	enough := q.need
+func (p *Pool) checkVotes(ctx context.Context, probe *readiness.Probe) *QuorumError {
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: []string{protocol.Reserved + protocol.ReadyField}, Need: p.need, verdict: ErrNoQuorum}
+	enough := p.need
 	if probe != nil { // only the other nodes can show that a stale name has led to one of their servers
-		e.Need, enough = len(probe.Nodes), len(q.nodes.All)
+		e.Need, enough = len(probe.Nodes), len(p.nodes.All)
 	}
-	refusals := make([]error, len(q.nodes.All))
-	for i, answer := range q.nodes.TestVotes(ctx, enough) {
+	refusals := make([]error, len(p.nodes.All))
+	for i, answer := range p.nodes.TestVotes(ctx, enough) {
 		var why error
 		switch {
 		case probe != nil && !slices.Contains(probe.Nodes, i):
 			continue
 		case !node.IsVote(answer):
-			why = cmp.Or[error](answer.Why, q.voters.Why(i), reasonUnanswered)
+			why = cmp.Or[error](answer.Why, p.voters.Why(i), reasonUnanswered)
 		case probe != nil:
-			why = q.nodes.All[i].Namesake()
+			why = p.nodes.All[i].Namesake()
 		}
 		if refusals[i] = answer.Why; why == nil {
 			e.Granted++
 		} else {
-			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})
+			e.Nodes = append(e.Nodes, &NodeError{Node: p.voters.Nodes[i], Err: why})
 		}
 	}
-	bar := q.voters.Barred()
+	bar := p.voters.Barred()
 	switch {
 	case e.Granted < e.Need:
-		e.explainWait(q.voters.Outlook(refusals))
-	case bar <= 0 && q.voters.Quarantine() <= 0:
+		e.explainWait(p.voters.Outlook(refusals))
+	case bar <= 0 && p.voters.Quarantine() <= 0:
 		return nil
 	default:
 		e.Nodes = nil // they are not the obstacle
@@ -111,7 +111,7 @@ func (q *quorum) checkVotes(ctx context.Context, probe *readiness.Probe) *Quorum
 	if bar > 0 {
 		e.explainBar(bar)
 	}
-	q.explain.conflict(e)
+	p.explain.conflict(e)
 	return e
 }
 
@@ -183,8 +183,7 @@ const maxClockOffset = 2 * time.Second
 //
 // It tries the lock script and every command that locks need, in forms that change no data, and lists all ACL permissions that are missing.
 func (p *Pool) Check(ctx context.Context) (*Health, error) {
-	q := p.quorum
-	s, err := p.openSurvey(ctx, q.nodes.DialTimeout)
+	s, err := p.openSurvey(ctx, p.nodes.DialTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -194,19 +193,19 @@ func (p *Pool) Check(ctx context.Context) (*Health, error) {
 	}
 
 	// 1. Ask every node.
-	h := &Health{Need: q.need, Nodes: make([]*NodeHealth, len(q.nodes.All))}
-	findings := make([]*voters.Finding, len(q.nodes.All))
-	for i, name := range q.voters.Nodes {
+	h := &Health{Need: p.need, Nodes: make([]*NodeHealth, len(p.nodes.All))}
+	findings := make([]*voters.Finding, len(p.nodes.All))
+	for i, name := range p.voters.Nodes {
 		h.Nodes[i] = &NodeHealth{Node: name}
 	}
 	s.IncludeForbidden()
 	s.Each(func(i int, c *node.Session) error {
-		findings[i] = q.voters.Examine(i, c, c.Inspection, c.Location)
+		findings[i] = p.voters.Examine(i, c, c.Inspection, c.Location)
 		return h.Nodes[i].ask(s, c, findings[i])
 	})
 
 	// 2. Judge them together.
-	q.voters.Judge(findings)
+	p.voters.Judge(findings)
 	for i, f := range findings {
 		n := h.Nodes[i]
 		n.Disagrees = f != nil && f.Disagrees

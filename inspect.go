@@ -82,19 +82,18 @@ func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	q := p.quorum
 	select {
-	case <-q.life.Closing():
+	case <-p.life.Closing():
 		return nil, ErrClosed
 	default:
-		return survey.Open(ctx, q.nodes.All, q.clock, patience, q.life.Closing()), nil
+		return survey.Open(ctx, p.nodes.All, p.clock, patience, p.life.Closing()), nil
 	}
 }
 
 func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
 	for i, err := range s.Silent {
 		if err != nil {
-			all = append(all, &NodeError{p.quorum.voters.Nodes[i], err})
+			all = append(all, &NodeError{p.voters.Nodes[i], err})
 		}
 	}
 	return all
@@ -102,7 +101,7 @@ func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
 
 // tooFew returns an error if fewer than a majority of the nodes have answered.
 func (p *Pool) tooFew(ctx context.Context, s *survey.Survey, resource string) error {
-	silent, need := p.silent(s), protocol.Majority(len(p.quorum.nodes.All))
+	silent, need := p.silent(s), protocol.Majority(len(p.nodes.All))
 	if answered := len(s.Nodes) - len(silent); answered < need {
 		return &QuorumError{Op: "inspect", Resources: []string{resource}, Need: need, Granted: answered, Nodes: silent, verdict: ErrNoQuorum,
 			ctxErr: ctx.Err()}
@@ -127,8 +126,8 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 				places = append(places, protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string))))
 			}
 		}
-		h.judge(found, protocol.Majority(len(p.quorum.nodes.All)))
-		h.list(places, len(nodes)-len(silent)-p.quorum.need+1)
+		h.judge(found, protocol.Majority(len(p.nodes.All)))
+		h.list(places, len(nodes)-len(silent)-p.need+1)
 		all[j] = h
 	}
 	return all

@@ -16,7 +16,7 @@ import (
 //
 // The zero Lock holds nothing, and behaves like one that was unlocked. A mock gets a held one from redlocktest.HeldLock.
 type Lock struct {
-	q      *quorum         // read-only, like ctx
+	pool   *Pool           // read-only, like ctx
 	ctx    context.Context // that the acquiring call got
 	handle lease.Handle
 }
@@ -24,13 +24,13 @@ type Lock struct {
 var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
 
 // isZero returns whether no pool has made the handle.
-func (l *Lock) isZero() bool { return l.q == nil }
+func (l *Lock) isZero() bool { return l.pool == nil }
 
-func (l *Lock) lease() *lease.Lease { return l.handle.Lease() }
+func (l *Lock) acquisition() *lease.Acquisition { return l.handle.Acquisition() }
 
 // state returns the handle's state by the present time.
-func (l *Lock) state() lease.State {
-	l.q.checkDeadline(l.lease())
+func (l *Lock) state() lease.HandleState {
+	l.pool.checkDeadline(l.acquisition())
 	return l.handle.State()
 }
 
@@ -39,11 +39,11 @@ func (l *Lock) Resources() []string {
 	if l.isZero() {
 		return nil
 	}
-	return append([]string(nil), l.lease().Resources()...)
+	return append([]string(nil), l.acquisition().Resources()...)
 }
 
 // Reads returns whether it is a read lock, which other readers may hold at the same time.
-func (l *Lock) Reads() bool { return !l.isZero() && l.lease().Kind == lease.Shared }
+func (l *Lock) Reads() bool { return !l.isZero() && l.acquisition().Mode == lease.Shared }
 
 // TTL returns for how long the lock is valid without a renewal, before the drift allowance is subtracted. That is usually the value of
 // WithTTL. For a lease that is not renewed (see WithLease), it is the length of the lease.
@@ -51,7 +51,7 @@ func (l *Lock) TTL() time.Duration {
 	if l.isZero() {
 		return 0
 	}
-	return l.lease().Terms().TTL
+	return l.acquisition().Terms().TTL
 }
 
 // Token returns the value that the nodes store for this lock: 128 random bits, when the acquire began (milliseconds since 1970, by the
@@ -60,7 +60,7 @@ func (l *Lock) Token() string {
 	if l.isZero() {
 		return ""
 	}
-	return l.lease().Token
+	return l.acquisition().Token
 }
 
 // Fence returns the fencing token, which rises with every new owner of a resource, over all clients. Send it with each write. The store must
@@ -72,7 +72,7 @@ func (l *Lock) Fence() uint64 {
 	if l.isZero() {
 		return 0
 	}
-	return l.lease().Fence()
+	return l.acquisition().Fence()
 }
 
 // Context returns a ctx with the values of the ctx that Lock got, but not its cancellation. It ends when the lock is lost or unlocked.
@@ -122,7 +122,7 @@ func (l *Lock) Margin() int {
 	if !l.Valid() {
 		return 0
 	}
-	return l.lease().Status().Margin
+	return l.acquisition().Snapshot().Margin
 }
 
 // Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. Most locks do not need it, because the pool renews them.
@@ -138,7 +138,7 @@ func (l *Lock) Extend(ctx context.Context) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	return l.extend(ctx, l.lease().Renewal(lease.ToExtend))
+	return l.awaitExtension(ctx, l.pool.ask(l.acquisition().Renewal(lease.ToExtend)))
 }
 
 // ExtendFor makes a lease last for d from now, which may be longer or shorter than what is left of it. d replaces the lock's WithLease, also
@@ -159,20 +159,20 @@ func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	r, err := l.handle.Resize(func(present *lease.Terms, hold time.Duration) (lease.Terms, error) {
-		return resizedTerms(d, present, l.lease().Grace, hold, l.q.voters.Guard, l.q.voters.Drift)
+	e, err := l.handle.Resize(func(present *lease.Terms, hold time.Duration) (lease.Terms, error) {
+		return resizedTerms(d, present, l.acquisition().Grace, hold, l.pool.voters.Guard, l.pool.voters.Drift)
 	})
-	if r == nil {
+	if e.Send == nil {
 		return cmp.Or(l.Err(), err, ErrNotExtended)
 	}
-	l.q.schedule(r.Lease)
-	return l.extend(ctx, r)
+	l.pool.carryOut(l.acquisition(), e)
+	return l.awaitExtension(ctx, e.Send)
 }
 
-// extend sends a renewal for a full TTL or lease, and waits for its verdict.
-func (l *Lock) extend(ctx context.Context, r *lease.Round) error {
-	err := l.q.awaitRenewal(ctx, l.q.ask(r), l.q.life.Closing())
-	if err == nil && r.ExtendTerm() {
+// awaitExtension waits for the verdict of a renewal for a full TTL or lease.
+func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
+	err := l.pool.awaitRenewal(ctx, r, l.pool.life.Closing())
+	if err == nil && r.ExtendLease() {
 		return nil
 	}
 	return cmp.Or(l.Err(), err)
@@ -194,11 +194,11 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	q, a := l.q, l.lease()
+	p, a := l.pool, l.acquisition()
 	if err := l.Err(); err != nil || f <= a.Fence() {
 		return err
 	}
-	now, most := q.nodes.Fences.Time(q.clock.Mono()), cmp.Or(q.voters.Guard, longest)/2
+	now, most := p.nodes.Fences.Time(p.clock.Mono()), cmp.Or(p.voters.Guard, longest)/2
 	if f > uint64(now.Add(most).UnixMicro()) {
 		ahead := time.UnixMicro(int64(min(f, fence.Max))).Sub(now).Round(time.Millisecond)
 		return usageError("ReserveFence(%d): that is %v ahead of the nodes' clocks, at most %v; give the Fence of another lock, "+
@@ -208,6 +208,6 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 	// A renewal raises the counters to the fence that it carries, on a majority. Every later quorum has one of these nodes.
 	r := a.Renewal(lease.ToConfirm)
 	r.Fence = fence.Text(f)
-	err := q.awaitRenewal(ctx, q.ask(r), q.life.Closing())
+	err := p.awaitRenewal(ctx, p.ask(r), p.life.Closing())
 	return cmp.Or(l.Err(), err)
 }

@@ -33,13 +33,13 @@ type lockOptions struct {
 	once               bool // minHold is from WithOnce
 	grace, maxWait     optional
 	retryMin, retryMax time.Duration
-	polling            retry // only a pool sets it
+	polling            pauseRange // only a pool sets it
 	label              string
 	labelled           bool
 	fair, nested       bool
 	permits            int
 	toCompletion       bool
-	kind               lease.Kind // set by RLock
+	mode               lease.Mode // set by RLock
 	leads              bool       // set by Lead
 	err                error
 }
@@ -223,32 +223,32 @@ func WithLabel(s string) LockOption {
 }
 
 var (
-	forReading = lockOption(func(o *lockOptions) { o.kind = lease.Shared })
+	forReading = lockOption(func(o *lockOptions) { o.mode = lease.Shared })
 	forLeading = lockOption(func(o *lockOptions) { o.leads = true })
 )
 
 // settings returns the settings of one call, and how it waits: the pool's defaults, overridden by the call's options.
-func (o *poolOptions) settings(opts []LockOption) (lease.Settings, patience, error) {
+func (o *poolOptions) settings(opts []LockOption) (lease.Settings, waitOptions, error) {
 	l, err := o.merge(opts)
 	if err != nil {
-		return lease.Settings{}, patience{}, err
+		return lease.Settings{}, waitOptions{}, err
 	}
 	t, err := o.terms(&l)
 	if err != nil {
-		return lease.Settings{}, patience{}, err
+		return lease.Settings{}, waitOptions{}, err
 	}
-	p := lease.Policy{Kind: l.kind, Fair: l.fair, Nested: l.nested, Leads: l.leads, Once: l.once, MinHold: l.minHold, Label: l.who(),
+	p := lease.Policy{Mode: l.mode, Fair: l.fair, Nested: l.nested, Leads: l.leads, Once: l.once, MinHold: l.minHold, Label: l.who(),
 		Permits: l.permits, Polls: l.polls(), NodeTimeout: t.TTL / timeoutShare}
 	if p.Polls && p.Fair {
-		return lease.Settings{}, patience{}, errPollingAndFair
+		return lease.Settings{}, waitOptions{}, errPollingAndFair
 	}
 	if o.nodeTimeout > 0 {
 		p.NodeTimeout = min(p.NodeTimeout, o.nodeTimeout)
 	}
 	if p.Grace, err = l.graceFor(&t); err != nil {
-		return lease.Settings{}, patience{}, err
+		return lease.Settings{}, waitOptions{}, err
 	}
-	return lease.Settings{Terms: t, Policy: p}, l.patience(), l.checkHold(&t)
+	return lease.Settings{Terms: t, Policy: p}, l.waitOptions(), l.checkHold(&t)
 }
 
 // merge returns the pool's defaults, overridden by a call's options. WithTTL overrides a default WithLease and the other way round. WithLease
@@ -303,7 +303,7 @@ func (o *lockOptions) override(call *lockOptions) {
 	}
 	o.grace, o.maxWait = cmp.Or(call.grace, o.grace), cmp.Or(call.maxWait, o.maxWait)
 	o.fair, o.nested, o.toCompletion = o.fair || call.fair, o.nested || call.nested, o.toCompletion || call.toCompletion
-	o.kind, o.leads, o.permits = call.kind, call.leads, call.permits
+	o.mode, o.leads, o.permits = call.mode, call.leads, call.permits
 }
 
 // checkHold returns an error if the minimum hold does not fit the lock.
@@ -315,7 +315,7 @@ func (o *lockOptions) checkHold(t *lease.Terms) error {
 	switch {
 	case o.once && t.IsLease():
 		return usageError("WithOnce and WithLease exclude each other: use WithMaxHold to limit the work")
-	case o.once && o.kind == lease.Shared:
+	case o.once && o.mode == lease.Shared:
 		return usageError("WithOnce does not fit a read lock: readers do not keep each other out, so each of them would run the job")
 	case t.IsLease() && o.minHold > lasts:
 		return usageError("WithMinHold(%v) is longer than the lease, which lasts for %v: use WithMaxHold to limit the work", o.minHold, lasts)

@@ -40,14 +40,14 @@ func Outside(ctx context.Context) context.Context { return (*Lock)(nil).in(ctx) 
 // nested returns another handle of the lock in ctx that the call wants, if WithNested allows that. It returns nil if the call has to ask the
 // nodes, and ErrWithin if it would wait for itself. Within a lost lock it returns the loss: a new lock's fence would take a write past the
 // store that rests on what was read under the old one.
-func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
+func (p *Pool) nested(ctx context.Context, c *lockCall) (*Lock, error) {
 	for l := FromContext(ctx); l != nil; l = FromContext(l.ctx) {
-		if l.q != q {
+		if l.pool != p {
 			continue
 		}
-		inner, err := l.nest(ctx, r)
+		inner, err := l.nest(ctx, c)
 		if inner != nil {
-			q.report.acquired(inner, r)
+			p.report.acquired(inner, c)
 		}
 		if inner != nil || err != nil {
 			return inner, err
@@ -57,9 +57,9 @@ func (q *quorum) nested(ctx context.Context, r *request) (*Lock, error) {
 }
 
 // nest is nested for one lock of ctx.
-func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
-	a, overlap := l.lease(), 0
-	for _, name := range r.Resources() {
+func (l *Lock) nest(ctx context.Context, c *lockCall) (*Lock, error) {
+	a, overlap := l.acquisition(), 0
+	for _, name := range c.Resources() {
 		if _, held := slices.BinarySearch(a.Resources(), name); held {
 			overlap++
 		}
@@ -67,9 +67,9 @@ func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
 	if overlap == 0 {
 		return nil, nil
 	}
-	l.q.checkDeadline(a)
-	ctxErr, refusal := ctx.Err(), checkNesting(a.Policy, r, overlap)
-	if inner := (&Lock{q: l.q, ctx: ctx}); ctxErr == nil && refusal == nil && inner.handle.Nest(&l.handle, r.at) {
+	l.pool.checkDeadline(a)
+	ctxErr, refusal := ctx.Err(), checkNesting(a.Policy, c, overlap)
+	if inner := (&Lock{pool: l.pool, ctx: ctx}); ctxErr == nil && refusal == nil && inner.handle.Nest(&l.handle, c.at) {
 		return inner, nil
 	}
 	switch outer := l.handle.State(); {
@@ -82,18 +82,18 @@ func (l *Lock) nest(ctx context.Context, r *request) (*Lock, error) {
 }
 
 // checkNesting returns why a call may not share a lock that has so many of its resources.
-func checkNesting(outer *lease.Policy, r *request, overlap int) error {
-	switch wanted := r.Resources(); {
+func checkNesting(outer *lease.Policy, c *lockCall, overlap int) error {
+	switch wanted := c.Resources(); {
 	case overlap < len(wanted):
 		return fmt.Errorf("%w: its ctx already holds some of %s; lock all of them with one call", ErrWithin, reason.Names(wanted))
-	case outer.Kind == lease.Shared && r.Kind != lease.Shared:
+	case outer.Mode == lease.Shared && c.Mode != lease.Shared:
 		return fmt.Errorf("%w: its ctx holds %s for reading, and would wait for that to end; unlock it first", ErrWithin, reason.Names(wanted))
-	case outer.Permits > r.Permits:
+	case outer.Permits > c.Permits:
 		return fmt.Errorf("%w: its ctx holds one of %d permits of %s, which keeps fewer callers out than this call asks for; give it the same "+
 			"WithPermits", ErrWithin, outer.Permits, reason.Names(wanted))
-	case !r.Nested && outer.Permits > 1: // with WithNested, any number of children would run under one permit
+	case !c.Nested && outer.Permits > 1: // with WithNested, any number of children would run under one permit
 		return fmt.Errorf("%w: its ctx already holds a permit of %s; use Outside(ctx) to take one of its own", ErrWithin, reason.Names(wanted))
-	case !r.Nested:
+	case !c.Nested:
 		return fmt.Errorf("%w: its ctx already holds %s; use WithNested in the holder's goroutine, or Outside(ctx) in background work",
 			ErrWithin, reason.Names(wanted))
 	}
@@ -101,8 +101,8 @@ func checkNesting(outer *lease.Policy, r *request, overlap int) error {
 }
 
 // nestedOrClosed answers a call to a pool that takes no new locks. The work that Shutdown waits for may still need a reentrant one.
-func (q *quorum) nestedOrClosed(ctx context.Context, r *request) (*Lock, error) {
-	if l, _ := q.nested(ctx, r); l != nil {
+func (p *Pool) nestedOrClosed(ctx context.Context, c *lockCall) (*Lock, error) {
+	if l, _ := p.nested(ctx, c); l != nil {
 		return l, nil
 	}
 	return nil, ErrClosed

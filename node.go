@@ -11,146 +11,130 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// round takes one question of a lease to all nodes in parallel, and their answers back to the lease.
+// A round is one question to all nodes in parallel. This file takes it to each node, and brings the answers back:
 //
-//	ask --> each node's queue --> Sending --> the server --> Answered --> verdict --> await returns
+//	ask --> each node's queue --> Sending --> the server --> Answered --> the verdict --> await returns
 //
-// It starts no goroutine: each node has its own, which sends the requests of many rounds in one batch. Each request has its own timeout,
-// and a node that misses it counts as silent. Package internal/node says what becomes of such a request.
-type round struct {
-	*lease.Round // read-only once the round is sent, like the fields below
-	q            *quorum
-	requests     []nodeRequest // by node
-
-	// Who waits for the verdict, if anybody does.
-	done     chan struct{} // a caller: closed at the verdict
-	watchdog *watchdog
-}
+// A round starts no goroutine. Each node has its own, which sends the requests of many rounds in one batch, and calls Sending and Answered.
+// Each request has its own timeout, and a node that misses it counts as silent. Package internal/node says what becomes of such a request.
 
 // nodeRequest is what a round asks of one node. It implements node.Handler and node.Waiters.
 type nodeRequest struct {
 	node.Request
-	round *round
-	node  int
+	pool  *Pool
+	round *lease.Round
+	node  int // index in the pool
 }
 
-// ask sends a round for which the caller will wait.
-func (q *quorum) ask(question *lease.Round) *round {
-	r := q.newRound(question, make(chan struct{}))
-	r.enqueue()
-	q.nodes.Wake()
+// ask sends a new round for whose verdict the caller will wait, and returns it.
+func (p *Pool) ask(r *lease.Round) *lease.Round {
+	signalVerdict(r, make(chan struct{}))
+	p.enqueue(r, p.newRequests())
+	p.nodes.Wake()
 	return r
 }
 
-// newRound returns a round that is not sent yet. done may be nil.
-func (q *quorum) newRound(question *lease.Round, done chan struct{}) *round {
-	r, requests := lease.NewPerNode[round, nodeRequest](len(q.nodes.All))
-	*r = round{Round: question, q: q, requests: requests, done: done}
-	if done != nil && r.Verdict() != lease.Undecided { // by the nodes that it need not ask
+// signalVerdict has done, which may be nil, closed at the verdict of a round that is not sent yet. The round may have that already, by the
+// nodes that it need not ask.
+func signalVerdict(r *lease.Round, done chan struct{}) {
+	if r.Done = done; done != nil && r.Verdict() != lease.Undecided {
 		close(done)
 	}
-	return r
 }
 
+// newRequests returns the memory for the requests of one round. It is apart from enqueue, which may run under a busy mutex.
+func (p *Pool) newRequests() []nodeRequest { return make([]nodeRequest, len(p.nodes.All)) }
+
 // enqueue gives each node its request. It does not wake the nodes, so that many rounds can leave together.
-func (r *round) enqueue() {
-	r.q.nodes.Submit(r.Op, func(i int) *node.Request {
+func (p *Pool) enqueue(r *lease.Round, requests []nodeRequest) {
+	p.nodes.Submit(r.Op, func(i int) *node.Request {
 		if !r.Asks(i) {
 			return nil
 		}
-		req := &r.requests[i]
-		req.Question, req.Handler, req.round, req.node = &r.Question, req, r, i
+		req := &requests[i]
+		req.Question, req.Handler, req.pool, req.round, req.node = &r.Question, req, p, r, i
 		return &req.Request
 	})
 }
 
+// Sending is called just before the request leaves, and returns whether it is still wanted. A lock's validity counts from the first call.
 func (req *nodeRequest) Sending(now clock.Instant) bool { return req.round.Sending(req.node, now) }
 
-func (req *nodeRequest) HasLeft(place protocol.Place, key string) bool {
-	return req.round.q.lines.HasLeft(place, key)
-}
-
+// Answered takes the node's answer, or its failure to give one. It is called exactly once, usually in the node's goroutine.
 func (req *nodeRequest) Answered(answer protocol.Answer) {
-	r, q := req.round, req.round.q
+	p, r := req.pool, req.round
 
-	// 1. A fencing token that only a damaged counter can have given would use up the numbers for everybody.
+	// 1. Reject a fencing token that only a damaged counter can have given. It would use up the numbers for everybody.
 	if answer.Fence > 0 {
-		if q.nodes.Fences.TooFar(answer.Fence, q.clock.Mono()) {
-			answer = protocol.Failed(q.voters.Damaged(req.node))
+		if p.nodes.Fences.TooFar(answer.Fence, p.clock.Mono()) {
+			answer = protocol.Failed(p.voters.Damaged(req.node))
 		}
-		q.nodes.Fences.Saw(answer.Fence)
+		p.nodes.Fences.Saw(answer.Fence)
 	}
 
 	// 2. Count the answer.
 	reply := lease.Reply{Answer: answer, Node: req.node, Resent: req.Resent, LastSecond: req.LastSecond()}
-	effects := r.Answered(&reply)
+	e := r.Answered(&reply)
 
-	// 3. Do what follows from it.
-	if effects.Complete && r.Op.Releases() {
+	// 3. Do what follows for this node.
+	if e.LastAnswer && r.Op.Releases() { // a server that has moved to another node since the acquire needs the release, too
 		acquired, released := r.Epochs()
-		q.nodes.ForwardRelease(&req.Request, acquired, released)
+		p.nodes.ForwardRelease(&req.Request, acquired, released)
 	}
-	switch effects.Queue {
+	switch e.Queue {
 	case lease.QueueJoin:
-		q.lines.Join(req.node, r.Keys, r.Place)
+		p.lines.Join(req.node, r.Keys, r.Place)
 	case lease.QueueLeave:
-		q.lines.Withdraw(req.node, r.Keys, r.Place)
+		p.lines.Withdraw(req.node, r.Keys, r.Place)
 	}
 	if reply.Kind == protocol.Refilled {
-		q.report.counters.refilled.Add(1)
+		p.report.counters.refilled.Add(1)
 	}
 	if reply.NoQueues {
-		q.lines.Refuses(req.node)
+		p.lines.Refuses(req.node)
 	}
-	if effects.Loss != nil {
-		q.carryOut(r.Lease, r.Lease.Lose(effects.Loss))
-	}
-	r.advance(effects.Progress)
-	if effects.Complete && r.Op.MayCreate() {
-		q.report.margin(r.Lease)
+
+	// 4. Do what follows for the lock. If the answer has decided the round, that wakes its caller.
+	p.carryOut(r.Acquisition, e)
+	if e.LastAnswer && r.Op.MayCreate() {
+		p.report.margin(r.Acquisition)
 	}
 }
 
-// pace returns the unit by which retries of a round are timed: its timeout, without the extra patience for a lone node.
-func (q *quorum) pace(r *round) time.Duration { return min(r.Timeout, q.nodes.Timeout()) }
-
-// advance announces the verdict, or sets a timer for it.
-func (r *round) advance(p lease.Progress) {
-	switch {
-	case p.Limited:
-		time.AfterFunc(p.Limit, func() { r.advance(lease.Progress{Decided: r.CutOff()}) })
-	case p.Decided && r.done != nil:
-		close(r.done)
-	case p.Decided && r.watchdog != nil:
-		r.watchdog.renewalDone(r.Round)
-	}
+// HasLeft lets the node recognise an offer to a call of this pool that waits no longer. Such an offer must not deny the request.
+func (req *nodeRequest) HasLeft(place protocol.Place, key string) bool {
+	return req.pool.lines.HasLeft(place, key)
 }
 
-// await returns nil once the round is decided, which never takes the slowest node. If ctx ends or enough is closed first, it decides the
-// round by the answers so far, and returns ctx's error or ErrClosed.
-func (r *round) await(ctx context.Context, enough <-chan struct{}) error {
-	timer, _ := r.q.timers.Get().(*time.Timer)
+// await returns nil once a round from ask is decided. That is as soon as the pending answers cannot change its verdict, so a slow node does
+// not set the pace. If ctx ends or stop is closed first, await decides the round by the answers so far, and returns ctx's error or ErrClosed.
+//
+// The nodes report their own timeouts. The timer here is for what they cannot see, see lease.Round.Expire.
+func (p *Pool) await(ctx context.Context, r *lease.Round, stop <-chan struct{}) error {
+	timer, _ := p.timers.Get().(*time.Timer)
 	if timer == nil {
 		timer = time.NewTimer(clock.Forever)
 	}
 	timer.Reset(r.Timeout)
-	defer r.q.timers.Put(timer)
+	defer p.timers.Put(timer)
 	defer timer.Stop()
 	for {
 		select {
-		case <-r.done:
+		case <-r.Done:
 			return nil
 		case <-timer.C:
-			if r.Timeout < r.q.timeout { // cut by a short TTL, so it ends before the nodes take their last look for answers
+			// A short TTL cuts a round's timeout below that of the nodes, which then have not looked for answers a last time. If this
+			// process is busy, the answers may have arrived unread. So we let the goroutines that read them run first.
+			if r.Timeout < p.timeout {
 				overtime.Await(overtime.ForAnswer, func() bool { return r.Verdict() != lease.Undecided || ctx.Err() != nil })
 			}
-			next, progress := r.Expire()
-			r.advance(progress)
+			next, e := r.Expire()
+			p.carryOut(r.Acquisition, e)
 			timer.Reset(next)
 		case <-ctx.Done():
 			r.Abandon()
 			return ctx.Err()
-		case <-enough:
+		case <-stop:
 			r.Abandon()
 			return ErrClosed
 		}

@@ -66,11 +66,11 @@ type Observer struct {
 	NodeSteady func(Event)
 }
 
-// kind is an event's position in Observer, and its name and level in the log.
-type kind uint8
+// eventKind is an event's position in Observer, and its name and level in the log.
+type eventKind uint8
 
 const (
-	evAcquired kind = iota
+	evAcquired eventKind = iota
 	evGaveUp
 	evDenied
 	evRenewed
@@ -137,7 +137,7 @@ type events struct {
 }
 
 type queued struct {
-	kind  kind
+	kind  eventKind
 	event Event
 }
 
@@ -154,7 +154,7 @@ func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 }
 
 // wants returns whether anybody listens to this kind. If not, the event need not be made.
-func (e *events) wants(k kind) bool {
+func (e *events) wants(k eventKind) bool {
 	if e == nil {
 		return false
 	}
@@ -162,7 +162,7 @@ func (e *events) wants(k kind) bool {
 }
 
 // emit queues an event. It never blocks.
-func (e *events) emit(k kind, ev Event) {
+func (e *events) emit(k eventKind, ev Event) {
 	if !e.wants(k) {
 		return
 	}
@@ -237,7 +237,7 @@ func (e *events) observe(f func(Event), ev Event) {
 }
 
 // loggerFor returns the logger for a kind; nil if it is not logged.
-func (e *events) loggerFor(k kind) *slog.Logger {
+func (e *events) loggerFor(k eventKind) *slog.Logger {
 	l := e.logger
 	if l == nil && !e.silent && kinds[k].level >= slog.LevelWarn {
 		l = slog.Default()
@@ -269,7 +269,7 @@ func (e *events) caught(who string) {
 // warnOnce sends a warning, unless it was sent before. It returns whether it was sent.
 func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
 
-func (e *events) emitOnce(k kind, mistake string, ev Event) bool {
+func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
 	if e == nil {
 		return false
 	}
@@ -299,7 +299,7 @@ const (
 	longestText  = 4 << 10 // of an error in the log, in bytes
 )
 
-func (e *events) log(k kind, ev Event, more ...slog.Attr) {
+func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
 	defer e.caught(theLogger)
 	if l := e.loggerFor(k); l != nil {
 		ctx := ev.Context // a handler may find the caller's span in it

@@ -149,26 +149,26 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 // start builds a pool and starts its goroutines. Close ends them and waits.
 func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool {
 	events := newEvents(o.observer, o.logger, o.silent)
-	q := &quorum{need: need, timeout: o.nodeTimeout, clock: c, life: newLifecycle(), watched: agenda.New[*lease.Lease](c),
+	p := &Pool{opts: o, need: need, timeout: o.nodeTimeout, clock: c, settings: &settingsCache{defaults: o.defaults}, life: newLifecycle(),
 		report: &reporter{events: events, nodes: len(nodes), need: need, clock: c}}
-	p := &Pool{opts: o, settings: &settingsCache{defaults: o.defaults}, quorum: q, watchdog: &watchdog{q: q, stop: make(chan struct{})}}
+	p.watchdog = &watchdog{pool: p, locks: agenda.New[*lease.Acquisition](c), stop: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
 
 	// 1. Build the parts, each on those before it.
 	keys := protocol.Keyspace(o.prefix)
-	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
-		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.pace,
-		Patience: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{q, p.watchdog}})
-	q.nodes = node.NewSet(nodes, q.voters, events, q.life.Stopping())
-	q.explain = explainer{nodes: q.nodes, voters: q.voters, need: need, clock: c}
-	q.leases = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
-		ForgetsHolds: o.lone, Clock: c, Wall: time.Now, Voters: q.voters, Servers: q.nodes, Fences: &q.nodes.Fences, Handles: &q.life.InUse, LossError: q.explain.loss}
-	q.lines = waiting.New(waiting.Options{Nodes: q.nodes, N: len(nodes), K: need, Keyspace: keys, Most: o.maxWaiters, Clock: c,
+	p.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
+		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.retryUnit,
+		Patience: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{p}})
+	p.nodes = node.NewSet(nodes, p.voters, events, p.life.Stopping())
+	p.explain = explainer{nodes: p.nodes, voters: p.voters, need: need, clock: c}
+	p.env = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
+		ForgetsHolds: o.lone, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: &p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
+	p.lines = waiting.New(waiting.Options{Nodes: p.nodes, N: len(nodes), K: need, Keyspace: keys, MaxWaiters: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})
-	p.semaphores = permit.New(q.nodes, q.lines, q.life.Stopping())
+	p.semaphores = permit.New(p.nodes, p.lines, p.life.Stopping())
 
 	// 2. Start them.
-	for _, n := range q.nodes.All {
+	for _, n := range p.nodes.All {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
 	p.goroutines.Go(func() error { p.watchdog.run(); return nil })
@@ -182,32 +182,29 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 }
 
 // votersPool implements voters.Pool.
-type votersPool struct {
-	q        *quorum
-	watchdog *watchdog
-}
+type votersPool struct{ pool *Pool }
 
-func (h votersPool) Wake() { h.q.nodes.Wake() }
+func (h votersPool) Wake() { h.pool.nodes.Wake() }
 
 func (h votersPool) IsIdle() bool {
-	return h.q.nodes.IsUnused() && h.q.report.counters.waiting.Load() == 0 && h.q.leases.Held() == 0
+	return h.pool.nodes.IsUnused() && h.pool.report.counters.waiting.Load() == 0 && h.pool.env.Held() == 0
 }
 
-func (h votersPool) BeganToWait(i int) { h.watchdog.renewToBridge(i) }
+func (h votersPool) BeganToWait(i int) { h.pool.watchdog.renewToBridge(i) }
 
 // ClockMissed puts our clock forward. That ends locks whose deadline has passed, and renews the others.
 func (h votersPool) ClockMissed(missed time.Duration) {
-	for _, n := range h.q.nodes.All {
+	for _, n := range h.pool.nodes.All {
 		n.PutForward(missed)
 	}
-	h.q.clock.Correct(missed)
-	h.watchdog.recheck()
+	h.pool.clock.Correct(missed)
+	h.pool.watchdog.recheck()
 }
 
 func (h votersPool) Report(e voters.Event) {
-	kinds := [...]kind{voters.VoteLost: evVoteLost, voters.VoteAwaited: evVoteAwaited, voters.VoteBack: evVoteBack,
+	kinds := [...]eventKind{voters.VoteLost: evVoteLost, voters.VoteAwaited: evVoteAwaited, voters.VoteBack: evVoteBack,
 		voters.ClockWrong: evClockStepped, voters.Advice: evWarning}
-	h.q.report.events.emit(kinds[e.Kind], Event{Node: e.Node, Err: e.Why})
+	h.pool.report.events.emit(kinds[e.Kind], Event{Node: e.Node, Err: e.Why})
 }
 
 // The open pools of this process that New and Open have made.
@@ -231,7 +228,7 @@ func (p *Pool) register(nodes []target.Target, at reason.CallSite) {
 		return
 	}
 	if _, warned := warnedOfSeveral.LoadOrStore(keyspace, true); !warned {
-		p.quorum.report.events.emit(evWarning, Event{Err: usageError("the pool made at %s has the same nodes and key prefix as one made at %s, which is not "+
+		p.report.events.emit(evWarning, Event{Err: usageError("the pool made at %s has the same nodes and key prefix as one made at %s, which is not "+
 			"closed: make one for the process, and share it", at, first)})
 	}
 }

@@ -47,7 +47,7 @@ type poolOptions struct {
 	lock        lockOptions
 	defaults    lease.Settings // of a call without options
 	nodeTimeout time.Duration  // how long a node may take to answer
-	pace        time.Duration  // the unit of all other waits for nodes: retries, dials, a waiter's turn. At most nodeTimeout
+	retryUnit   time.Duration  // the unit of all other waits for nodes: retries, dials, a waiter's turn. At most nodeTimeout
 	guard       time.Duration
 	failover    time.Duration
 	assumed     bool // the user has not named the guard
@@ -214,7 +214,7 @@ func WithPolling(min, max time.Duration) Option {
 			o.lock.fail("WithPolling(%v, %v): the shortest pause must be positive, and the longest not below it and at most a year; "+
 				"redsync's are 50ms and 250ms", min, max)
 		}
-		o.lock.polling = retry{min, max}
+		o.lock.polling = pauseRange{min, max}
 	})
 }
 
@@ -285,13 +285,13 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 // A lone node is the only one of a pool without a restart guard. To give up on it early gains nothing, as no other node can vote in its
 // place, so it gets as long as go-redis would give it.
 func (o *poolOptions) setNodes(n int) {
-	o.lone, o.pace = n == 1 && o.guard == 0, o.nodeTimeout
+	o.lone, o.retryUnit = n == 1 && o.guard == 0, o.nodeTimeout
 	if o.nodeTimeout > 0 {
 		return
 	}
 	most := o.defaults.TTL / timeoutShare
-	o.pace = min(defaultNodeTimeout, most)
-	if o.nodeTimeout = o.pace; o.lone {
+	o.retryUnit = min(defaultNodeTimeout, most)
+	if o.nodeTimeout = o.retryUnit; o.lone {
 		o.nodeTimeout = min(loneNodeTimeout, most)
 	}
 	o.defaults.NodeTimeout = o.nodeTimeout

@@ -25,7 +25,7 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 		d, pause, err := o.settings(nil)
 		require.NoError(t, err)
 		require.True(t, d.Validity > 0 && d.Validity <= d.TTL && d.TTL <= longest && d.NodeTimeout > 0 && d.NodeTimeout <= d.TTL/4, "%+v", d)
-		require.True(t, pause.retry.min > 0 && pause.retry.min <= pause.retry.max && pause.retry.max <= longest, "%+v", pause)
+		require.True(t, pause.pauses.min > 0 && pause.pauses.min <= pause.pauses.max && pause.pauses.max <= longest, "%+v", pause)
 		require.True(t, d.MaxHold >= 0 && d.MaxHold <= longest && o.guard >= 0 && o.guard <= longest && o.failover >= 0 && o.failover <= longest)
 	}
 	for _, a := range durations {
@@ -50,7 +50,7 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398 * time.Millisecond, Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
 	require.Equal(t, lease.Policy{NodeTimeout: 250 * time.Millisecond, Label: "pool"}, d.Policy)
-	require.Equal(t, retry{1, 2}, pause.retry)
+	require.Equal(t, pauseRange{1, 2}, pause.pauses)
 
 	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
 	require.NoError(t, err)
@@ -79,7 +79,7 @@ func TestTheDefaults(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, d.TTL)
 	require.Equal(t, 250*time.Millisecond, d.NodeTimeout)
-	require.Equal(t, retry{20 * time.Millisecond, time.Second}, pause.retry)
+	require.Equal(t, pauseRange{20 * time.Millisecond, time.Second}, pause.pauses)
 	require.Equal(t, "lock:", o.prefix)
 	require.Equal(t, defaultLabel, d.Label)
 	require.Contains(t, d.Label, ":")

@@ -34,7 +34,7 @@ func (l *Lock) Permit() int {
 	if l.isZero() {
 		return 0
 	}
-	_, i := permit.Parse(l.lease().Stored(l.q.voters.Keys)[0])
+	_, i := permit.Parse(l.acquisition().Stored(l.pool.voters.Keys)[0])
 	return i
 }
 
@@ -43,7 +43,7 @@ func (l *Lock) Permits() int {
 	if l.isZero() {
 		return 0
 	}
-	return l.lease().Permits
+	return l.acquisition().Permits
 }
 
 var (
@@ -64,7 +64,7 @@ func (o *poolOptions) checkSingle(opts []LockOption) error {
 func checkPermits(p *lease.Policy, name string) error {
 	switch {
 	case p.Permits == 0:
-	case p.Kind == lease.Shared:
+	case p.Mode == lease.Shared:
 		return usageError("WithPermits does not fit a read lock, which any number of callers share: to limit their number, use Lock")
 	case len(name) > permit.LongestName:
 		return usageError("semaphore %s: at most %d bytes; use a hash of the name", reason.Quote(name), permit.LongestName)
@@ -72,78 +72,77 @@ func checkPermits(p *lease.Policy, name string) error {
 	return nil
 }
 
-// seeker is a call for any permit of a semaphore. internal/permit decides for which one it asks, and when.
-type seeker struct {
-	*waiter
-	sem    *permit.Semaphore
-	permit int // of its last round
+// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts. internal/permit
+// decides for which permit, and when. Of the waitingCall, it uses the reports, pauses and errors, but not the line.
+type permitCall struct {
+	*waitingCall
+	sem       *permit.Semaphore
+	permit    int  // of its last attempt
+	mayBeFree bool // its last search has not shown that all permits are taken
 }
 
-// tryAny is try for a resource that may be a semaphore.
-func (p *Pool) tryAny(ctx context.Context, req *request) (*lease.Lease, error) {
-	q := p.quorum
-	if req.Permits <= 1 {
-		return q.try(ctx, req)
-	}
-	s := seeker{waiter: &waiter{request: *req, q: q}, sem: p.semaphores.Open(req.Resources()[0], req.Permits)}
+// tryPermit is Pool.try for a semaphore.
+func (p *Pool) tryPermit(ctx context.Context, c *lockCall) (*lease.Acquisition, error) {
+	s := permitCall{waitingCall: &waitingCall{lockCall: *c, pool: p}, sem: p.semaphores.Open(c.Resources()[0], c.Permits)}
 	defer s.sem.Close()
 	a, err := s.try(ctx)
-	req.attempt, req.doubtUntil = s.attempt, s.doubtUntil
+	c.attempt, c.doubtUntil = s.attempt, s.doubtUntil
 	return a, err
 }
 
-// awaitAny is wait for a resource that may be a semaphore.
-func (p *Pool) awaitAny(ctx context.Context, w *waiter) (*lease.Lease, error) {
-	q := p.quorum
-	if w.Permits <= 1 {
-		return q.wait(ctx, w)
-	}
-	s := seeker{waiter: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
+// awaitPermit is Pool.acquireInTurn for a semaphore.
+func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisition, error) {
+	s := permitCall{waitingCall: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
 	defer s.sem.Close()
-	call := &permit.Call{Since: w.since, Fair: w.Fair}
-	if !s.sem.Follow(call) {
+
+	// 1. Line up behind the calls of this process that wait. If there are none, look for a free permit first.
+	inLine := &permit.Call{Since: w.since, Fair: w.Fair}
+	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
 		if ctx.Err() != nil {
-			err = s.verdict(ctx, err)
+			err = s.searchError(ctx, err)
 		}
 		failed, ok := err.(*QuorumError)
-		if !ok || failed.isOnMiniredis() || ctx.Err() != nil {
-			q.report.denied(err, &w.request)
+		if !ok || failed.isOnMiniredis() || ctx.Err() != nil { // it has a permit, or no wait would help
+			p.report.denied(err, &w.lockCall)
 			return a, err
 		}
-		if !s.sem.Enter(call, s.permit, s.refused(failed)) {
-			return nil, tooManyWaiters(q.lines.Most, w.Resources()[0])
+		if !s.sem.Enter(inLine, s.permit, s.refused(failed)) {
+			return nil, tooManyWaiters(p.lines.MaxWaiters, w.Resources()[0])
 		}
 	}
-	defer call.Leave()
-	return s.wait(ctx, call)
+
+	// 2. Wait for one.
+	defer inLine.Leave()
+	return s.acquireInTurn(ctx, inLine)
 }
 
 // try takes a permit if one is free.
-func (s *seeker) try(ctx context.Context) (*lease.Lease, error) {
+func (s *permitCall) try(ctx context.Context) (*lease.Acquisition, error) {
 	a, err := s.search(ctx, permit.Thorough)
-	return a, s.verdict(ctx, err)
+	return a, s.searchError(ctx, err)
 }
 
-// search returns the result of the last permit that it has tried, and notes whether another one may be free.
-func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lease, err error) {
+// search tries permits until it gets one, or has spent its effort. It returns the result of the last try, and notes whether another permit may
+// be free.
+func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease.Acquisition, err error) {
 	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
-		if s.Fair { // a key that has expired is offered to nobody yet
-			for node := range s.q.nodes.All {
-				s.q.nodes.PassOn(node, s.Keys(), protocol.Action{})
+		if s.Fair { // a key that has expired is offered to nobody yet, so we would pass those who wait for it
+			for node := range s.pool.nodes.All {
+				s.pool.nodes.PassOn(node, s.Keys(), protocol.Action{})
 			}
 		}
-		a, err = s.q.try(ctx, &s.request)
+		a, err = s.pool.try(ctx, &s.lockCall)
 		failed, ok := err.(*QuorumError)
 		return ok && failed.isTaken()
 	}
-	s.unsure = !s.sem.Search(ctx, effort, try)
+	s.mayBeFree = !s.sem.Search(ctx, effort, try)
 
 	// A scan does not show whose a token is. One that this pool has given up looks taken, and only an acquire frees it.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
-			if s.unsure = s.unsure || ctx.Err() != nil; s.unsure || !try(i) {
+			if s.mayBeFree = s.mayBeFree || ctx.Err() != nil; s.mayBeFree || !try(i) {
 				break
 			}
 		}
@@ -152,9 +151,9 @@ func (s *seeker) search(ctx context.Context, effort permit.Effort) (a *lease.Lea
 }
 
 // abandoned returns the permits that may look taken only because of tokens that this pool has given up.
-func (s *seeker) abandoned() (permits []int) {
-	for _, key := range s.q.nodes.Abandoned() {
-		name, i := permit.Parse(strings.TrimPrefix(key, string(s.q.voters.Keys)))
+func (s *permitCall) abandoned() (permits []int) {
+	for _, key := range s.pool.nodes.Abandoned() {
+		name, i := permit.Parse(strings.TrimPrefix(key, string(s.pool.voters.Keys)))
 		if name == s.Resources()[0] && i < s.Permits {
 			permits = append(permits, i)
 		}
@@ -162,29 +161,30 @@ func (s *seeker) abandoned() (permits []int) {
 	return permits
 }
 
-func (s *seeker) aimAt(i int, t lease.Ticket) {
-	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.q.voters.Keys)
+// aimAt makes the call's next attempt one for permit i.
+func (s *permitCall) aimAt(i int, t lease.Ticket) {
+	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.pool.voters.Keys)
 }
 
-// verdict returns the error of a search as that of the call.
-func (s *seeker) verdict(ctx context.Context, err error) error {
+// searchError returns the error of a search as that of the call. A search that Shutdown has cut short says nothing about the permits.
+func (s *permitCall) searchError(ctx context.Context, err error) error {
 	failed, ok := err.(*QuorumError)
 	if !ok {
 		return err
 	}
 	select {
-	case <-s.q.life.Stopping():
+	case <-s.pool.life.Stopping():
 		return ErrClosed
 	default:
 	}
-	return s.ofAll(failed.withContext(ctx.Err()))
+	return s.ofSemaphore(failed.withContext(ctx.Err()))
 }
 
-// ofAll makes the denial of one permit that of the semaphore. ErrHeld promises that no permit was free.
-func (s *seeker) ofAll(e *QuorumError) *QuorumError {
+// ofSemaphore makes the denial of one permit that of the semaphore. ErrHeld promises that no permit was free.
+func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	switch {
 	case e.verdict != ErrHeld:
-	case s.unsure:
+	case s.mayBeFree:
 		e.verdict, e.note = ErrNoQuorum, "the permits that it asked for were taken, but another may be free: try again"
 	default:
 		e.note = fmt.Sprintf("all %d permits are taken", s.Permits)
@@ -192,37 +192,37 @@ func (s *seeker) ofAll(e *QuorumError) *QuorumError {
 	return e
 }
 
-// wait runs a round for each turn of the call.
-func (s *seeker) wait(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
-	limited, cancel := s.limitWait(ctx, s.q.clock.Mono().Sub(s.since))
+// acquireInTurn makes an attempt for each turn that the semaphore gives the call, for the permit that the turn names.
+func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
+	limited, cancel := s.wait.limit(ctx, s.pool.clock.Mono().Sub(s.since))
 	defer cancel()
 	for {
-		turn, err := call.Turn(limited)
+		turn, err := inLine.Turn(limited)
 		if err == waiting.ErrClosed {
 			return nil, ErrClosed
 		} else if err != nil {
-			return s.giveUp(ctx, call)
+			return s.giveUp(ctx, inLine)
 		}
 		s.aimAt(turn.Permit, lease.Ticket{Place: turn.Place})
-		a, err := s.q.acquire(limited, &s.Request)
+		a, _, err := s.pool.acquire(limited, &s.Spec)
 		switch failed, ok := err.(*QuorumError); {
 		case err == nil:
 			a.ForgetPlace()
-			call.Report(permit.Result{Outcome: permit.Won, Why: a})
+			inLine.Report(permit.Result{Outcome: permit.Won, Why: a})
 			return a, nil
 		case !ok:
 			return nil, err
 		case limited.Err() != nil:
-			return s.giveUp(ctx, call)
+			return s.giveUp(ctx, inLine)
 		default:
-			call.Report(s.refused(failed))
+			inLine.Report(s.refused(failed))
 		}
 	}
 }
 
 // refused reports a failed attempt, and returns what it means for the calls that wait.
-func (s *seeker) refused(failed *QuorumError) permit.Result {
-	s.q.noteFailure(&s.request, failed)
+func (s *permitCall) refused(failed *QuorumError) permit.Result {
+	s.pool.noteFailure(&s.lockCall, failed)
 	s.reportDenied(failed)
 	if s.holder = failed.Holder; failed.isTaken() {
 		return permit.Result{Outcome: permit.Taken, Why: failed}
@@ -230,18 +230,19 @@ func (s *seeker) refused(failed *QuorumError) permit.Result {
 	return permit.Result{Outcome: permit.Failed, Why: failed, Pause: s.pause(failed)}
 }
 
-// giveUp ends a call whose ctx or WithMaxWait is over. The latter never cuts the first search short.
-func (s *seeker) giveUp(ctx context.Context, call *permit.Call) (*lease.Lease, error) {
-	known := s.knownFrom(call.Last(), nil)
-	outdated := known.verdict == ErrHeld && (call.FollowsFailure() || s.unsure && !call.IsSettled())
-	call.Leave()
-	if (s.unsure || outdated) && ctx.Err() == nil {
+// giveUp ends a call whose ctx or WithMaxWait is over. WithMaxWait promises that a free permit is taken, so unless the call knows that there is
+// none, it ends with a thorough search.
+func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
+	known := s.knownFrom(inLine.Last(), nil)
+	outdated := known.verdict == ErrHeld && (inLine.FollowsFailure() || s.mayBeFree && !inLine.IsSettled())
+	inLine.Leave()
+	if (s.mayBeFree || outdated) && ctx.Err() == nil {
 		a, err := s.try(ctx)
-		s.q.report.denied(err, &s.request)
+		s.pool.report.denied(err, &s.lockCall)
 		return a, err
 	}
-	s.unsure = outdated // a call that has lost each free permit to others, in its line too, has met a busy semaphore and no fault
-	e := s.ofAll(known.withContext(ctx.Err()))
+	s.mayBeFree = outdated // a call that has lost each free permit to others, in its line too, has met a busy semaphore and no fault
+	e := s.ofSemaphore(known.withContext(ctx.Err()))
 	if s.attempt == 1 {
 		s.reportDenied(e)
 	}

@@ -3,17 +3,12 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"sync"
+	"errors"
 	"time"
 
-	"github.com/redlock/redlock/internal/agenda"
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
-	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/token"
-	"github.com/redlock/redlock/internal/voters"
-	"github.com/redlock/redlock/internal/waiting"
 )
 
 // Quorum says how many of N nodes must grant an acquire. Renewals need a majority, whatever the acquire needed.
@@ -54,149 +49,195 @@ func (q Quorum) of(n int) (int, error) {
 	return k, nil
 }
 
-// quorum acquires, renews and releases locks by the votes of all nodes. It only joins its parts, each of which guards its own state.
-type quorum struct {
-	need    int           // grants that an acquire needs, K. Set by start, then read-only, like the others of this group
-	timeout time.Duration // how long a node may take to answer
-	clock   clock.Clock
-	nodes   *node.Set
-	voters  *voters.Voters // which of them may vote
-	leases  *lease.Env
-	watched *agenda.Agenda[*lease.Lease] // the locks that are held or draining, by when the watchdog attends to them
-	lines   *waiting.Lines               // the calls that wait
-	life    *lifecycle
-	report  *reporter
-	explain explainer
-
-	timers    sync.Pool    // of stopped timers, for rounds last far shorter than their timers
-	unlocking sync.RWMutex // shared by each Unlock until its releases are queued, for Close to wait for them
-}
-
-// acquire makes one attempt. If it fails, everything that a node may have granted is released in the background.
-func (q *quorum) acquire(ctx context.Context, req *lease.Request) (*lease.Lease, error) {
-	r, err := q.startAcquire(ctx, req)
-	if err != nil {
-		return nil, err
+// acquire makes one attempt: it asks all nodes at once, and decides by their answers. If the attempt fails, everything that a node may have
+// granted is released in the background. acquire also returns the attempt's first round, which is nil if no node could be asked.
+func (p *Pool) acquire(ctx context.Context, spec *lease.Spec) (*lease.Acquisition, *lease.Round, error) {
+	p.nodes.Connect(ctx)
+	if err := p.checkMayAcquire(spec); err != nil {
+		return nil, nil, err
 	}
-	return q.finishAcquire(ctx, r)
+	r := p.ask(p.newAcquire(spec))
+	a, err := p.decide(ctx, r)
+	return a, r, err
 }
 
-// startAcquire connects the nodes and asks all of them at once, unless the pool may take no new lock now.
-func (q *quorum) startAcquire(ctx context.Context, req *lease.Request) (*round, error) {
-	q.nodes.Connect(ctx)
-	if bar := q.voters.Barred(); bar > 0 {
-		err := q.explain.noQuorum(req.Resources(), "")
-		err.explainWait(q.voters.Outlook(nil))
+// checkMayAcquire returns an error if the pool must take no new lock now, however its nodes would vote. That is so after its own clock was
+// wrong, for it could not tell a lock's validity, and during a quarantine.
+func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
+	if bar := p.voters.Barred(); bar > 0 {
+		err := p.explain.noQuorum(spec.Resources(), "")
+		err.explainWait(p.voters.Outlook(nil))
 		err.explainBar(bar)
-		return nil, err
+		return err
 	}
-	if q.isQuarantined(req.Predecessor) {
-		err := q.explain.noQuorum(req.Resources(), "")
-		q.explain.conflict(err)
-		return nil, err
+	if p.isQuarantined(spec.Predecessor) {
+		err := p.explain.noQuorum(spec.Resources(), "")
+		p.explain.conflict(err)
+		return err
 	}
-	return q.ask(q.newAcquire(req)), nil
+	return nil
 }
 
-// newAcquire makes the first round of an attempt. Each attempt has a token of its own, so that the late release of one cannot free the next.
-func (q *quorum) newAcquire(req *lease.Request) *lease.Round {
-	now := q.clock.Mono()
-	q.nodes.Use(now)
-	value := token.New(q.nodes.Fences.Time(now), req.Label)
-	if req.Polls {
-		value = token.Polling(value)
-	}
-	return lease.Acquire(q.leases, req, value)
+// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. Their quorums need not overlap with
+// ours. An acquire with a predecessor, as in a handoff, makes no new lock, so it is exempt.
+func (p *Pool) isQuarantined(predecessor string) bool {
+	return predecessor == "" && p.voters.Quarantine() > 0
 }
 
-// finishAcquire waits for the answers to an acquire, and decides.
-func (q *quorum) finishAcquire(ctx context.Context, r *round) (*lease.Lease, error) {
-	// 1. Wait until K nodes have granted, or no longer can.
-	a, predecessor, stop := r.Lease, r.From, q.life.Stopping()
-	if a.Kind == lease.InTransit {
-		stop = q.life.Closing()
+// newAcquire makes the first round of an attempt. Each attempt has an owner token of its own, so that the late release of one cannot free
+// the keys of the next.
+func (p *Pool) newAcquire(spec *lease.Spec) *lease.Round {
+	now := p.clock.Mono()
+	p.nodes.Use(now)
+	owner := token.New(p.nodes.Fences.Time(now), spec.Label)
+	if spec.Polls {
+		owner = token.Polling(owner)
 	}
-	why := r.await(ctx, stop)
+	return lease.Acquire(p.env, spec, owner)
+}
 
-	// 2. Agree on a fencing token, if they have answered different ones.
+// decide waits for the answers to an acquire that has been sent, and returns the lock if they make one.
+//
+// A lock needs the grants of K nodes, which is a majority at least (rule 1 of the safety page). So the nodes of two owners would overlap, and
+// a node grants a key to only one. Fewer grants are worth nothing, and would keep others from their quorum, so they are given back.
+func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, error) {
+	// 1. Wait until K nodes have granted, or no longer can. Shutdown ends that wait, except for a handoff, which belongs to a held lock.
+	a, predecessor, stop := r.Acquisition, r.From, p.life.Stopping()
+	if a.Mode == lease.InTransit {
+		stop = p.life.Closing()
+	}
+	gaveUp := p.await(ctx, r, stop)
+
+	// 2. Agree on a fencing token. That takes another round if too few of them have answered the same one.
 	if raise := r.SettleFence(); raise != nil {
-		q.report.counters.raised.Add(1)
-		r = q.ask(raise)
-		why = r.await(ctx, stop)
+		p.report.counters.raised.Add(1)
+		r = p.ask(raise)
+		gaveUp = p.await(ctx, r, stop)
 	}
 
 	// 3. Store the hold of WithOnce.
 	complete := !a.Once
-	if a.Once && why == nil && r.Verdict() == lease.Won {
-		r, why = q.storeOnce(ctx, a)
+	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
+		r, gaveUp = p.storeOnce(ctx, a)
 		complete = true
 	}
-	if why == ErrClosed {
-		a.End(why)
-		q.startRelease(a, nil)
-		return nil, why
+	if gaveUp == ErrClosed {
+		a.End(gaveUp) // it never was a lock, so there is nothing to report
+		p.startRelease(a, nil)
+		return nil, gaveUp
 	}
 
-	// 4. The lock is ours if the last round was won, and TTL - elapsed - drift is still positive.
-	failure := r.Take(complete && !q.isQuarantined(predecessor))
+	// 4. The lock is ours if the last round was won, and TTL - elapsed - drift is still positive (clockdrift.go).
+	failure, e := r.Take(complete && !p.isQuarantined(predecessor))
 	if failure == nil {
 		return a, nil
 	}
-	err := q.explain.failure(failure)
-	if r.Verdict() == lease.Won && why == nil {
-		err.note = "the round took " + a.Status().Age.String() + ", longer than the lock's validity"
+	err := p.explain.failure(failure)
+	if r.Verdict() == lease.Won && gaveUp == nil {
+		err.note = "the round took " + a.Snapshot().Age.String() + ", longer than the lock's validity"
 	}
-	q.explain.conflict(err)
-	err.ctxErr = cmp.Or(why, ctx.Err()) // it may have ended while the nodes were being connected
+	p.explain.conflict(err)
+	err.ctxErr = cmp.Or(gaveUp, ctx.Err()) // it may have ended while the nodes were being connected
 
 	// 5. Roll back what we cannot keep.
-	q.startRelease(a, nil)
+	p.carryOut(a, e)
 	return nil, err
 }
 
-// storeOnce gives the keys of an acquire that was won the expiry of the whole hold. It returns that round, and the result of its await.
-func (q *quorum) storeOnce(ctx context.Context, a *lease.Lease) (*round, error) {
-	r := q.ask(a.StoreOnce())
-	why := r.await(ctx, q.life.Stopping())
-	if r.Verdict() == lease.Won && a.Terms().TTL <= defaultTTL {
-		q.recordDone(a, r.TTL)
+// startRelease releases a dead acquisition on every node that may ever have had its keys. That includes a node that has not answered: it
+// may still apply the acquire, so the transport repeats the release until it no longer can.
+//
+// done may be nil. It is closed once K nodes are free of the token, which lets the next owner in, or once they no longer can be.
+func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Round {
+	p.nodes.Use(p.clock.Mono())
+	r, queues := a.Release()
+	if queues.WasHeld || a.Mode == lease.InTransit { // others were never watched, or are released for a second time
+		p.watchdog.locks.Remove(a)
 	}
-	return r, why
-}
+	signalVerdict(r, done)
 
-// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. One with a predecessor makes no
-// new lock.
-func (q *quorum) isQuarantined(predecessor string) bool {
-	return predecessor == "" && q.voters.Quarantine() > 0
-}
-
-// startRelease releases a dead lease on every node that may ever have had its keys, and updates the queues of waiting calls. done may be
-// nil. It is closed once K nodes are free of the token, or no longer can be.
-func (q *quorum) startRelease(a *lease.Lease, done chan struct{}) *round {
-	q.nodes.Use(q.clock.Mono())
-	release, plan := a.Release()
-	if plan.Sequel == lease.WakeLocalWaiter || a.Kind == lease.InTransit { // others were never watched, or are released again
-		q.watched.Remove(a)
-	}
-	r := q.newRound(release, done)
-	send := func(next protocol.Action) {
-		r.Next = next
-		r.enqueue()
-		for i := range q.nodes.All {
-			if plan.AllNodes && !r.Asks(i) {
-				q.nodes.PassOn(i, a.Keys(), next)
+	// A release also tells the nodes what becomes of our place in their queues of waiters.
+	requests := p.newRequests()
+	send := func(action protocol.Action) {
+		r.Next = action
+		p.enqueue(r, requests)
+		for i := range p.nodes.All {
+			if queues.AllNodes && !r.Asks(i) {
+				p.nodes.PassOn(i, a.Keys(), action)
 			}
 		}
 	}
-	switch plan.Sequel {
-	case lease.WakeLocalWaiter:
-		q.lines.Ended(a.Keys(), a.Kind == lease.Shared, plan.Next, send)
-	case lease.AwaitBlockingKey:
-		q.queueForKey(release, plan.Place, plan.Blocking)
-		send(plan.Next)
-	case lease.NothingMore:
-		send(plan.Next)
+	if queues.WaitsFor != nil {
+		p.joinQueues(r, queues)
 	}
-	q.nodes.Wake()
+	if queues.WasHeld { // another call of this process may wait for the lock, and follow the release at once
+		p.lines.LockEnded(a.Keys(), a.Mode == lease.Shared, queues.Action, send)
+	} else {
+		send(queues.Action)
+	}
+	p.nodes.Wake()
 	return r
+}
+
+// finishRelease is awaitRelease for the first release of a held lock. It also reports how the lock has ended, with the given event unless the
+// answers show a loss.
+func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{}) error {
+	released.Granted, released.Err = p.awaitRelease(r, stop)
+	if errors.Is(released.Err, ErrLost) {
+		p.report.lost(r.Acquisition, lease.Effects{Err: released.Err})
+	} else {
+		p.report.released(released)
+	}
+	return released.Err
+}
+
+// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are free of the token. The error says why they
+// are too few, or is the loss that the answers have shown. No ctx ends the wait, because callers often unlock after theirs has ended.
+func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err error) {
+	_ = p.await(context.Background(), r, stop)
+	result := r.FinishRelease()
+	if result.Failure != nil {
+		return result.Free, (*unconfirmed)(p.explain.failure(result.Failure))
+	}
+	return result.Free, result.Lost
+}
+
+// carryOut does what a call of package lease has asked for. It never blocks, so the nodes' goroutines can call it. It returns the release
+// that it has begun, if any.
+func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.Round) {
+	// 1. The acquisition.
+	if e.Release {
+		release = p.startRelease(a, e.Await)
+	}
+	switch e.Report {
+	case lease.ReportReleased:
+		p.report.released(p.report.event(evReleased, a))
+	case lease.ReportLost:
+		p.report.lost(a, e)
+	}
+	if e.HoldLeft > 0 {
+		p.recordDone(a, e.HoldLeft)
+	}
+	if e.Reschedule {
+		p.watchdog.schedule(a)
+	}
+
+	// 2. Its rounds.
+	if r := e.Send; r != nil {
+		p.enqueue(r, p.newRequests())
+		if r.Done != nil { // a caller waits. The watchdog wakes the nodes itself, once for many renewals
+			p.nodes.Wake()
+		}
+	}
+	if r := e.CutOff; r != nil {
+		time.AfterFunc(e.CutOffIn, func() { p.carryOut(a, r.CutOff()) })
+	}
+	switch r := e.Decided; {
+	case r == nil:
+	case r.Done != nil:
+		close(r.Done)
+	case r.Scheduled:
+		_ = p.finishRenewal(r, nil) // the observer hears of a failure
+	}
+	return release
 }

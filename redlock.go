@@ -2,47 +2,70 @@ package redlock
 
 import (
 	"context"
-	"slices"
-	"strings"
+	"sync"
+	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/permit"
-	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters"
+	"github.com/redlock/redlock/internal/waiting"
 	"golang.org/x/sync/errgroup"
 )
 
-// The algorithm, from top to bottom:
+// The algorithm is in five files. They have the whole path of a plain Lock, TryLock, renewal and Unlock:
 //
-//	redlock.go      a call comes in, and gets a handle
+//	redlock.go      a call comes in, and gets a handle; Unlock ends it
 //	quorum.go       all nodes are asked; K grants in time make a lock, and anything less is rolled back
-//	node.go         how one question reaches each node, and its answers come back
+//	node.go         how one round reaches each node, and its answers come back
 //	clockdrift.go   for how long the grants are valid
 //	watchdog.go     the lock is renewed on a majority, or reported lost
 //
-// These files do the waiting and sending. What the answers mean is decided in internal/lease.
-
-// Limits on what can be locked.
-const (
-	maxResource  = 64 << 10  // bytes of one name
-	maxResources = 1024      // names in one MultiLock
-	maxNames     = 256 << 10 // bytes of all of them: a server takes 7 ms for so many, and 500 ms for 16 MiB, in which it answers nobody
-)
+//	Lock ----> lock --> waitLock --> acquireInTurn --+--> acquire --> ask --> the nodes --> Answered
+//	TryLock -> lock --> tryLock ---> try ------------+       |                                 |
+//	                                                         +--> decide <---- the verdict ----+
+//	                                                                |
+//	                            newHandle, watchdog.watch <-- won --+-- lost --> startRelease
+//
+//	watchdog.attend --> carryOut --> the nodes --> Answered --> finishRenewal
+//	Unlock -----------> carryOut --> startRelease --> the nodes --> Answered --> finishRelease
+//
+// Everything else branches off from that path: a Lock that is denied goes on in wait.go, a TryLock that has to ask again in try.go, and
+// semaphores in permits.go. Handoffs use acquire from handoff.go.
+//
+// These files do the waiting and sending. internal/lease counts the answers. It keeps the state of each lock in a lease.Acquisition, and
+// tells us what to do about it in lease.Effects. Rules with a number are the ten of the safety page, docs/safety.md.
 
 // Pool locks resources by the votes of N independent Redis nodes. Its methods are safe for concurrent use. Make one Pool for a process with
 // New, NewUniversal, NewFunc or Open, share it, and Close it at the end.
 type Pool struct {
-	opts       *poolOptions // set by start, then read-only, like the fields below
-	settings   *settingsCache
-	quorum     *quorum
-	watchdog   *watchdog
-	semaphores *permit.Semaphores
-	keyspace   string         // under which register found it first; empty: another pool was there
-	goroutines errgroup.Group // one for each node, and the watchdog's
+	// Settings. They are set by start, then read-only.
+	opts     *poolOptions
+	need     int           // K: how many grants an acquire needs
+	timeout  time.Duration // how long a node may take to answer
+	keyspace string        // under which register found it first; empty: another pool was there
 
-	leading context.Context // ends when Shutdown tells leaders to resign
-	resign  context.CancelFunc
+	// Its parts. The pool only joins them, and each guards its own state.
+	clock      clock.Clock
+	nodes      *node.Set          // sends requests
+	voters     *voters.Voters     // knows which nodes vote
+	env        *lease.Env         // what all acquisitions share
+	watchdog   *watchdog          // renews the locks that are held
+	lines      *waiting.Lines     // orders the calls that wait
+	semaphores *permit.Semaphores // chooses among permits
+	settings   *settingsCache
+	report     *reporter // counts, and tells the observer
+	explain    explainer // makes errors of failed rounds
+	timers     sync.Pool // of stopped timers, because a round is far shorter than its timer
+
+	// For Shutdown and Close.
+	life       *lifecycle
+	goroutines errgroup.Group  // one for each node, and the watchdog's
+	unlocking  sync.RWMutex    // shared from the end of a lock until its releases are queued, so that Close cannot come in between
+	leading    context.Context // ends when Shutdown tells leaders to resign
+	resign     context.CancelFunc
 }
 
 // Lock waits until the resource is free, and locks it. The pool renews the lock in the background until you call Unlock. ctx and
@@ -52,7 +75,7 @@ type Pool struct {
 // If ctx ends first, Lock returns a *QuorumError. It matches ctx's error, and says who holds the resource, or why that is unknown. Other
 // errors are ErrTooManyWaiters, ErrClosed, errors about the arguments, and those of a ctx that already has the lock (see WithNested).
 func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.acquire(ctx, []string{resource}, true, opts)
+	return p.lock(ctx, []string{resource}, blocking, opts)
 }
 
 // TryLock takes the resource if it is free, and returns ErrHeld if it is not. That usually takes one round trip. Its other errors are those
@@ -69,73 +92,43 @@ func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*
 // cannot tell it from one until the pool has released it, which it does as soon as the server answers again. They may all have been
 // refused, so the call that has timed out returns ErrNoQuorum, and not ErrHeld, if its retry finds only waiters in its way.
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.acquire(ctx, []string{resource}, false, opts)
+	return p.lock(ctx, []string{resource}, nonBlocking, opts)
 }
 
-// RLock waits until it has the resource for reading. Any number of callers may read at the same time, in all processes. While one of them
-// does, Lock waits, and while Lock has the resource, RLock waits. Readers that come after a waiting writer wait until it is done. RLock returns
-// the same errors as Lock.
-//
-// A read lock cannot become an exclusive one: unlock it, lock again, and read the data again. Do not call RLock again for the same resource
-// while you read: if a writer waits, neither of you goes on, as with sync.RWMutex. If you pass the lock's Context to such a call, you get
-// ErrWithin, or the same lock (see WithNested).
-//
-// Do not change what the read lock protects: two readers may have the same fence. Calls of one pool that wait together share a lock on the
-// nodes. They have the same token, and lose the lock together.
-func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.acquire(ctx, []string{resource}, true, append(slices.Clip(opts), forReading))
-}
+// callMode is what a call does if the resource is held.
+type callMode uint8
 
-// TryRLock is TryLock for a read lock. It returns ErrHeld also if a writer waits. Its other errors are those of TryLock.
-func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
-	return p.acquire(ctx, []string{resource}, false, append(slices.Clip(opts), forReading))
-}
+const (
+	blocking    callMode = iota // it waits
+	nonBlocking                 // it fails
+)
 
-// MultiLock waits for all of the resources and takes them together, or none: at most 1 024 resources, with 256 KiB of names. It returns one
-// handle and takes one round trip per node. Order and duplicates do not matter, and calls for overlapping sets cannot deadlock. While one
-// of the resources is held, other calls can take the rest. If they are busy in turn for more than a second, the call
-// [reserves the free ones] for a limited time, so that it gets its turn. If a majority of nodes loses one of the resources, the whole lock is
-// lost.
-//
-// [reserves the free ones]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#a-multilock-of-busy-resources
-func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
-	if err := p.opts.checkSingle(opts); err != nil {
-		return nil, err
-	}
-	return p.acquire(ctx, resources, true, opts)
-}
-
-// TryMultiLock is TryLock for all of the resources. Its error names one that was held.
-func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
-	if err := p.opts.checkSingle(opts); err != nil {
-		return nil, err
-	}
-	return p.acquire(ctx, resources, false, opts)
-}
-
-// request is one call for a lock.
-type request struct {
-	lease.Request
+// lockCall is one call for a lock, over all of its attempts.
+type lockCall struct {
+	lease.Spec // what each attempt asks for
+	wait       waitOptions
 	doubtUntil clock.Mono // see confirmRefusal; 0 if no attempt has lacked answers
 
 	// For events and errors.
 	since   clock.Mono      // when the call began
-	attempt int             // number of the round that comes next, or that was won, from 1
-	holder  *Holder         // who was in the way in the last round; nil if nobody is known
+	attempt int             // number of the attempt that comes next, or that was won, from 1
+	holder  *Holder         // who was in the way of the last one; nil if nobody is known
 	at      reason.CallSite // the line of code that called; 0: unknown
 	waits   bool            // a failed attempt does not end the call
 }
 
-func (p *Pool) newRequest(t lease.Settings, names lease.Names) request {
-	return request{Request: lease.Request{Settings: p.settings.share(t), Names: names}, since: p.quorum.clock.Mono(), attempt: 1}
+// newCall returns a call that begins now.
+func (p *Pool) newCall(s lease.Settings, wait waitOptions, names lease.Names) lockCall {
+	return lockCall{Spec: lease.Spec{Settings: p.settings.share(s), Names: names}, wait: wait, since: p.clock.Mono(), attempt: 1}
 }
 
-// acquire checks the arguments. Then it tries to get the lock, or waits for it.
-func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts []LockOption) (acquired *Lock, err error) {
+// lock is every exported call that locks resources by their names. Those must call it directly, so that it can find their caller's line.
+func (p *Pool) lock(ctx context.Context, resources []string, mode callMode, opts []LockOption) (acquired *Lock, err error) {
+	// 1. Check the arguments.
 	if ctx == nil {
 		return nil, errNilContext
 	}
-	t, waits, err := p.opts.settings(opts)
+	settings, wait, err := p.opts.settings(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -143,101 +136,175 @@ func (p *Pool) acquire(ctx context.Context, resources []string, wait bool, opts 
 	if err != nil {
 		return nil, err
 	}
-	if err := checkPermits(&t.Policy, sorted[0]); err != nil {
+	if err := checkPermits(&settings.Policy, sorted[0]); err != nil {
 		return nil, err
 	}
 
-	q := p.quorum
-	req := p.newRequest(t, lease.NewNames(sorted, q.voters.Keys))
-	if !q.life.BeginCall() {
-		return q.nestedOrClosed(ctx, &req)
+	// 2. Begin the call, which Close then waits for.
+	c := p.newCall(settings, wait, lease.NewNames(sorted, p.voters.Keys))
+	if !p.life.BeginCall() {
+		return p.nestedOrClosed(ctx, &c)
 	}
-	defer q.life.EndCall()
+	defer p.life.EndCall()
 	defer func() {
-		q.report.gaveUp(ctx, &req, err)
+		p.report.gaveUp(ctx, &c, err)
 		noteInTransaction(ctx, acquired)
 	}()
 	if p.watchdog.sawDropped.Load() { // not before, as it costs a busy process 2 % of its locks
-		req.at = reason.Caller(1)
+		c.at = reason.Caller(1)
 	}
-	switch l, err := q.nested(ctx, &req); {
+
+	// 3. Ask the nodes, unless ctx has the lock already.
+	switch l, err := p.nested(ctx, &c); {
 	case l != nil || err != nil:
 		return l, err
 	case ctx.Err() != nil:
-		return nil, q.explain.noQuorum(req.Resources(), "the ctx had ended before any node was asked").withContext(ctx.Err())
-	case !wait || waits.isOver(0):
-		return p.tryLock(ctx, &req)
+		return nil, p.explain.noQuorum(c.Resources(), "the ctx had ended before any node was asked").withContext(ctx.Err())
+	case mode == nonBlocking || wait.isOver(0):
+		return p.tryLock(ctx, &c)
 	}
-	for {
-		l, err := p.awaitLock(ctx, &req, waits)
-		over := waits.isOver(q.clock.Mono().Sub(req.since)) // then it may have ended with a try, like any call for a permit
-		if err != nil || t.LongLease == 0 && !over && t.Permits <= 1 || !l.discardIfLost() {
-			return l, err
-		}
-		if over {
-			return nil, q.explain.noQuorum(req.Resources(), lostAtOnce)
-		}
-	}
+	return p.waitLock(ctx, &c)
 }
-
-const lostAtOnce = "the lock was granted, but lost before the call could return it"
 
 // tryLock returns a handle if the resource is free.
-func (p *Pool) tryLock(ctx context.Context, req *request) (*Lock, error) {
-	q := p.quorum
-	a, err := p.tryAny(ctx, req)
-	if err != nil {
-		q.report.denied(err, req)
-		return nil, q.confirmRefusal(req, err)
+func (p *Pool) tryLock(ctx context.Context, c *lockCall) (*Lock, error) {
+	var a *lease.Acquisition
+	var err error
+	if c.Permits > 1 {
+		a, err = p.tryPermit(ctx, c)
+	} else {
+		a, err = p.try(ctx, c)
 	}
-	l := p.newHandle(ctx, a, req)
-	if (req.LongLease > 0 || req.attempt > 1) && l.discardIfLost() {
-		return nil, q.explain.noQuorum(req.Resources(), lostAtOnce)
+	if err != nil {
+		p.report.denied(err, c)
+		return nil, p.confirmRefusal(c, err)
+	}
+	l := p.newHandle(ctx, a, c)
+	if mayBeLost := c.LongLease > 0 || c.attempt > 1; mayBeLost && l.discardIfLost() {
+		return nil, p.explain.noQuorum(c.Resources(), lostAtOnce)
 	}
 	return l, nil
 }
 
-// awaitLock waits for the call's turn, and returns its handle.
-func (p *Pool) awaitLock(ctx context.Context, t *request, waits patience) (*Lock, error) {
-	q := p.quorum
-	caller := &waiter{request: *t, q: q, ctx: ctx, patience: waits}
-	caller.waits = true
-	q.report.counters.waiting.Add(1)
-	a, err := p.awaitAny(ctx, caller)
-	q.report.counters.waiting.Add(-1)
-	if l := caller.shared; l != nil { // it has a part in another call's lock
-		q.report.acquired(l, &caller.request)
-		return l, nil
-	}
-	if err != nil {
-		return nil, q.confirmRefusal(&caller.request, err)
-	}
-	l := p.newHandle(ctx, a, &caller.request)
-	if t.Kind == lease.Shared {
-		caller.Won(a) // not before: others share a lock that has a handle
-	}
-	return l, nil
-}
-
-// newHandle makes the handle of a lease that was just won, and has the watchdog keep it.
-func (p *Pool) newHandle(ctx context.Context, a *lease.Lease, req *request) *Lock {
-	q := p.quorum
-	l := &Lock{q: q, ctx: ctx}
-	l.handle.Open(a, req.at)
-	q.report.acquired(l, req) // before the watchdog can tell how the lock ended
-	q.watch(a)
-	q.report.margin(a)     // the votes may all have come before there was a lock to speak of
-	if req.LongLease > 0 { // only now: an attempt that fails must leave no long keys, and give none back to a handoff
-		if err := q.awaitRenewal(ctx, q.ask(a.Renewal(lease.ToKeep)), q.life.Stopping()); err != nil {
-			a.PlanRetry()
-			q.schedule(a)
+// try acquires without waiting for a holder. That is one attempt, unless it fails although nobody has the lock; see try.go.
+func (p *Pool) try(ctx context.Context, c *lockCall) (*lease.Acquisition, error) {
+	retries := p.newTryRetries()
+	for ; ; c.attempt++ {
+		a, r, err := p.acquire(ctx, &c.Spec)
+		if err == nil {
+			retries.tiebreak.awaitFollowers(ctx, a)
+			return a, nil
 		}
+		if err := retries.awaitNext(ctx, c, r, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// waitLock returns a handle once the call has its lock. If that is lost before it can be returned, the call waits anew.
+func (p *Pool) waitLock(ctx context.Context, c *lockCall) (*Lock, error) {
+	for {
+		// 1. Get the lock.
+		w := p.newWaitingCall(ctx, c)
+		var a *lease.Acquisition
+		var err error
+		p.report.counters.waiting.Add(1)
+		if c.Permits > 1 {
+			a, err = p.awaitPermit(ctx, w)
+		} else {
+			a, err = p.acquireInTurn(ctx, w)
+		}
+		p.report.counters.waiting.Add(-1)
+		if err != nil {
+			return nil, p.confirmRefusal(&w.lockCall, err)
+		}
+
+		// 2. Make its handle.
+		var l *Lock
+		if c.Mode == lease.Shared {
+			l = w.readHandle(a)
+		} else {
+			l = p.newHandle(ctx, a, &w.lockCall)
+		}
+
+		// 3. Return it, unless it is lost already. A call whose WithMaxWait is over may have ended as a try, and so may any call for a permit.
+		isOver := c.wait.isOver(p.clock.Mono().Sub(c.since))
+		if mayBeLost := c.LongLease > 0 || isOver || c.Permits > 1; !mayBeLost || !l.discardIfLost() {
+			return l, nil
+		}
+		if isOver {
+			return nil, p.explain.noQuorum(c.Resources(), lostAtOnce)
+		}
+	}
+}
+
+// acquireInTurn acquires when it is the call's turn, until it has the lock, ctx or WithMaxWait has ended, or the pool is closed. A call for
+// a free resource has its turn at once, and makes one attempt. A reader that has got a part in another call's lock returns nil and no error.
+func (p *Pool) acquireInTurn(ctx context.Context, w *waitingCall) (*lease.Acquisition, error) {
+	// 1. Get in line behind the earlier calls of this process for the resource.
+	if i := p.lines.Enter(&w.Call, w, w.want()); i >= 0 {
+		return nil, tooManyWaiters(p.lines.MaxWaiters, w.Resources()[i])
+	}
+	p.nodes.Connect(ctx) // in line, to keep the order; but before its turn, for its place in the nodes' queues needs their time
+	w.endedConnecting = ctx.Err() != nil
+	limited, cancel := w.wait.limit(ctx, p.clock.Mono().Sub(w.since))
+	defer cancel()
+
+	for attemptCtx := ctx; ; attemptCtx = limited { // WithMaxWait never cuts the first attempt short
+		// 2. Wait for the turn. A node that denies the acquire puts this place into its queue, and wakes us when the key is free.
+		place, err := w.AwaitTurn(limited)
+		if err != nil {
+			return w.endBetweenAttempts(err)
+		}
+		if w.shared != nil {
+			return nil, nil
+		}
+		w.Ticket.Place = place
+
+		// 3. Make an attempt. Whatever has woken the call may have sent its round already.
+		var a *lease.Acquisition
+		r := w.takeSentRound()
+		if r != nil {
+			a, err = p.decide(attemptCtx, r)
+		} else {
+			a, r, err = p.acquire(attemptCtx, &w.Spec)
+		}
+
+		// 4. Leave the line with the lock, or stay for another turn.
+		switch failed, ok := err.(*QuorumError); {
+		case err == nil:
+			if w.Mode != lease.Shared { // see readHandle
+				w.Won(a)
+			}
+			return a, nil
+		case !ok, failed.isOnMiniredis(): // the pool is closed, or no wait would help
+			w.Leave()
+			return nil, err
+		case attemptCtx.Err() != nil:
+			return w.endDuringAttempt(failed)
+		default:
+			w.stayInLine(r, failed)
+		}
+	}
+}
+
+// newHandle makes the handle of a lock that was just won, and has the watchdog keep the lock.
+func (p *Pool) newHandle(ctx context.Context, a *lease.Acquisition, c *lockCall) *Lock {
+	l := &Lock{pool: p, ctx: ctx}
+	l.handle.Open(a, c.at)
+	p.report.acquired(l, c) // before the watchdog can tell how the lock ended
+	p.watchdog.watch(a)
+	p.report.margin(a) // all answers may have come before there was a lock to report on
+	if c.LongLease > 0 {
+		p.storeLongLease(ctx, a)
 	}
 	return l
 }
 
-// discardIfLost unlocks a new handle that is lost already, and returns whether it did. It is for calls that take time after the vote: for
-// the second round of a long lease, or for the losers of a split vote.
+const lostAtOnce = "the lock was granted, but lost before the call could return it"
+
+// discardIfLost unlocks a new handle that is lost already, and returns whether it did. It is for calls that take time after their vote: for
+// the second round of a long lease, or to let the losers of a split vote ask again.
 func (l *Lock) discardIfLost() bool {
 	lost := l.state().Lost != nil
 	if lost {
@@ -246,31 +313,58 @@ func (l *Lock) discardIfLost() bool {
 	return lost
 }
 
-// checkResources returns a sorted copy without duplicates.
-func checkResources(resources []string) ([]string, error) {
-	if len(resources) == 0 {
-		return nil, usageError("no resources: name at least one")
+// Unlock releases the lock, and returns nil once a quorum of nodes is free of it. That usually takes one round trip, and works even if ctx has
+// ended. If nodes are silent, Unlock waits for a few node timeouts, and for longer only behind thousands of other calls of this process.
+//
+// Unlock says that the work is over, also if a function of Do still runs. Call it after a loss, too: a lost lock keeps the keys that it
+// still has until Unlock or its deadline, so that the work can stop before others begin. It has two errors:
+//
+//   - ErrLost: the lock was lost before this call. The answers to the release may be the first to show that. Then only Unlock tells, and
+//     Err stays ErrUnlocked.
+//   - ErrNotReleased: the lock was held until this call, but too few nodes have confirmed the release. It goes on in the background.
+//
+// A second Unlock returns the same, but asks again after ErrNotReleased.
+//
+// If the lock has other handles (see WithNested and RLock), Unlock ends only this one and returns at once. If its WithMinHold is not over,
+// Unlock stores the rest of the hold on the nodes in place of the release, with the same results. If that can no longer be done,
+// ErrNotReleased stays until the hold would have ended.
+func (l *Lock) Unlock(context.Context) error {
+	if l.isZero() {
+		return nil
 	}
-	if len(resources) > maxResources {
-		return nil, usageError("%d resources: at most %d can be locked together", len(resources), maxResources)
+	p, a := l.pool, l.acquisition()
+	p.life.InUse.Add()
+	defer p.life.InUse.Done()
+
+	// 1. End the handle. If it is the last one of a held lock, that sends the release to all nodes.
+	p.checkDeadline(a)
+	p.unlocking.RLock()
+	e, err := l.handle.Unlock(ErrUnlocked)
+	release := p.carryOut(a, e)
+	p.unlocking.RUnlock()
+
+	// 2. Wait for the nodes, if the lock was ours to release.
+	switch {
+	case e.Await != nil && e.Release:
+		released := p.report.event(evReleased, a)
+		released.Context = l.ctx
+		return p.finishRelease(release, released, nil)
+	case e.Await != nil:
+		<-e.Await
+		return l.releaseAgain()
+	case e.Send != nil:
+		return l.finishHold(e.Send)
+	case err == lease.ErrHoldAbandoned:
+		return holdNotStoredError{}
 	}
-	size := 0
-	for _, r := range resources {
-		size += len(r)
-		switch {
-		case r == "":
-			return nil, usageError("a resource's name is empty")
-		case len(r) > maxResource:
-			return nil, usageError("resource %s: at most %d bytes; use a hash of the name", reason.Quote(r), maxResource)
-		case strings.HasPrefix(r, protocol.Reserved):
-			return nil, usageError("resource %s: names that begin with %q are this library's own", reason.Quote(r), protocol.Reserved)
-		}
+	return err
+}
+
+// releaseAgain is a further Unlock of the handle that has released the lock. It asks the nodes only if too few have confirmed that.
+func (l *Lock) releaseAgain() error {
+	if lost := l.handle.State().Lost; lost != nil || l.handle.IsReleased() {
+		return lost
 	}
-	if size > maxNames {
-		return nil, usageError("%d resources with names of %d bytes together: at most %d, or they would keep the nodes from everybody else; use a hash of each name",
-			len(resources), size, maxNames)
-	}
-	sorted := append(make([]string, 0, 2*len(resources)), resources...) // with room for NewNames
-	slices.Sort(sorted)
-	return slices.Compact(sorted), nil
+	_, err := l.pool.awaitRelease(l.pool.startRelease(l.acquisition(), make(chan struct{})), nil)
+	return err
 }

@@ -37,13 +37,13 @@ func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
 		for _, x := range ps {
 			x.Do(func() { x.Delay = 100 * time.Millisecond })
 		}
-		require.True(t, p.quorum.life.BeginCall()) // a call that Close waits for, so that the lock is still held
+		require.True(t, p.life.BeginCall()) // a call that Close waits for, so that the lock is still held
 		extended, closed := make(chan error), make(chan error)
 		go func() { extended <- l.Extend(bg) }()
 		synctest.Wait()
 		go func() { closed <- p.Close() }()
 		err = <-extended
-		p.quorum.life.EndCall()
+		p.life.EndCall()
 		require.NoError(t, <-closed)
 		require.ErrorIs(t, err, ErrNotExtended)
 		for _, e := range notBegun {
@@ -88,10 +88,10 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
 		terms, _, err := p.opts.settings(nil)
 		require.NoError(t, err)
-		a, err := p.quorum.acquire(bg, &lease.Request{Settings: &terms, Names: lease.Names{"a", "lock:a"}})
+		a, _, err := p.acquire(bg, &lease.Spec{Settings: &terms, Names: lease.Names{"a", "lock:a"}})
 		require.NoError(t, err)
-		votersPool{p.quorum, p.watchdog}.ClockMissed(31 * time.Second) // all nodes' replies say so
-		l := p.newHandle(bg, a, &request{Request: lease.Request{Settings: &terms}})
+		votersPool{p}.ClockMissed(31 * time.Second) // all nodes' replies say so
+		l := p.newHandle(bg, a, &lockCall{Spec: lease.Spec{Settings: &terms}})
 		require.False(t, l.Valid())
 	})
 }
@@ -108,7 +108,7 @@ func TestWhatIsToBeUndoneOutlivesOurOwnPause(t *testing.T) {
 		ps[0].Refuse()
 		require.NoError(t, l.Unlock(bg))
 		time.Sleep(time.Second)
-		votersPool{p.quorum, p.watchdog}.ClockMissed(time.Minute)
+		votersPool{p}.ClockMissed(time.Minute)
 		time.Sleep(time.Second)
 		require.NotEmpty(t, ps[0].Owner("lock:a"))
 		ps[0].Accept()
@@ -121,10 +121,10 @@ func TestPausesGrowToTheirLimit(t *testing.T) {
 	p, err := Open([]string{"127.0.0.1:24000"}, WithLogger(nil)) // it sends nothing
 	require.NoError(t, err)
 	defer p.Close()
-	w := waiter{q: p.quorum, request: p.newRequest(lease.Settings{}, nil), patience: patience{retry: retry{20 * time.Millisecond, time.Second}}}
+	w := waitingCall{pool: p, lockCall: p.newCall(lease.Settings{}, waitOptions{pauses: pauseRange{20 * time.Millisecond, time.Second}}, nil)}
 	var longest [8]time.Duration
 	for range 2000 {
-		w.limit = 0
+		w.backoff.limit = 0
 		for i := range longest {
 			d := w.pause(&QuorumError{})
 			require.GreaterOrEqual(t, d, time.Duration(0))

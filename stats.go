@@ -13,14 +13,14 @@ import (
 
 // Stats returns the pool's counters. It never waits for a node.
 func (p *Pool) Stats() Stats {
-	q, c := p.quorum, &p.quorum.report.counters
+	c := &p.report.counters
 	s := Stats{
 		Acquired: c.acquired.Load(), Denied: c.denied.Load(), NoQuorum: c.noQuorum.Load(),
 		Renewed: c.renewed.Load(), RenewalsFailed: c.renewalsFailed.Load(), Refilled: c.refilled.Load(), FencesRaised: c.raised.Load(),
-		Lost: c.lost.Load(), Released: c.released.Load(), EventsDropped: q.report.events.droppedCount(),
-		Held: q.leases.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
+		Lost: c.lost.Load(), Released: c.released.Load(), EventsDropped: p.report.events.droppedCount(),
+		Held: p.env.Held(), Waiting: int(c.waiting.Load()), MaxLateness: time.Duration(c.maxLateness.Load()),
 	}
-	for _, a := range q.watched.All() {
+	for _, a := range p.watchdog.locks.All() {
 		inUseFor, degraded := a.Gauges()
 		if degraded {
 			s.Degraded++
@@ -29,8 +29,8 @@ func (p *Pool) Stats() Stats {
 			s.OldestHold = max(s.OldestHold, inUseFor)
 		}
 	}
-	for i := range q.nodes.All {
-		n := q.nodeStats(i)
+	for i := range p.nodes.All {
+		n := p.nodeStats(i)
 		n.Steady = n.Votes
 		s.Nodes = append(s.Nodes, n)
 	}
@@ -91,17 +91,17 @@ type ClockStats struct {
 }
 
 // nodeStats returns what Stats shows of node i.
-func (q *quorum) nodeStats(i int) NodeStats {
-	n := q.nodes.All[i].Counts()
+func (p *Pool) nodeStats(i int) NodeStats {
+	n := p.nodes.All[i].Counts()
 	s := NodeStats{
-		Node: q.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
+		Node: p.voters.Nodes[i], Connected: n.Connected, Queued: n.Queued, Requests: n.Requests, Pipelines: n.Pipelines, Reconnects: n.Reconnects,
 		Timeouts: n.Timeouts, RoundTrip: n.RoundTrip, UndoPending: n.UndoPending, Undone: n.Undone, UndoDropped: n.UndoDropped,
-		Clock: ClockStats(q.voters.Voter(i).ClockStats()), Votes: q.voters.Votes(i), VotesIn: q.voters.VotesIn(i), Subscribed: q.lines.Subscribed(i),
+		Clock: ClockStats(p.voters.Voter(i).ClockStats()), Votes: p.voters.Votes(i), VotesIn: p.voters.VotesIn(i), Subscribed: p.lines.Subscribed(i),
 	}
 	if n.Down != nil {
 		s.Down = n.Down.Error()
 	}
-	if why := q.voters.Why(i); why != nil {
+	if why := p.voters.Why(i); why != nil {
 		s.NoVote = why.Error()
 	}
 	return s
@@ -125,30 +125,30 @@ type reporter struct {
 	warnsAgain atomic.Int64 // a clock.Mono: until then warnIfStuck is quiet
 }
 
-// event returns an event about a lease. It is empty if nobody listens to that kind.
-func (r *reporter) event(k kind, a *lease.Lease) Event {
+// event returns an event about a lock. It is empty if nobody listens to that kind.
+func (r *reporter) event(k eventKind, a *lease.Acquisition) Event {
 	if !r.events.wants(k) {
 		return Event{}
 	}
-	return r.describe(a, a.Status())
+	return r.describe(a, a.Snapshot())
 }
 
-func (r *reporter) describe(a *lease.Lease, s lease.Status) Event {
+func (r *reporter) describe(a *lease.Acquisition, s lease.Snapshot) Event {
 	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
 		Margin: s.Margin, Validity: s.Validity}
 }
 
-func (r *reporter) acquired(l *Lock, req *request) {
+func (r *reporter) acquired(l *Lock, c *lockCall) {
 	r.counters.acquired.Add(1)
 	if r.events.wants(evAcquired) {
-		ev := r.event(evAcquired, l.lease())
-		ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, req.attempt, r.clock.Mono().Sub(req.since), req.holder
+		ev := r.event(evAcquired, l.acquisition())
+		ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, c.attempt, r.clock.Mono().Sub(c.since), c.holder
 		r.events.emit(evAcquired, ev)
 	}
 }
 
 // denied reports an attempt, if err says that it has failed for the nodes' answers.
-func (r *reporter) denied(err error, req *request) {
+func (r *reporter) denied(err error, c *lockCall) {
 	failed, ok := err.(*QuorumError)
 	if !ok {
 		return
@@ -158,10 +158,10 @@ func (r *reporter) denied(err error, req *request) {
 	} else {
 		r.counters.noQuorum.Add(1)
 	}
-	r.events.emit(evDenied, Event{Resources: req.Resources(), Label: req.Label, Attempt: req.attempt,
-		Wait: r.clock.Mono().Sub(req.since), Granted: failed.Granted, Need: failed.Need, Nodes: r.nodes, Err: err})
-	if req.waits {
-		r.warnIfStuck(failed, req)
+	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,
+		Wait: r.clock.Mono().Sub(c.since), Granted: failed.Granted, Need: failed.Need, Nodes: r.nodes, Err: err})
+	if c.waits {
+		r.warnIfStuck(failed, c)
 	}
 }
 
@@ -171,23 +171,23 @@ const (
 )
 
 // warnIfStuck logs why a call waits, if no holder's Unlock and no node's wait will end that. The caller may never see an error.
-func (r *reporter) warnIfStuck(failed *QuorumError, req *request) {
+func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	now := r.clock.Mono()
-	waited := now.Sub(req.since)
+	waited := now.Sub(c.since)
 	stuck := failed.cause == ErrSettings || failed.Holder != nil && failed.Holder.Left < 0 ||
 		failed.verdict == ErrNoQuorum && !failed.isTaken() && failed.RetryAfter == 0 && waited >= stuckAfter
 	if !stuck || failed.ctxErr != nil {
 		return
 	}
 	if next := r.warnsAgain.Load(); int64(now) >= next && r.warnsAgain.CompareAndSwap(next, int64(now.Add(stuckWarnEvery))) {
-		r.events.emit(evWarning, Event{Resources: req.Resources(), Label: req.Label, Wait: waited, Err: failed})
+		r.events.emit(evWarning, Event{Resources: c.Resources(), Label: c.Label, Wait: waited, Err: failed})
 	}
 }
 
 // gaveUp reports the end of a call, unless err is nil.
-func (r *reporter) gaveUp(ctx context.Context, req *request, err error) {
+func (r *reporter) gaveUp(ctx context.Context, c *lockCall, err error) {
 	if err != nil {
-		r.events.emit(evGaveUp, Event{Context: ctx, Resources: req.Resources(), Label: req.Label, Wait: r.clock.Mono().Sub(req.since), Err: err})
+		r.events.emit(evGaveUp, Event{Context: ctx, Resources: c.Resources(), Label: c.Label, Wait: r.clock.Mono().Sub(c.since), Err: err})
 	}
 }
 
@@ -198,20 +198,20 @@ func (r *reporter) lateness(late time.Duration) {
 
 func (r *reporter) renewed(renewal *lease.Round) {
 	r.counters.renewed.Add(1)
-	ev := r.event(evRenewed, renewal.Lease)
+	ev := r.event(evRenewed, renewal.Acquisition)
 	ev.Lateness, ev.Need = renewal.Lateness, protocol.Majority(r.nodes)
 	r.events.emit(evRenewed, ev)
 }
 
 func (r *reporter) renewalFailed(renewal *lease.Round, why *unconfirmed) {
 	r.counters.renewalsFailed.Add(1)
-	ev := r.event(evRenewalFailed, renewal.Lease)
+	ev := r.event(evRenewalFailed, renewal.Acquisition)
 	ev.Granted, ev.Need, ev.Lateness, ev.Err = why.Granted, why.Need, renewal.Lateness, why
 	r.events.emit(evRenewalFailed, ev)
 }
 
 // margin reports a held lock that is on fewer nodes than before, or on all of them again.
-func (r *reporter) margin(a *lease.Lease) {
+func (r *reporter) margin(a *lease.Acquisition) {
 	if !r.events.wants(evDegraded) && !r.events.wants(evRestored) {
 		return
 	}
@@ -228,10 +228,10 @@ func (r *reporter) released(ev Event) {
 	r.events.emit(evReleased, ev)
 }
 
-func (r *reporter) lost(a *lease.Lease, e lease.Ending) {
+func (r *reporter) lost(a *lease.Acquisition, e lease.Effects) {
 	r.counters.lost.Add(1)
 	ev := r.event(evLost, a)
-	if ev.Err = e.Err; e.Hold > 0 {
+	if ev.Err = e.Err; e.HoldLeft > 0 {
 		ev.Validity = 0 // the minimum hold goes on, but the work's deadline has passed
 	}
 	r.events.emit(evLost, ev)

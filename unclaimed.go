@@ -27,6 +27,6 @@ func noteInTransaction(ctx context.Context, l *Lock) {
 	mistake := usageError("the lock on %s was taken inside a Tx of fencesql and not claimed, so an update can be lost (%s); "+
 		"take it before the Tx, call Store.Claim with its ctx, or use Outside(ctx) if it protects nothing in that database",
 		reason.Names(l.Resources()), at)
-	events, warning := l.q.report.events, l.warning(mistake)
+	events, warning := l.pool.report.events, l.warning(mistake)
 	scope.Taken(txscope.Lock{Token: l.Token(), Mistake: mistake, Log: func() { events.emitOnce(evDanger, "unclaimed "+at, warning) }})
 }

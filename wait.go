@@ -13,212 +13,193 @@ import (
 	"github.com/redlock/redlock/internal/waiting"
 )
 
-// waiter is a waiting call. internal/waiting decides when it asks the nodes.
-type waiter struct {
+// This file has what Pool.acquireInTurn does when a call does not get its lock at once: it stays in line, or gives up. internal/waiting decides
+// when the call asks again.
+
+// waitingCall is a call that waits if the resource is held. It implements waiting.Caller.
+//
+// Its own goroutine uses its fields. While that is in AwaitTurn, the methods of waiting.Caller may use them instead.
+type waitingCall struct {
 	waiting.Call
-	request
-	patience
-	q       *quorum
-	ctx     context.Context
-	limit   time.Duration // the next pause is drawn from 0 to this
-	awaited int           // index of the key that was in the way in the last round
-	hurried int           // how often it has asked again without a pause
-	unsure  bool          // under WithMaxWait: the last round was no verdict, see hasVerdict
-	round   *round        // begun by Ask
-	lost    *round        // of a MultiLock: the last one that failed
-	rival   string        // the token that Contended has last found
-	shared  *Lock         // set by Share
+	lockCall
+	pool *Pool
+	ctx  context.Context // the caller's, without the limit of WithMaxWait
+
+	sent   *lease.Round // the acquire that AskAhead has sent for its present turn
+	shared *Lock        // the read lock that Share has given it
+
+	backoff         backoff
+	endedConnecting bool // ctx had ended by the time that the nodes were connected
+	inconclusive    bool // the last attempt has not shown that the resource is taken, see hasVerdict
+
+	// Only of a MultiLock, for Contended.
+	failedRound *lease.Round // the last one
+	rival       string       // the token that has last split a vote with it
 }
 
-// wait returns when the call has its lock, ctx or WithMaxWait has ended, or the pool is closed. A reader that shares another call's lock gets
-// no lease. One that has its own must call Won.
-func (q *quorum) wait(ctx context.Context, w *waiter) (*lease.Lease, error) {
-	want := waiting.Want{Keys: w.Keys(), Fair: w.Fair, Reads: w.Kind == lease.Shared, Expires: w.IsLease() || w.MinHold > 0, Since: w.since,
-		MaxPause: w.retry.max}
-	if i := q.lines.Enter(&w.Call, w, want); i >= 0 {
-		return nil, tooManyWaiters(q.lines.Most, w.Resources()[i])
-	}
-	q.nodes.Connect(ctx) // in line, to keep the order; but before its turn, for its place needs the nodes' time
-	endedEarly := ctx.Err() != nil
-	limited, cancel := w.limitWait(ctx, q.clock.Mono().Sub(w.since))
-	defer cancel()
-	for roundCtx := ctx; ; roundCtx = limited { // WithMaxWait never cuts the first round short
-		switch err := w.Turn(limited); {
-		case err == waiting.ErrClosed:
-			w.Leave()
-			return nil, ErrClosed
-		case err != nil && endedEarly:
-			w.Leave()
-			a, err := q.acquire(ctx, &w.Request) // its error says what is wrong with the nodes
-			w.reportDenied(err)
-			return a, err
-		case err != nil && ctx.Err() == nil && !w.hasVerdict():
-			return w.tryOnce(ctx)
-		case err != nil:
-			return nil, w.giveUp(ctx.Err(), nil)
-		}
-		if w.shared != nil {
-			return nil, nil
-		}
-		r, err := w.round, error(nil)
-		if w.round = nil; r == nil {
-			r, err = q.startAcquire(roundCtx, &w.Request)
-		}
-		var a *lease.Lease
-		if err == nil {
-			a, err = q.finishAcquire(roundCtx, r)
-		}
-		failed, ok := err.(*QuorumError)
-		switch {
-		case err == nil:
-			if w.Kind != lease.Shared {
-				w.Won(a)
-			}
-			return a, nil
-		case !ok, failed.isOnMiniredis(): // the pool is closed, or no wait would help
-			w.Leave()
-			return nil, err
-		case roundCtx.Err() != nil && w.unsure && ctx.Err() == nil:
-			return w.tryOnce(ctx)
-		case roundCtx.Err() != nil:
-			return nil, w.giveUp(ctx.Err(), failed)
-		}
-		if r != nil && failed.verdict == ErrHeld && r.Contest().Outcome() == lease.VoteHopeless {
-			failed = failed.withoutWinner()
-		}
-		q.noteFailure(&w.request, failed)
-		w.reportDenied(failed)
-		w.unsure = w.maxWait.set && r != nil && (failed.found().Unfenced || r.Contest().HasNoWinner())
-		if w.awaited = failed.found().Key; len(w.Keys()) > 1 {
-			w.lost = r
-		}
-		w.holder, w.Ticket.Queued = failed.Holder, failed.isTaken()
-		w.Refused(w.refusal(r, failed))
+// newWaitingCall returns a call that has yet to enter its line.
+func (p *Pool) newWaitingCall(ctx context.Context, c *lockCall) *waitingCall {
+	w := &waitingCall{lockCall: *c, pool: p, ctx: ctx}
+	w.waits = true
+	return w
+}
+
+// want returns what decides how the call stands in line.
+func (w *waitingCall) want() waiting.Want {
+	return waiting.Want{Keys: w.Keys(), Fair: w.Fair, Reads: w.Mode == lease.Shared, Expires: w.IsLease() || w.MinHold > 0, Since: w.since,
+		MaxPause: w.wait.pauses.max}
+}
+
+// AskAhead implements waiting.Caller. It sends the acquire of a sleeping call, from the goroutine that wakes it. It must not block, so it leaves
+// the acquire to the call itself if the nodes have to be connected first, or the pool takes no new locks.
+func (w *waitingCall) AskAhead(place protocol.Place) {
+	if p := w.pool; p.nodes.IsReady() {
+		w.Ticket.Place = place
+		w.sent = p.ask(p.newAcquire(&w.Spec))
 	}
 }
 
-// Ask begins a round. If the nodes have to be connected first, it leaves that to wait, for it must not block.
-func (w *waiter) Ask(place protocol.Place) {
-	if w.Ticket.Place = place; w.q.nodes.IsReady() {
-		r := w.q.newAcquire(&w.Request)
-		r.BeginWith(w.awaited)
-		w.round = w.q.ask(r)
-	}
+// takeSentRound returns the round that AskAhead has sent for this turn; nil if there is none.
+func (w *waitingCall) takeSentRound() *lease.Round {
+	r := w.sent
+	w.sent = nil
+	return r
 }
 
-// contendedTrips is how many round trips it takes to outlast the failing rounds of rivals: half a trip for our acquire to reach the nodes,
-// one for a rival that was there just before it to be denied and give its keys back, and half a trip for the offers; doubled for jitter.
-const contendedTrips = 4
-
-// Contended reports each rival once: one that stays is a holder, whose other nodes are silent or have lost its key.
-func (w *waiter) Contended() time.Duration {
-	if w.lost == nil {
-		return 0
+// stayInLine reports a failed attempt, and tells the call's line what it has shown. r is its first round, or nil if no node was asked.
+func (w *waitingCall) stayInLine(r *lease.Round, failed *QuorumError) {
+	if r != nil && failed.verdict == ErrHeld && r.Contest().Outcome() == lease.VoteHopeless {
+		failed = failed.withoutWinner()
 	}
-	c := w.lost.Contest()
-	if c.Outcome() != lease.VoteSplit || !c.HasGrants() || c.FirstRival() == w.rival {
-		return 0
-	}
-	w.rival = c.FirstRival()
-	return contendedTrips * max(lease.ShortestStep, min(w.q.nodes.RoundTrip(), w.q.pace(w.lost))) // a longer trip was a pause of this process
-}
+	w.pool.noteFailure(&w.lockCall, failed)
+	w.reportDenied(failed)
 
-// Group returns what readers must have in common to share a lock. A call shares none if its lock ends at a time of its own, or if it is
-// fair: a writer may have come just before it.
-func (w *waiter) Group() any {
-	if w.Fair || w.IsLease() || w.MaxHold > 0 || w.MinHold > 0 {
-		return w
+	found := failed.found()
+	w.inconclusive = w.wait.maxWait.set && r != nil && (found.Unfenced || r.Contest().HasNoWinner())
+	w.holder, w.Ticket.Queued, w.FirstKey = failed.Holder, failed.isTaken(), found.Key
+	if len(w.Keys()) > 1 {
+		w.failedRound = r
 	}
-	return *w.Settings
-}
 
-// Share gives the call a handle of a read lock that another call of its group has just got.
-func (w *waiter) Share(won any) bool {
-	if l := (&Lock{q: w.q, ctx: w.ctx}); l.handle.Share(won.(*lease.Lease), w.at) {
-		w.shared = l
-	}
-	return w.shared != nil
-}
-
-// refusal returns what a failure means for the call's line. r is nil if no node was asked.
-func (w *waiter) refusal(r *round, failed *QuorumError) waiting.Refusal {
-	refusal := waiting.Refusal{Why: failed, Held: w.Ticket.Queued, Behind: w.Ticket.Queued && failed.Holder == nil,
-		Outvoted: failed.found().Outvoted, Key: failed.found().Key, Left: failed.found().Expiry, Pause: w.pause(failed), NeedsQueue: w.Polls && r != nil && r.NeedsQueue()}
+	refusal := waiting.Refusal{Why: failed, Held: failed.isTaken(), Pause: w.pause(failed), Key: found.Key, Outvoted: found.Outvoted,
+		Behind: failed.isTaken() && failed.Holder == nil, Left: found.Expiry, NeedsQueue: w.Polls && r != nil && r.NeedsQueue()}
 	if failed.Holder != nil {
 		refusal.HeldSince = failed.Holder.Since
 	}
-	return refusal
+	w.Refused(refusal)
 }
 
 // reportDenied counts a failed attempt, and tells the observer.
-func (w *waiter) reportDenied(err error) {
-	w.q.report.denied(err, &w.request)
+func (w *waitingCall) reportDenied(err error) {
+	w.pool.report.denied(err, &w.lockCall)
 	w.attempt++
 }
 
-// pause returns how long to wait after a failed round if no message will say when to ask. It is drawn from 0 to a limit that doubles, or
-// from the range of WithPolling. As in try, each node that a quorum can spare may fail one raise of the fence without a pause.
-func (w *waiter) pause(failed *QuorumError) time.Duration {
-	if failed.found().Unfenced && w.hurried < len(w.q.nodes.All)-w.q.need {
-		w.hurried++
+// backoff is how far the pauses of a waiting call have grown.
+type backoff struct {
+	limit   time.Duration // the last pause was drawn from 0 to this
+	skipped int           // how often the call has asked again without a pause
+}
+
+// pause returns how long to wait after a failed attempt if no wake-up will say when to ask. It is random, so that rivals do not ask in step:
+// from 0 to a limit that doubles, or from the range of WithPolling.
+//
+// There is no pause if a node has failed in a later round of the attempt, as the others could grant at once. Like a try, a call allows that
+// once for each node that a quorum can spare.
+func (w *waitingCall) pause(failed *QuorumError) time.Duration {
+	p, b, pauses := w.pool, &w.backoff, w.wait.pauses
+	if failed.found().Unfenced && b.skipped < len(p.nodes.All)-p.need {
+		b.skipped++
 		return 0
 	}
 	if w.Polls {
-		return w.retry.min + rand.N(w.retry.max-w.retry.min+1)
+		return pauses.min + rand.N(pauses.max-pauses.min+1)
 	}
-	w.limit = min(max(min(w.limit, clock.Forever)*2, w.retry.min), w.retry.max, clock.Forever)
-	if w.q.explain.isOutage(failed) {
-		w.limit = min(w.limit, max(w.retry.min, 2*voters.OutagePause))
+	b.limit = min(max(min(b.limit, clock.Forever)*2, pauses.min), pauses.max, clock.Forever)
+	if p.explain.isOutage(failed) { // without a restart guard, the servers vote as soon as they are back
+		b.limit = min(b.limit, max(pauses.min, 2*voters.OutagePause))
 	}
-	return rand.N(w.limit + 1)
+	return rand.N(b.limit + 1)
 }
 
-// hasVerdict returns whether a call whose WithMaxWait is over knows why it has no lock: from a round of its own, or of a call that is still ahead
-// of it in this process. A split vote is no verdict: if all contenders gave up on it, nobody would have the lock. Nor is the failure
-// of a minority while the fence was raised.
-func (w *waiter) hasVerdict() bool {
+// endBetweenAttempts ends a call for which AwaitTurn has returned an error: the pool is closed, or ctx or WithMaxWait has ended. In the last
+// case it may still get the lock.
+func (w *waitingCall) endBetweenAttempts(why error) (*lease.Acquisition, error) {
+	switch {
+	case why == waiting.ErrClosed:
+		w.Leave()
+		return nil, ErrClosed
+	case w.endedConnecting: // an attempt fails at once, with an error that says what is wrong with each node
+		w.Leave()
+		a, _, err := w.pool.acquire(w.ctx, &w.Spec)
+		w.reportDenied(err)
+		return a, err
+	case w.ctx.Err() == nil && !w.hasVerdict():
+		return w.endAsTry()
+	}
+	return nil, w.giveUp(nil)
+}
+
+// endDuringAttempt ends a call whose ctx or WithMaxWait has ended during an attempt, which has failed with cut.
+func (w *waitingCall) endDuringAttempt(cut *QuorumError) (*lease.Acquisition, error) {
+	if w.inconclusive && w.ctx.Err() == nil {
+		return w.endAsTry()
+	}
+	return nil, w.giveUp(cut)
+}
+
+// hasVerdict returns whether a call whose WithMaxWait is over knows why it has no lock: from an attempt of its own, or of a call that is still
+// ahead of it in this process.
+//
+// A split vote is no verdict: if all contenders gave up on it, nobody would have the lock. Nor is the failure of a minority in a later round
+// of an attempt.
+func (w *waitingCall) hasVerdict() bool {
 	last, _, behind := w.Last()
 	if failed, ok := last.(*QuorumError); ok && failed.found().Unfenced {
 		return false
 	}
-	return last != nil && (behind || w.attempt > 1) && !w.unsure
+	return last != nil && (behind || w.attempt > 1) && !w.inconclusive
 }
 
-// tryOnce ends the wait with the attempt of a TryLock.
-func (w *waiter) tryOnce(ctx context.Context) (*lease.Lease, error) {
+// endAsTry leaves the line, and ends the call as a TryLock. WithMaxWait promises that a free lock is taken, however short the wait.
+func (w *waitingCall) endAsTry() (*lease.Acquisition, error) {
 	w.Leave()
-	w.Ticket = lease.Ticket{}
-	a, err := w.q.try(ctx, &w.request)
-	w.q.report.denied(err, &w.request)
+	w.Ticket, w.FirstKey = lease.Ticket{}, 0
+	a, err := w.pool.try(w.ctx, &w.lockCall)
+	w.pool.report.denied(err, &w.lockCall)
 	return a, err
 }
 
-// giveUp ends a call whose ctx has ended, or, if ctxErr is nil, whose WithMaxWait is over. The error says what is known about the resource:
-// from the last finished round, or from the call of this process that got the lock. cut is the round that was cut short. It knows less, so it
-// comes last.
-func (w *waiter) giveUp(ctxErr error, cut *QuorumError) error {
-	last, ends, behind := w.Last()
+// giveUp leaves the line, and returns the error of a call whose ctx or WithMaxWait has ended. It says what is known about the resource. cut
+// is the error of an attempt that was cut short, if any.
+func (w *waitingCall) giveUp(cut *QuorumError) error {
+	ctxErr := w.ctx.Err()
+	last, expires, behind := w.Last()
 	w.Leave()
 	e := w.knownFrom(last, cut).withContext(ctxErr)
-	if _, denied := last.(*QuorumError); denied && e.Holder != nil && e.Holder.Left >= 0 && ends > 0 && ends < clock.Never {
-		e.Holder.Left = max(0, ends.Sub(w.q.clock.Mono())).Truncate(time.Millisecond) // it may have been renewed since that round
+
+	// The holder may have renewed its keys since the attempt that found it. A poll knows better.
+	_, wasDenied := last.(*QuorumError)
+	if polled := expires > 0 && expires < clock.Never; wasDenied && polled && e.Holder != nil && e.Holder.Left >= 0 {
+		e.Holder.Left = max(0, expires.Sub(w.pool.clock.Mono())).Truncate(time.Millisecond)
 	}
 	if behind && e.note == "" {
 		e.note = "other calls of this process were before it"
 	}
-	if w.attempt == 1 {
+	if w.attempt == 1 { // the observer hears of at least one denial for each call that fails
 		w.reportDenied(e)
 	}
 	return e
 }
 
-// knownFrom returns why the call has no lock, by the last refusal or lock of its line. Other calls may have the same error.
-func (w *waiter) knownFrom(last any, cut *QuorumError) *QuorumError {
-	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.Resources(), Need: w.q.need, verdict: errQueued}
+// knownFrom returns why the call has no lock. last is the error of its line's last finished attempt, or the lock that a call from that line
+// holds. Only without either does cut count, because an attempt that was cut short knows less. Other calls may have the same error.
+func (w *waitingCall) knownFrom(last any, cut *QuorumError) *QuorumError {
+	e := &QuorumError{Op: protocol.Acquire.String(), Resources: w.Resources(), Need: w.pool.need, verdict: errQueued}
 	switch known := last.(type) {
 	case *QuorumError:
 		e = known
-	case *lease.Lease:
+	case *lease.Acquisition:
 		e.verdict, e.Holder, e.at = ErrHeld, localHolder(known, w.Resources()[0]), time.Now()
 	default:
 		e = cmp.Or(cut, e)
@@ -227,55 +208,43 @@ func (w *waiter) knownFrom(last any, cut *QuorumError) *QuorumError {
 }
 
 // localHolder describes a lock of this process for the errors of its other calls.
-func localHolder(a *lease.Lease, resource string) *Holder {
-	s := a.Status()
+func localHolder(a *lease.Acquisition, resource string) *Holder {
+	s := a.Snapshot()
 	who := &Holder{Resource: resource, Held: s.Age.Truncate(time.Millisecond), Left: s.Validity.Truncate(time.Millisecond)}
 	who.identify(a.Token, time.Time{})
 	return who
 }
 
-// queueForKey puts a MultiLock that was denied into the queue of the key that was held, on all nodes. A fair one waits for all its keys.
-func (q *quorum) queueForKey(release *lease.Round, place protocol.Place, key int) {
-	keys := release.Keys
-	if !place.IsFair() {
-		keys = keys[key : key+1]
-	}
-	for i := range q.nodes.All {
-		if release.Asks(i) { // the nodes that denied it have done this themselves
-			q.nodes.PassOn(i, keys, protocol.Join(place))
-		}
-	}
-}
-
-// patience is how a call waits.
-type patience struct {
-	retry   retry
+// waitOptions is how a call waits.
+type waitOptions struct {
+	pauses  pauseRange // from WithRetry or WithPolling
 	maxWait optional
 }
 
-// retry is the range of a waiter's pauses.
-type retry struct{ min, max time.Duration }
+// pauseRange limits the pauses between the attempts of a waiting call.
+type pauseRange struct{ min, max time.Duration }
 
-func (o *lockOptions) patience() patience {
-	p := patience{retry: retry{o.retryMin, o.retryMax}}
+// waitOptions returns those of a call. A leader campaigns for as long as it takes.
+func (o *lockOptions) waitOptions() waitOptions {
+	w := waitOptions{pauses: pauseRange{o.retryMin, o.retryMax}}
 	if o.polls() {
-		p.retry = o.polling
+		w.pauses = o.polling
 	} else if o.retryMax == 0 {
-		p.retry = retry{defaultRetryMin, defaultRetryMax}
+		w.pauses = pauseRange{defaultRetryMin, defaultRetryMax}
 	}
 	if !o.leads {
-		p.maxWait = o.maxWait
+		w.maxWait = o.maxWait
 	}
-	return p
+	return w
 }
 
 // isOver returns whether a call that has waited for so long must wait no longer.
-func (p patience) isOver(waited time.Duration) bool { return p.maxWait.set && waited >= p.maxWait.d }
+func (o waitOptions) isOver(waited time.Duration) bool { return o.maxWait.set && waited >= o.maxWait.d }
 
-// limitWait returns a ctx that also ends when WithMaxWait is over.
-func (p patience) limitWait(ctx context.Context, waited time.Duration) (context.Context, context.CancelFunc) {
-	if !p.maxWait.set {
+// limit returns a ctx that also ends when WithMaxWait is over, for a call that has waited for so long.
+func (o waitOptions) limit(ctx context.Context, waited time.Duration) (context.Context, context.CancelFunc) {
+	if !o.maxWait.set {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, p.maxWait.d-waited)
+	return context.WithTimeout(ctx, o.maxWait.d-waited)
 }

@@ -1,187 +1,158 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/redlock/redlock/internal/agenda"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// watchdog renews all held locks of a pool on all nodes, with one goroutine. A lock stays ours while a majority confirms it before each
-// deadline. It is reported lost at its deadline, or as soon as the answers rule out a majority; package internal/lease has these rules.
+// watchdog renews all held locks of a pool on all nodes, with one goroutine. A timer for each lock would stand still while the machine is
+// suspended, and could not send many renewals together.
 //
-//	watch --> agenda --> attend: deadline passed? renewal due? --> round --> renewalDone --> agenda
+// A lock is renewed after a third of its TTL. When a majority has confirmed that, its deadline moves (clockdrift.go). A majority is enough
+// whatever the acquire needed, because every quorum of a rival has one of those nodes (rule 1 of the safety page). A renewal that too few nodes
+// answer is repeated. The lock is reported lost at its deadline, or as soon as so many nodes lack it that no majority can have it.
+//
+//	watch --> schedule --> attend: deadline passed? renewal due? --> the nodes --> finishRenewal --> schedule
 type watchdog struct {
-	q    *quorum // set by start, then read-only
-	stop chan struct{}
+	pool  *Pool                              // set by start, then read-only, like the others of this group
+	locks *agenda.Agenda[*lease.Acquisition] // those that are held, or lost but not released yet, by when they are due
+	stop  chan struct{}                      // Close closes it
 
 	sawDropped atomic.Bool // a caller has dropped a handle: from now on locks remember the line that took them
 }
 
-// watch gives the watchdog a lease that was just won.
-func (q *quorum) watch(a *lease.Lease) {
-	q.watched.Add(a)
-	q.schedule(a)
+// watch gives the watchdog a lock that was just won. startRelease takes it away again.
+func (w *watchdog) watch(a *lease.Acquisition) {
+	w.locks.Add(a)
+	w.schedule(a)
 }
 
-// schedule must follow whatever may have made a lease due sooner.
-func (q *quorum) schedule(a *lease.Lease) { q.watched.Set(a, a.NextDue()) }
+// schedule asks a lock when it needs attention next, and enters that in the agenda.
+func (w *watchdog) schedule(a *lease.Acquisition) { w.locks.Set(a, a.NextDue()) }
 
-// run is the watchdog's goroutine. It ends when stop is closed.
+// run is the watchdog's goroutine. It ends when stop is closed. It never waits for a node, so a slow one delays no other lock's renewal.
 func (w *watchdog) run() {
-	var due []*lease.Lease
+	var due []*lease.Acquisition
 	var slack time.Duration
-	for running := true; running; running = w.q.watched.Wait(w.stop) {
-		if w.q.watched.HasJumped(w.now()) {
+	for running := true; running; running = w.locks.Wait(w.stop) {
+		if w.locks.HasJumped(w.now()) {
 			w.recheck()
 		}
-		due, slack = w.q.watched.TakeDue(due[:0])
+		due, slack = w.locks.TakeDue(due[:0])
 		for batch := range slices.Chunk(due, node.MaxBatch) {
 			for _, a := range batch {
 				w.attend(a, slack)
 			}
-			w.q.nodes.Wake()
+			w.pool.nodes.Wake()
 		}
 		clear(due)
 	}
 }
 
 // now reads the clock where no mutex is held. The simulator freezes processes here, by this name.
-func (w *watchdog) now() clock.Instant { return w.q.clock.Now() }
+func (w *watchdog) now() clock.Instant { return w.pool.clock.Now() }
 
-// attend does what is due for a lease, or will be within the slack.
-func (w *watchdog) attend(a *lease.Lease, slack time.Duration) {
+// attend does what is due for a lock. It begins a renewal up to slack early, so that those of many locks share a batch.
+func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
 	// 1. The deadline ends it, whether or not any node answers. So does the end of its minimum hold, if nobody uses it.
-	q := w.q
-	isHeld := q.checkDeadline(a)
-	if q.releaseUnkept(a) {
+	p := w.pool
+	isHeld := p.checkDeadline(a)
+	if w.releaseUnkept(a) {
 		return
 	}
-	defer q.schedule(a)
+	defer w.schedule(a)
 	if !isHeld {
 		return
 	}
 
-	// 2. Renew it, or count the nodes that have not answered its renewal as silent.
-	switch duty, question := a.Attend(w.now(), slack); duty {
-	case lease.SendRenewal:
+	// 2. Send a renewal, or count the nodes that have not answered the last one as silent. Its verdict leads to finishRenewal.
+	e := a.Attend(w.now(), slack)
+	if r := e.Send; r != nil && r.Scheduled {
 		w.warnIfDropped(a)
-		q.report.lateness(question.Lateness)
-		r := q.newRound(question, nil)
-		r.watchdog = w
-		r.enqueue()
-	case lease.SendTopUp:
-		q.newRound(question, nil).enqueue()
-	case lease.ExpireAnswers:
-		if _, progress := question.Expire(); progress.Decided {
-			w.renewalDone(question)
-		}
+		p.report.lateness(r.Lateness)
 	}
+	p.carryOut(a, e)
 }
 
-// renewalDone ends a renewal of the watchdog, in the goroutine that has decided it, and plans the next.
-func (w *watchdog) renewalDone(r *lease.Round) {
-	err := w.q.finishRenewal(r, nil)
-	r.PlanNext(err == nil)
-	w.q.schedule(r.Lease)
+// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held, if only for its minimum hold.
+//
+// The watchdog may be late, as after a pause of the process. So whatever tells a caller that a lock is held calls this first.
+func (p *Pool) checkDeadline(a *lease.Acquisition) bool {
+	e, isHeld := a.CheckDeadline()
+	p.carryOut(a, e)
+	return isHeld
 }
 
-// awaitRenewal waits for a renewal that a caller has sent, until ctx ends or enough is closed. It returns what finishRenewal does.
-func (q *quorum) awaitRenewal(ctx context.Context, r *round, enough <-chan struct{}) error {
-	return q.finishRenewal(r.Round, r.await(ctx, enough))
+// releaseUnkept releases a lock in the background once neither a handle nor a minimum hold keeps it. It returns false if one does.
+func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
+	p := w.pool
+	p.unlocking.RLock()
+	defer p.unlocking.RUnlock()
+	e, kept := a.EndIfUnkept(ErrUnlocked)
+	p.carryOut(a, e)
+	return !kept
 }
 
-// finishRenewal applies the verdict of a renewal, and returns why it has failed. gaveUp is why its caller did not wait, if so.
-func (q *quorum) finishRenewal(r *lease.Round, gaveUp error) (err error) {
-	a := r.Lease
-	q.checkDeadline(a) // a round that was won after the deadline has won nothing
-	result := r.FinishRenewal(gaveUp != nil)
+// awaitRenewal waits for a renewal that a caller has sent, as Extend does, until ctx ends or stop is closed. It returns what finishRenewal
+// does.
+func (p *Pool) awaitRenewal(ctx context.Context, r *lease.Round, stop <-chan struct{}) error {
+	return p.finishRenewal(r, p.await(ctx, r, stop))
+}
+
+// finishRenewal applies the verdict of a renewal, reports it, and returns why the renewal has failed. gaveUp is why its caller did not wait
+// for the verdict, if so. For the watchdog's renewals it runs in the goroutine that has decided the round, and plans the next one.
+func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
+	p.checkDeadline(r.Acquisition) // a round that was won after the deadline has won nothing
+	result, e := r.FinishRenewal(gaveUp != nil)
 	switch result.Outcome {
 	case lease.Confirmed:
-		q.report.renewed(r)
+		p.report.renewed(r)
 	case lease.Failed:
-		failure := (*unconfirmed)(q.explain.failure(result.Failure))
-		q.report.renewalFailed(r, failure)
+		failure := (*unconfirmed)(p.explain.failure(result.Failure))
+		p.report.renewalFailed(r, failure)
 		err = failure
 	case lease.Abandoned:
 		if gaveUp == ErrClosed {
 			gaveUp = reason.Closed // an ErrClosed would say that the work was not begun
 		}
-		err = (*unconfirmed)(q.explain.failure(result.Failure).withContext(gaveUp))
-	case lease.Ended:
-		err = result.Cause
+		err = (*unconfirmed)(p.explain.failure(result.Failure).withContext(gaveUp))
 	case lease.Superseded:
 		err = ErrUnlocked
 	case lease.TransitUnanswered:
-		err = ErrHandedOver // so that it is repeated soon
+		err = ErrHandedOver
 	}
-	if result.Loss != nil {
-		q.carryOut(a, a.Lose(result.Loss))
-		return result.Loss.Err()
-	}
-	return err
-}
-
-// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held, if only for its minimum hold.
-func (q *quorum) checkDeadline(a *lease.Lease) bool {
-	ending, isHeld := a.CheckDeadline()
-	q.carryOut(a, ending)
-	return isHeld
-}
-
-// releaseUnkept releases a lock in the background once nothing keeps it. It returns false if something does.
-func (q *quorum) releaseUnkept(a *lease.Lease) bool {
-	q.unlocking.RLock()
-	defer q.unlocking.RUnlock()
-	ending, kept := a.EndIfUnkept(ErrUnlocked)
-	q.carryOut(a, ending)
-	return !kept
-}
-
-// carryOut releases and reports a lock as its ending says. The zero Ending says nothing.
-func (q *quorum) carryOut(a *lease.Lease, e lease.Ending) {
-	if e.Release {
-		q.startRelease(a, nil)
-	}
-	switch e.Report {
-	case lease.ReportReleased:
-		q.report.released(q.report.event(evReleased, a))
-	case lease.ReportLost:
-		q.report.lost(a, e)
-	}
-	if e.Hold > 0 {
-		q.recordDone(a, e.Hold)
-		q.schedule(a)
-	}
+	p.carryOut(r.Acquisition, e) // it reports a loss that the answers have shown
+	return cmp.Or(result.Cause, err)
 }
 
 // recheck looks at every lock after our clock has jumped. Some have ended, and others must be renewed at once.
 func (w *watchdog) recheck() {
-	for _, a := range w.q.watched.All() {
-		if w.q.checkDeadline(a) {
-			a.PlanAfterJump()
-		}
-		w.q.schedule(a)
+	for _, a := range w.locks.All() {
+		w.pool.checkDeadline(a)
+		w.pool.carryOut(a, a.PlanAfterJump())
 	}
 }
 
-// renewToBridge renews the locks that node i can still confirm while it waits for its vote.
+// renewToBridge renews the locks that node i, which has just lost its vote, can still confirm during its restart delay (rule 10 of
+// the safety page). By their next regular renewal, too little of its last confirmation might be left for that.
 func (w *watchdog) renewToBridge(i int) {
-	for _, a := range w.q.watched.All() {
-		if a.RenewToBridge(i) {
-			w.q.schedule(a)
-		}
+	for _, a := range w.locks.All() {
+		w.pool.carryOut(a, a.RenewToBridge(i))
 	}
 }
 
 // warnIfDropped warns of a lock that is held although its handle is gone: once, and from then on once for each line of code that takes such
 // locks. The lock is still renewed, because the work that it protects may go on without the handle.
-func (w *watchdog) warnIfDropped(a *lease.Lease) {
+func (w *watchdog) warnIfDropped(a *lease.Acquisition) {
 	line, dropped := a.FindDropped()
 	if !dropped {
 		return
@@ -191,6 +162,6 @@ func (w *watchdog) warnIfDropped(a *lease.Lease) {
 	if line != 0 {
 		at = ", taken at " + line.String() + ","
 	}
-	w.q.report.events.warnOnce("dropped"+at, Event{Resources: a.Resources(), Label: a.Label, Err: usageError("the lock on %s%s is held, but its "+
+	w.pool.report.events.warnOnce("dropped"+at, Event{Resources: a.Resources(), Label: a.Label, Err: usageError("the lock on %s%s is held, but its "+
 		"handle is gone, so it is renewed until the pool is closed: defer its Unlock, or keep the handle to hold it for good", reason.Names(a.Resources()), at)})
 }

@@ -87,7 +87,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		if err != nil {
 			return unlessLed(err)
 		}
-		began := p.quorum.clock.Mono()
+		began := p.clock.Mono()
 		err = l.run(term, fn)
 		if err == ErrClosed { // fn did not run
 			return unlessLed(err)
@@ -97,14 +97,14 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return result
 		}
 		longest := max(firstPause, l.TTL())
-		if p.quorum.clock.Mono().Sub(began) >= longest {
+		if p.clock.Mono().Sub(began) >= longest {
 			pause = firstPause
 		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		case <-ctx.Done():
 			return result
-		case <-p.quorum.life.Stopping():
+		case <-p.life.Stopping():
 			return result
 		}
 		pause = min(2*pause, longest)
@@ -166,10 +166,10 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 }
 
 // awaitLoss is for a handle whose ctx has ended. It waits out a grace, and returns an error once the lock is lost or its pool is closed. It
-// returns nil if the lock's caller has unlocked it, or enough is closed.
-func (l *Lock) awaitLoss(enough <-chan struct{}) error {
+// returns nil if the lock's caller has unlocked it, or stop is closed.
+func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	select {
-	case <-l.q.life.Closing():
+	case <-l.pool.life.Closing():
 		return cmp.Or(l.Err(), ErrUnlocked)
 	default:
 	}
@@ -179,9 +179,9 @@ func (l *Lock) awaitLoss(enough <-chan struct{}) error {
 	select {
 	case <-l.Lost():
 		return l.Err()
-	case <-l.q.life.Closing():
+	case <-l.pool.life.Closing():
 		return ErrUnlocked
-	case <-enough:
+	case <-stop:
 		return nil
 	}
 }
@@ -192,11 +192,11 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		return cmp.Or(l.Unlock(ctx), ErrClosed)
 	}
 	defer func() {
-		l.q.checkDeadline(l.lease())
+		l.pool.checkDeadline(l.acquisition())
 		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the lease's mutex
+	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the acquisition's mutex
 	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
@@ -214,8 +214,8 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 		select {
 		case <-returned:
 		case <-time.After(ttl):
-			l.q.report.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
-				"pass that ctx to everything that can block", reason.Names(l.lease().Resources()), ttl, context.Cause(ctx))))
+			l.pool.report.events.emit(evWarning, l.warning(usageError("the work under the lock on %s has not returned, although its ctx ended %v ago (%v): "+
+				"pass that ctx to everything that can block", reason.Names(l.acquisition().Resources()), ttl, context.Cause(ctx))))
 		}
 	})()
 	return fn(ctx)
@@ -223,13 +223,13 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 
 // warnOfCut warns, once for a pool, that a lock is released while a write of its work may be under way.
 func (l *Lock) warnOfCut() {
-	l.q.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
+	l.pool.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
 		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
-		"unless the work does so already", reason.Names(l.lease().Resources()))))
+		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
 }
 
 func (l *Lock) warning(err error) Event {
-	return Event{Resources: l.lease().Resources(), Label: l.lease().Label, Fence: l.lease().Fence(), Err: err}
+	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
 // beginWork notes that a function runs under the handle, unless that has ended: then it returns Err.
@@ -237,7 +237,7 @@ func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
 	}
-	l.q.checkDeadline(l.lease())
+	l.pool.checkDeadline(l.acquisition())
 	return l.handle.BeginWork()
 }
 

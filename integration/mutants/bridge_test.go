@@ -11,7 +11,7 @@ var bridgeMutants = []mutant{
 		one("internal/lease/bridge.go", "if due {", "if due && false {"),
 		check{locktest, "TestUnpacedRestartsLoseNoLock/back to back", "l.Margin()"}},
 	{"a renewal under way cancels the one for a bridge",
-		one("internal/lease/schedule.go", "l.plan.advance(next)", "l.plan.set(next)"),
+		one("internal/lease/schedule.go", "a.plan.advance(next)", "a.plan.set(next)"),
 		check{locktest, "TestANodeThatReturnsDuringARenewalGetsAnotherOne", "owners(ps"}},
 	{"a node bridges by the lock's time left",
 		one("internal/lease/bridge.go", "remaining(p.Validity, g.confirmedAt, now)", "p.remaining(now)"),

@@ -1,6 +1,6 @@
 package mutants
 
-var roundTimesOut = one("internal/lease/round.go", "max(2*limit, min(l.proof.TTL, longestBackstop))", "2 * limit")
+var roundTimesOut = one("internal/lease/round.go", "max(2*limit, min(a.proof.TTL, longestBackstop))", "2 * limit")
 
 var delayMutants = []mutant{
 	{"own delay: a round times out before its answers are read", roundTimesOut,

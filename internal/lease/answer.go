@@ -16,23 +16,6 @@ type Reply struct {
 	LastSecond int64 // of the server's clock, in which the request may be applied
 }
 
-// Effects is what the caller of Answered has to do.
-type Effects struct {
-	Progress
-	Loss     *Loss // not nil: call Lose, for the verdict of this renewal will not show the loss
-	Queue    QueueChange
-	Complete bool // this was the last answer
-}
-
-// QueueChange is how the place of a waiting call must change on the node that has answered.
-type QueueChange uint8
-
-const (
-	QueueStays QueueChange = iota
-	QueueJoin              // others denied the call before this node was asked, but a waiter stands in every queue
-	QueueLeave             // this node has queued a call that was served, and has unlocked meanwhile
-)
-
 const (
 	reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
 	reasonEvicted   = reason.Text("its server has changed or lost its seat, so this answer does not count")
@@ -40,21 +23,21 @@ const (
 
 // Answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant
 // still counts for the margin and the deadline. Answered changes v to what it has counted.
-func (r *Round) Answered(v *Reply) (e Effects) {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (r *Round) Answered(v *Reply) Effects {
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
 
 	// 1. Find out what the answer proves.
 	if v.Kind == protocol.Denied && r.firstKey > 0 {
 		v.Key = (v.Key + r.firstKey) % len(r.Keys)
 	}
-	if s := l.proof.resized(); s != nil {
-		s.discount(v, r.Op, l.proof.TTL)
+	if s := a.proof.resized(); s != nil {
+		s.discount(v, r.Op, a.proof.TTL)
 	}
 	r.discountEvicted(v)
 	r.attribute(v)
-	if v.Kind == protocol.NoVoteOurs && l.phase == held && r.bridge(v.Node) {
+	if v.Kind == protocol.NoVoteOurs && a.phase == held && r.bridge(v.Node) {
 		v.Kind = protocol.Granted
 		r.bridged++
 	}
@@ -65,14 +48,19 @@ func (r *Round) Answered(v *Reply) (e Effects) {
 	}
 	r.weigh(v)
 	r.outstanding--
-	e.Progress = r.count(v.Node, v.Answer)
-	e.Loss, e.Complete = r.unclaimedLoss(), r.outstanding == 0
-	l.coverage.complete = l.coverage.complete || e.Complete && r.Op.MayCreate()
+	e := r.count(v.Node, v.Answer)
+	if loss := r.unclaimedLoss(); loss != nil && a.phase == held {
+		decided := e.Decided
+		e = a.lose(loss)
+		e.Decided = decided
+	}
+	e.LastAnswer = r.outstanding == 0
+	a.coverage.complete = a.coverage.complete || e.LastAnswer && r.Op.MayCreate()
 
 	// 3. Correct the node's queue if the call has gone on without this answer.
 	switch {
-	case r.Place == protocol.NoPlace || l.phase != dead:
-	case v.Kind == protocol.NotSent && len(r.Keys) == 1 && l.bid != nil && l.bid.denial.Held:
+	case r.Place == protocol.NoPlace || a.phase != dead:
+	case v.Kind == protocol.NotSent && len(r.Keys) == 1 && a.bid != nil && a.bid.denial.Held:
 		e.Queue = QueueJoin
 	case v.Kind == protocol.Denied && r.kind == acquiring && r.verdict == Won:
 		e.Queue = QueueLeave
@@ -81,18 +69,22 @@ func (r *Round) Answered(v *Reply) (e Effects) {
 }
 
 // discountEvicted takes back what servers have said while the pool could not know of their eviction, see roster.Lapse. That may include v.
+//
+// A server counts only for F after the other nodes have confirmed its seat (rule 6 of docs/safety.md). If that ran out and the server then
+// turns out to have been replaced, its successor may vote before keys from that time expire. So a request that left within the lapse is no
+// vote, and an earlier confirmation of a held lock counts only as of the start of the lapse.
 func (r *Round) discountEvicted(v *Reply) {
 	if !r.Op.MayCreate() {
 		return
 	}
-	for _, lapse := range r.Lease.env.Voters.Lapses() {
-		g, b := &r.Lease.proof.grants[lapse.Node], &r.votes[lapse.Node]
+	for _, lapse := range r.Acquisition.env.Voters.Lapses() {
+		g, b := &r.Acquisition.proof.grants[lapse.Node], &r.votes[lapse.Node]
 		if g.holds() && lapse.Covers(g.server, g.confirmedAt) {
 			g.confirmedAt = clock.Earliest(g.confirmedAt, lapse.From)
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
-			if r.Lease.phase == asking { // for a held lock it counts as of the start of the lapse, so the node can still bridge it
+			if r.Acquisition.phase == asking { // for a held lock it counts as of the start of the lapse, so the node can still bridge it
 				g.keys = keysUnproven
 			}
 			r.tally.granted--
@@ -123,7 +115,7 @@ func (r *Round) askedAt(b *Ballot) clock.Instant {
 // So v fails if its server has voted in this round already. What that server has confirmed under another name moves to this one: it must
 // neither count twice, nor bridge by the confirmation of another server.
 func (r *Round) attribute(v *Reply) {
-	l, i := r.Lease, v.Node
+	a, i := r.Acquisition, v.Node
 	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
 		return
 	}
@@ -133,16 +125,16 @@ func (r *Round) attribute(v *Reply) {
 			return
 		}
 	}
-	own := &l.proof.grants[i]
-	if v.Absent && !v.Revoked && l.env.Servers.HasMoved(i, r.epoch) {
+	own := &a.proof.grants[i]
+	if v.Absent && !v.Revoked && a.env.Servers.HasMoved(i, r.epoch) {
 		v.Absent = false // this very release may have reached it under its last name
 	}
-	for j := range l.proof.grants {
-		g := &l.proof.grants[j]
+	for j := range a.proof.grants {
+		g := &a.proof.grants[j]
 		renamed := j != i && g.server == v.Server
 		replaced := j == i && g.server != v.Server && g.server != protocol.UnknownServer
 		switch {
-		case l.phase == asking && (renamed || replaced): // all rounds of an acquire are one vote
+		case a.phase == asking && (renamed || replaced): // all rounds of an acquire are one vote
 			v.Answer = protocol.Failed(reasonNameMoved)
 			return
 		case renamed:
@@ -157,26 +149,26 @@ func (r *Round) attribute(v *Reply) {
 	own.server, own.seat = v.Server, v.Seat
 }
 
-// record enters the answer to an acquire or a renewal in the lease.
+// record enters the answer to an acquire or a renewal in the lock's proof, and moves the deadline if a majority has now confirmed it.
 func (r *Round) record(v *Reply) {
-	l := r.Lease
-	g, ballot := &l.proof.grants[v.Node], &r.votes[v.Node]
+	a := r.Acquisition
+	g, ballot := &a.proof.grants[v.Node], &r.votes[v.Node]
 	if ballot.Sent {
 		g.noteReturned(v.Kind, v.Resent)
 	}
-	g.note(v.Kind, l.proof.backdate(*cmp.Or(r.countsFrom, &ballot.sentAt), ballot.sentAt, r.TTL))
-	if b := l.bid; b != nil {
+	g.note(v.Kind, a.proof.backdate(*cmp.Or(r.countsFrom, &ballot.sentAt), ballot.sentAt, r.TTL))
+	if b := a.bid; b != nil {
 		if r.kind == acquiring {
 			b.pending--
 		}
 		switch {
 		case v.Kind == protocol.Denied:
 			b.Queued = true
-		case v.Kind == protocol.Granted && l.phase == asking:
+		case v.Kind == protocol.Granted && a.phase == asking:
 			b.fences[v.Node] = max(b.fences[v.Node], v.Fence)
 		}
 	}
-	if r.Op.Renews() && l.phase == held {
-		l.proof.moveDeadline(protocol.Majority(l.env.N), l.env.Clock.Now)
+	if r.Op.Renews() && a.phase == held {
+		a.proof.moveDeadline(protocol.Majority(a.env.N), a.env.Clock.Now)
 	}
 }

@@ -5,7 +5,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A node that waits for its vote grants no lock, but it can bridge one that it had confirmed:
+// Rule 10 of docs/safety.md. If restarted nodes could confirm nothing, a rolling restart would end every lock that is held for long. So a node
+// in its restart delay, which grants no lock, can bridge one that it had confirmed:
 //
 //	confirmed        restart or failover        renewed                  confirmed + validity
 //	    |--- has our key ---|--- grants nothing ---|--- has our key again ---|--->
@@ -22,30 +23,30 @@ import (
 // maxRenewalsPerTTL bounds the load that a waiting node with a flapping connection causes.
 const maxRenewalsPerTTL = 30
 
-// RenewToBridge brings the next renewal forward if node i, which has begun to wait, can still bridge the lease. It may have missed a
-// renewal, and the next regular one would come too late. It returns whether NextDue has changed.
-func (l *Lease) RenewToBridge(i int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p, now := &l.proof, l.env.Clock.Now()
-	due := !p.Fixed && p.mayBridge(i, now, l.env)
+// RenewToBridge brings the next renewal forward if node i, which has begun to wait, can still bridge the lock. It may have missed a
+// renewal, and the next regular one would come too late.
+func (a *Acquisition) RenewToBridge(i int) Effects {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, now := &a.proof, a.env.Clock.Now()
+	due := !p.Fixed && p.mayBridge(i, now, a.env)
 	if due {
-		l.plan.advance(max(now.Mono, p.grants[i].confirmedAt.Mono.Add(p.TTL/maxRenewalsPerTTL)))
+		a.plan.advance(max(now.Mono, p.grants[i].confirmedAt.Mono.Add(p.TTL/maxRenewalsPerTTL)))
 	}
-	return due
+	return Effects{Reschedule: due}
 }
 
 // bridge returns whether node i's renewal counts although it has no vote.
 func (r *Round) bridge(i int) bool {
-	l := r.Lease
-	switch why := l.env.Voters.Abstention(i); {
+	a := r.Acquisition
+	switch why := a.env.Voters.Abstention(i); {
 	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
 		return true
 	case why == protocol.Unexplained: // its confirmation stands, as if it had not answered
-	case why == protocol.Waiting && l.proof.mayBridge(i, l.env.Clock.Now(), l.env):
+	case why == protocol.Waiting && a.proof.mayBridge(i, a.env.Clock.Now(), a.env):
 		return true
 	default:
-		l.proof.grants[i].keys = keysUnproven
+		a.proof.grants[i].keys = keysUnproven
 	}
 	return false
 }

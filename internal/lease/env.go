@@ -10,7 +10,7 @@ import (
 	"github.com/redlock/redlock/internal/roster"
 )
 
-// Env is what the leases of one pool share. Its exported fields are read-only.
+// Env is what the locks of one pool share. Its exported fields are read-only.
 type Env struct {
 	N, K         int // how many nodes there are, and how many must grant a new lock
 	NodeTimeout  time.Duration
@@ -31,7 +31,7 @@ type Env struct {
 	held atomic.Int64
 }
 
-// Held returns how many leases are held.
+// Held returns how many locks are held.
 func (e *Env) Held() int { return int(e.held.Load()) }
 
 // Clock is the pool's clock, see package clock.

@@ -37,12 +37,12 @@ type Denial struct {
 }
 
 func newFailure(r *Round) *Failure {
-	l, t := r.Lease, r.tally
-	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: l.Resources(), Need: t.need, Granted: t.granted,
+	a, t := r.Acquisition, r.tally
+	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: a.Resources(), Need: t.need, Granted: t.granted,
 		Ballots: slices.Clone(r.votes), Begun: r.begun, OnceNotStored: r.kind == storingOnce}
-	f.Key = r.votes.obstacle(r.firstKey, l.Fair)
+	f.Key = r.votes.obstacle(r.firstKey, a.Fair)
 	if f.PartOf != protocol.Acquire || f.OnceNotStored {
-		f.Unfenced = f.OnceNotStored && r.verdict != Won && t.silent > 0 && t.nodes-t.silent >= l.env.K
+		f.Unfenced = f.OnceNotStored && r.verdict != Won && t.silent > 0 && t.nodes-t.silent >= a.env.K
 		return f
 	}
 	f.Held = r.verdict == Refused
@@ -54,7 +54,7 @@ func newFailure(r *Round) *Failure {
 	}
 	f.Expiry = r.votes.expiryOf(t.need - free)
 	if r.Op.NeedsKey() {
-		f.Spent, f.Contested = r.votes.judgeAdoption(t.need, l.env.Fences.Time(l.env.Clock.Mono()), l.env.NodeTimeout)
+		f.Spent, f.Contested = r.votes.judgeAdoption(t.need, a.env.Fences.Time(a.env.Clock.Mono()), a.env.NodeTimeout)
 	}
 	return f
 }
@@ -90,8 +90,8 @@ func (f *Failure) HasHolder() bool {
 // CountLateDenials adds to a refused acquire the denials that came after its verdict: the first ones may have named a loser as the holder.
 // It returns nil if there are none.
 func (r *Round) CountLateDenials() *Failure {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	denied := r.tally.denied
 	for i, b := range r.votes {
 		if b.late && b.Kind == protocol.Denied && r.verdict == Refused {
@@ -107,8 +107,8 @@ func (r *Round) CountLateDenials() *Failure {
 // NeedsQueue returns whether an acquire was denied for callers that may never leave the key free: those that queue pass it to each other, and
 // readers overlap. The calls of polling pools do not count even if they have queued, or they would keep each other in the queue for good.
 func (r *Round) NeedsQueue() bool {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	return slices.ContainsFunc(r.votes, func(b Ballot) bool {
 		if b.Kind != protocol.Denied {
 			return false

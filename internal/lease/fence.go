@@ -17,33 +17,33 @@ const reasonHigherFence = reason.Text("answered a higher fence than the lock's; 
 // SettleFence chooses the fencing token after the verdict of an acquire: the lowest that K nodes can carry. It returns nil if they do
 // already, or if the acquire has failed. Otherwise it returns a round that raises the nodes that answered less.
 func (r *Round) SettleFence() *Round {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if r.verdict != Won {
 		return nil
 	}
-	l.fence = l.bid.lowestFence(l.proof.grants, r.tally.need)
+	a.fence = a.bid.lowestFence(a.proof.grants, r.tally.need)
 	if r.Proposed == 0 { // the nodes' clocks were not known yet, and their counters may be far behind them
-		l.fence = max(l.fence, r.votes.grantTime())
+		a.fence = max(a.fence, r.votes.grantTime())
 	}
-	if l.bid.carriers(l.proof.grants, l.fence) >= r.tally.need || l.Kind == InTransit { // nobody writes under a lock in transit
+	if a.bid.carriers(a.proof.grants, a.fence) >= r.tally.need || a.Mode == InTransit { // nobody writes under a lock in transit
 		return nil
 	}
 	return newRaise(r)
 }
 
 func newRaise(acquire *Round) *Round {
-	l, kind := acquire.Lease, raising
+	a, kind := acquire.Acquisition, raising
 	if acquire.kind == adopting {
 		kind = raisingAdopted
 	}
-	r := newRound(kind, l, l.proof.TTL)
-	for i, g := range l.proof.grants {
+	r := newRound(kind, a, a.proof.TTL)
+	for i, g := range a.proof.grants {
 		switch {
-		case g.holds() && l.bid.fences[i] == l.fence:
+		case g.holds() && a.bid.fences[i] == a.fence:
 			r.cast(i, protocol.Answer{Kind: protocol.Granted})
-		case g.holds() && g.mayCarry(l.bid.fences[i], l.fence), g.unanswered > 0:
+		case g.holds() && g.mayCarry(a.bid.fences[i], a.fence), g.unanswered > 0:
 			continue // it is asked, behind its acquire if that has not been answered
 		case g.holds():
 			r.cast(i, protocol.Failed(reasonHigherFence))

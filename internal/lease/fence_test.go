@@ -42,7 +42,7 @@ func TestTheFenceIsTheLowestThatAQuorumCanCarry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newPool().grantFences(c.answers, [3]int64{})
 			require.Equal(t, c.raises, asked(r.SettleFence()))
-			require.Equal(t, c.fence, r.Lease.Fence())
+			require.Equal(t, c.fence, r.Acquisition.Fence())
 		})
 	}
 }
@@ -62,7 +62,7 @@ func TestWithoutAProposalTheFenceIsAtLeastTheNodesTime(t *testing.T) {
 			r := newPool().grantFences("55", c.micros)
 			r.Proposed = c.proposed
 			r.SettleFence()
-			require.Equal(t, c.fence, r.Lease.Fence())
+			require.Equal(t, c.fence, r.Acquisition.Fence())
 		})
 	}
 }

@@ -14,12 +14,26 @@ const sec = time.Second
 var errUnlocked = errors.New("unlocked")
 
 // lock returns the first handle of a lease that is won with these answers.
-func (p *pool) lock(t *testing.T, s *Settings, nodes string) (*Handle, *Lease) {
+func (p *pool) lock(t *testing.T, s *Settings, nodes string) (*Handle, *Acquisition) {
 	t.Helper()
 	r, h := p.play(p.acquire(s, "token"), nodes), new(Handle)
-	require.Nil(t, r.Take(true))
-	h.Open(r.Lease, 0)
-	return h, r.Lease
+	take(t, r)
+	h.Open(r.Acquisition, 0)
+	return h, r.Acquisition
+}
+
+// take requires that an acquire has won its lock.
+func take(t *testing.T, r *Round) {
+	t.Helper()
+	failure, e := r.Take(true)
+	require.Nil(t, failure)
+	require.Zero(t, e)
+}
+
+// unlock returns the effects of Unlock.
+func unlock(h *Handle) Effects {
+	e, _ := h.Unlock(errUnlocked)
+	return e
 }
 
 // answer sends one request of a round, and returns what its reply has counted as.
@@ -29,7 +43,7 @@ func (p *pool) answer(r *Round, v Reply) protocol.Kind {
 	return v.Kind
 }
 
-func (p *pool) deadline(l *Lease) time.Duration { return p.now + l.proof.remaining(p.Now()) }
+func (p *pool) deadline(l *Acquisition) time.Duration { return p.now + l.proof.remaining(p.Now()) }
 
 // asked has a ? for each node that gets a request, and a dot for the others. It is empty for no round.
 func asked(r *Round) (nodes string) {

@@ -5,7 +5,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// grant is what one node's answers prove about a lease.
+// grant is what one node's answers prove about a lock.
 type grant struct {
 	keys        keyState
 	everHeld    bool          // it held our keys at some time

@@ -9,44 +9,44 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// ErrShared says that a lease cannot be handed over, because it has other handles.
+// ErrShared says that a lock cannot be handed over, because it has other handles.
 var ErrShared = errors.New("the lock has other handles")
 
 // LifeLeft returns what WithLease and WithMaxHold leave of the lock; clock.Forever if it has neither.
 func (h *Handle) LifeLeft() time.Duration {
-	h.lease.mu.Lock()
-	defer h.lease.mu.Unlock()
-	return h.lease.proof.lifeLeft(h.lease.env.Clock.Now())
+	h.acquisition.mu.Lock()
+	defer h.acquisition.mu.Unlock()
+	return h.acquisition.proof.lifeLeft(h.acquisition.env.Clock.Now())
 }
 
-// HandOff makes the lease dead, and returns the request that moves its keys to a lease in transit. Release the lease after that acquire.
-// The error is ErrShared, or why the handle has ended.
+// HandOff makes the acquisition dead, and returns the Spec of the one in transit, which takes its keys over. It asks for no release, as that
+// has to wait until the keys have moved. The error is ErrShared, or why the handle has ended.
 //
 // The keys get a new token, so requests that are still under way with the old one cannot touch them. They last for a TTL, also after a long
 // lease: a key that old data brings back must expire before its node votes, or the handoff would work twice.
-func (h *Handle) HandOff(limit time.Duration, cause error) (Request, error) {
-	l := h.lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if h.err != nil || l.users.next != nil {
-		return Request{}, cmp.Or(h.err, ErrShared)
+func (h *Handle) HandOff(limit time.Duration, cause error) (Spec, error) {
+	a := h.acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if h.err != nil || a.handles.next != nil {
+		return Spec{}, cmp.Or(h.err, ErrShared)
 	}
-	now := l.env.Clock.Now()
-	l.end(cause)
-	t := Settings{*l.proof.Terms, *l.Policy}
-	t.Kind, t.Fixed, t.LongLease, t.MaxHold, t.MinHold = InTransit, false, 0, 0, 0
-	return Request{Settings: &t, Names: l.Names, Predecessor: l.Token, Limit: Span{now, min(limit, l.proof.lifeLeft(now))}}, nil
+	now := a.env.Clock.Now()
+	a.end(cause)
+	t := Settings{*a.proof.Terms, *a.Policy}
+	t.Mode, t.Fixed, t.LongLease, t.MaxHold, t.MinHold = InTransit, false, 0, 0, 0
+	return Spec{Settings: &t, Names: a.Names, Predecessor: a.Token, Limit: Span{now, min(limit, a.proof.lifeLeft(now))}}, nil
 }
 
 // LostInHandoff returns a loss that has shown since HandOff; nil if there is none. Late answers to a renewal may show one. So does a
 // refusal of the handoff's request, which then counts for the given reason; refused is nil otherwise.
 func (h *Handle) LostInHandoff(refused *Failure, why Reason) error {
-	l := h.lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	lost := l.seenLoss
+	a := h.acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	lost := a.seenLoss
 	if refused != nil {
-		lost = newLoss(l, Loss{Reason: why, Failure: refused})
+		lost = newLoss(a, Loss{Reason: why, Failure: refused})
 	}
 	h.loss = cmp.Or(lost, h.loss)
 	return lost.Err()

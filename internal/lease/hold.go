@@ -21,7 +21,7 @@ import (
 
 // longKeys is the state of these features, and of a lock in transit. Other locks have none, and the methods below return zero for them.
 type longKeys struct {
-	term      Span // of a long lease that is held, or of a minimum hold that has begun
+	lifetime  Span // of a long lease that is held, or of a minimum hold that has begun
 	keep      Span // the lock is held for so long, even without handles
 	hold      holdState
 	workLost  bool // the hold has begun with a loss
@@ -39,8 +39,8 @@ const (
 	holdStored // a majority has its expiry, so it outlives this process
 )
 
-func newLongKeys(r *Request) *longKeys {
-	if r.LongLease == 0 && r.MinHold == 0 && r.Kind != InTransit {
+func newLongKeys(r *Spec) *longKeys {
+	if r.LongLease == 0 && r.MinHold == 0 && r.Mode != InTransit {
 		return nil
 	}
 	return &longKeys{keep: r.Limit}
@@ -51,7 +51,7 @@ var noLongKeys longKeys
 // orZero is for reading only.
 func (k *longKeys) orZero() *longKeys { return cmp.Or(k, &noLongKeys) }
 
-func (p *proof) term() Span      { return p.long.orZero().term }
+func (p *proof) lifetime() Span  { return p.long.orZero().lifetime }
 func (p *proof) keep() Span      { return p.long.orZero().keep }
 func (p *proof) hold() holdState { return p.long.orZero().hold }
 
@@ -64,7 +64,7 @@ func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	if s := p.resized(); s != nil {
 		return s.longest + d.Allowance(s.longest)
 	}
-	if !p.term().isSet() && !policy.Once {
+	if !p.lifetime().isSet() && !policy.Once {
 		return p.TTL
 	}
 	most := max(p.TTL, p.LongLease, policy.MinHold)
@@ -72,60 +72,65 @@ func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 }
 
 // StoreOnce makes the round that completes an acquire with WithOnce. It gives the keys the expiry of the whole hold.
-func (l *Lease) StoreOnce() *Round {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return newRound(storingOnce, l, max(l.proof.TTL, l.MinHold))
+func (a *Acquisition) StoreOnce() *Round {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return newRound(storingOnce, a, max(a.proof.TTL, a.MinHold))
 }
 
 // EarlyHold makes a renewal that stores the minimum hold of work that outlasts its pool, and so cannot store it itself. It returns nil if
 // none is needed.
-func (l *Lease) EarlyHold() *Round {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := l.env.Clock.Now(); l.needsEarlyHold(now) {
-		return newRenewal(l, max(l.proof.TTL, l.proof.keep().left(now)))
+func (a *Acquisition) EarlyHold() *Round {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now := a.env.Clock.Now(); a.needsEarlyHold(now) {
+		return newRenewal(a, max(a.proof.TTL, a.proof.keep().left(now)))
 	}
 	return nil
 }
 
 // needsEarlyHold returns whether work runs under a lock whose keys may expire within its minimum hold.
-func (l *Lease) needsEarlyHold(now clock.Instant) bool {
-	valid := l.proof.remaining(now)
-	return l.phase == held && l.users != nil && !l.proof.Fixed && 0 < valid && valid < l.proof.keep().left(now)
+func (a *Acquisition) needsEarlyHold(now clock.Instant) bool {
+	valid := a.proof.remaining(now)
+	return a.phase == held && a.handles != nil && !a.proof.Fixed && 0 < valid && valid < a.proof.keep().left(now)
 }
 
 // beginHold begins the rest of the minimum hold once the last handle has left. It returns whether that has yet to be stored.
-func (l *Lease) beginHold(now clock.Instant) bool {
-	p := &l.proof
-	if l.phase != held || l.users != nil || l.MinHold == 0 || p.keep().left(now) <= 0 {
+func (a *Acquisition) beginHold(now clock.Instant) bool {
+	p := &a.proof
+	if a.phase != held || a.handles != nil || a.MinHold == 0 || p.keep().left(now) <= 0 {
 		return false
 	}
 	if p.hold() == holdNotBegun {
-		p.long.hold, p.long.term = holdUnconfirmed, p.long.keep
+		p.long.hold, p.long.lifetime = holdUnconfirmed, p.long.keep
 	}
 	return p.hold() == holdUnconfirmed
 }
 
-// mayForgetHold returns whether all that is left of the lease is a stored minimum hold that nobody has to renew.
-func (l *Lease) mayForgetHold() bool {
-	return l.env.ForgetsHolds && l.phase == held && l.proof.hold() == holdStored && !l.proof.awaitsUnlock()
+// mayForgetHold returns whether all that is left of the lock is a stored minimum hold that nobody has to renew.
+func (a *Acquisition) mayForgetHold() bool {
+	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock()
+}
+
+// hasAbandonedHold returns whether a minimum hold has begun and is not over, although no majority has stored it. WithOnce did so in advance.
+func (a *Acquisition) hasAbandonedHold() bool {
+	return a.proof.hold() == holdUnconfirmed && !a.Once && a.proof.lifetime().left(a.env.Clock.Now()) > 0
 }
 
 // newHoldRound makes a round that gives the keys the rest of the minimum hold.
-func newHoldRound(l *Lease) *Round {
-	r := newRound(renewing, l, max(time.Millisecond, l.proof.term().left(l.env.Clock.Now())))
+func newHoldRound(a *Acquisition) *Round {
+	r := newRound(renewing, a, max(time.Millisecond, a.proof.lifetime().left(a.env.Clock.Now())))
 	r.Op = protocol.Hold
 	return r
 }
 
-// HoldFailure returns why a round has not stored the minimum hold; nil if the hold is stored or over. Call FinishRenewal first.
+// HoldFailure returns why a finished renewal has not stored the minimum hold; nil if the hold is stored or over.
 func (r *Round) HoldFailure() *Failure {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	switch isEarly := r.Op != protocol.Hold; {
-	case l.Once, l.proof.hold() == holdStored, isEarly && r.verdict == Won, !isEarly && l.proof.term().left(l.env.Clock.Now()) <= 0:
+	case a.Once, a.proof.hold() == holdStored, isEarly && r.verdict == Won, !isEarly && a.proof.lifetime().left(a.env.Clock.Now()) <= 0:
 		return nil
 	}
 	return newFailure(r)
@@ -134,12 +139,12 @@ func (r *Round) HoldFailure() *Failure {
 // MayWinNext returns whether a renewal has failed, but not been refused, with nodes that lacked the keys. A node that was refilled counts
 // from the next round.
 func (r *Round) MayWinNext() bool {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	return r.verdict == Unknown && r.tally.denied > 0
 }
 
 // isSuperseded returns whether a round is from before the last Unlock, and would undo the expiry of the minimum hold.
 func (r *Round) isSuperseded() bool {
-	return r.Lease.proof.hold() != holdNotBegun && r.Op != protocol.Hold
+	return r.Acquisition.proof.hold() != holdNotBegun && r.Op != protocol.Hold
 }

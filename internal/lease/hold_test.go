@@ -50,13 +50,14 @@ func TestAMajorityStoresTheRestOfAMinimumHold(t *testing.T) {
 			p := newPool()
 			h, _ := p.lock(t, withMinHold(100*sec, c.once), "+++")
 			p.now = 10 * sec
-			r := h.Unlock(errUnlocked).Hold
+			r := unlock(h).Send
 			require.Equal(t, protocol.Hold, r.Op)
 			require.Equal(t, 90*sec, r.TTL)
 			p.play(r, c.answers).FinishRenewal(false)
 			require.Equal(t, c.fails, r.HoldFailure() != nil)
 			require.Equal(t, c.mayWinNext, r.MayWinNext())
-			require.Equal(t, c.lost, h.FinishHold(r))
+			_, lost := h.FinishHold(r, !c.fails, errUnlocked)
+			require.Equal(t, c.lost, lost)
 		})
 	}
 }
@@ -74,7 +75,7 @@ func TestWhenAMinimumHoldEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPool()
 			h, l := p.lock(t, withMinHold(100*sec, false), "+++")
-			p.play(h.Unlock(errUnlocked).Hold, c.answers)
+			p.play(unlock(h).Send, c.answers)
 			p.now = c.at
 			e, isHeld := l.CheckDeadline()
 			require.Equal(t, c.ends, e.Release)
@@ -113,5 +114,6 @@ func TestAMinimumHoldSupersedesEarlierRenewals(t *testing.T) {
 	r := p.play(l.Renewal(ToKeep), "++")
 	h.Unlock(errUnlocked)
 	require.False(t, r.Sending(2, p.Now()))
-	require.Equal(t, Superseded, r.FinishRenewal(false).Outcome)
+	result, _ := r.FinishRenewal(false)
+	require.Equal(t, Superseded, result.Outcome)
 }

@@ -4,18 +4,18 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Kind is what a lease holds its keys for.
-type Kind uint8
+// Mode is what a lock holds its keys for.
+type Mode uint8
 
 const (
-	Exclusive Kind = iota
+	Exclusive Mode = iota
 	Shared         // a read lock
 	InTransit      // between Handoff and Adopt: it has no handle, no fencing token that anybody uses, and no events
 )
 
-// lockKinds has what differs between the kinds on the nodes.
-var lockKinds = [...]struct {
-	tokenMark string // by which the script tells the kind
+// modes has what differs between the modes on the nodes.
+var modes = [...]struct {
+	tokenMark string // by which the script tells the mode
 	acquire   roundKind
 	renew     roundKind
 }{

@@ -45,7 +45,7 @@ func usual() *Settings {
 func (p *pool) acquire(s *Settings, owner string) *Round {
 	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, Failover: 15 * time.Second, Clock: p, Wall: time.Now, Voters: p, Servers: p,
 		Fences: new(fence.Proposer), Handles: uncounted{}, LossError: func(l *Loss) error { return lostBy(l.Reason) }}
-	return Acquire(env, &Request{Settings: s, Names: Names{"a", "a"}}, owner)
+	return Acquire(env, &Spec{Settings: s, Names: Names{"a", "a"}}, owner)
 }
 
 // play sends a round, and answers it with a character for each node.
@@ -83,14 +83,13 @@ func TestWhenALockIsLost(t *testing.T) {
 		p, settings, h := newPool(), usual(), new(Handle)
 		settings.MaxHold = c.maxHold
 		r := p.play(p.acquire(settings, "token"), "+++")
-		require.Nil(t, r.Take(true))
-		h.Open(r.Lease, 0)
+		take(t, r)
+		h.Open(r.Acquisition, 0)
 		p.now = c.renewAt
-		if loss := p.play(r.Lease.Renewal(ToKeep), c.answers).FinishRenewal(false).Loss; loss != nil {
-			require.False(t, r.Lease.Lose(loss).Release, "%s: its keys stay for the work", name)
-		}
+		_, e := p.play(r.Acquisition.Renewal(ToKeep), c.answers).FinishRenewal(false)
+		require.False(t, e.Release, "%s: its keys stay for the work", name)
 		for ; p.now < time.Minute; p.now += s {
-			if _, isHeld := r.Lease.CheckDeadline(); !isHeld {
+			if _, isHeld := r.Acquisition.CheckDeadline(); !isHeld {
 				break
 			}
 		}
@@ -110,11 +109,11 @@ func TestAVoidedGrantOfAnAcquireConfirmsNothing(t *testing.T) {
 	p.lapses = []roster.Lapse{{Node: 1, From: clock.At(9 * time.Second), Until: clock.Mono(p.now)}}
 	a.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 0})
 	a.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.Granted}, Node: 2})
-	require.Nil(t, a.Take(true))
-	new(Handle).Open(a.Lease, 0)
+	take(t, a)
+	new(Handle).Open(a.Acquisition, 0)
 
 	p.now += time.Second
-	require.Equal(t, Unknown, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the node bridges a lock that it never granted")
+	require.Equal(t, Unknown, p.play(a.Acquisition.Renewal(ToKeep), "ww-").Verdict(), "the node bridges a lock that it never granted")
 }
 
 // To bridge, a successor relies on what the server of the lapse has confirmed.
@@ -123,11 +122,11 @@ func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
 	for answer, want := range map[protocol.Kind]Verdict{protocol.Granted: Won, protocol.NoVoteOurs: Unknown} {
 		p := newPool()
 		a := p.play(p.acquire(usual(), "token"), "+++")
-		require.Nil(t, a.Take(true))
-		new(Handle).Open(a.Lease, 0)
+		take(t, a)
+		new(Handle).Open(a.Acquisition, 0)
 
 		p.now = 10 * time.Second
-		r := a.Lease.Renewal(ToKeep)
+		r := a.Acquisition.Renewal(ToKeep)
 		r.Sending(0, p.Now())
 		r.Sending(1, p.Now())
 		p.lapses = []roster.Lapse{{Node: 1, From: clock.At(9 * time.Second), Until: clock.Mono(p.now), Successor: successor}}
@@ -153,11 +152,11 @@ func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 	} {
 		p := newPool()
 		a := p.play(p.acquire(usual(), "token"), "+++")
-		require.Nil(t, a.Take(true))
-		new(Handle).Open(a.Lease, 0)
+		take(t, a)
+		new(Handle).Open(a.Acquisition, 0)
 
 		p.now = 10 * s
-		r := a.Lease.Renewal(ToKeep)
+		r := a.Acquisition.Renewal(ToKeep)
 		r.Sending(0, p.Now())
 		p.now += 10 * ms
 		r.Sending(1, p.Now())
@@ -168,7 +167,7 @@ func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoVoteOurs}, Node: 0})
 		r.Answered(&Reply{Answer: protocol.Answer{Kind: protocol.NoAnswer}, Node: 2})
 		require.Equal(t, c.want, r.Verdict(), "the verdict, if %s", name)
-		require.Equal(t, Won, p.play(a.Lease.Renewal(ToKeep), "ww-").Verdict(), "the node no longer bridges, if %s", name)
+		require.Equal(t, Won, p.play(a.Acquisition.Renewal(ToKeep), "ww-").Verdict(), "the node no longer bridges, if %s", name)
 	}
 }
 
@@ -195,6 +194,6 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 			r.Expire()
 		}
 		require.Equal(t, c.want, p.play(r, "++").Verdict())
-		require.Equal(t, 2, r.Lease.proof.holding(r.start, p.Votes), "late or not, they hold it")
+		require.Equal(t, 2, r.Acquisition.proof.holding(r.start, p.Votes), "late or not, they hold it")
 	}
 }

@@ -38,90 +38,82 @@ type trouble struct {
 
 func (t *trouble) hasGrace() bool { return t != nil && t.grace != nil }
 
-// CheckDeadline ends a lease whose deadline has passed, and begins its grace when that is due. isHeld is also true if only its minimum
+// CheckDeadline ends a lock whose deadline has passed, and begins its grace when that is due. isHeld is also true if only its minimum
 // hold goes on.
-func (l *Lease) CheckDeadline() (e Ending, isHeld bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := l.env.Clock.Now()
-	if l.phase != held || l.proof.remaining(now) > 0 || l.proof.awaitsUnlock() {
-		if l.graceIn(now) <= 0 {
-			l.beginGrace(now)
+func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.env.Clock.Now()
+	if a.phase != held || a.proof.remaining(now) > 0 || a.proof.awaitsUnlock() {
+		if a.graceIn(now) <= 0 {
+			a.beginGrace(now)
 		}
-		return e, l.phase == held
+		return e, a.phase == held
 	}
-	why := newLoss(l, Loss{Reason: l.proof.expiryReason(now)})
-	if (l.Once || why.Reason == MaxHold) && l.users != nil && l.seenLoss == nil && l.proof.keep().left(now) > 0 {
-		return l.loseWork(why, now), true
+	why := newLoss(a, Loss{Reason: a.proof.expiryReason(now)})
+	holdOutlastsWork := (a.Once || why.Reason == MaxHold) && a.proof.keep().left(now) > 0
+	if holdOutlastsWork && a.handles != nil && a.seenLoss == nil {
+		return a.loseWork(why, now), true
 	}
-	return l.lose(why), false
+	return a.lose(why), false
 }
 
-// Lose ends a held lease because the answers to a renewal have shown a loss.
-func (l *Lease) Lose(why *Loss) Ending {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.phase != held {
-		return Ending{}
-	}
-	return l.lose(why)
-}
-
-// lose ends the handles. Before the deadline, they keep the keys that are left.
-func (l *Lease) lose(why *Loss) Ending {
+// lose ends the handles of a held lock. Before the deadline, they keep the keys that are left: the work needs time to stop, and a release
+// would let the next owner in at once.
+func (a *Acquisition) lose(why *Loss) Effects {
 	report := ReportLost
-	if l.users == nil && (why.Reason == LeaseOver || why.Reason == MaxHold) { // kept for as long as agreed, after the work
+	if a.handles == nil && (why.Reason == LeaseOver || why.Reason == MaxHold) { // kept for as long as agreed, after the work
 		report = ReportReleased
 	}
-	l.enter(draining, why.Err())
-	l.outcome.silenced = why.Reason == Silence
-	for u := l.users; u != nil; u = u.next {
-		u.lose(why)
+	a.enter(draining, why.Err())
+	a.outcome.silenced = why.Reason == Silence
+	for h := a.handles; h != nil; h = h.next {
+		h.lose(why)
 	}
-	ended := !l.isKept(l.env.Clock.Now()) && l.end(why.Err())
-	return Ending{Release: ended, Report: l.report(report), Err: why.Err()}
+	ended := !a.isKept(a.env.Clock.Now()) && a.end(why.Err())
+	return Effects{Release: ended, Report: a.report(report), Err: why.Err()}
 }
 
 // loseWork ends the handles, and begins the rest of the minimum hold in place of a release.
-func (l *Lease) loseWork(why *Loss, now clock.Instant) Ending {
-	for l.users != nil {
-		l.users.lose(why)
-		l.users.leave(why.Err())
+func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
+	for a.handles != nil {
+		a.handles.lose(why)
+		a.handles.leave(why.Err())
 	}
-	l.beginHold(now)
-	l.proof.long.workLost = true
-	l.plan.set(now.Mono)
-	return Ending{Hold: l.proof.keep().left(now), Report: ReportLost, Err: why.Err()}
+	a.beginHold(now)
+	a.proof.long.workLost = true
+	a.plan.set(now.Mono)
+	return Effects{Report: ReportLost, Err: why.Err(), HoldLeft: a.proof.keep().left(now), Reschedule: true}
 }
 
 // graceIn returns how long until the grace begins; clock.Forever if none is to come.
-func (l *Lease) graceIn(now clock.Instant) time.Duration {
-	if l.Grace == 0 || l.phase != held || l.users == nil || l.trouble.hasGrace() {
+func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
+	if a.Grace == 0 || a.phase != held || a.handles == nil || a.trouble.hasGrace() {
 		return clock.Forever
 	}
-	return min(l.proof.remaining(now)-l.Grace, clock.Forever)
+	return min(a.proof.remaining(now)-a.Grace, clock.Forever)
 }
 
 // beginGrace ends the ctx of each handle, but not the handle.
-func (l *Lease) beginGrace(now clock.Instant) {
-	l.trouble = cmp.Or(l.trouble, new(trouble))
-	l.trouble.grace = newLoss(l, Loss{Reason: l.proof.expiryReason(now), Ahead: true})
-	for u := l.users; u != nil; u = u.next {
-		u.graced = u.err == nil
-		if u.cancel != nil {
-			u.cancel(l.trouble.grace.Err())
+func (a *Acquisition) beginGrace(now clock.Instant) {
+	a.trouble = cmp.Or(a.trouble, new(trouble))
+	a.trouble.grace = newLoss(a, Loss{Reason: a.proof.expiryReason(now), Ahead: true})
+	for h := a.handles; h != nil; h = h.next {
+		h.graced = h.err == nil
+		if h.cancel != nil {
+			h.cancel(a.trouble.grace.Err())
 		}
 	}
 }
 
-// newLoss completes a loss with what the lease knows.
-func newLoss(l *Lease, loss Loss) *Loss {
-	if loss.Reason == Silence && l.trouble != nil {
-		loss.Failure = l.trouble.failedRenewal
+// newLoss completes a loss with what the lock knows.
+func newLoss(a *Acquisition, loss Loss) *Loss {
+	if loss.Reason == Silence && a.trouble != nil {
+		loss.Failure = a.trouble.failedRenewal
 	}
-	at := l.env.Wall() // first: a pause between the two readings must not make the deadline later
-	loss.Resources, loss.Deadline = l.Resources(), at.Add(l.proof.proven(l.env.Clock.Now()))
-	loss.worded = l.env.LossError(&loss)
+	at := a.env.Wall() // first: a pause between the two readings must not make the deadline later
+	loss.Resources, loss.Deadline = a.Resources(), at.Add(a.proof.proven(a.env.Clock.Now()))
+	loss.worded = a.env.LossError(&loss)
 	return &loss
 }
 
@@ -136,7 +128,7 @@ func (loss *Loss) Err() error {
 // weigh counts an answer that lacks the token as evidence of a loss. It does so after the verdict, too: a renewal sets missing keys again,
 // so no later round would see what it saw.
 func (r *Round) weigh(v *Reply) {
-	p, lacks := &r.Lease.proof, v.Absent
+	p, lacks := &r.Acquisition.proof, v.Absent
 	if v.Kind == protocol.Refilled {
 		p.refilledAt = max(p.refilledAt, r.start.Mono)
 	}
@@ -146,7 +138,7 @@ func (r *Round) weigh(v *Reply) {
 	case renewing:
 		lacks = lacks || v.Kind == protocol.Denied || v.Kind == protocol.Refilled
 	}
-	if lacks && r.mustFindKeys(v.Node, r.Lease.env.Clock.Now()) {
+	if lacks && r.mustFindKeys(v.Node, r.Acquisition.env.Clock.Now()) {
 		r.tally.lacking++
 		if v.Revoked {
 			r.tally.revoked++
@@ -160,17 +152,17 @@ func (r *Round) weigh(v *Reply) {
 // mustFindKeys returns whether the keys cannot have expired on node i. The answers to Unlock, and to renewals before it, may come after the end
 // of a minimum hold; they still tell of the work, unless an earlier request has cut the expiry.
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
-	p := &r.Lease.proof
+	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
 	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && remaining(p.Validity, p.confirmedAt, now) > 0
 }
 
-// noteLoss records a loss as soon as the evidence shows it, so that no handle is unlocked with nil before Lose is called.
+// noteLoss records a loss as soon as the evidence shows it, so that no handle is unlocked with nil before the renewal is finished.
 func (r *Round) noteLoss() {
-	if l := r.Lease; l.seenLoss == nil && r.evidence().isLost() {
-		l.seenLoss = newLoss(l, Loss{Reason: r.lossReason()})
-		for u := l.users; u != nil; u = u.next {
-			u.loss = l.seenLoss
+	if a := r.Acquisition; a.seenLoss == nil && r.evidence().isLost() {
+		a.seenLoss = newLoss(a, Loss{Reason: r.lossReason()})
+		for h := a.handles; h != nil; h = h.next {
+			h.loss = a.seenLoss
 		}
 	}
 }
@@ -196,22 +188,24 @@ func (r *Round) lossReason() Reason {
 }
 
 // unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that FinishRenewal will not find it.
+// That happens if the answers come after the verdict, or after its caller has given up.
 func (r *Round) unclaimedLoss() *Loss {
-	if r.kind != renewing || !r.evidence().isLost() || r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes) {
+	verdictTells := r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes)
+	if r.kind != renewing || verdictTells || !r.evidence().isLost() {
 		return nil
 	}
-	return r.Lease.seenLoss
+	return r.Acquisition.seenLoss
 }
 
 // judgeUnlock returns whether the release of Unlock has enough answers to tell a loss. If there was one, the handle learns of it.
 func (r *Round) judgeUnlock() bool {
-	l, refilled := r.Lease, 0
-	if r.noteLoss(); l.seenLoss != nil {
-		l.outcome.unlocker.loss = l.seenLoss
+	a, refilled := r.Acquisition, 0
+	if r.noteLoss(); a.seenLoss != nil {
+		a.outcome.unlocker.loss = a.seenLoss
 		return true
 	}
-	for i := range l.proof.grants {
-		if l.proof.grants[i].keys == keysRefilled && r.votes[i].Cast {
+	for i := range a.proof.grants {
+		if a.proof.grants[i].keys == keysRefilled && r.votes[i].Cast {
 			refilled++
 		}
 	}

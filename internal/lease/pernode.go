@@ -1,8 +1,8 @@
 package lease
 
-// NewPerNode returns a new T, and an E for each node. For the usual pools they share one allocation that is no larger than it must be: a
+// newPerNode returns a new T, and an E for each node. For the usual pools they share one allocation that is no larger than it must be: a
 // busy pool spends a fifth of its time on garbage collection.
-func NewPerNode[T, E any](nodes int) (*T, []E) {
+func newPerNode[T, E any](nodes int) (*T, []E) {
 	switch nodes {
 	case 1:
 		both := new(pair[T, [1]E])

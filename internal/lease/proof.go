@@ -18,19 +18,19 @@ type proof struct {
 	long        *longKeys     // nil if its keys simply last for a TTL
 }
 
-// remaining returns for how long the lease lasts without another renewal. Zero or less means that it is over.
+// remaining returns for how long the lock lasts without another renewal. Zero or less means that it is over.
 func (p *proof) remaining(now clock.Instant) time.Duration {
 	if p.hold() != holdNotBegun {
-		return p.term().left(now)
+		return p.lifetime().left(now)
 	}
 	return p.proven(now)
 }
 
-// proven returns for how long the lease still proves ownership.
+// proven returns for how long the lock still proves ownership.
 func (p *proof) proven(now clock.Instant) time.Duration {
 	left := remaining(p.Validity, p.confirmedAt, now)
-	if p.term().isSet() {
-		left = min(left, p.term().left(now))
+	if p.lifetime().isSet() {
+		left = min(left, p.lifetime().left(now))
 	}
 	if p.MaxHold > 0 {
 		left = min(left, remaining(p.MaxHold, p.began, now))
@@ -39,7 +39,8 @@ func (p *proof) proven(now clock.Instant) time.Duration {
 }
 
 // moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
-// The deadline moves only forward, and not at all once it has passed. readClock is called only if a majority has confirmed.
+// The deadline moves only forward. Once it has passed it does not move at all, because a caller may have been told that the lock is lost.
+// readClock is called only if a majority has confirmed.
 func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	var buf [16]clock.Instant
 	confirmed := buf[:0]
@@ -65,7 +66,7 @@ func (p *proof) expiryReason(now clock.Instant) Reason {
 	switch {
 	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= remaining(p.Validity, p.confirmedAt, now):
 		return MaxHold
-	case p.Fixed, p.term().isSet() && p.term().left(now) <= max(0, p.remaining(now)):
+	case p.Fixed, p.lifetime().isSet() && p.lifetime().left(now) <= max(0, p.remaining(now)):
 		return LeaseOver
 	}
 	return Silence
@@ -78,7 +79,7 @@ func (p *proof) lifeLeft(now clock.Instant) time.Duration {
 		limit = p.remaining(now)
 	}
 	if p.LongLease > 0 {
-		limit = min(limit, p.term().left(now))
+		limit = min(limit, p.lifetime().left(now))
 	}
 	if p.MaxHold > 0 {
 		limit = min(limit, remaining(p.MaxHold, p.began, now))

@@ -8,29 +8,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// unlockStep names what the effects of Unlock do with the keys.
+func unlockStep(e Effects) string {
+	switch {
+	case e.Await != nil && e.Release:
+		return "release"
+	case e.Await != nil:
+		return "await the first"
+	case e.Send != nil:
+		return "store the hold"
+	}
+	return "leave"
+}
+
 func TestWhatUnlockDoesWithTheKeys(t *testing.T) {
-	share := func(_ *pool, h *Handle) { new(Handle).Share(h.Lease(), 0) }
-	unlock := func(_ *pool, h *Handle) { h.Unlock(errUnlocked) }
-	expire := func(p *pool, h *Handle) { p.now = 29 * sec; h.Lease().CheckDeadline() }
-	store := func(p *pool, h *Handle) { p.play(h.Unlock(errUnlocked).Hold, "+++").FinishRenewal(false) }
-	abandon := func(_ *pool, h *Handle) { h.Unlock(errUnlocked); h.Lease().End(errUnlocked) }
+	share := func(_ *pool, h *Handle) { new(Handle).Share(h.Acquisition(), 0) }
+	unlocked := func(_ *pool, h *Handle) { h.Unlock(errUnlocked) }
+	expire := func(p *pool, h *Handle) { p.now = 29 * sec; h.Acquisition().CheckDeadline() }
+	store := func(p *pool, h *Handle) { p.play(unlock(h).Send, "+++").FinishRenewal(false) }
+	abandon := func(_ *pool, h *Handle) { h.Unlock(errUnlocked); h.Acquisition().End(errUnlocked) }
 	for name, c := range map[string]struct {
-		minHold   time.Duration
-		before    func(*pool, *Handle)
-		step      UnlockStep
-		lost      error
-		abandoned bool
+		minHold time.Duration
+		before  func(*pool, *Handle)
+		step    string
+		err     error
 	}{
-		"the last handle":             {step: ReleaseKeys},
-		"one of two handles":          {before: share, step: LeaveKeys},
-		"a second Unlock":             {before: unlock, step: AwaitFirst},
-		"after the deadline":          {before: expire, step: LeaveKeys, lost: lostBy(Silence)},
-		"within a minimum hold":       {minHold: 11 * sec, step: StoreHold},
-		"at the end of the hold":      {minHold: 10 * sec, step: ReleaseKeys},
-		"one of two within the hold":  {minHold: 11 * sec, before: share, step: LeaveKeys},
-		"again, the hold unconfirmed": {minHold: 11 * sec, before: unlock, step: StoreHold},
-		"again, the hold stored":      {minHold: 11 * sec, before: store, step: LeaveKeys},
-		"again, the hold given up":    {minHold: 11 * sec, before: abandon, step: LeaveKeys, abandoned: true},
+		"the last handle":             {step: "release"},
+		"one of two handles":          {before: share, step: "leave"},
+		"a second Unlock":             {before: unlocked, step: "await the first"},
+		"after the deadline":          {before: expire, step: "leave", err: lostBy(Silence)},
+		"within a minimum hold":       {minHold: 11 * sec, step: "store the hold"},
+		"at the end of the hold":      {minHold: 10 * sec, step: "release"},
+		"one of two within the hold":  {minHold: 11 * sec, before: share, step: "leave"},
+		"again, the hold unconfirmed": {minHold: 11 * sec, before: unlocked, step: "store the hold"},
+		"again, the hold stored":      {minHold: 11 * sec, before: store, step: "leave"},
+		"again, the hold given up":    {minHold: 11 * sec, before: abandon, step: "leave", err: ErrHoldAbandoned},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPool()
@@ -38,10 +50,9 @@ func TestWhatUnlockDoesWithTheKeys(t *testing.T) {
 			if p.now = 10 * sec; c.before != nil {
 				c.before(p, h)
 			}
-			u := h.Unlock(errUnlocked)
-			require.Equal(t, c.step, u.Step)
-			require.Equal(t, c.lost, u.Lost)
-			require.Equal(t, c.abandoned, u.HoldAbandoned)
+			e, err := h.Unlock(errUnlocked)
+			require.Equal(t, c.step, unlockStep(e))
+			require.Equal(t, c.err, err)
 		})
 	}
 }
@@ -59,10 +70,10 @@ func TestTheLastUnlockLeavesTheListOfHandlesEmpty(t *testing.T) {
 			handles := []*Handle{h, {}, {}}
 			require.True(t, handles[1].Share(l, 0))
 			require.True(t, handles[2].Nest(h, 0))
-			for i, want := range []UnlockStep{LeaveKeys, LeaveKeys, ReleaseKeys} {
-				require.Equal(t, want, handles[c.order[i]].Unlock(errUnlocked).Step)
+			for i, want := range []string{"leave", "leave", "release"} {
+				require.Equal(t, want, unlockStep(unlock(handles[c.order[i]])))
 			}
-			require.Nil(t, l.users)
+			require.Nil(t, l.handles)
 			require.Zero(t, l.env.Held())
 		})
 	}
@@ -72,26 +83,26 @@ func TestASecondReleaseHasNoTicketAndChangesNoQueues(t *testing.T) {
 	const place = protocol.Place("place")
 	for name, c := range map[string]struct {
 		answers string
-		first   ReleasePlan
+		first   QueueUpdate
 	}{
-		"served at once":               {"+++", ReleasePlan{Sequel: WakeLocalWaiter}},
-		"served, but queued on a node": {"++x", ReleasePlan{Next: protocol.Leave(place), AllNodes: true, Sequel: WakeLocalWaiter}},
-		"still waiting":                {"+xx", ReleasePlan{Next: protocol.Join(place)}},
+		"served at once":               {"+++", QueueUpdate{WasHeld: true}},
+		"served, but queued on a node": {"++x", QueueUpdate{Action: protocol.Leave(place), AllNodes: true, WasHeld: true}},
+		"still waiting":                {"+xx", QueueUpdate{Action: protocol.Join(place)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, h := newPool(), new(Handle)
 			r := p.acquire(usual(), "token")
-			l := r.Lease
+			l := r.Acquisition
 			l.bid.Place, r.Place = place, place
-			if p.play(r, c.answers).Take(true) == nil {
+			if failure, _ := p.play(r, c.answers).Take(true); failure == nil {
 				h.Open(l, 0)
 				h.Unlock(errUnlocked)
 			}
-			_, plan := l.Release()
-			require.Equal(t, c.first, plan)
+			_, update := l.Release()
+			require.Equal(t, c.first, update)
 			require.Zero(t, l.bid.Ticket)
-			second, plan := l.Release()
-			require.Zero(t, plan)
+			second, update := l.Release()
+			require.Zero(t, update)
 			require.Equal(t, protocol.Release, second.Op, "missing keys are no loss now")
 		})
 	}

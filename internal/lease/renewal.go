@@ -18,49 +18,49 @@ const (
 	ToSpread                 // like ToConfirm, but only the grants of all nodes win it
 )
 
-// Renewal makes a round that renews the lease on all nodes. Call FinishRenewal after its verdict.
-func (l *Lease) Renewal(purpose Purpose) (r *Round) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch p := &l.proof; {
+// Renewal makes a round that renews the lock on all nodes.
+func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch p := &a.proof; {
 	case purpose == ToExtend:
-		r = newRenewal(l, p.Life())
+		r = newRenewal(a, p.Life())
 	case purpose == ToKeep || !p.Fixed:
-		r = newRenewal(l, p.TTL)
+		r = newRenewal(a, p.TTL)
 	default:
 		confirmed := p.confirmedAt
-		r = newRenewal(l, max(time.Millisecond, remaining(p.TTL, confirmed, l.env.Clock.Now())))
+		r = newRenewal(a, max(time.Millisecond, remaining(p.TTL, confirmed, a.env.Clock.Now())))
 		r.countsFrom = &confirmed
 	}
 	if purpose == ToSpread {
-		r.tally.need = l.env.N
+		r.tally.need = a.env.N
 	}
 	return r
 }
 
 // newRenewal makes a round that gives the keys ttl, or the rest of a long lease or of WithOnce if that is more. Once a minimum hold has
 // begun, they get its rest.
-func newRenewal(l *Lease, ttl time.Duration) *Round {
-	if l.proof.hold() != holdNotBegun {
-		return newHoldRound(l)
+func newRenewal(a *Acquisition, ttl time.Duration) *Round {
+	if a.proof.hold() != holdNotBegun {
+		return newHoldRound(a)
 	}
-	now := l.env.Clock.Now()
-	if l.Once {
-		ttl = max(ttl, l.proof.keep().left(now))
+	now := a.env.Clock.Now()
+	if a.Once {
+		ttl = max(ttl, a.proof.keep().left(now))
 	}
-	return newRound(lockKinds[l.Kind].renew, l, max(ttl, l.proof.term().left(now)))
+	return newRound(modes[a.Mode].renew, a, max(ttl, a.proof.lifetime().left(now)))
 }
 
 // newTopUp makes a round that gives the rest of a fixed lease to the nodes that lack it; nil if there is no rest.
-func newTopUp(l *Lease, now clock.Instant) *Round {
-	confirmed := l.proof.confirmedAt
-	left := remaining(l.proof.TTL, confirmed, now)
+func newTopUp(a *Acquisition, now clock.Instant) *Round {
+	confirmed := a.proof.confirmedAt
+	left := remaining(a.proof.TTL, confirmed, now)
 	if left <= 0 {
 		return nil
 	}
-	r := newRound(toppingUp, l, left)
+	r := newRound(toppingUp, a, left)
 	r.countsFrom, r.Place = &confirmed, protocol.HeldPlace
-	for i, g := range l.proof.grants {
+	for i, g := range a.proof.grants {
 		if g.holds() {
 			r.skip(i)
 		}
@@ -68,80 +68,94 @@ func newTopUp(l *Lease, now clock.Instant) *Round {
 	return r
 }
 
-// Renewal is what has come of a renewal.
-type Renewal struct {
+// RenewalResult is what has come of a renewal.
+type RenewalResult struct {
 	Outcome RenewalOutcome
 	Failure *Failure // Failed, Abandoned: what the nodes have said
-	Loss    *Loss    // not nil: call Lose
-	Cause   error    // Ended: why
+	Cause   error    // not nil: the lock has ended for this reason, before the renewal or by its answers
 }
 
 // RenewalOutcome says whether a renewal counts.
 type RenewalOutcome uint8
 
 const (
-	Confirmed       RenewalOutcome = iota // by a majority, in time
-	Failed                                // no majority has confirmed it
-	Ended                                 // the lease has ended first
-	Abandoned                             // its caller did not wait for the verdict, which says nothing about the lock
-	Superseded                            // the last Unlock has come since, and its requests may have been dropped
-	TransitAnswered                       // it is no alarm if too few nodes have a lock in transit: it was adopted, or will be
-	TransitUnanswered
+	Confirmed         RenewalOutcome = iota // by a majority, in time
+	Failed                                  // no majority has confirmed it
+	Ended                                   // the lock has ended first
+	Abandoned                               // its caller did not wait for the verdict, which says nothing about the lock
+	Superseded                              // the last Unlock has come since, and its requests may have been dropped
+	TransitAnswered                         // it is no alarm if too few nodes have a lock in transit: it was adopted, or will be
+	TransitUnanswered                       // too few nodes have answered for a lock in transit
 )
 
-// FinishRenewal applies the verdict of a renewal. Call CheckDeadline first: a round that was won after the deadline has won nothing.
-func (r *Round) FinishRenewal(abandoned bool) Renewal {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case l.phase != held:
-		return Renewal{Outcome: Ended, Cause: l.outcome.cause}
-	case l.Kind == InTransit && r.verdict == Unknown:
-		return Renewal{Outcome: TransitUnanswered}
-	case l.Kind == InTransit:
-		return Renewal{Outcome: TransitAnswered}
-	case r.isSuperseded() && r.verdict != Refused:
-		return Renewal{Outcome: Superseded}
-	case r.verdict == Won && l.seenLoss != nil: // by the keys that an earlier round has set again, whose caller has yet to run
-		return Renewal{Outcome: Ended, Loss: l.seenLoss, Cause: l.seenLoss.Err()}
-	case r.verdict == Won:
-		if r.Op == protocol.Hold {
-			l.proof.long.hold = holdStored
-		}
-		if l.trouble != nil {
-			l.trouble.failedRenewal = nil
-		}
-		return Renewal{Outcome: Confirmed}
-	case abandoned && r.verdict == Unknown:
-		return Renewal{Outcome: Abandoned, Failure: newFailure(r)}
+// FinishRenewal applies the verdict of a renewal. A refusal ends the lock. A lack of answers does not: the renewal is repeated until the
+// deadline. abandoned says that its caller has stopped waiting for the verdict.
+func (r *Round) FinishRenewal(abandoned bool) (result RenewalResult, e Effects) {
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	result, loss := r.judgeRenewal(abandoned)
+	if loss != nil {
+		result.Cause, e = loss.Err(), a.lose(loss)
 	}
-
-	failed := Renewal{Outcome: Failed, Failure: newFailure(r)}
-	l.trouble = cmp.Or(l.trouble, new(trouble))
-	l.trouble.failedRenewal = failed.Failure
-	if r.verdict == Refused {
-		loss := Loss{Reason: r.lossReason()}
-		if loss.Reason != Revoked { // or else each node would only repeat the reason
-			loss.Failure = failed.Failure
-		}
-		failed.Loss = newLoss(l, loss)
+	if r.Scheduled {
+		a.planNext(r, result.Outcome == Confirmed || result.Outcome == TransitAnswered)
+		e.Reschedule = true
 	}
-	return failed
+	return result, e
 }
 
-// ExtendTerm prolongs a long lease to the expiry that a majority has confirmed in this round. It returns false if the lock has ended.
-func (r *Round) ExtendTerm() bool {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p, now := &l.proof, l.env.Clock.Now()
+// judgeRenewal returns what a verdict means for the lock, and the loss that it shows, if any.
+func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
+	a := r.Acquisition
+	switch {
+	case a.phase != held:
+		return RenewalResult{Outcome: Ended, Cause: a.outcome.cause}, nil
+	case a.Mode == InTransit && r.verdict == Unknown:
+		return RenewalResult{Outcome: TransitUnanswered}, nil
+	case a.Mode == InTransit:
+		return RenewalResult{Outcome: TransitAnswered}, nil
+	case r.isSuperseded() && r.verdict != Refused:
+		return RenewalResult{Outcome: Superseded}, nil
+	case r.verdict == Won && a.seenLoss != nil: // by the keys that an earlier round has set again, whose caller has yet to run
+		return RenewalResult{Outcome: Ended}, a.seenLoss
+	case r.verdict == Won:
+		if r.Op == protocol.Hold {
+			a.proof.long.hold = holdStored
+		}
+		if a.trouble != nil {
+			a.trouble.failedRenewal = nil
+		}
+		return RenewalResult{Outcome: Confirmed}, nil
+	case abandoned && r.verdict == Unknown:
+		return RenewalResult{Outcome: Abandoned, Failure: newFailure(r)}, nil
+	}
+
+	failed := RenewalResult{Outcome: Failed, Failure: newFailure(r)}
+	a.trouble = cmp.Or(a.trouble, new(trouble))
+	a.trouble.failedRenewal = failed.Failure
+	if r.verdict != Refused {
+		return failed, nil
+	}
+	loss := Loss{Reason: r.lossReason()}
+	if loss.Reason != Revoked { // or else each node would only repeat the reason
+		loss.Failure = failed.Failure
+	}
+	return failed, newLoss(a, loss)
+}
+
+// ExtendLease prolongs a long lease to the expiry that a majority has confirmed in this round. It returns false if the lock has ended.
+func (r *Round) ExtendLease() bool {
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, now := &a.proof, a.env.Clock.Now()
 	if p.hold() != holdNotBegun || p.remaining(now) <= 0 {
 		return false
 	}
 	confirmed := Span{r.start, min(r.TTL, p.LongLease)} // another call may have shortened the lease since
-	if confirmed.left(now) > p.term().left(now) {
-		p.long.term = confirmed
+	if confirmed.left(now) > p.lifetime().left(now) {
+		p.long.lifetime = confirmed
 	}
 	return true
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ExtendFor changes the TTL of a lease that is held. A confirmation is still read as "the node has our keys for one TTL from then", and
-// three rules keep that true:
+// three steps keep that true:
 //
 //  1. When the TTL grows, all confirmations are dated back by as much, so that they end when they did. When it shrinks, the deadline falls.
 //  2. The answer to a request for less than the present TTL is dated back likewise.
@@ -34,32 +34,32 @@ type cuts struct {
 
 const reasonCut = reason.Text("it may still apply an earlier ExtendFor for a shorter time: try again in a few seconds")
 
-// Resize changes the terms of a held lease, and returns the round that asks the nodes for them. That is nil if the handle or the lease
-// has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and must only compute.
-func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (*Round, error) {
-	l := h.lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p, now := &l.proof, l.env.Clock.Now()
+// Resize changes the terms of a held lease, and has a round sent that asks the nodes for them. It does nothing if the handle or the
+// lock has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and must only compute.
+func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (Effects, error) {
+	a := h.acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, now := &a.proof, a.env.Clock.Now()
 	if h.err != nil || p.remaining(now) <= 0 {
-		return nil, nil
+		return Effects{}, nil
 	}
 	t, err := choose(p.Terms, p.keep().left(now))
 	if err != nil {
-		return nil, err
+		return Effects{}, err
 	}
 	p.changeTerms(&t, now)
-	r := newRound(renewing, l, t.Life())
+	r := newRound(renewing, a, t.Life())
 	if s := p.resized(); r.TTL < s.longest {
 		r.Op, r.Serial = protocol.Shorten, s.noteCut(r.TTL, p.grants)
 	}
-	return r, nil
+	return Effects{Send: r.forCaller(), Reschedule: true}, nil
 }
 
 // resized returns nil while a lease has its first terms.
 func (p *proof) resized() *resizing { return p.long.orZero().resizing }
 
-// changeTerms is rule 1. It proves nothing new: a longer lease begins when a majority has confirmed it.
+// changeTerms is step 1. It proves nothing new: a longer lease begins when a majority has confirmed it.
 func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	if p.resized() == nil {
 		p.long = cmp.Or(p.long, &longKeys{})
@@ -68,7 +68,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	p.resized().longest = max(p.resized().longest, t.Life())
 
 	trusted := remaining(p.Validity, p.confirmedAt, now)
-	p.long.term = Span{now, min(cmp.Or(p.term().left(now), trusted), t.LongLease)}
+	p.long.lifetime = Span{now, min(cmp.Or(p.lifetime().left(now), trusted), t.LongLease)}
 	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
 	// Only the order of these two matters, and that the next confirmation comes after the refill.
 	p.refilledAt = min(p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)), now.Mono.Add(time.Nanosecond))
@@ -78,7 +78,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	p.Terms, p.confirmedAt = t, confirmedAt
 }
 
-// backdate is rule 2. It returns from when a grant counts, if it would otherwise count from the given instant.
+// backdate is step 2. It returns from when a grant counts, if it would otherwise count from the given instant.
 func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clock.Instant {
 	if p.resized() == nil {
 		return from
@@ -97,7 +97,7 @@ func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	return s.serial
 }
 
-// discount is rule 3. It turns v into a failure if a cut below the present TTL may yet undo it.
+// discount is step 3. It turns v into a failure if a cut below the present TTL may yet undo it.
 func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {
 	own := &s.cuts[v.Node]
 	if op == protocol.Shorten {

@@ -13,9 +13,9 @@ import (
 
 func resizeTo(t *testing.T, h *Handle, ttl time.Duration) *Round {
 	t.Helper()
-	r, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: ttl, Validity: ttl - sec}, nil })
+	e, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: ttl, Validity: ttl - sec}, nil })
 	require.NoError(t, err)
-	return r
+	return e.Send
 }
 
 func TestADeadlineFallsAtOnceButRisesOnlyByAMajority(t *testing.T) {
@@ -98,8 +98,8 @@ func TestARefusedResizeKeepsTheTerms(t *testing.T) {
 			if p.now = c.at; c.unlocked {
 				h.Unlock(errUnlocked)
 			}
-			r, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: time.Hour}, c.err })
-			require.Nil(t, r)
+			e, err := h.Resize(func(*Terms, time.Duration) (Terms, error) { return Terms{TTL: time.Hour}, c.err })
+			require.Zero(t, e)
 			require.Equal(t, c.err, err)
 			require.Equal(t, usual().Terms, *l.Terms())
 		})

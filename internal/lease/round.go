@@ -14,19 +14,21 @@ import (
 // node that it Asks.
 //
 // A request that times out counts as silent, and the round is decided without it. The server may still apply it. So that node stays in
-// doubt, and gets a release when the lease ends, whatever it answers later.
+// doubt, and gets a release when the lock ends, whatever it answers later.
 type Round struct {
 	protocol.Question               // read-only once the first request has left
-	Lease             *Lease        // read-only once the round is sent, like the others of this group
+	Acquisition       *Acquisition  // read-only once the round is sent, like the others of this group
 	Lateness          time.Duration // how much later than planned the watchdog began it
+	Scheduled         bool          // the watchdog has begun it, and no caller waits for it
+	Done              chan struct{} // the driver closes it at the verdict; nil if no caller waits for that
 	kind              roundKind
-	firstKey          int            // index of the lease's key with which Keys begins, see BeginWith
+	firstKey          int            // index of the lock's key with which Keys begins, see beginWith
 	countsFrom        *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease
 	epoch             protocol.Epoch // releases: in which their nodes were chosen
 
-	// Guarded by Lease.mu.
+	// Guarded by Acquisition.mu.
 	begun       bool // a request has left
-	limited     bool // it has asked for a cutoff, see Progress
+	limited     bool // it has asked to be cut off, see Effects
 	endsWork    bool // it is the first round of a minimum hold, and its Unlock has not returned
 	verdict     Verdict
 	start       clock.Instant // read before the first request left
@@ -37,44 +39,43 @@ type Round struct {
 	outstanding int // requests without an answer
 }
 
-// Progress is what an answer or a timeout has done to the verdict.
-type Progress struct {
-	Decided bool // it has decided the round; true once at most
-	Limited bool // call CutOff after Limit; true once at most
-	Limit   time.Duration
-}
-
 // longestBackstop limits how long a round waits for a node that neither answers nor reports a timeout.
 const longestBackstop = 30 * time.Second
 
 // newRound makes a round for all nodes, which gives the keys an expiry of ttl.
-func newRound(kind roundKind, l *Lease, ttl time.Duration) *Round {
-	env := l.env
-	r, votes := NewPerNode[Round, Ballot](env.N)
+func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
+	env := a.env
+	r, votes := newPerNode[Round, Ballot](env.N)
 	*r = Round{
-		Question: protocol.Question{Op: roundKinds[kind].op, Keys: l.Keys(), Token: l.Token, TTL: ttl, Timeout: l.NodeTimeout,
-			Millis: protocol.Millis(ttl), Proposed: l.fence},
-		kind: kind, Lease: l, outstanding: env.N, votes: votes,
+		Question: protocol.Question{Op: roundKinds[kind].op, Keys: a.Keys(), Token: a.Token, TTL: ttl, Timeout: a.NodeTimeout,
+			Millis: protocol.Millis(ttl), Proposed: a.fence},
+		kind: kind, Acquisition: a, outstanding: env.N, votes: votes,
 		tally: tally{nodes: env.N, need: env.K, rivalNeeds: env.K},
 	}
 	if roundKinds[kind].needs == byMajority {
 		r.tally.need = protocol.Majority(env.N)
 	}
 	if r.Op.MayCreate() {
-		r.Stripes = fence.StripesOf(l.Stored(env.Keys))
+		r.Stripes = fence.StripesOf(a.Stored(env.Keys))
 		switch {
-		case l.phase == held && env.Fences.IsFromTheFuture(l.fence, env.Clock.Mono()):
+		case a.phase == held && env.Fences.IsFromTheFuture(a.fence, env.Clock.Mono()):
 			r.Fence = fence.Text(0)
-		case l.fence > 0: // an acquire proposes one when it leaves
-			r.Fence = fence.Text(l.fence)
+		case a.fence > 0: // an acquire proposes one when it leaves
+			r.Fence = fence.Text(a.fence)
 		}
 	}
 	switch {
-	case l.Kind == InTransit && r.Op.MayCreate(): // the keys expire at the handoff's limit, so that the limit holds without us
-		r.Millis = max(1, min(r.Millis, protocol.Millis(l.proof.keep().left(env.Clock.Now()))))
-	case r.Op == protocol.Renew && (l.MinHold > 0 || l.proof.IsLease()): // applied late, it must not shorten a long expiry
+	case a.Mode == InTransit && r.Op.MayCreate(): // the keys expire at the handoff's limit, so that the limit holds without us
+		r.Millis = max(1, min(r.Millis, protocol.Millis(a.proof.keep().left(env.Clock.Now()))))
+	case r.Op == protocol.Renew && (a.MinHold > 0 || a.proof.IsLease()): // applied late, it must not shorten a long expiry
 		r.Op = protocol.Lengthen
 	}
+	return r
+}
+
+// forCaller gives a new round the channel on which a caller waits for its verdict, and returns the round.
+func (r *Round) forCaller() *Round {
+	r.Done = make(chan struct{})
 	return r
 }
 
@@ -89,8 +90,8 @@ func (r *Round) Asks(i int) bool { return !r.votes[i].Skipped }
 
 // Verdict returns the outcome so far. A round that skips nodes may be decided before it is sent.
 func (r *Round) Verdict() Verdict {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	return r.verdict
 }
 
@@ -98,24 +99,25 @@ func (r *Round) Verdict() Verdict {
 // in time. A request that leaves may create the keys, so its node gets a release later. Both are decided under one mutex: no request can
 // slip out after the release.
 func (r *Round) Sending(i int, now clock.Instant) bool {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if r.Op.MayCreate() && (l.phase > held || r.begun && l.phase == asking && l.proof.remaining(now) <= 0 || r.isSuperseded()) {
+	a := r.Acquisition
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	tooLate := r.begun && a.phase == asking && a.proof.remaining(now) <= 0 // the acquire's validity has run out
+	if r.Op.MayCreate() && (a.phase > held || tooLate || r.isSuperseded()) {
 		return false
 	}
 	if !r.begun {
 		r.begun, r.start = true, now
-		if r.Op.Acquires() && l.phase == asking {
-			l.proof.began, l.proof.confirmedAt, l.epoch = now, now, l.env.Servers.Epoch()
-			l.fence = l.env.Fences.Next(now.Mono)
-			r.Fence, r.Proposed = fence.Text(l.fence), l.fence
+		if r.Op.Acquires() && a.phase == asking {
+			a.proof.began, a.proof.confirmedAt, a.epoch = now, now, a.env.Servers.Epoch()
+			a.fence = a.env.Fences.Next(now.Mono)
+			r.Fence, r.Proposed = fence.Text(a.fence), a.fence
 		}
 	}
 	if b := &r.votes[i]; !b.Sent {
 		b.Sent, b.sentAt = true, now
 		if r.Op.MayCreate() {
-			l.proof.grants[i].noteSent()
+			a.proof.grants[i].noteSent()
 		}
 	}
 	return true
@@ -126,13 +128,17 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 //
 // Only the transport can tell a silent server from an answer that we have not read yet, so timeouts are its job. A round has a limit only
 // against a user's connection that hangs, or if a short TTL has cut its timeout below that of the transport.
-func (r *Round) Expire() (next time.Duration, p Progress) {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now, limit, next := l.env.Clock.Mono(), r.Timeout, r.Timeout
-	if limit >= l.env.NodeTimeout {
-		limit = max(2*limit, min(l.proof.TTL, longestBackstop))
+func (r *Round) Expire() (next time.Duration, e Effects) {
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
+	return r.expire()
+}
+
+func (r *Round) expire() (next time.Duration, e Effects) {
+	a := r.Acquisition
+	now, limit, next := a.env.Clock.Mono(), r.Timeout, r.Timeout
+	if limit >= a.env.NodeTimeout {
+		limit = max(2*limit, min(a.proof.TTL, longestBackstop))
 	}
 	for i, b := range r.votes {
 		switch left := b.sentAt.Mono.Add(limit).Sub(now); {
@@ -140,41 +146,44 @@ func (r *Round) Expire() (next time.Duration, p Progress) {
 		case left > 0:
 			next = min(next, left)
 		default:
-			p = cmp.Or(r.count(i, protocol.Failed(reason.Timeout(r.Timeout))), p)
+			e = cmp.Or(r.count(i, protocol.Failed(reason.Timeout(r.Timeout))), e)
 		}
 	}
 	r.answersDue = now.Add(next)
-	return next, p
+	return next, e
 }
 
-// CutOff ends the wait that a Progress has limited. It returns whether that has decided the round.
-func (r *Round) CutOff() bool {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
-	if r.kind == unlocking {
+// CutOff decides a round without its slowest nodes, if the reason for which it asked for that still holds, see conclude.
+func (r *Round) CutOff() Effects {
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
+	switch {
+	case r.kind == unlocking:
 		return r.decide(Won)
+	case r.isSplitTry():
+		return r.decide(Refused)
 	}
-	return r.isSplitTry() && r.decide(Refused)
+	return Effects{}
 }
 
 // Abandon decides a round for which nobody waits any longer.
 func (r *Round) Abandon() {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	r.decide(r.tally.abandoned())
 }
 
-// count casts node i's vote, unless it comes too late for that.
-func (r *Round) count(i int, v protocol.Answer) Progress {
-	l, b := r.Lease, &r.votes[i]
+// count casts node i's vote, unless it comes too late for that. A late answer to a failed acquire is kept for Contest.
+func (r *Round) count(i int, v protocol.Answer) Effects {
+	a, b := r.Acquisition, &r.votes[i]
 	if r.verdict != Undecided || b.Cast {
 		if r.kind == acquiring && r.verdict != Won && !b.Cast {
 			b.setAnswer(v)
 			b.late = true
 		}
-		return Progress{}
+		return Effects{}
 	}
-	if v.Kind == protocol.Granted && r.kind.raisesFence() && !l.proof.grants[i].mayCarry(l.bid.fences[i], l.fence) {
+	if v.Kind == protocol.Granted && r.kind.raisesFence() && !a.proof.grants[i].mayCarry(a.bid.fences[i], a.fence) {
 		v = protocol.Failed(reasonHigherFence)
 	}
 	r.cast(i, v)
@@ -189,8 +198,8 @@ func (r *Round) cast(i int, v protocol.Answer) {
 }
 
 // conclude decides the round as soon as its tally does, with five exceptions.
-func (r *Round) conclude() Progress {
-	env, t := r.Lease.env, &r.tally
+func (r *Round) conclude() Effects {
+	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {
 	case r.kind == unlocking && !r.judgeUnlock():
 		// The pending answers may still show a loss.
@@ -207,31 +216,31 @@ func (r *Round) conclude() Progress {
 		// caller that locks again at once would leave the key free on fewer nodes than theirs, and get most locks.
 		return r.limit(env.Clock.Mono().Sub(r.start.Mono))
 	case v != Undecided:
-		return Progress{Decided: r.decide(v)}
+		return r.decide(v)
 	}
-	return Progress{}
+	return Effects{}
 }
 
 // limit asks for a cutoff after d, unless the round has one already.
-func (r *Round) limit(d time.Duration) Progress {
+func (r *Round) limit(d time.Duration) Effects {
 	if r.limited {
-		return Progress{}
+		return Effects{}
 	}
 	r.limited = true
-	return Progress{Limited: true, Limit: d}
+	return Effects{CutOff: r, CutOffIn: d}
 }
 
-// decide sets the verdict. It returns false if there is one already.
-func (r *Round) decide(v Verdict) bool {
+// decide sets the verdict, unless there is one already.
+func (r *Round) decide(v Verdict) Effects {
 	if r.verdict != Undecided {
-		return false
+		return Effects{}
 	}
 	r.verdict = v
 	if r.Op.Releases() && v == Won {
-		r.Lease.outcome.released = true
+		r.Acquisition.outcome.released = true
 	}
 	if r.endsWork {
-		r.Lease.proof.long.unlocking = false
+		r.Acquisition.proof.long.unlocking = false
 	}
-	return true
+	return Effects{Decided: r}
 }

@@ -8,23 +8,24 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// renewalPlan is when the watchdog renews a lease.
+// renewalPlan is when the watchdog renews a lock.
 type renewalPlan struct {
-	at        clock.Mono
-	round     *Round // the watchdog's renewal under way
-	serial    uint32 // of the last result of NextDue
-	onlyTopUp bool   // the renewal is needed only if a node lacks the lease
+	at        clock.Mono // when the next renewal begins
+	round     *Round     // the watchdog's renewal under way
+	serial    uint32     // of the last result of NextDue, so that the agenda can ignore an older one that arrives later
+	onlyTopUp bool       // the renewal is needed only if a node lacks the lock
 }
 
-// begin plans the first look at a new lease, for when every node has had time to answer.
+// begin plans the first look at a new lock, for when every node has had time to answer.
 func (p *renewalPlan) begin(at clock.Mono) { p.at, p.onlyTopUp = at, true }
 
+// set plans a renewal, whether or not all nodes have the lock.
 func (p *renewalPlan) set(at clock.Mono) { p.at, p.onlyTopUp = at, false }
 
 // advance has the next renewal begin by the given time. One that is under way is finished first.
 func (p *renewalPlan) advance(at clock.Mono) { p.at = min(p.at, at) }
 
-// nextRenewal returns when to renew a lease that was confirmed at the given time: a third of the TTL later, less a random part, so that
+// nextRenewal returns when to renew a lock that was confirmed at the given time: a third of the TTL later, less a random part, so that
 // locks taken together spread out.
 func nextRenewal(t *Terms, confirmed clock.Mono) clock.Mono {
 	if t.Fixed {
@@ -40,102 +41,97 @@ func nextTry(t *Terms, now clock.Mono) clock.Mono {
 	return now.Add(soon/2 + rand.N(soon/2+1))
 }
 
-// Entry returns the lease's entry in the watchdog's agenda.
-func (l *Lease) Entry() *agenda.Entry { return &l.entry }
+// Entry returns the lock's entry in the watchdog's agenda.
+func (a *Acquisition) Entry() *agenda.Entry { return &a.entry }
 
-// NextDue returns when the watchdog has to attend to the lease. That is the earliest of its next renewal, the timeout of the one under way,
+// NextDue returns when the watchdog has to attend to the lock. That is the earliest of its next renewal, the timeout of the one under way,
 // its grace, its deadline, and the end of its minimum hold if nobody uses it.
-func (l *Lease) NextDue() agenda.Due {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p, now := &l.proof, l.env.Clock.Now()
-	at := now.Mono.Add(min(l.keptFor(now), l.graceIn(now)))
-	if l.users == nil {
+func (a *Acquisition) NextDue() agenda.Due {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, now := &a.proof, a.env.Clock.Now()
+	at := now.Mono.Add(min(a.keptFor(now), a.graceIn(now)))
+	if a.handles == nil {
 		at = min(at, now.Mono.Add(p.keep().left(now)))
 	}
-	if l.phase == held && p.awaitsUnlock() { // that call asks again
+	if a.phase == held && p.awaitsUnlock() { // FinishHold reschedules it
 		at = clock.Never
 	}
-	if l.mayForgetHold() {
+	if a.mayForgetHold() {
 		at = now.Mono
 	}
 	if p.resized() != nil && !p.Fixed { // the renewal was planned under other terms
-		l.plan.advance(now.Mono.Add(p.TTL / 3))
+		a.plan.advance(now.Mono.Add(p.TTL / 3))
 	}
 	switch {
-	case l.phase != held:
-	case l.plan.round != nil:
-		at = min(at, l.plan.round.answersDue)
+	case a.phase != held:
+	case a.plan.round != nil:
+		at = min(at, a.plan.round.answersDue)
 	default:
-		at = min(at, l.plan.at)
+		at = min(at, a.plan.at)
 	}
-	l.plan.serial++
-	return agenda.Due{At: at, TTL: p.TTL, Serial: l.plan.serial}
+	a.plan.serial++
+	return agenda.Due{At: at, TTL: p.TTL, Serial: a.plan.serial}
 }
 
-// Duty is what the watchdog has to do with a round.
-type Duty uint8
-
-const (
-	NoDuty        Duty = iota
-	ExpireAnswers      // it is under way: call Expire
-	SendTopUp          // send it; its verdict does not matter
-	SendRenewal        // send it; after its verdict, call FinishRenewal and PlanNext
-)
-
-// Attend returns what is due for a held lease, or will be within the slack.
-func (l *Lease) Attend(now clock.Instant, slack time.Duration) (Duty, *Round) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.bid != nil && l.bid.isSpent(l.proof.grants) {
-		l.bid = nil
+// Attend does what is due for a held lock, or will be within the slack.
+//
+// The first look comes a node timeout after the acquire. A lock that all nodes have is left alone until its first regular renewal. Any other
+// is renewed at once, because a renewal sets missing keys, and so restores the lock's margin.
+func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.bid != nil && a.bid.isSpent(a.proof.grants) {
+		a.bid = nil
 	}
-	switch p, due := &l.proof, l.plan.at; {
-	case l.plan.round != nil:
-		return ExpireAnswers, l.plan.round
+	switch p, due := &a.proof, a.plan.at; {
+	case a.plan.round != nil: // one renewal at a time
+		_, e := a.plan.round.expire()
+		return e
 	case due > now.Mono.Add(slack):
-	case l.plan.onlyTopUp && p.holding(now, l.env.Voters.Votes) == l.env.N:
-		l.plan.set(nextRenewal(p.Terms, p.began.Mono))
-	case p.Fixed:
-		l.plan.set(clock.Never)
-		if r := newTopUp(l, now); r != nil {
-			return SendTopUp, r
-		}
+	case a.plan.onlyTopUp && p.holding(now, a.env.Voters.Votes) == a.env.N:
+		a.plan.set(nextRenewal(p.Terms, p.began.Mono))
+	case p.Fixed: // it is never renewed, and the verdict of its top-up does not matter
+		a.plan.set(clock.Never)
+		return Effects{Send: newTopUp(a, now)}
 	default:
-		r := newRenewal(l, p.TTL)
-		l.plan.round, r.answersDue, r.Lateness = r, now.Mono.Add(r.Timeout), max(0, now.Mono.Sub(due))
-		l.plan.set(clock.Never)
-		return SendRenewal, r
+		r := newRenewal(a, p.TTL)
+		r.Scheduled, r.answersDue, r.Lateness = true, now.Mono.Add(r.Timeout), max(0, now.Mono.Sub(due))
+		a.plan.round = r
+		a.plan.set(clock.Never)
+		return Effects{Send: r}
 	}
-	return NoDuty, nil
+	return Effects{}
 }
 
-// PlanNext ends a renewal from Attend. The next one is due a third of the TTL after the start of one that succeeded, and soon after one
-// that failed.
-func (r *Round) PlanNext(succeeded bool) {
-	l := r.Lease
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	next := nextRenewal(l.proof.Terms, r.start.Mono)
+// planNext follows a renewal from Attend. The next one is due a third of the TTL after the start of one that succeeded, and soon after one
+// that failed. An earlier time that was planned meanwhile stays, as for a node that has to bridge.
+func (a *Acquisition) planNext(r *Round, succeeded bool) {
+	next := nextRenewal(a.proof.Terms, r.start.Mono)
 	if !succeeded {
-		next = nextTry(l.proof.Terms, l.env.Clock.Mono())
+		next = nextTry(a.proof.Terms, a.env.Clock.Mono())
 	}
-	l.plan.round = nil
-	l.plan.advance(next)
+	a.plan.round = nil
+	a.plan.advance(next)
 }
 
 // PlanRetry has the watchdog repeat a renewal that has failed in a caller's goroutine.
-func (l *Lease) PlanRetry() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.plan.set(nextTry(l.proof.Terms, l.env.Clock.Mono()))
+func (a *Acquisition) PlanRetry() Effects {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.planRetry()
+	return Effects{Reschedule: true}
 }
 
-// PlanAfterJump makes a renewal due now if a jump of our clock has left the lease less than half its validity.
-func (l *Lease) PlanAfterJump() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if p, now := &l.proof, l.env.Clock.Now(); !p.Fixed && p.remaining(now) < p.Validity/2 {
-		l.plan.advance(now.Mono)
+func (a *Acquisition) planRetry() { a.plan.set(nextTry(a.proof.Terms, a.env.Clock.Mono())) }
+
+// PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half its validity. The jump has moved all other
+// times, too.
+func (a *Acquisition) PlanAfterJump() Effects {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if p, now := &a.proof, a.env.Clock.Now(); a.phase == held && !p.Fixed && p.remaining(now) < p.Validity/2 {
+		a.plan.advance(now.Mono)
 	}
+	return Effects{Reschedule: true}
 }

@@ -13,22 +13,22 @@ func TestTheFirstLookSendsOnlyIfANodeLacksTheLock(t *testing.T) {
 		fixed        bool
 		answers      string
 		early, slack time.Duration
-		duty         Duty
+		renews       bool
 		asks         string
 	}{
-		"all have it":             {answers: "+++", duty: NoDuty},
-		"one lacks it":            {answers: "++-", duty: SendRenewal, asks: "???"},
-		"one lacks a fixed lease": {fixed: true, answers: "++-", duty: SendTopUp, asks: "..?"},
-		"before the node timeout": {answers: "++-", early: 1, duty: NoDuty},
-		"within the slack":        {answers: "++-", early: 1, slack: 1, duty: SendRenewal, asks: "???"},
+		"all have it":             {answers: "+++"},
+		"one lacks it":            {answers: "++-", renews: true, asks: "???"},
+		"one lacks a fixed lease": {fixed: true, answers: "++-", asks: "..?"},
+		"before the node timeout": {answers: "++-", early: 1},
+		"within the slack":        {answers: "++-", early: 1, slack: 1, renews: true, asks: "???"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, s := newPool(), usual()
 			s.Fixed = c.fixed
 			_, l := p.lock(t, s, c.answers)
 			p.now = s.NodeTimeout - c.early
-			duty, r := l.Attend(p.Now(), c.slack)
-			require.Equal(t, c.duty, duty)
+			r := l.Attend(p.Now(), c.slack).Send
+			require.Equal(t, c.renews, r != nil && r.Scheduled)
 			require.Equal(t, c.asks, asked(r))
 		})
 	}
@@ -36,25 +36,25 @@ func TestTheFirstLookSendsOnlyIfANodeLacksTheLock(t *testing.T) {
 
 func TestWhenTheWatchdogIsDueNext(t *testing.T) {
 	const ms = time.Millisecond
-	renew := func(answers string) func(*pool, *Lease) {
-		return func(p *pool, l *Lease) {
+	renew := func(answers string) func(*pool, *Acquisition) {
+		return func(p *pool, l *Acquisition) {
 			p.now = 10 * sec
-			if _, r := l.Attend(p.Now(), 0); p.play(r, answers).Verdict() != Undecided {
+			if r := l.Attend(p.Now(), 0).Send; p.play(r, answers).Verdict() != Undecided {
 				p.now = 12 * sec
-				r.PlanNext(r.Verdict() == Won)
+				r.FinishRenewal(false)
 			}
 		}
 	}
 	for name, c := range map[string]struct {
 		fixed    bool
 		grace    time.Duration
-		then     func(*pool, *Lease)
+		then     func(*pool, *Acquisition)
 		from, to time.Duration
 	}{
 		"a third of the TTL after the acquire": {from: 8750 * ms, to: 10 * sec},
 		"a third after the start of a renewal": {then: renew("+++"), from: 18750 * ms, to: 20 * sec},
 		"soon after a renewal has failed":      {then: renew("+--"), from: 12500 * ms, to: 13 * sec},
-		"soon after a caller's has failed":     {then: func(_ *pool, l *Lease) { l.PlanRetry() }, from: 1500 * ms, to: 2 * sec},
+		"soon after a caller's has failed":     {then: func(_ *pool, l *Acquisition) { l.PlanRetry() }, from: 1500 * ms, to: 2 * sec},
 		"at the timeout of one under way":      {then: renew(""), from: 10250 * ms, to: 10250 * ms},
 		"at the deadline of a fixed lease":     {fixed: true, from: 29 * sec, to: 29 * sec},
 		"at its grace":                         {fixed: true, grace: 5 * sec, from: 24 * sec, to: 24 * sec},
@@ -80,10 +80,13 @@ func TestWhenTheWatchdogIsDueNext(t *testing.T) {
 func TestTheWatchdogHasOneRenewalUnderWayAtMost(t *testing.T) {
 	p := newPool()
 	_, l := p.lock(t, usual(), "++-")
-	_, first := l.Attend(clock.At(sec), 0)
-	duty, r := l.Attend(clock.At(20*sec), 0)
-	require.Equal(t, ExpireAnswers, duty)
-	require.Same(t, first, r)
+	first := l.Attend(clock.At(sec), 0).Send
+	for i := range 3 {
+		first.Sending(i, p.Now())
+	}
+	require.Zero(t, l.Attend(clock.At(20*sec), 0))
+	p.now = longestBackstop
+	require.Equal(t, Effects{Decided: first}, l.Attend(p.Now(), 0), "it gives up on the answers")
 }
 
 func TestAShorterTTLAdvancesTheNextRenewal(t *testing.T) {

@@ -150,8 +150,8 @@ func (c Contest) FirstRival() string { return c.first.token }
 
 // Contest returns what the answers to a failed acquire say so far.
 func (r *Round) Contest() Contest {
-	r.Lease.mu.Lock()
-	defer r.Lease.mu.Unlock()
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
 	return contestOfRound(r)
 }
 
@@ -170,7 +170,7 @@ func (r *Round) awaitsHolder() bool {
 }
 
 func contestOfRound(r *Round) Contest {
-	env := r.Lease.env
+	env := r.Acquisition.env
 	began, young := env.Fences.Time(r.start.Mono), roundTimeouts*max(r.Timeout, env.NodeTimeout)
 	if own, ok := token.Read(r.Token); ok { // it may be dated by fewer clocks, and so may those of rivals
 		young += max(0, began.Sub(own.Since))

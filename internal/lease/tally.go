@@ -5,6 +5,9 @@ import (
 )
 
 // tally counts the answers to one round. It knows neither nodes nor time.
+//
+// Rule 1 of docs/safety.md: a new lock needs K grants, and a renewal a majority. Any two such sets share a node, which cannot have given its
+// keys to two owners.
 type tally struct {
 	nodes      int
 	need       int // grants that win the round

@@ -91,7 +91,7 @@ func (l *line) Subscribed(node int) {
 
 // add returns false if too many calls wait.
 func (l *line) add(c *Call) bool {
-	if l.ls.Most > 0 && len(l.calls) >= l.ls.Most {
+	if l.ls.MaxWaiters > 0 && len(l.calls) >= l.ls.MaxWaiters {
 		return false
 	}
 	c.line, c.turns = l, make(chan Turn, 1)

@@ -52,7 +52,7 @@ type loneCall struct {
 	keys [1]string
 }
 
-func (*loneCall) Ask(protocol.Place)       {}
+func (*loneCall) AskAhead(protocol.Place)  {}
 func (*loneCall) Contended() time.Duration { return 0 }
 func (*loneCall) Group() any               { return nil }
 func (*loneCall) Share(any) bool           { return false }
@@ -60,10 +60,10 @@ func (*loneCall) Share(any) bool           { return false }
 func (c *loneCall) lock(ls *Lines) {
 	*c = loneCall{keys: [1]string{"a"}}
 	ls.Enter(&c.Call, c, Want{Keys: c.keys[:]})
-	_ = c.Turn(context.Background()) // it has no reason to wait
+	_, _ = c.AwaitTurn(context.Background()) // it has no reason to wait
 	c.Won(c)
 }
 
 func (c *loneCall) unlock(ls *Lines) {
-	ls.Ended(c.keys[:], false, protocol.Action{}, func(protocol.Action) {})
+	ls.LockEnded(c.keys[:], false, protocol.Action{}, func(protocol.Action) {})
 }

@@ -1,54 +1,49 @@
 package waiting
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// line is the calls for the same key, or one call for several. They are served in the order in which they came, and only the first one asks
-// the nodes. A line without calls is deleted.
+// line is the calls of this process for the same key, or one call for several keys. They are served in the order in which they came. Only
+// the first one asks the nodes, so a thousand waiting goroutines cost them no more than one. A line without calls is deleted.
+//
+// To ask is to begin a round: an acquire on all nodes. The first call does so as soon as one of these is true, unless the line is in a pause:
+//
+//   - The nodes do not know its place in their queues yet.
+//   - K nodes have offered it the key (offer.go).
+//   - The time in timing.due has come. That is how everything else asks for a round: the poll, a back-off, a subscription that is back.
+//
+// Lines.mu guards all fields, and must be held for all methods.
 type line struct {
-	id     lineID
-	reads  bool // its calls may have the key together
-	keys   []string
-	calls  []*Call
-	room   [1]*Call       // saves an allocation: most lines have one call
-	known  protocol.Place // the place that was last sent to the nodes
-	came   arrival        // of the place that was last drawn
-	queued bool           // the nodes may have the line in their queues
-	busy   bool           // one of its calls has the lock
-	locks  int            // since the place was drawn
-	since  clock.Mono     // when the first of them was acquired
-	rivals bool           // the last offer followed another process's release
-	last   any            // why the last round failed, or who has the lock
-	denied int            // index of the key that was held in that round
-	behind bool           // it was denied for an earlier waiter, and not for a holder
-	ends   clock.Mono     // when that key expires, by a poll since that round; 0: unknown
+	lines *Lines
+	id    lineID
+	keys  []string
+	reads bool // its calls want read locks
 
-	reserved reservation
-	yielded  bool    // it has given up its reservation since its last round
-	probes   []probe // not answered yet
+	calls    []*Call
+	room     [1]*Call // saves an allocation: most lines have one call
+	heldHere bool     // a call from this line has the lock, so the next one waits for its end, and not for the nodes
 
-	insistsUntil clock.Mono // 0: it does not, see insist.go
-	insistsAgain clock.Mono // at the earliest
+	// Its position in the nodes' queues, see place.go.
+	place   protocol.Place // as it was last sent to the nodes; NoPlace before that
+	arrival arrival        // from which the latest place was made
+	queued  bool           // the nodes may have that place in their queues. They remove it when they grant the lock
+	streak  streak
 
-	starvation *starvation // nil until a call for several keys is denied
-	barrier    *barrier    // nil unless it starves
+	last   lastRound
+	offers offers
+	timing timing
+	probes []writerProbe // not answered yet, see readers.go
 
-	offers []int         // nodes that have offered the key since the last round began
-	spent  []int         // those that had before it
-	news   bool          // that round was not contested, see isOffered; or an offer has followed the release of another waiter or holder
-	await  time.Duration // how long to wait for K offers after the first; doubles each time that fewer came
-	rest   clock.Mono    // no round begins before this time
-	recall time.Duration // a poll may end a long rest so long after the last round; doubles each time, until a round has a quorum of answers
-	due    clock.Mono    // a round begins at this time, even without offers
-	asked  clock.Mono    // when the last round began
-	timer  *time.Timer   // for rest and due
+	// Only for a call for several keys.
+	reservation reservation // reserve.go
+	insisting   insisting   // insist.go
+	starvation  *starvation // barrier.go; nil until the call is denied
+	barrier     *barrier    // barrier.go; nil unless one is planned or up
 }
 
 // lineID is how a wake-up addresses a line.
@@ -57,247 +52,142 @@ type lineID struct {
 	key  string          // empty if it has several
 }
 
-// Call is one waiting call. Use Enter first, then Turn and Refused in a loop, and at last Won or Leave.
-type Call struct {
-	lines    *Lines
-	line     *line
-	asker    Asker
-	aside    *Want // nil once it is in its real line, see aside.go
-	fair     bool  // it has a place of its own
-	maxPause time.Duration
-	expires  bool
-	came     arrival
-	place    protocol.Place
-	ready    bool          // it has called Turn
-	asking   bool          // a round is under way, or the call is leaving: do not begin another one
-	open     bool          // its last round may have been cut short
-	shares   bool          // it has the lock of another call, and is not in line any more
-	wake     chan struct{} // receives when another goroutine has begun its round
-	own      line          // saves an allocation: the line, if this is its first call
+// lastRound is what a line knows from its last round.
+type lastRound struct {
+	result       any        // why it has failed, or the lock that it has won; see Call.Last
+	key          int        // index of the blocking key: the one that was in the way of the last round that failed
+	behindWaiter bool       // that key was offered to an earlier waiter, and had no holder
+	keyExpires   clock.Mono // when that key expires, by a poll since the round; 0: unknown
 }
 
-// Want is what a call waits for.
-type Want struct {
-	Keys     []string
-	Fair     bool          // the call has a place of its own
-	Reads    bool          // it shares its key with other readers
-	Expires  bool          // its keys may expire before they are released
-	Since    clock.Mono    // when it began
-	MaxPause time.Duration // limits the pauses of the calls before it; 0: not at all
+// timing is when a line asks, apart from offers.
+type timing struct {
+	notBefore clock.Mono  // the end of its pause: whatever else is due, no round begins earlier
+	due       clock.Mono  // a round begins then even without offers; 0: at once; clock.Never: none is planned
+	askedAt   clock.Mono  // when the last round began
+	timer     *time.Timer // calls line.advance; nil until it is needed
+
+	// A poll may end a long pause, but no sooner than this after the last round; see line.endLongPause.
+	recallAfter time.Duration
 }
 
-// Enter puts a call at the end of its line. It returns -1, or the index of a key for which too many calls wait: then the call is not in
-// line.
-func (ls *Lines) Enter(c *Call, asker Asker, want Want) (crowded int) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	keys := want.Keys
-	if ls.Most > 0 {
-		if i := slices.IndexFunc(keys, func(k string) bool { return ls.crowd[k] >= ls.Most }); i >= 0 {
-			return i
-		}
-		for _, k := range keys {
-			ls.crowd[k]++
-		}
-	}
-	c.lines, c.asker, c.fair, c.expires, c.came = ls, asker, want.Fair, want.Expires, ls.arrivalAt(want.Since)
-	if ls.Polls {
-		c.standAside(want)
-	} else {
-		c.lineUp(want)
-	}
-	return -1
-}
+// pauseUntil plans the next round for a time, and allows none before it.
+func (t *timing) pauseUntil(at clock.Mono) { t.notBefore, t.due = at, at }
 
-// lineUp appends a call to the line for its keys. ls.mu must be held.
-func (c *Call) lineUp(want Want) {
-	ls, keys := c.lines, want.Keys
-	id := lineID{ls.name, keys[0]}
-	switch {
-	case want.Reads:
-		id.name = ls.name.Reading()
-	case len(keys) > 1: // a line of its own, for it waits in the queues of several keys
-		id = lineID{name: ls.newName()}
-	}
-	l := ls.lines[id]
-	if l == nil {
-		l = ls.open(&c.own, id, keys)
-	}
-	if want.Fair && len(keys) > 1 {
-		l.reserved.lasts = firstReservation
-	}
-	c.line, l.calls = l, append(l.calls, c)
-	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
-	if soon := want.Since.Add(c.maxPause); l.rest > soon {
-		l.rest, l.due = soon, soon
-		l.next(ls)
-	}
-}
+// askBy plans a round for a time, unless one is planned earlier.
+func (t *timing) askBy(at clock.Mono) { t.due = min(t.due, at) }
 
-// open makes l a new line. ls.mu must be held.
+// isPaused returns whether the line backs off after a round that too few nodes have answered. It has left the queues for that time: at
+// their head, it would only delay processes that can reach a quorum.
+func (t *timing) isPaused(now clock.Mono) bool { return now < t.notBefore }
+
+// open makes l a new line without calls, and lists it. ls.mu must be held.
 func (ls *Lines) open(l *line, id lineID, keys []string) *line {
-	*l = line{id: id, reads: id.name.Reads(), keys: keys, await: firstAwait, due: clock.Never}
+	*l = line{lines: ls, id: id, keys: keys, reads: id.name.Reads(), offers: offers{wait: firstOfferWait}, timing: timing{due: clock.Never}}
 	l.calls = l.room[:0]
 	ls.lines[id] = l
 	return l
 }
 
-// newName returns a name for one line alone. ls.mu must be held.
-func (ls *Lines) newName() protocol.Waiter {
-	ls.names++
-	return ls.name.Call(ls.names)
-}
-
-// Won removes the call from its line, if it is in one. The next one waits until the lock ends. Calls that read share the lock instead.
-func (c *Call) Won(lock any) {
-	ls, l := c.lines, c.line
-	if ls == nil {
-		return
-	}
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if l.locks++; l.locks == 1 && len(l.calls) > 1 { // otherwise the line ends here
-		l.since = ls.Clock.Mono()
-	}
-	l.busy, l.queued, l.last, l.await, l.recall, l.probes = !l.reads, false, lock, firstAwait, 0, nil
-	ls.remove(c)
-	switch {
-	case len(l.calls) == 0:
-	case l.reads:
-		ls.admit(l, c.asker.Group(), lock)
-	case c.expires && l.calls[0].fair: // the release would bring its place too late
-		ls.draw(l.calls[0], ls.Clock.Mono())
-		l.known, l.queued = l.calls[0].place, true
-		ls.tellAll(l.keys, protocol.Join(l.known))
-	}
-}
-
-// admit dissolves a line of readers whose first call has won. Those of its group share the lock. Each other group gets a line of its own,
-// and all of these ask at once. ls.mu must be held.
-func (ls *Lines) admit(l *line, winners, lock any) {
-	lines := map[any]*line{}
-	for _, c := range l.calls {
-		group := c.asker.Group()
-		if group == winners && !c.asking && c.asker.Share(lock) {
-			c.shares = true
-			ls.uncount(l.keys)
-			c.wakeUp()
-			continue
-		}
-		if lines[group] == nil {
-			lines[group] = ls.open(new(line), lineID{ls.newName().Reading(), l.keys[0]}, l.keys)
-		}
-		c.line = lines[group]
-		c.line.calls = append(c.line.calls, c)
-		c.line.next(ls)
-	}
-	ls.drop(l)
-}
-
-// Leave removes a call that gives up. If it was the last one in its line, the nodes remove our name from their queues.
-func (c *Call) Leave() {
-	ls := c.lines
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	l := c.line
-	c.lines = nil
-	if c.open {
-		l.due = 0 // the nodes may not know our place, so the next call asks at once
-	}
-	if soon := ls.Clock.Mono().Add(pollEvery); l.rest > soon && l.calls[0] == c {
-		l.rest, l.due = soon, soon // the rest of the pause was for this call alone
-	}
-	ls.remove(c)
-	l.next(ls)
-	if len(l.calls) == 0 && l.known != protocol.NoPlace {
-		ls.tellAll(l.keys, protocol.Leave(l.known))
-	}
-}
-
-// Join adds a place to a node's queues, if a call still waits under its name. It is for a node whose acquire was dropped, because the others had
-// denied it: by then the call may have left.
-func (ls *Lines) Join(node int, keys []string, place protocol.Place) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if ls.waitsAs(place.Waiter(), keys[0]) {
-		ls.Nodes.PassOn(node, keys, protocol.Join(place))
-	}
-}
-
-// Withdraw removes a place from a node's queues, unless a call still waits under its name. It is for a denial that comes after the lock
-// was granted by the other nodes and released again: that release did not know of the place.
-func (ls *Lines) Withdraw(node int, keys []string, place protocol.Place) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if !ls.waitsAs(place.Waiter(), keys[0]) {
-		ls.Nodes.PassOn(node, keys, protocol.Leave(place))
-	}
-}
-
-// HasLeft returns whether a place is one of this process under which no call waits for a key any more.
-func (ls *Lines) HasLeft(place protocol.Place, key string) bool {
-	name := place.Waiter()
-	if !strings.HasPrefix(string(name), string(ls.name)) {
-		return false
-	}
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	return !ls.waitsAs(name, key)
-}
-
-// find returns the line that waits for a key under a name, or nil. ls.mu must be held.
-func (ls *Lines) find(name protocol.Waiter, key string) *line {
-	return cmp.Or(ls.lines[lineID{name, key}], ls.lines[lineID{name: name}])
-}
-
-// tellAll sends a queue action to all nodes.
-func (ls *Lines) tellAll(keys []string, action protocol.Action) {
-	for i := range ls.N {
-		ls.Nodes.PassOn(i, keys, action)
-	}
-}
-
-// obstacle returns the key for which the line waits.
-func (l *line) obstacle() []string { return l.keys[l.denied : l.denied+1] }
-
-// remove removes a call from its line. ls.mu must be held.
-func (ls *Lines) remove(c *Call) {
-	l := c.line
+// remove takes a call out of the line, and deletes the line if that was the last one.
+func (l *line) remove(c *Call) {
 	i := slices.Index(l.calls, c)
 	l.calls = slices.Delete(l.calls, i, i+1)
-	ls.uncount(l.keys)
+	l.lines.uncountWaiter(l.keys)
 	if len(l.calls) == 0 {
-		ls.drop(l)
+		l.drop()
 	}
 }
 
-// uncount notes that one call fewer waits for the keys. ls.mu must be held.
-func (ls *Lines) uncount(keys []string) {
-	if ls.Most > 0 {
-		for _, k := range keys {
-			if ls.crowd[k]--; ls.crowd[k] == 0 {
-				delete(ls.crowd, k)
-			}
-		}
-	}
-}
-
-// drop deletes a line. ls.mu must be held.
-func (ls *Lines) drop(l *line) {
+// drop deletes the line. A timer that has fired already finds it without calls, and does nothing.
+func (l *line) drop() {
 	l.calls = nil
-	delete(ls.lines, l.id)
-	if l.timer != nil {
-		l.timer.Stop()
+	delete(l.lines.lines, l.id)
+	if l.timing.timer != nil {
+		l.timing.timer.Stop()
 	}
 	if l.barrier != nil {
 		l.barrier.timer.Stop()
 	}
 }
 
-// Last returns what is known about the lock: the Why of the last Refusal, or the holder that Won was given. ends is when its keys expire
-// if a poll has told since, else 0. behind says whether other calls of this process are ahead.
-func (c *Call) Last() (last any, ends clock.Mono, behind bool) {
-	c.lines.mu.Lock()
-	defer c.lines.mu.Unlock()
-	return c.line.last, c.line.ends, len(c.line.calls) > 0 && c.line.calls[0] != c
+// advance begins a round for the first call if one is due, and otherwise sets the line's timer. It must follow everything that may make a
+// round due: an offer, a call that leaves, a subscription that breaks or is back, the poll, and the timer itself. A call that is awake checks
+// for itself, in Call.takeTurn.
+func (l *line) advance() {
+	if now := l.lines.Clock.Mono(); len(l.calls) > 0 && l.schedule(now) {
+		l.start(now)
+	}
+}
+
+// schedule returns true if the first call should ask now. Otherwise it does the line's upkeep between rounds, and sets the timer for the
+// next time at which there is something to do.
+func (l *line) schedule(now clock.Mono) bool {
+	c := l.calls[0]
+	if l.heldHere || c.asking || !c.awaitsTurn {
+		return false // whatever changes that comes here again
+	}
+
+	// 1. Is a round due?
+	l.givePlace(c, now)
+	placeIsNew := c.place != l.place
+	if !l.timing.isPaused(now) && (placeIsNew || l.offers.suffice(l.lines.K) || now >= l.timing.due) {
+		return true
+	}
+
+	// 2. Leave the queues in which the line may no longer stand, and confirm the others to the nodes that have asked.
+	at := l.yieldIfOver(now) // first, as it may change timing.due
+	at = min(at, l.stopInsistingIfOver(now), max(l.timing.notBefore, l.timing.due))
+	l.answerProbes(now)
+
+	// 3. Come back then.
+	if at < clock.Never {
+		if l.timing.timer == nil {
+			ls := l.lines
+			l.timing.timer = time.AfterFunc(clock.Forever, func() { ls.mu.Lock(); defer ls.mu.Unlock(); l.advance() })
+		}
+		l.timing.timer.Reset(at.Sub(now))
+	}
+	return false
+}
+
+// start begins a round for the first call, which may be asleep, and then wakes it to count the answers. The acquire leaves from this
+// goroutine, so it does not wait for the call's to be scheduled, and it directly follows a release that was just handed to the nodes.
+func (l *line) start(now clock.Mono) {
+	c := l.calls[0]
+	l.beginRound(now)
+	c.caller.AskAhead(c.asksWith)
+	c.wakeUp()
+}
+
+// beginRound notes that the first call asks now, and gives it the place to ask with. That uses up whatever has made the round due.
+func (l *line) beginRound(now clock.Mono) {
+	c := l.calls[0]
+	l.offers.useUp(l.lines.K)
+	l.insistIfSplit(c, now)
+	c.asking, c.unreported, c.asksWith = true, true, c.place.As(l.standing(c))
+	l.place, l.timing.askedAt, l.timing.due = c.place, now, clock.Never
+}
+
+// blockingKey returns the key that was in the way of the last round, as a list of one. For a line with one key, it is that key.
+func (l *line) blockingKey() []string { return l.keys[l.last.key : l.last.key+1] }
+
+// isBlockedBy returns whether a key is the blocking key.
+func (l *line) isBlockedBy(key string) bool { return key == l.keys[l.last.key] }
+
+// rejoin puts the line's place into all nodes' queues of the blocking key, where it may still be. A node on which the key is free then offers
+// it to the first waiter. So this is also how a line learns of a free key without a round.
+func (l *line) rejoin() { l.lines.tellAll(l.blockingKey(), protocol.Join(l.place)) }
+
+// standsInAllQueues returns whether a call for several keys waits in the queues of all of them, and not only in that of its blocking key.
+func (l *line) standsInAllQueues() bool {
+	return l.insisting.isOn() || l.reservation.isOn() || l.barrier.isUp()
+}
+
+// leaveOtherQueues leaves the queues of all keys but the blocking one, which also passes their offers on. It is for the end of one of the
+// reasons in standsInAllQueues, and does nothing while another one holds.
+func (l *line) leaveOtherQueues() {
+	if !l.standsInAllQueues() {
+		l.lines.tellAll(slices.Concat(l.keys[:l.last.key], l.keys[l.last.key+1:]), protocol.Leave(l.place))
+	}
 }

@@ -32,23 +32,23 @@ func TestWithoutTheNodesMessagesABusyProcessLeavesTheLockFreeForAMoment(t *testi
 		for i := range n {
 			p.Refuses(i)
 		}
-		time.Sleep(turnTime)
+		time.Sleep(streakTime)
 		p.unlock(a.place)
 		p.next("release +@us")
-		require.Equal(t, turnTime, p.next("b asks"))
+		require.Equal(t, streakTime, p.next("b asks"))
 	})
 }
 
 func TestCallsOfOneProcessThatIsAloneNeverPause(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		var calls []*caller
-		for i := range 3 * turnLocks {
+		for i := range 3 * streakLocks {
 			calls = append(calls, p.enter(fmt.Sprint(i), false, "a"))
 		}
 		p.next("0 asks")
 		for i, c := range calls[:len(calls)-1] {
 			c.won()
-			time.Sleep(turnTime / 4)
+			time.Sleep(streakTime / 4)
 			p.unlock(c.place)
 			p.next("release >@us")
 			require.Zero(t, p.next(fmt.Sprint(i+1, " asks")))
@@ -62,13 +62,13 @@ func TestWhenMessagesStopCallsPauseAndWhenTheyAreBackAllAskOnce(t *testing.T) {
 		a := p.queued("a", false)
 		p.resubscribe(true)
 		took := p.next("a asks")
-		require.Greater(t, took, reconnect, "by then most messages are back")
-		require.LessOrEqual(t, took, reconnect+pollEvery)
+		require.Greater(t, took, resubscribeAfter, "by then most messages are back")
+		require.LessOrEqual(t, took, resubscribeAfter+pollEvery)
 		a.refused(Refusal{Held: true, Pause: 3 * time.Second})
 		require.Equal(t, 3*time.Second, p.next("a asks"))
 		a.refused(Refusal{Held: true, Pause: time.Hour})
 		p.resubscribe(false)
-		require.LessOrEqual(t, p.next("a asks"), reconnect)
+		require.LessOrEqual(t, p.next("a asks"), resubscribeAfter)
 		a.held()
 		p.quiet(30 * time.Second)
 	})
@@ -80,7 +80,7 @@ func TestACallAsksAgainWhenMessagesCameBackDuringItsRound(t *testing.T) {
 		p.resubscribe(true)
 		p.next("a asks")
 		p.resubscribe(false)
-		p.quiet(reconnect)
+		p.quiet(resubscribeAfter)
 		a.refused(Refusal{Held: true, Left: pollEvery / 2, Pause: time.Hour})
 		require.Zero(t, p.next("a asks"), "an offer may have been lost")
 		a.held()
@@ -103,7 +103,7 @@ func TestEveryPollSeesPastAMinorityThatKeepsTheKey(t *testing.T) {
 		a := p.queued("a", false)
 		p.lasts(0, 1, 3, 4)
 		for range 10 {
-			require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
+			require.LessOrEqual(t, p.next("a asks"), pollEvery+expiryJitter)
 			a.held()
 		}
 	})
@@ -115,14 +115,14 @@ func TestACallAsksWhenThePollFindsItsKeyGoneOrAboutToGo(t *testing.T) {
 		p.lasts(0, 0, 1)
 		p.quiet(20 * pollEvery) // K nodes are not free
 		p.lasts(0, 2, 3, 4)
-		require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
+		require.LessOrEqual(t, p.next("a asks"), pollEvery+expiryJitter)
 		p.lasts(clock.Forever, 0, 1, 2, 3, 4)
 		a.held()
 		p.quiet(10 * pollEvery)
 		p.lasts(pollEvery/2, 0, 1, 2, 3, 4)
 		took := p.next("a asks")
 		require.Greater(t, took, pollEvery/2)
-		require.LessOrEqual(t, took, pollEvery+pollEvery/2+endJitter)
+		require.LessOrEqual(t, took, pollEvery+pollEvery/2+expiryJitter)
 	})
 }
 
@@ -135,7 +135,7 @@ func TestThePollFindsEachOfManyKeys(t *testing.T) {
 			c.held()
 		}
 		p.lasts(0, 0, 1, 2, 3, 4)
-		time.Sleep(pollEvery + endJitter)
+		time.Sleep(pollEvery + expiryJitter)
 		synctest.Wait()
 		require.Len(t, p.events, 1+2*pollKeys)
 	})
@@ -145,7 +145,7 @@ func TestThePollFindsEachOfManyKeys(t *testing.T) {
 func TestCallsAskAgainAfterAMinuteAndNotAllAtOnce(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		p.queued("a", false)
-		for i := range 3 * askMost {
+		for i := range 3 * maxRefreshes {
 			c := p.enter("another", false, fmt.Sprint(i))
 			p.next("another asks")
 			c.held()
@@ -157,9 +157,9 @@ func TestCallsAskAgainAfterAMinuteAndNotAllAtOnce(t *testing.T) {
 			synctest.Wait()
 			asked = append(asked, len(p.events))
 		}
-		require.Equal(t, 1+3*askMost, asked[4])
+		require.Equal(t, 1+3*maxRefreshes, asked[4])
 		for i := range 4 {
-			require.LessOrEqual(t, asked[i+1]-asked[i], 2*askMost, "%v", asked)
+			require.LessOrEqual(t, asked[i+1]-asked[i], 2*maxRefreshes, "%v", asked)
 		}
 	})
 }
@@ -174,12 +174,12 @@ func TestThePollEndsLongPausesWithABoundedBackoffThatStartsOver(t *testing.T) {
 			took = p.next("a asks")
 		}
 		require.GreaterOrEqual(t, took, askAgain)
-		require.LessOrEqual(t, took, askAgain+pollEvery+endJitter)
+		require.LessOrEqual(t, took, askAgain+pollEvery+expiryJitter)
 
 		a.held()
 		p.offer("@them", 0, 1, 2)
 		p.next("a asks")
 		a.refused(Refusal{Pause: time.Hour})
-		require.LessOrEqual(t, p.next("a asks"), pollEvery+endJitter)
+		require.LessOrEqual(t, p.next("a asks"), pollEvery+expiryJitter)
 	})
 }

@@ -193,13 +193,20 @@ type request struct {
 	place protocol.Place // of its round, like the fields below
 	token string
 	votes chan time.Duration // 0: granted; or else how long the key is there
+
+	askedAhead bool // for the present turn
 }
 
 func (*request) Contended() time.Duration { return 0 }
 func (*request) Group() any               { return nil }
 func (*request) Share(any) bool           { return false }
 
-func (r *request) Ask(protocol.Place) {
+func (r *request) AskAhead(protocol.Place) {
+	r.askedAhead = true
+	r.ask()
+}
+
+func (r *request) ask() {
 	place := r.Call.place // these nodes ignore its standing
 	r.place, r.token, r.votes = place, "token "+strconv.FormatUint(rand.Uint64(), 36), make(chan time.Duration, n)
 	token, votes := r.token, r.votes
@@ -248,10 +255,14 @@ func (p *process) lock(ctx context.Context, fair bool, hold time.Duration) bool 
 	r, came := &request{p: p}, time.Now()
 	p.Enter(&r.Call, r, Want{Keys: []string{"a"}, Fair: fair, Since: p.Clock.Mono()})
 	for {
-		if r.Turn(ctx) != nil {
+		if _, err := r.AwaitTurn(ctx); err != nil {
 			r.Leave()
 			return false
 		}
+		if !r.askedAhead {
+			r.ask()
+		}
+		r.askedAhead = false
 		left, err := r.settle(ctx)
 		switch err {
 		case nil:
@@ -259,9 +270,9 @@ func (p *process) lock(ctx context.Context, fair bool, hold time.Duration) bool 
 			p.w.own(r.token, came)
 			time.Sleep(hold)
 			if p.w.disown() {
-				p.Ended([]string{"a"}, false, protocol.Leave(r.place), r.release)
+				p.LockEnded([]string{"a"}, false, protocol.Leave(r.place), r.release)
 			} else {
-				p.Ended([]string{"a"}, false, protocol.Leave(r.place), func(protocol.Action) {})
+				p.LockEnded([]string{"a"}, false, protocol.Leave(r.place), func(protocol.Action) {})
 			}
 			return true
 		case errDenied:
@@ -338,7 +349,7 @@ func TestNobodyIsForgottenWhateverGotLost(t *testing.T) {
 				}
 			}
 			calls.Wait()
-			require.LessOrEqual(t, w.idle, pollEvery+protocol.OfferLasts+endJitter+10*latency, "free, and nobody took it; seed %d", seed)
+			require.LessOrEqual(t, w.idle, pollEvery+protocol.OfferLasts+expiryJitter+10*latency, "free, and nobody took it; seed %d", seed)
 			require.LessOrEqual(t, w.waited, askAgain+5*time.Second, "others went before it; seed %d", seed)
 			time.Sleep(time.Second)
 			w.mu.Lock()

@@ -5,78 +5,91 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
-	"github.com/redlock/redlock/internal/protocol"
 )
 
-// A fair call for several keys stands in the queues of all of them, so later calls wait even for those that are free. One of these calls
-// may come from the holder that it waits for: a deadlock, which no node can see. So the reservation is limited:
+// A fair call for several keys stands in the queues of all of them, so later calls wait even for those that are free: it reserves them. But
+// one of these later calls may come from the very holder that it waits for, who has key a and now wants key b. That is a deadlock, and no
+// node can see it.
 //
-//	queued --(it is in somebody's way)--> reserving --(time is up)--> yielding: only in the queue of the key that is held
-//	                                          ^---(another key is in its way now: for twice as long)---/
+// So the reservation is limited. When its time is up the call yields: it stays only in the queue of its blocking key, the one that is held,
+// and lets others have the rest.
 //
-// The doubling gives it its turn among holders of any duration.
+//	queued --(it is in somebody's way)--> reserving --(time is up)--> yielding
+//	                                          ^---(another key blocks it now: for twice as long)---/
+//
+// The holder then gets its second key, and finishes. If the keys are merely busy, the doubling soon outlasts any holder, and the call is served.
 
+// firstReservation is how long a call reserves its keys the first time.
 const firstReservation = time.Second
 
 // reservation is that state. Its zero value is for all other calls, which reserve nothing.
 type reservation struct {
-	lasts time.Duration
-	ends  clock.Mono // 0: it has not begun
-	check clock.Mono // after that: when the key in the way may expire; 0: not soon
+	length  time.Duration
+	ends    clock.Mono // 0: its time has not begun, for the call has been in nobody's way
+	yielded bool       // the call has left the other queues since its last round, which had put it into all of them
+	check   clock.Mono // while it yields: when the blocking key may expire; 0: not soon
 }
 
-// begin starts the time, unless that was done before.
+// isOn returns whether the call stands in the queues of all its keys for its reservation.
+func (r *reservation) isOn() bool { return r.length > 0 && !r.yielded }
+
+// begin starts the time of a reservation, unless that was done before.
 func (r *reservation) begin(now clock.Mono) {
-	if r.lasts > 0 && r.ends == 0 {
-		r.ends = now.Add(r.lasts)
+	if r.length > 0 && r.ends == 0 {
+		r.ends = now.Add(r.length)
 	}
 }
 
-// renew is begin, also after the time was up.
+// renew is begin for a call that another key blocks than before. If its last reservation has run out, it gets one that is twice as long.
 func (r *reservation) renew(now clock.Mono) {
 	if r.isOver(now) {
-		r.lasts, r.ends = 2*r.lasts, 0
+		r.length, r.ends = 2*r.length, 0
 	}
 	r.begin(now)
 }
 
+// isOver returns whether the time of a reservation has begun, and is up by the given time.
 func (r *reservation) isOver(now clock.Mono) bool { return r.ends > 0 && now >= r.ends }
 
-// expectFree has the line ask when the key in its way expires. The holder may renew it, though, and a round that meets another busy key
-// would begin a longer reservation for nothing. So a line that yields only has the nodes offer the key if it is free. ls.mu must be held.
-func (l *line) expectFree(at clock.Mono) {
-	if l.reserved.isOver(at) {
-		l.reserved.check = at
+// expectExpiry has any line ask when its blocking key expires. The holder may renew the key, though. A round that then met another busy key
+// would begin a longer reservation for nothing. So a line that yields by that time only has the nodes offer the key if it is free, in
+// yieldIfOver.
+func (l *line) expectExpiry(at clock.Mono) {
+	if l.reservation.isOver(at) {
+		l.reservation.check = at
 	} else {
-		l.due = min(l.due, at)
+		l.timing.askBy(at)
 	}
 }
 
-// yield leaves the queues of all keys but the one in the way, if the reservation is over. It returns when to call it again. ls.mu must be
-// held.
-func (l *line) yield(ls *Lines, now clock.Mono) clock.Mono {
-	r := &l.reserved
+// yieldIfOver leaves the queues of all keys but the blocking one, once the reservation is over. It also makes the check that expectExpiry
+// has planned. It returns when to call it again.
+func (l *line) yieldIfOver(now clock.Mono) clock.Mono {
+	r := &l.reservation
 	if !r.isOver(now) {
 		return cmp.Or(r.ends, clock.Never)
 	}
-	if !l.yielded {
-		l.yielded = true
-		l.leaveOtherQueues(ls)
-		l.forgetOffers(ls, now)
+	if !r.yielded {
+		r.yielded = true
+		l.leaveOtherQueues()
+		l.forgetOffers(now)
 	}
 	if r.check > 0 && now >= r.check {
-		if r.check = 0; now >= l.rest {
-			ls.tellAll(l.obstacle(), protocol.Join(l.known))
+		if r.check = 0; !l.timing.isPaused(now) {
+			l.rejoin()
 		}
 	}
 	return cmp.Or(r.check, clock.Never)
 }
 
-// forgetOffers cancels the round that too few offers have made due. They may be of keys that the line has given up, and the round would find
-// one of these taken. The nodes repeat those of the key in the way. ls.mu must be held.
-func (l *line) forgetOffers(ls *Lines, now clock.Mono) {
-	if len(l.offers) > 0 && now >= l.rest && ls.isSubscribed() { // otherwise the round is due for its own reasons
-		l.offers, l.due = l.offers[:0], clock.Never
-		ls.tellAll(l.obstacle(), protocol.Join(l.known))
+// forgetOffers cancels the round that fewer than K offers have planned, for a line that has just yielded. They may be of keys that it has
+// given up. The round would find one of these taken by the call that it has let pass, and begin a longer reservation. No offer of the blocking
+// key is lost, because the nodes repeat it when the line rejoins.
+//
+// A line that is in a pause, or gets no wake-ups, has planned its round for that reason, and keeps it.
+func (l *line) forgetOffers(now clock.Mono) {
+	if len(l.offers.from) > 0 && !l.timing.isPaused(now) && l.lines.hearsOffers() {
+		l.offers.from, l.timing.due = l.offers.from[:0], clock.Never
+		l.rejoin()
 	}
 }

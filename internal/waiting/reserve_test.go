@@ -40,7 +40,7 @@ func TestOffersOfAKeyThatWasGivenUpBeginNoRound(t *testing.T) {
 	t.Run("one that came just before", func(t *testing.T) {
 		inPool(t, 0, func(t *testing.T, p *pool) {
 			c, offer := reserving(p)
-			time.Sleep(firstReservation - firstAwait/2)
+			time.Sleep(firstReservation - firstOfferWait/2)
 			offer(4, "a")
 			yields(p)
 			p.quiet(time.Second)

@@ -39,7 +39,7 @@ func inPool(t *testing.T, most int, test func(t *testing.T, p *pool)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pool{t: t, events: make(chan string, 1000), micros: 1e15}
 		p.lasts(clock.Forever, 0, 1, 2, 3, 4)
-		p.Lines = New(Options{Nodes: p, N: n, K: k, Most: most,
+		p.Lines = New(Options{Nodes: p, N: n, K: k, MaxWaiters: most,
 			Clock: clock.From(clock.Source{Boot: func() time.Duration { return 0 }, Missed: new(atomic.Int64)})})
 		defer p.Close()
 		test(t, p)
@@ -160,7 +160,7 @@ func (p *pool) unlock(place protocol.Place) {
 	if place != "" {
 		leave = protocol.Leave(place)
 	}
-	p.Ended([]string{"a"}, false, leave, func(next protocol.Action) {
+	p.LockEnded([]string{"a"}, false, leave, func(next protocol.Action) {
 		p.tells()
 		p.events <- "release " + p.plain(next)
 	})
@@ -173,17 +173,33 @@ type caller struct {
 	name   string
 	cancel context.CancelFunc
 	ctx    context.Context
-	turn   chan error       // what Turn returned
+	turn   chan error       // what awaitTurn returned
 	places []protocol.Place // one for each time it asked
 
-	contended time.Duration
+	contended  time.Duration
+	askedAhead bool // for the present turn
 }
 
 func (c *caller) Contended() time.Duration { return c.contended }
 func (*caller) Group() any                 { return nil }
 func (*caller) Share(any) bool             { return false }
 
-func (c *caller) Ask(place protocol.Place) {
+func (c *caller) AskAhead(place protocol.Place) {
+	c.askedAhead = true
+	c.ask(place)
+}
+
+// awaitTurn returns nil once the call has asked, by itself or ahead of its turn.
+func (c *caller) awaitTurn(ctx context.Context) error {
+	place, err := c.AwaitTurn(ctx)
+	if err == nil && !c.askedAhead {
+		c.ask(place)
+	}
+	c.askedAhead = false
+	return err
+}
+
+func (c *caller) ask(place protocol.Place) {
 	c.places = append(c.places, place)
 	c.p.events <- c.name + " asks"
 }
@@ -198,7 +214,7 @@ func (p *pool) enter(name string, fair bool, keys ...string) *caller {
 }
 
 func (c *caller) wait() {
-	go func() { c.turn <- c.Turn(c.ctx) }()
+	go func() { c.turn <- c.awaitTurn(c.ctx) }()
 	synctest.Wait()
 }
 

@@ -43,7 +43,7 @@ func TestACallAsksAtOnceWithKOffersAndElseAfterAWhileThatDoubles(t *testing.T) {
 		require.Zero(t, p.next("a asks"))
 		a.held()
 		p.offer("@them", 4)
-		require.Equal(t, firstAwait, p.next("a asks"), "it begins anew")
+		require.Equal(t, firstOfferWait, p.next("a asks"), "it begins anew")
 		a.held()
 	})
 }
@@ -79,8 +79,8 @@ func TestALockGoesFromCallToCallUntilItsProcessHasHadItsTurn(t *testing.T) {
 		hold  time.Duration
 		locks int // in a row
 	}{
-		"so often":    {time.Millisecond, turnLocks},
-		"for so long": {turnTime / 4, 4},
+		"so often":    {time.Millisecond, streakLocks},
+		"for so long": {streakTime / 4, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPool(t, 0, func(t *testing.T, p *pool) {
@@ -187,7 +187,7 @@ func TestACallThatComesAsTheLastOneGoesStaysInTheQueues(t *testing.T) {
 			inPool(t, 0, func(t *testing.T, p *pool) {
 				b := &caller{p: p, name: "b"}
 				p.meanwhile = func() {
-					go func() { p.Enter(&b.Call, b, Want{Keys: []string{"a"}}); _ = b.Turn(t.Context()) }()
+					go func() { p.Enter(&b.Call, b, Want{Keys: []string{"a"}}); _ = b.awaitTurn(t.Context()) }()
 					for range 1000 {
 						runtime.Gosched() // a wait for a mutex is none that synctest sees
 					}
@@ -229,7 +229,7 @@ func TestMessagesThatCameDuringARoundCountAfterIt(t *testing.T) {
 		require.Zero(t, p.next("a asks"), "a message may overtake an answer")
 		p.offer("@them", 0)
 		a.held()
-		require.Equal(t, firstAwait, p.next("a asks"))
+		require.Equal(t, firstOfferWait, p.next("a asks"))
 		a.held()
 		p.quiet(30 * time.Second)
 	})
@@ -263,7 +263,7 @@ func TestCloseEndsAllWaiting(t *testing.T) {
 		}
 		c := &caller{p: p}
 		p.Enter(&c.Call, c, Want{Keys: []string{"a"}})
-		require.ErrorIs(t, c.Turn(t.Context()), ErrClosed)
+		require.ErrorIs(t, c.awaitTurn(t.Context()), ErrClosed)
 		c.Leave()
 	})
 }
@@ -299,7 +299,7 @@ func TestACallForSeveralKeysPassesOnAKeyThatItDoesNotWaitFor(t *testing.T) {
 		}
 		p.offered(2, protocol.WakeUp{To: c.places[0].Waiter(), Key: "a"})
 		require.Zero(t, p.next("node 2: pass on a -@us/1"))
-		require.Equal(t, firstAwait, p.next("both asks"), "the offer may still mean that its turn has come")
+		require.Equal(t, firstOfferWait, p.next("both asks"), "the offer may still mean that its turn has come")
 		c.won()
 	})
 }
@@ -309,7 +309,7 @@ func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
 		c := p.queued("c", false)
 		p.offer("@other", 0, 1, 2)
 		p.next("c asks")
-		for _, pause := range []time.Duration{firstAwait, 2 * firstAwait, 4 * firstAwait} {
+		for _, pause := range []time.Duration{firstOfferWait, 2 * firstOfferWait, 4 * firstOfferWait} {
 			c.refused(Refusal{Held: true, Outvoted: true, Pause: time.Hour})
 			p.offer(p.name, 0, 1, 2)
 			require.Equal(t, pause, p.next("c asks"))
@@ -326,13 +326,13 @@ func TestAnOutvotedCallBacksOffFromTheOffersOfItsOwnReleases(t *testing.T) {
 func TestACallThatHasBackedOffSoonAnswersTheOfferOfAnotherNode(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) {
 		c := p.queued("c", false)
-		for _, pause := range []time.Duration{firstAwait, 2 * firstAwait, 4 * firstAwait} {
+		for _, pause := range []time.Duration{firstOfferWait, 2 * firstOfferWait, 4 * firstOfferWait} {
 			p.offer("@other", 0)
 			require.Equal(t, pause, p.next("c asks"))
 			c.refused(Refusal{Held: true, Outvoted: true, Pause: time.Hour})
 		}
 		p.offer("@other", 0, 1)
-		require.Equal(t, firstAwait, p.next("c asks"))
+		require.Equal(t, firstOfferWait, p.next("c asks"))
 		c.won()
 	})
 }
@@ -351,7 +351,7 @@ func TestACallWhoseObstacleChangesDoesNotAskAtOnceForTheOffersOfItsOwnReleases(t
 		p.next("both asks") // it has subscribed
 		c.refused(Refusal{Held: true, Key: 1, Pause: time.Hour})
 		offer("b", c.places[0].Waiter())
-		require.Equal(t, firstAwait, p.next("both asks"), "it chases its rivals")
+		require.Equal(t, firstOfferWait, p.next("both asks"), "it chases its rivals")
 		c.refused(Refusal{Held: true, Key: 0, Pause: time.Hour})
 		offer("a", "@other")
 		require.Zero(t, p.next("both asks"), "the release of another is news")

@@ -31,18 +31,17 @@ func TestAMultiLockInsistsForFourRoundTripsWithinBounds(t *testing.T) {
 				}
 				require.NoError(t, l.Extend(bg))
 				time.Sleep(time.Second)
-				q := p.quorum
-				require.Equal(t, c.trip, q.nodes.RoundTrip())
+				require.Equal(t, c.trip, p.nodes.RoundTrip())
 
 				terms, _, err := p.opts.settings(nil)
 				require.NoError(t, err)
 				terms.NodeTimeout = c.timeout
-				r := lease.Acquire(q.leases, &lease.Request{Settings: &terms, Names: lease.Names{"b", "lock:b"}}, "token")
+				r := lease.Acquire(p.env, &lease.Spec{Settings: &terms, Names: lease.Names{"b", "lock:b"}}, "token")
 				for i, kind := range []protocol.Kind{protocol.Granted, protocol.Denied, protocol.Denied} {
-					r.Sending(i, q.clock.Now())
-					r.Answered(&lease.Reply{Answer: protocol.Answer{Kind: kind, Owner: token.New(q.nodes.Fences.Time(q.clock.Mono()), "")}, Node: i})
+					r.Sending(i, p.clock.Now())
+					r.Answered(&lease.Reply{Answer: protocol.Answer{Kind: kind, Owner: token.New(p.nodes.Fences.Time(p.clock.Mono()), "")}, Node: i})
 				}
-				w := &waiter{q: q, lost: &round{Round: r}}
+				w := &waitingCall{pool: p, failedRound: r}
 				require.Equal(t, c.want, w.Contended(), "how long it insists")
 				require.Zero(t, w.Contended(), "a rival that stays is a holder")
 			})

@@ -21,13 +21,13 @@ func (r *returning) Votes(i int) bool {
 func TestAChangeOfCoverageComesWithTheCountThatShowedIt(t *testing.T) {
 	p := newPool()
 	r := p.play(p.acquire(usual(), "token"), "+++")
-	require.Nil(t, r.Take(true))
-	r.Lease.env.Voters = &returning{pool: p}
+	take(t, r)
+	r.Acquisition.env.Voters = &returning{pool: p}
 	for _, want := range []struct {
 		change  CoverageChange
 		holding int
 	}{{Degraded, 2}, {Restored, 3}, {NothingToReport, 0}} {
-		change, status := r.Lease.CheckCoverage()
+		change, status := r.Acquisition.CheckCoverage()
 		require.Equal(t, want.change, change)
 		require.Equal(t, want.holding, status.Holding)
 	}

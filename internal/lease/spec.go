@@ -7,22 +7,23 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Request is what an attempt wants to lock.
-type Request struct {
+// Spec is what an attempt wants to lock.
+type Spec struct {
 	*Settings
 	Names
 	Ticket      Ticket
+	FirstKey    int    // of a MultiLock that waits: the index of the key that was in its way, which the nodes look at first
 	Predecessor string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
 	Limit       Span   // Handoff: for how long the lock may be in transit
 }
 
-// Settings are the options of one lock. Leases point into them, so they must not change.
+// Settings are the options of one lock. Acquisitions point into them, so they must not change.
 type Settings struct {
 	Terms
 	Policy
 }
 
-// Terms say for how long a lease lasts.
+// Terms say for how long a lock lasts.
 type Terms struct {
 	TTL      time.Duration
 	Validity time.Duration // the TTL less the drift allowance
@@ -31,7 +32,7 @@ type Terms struct {
 	// For WithLease. Up to the restart guard such a lease is fixed. Above it, it is long: it is renewed until its end.
 	Fixed        bool
 	LongLease    time.Duration // 0: it is not long
-	ConfirmedFor time.Duration // its TTL whenever it is long
+	ConfirmedFor time.Duration // its TTL whenever it is long: the time for which one confirmation is trusted
 }
 
 // Life returns the expiry that Extend gives the keys.
@@ -42,7 +43,7 @@ func (t *Terms) IsLease() bool { return t.Fixed || t.LongLease > 0 }
 
 // Policy is the part of the settings that does not decide the deadline.
 type Policy struct {
-	Kind        Kind
+	Mode        Mode
 	Nested      bool // the call shares a lock that its ctx already holds
 	Fair        bool // calls are served in the order in which they came, over all processes
 	Polls       bool // see WithPolling

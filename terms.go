@@ -1,0 +1,71 @@
+package redlock
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
+)
+
+// The terms of locks with WithLease, and the limits of WithGrace. Both follow from the validity in clockdrift.go.
+
+// leaseTerms returns the terms of WithLease(d).
+func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.Terms {
+	t := lease.Terms{TTL: wholeMillis(d), Fixed: true, ConfirmedFor: confirmedFor}
+	if guard > 0 && d > guard {
+		t.TTL, t.Fixed, t.LongLease = confirmedFor, false, d
+	}
+	t.Validity = validity(drift, t.TTL)
+	return t
+}
+
+// resizedTerms returns the terms of ExtendFor(d) for a lock with this grace, of whose minimum hold so much is left.
+func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time.Duration, drift clock.Drift) (lease.Terms, error) {
+	t := leaseTerms(d, present.ConfirmedFor, guard, drift)
+	if !t.Fixed && t.TTL < present.TTL { // asking for more must not cost validity
+		t.TTL, t.Validity = present.TTL, present.Validity
+	}
+	switch lasts := cmp.Or(t.LongLease, t.Validity); {
+	case !present.IsLease():
+		return t, usageError("ExtendFor(%v): this lock has no lease, and is renewed while it is held; to choose its end, take it with WithLease", d)
+	case lasts < time.Millisecond:
+		return t, usageError("ExtendFor(%v) leaves nothing after the drift allowance; the smallest that works is %v", d, smallestTTL(drift))
+	case lasts <= grace:
+		return t, usageError("ExtendFor(%v) leaves no time to work before WithGrace(%v) begins: choose a longer lease", d, grace)
+	case lasts < hold:
+		return t, usageError("ExtendFor(%v) would end the lease within WithMinHold, of which %v are left: choose a longer lease", d, hold.Round(time.Millisecond))
+	case !t.Fixed && grace > longestGrace(t.TTL, t.Validity):
+		return t, usageError("ExtendFor(%v) is above the restart guard, where a lease is trusted for %v at a time. WithGrace(%v) is too long for that: "+
+			"extend by at most %v, or take the lock with a shorter grace", d, t.TTL, grace, guard)
+	}
+	return t, nil
+}
+
+// leaderGrace is the longest default grace of Lead.
+const leaderGrace = 5 * time.Second
+
+// graceFor returns the grace of a lock with these terms, or an error if it would leave no time to work.
+func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
+	limit, most := cmp.Or(t.MaxHold, t.LongLease, clock.Forever), longestGrace(t.TTL, t.Validity)
+	if t.Fixed {
+		limit, most = t.Validity, clock.Forever
+	}
+	switch grace := o.grace.d; {
+	case !o.grace.set && o.leads && !t.IsLease():
+		return min(t.TTL/3, limit/3, leaderGrace, most), nil
+	case grace >= limit:
+		return 0, usageError("WithGrace(%v) leaves no time to work, for WithLease or WithMaxHold ends the lock after %v: shorten the grace, or raise "+
+			"that limit", grace, limit)
+	case grace > most:
+		return 0, usageError("WithGrace(%v) is too long for a TTL of %v, because the work would be stopped before the lock is renewed: set at most %v, "+
+			"or raise WithTTL, which WithRestartGuard limits", grace, t.TTL, most)
+	}
+	return o.grace.d, nil
+}
+
+// longestGrace returns the most that WithGrace may be for a lock that is renewed after a third of its TTL. That renewal must have time to succeed
+// before the grace begins, also if the drift allowance is large.
+func longestGrace(ttl, validity time.Duration) time.Duration {
+	return max(0, min(ttl/2, (validity-ttl/3)/5*4))
+}
