@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/lease"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/token"
 )
 
 // These errors say that a call got no lock, so the work has not begun. After ErrHeld and ErrNoQuorum you can make the call again.
@@ -91,13 +89,13 @@ type QuorumError struct {
 	// It is 0 if that is unknown, and with ErrHeld: see Holder.Left.
 	RetryAfter time.Duration
 
-	verdict  error
-	cause    error // what else the error matches; nil if nothing
-	ctxErr   error // the caller's ctx error, nil while that ctx was alive
-	note     string
-	at       time.Time      // when the nodes had answered
-	saysWait bool           // the note says for how long the nodes wait, so the text leaves those out
-	round    *lease.Failure // nil if no round speaks for the call
+	verdict  error          // the sentinel that it matches, and the beginning of its text
+	cause    error          // what else it matches; nil if nothing
+	ctxErr   error          // the caller's ctx error, nil while that ctx was alive
+	note     string         // explains the verdict in the text
+	saysWait bool           // the note says when the nodes will vote, so the text leaves out those in their restart delay
+	at       time.Time      // when the nodes had answered, from which Holder and RetryAfter count
+	failure  *lease.Failure // nil if no round speaks for the call
 }
 
 // Error names the resources, and who holds them or which nodes are the cause. The fields have the rest.
@@ -113,7 +111,7 @@ func (e *QuorumError) Error() string {
 	case e.verdict != ErrHeld || e.Holder == nil:
 		b.WriteString(strings.TrimPrefix(e.verdict.Error(), "redlock: "))
 	case len(e.Resources) > 1:
-		b.WriteString((*denial)(e.Holder).Error())
+		b.WriteString((*heldError)(e.Holder).Error())
 	default:
 		b.WriteString(e.Holder.String())
 	}
@@ -156,17 +154,18 @@ func (e *QuorumError) Unwrap() []error {
 	return withNodes(errs, e.Nodes)
 }
 
-// found returns what the round has found; nothing if there was none.
-func (e *QuorumError) found() *lease.Failure { return cmp.Or(e.round, &noRound) }
+// findings returns what the failed round has found out. It is empty if there was no round.
+func (e *QuorumError) findings() *lease.Failure { return cmp.Or(e.failure, &noRound) }
 
 var noRound lease.Failure
 
 // isTaken returns whether an acquire has failed for others' keys, and not for too few answers alone.
 func (e *QuorumError) isTaken() bool {
-	return e.verdict == ErrHeld || e.found().Held || e.found().Outvoted
+	return e.verdict == ErrHeld || e.findings().Held || e.findings().Outvoted
 }
 
-// withContext returns a copy of e that also unwraps to the error of a ctx. The caller may sort its slices.
+// withContext returns a copy of e that also unwraps to the error of a ctx, which may be nil. Its times are brought up to date, because a
+// waiting call may give up long after its last attempt. It has slices of its own, which the caller may sort.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	c := *e
 	c.Resources, c.Nodes, c.ctxErr = slices.Clone(e.Resources), slices.Clone(e.Nodes), ctxErr
@@ -235,92 +234,6 @@ func withNodes(errs []error, nodes []*NodeError) []error {
 		errs = append(errs, n)
 	}
 	return errs
-}
-
-// Holder is who holds a resource, as its keys say.
-type Holder struct {
-	Resource string        // what it holds
-	Label    string        // WithLabel of its lock; host and process id unless that was given
-	Since    time.Time     // when its acquire began, by the nodes' clocks; zero: it is no lock of this library
-	Held     time.Duration // from then until the call ended
-	Left     time.Duration // from there until its keys run out, unless it renews them; negative: they never do
-	Reads    bool          // it shares the resource with other readers
-	Revoked  bool          // an operator has revoked the lock, so it is not renewed any more
-
-	// Only Inspect and Holdings set these.
-	Nodes  int    // how many nodes name it
-	Permit int    // which permit of a semaphore it holds; 0 for other locks
-	ID     string // names the lock for "redlock release"
-}
-
-// identify sets what the value of a key says. now is the nodes' time; zero: Held is known.
-func (h *Holder) identify(value string, now time.Time) {
-	o, ok := token.Read(value)
-	if h.Since, h.Label, h.Reads, h.Revoked = o.Since, o.Label, o.Reads, o.Revoked; ok && !now.IsZero() {
-		h.Held = max(0, now.Sub(o.Since)).Truncate(time.Millisecond)
-	}
-}
-
-// String says who holds the resource, since when, and for how long at most.
-func (h *Holder) String() string {
-	text := "held by another"
-	if h.Label != "" {
-		text = "held by " + strconv.Quote(h.Label)
-	}
-	if h.Since.IsZero() {
-		text += " library or program"
-	} else {
-		text += " since " + h.Since.UTC().Format(time.RFC3339) + " (" + h.Held.String() + " so far)"
-	}
-	if h.Left < 0 {
-		return text + ", without expiry"
-	}
-	if h.Revoked {
-		return text + ", revoked: free within " + h.Left.String()
-	}
-	return text + ", for at most another " + h.Left.String() + " unless renewed"
-}
-
-// after returns h as it is d later: a waiting call may have asked long before it gave up.
-func (h *Holder) after(d time.Duration) *Holder {
-	later := *h
-	later.Held += d
-	if h.Left >= 0 {
-		later.Left = max(0, h.Left-d)
-	}
-	return &later
-}
-
-// denial is a Holder as the reason of a node.
-type denial Holder
-
-func (d *denial) Error() string { return (*Holder)(d).String() + ": " + reason.Quote(d.Resource) }
-
-// sameAs returns whether a node names the same lock.
-func (h *Holder) sameAs(n *NodeError) bool {
-	d, ok := n.Err.(*denial)
-	return ok && d.Resource == h.Resource && d.Label == h.Label && d.Since.Equal(h.Since)
-}
-
-// mostNamed returns the holder that most nodes name, with the most time left; nil if none names any.
-func mostNamed(nodes []*NodeError) (most *Holder) {
-	votes := 0
-	for _, n := range nodes {
-		d, ok := n.Err.(*denial)
-		if !ok {
-			continue
-		}
-		h, same := (*Holder)(d), 0
-		for _, other := range nodes {
-			if h.sameAs(other) {
-				same++
-			}
-		}
-		if same > votes || same == votes && h.Left > most.Left {
-			most, votes = h, same
-		}
-	}
-	return most
 }
 
 // LossReason is why a lock was lost, as text for operators. Compare it with the constants.

@@ -49,7 +49,7 @@ func (x explainer) noQuorum(resources []string, note string) *QuorumError {
 // failure returns why a round was not won, node by node.
 func (x explainer) failure(f *lease.Failure) *QuorumError {
 	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,
-		round: f, at: time.Now()}
+		failure: f, at: time.Now()}
 
 	// 1. Each node's reason.
 	refusals, queued := make([]error, len(f.Ballots)), 0
@@ -97,6 +97,7 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	return e
 }
 
+// denial returns the reason of a node that has denied a round. For an acquire that is the holder, if the node names one.
 func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	switch {
 	case v.Revoked:
@@ -108,7 +109,7 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	case protocol.IsOffer(v.Owner):
 		return reason.Text("another call waits for " + reason.Quote(f.Resources[v.Key]) + ", and comes first")
 	}
-	d := &denial{Resource: f.Resources[v.Key], Left: v.Left}
+	d := &heldError{Resource: f.Resources[v.Key], Left: v.Left}
 	(*Holder)(d).identify(v.Owner, x.nodes.Fences.Time(x.clock.Mono()))
 	return d
 }
@@ -157,7 +158,8 @@ func (x explainer) conflict(e *QuorumError) {
 // isOutage returns whether an acquire has failed only for want of nodes that may vote at any moment. That takes a pool without a restart
 // guard.
 func (x explainer) isOutage(failed *QuorumError) bool {
-	if x.voters.Guard > 0 || failed.verdict != ErrNoQuorum || failed.cause != nil || failed.isTaken() || failed.Granted >= failed.Need {
+	lackedAnswers := failed.verdict == ErrNoQuorum && failed.cause == nil && !failed.isTaken() && failed.Granted < failed.Need
+	if x.voters.Guard > 0 || !lackedAnswers {
 		return false
 	}
 	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })

@@ -157,9 +157,9 @@ func refusalOf(err error) (refused *lease.Failure, why lease.Reason) {
 	case !ok || denied.verdict != ErrHeld:
 		return nil, why
 	case denied.Holder != nil && denied.Holder.Revoked:
-		return denied.round, lease.Revoked
+		return denied.failure, lease.Revoked
 	default:
-		return denied.round, lease.Taken
+		return denied.failure, lease.Taken
 	}
 }
 
@@ -227,7 +227,7 @@ func (p *Pool) Adopt(ctx context.Context, handoff string, opts ...LockOption) (_
 		if !ok {
 			return nil, err
 		}
-		found, now := failed.found(), p.clock.Mono()
+		found, now := failed.findings(), p.clock.Mono()
 		timeIsUp := now.Sub(c.since) > adoptTimeouts*p.timeout
 		mayChange := found.Contested || found.Unfenced
 		switch {

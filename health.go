@@ -47,7 +47,7 @@ func (p *Pool) Ready(ctx context.Context) error {
 	return p.awaitVotes(ctx, probe)
 }
 
-// awaitVotes asks until one attempt succeeds. probe may be nil.
+// awaitVotes asks until one attempt succeeds. probe is nil unless the command calls, which may want the votes of particular nodes.
 func (p *Pool) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 	var last *QuorumError
 	for pause := firstReadyPause; ; pause = min(2*pause, lastReadyPause) {
@@ -61,7 +61,9 @@ func (p *Pool) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 			return nil
 		case ctx.Err() != nil:
 			return notReadyError{cmp.Or(last, failed).withContext(ctx.Err())} // an attempt that was cut short knows less
-		case settled && failed.cause == ErrSettings, failed.isOnMiniredis(), probe != nil && !probe.Retry(notReadyError{failed}, settled):
+		case settled && failed.cause == ErrSettings, failed.isOnMiniredis(): // no wait would help
+			return notReadyError{failed}
+		case probe != nil && !probe.Retry(notReadyError{failed}, settled):
 			return notReadyError{failed}
 		}
 		last = failed

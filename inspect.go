@@ -44,9 +44,9 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 		return nil, err
 	}
 	defer s.Close()
-	h := p.look(s, []string{resource})[0]
+	h := p.holdingsOf(s, []string{resource})[0]
 	p.addPermits(s, h, s.FindPermits(resource))
-	return h, p.tooFew(ctx, s, resource)
+	return h, p.checkMajority(ctx, s, resource)
 }
 
 // Holdings returns the locks whose resource matches a pattern, in no order. In the pattern, * stands for any text, ? for one character, and
@@ -64,21 +64,22 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 		defer s.Close()
 		permits := s.ScanPermits(pattern)
 		for names := range s.Resources(pattern, slices.Collect(maps.Keys(permits))) {
-			for _, h := range p.look(s, names) {
+			for _, h := range p.holdingsOf(s, names) {
 				p.addPermits(s, h, permits[h.Resource])
-				if (h.isOurs() || p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0) && !yield(h, nil) {
+				isForeignLock := p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0 // without a prefix, it may be any key
+				if (h.isOurs() || isForeignLock) && !yield(h, nil) {
 					return
 				}
 			}
 		}
-		if err := p.tooFew(ctx, s, pattern); err != nil {
+		if err := p.checkMajority(ctx, s, pattern); err != nil {
 			yield(nil, err)
 		}
 	}
 }
 
-// openSurvey connects to all nodes. Once a majority is connected, the others have only patience left.
-func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.Survey, error) {
+// openSurvey connects to all nodes. Once a majority is connected, it waits for the others no longer than limit.
+func (p *Pool) openSurvey(ctx context.Context, limit time.Duration) (*survey.Survey, error) {
 	if ctx == nil {
 		return nil, errNilContext
 	}
@@ -86,11 +87,12 @@ func (p *Pool) openSurvey(ctx context.Context, patience time.Duration) (*survey.
 	case <-p.life.Closing():
 		return nil, ErrClosed
 	default:
-		return survey.Open(ctx, p.nodes.All, p.clock, patience, p.life.Closing()), nil
+		return survey.Open(ctx, p.nodes.All, p.clock, limit, p.life.Closing()), nil
 	}
 }
 
-func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
+// silentNodes returns the nodes that have failed during a survey, and why.
+func (p *Pool) silentNodes(s *survey.Survey) (all []*NodeError) {
 	for i, err := range s.Silent {
 		if err != nil {
 			all = append(all, &NodeError{p.voters.Nodes[i], err})
@@ -99,9 +101,9 @@ func (p *Pool) silent(s *survey.Survey) (all []*NodeError) {
 	return all
 }
 
-// tooFew returns an error if fewer than a majority of the nodes have answered.
-func (p *Pool) tooFew(ctx context.Context, s *survey.Survey, resource string) error {
-	silent, need := p.silent(s), protocol.Majority(len(p.nodes.All))
+// checkMajority returns an error if fewer than a majority of the nodes have answered.
+func (p *Pool) checkMajority(ctx context.Context, s *survey.Survey, resource string) error {
+	silent, need := p.silentNodes(s), protocol.Majority(len(p.nodes.All))
 	if answered := len(s.Nodes) - len(silent); answered < need {
 		return &QuorumError{Op: "inspect", Resources: []string{resource}, Need: need, Granted: answered, Nodes: silent, verdict: ErrNoQuorum,
 			ctxErr: ctx.Err()}
@@ -109,10 +111,10 @@ func (p *Pool) tooFew(ctx context.Context, s *survey.Survey, resource string) er
 	return nil
 }
 
-// look asks all nodes about resources.
-func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
+// holdingsOf asks all nodes about resources, and returns who holds and awaits each of them.
+func (p *Pool) holdingsOf(s *survey.Survey, resources []string) []*Holding {
 	nodes := s.Look(resources)
-	silent, now := p.silent(s), s.Time()
+	silent, now := p.silentNodes(s), s.Time()
 	all := make([]*Holding, len(resources))
 	for j, resource := range resources {
 		h := &Holding{Resource: resource, Silent: silent}
@@ -121,13 +123,13 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 			if keys == nil {
 				continue
 			}
-			h.note(keys[j], now, found)
+			h.countKey(keys[j], now, found)
 			for _, z := range keys[j].Queue {
 				places = append(places, protocol.NewPlace(uint64(z.Score), protocol.Waiter(z.Member.(string))))
 			}
 		}
-		h.judge(found, protocol.Majority(len(p.nodes.All)))
-		h.list(places, len(nodes)-len(silent)-p.need+1)
+		h.decideHolders(found, protocol.Majority(len(p.nodes.All)))
+		h.listWaiters(places, len(nodes)-len(silent)-p.need+1)
 		all[j] = h
 	}
 	return all
@@ -136,11 +138,11 @@ func (p *Pool) look(s *survey.Survey, resources []string) []*Holding {
 // addPermits adds the holders of a semaphore's other permits to the holding of permit 0. Those who wait stand in that one's queue, too.
 func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
 	for some := range slices.Chunk(permits, survey.Batch) {
-		for _, other := range p.look(s, some) {
+		for _, other := range p.holdingsOf(s, some) {
 			h.Holders, h.Stragglers = append(h.Holders, other.Holders...), append(h.Stragglers, other.Stragglers...)
 		}
 	}
-	h.Silent = p.silent(s)
+	h.Silent = p.silentNodes(s)
 }
 
 // candidate is a process that some nodes name.
@@ -149,8 +151,8 @@ type candidate struct {
 	marks int // nodes on which an operator has revoked its lock
 }
 
-// note adds what one node says to found, by the IDs of the tokens. Values of other libraries have none.
-func (h *Holding) note(k survey.Key, now time.Time, found map[string]*candidate) {
+// countKey adds what one node says to found, by the IDs of the tokens. Values of other libraries have none.
+func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candidate) {
 	add := func(value string, left time.Duration) {
 		var named Holder
 		named.Resource, named.Permit = permit.Parse(h.Resource)
@@ -185,9 +187,9 @@ func (h *Holding) note(k survey.Key, now time.Time, found map[string]*candidate)
 	}
 }
 
-// judge decides who holds the resource: the readers that enough nodes name, or the one other process that most of them name. Silent nodes may
+// decideHolders decides who holds the resource: the readers that enough nodes name, or the one other process that most of them name. Silent nodes may
 // name anybody. But a lock is revoked only if a majority says so: otherwise its holder may go on.
-func (h *Holding) judge(found map[string]*candidate, majority int) {
+func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	byNodes := slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(found[b].Nodes-found[a].Nodes, found[a].Since.Compare(found[b].Since), strings.Compare(a, b))
 	})
@@ -203,13 +205,14 @@ func (h *Holding) judge(found map[string]*candidate, majority int) {
 	}
 }
 
-// list sets who waits, from the places in all nodes' queues. That takes as many nodes as it takes to refuse an acquire: fewer may have denied
+// listWaiters sets who waits, from the places in all nodes' queues. That takes as many nodes as it takes to refuse an acquire: fewer may have denied
 // one that succeeded. A waiter has an earlier place on a node that missed a change.
-func (h *Holding) list(places []protocol.Place, need int) {
+func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	slices.Sort(places)
 	nodes := map[protocol.Waiter]int{}
 	for _, place := range places {
 		w := place.Waiter()
+		// An older client stays in the queue when it takes a free key.
 		served := func(who *Holder) bool {
 			return w.IsLegacy() && protocol.WaiterLabel(who.Label) == w.Label() && place.Since().Before(who.Since)
 		}

@@ -28,7 +28,7 @@ func (l *Lock) isZero() bool { return l.pool == nil }
 
 func (l *Lock) acquisition() *lease.Acquisition { return l.handle.Acquisition() }
 
-// state returns the handle's state by the present time.
+// state returns the handle's state. It reads the clock first, so it does not depend on the watchdog being on time.
 func (l *Lock) state() lease.HandleState {
 	l.pool.checkDeadline(l.acquisition())
 	return l.handle.State()

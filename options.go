@@ -43,18 +43,19 @@ type poolOption func(*poolOptions)
 
 func (f poolOption) configurePool(o *poolOptions) { f(o) }
 
+// poolOptions are the options of a pool. They are read-only once it is started.
 type poolOptions struct {
-	lock        lockOptions
+	lock        lockOptions    // the defaults of its calls, as they were given
 	defaults    lease.Settings // of a call without options
 	nodeTimeout time.Duration  // how long a node may take to answer
 	retryUnit   time.Duration  // the unit of all other waits for nodes: retries, dials, a waiter's turn. At most nodeTimeout
-	guard       time.Duration
-	failover    time.Duration
-	assumed     bool // the user has not named the guard
-	lone        bool // one node, and no guard
-	bestEffort  bool // no guard is allowed
-	evicting    bool // servers that may evict locks are accepted
-	votes       int  // of a cluster; 0: not set
+	guard       time.Duration  // the restart guard; 0: none
+	failover    time.Duration  // F
+	assumed     bool           // the user has not named the guard, so the pool takes no servers over from best-effort clients
+	lone        bool           // one node, and no guard
+	bestEffort  bool           // no guard is allowed
+	evicting    bool           // servers that may evict locks are accepted
+	votes       int            // of a cluster; 0: not set
 	quorum      Quorum
 	drift       clock.Drift
 	prefix      string

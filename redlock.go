@@ -36,7 +36,8 @@ import (
 // semaphores in permits.go. Handoffs use acquire from handoff.go.
 //
 // These files do the waiting and sending. internal/lease counts the answers. It keeps the state of each lock in a lease.Acquisition, and
-// tells us what to do about it in lease.Effects. Rules with a number are the ten of the safety page, docs/safety.md.
+// tells us what to do about it in lease.Effects. A rule with a number is one of the ten on the manual's safety page:
+// https://github.com/redlock/redlock/blob/main/docs/safety.md#how-it-works
 
 // Pool locks resources by the votes of N independent Redis nodes. Its methods are safe for concurrent use. Make one Pool for a process with
 // New, NewUniversal, NewFunc or Open, share it, and Close it at the end.

@@ -145,7 +145,7 @@ func TestAHolderDoesNotWaitForItsOwnLock(t *testing.T) {
 		return protocol.NewPlace(uint64(at.UnixMicro()), w)
 	}
 	h := &Holding{Holders: []*Holder{{Label: "host-a", Since: since}}}
-	h.list([]protocol.Place{place(since.Add(-time.Second), "@Jk3tN0p8RsY.host-a"), place(since.Add(-time.Millisecond), "@Kk3tN0p8RsY.host-b"), place(since.Add(time.Second), "@Jk3tN0p8RsY.host-a&")}, 1)
+	h.listWaiters([]protocol.Place{place(since.Add(-time.Second), "@Jk3tN0p8RsY.host-a"), place(since.Add(-time.Millisecond), "@Kk3tN0p8RsY.host-b"), place(since.Add(time.Second), "@Jk3tN0p8RsY.host-a&")}, 1)
 	require.Len(t, h.Waiting, 2)
 	require.Equal(t, "host-b", h.Waiting[0].Label)
 	require.True(t, h.Waiting[1].Reads, "another call of the same process")

@@ -18,7 +18,7 @@ const leftoversLast = 3 * time.Second
 
 // noteFailure takes a failed attempt of a call, and remembers for confirmRefusal if the nodes may have applied it unseen.
 func (p *Pool) noteFailure(c *lockCall, failed *QuorumError) {
-	if failed.found().MayHaveRefusedOthers() {
+	if failed.findings().MayHaveRefusedOthers() {
 		c.doubtUntil = p.clock.Mono().Add(p.nodes.Timeout() + leftoversLast)
 	}
 }
@@ -32,7 +32,7 @@ func (p *Pool) confirmRefusal(c *lockCall, err error) error {
 	if !ok || c.doubtUntil == 0 || p.clock.Mono() > c.doubtUntil {
 		return err
 	}
-	if refusal.verdict != ErrHeld || refusal.round == nil || refusal.round.HasHolder() { // without a round, this process has the lock
+	if refusal.verdict != ErrHeld || refusal.failure == nil || refusal.failure.HasHolder() { // without a round, this process has the lock
 		return err
 	}
 	doubted := *refusal // other calls and events may have the same error

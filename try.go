@@ -47,7 +47,7 @@ func (t *tryRetries) awaitNext(ctx context.Context, c *lockCall, r *lease.Round,
 		p.noteFailure(c, failed)
 	}
 	switch {
-	case failed.found().Unfenced && t.spareNodes > 0 && ctx.Err() == nil:
+	case failed.findings().Unfenced && t.spareNodes > 0 && ctx.Err() == nil:
 		t.spareNodes--
 		return nil
 	case p.explain.isOutage(failed) && t.mayRetryOutage(r):

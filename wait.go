@@ -74,7 +74,7 @@ func (w *waitingCall) stayInLine(r *lease.Round, failed *QuorumError) {
 	w.pool.noteFailure(&w.lockCall, failed)
 	w.reportDenied(failed)
 
-	found := failed.found()
+	found := failed.findings()
 	w.inconclusive = w.wait.maxWait.set && r != nil && (found.Unfenced || r.Contest().HasNoWinner())
 	w.holder, w.Ticket.Queued, w.FirstKey = failed.Holder, failed.isTaken(), found.Key
 	if len(w.Keys()) > 1 {
@@ -108,7 +108,7 @@ type backoff struct {
 // once for each node that a quorum can spare.
 func (w *waitingCall) pause(failed *QuorumError) time.Duration {
 	p, b, pauses := w.pool, &w.backoff, w.wait.pauses
-	if failed.found().Unfenced && b.skipped < len(p.nodes.All)-p.need {
+	if failed.findings().Unfenced && b.skipped < len(p.nodes.All)-p.need {
 		b.skipped++
 		return 0
 	}
@@ -155,7 +155,7 @@ func (w *waitingCall) endDuringAttempt(cut *QuorumError) (*lease.Acquisition, er
 // of an attempt.
 func (w *waitingCall) hasVerdict() bool {
 	last, _, behind := w.Last()
-	if failed, ok := last.(*QuorumError); ok && failed.found().Unfenced {
+	if failed, ok := last.(*QuorumError); ok && failed.findings().Unfenced {
 		return false
 	}
 	return last != nil && (behind || w.attempt > 1) && !w.inconclusive

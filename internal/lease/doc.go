@@ -18,8 +18,8 @@
 //	renewal    Acquisition.Renewal, or Attend             Round.FinishRenewal
 //	release    Acquisition.Release                        Round.FinishRelease
 //
-// In between, the transport calls [Round.Sending] and [Round.Answered] for each node. Only [Acquisition.CheckDeadline] ends a lock because
-// time has passed, so the driver calls it before anything that depends on whether the lock is held.
+// In between, the transport calls [Round.Sending] and [Round.Answered] for each node. Only [Acquisition.CheckDeadline] ends a lock at its
+// deadline, so the driver calls it before anything that depends on whether the lock is held.
 //
 // # When a lock is owned
 //

@@ -1,0 +1,205 @@
+package redlock
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// eventQueue is how many events may wait for a slow observer.
+const eventQueue = 1024
+
+// events passes events to the observer and the logger. A nil *events drops them.
+//
+// Both are the user's code, which may be slow, block or panic. None of that may delay a renewal, so they run in a goroutine of their own,
+// behind a queue that drops events when it is full.
+type events struct {
+	observer *Observer    // set by newEvents, then read-only, like the others of this group
+	logger   *slog.Logger // nil: slog.Default, for warnings and errors alone
+	silent   bool         // no logger at all
+	queue    chan *queuedEvent
+	stop     chan struct{}
+	ended    chan struct{} // closed when run has ended
+
+	// Only run uses these, to limit the log to linesPerSecond of each kind.
+	secondEnds <-chan time.Time // nil unless an event has begun a second
+	logged     [evCount]int     // events of each kind in that second
+
+	dropped atomic.Uint64          // events for which the queue had no room
+	omitted [evCount]atomic.Uint64 // events that were dropped or over the limit, and that the log has yet to mention
+	warned  sync.Map               // the mistakes for which emitOnce has sent an event
+}
+
+type queuedEvent struct {
+	kind  eventKind
+	event Event
+}
+
+// newEvents returns nil if nobody wants events. A logger that the user gave gets all events, the default one only warnings and errors.
+func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
+	if observer == nil && silent {
+		return nil
+	}
+	if observer == nil {
+		observer = &Observer{}
+	}
+	return &events{observer: observer, logger: logger, silent: silent, queue: make(chan *queuedEvent, eventQueue),
+		stop: make(chan struct{}), ended: make(chan struct{})}
+}
+
+// wants returns whether anybody listens to this kind. If not, the event need not be made.
+func (e *events) wants(k eventKind) bool {
+	if e == nil {
+		return false
+	}
+	return e.loggerFor(k) != nil || eventKinds[k].of(e.observer) != nil
+}
+
+// emit queues an event. It never blocks.
+func (e *events) emit(k eventKind, ev Event) {
+	if !e.wants(k) {
+		return
+	}
+	ev.Name, ev.Time, ev.Err = eventKinds[k].name, time.Now(), ownCopy(ev.Err)
+	if failed, ok := ev.Err.(*QuorumError); ok {
+		ev.Holder = failed.Holder
+	}
+	select {
+	case e.queue <- &queuedEvent{k, ev}:
+	default:
+		e.dropped.Add(1)
+		e.omitted[k].Add(1)
+	}
+}
+
+// run delivers events until close, and then those that are still queued.
+func (e *events) run() {
+	defer close(e.ended)
+	for {
+		select {
+		case q := <-e.queue:
+			e.deliver(q)
+		case <-e.secondEnds:
+			e.logOmitted()
+		case <-e.stop:
+			for {
+				select {
+				case q := <-e.queue:
+					e.deliver(q)
+				default:
+					e.logOmitted()
+					return
+				}
+			}
+		}
+	}
+}
+
+// close ends run when it has delivered what is queued. It waits for that no longer than limit: an observer that blocks, or that
+// closes the pool itself, must not block Close.
+func (e *events) close(limit time.Duration) {
+	if e == nil {
+		return
+	}
+	close(e.stop)
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case <-e.ended:
+	case <-timer.C:
+	}
+}
+
+// deliver passes an event to the observer, and to the log unless that has had enough of its kind in this second.
+func (e *events) deliver(q *queuedEvent) {
+	if e.secondEnds == nil {
+		e.secondEnds = time.After(time.Second)
+	}
+	if f := eventKinds[q.kind].of(e.observer); f != nil {
+		e.observe(f, q.event)
+	}
+	if e.logged[q.kind]++; e.logged[q.kind] > linesPerSecond {
+		e.omitted[q.kind].Add(1)
+	} else {
+		e.log(q.kind, q.event)
+	}
+}
+
+func (e *events) observe(f func(Event), ev Event) {
+	defer e.recoverPanic("the Observer, told of " + ev.Name + ",")
+	ev.Resources = slices.Clone(ev.Resources) // renewals find their fence counters by the lock's own
+	f(ev)
+}
+
+// loggerFor returns the logger for a kind; nil if it is not logged.
+func (e *events) loggerFor(k eventKind) *slog.Logger {
+	l := e.logger
+	if l == nil && !e.silent && eventKinds[k].level >= slog.LevelWarn {
+		l = slog.Default()
+	}
+	if l == nil || !e.enabled(l, eventKinds[k].level) {
+		return nil
+	}
+	return l
+}
+
+func (e *events) enabled(l *slog.Logger, level slog.Level) bool {
+	defer e.recoverPanic(theLogger)
+	return l.Enabled(context.Background(), level)
+}
+
+const theLogger = "the logger's handler"
+
+// recoverPanic recovers a panic of the user's code. It warns once for each part of that code. If the logger itself panics, the warning goes to
+// stderr.
+func (e *events) recoverPanic(who string) {
+	if p := recover(); p != nil {
+		err := usageError("%s panicked at %s: %v", who, reason.PanicSite(), p)
+		if e.warnOnce(who, Event{Err: err}) && who == theLogger {
+			fmt.Fprintln(os.Stderr, err)
+		}
+	}
+}
+
+// warnOnce sends a warning, unless it was sent before. It returns whether it was sent.
+func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
+
+// emitOnce sends an event, unless one was sent for this mistake before. It returns whether it was sent.
+func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
+	if e == nil {
+		return false
+	}
+	_, warned := e.warned.LoadOrStore(mistake, true)
+	if !warned {
+		e.emit(k, ev)
+	}
+	return !warned
+}
+
+// What follows implements node.Events.
+
+func (e *events) NodeLost(name string, why error) { e.emit(evNodeLost, Event{Node: name, Err: why}) }
+
+func (e *events) NodeBack(name string) { e.emit(evNodeBack, Event{Node: name}) }
+
+func (e *events) UndoPending(name string, pending int, why error) {
+	e.emit(evUndoPending, Event{Node: name, Pending: pending, Err: why})
+}
+
+func (e *events) NoMessages(name string, why error) {
+	e.warnOnce("waiting "+name, Event{Node: name, Err: usageError("node %s: %w: %w; run redlock doctor", name, reason.NoWakeUps, why)})
+}
+
+func (e *events) droppedCount() uint64 {
+	if e == nil {
+		return 0
+	}
+	return e.dropped.Load()
+}

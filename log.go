@@ -1,0 +1,83 @@
+package redlock
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/redlock/redlock/internal/reason"
+)
+
+const (
+	linesPerSecond = 5       // of one kind: thousands of locks may be lost together
+	longestText    = 4 << 10 // of an error in the log, in bytes
+)
+
+// log writes the line for an event, if its kind is logged.
+func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
+	defer e.recoverPanic(theLogger)
+	if l := e.loggerFor(k); l != nil {
+		ctx := ev.Context // a handler may find the caller's span in it
+		if ctx == nil {
+			ctx = context.Background()
+		}
+		l.LogAttrs(ctx, eventKinds[k].level, "redlock: "+eventKinds[k].name, append(ev.attrs(), more...)...)
+	}
+}
+
+// logOmitted ends a second. It logs how many events of each kind had no line.
+func (e *events) logOmitted() {
+	e.secondEnds = nil
+	clear(e.logged[:])
+	for k := range evCount {
+		if n := e.omitted[k].Swap(0); n > 0 {
+			e.log(k, Event{}, slog.Uint64("omitted", n))
+		}
+	}
+}
+
+// attrs returns the fields that are set, for the log.
+func (ev Event) attrs() []slog.Attr {
+	var as []slog.Attr
+	if len(ev.Resources) > 0 {
+		as = append(as, slog.String("resources", reason.Names(ev.Resources)))
+	}
+	text := func(name, v string) {
+		if v != "" {
+			as = append(as, slog.String(name, v))
+		}
+	}
+	number := func(name string, v int) {
+		if v != 0 {
+			as = append(as, slog.Int(name, v))
+		}
+	}
+	span := func(name string, v time.Duration) {
+		if v != 0 {
+			as = append(as, slog.Duration(name, v))
+		}
+	}
+	text("label", ev.Label)
+	if ev.Fence != 0 {
+		as = append(as, slog.Uint64("fence", ev.Fence))
+	}
+	text("node", ev.Node)
+	number("attempt", ev.Attempt)
+	span("wait", ev.Wait)
+	span("hold", ev.Hold)
+	span("lateness", ev.Lateness)
+	if ev.Nodes > 0 && len(ev.Resources) > 0 {
+		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes),
+			slog.Int("margin", ev.Margin))
+	}
+	span("validity", ev.Validity)
+	number("pending", ev.Pending)
+	if ev.Holder != nil && ev.Err == nil { // an error names the holder itself
+		text("waited_for", ev.Holder.String())
+	}
+	if ev.Err != nil {
+		why := ev.Err.Error()
+		text("err", why[:min(len(why), longestText)])
+	}
+	return as
+}

@@ -1,0 +1,144 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/lease"
+	"github.com/redlock/redlock/internal/protocol"
+)
+
+// counters are what Stats shows of locks.
+type counters struct {
+	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
+	refilled, raised                                                    atomic.Uint64
+	waiting                                                             atomic.Int64
+	maxLateness                                                         atomic.Int64
+}
+
+// reporter counts what happens to locks, and makes an event of it.
+type reporter struct {
+	events      *events // set by start, then read-only, like the others of this group
+	nodes, need int
+	clock       clock.Clock
+
+	counters   counters
+	warnsAgain atomic.Int64 // a clock.Mono: until then warnIfStuck is quiet
+}
+
+// event returns an event about a lock. It is empty if nobody listens to that kind.
+func (r *reporter) event(k eventKind, a *lease.Acquisition) Event {
+	if !r.events.wants(k) {
+		return Event{}
+	}
+	return r.describe(a, a.Snapshot())
+}
+
+// describe returns an event about a lock in the given state.
+func (r *reporter) describe(a *lease.Acquisition, s lease.Snapshot) Event {
+	return Event{Resources: a.Resources(), Label: a.Label, Fence: a.Fence(), Hold: s.Age, Granted: s.Holding, Need: r.need, Nodes: r.nodes,
+		Margin: s.Margin, Validity: s.Validity}
+}
+
+func (r *reporter) acquired(l *Lock, c *lockCall) {
+	r.counters.acquired.Add(1)
+	if r.events.wants(evAcquired) {
+		ev := r.event(evAcquired, l.acquisition())
+		ev.Context, ev.Attempt, ev.Wait, ev.Holder = l.ctx, c.attempt, r.clock.Mono().Sub(c.since), c.holder
+		r.events.emit(evAcquired, ev)
+	}
+}
+
+// denied reports an attempt, if err says that it has failed for the nodes' answers.
+func (r *reporter) denied(err error, c *lockCall) {
+	failed, ok := err.(*QuorumError)
+	if !ok {
+		return
+	}
+	if errors.Is(err, ErrHeld) {
+		r.counters.denied.Add(1)
+	} else {
+		r.counters.noQuorum.Add(1)
+	}
+	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,
+		Wait: r.clock.Mono().Sub(c.since), Granted: failed.Granted, Need: failed.Need, Nodes: r.nodes, Err: err})
+	if c.waits {
+		r.warnIfStuck(failed, c)
+	}
+}
+
+const (
+	stuckAfter     = time.Second // without a quorum; shorter outages end by themselves
+	stuckWarnEvery = time.Minute
+)
+
+// warnIfStuck logs why a call waits, if no holder's Unlock and no node's restart delay will end that. The caller may never see an error.
+func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
+	now := r.clock.Mono()
+	waited := now.Sub(c.since)
+	neverExpires := failed.Holder != nil && failed.Holder.Left < 0
+	noQuorumInSight := failed.verdict == ErrNoQuorum && !failed.isTaken() && failed.RetryAfter == 0 && waited >= stuckAfter
+	stuck := failed.cause == ErrSettings || neverExpires || noQuorumInSight
+	if !stuck || failed.ctxErr != nil {
+		return
+	}
+	if next := r.warnsAgain.Load(); int64(now) >= next && r.warnsAgain.CompareAndSwap(next, int64(now.Add(stuckWarnEvery))) {
+		r.events.emit(evWarning, Event{Resources: c.Resources(), Label: c.Label, Wait: waited, Err: failed})
+	}
+}
+
+// gaveUp reports the end of a call, unless err is nil.
+func (r *reporter) gaveUp(ctx context.Context, c *lockCall, err error) {
+	if err != nil {
+		r.events.emit(evGaveUp, Event{Context: ctx, Resources: c.Resources(), Label: c.Label, Wait: r.clock.Mono().Sub(c.since), Err: err})
+	}
+}
+
+// lateness notes how much later than planned a renewal begins. Only the watchdog's goroutine calls it.
+func (r *reporter) lateness(late time.Duration) {
+	r.counters.maxLateness.Store(max(int64(late), r.counters.maxLateness.Load()))
+}
+
+func (r *reporter) renewed(renewal *lease.Round) {
+	r.counters.renewed.Add(1)
+	ev := r.event(evRenewed, renewal.Acquisition)
+	ev.Lateness, ev.Need = renewal.Lateness, protocol.Majority(r.nodes)
+	r.events.emit(evRenewed, ev)
+}
+
+func (r *reporter) renewalFailed(renewal *lease.Round, why *unconfirmed) {
+	r.counters.renewalsFailed.Add(1)
+	ev := r.event(evRenewalFailed, renewal.Acquisition)
+	ev.Granted, ev.Need, ev.Lateness, ev.Err = why.Granted, why.Need, renewal.Lateness, why
+	r.events.emit(evRenewalFailed, ev)
+}
+
+// margin reports a held lock that is on fewer nodes than before, or on all of them again.
+func (r *reporter) margin(a *lease.Acquisition) {
+	if !r.events.wants(evDegraded) && !r.events.wants(evRestored) {
+		return
+	}
+	switch change, status := a.CheckCoverage(); change {
+	case lease.Degraded:
+		r.events.emit(evDegraded, r.describe(a, status))
+	case lease.Restored:
+		r.events.emit(evRestored, r.describe(a, status))
+	}
+}
+
+func (r *reporter) released(ev Event) {
+	r.counters.released.Add(1)
+	r.events.emit(evReleased, ev)
+}
+
+func (r *reporter) lost(a *lease.Acquisition, e lease.Effects) {
+	r.counters.lost.Add(1)
+	ev := r.event(evLost, a)
+	if ev.Err = e.Err; e.HoldLeft > 0 {
+		ev.Validity = 0 // the minimum hold goes on, but the work's deadline has passed
+	}
+	r.events.emit(evLost, ev)
+}
