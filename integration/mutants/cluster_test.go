@@ -13,7 +13,7 @@ var (
 	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
 	tryAgainIgnored    = one("internal/voters/voter_slot.go", "if why == reasonMigrating {", "if false {")
 	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
-	namedForGood       = one(slotMaster, "lease.Left(s.rules.Failover,", "lease.Left(clock.Forever,")
+	namedForGood       = one(slotMaster, "term.Left(s.rules.Failover,", "term.Left(clock.Forever,")
 	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
 )
 

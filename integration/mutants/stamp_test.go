@@ -2,7 +2,7 @@ package mutants
 
 const (
 	stampText  = "internal/protocol/marker_stamp.go"
-	stampRules = "internal/voters/stamp/stamp.go"
+	stampRules = "internal/voters/delay_stamp.go"
 	stampSteps = "internal/voters/waits.go"
 	cutShort   = "the wait was cut short"
 )
@@ -23,7 +23,7 @@ var stampMutants = []mutant{
 		check{"internal/voters", "TestATimeCountsOnlyForNoncesThatWereSeenBeforeItWasAskedFor", "a time from before the nonce"}},
 	{"one node's clock is enough for a stamp",
 		one(stampRules, "len(nodes)/2 + 1", "1"),
-		check{"internal/voters/stamp", "TestAServerThatChangesItsNameLendsItsClockOnce", "one clock is a majority"}},
+		check{"internal/voters", "TestAServerThatChangesItsNameLendsItsClockOnce", "one clock is a majority"}},
 	{"a stamp has the earliest time",
 		one(stampRules, "Nodes: now.latest", "Nodes: now.earliest"),
 		check{locktest, "TestOneMachinesClockShortensNoWait/a node and the client/late, then right", cutShort}},

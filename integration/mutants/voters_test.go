@@ -5,12 +5,12 @@ const (
 	restore      = "internal/voters/voter_restore.go"
 	gate         = "internal/voters/gate.go"
 	serving      = "internal/voters/serverinfo/server.go"
-	clocks       = "internal/voters/clockcheck/inquiry.go"
-	tracker      = "internal/voters/clockcheck/tracker.go"
-	arbiter      = "internal/voters/clockcheck/arbiter.go"
+	clocks       = "internal/voters/clock_crosscheck.go"
+	tracker      = "internal/voters/clock_tracker.go"
+	arbiter      = "internal/voters/clock_judge.go"
 	founding     = "internal/voters/founding.go"
 	masterChecks = "internal/voters/voter_failover.go"
-	replicaLease = "internal/voters/replicalease/lease.go"
+	replicaLease = "internal/voters/failover_replicas.go"
 )
 
 // voterMutants edit the rules for who may vote.
@@ -52,7 +52,7 @@ var voterMutants = []mutant{
 		one(founding, "max(f.disputed, f.quarantined", "max(0, f.quarantined"),
 		check{locktest, "TestAFounderWaitsAgainWhereAForeignNonceVanishes", "two owners"}},
 	{"a foreign nonce is replaced after the shorter wait",
-		one(founding, "o.since.Add(f.longerWait(o)+grace)", "o.since.Add(f.rules.wait+grace)"),
+		one(founding, "o.since.Add(f.longerWait(o)+grace)", "o.since.Add(f.rules.restartDelay+grace)"),
 		check{locktest, "TestAbandonedForeignNoncesAreReplacedAfterTheLongerWait", "replaced before the longer wait"}},
 	{"another process's quarantine is ignored",
 		one("internal/voters/owner.go", "o.kind != ownNonce || o.note.Quarantine == 0", "true"),
@@ -77,19 +77,19 @@ var voterMutants = []mutant{
 		one(masterChecks, "if v.StaleMaster() != nil {", "if false {"),
 		check{locktest, "TestAConnectionThatOutlivesAFreezeGetsNoVote", "an old master votes after F"}},
 	{"a replica lease outlasts F",
-		one(replicaLease, "return l.witnessed.Left(l.cfg.Term,", "return l.witnessed.Left(2*l.cfg.Term,"),
+		one(replicaLease, "return p.term.Left(p.cfg.replicaTerm(),", "return p.term.termLeft(2*p.cfg.replicaTerm(),"),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
 	{"a clock reading is forgotten before a replica lease ends",
-		one("internal/voters/clocks.go", "max(r.Guard, 2*r.replicaTerm())", "r.Guard"),
+		one("internal/voters/rules.go", "max(r.Guard, 2*r.replicaTerm())", "r.Guard"),
 		check{locktest, "TestAPauseOfOurClocksDoesNotProlongAnOldMastersVote", "an old master votes after a pause"}},
 	{"a replica lease counts from the acknowledgement",
-		one("internal/voters/serverinfo/replicas.go", "append(asked, beat.Began)", "append(asked, heartbeats[len(heartbeats)-1].Began)"),
+		one("internal/voters/serverinfo/replicas.go", "append(asked, probe.Began)", "append(asked, probes[len(probes)-1].Began)"),
 		check{locktest, "TestAnOldMasterThatNeverStopsCountsForFAtMost", "an old master votes after F"}},
 	{"no master needs a replica lease",
 		one(masterChecks, "&& s.Replicas.Required && s.Fault == nil", "&& s.Replicas.Required && false"),
 		check{locktest, "TestAnOldMasterThatWakesWithoutLagHasNoVote", "two owners"}},
 	{"an acknowledgement from before the probe counts",
-		one("internal/voters/serverinfo/replicas.go", "each.Offset > beat.Offset", "each.Offset >= beat.Offset"),
+		one("internal/voters/serverinfo/replicas.go", "each.Offset > probe.Offset", "each.Offset >= probe.Offset"),
 		check{"internal/voters/serverinfo", "TestAHeartbeatNeedsAllReplicasButOne", "replicas that acknowledge"}},
 	{"one replica of many is enough",
 		one("internal/voters/serverinfo/replicas.go", "int(max(1, min(r.Good, r.advised())))", "1"),
@@ -97,7 +97,7 @@ var voterMutants = []mutant{
 
 	// Clocks.
 	{"clock steps of distant nodes are ignored",
-		one("internal/voters/clockcheck/baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
+		one("internal/voters/clock_baselines.go", "jumped = up.proven() || down.proven()", "jumped = (up.proven() || down.proven()) && s.width() < 20*time.Millisecond"),
 		check{locktest, "TestAStepCostsItsNodeTheVoteAtEveryDistance", "the step is noticed"}},
 	{"a small step back costs the vote", one(tracker, "back.excess > maxStepBack", "back.excess > 0"),
 		check{locktest, "TestAClockThatIsSetBackALittleCostsNothing", "the step costs a vote"}},
@@ -115,15 +115,15 @@ var voterMutants = []mutant{
 		one(clocks, "min(most, a.jump.most)", "least"),
 		check{locktest, "TestOurOwnPauseIsTakenOffInFullAtEveryDistance", "the lease outlives its keys"}},
 	{"an imprecise reading refutes a step",
-		one(clocks, "most < j.least/2 && most+c.Drift.Allowance(longer)-c.Drift.Floor < j.least", "most+longer < clock.Forever"),
+		one(clocks, "most < j.least/2 && most+cfg.Drift.Allowance(longer)-cfg.Drift.Floor < j.least", "most+longer < clock.Forever"),
 		check{locktest, "TestAStepOfAboutARoundTripBlamesNoHonestClock", "an honest clock is blamed"}},
 	{"a majority of sound clocks does not clear ours",
 		one(clocks, "t.sound >= majority", "false"),
 		check{locktest, "TestAWrongRateCostsOnlyItsNodeAtEveryDistance", "a free lock is refused"}},
 	{"a clock check has no deadline",
-		one(arbiter, "q.deadline.Sub(now)", "clock.Forever"),
+		one(arbiter, "check.deadline.Sub(now)", "clock.Forever"),
 		check{locktest, "TestAPauseEndsOurLocksIfAllNodesGoAwayDuringTheCheck", "its keys have expired"}},
 	{"a reading from before a step refutes it",
 		one(clocks, "b.last.Asked.Mono >= j.to.Heard.Mono", "b.last.Heard.Mono >= j.to.Heard.Mono"),
-		check{"internal/voters/clockcheck", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
+		check{"internal/voters", "TestOnlyReadingsThatEncloseAJumpRefuteIt", "its reply was on the way"}},
 }

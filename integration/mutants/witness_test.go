@@ -3,7 +3,7 @@ package mutants
 const (
 	resyncs  = "internal/protocol/marker_resyncs.go"
 	failback = "internal/voters/failback.go"
-	ownClock = "internal/voters/clockcheck/ownclock.go"
+	ownClock = "internal/voters/clock_own.go"
 
 	resumedVM    = "TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects"
 	strayingName = "TestANameThatStraysCostsItsServerNoWait/"
@@ -15,8 +15,8 @@ var (
 	resyncsIgnored  = one(replicaLease, "|| !brief &&", "|| false && !brief &&")
 	copiesAreDenied = one("internal/voters/serverinfo/replicas.go", "cmp.Or(f.deniedSyncs, f.fullSyncs)", "cmp.Or(f.fullSyncs, f.deniedSyncs)")
 	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(r.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(r.Guard.Microseconds()/2) {")
-	resumedVMWaits  = one(ownClock, "return f.brief", "return f.whole")
-	runsNotCompared = one("internal/voters/clockcheck/baselines.go", "j.excess > b.tolerance", "false")
+	resumedVMWaits  = one(ownClock, "return f.briefUntil", "return f.fullUntil")
+	runsNotCompared = one("internal/voters/clock_baselines.go", "j.excess > b.runTolerance", "false")
 )
 
 // witnessMutants edit the rules for masters that return, and for pauses of our own clock.
@@ -40,12 +40,12 @@ var witnessMutants = []mutant{
 		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
 	{"fail-back: an unbroken lease proves nothing",
 		one(replicaLease, "brief := unbroken ||", "brief :="),
-		check{"internal/voters/replicalease", "TestAMasterCountsWhileItsReplicaAcknowledges", "resynchronised within the term"}},
+		check{"internal/voters", "TestAMasterCountsWhileItsReplicaAcknowledges", "resynchronised within the term"}},
 	{"fail-back: the lease of another pool proves nothing",
-		one(replicaLease, "away < l.cfg.Term", "false"),
+		one(replicaLease, "away < p.cfg.replicaTerm()", "false"),
 		needlessWait("TestOrdinaryEventsOfTheOnlyReplicaCostNoVote")},
 	{"fail-back: the lease of another pool never ends",
-		one(replicaLease, " && away < l.cfg.Term", ""),
+		one(replicaLease, " && away < p.cfg.replicaTerm()", ""),
 		secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
 	{"fail-back: a time from the future counts",
 		one(replicaLease, "0 <= away && ", ""),
@@ -72,11 +72,11 @@ var witnessMutants = []mutant{
 		one(ownClock, "f.streak >= rateStreak", "false"),
 		check{locktest, "TestOurOwnWrongRateCostsTheWholeWait", "a wrong rate passes"}},
 	{"paused VM: the correction shortens a node's wait",
-		one(ownClock, "a.ownFault.whole", "a.ownFault.brief"),
+		one(ownClock, "judge.ownFault.fullUntil", "judge.ownClockFault.briefUntil"),
 		check{locktest, "TestAStepOfAllClocksShortensNoWait", "it votes early"}},
 	{"paused VM: restarts hide it", runsNotCompared, secondOwner("TestAPauseDuringWhichAllServersRestartEndsOurLocks")},
 	{"paused VM: a new run's clock is blamed",
-		one(arbiter, "if q.jump.acrossRuns {", "if false {"),
+		one(arbiter, "if check.jump.acrossRuns {", "if false {"),
 		check{locktest, "TestANewRunWithAnotherClockIsNotBlamedForAStep", "a clock is blamed"}},
 }
 

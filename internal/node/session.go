@@ -18,7 +18,7 @@ import (
 // and holds up no renewal.
 type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
-	Clock      voters.Sample
+	Clock      voters.ClockSample
 	Server     protocol.ServerID
 	Slot       protocol.Slot
 	Location   cluster.Location  // of a slot's master

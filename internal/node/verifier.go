@@ -55,7 +55,7 @@ func (v *verifier) marker() protocol.Marker { return v.voter.Marker() }
 
 // compareClock gives the voter a reading from a batch, and returns whether the server's clock has kept pace with ours.
 func (v *verifier) compareClock(micros int64, b *batch, heard clock.Instant) bool {
-	return v.voter.Compare(voters.Sample{Micros: micros, Asked: b.asked, Heard: heard})
+	return v.voter.Compare(voters.ClockSample{Micros: micros, Asked: b.asked, Heard: heard})
 }
 
 // addRoster begins a batch with a reading of the roster, if the voter wants one.

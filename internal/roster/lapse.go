@@ -41,22 +41,22 @@ func (t *Table) Lapses() []Lapse {
 }
 
 // renewLeaseLocked takes all readings as witnesses for the servers that none of them evicts. t.mu must be held.
-func (t *Table) renewLeaseLocked() {
+func (t *Table) renewTermLocked() {
 	asked := make([]clock.Instant, 0, len(t.nodes))
 	for i := range t.nodes {
 		if n := &t.nodes[i]; n.Run != 0 {
 			asked = append(asked, n.Asked)
 		}
 	}
-	t.lease.Renew(asked, t.majority)
+	t.term.Renew(asked, t.majority)
 }
 
 // noteLapseLocked notes a lapse of node i, if the lease has ended before now. t.mu must be held.
 func (t *Table) noteLapseLocked(i int, successor protocol.ServerID, now clock.Instant) {
-	if t.lease.Left(t.term, now) > 0 {
+	if t.term.Left(t.termLength, now) > 0 {
 		return
 	}
 	all := slices.DeleteFunc(slices.Clone(t.Lapses()), func(l Lapse) bool { return now.Mono.Sub(l.Until) > t.guard })
-	all = append(all, Lapse{i, t.lease.End(t.term), now.Mono, successor})
+	all = append(all, Lapse{i, t.term.end(t.termLength), now.Mono, successor})
 	t.lapses.Store(&all)
 }

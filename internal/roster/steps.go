@@ -87,7 +87,7 @@ func (t *Table) claimLocked(n *node, now time.Time) Record {
 // not make its successor wait anew. t.mu must be held.
 func (t *Table) yieldsLocked(s Status, now time.Time) bool {
 	age := now.UnixMilli() - t.view[s.Seat].Generation
-	return s.Contends && max(age, -age) < max(t.term, time.Second).Milliseconds()
+	return s.Contends && max(age, -age) < max(t.termLength, time.Second).Milliseconds()
 }
 
 // spread is when a node's record was first seen on enough witnesses.

@@ -9,21 +9,20 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/witness"
 )
 
 // Table is what one pool has read of its nodes' rosters, and what follows from that. It calls only the clock while it holds its mutex.
 type Table struct {
-	term, guard time.Duration // set by NewTable, then read-only, like majority
-	majority    int
+	termLength, guard time.Duration // set by NewTable, then read-only, like majority
+	majority          int
 
 	lapses atomic.Pointer[[]Lapse] // written under mu
 
 	mu    sync.Mutex // guards the fields below
 	nodes []node
-	kept  Seats         // the last view that seated a majority, and so was no stranger's. It outlives the servers' data
-	view  Seats         // the latest record of each seat
-	lease witness.Lease // of every server that the view does not evict
+	kept  Seats       // the last view that seated a majority, and so was no stranger's. It outlives the servers' data
+	view  Seats       // the latest record of each seat
+	term  WitnessTerm // of every server that the view does not evict
 }
 
 // node is the last reading of one node, also if that is out of reach by now.
@@ -51,7 +50,7 @@ type Reading struct {
 
 // NewTable returns the table for nodes with these names. No lock outlasts its last confirmation by more than guard.
 func NewTable(names []string, term, guard time.Duration) *Table {
-	t := &Table{term: term, guard: guard, majority: len(names)/2 + 1, nodes: make([]node, len(names)),
+	t := &Table{termLength: term, guard: guard, majority: len(names)/2 + 1, nodes: make([]node, len(names)),
 		view: make(Seats, len(names)), kept: make(Seats, len(names))}
 	for i, name := range names {
 		t.nodes[i].name = IDOf(name)
@@ -74,7 +73,7 @@ func (t *Table) Read(i int, r Reading, now func() clock.Instant) (news bool) {
 		n.stored, n.damage = Parse(r.Text, len(t.nodes))
 		t.judgeLocked(now())
 	}
-	t.renewLeaseLocked()
+	t.renewTermLocked()
 	return changed || awaited
 }
 

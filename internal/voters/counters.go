@@ -141,7 +141,7 @@ func (r *rules) skipAhead(stripes map[string]string, micros uint64) bool {
 	if highest <= micros+uint64(r.Guard.Microseconds()) {
 		return false
 	}
-	skipped := fence.Text(highest + uint64(r.wait.Microseconds()))
+	skipped := fence.Text(highest + uint64(r.restartDelay.Microseconds()))
 	for _, stripe := range fence.StripeNames {
 		stripes[stripe] = skipped
 	}

@@ -42,7 +42,7 @@
 //     they are out of reach, or while clients with different lists contend for the seat.
 //   - No node votes yet, and not all have answered or timed out, too few could vote, or foreign locks may be left (founding.asFounderLocked).
 //     In a cluster the first slot has to vote first (founding.firstSlotLocked).
-//   - A clock is in doubt, or ours was wrong within the last wait, so the wait cannot be measured (clockcheck.Arbiter.DoubtsOurClock).
+//   - A clock is in doubt, or ours was wrong within the last wait, so the wait cannot be measured (Arbiter.DoubtsOurClock).
 //   - It lacks the other nodes' fence counters, which takes a majority in reach (counters.collect).
 //
 // A voting node's answers do not count in this pool:
@@ -66,7 +66,7 @@
 //	roster.Table        which server has which seat
 //	table               each node's state, as its Voter last published it
 //	founding            whose marker each node has; the quarantine
-//	clockcheck.Arbiter  which clocks are wrong, including ours; exclusions
+//	Arbiter  which clocks are wrong, including ours; exclusions
 //	counters            the fence counters that are collected for waiting nodes
 //	successions         which runs were replaced
 //	explainer           no state: says whether a node votes, why not, and when it will
@@ -80,8 +80,8 @@
 //	waits               since when the node has waited for its marker and its seat
 //	seat                the server's roster, and its claim
 //	slotMaster          what the other masters of a cluster say of the server
-//	replicalease.Lease  what its replicas say of it
-//	clockcheck.Tracker  the readings of its clock
+//	Lease  what its replicas say of it
+//	Tracker  the readings of its clock
 //	promotion           without a guard: whether a replica has just left
 //	reporter            what the operator has been told
 //

@@ -9,7 +9,6 @@ import (
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters/replicalease"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
@@ -47,8 +46,8 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 		f.view = f.withState(protocol.ParseState([]redis.Cmder{marker}))
 	}
 	f.fault = cmp.Or(f.fault, vs.rules.unwitnessedBy(f.view, at, vs.Clock.Now()))
-	if vs.rules.needsReplicaLease(f.server) {
-		f.examineReplicas(c, vs.rules.newReplicaLease(i), vs.Failover)
+	if vs.rules.needsReplicaProbes(f.server) {
+		f.examineReplicas(c, replicaProber{cfg: vs.rules, node: i}, vs.Failover)
 	}
 	now, stamps := vs.rules.timeAndStamps(i, vs.rules.watchOf(f.stored.Marker, f.server))
 	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
@@ -63,15 +62,15 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 }
 
 // examineReplicas finds out whether a master's replicas follow it, and whether its min-replicas settings fit, if our user may read them.
-func (f *Finding) examineReplicas(c Exchanger, lease replicalease.Lease, failover time.Duration) {
-	lease.SetReplicas(f.server.Replicas)
-	lease.Await(c)
-	f.Advise(lease.Advice())
+func (f *Finding) examineReplicas(c Exchanger, prober replicaProber, failover time.Duration) {
+	prober.replicas = f.server.Replicas
+	prober.probeUntilAcked(c)
+	f.Advise(prober.noWait)
 	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
-	if fault := lease.Fault(); fault != nil {
+	if fault := prober.fault(); fault != nil {
 		f.fault = cmp.Or(f.fault, fault)
 	} else if c.ExchangeBlocking(0, config) {
-		f.Advice = append(f.Advice, lease.Replicas().AdviceOnConfig(config.Val(), failover)...)
+		f.Advice = append(f.Advice, prober.replicas.AdviceOnConfig(config.Val(), failover)...)
 	}
 }
 

@@ -7,14 +7,13 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters/clockcheck"
 )
 
 // explainer tells callers and operators whether a node votes, why not, and when it will. It has no state of its own.
 type explainer struct {
 	rules    *rules
 	table    *table
-	clocks   *clockcheck.Arbiter
+	clocks   *clockJudge
 	counters *counters
 }
 
@@ -22,7 +21,7 @@ type explainer struct {
 func (e *explainer) votes(i int) bool {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
-	excluded, _ := e.clocks.ExclusionLocked(i)
+	excluded, _ := e.clocks.exclusionLocked(i)
 	return e.table.nodes[i].state == voting && (excluded == 0 || e.rules.Clock.Mono() >= excluded)
 }
 
@@ -31,7 +30,7 @@ func (e *explainer) why(i int) error {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
 	n, now := &e.table.nodes[i], e.rules.Clock.Mono()
-	excluded, clockFault := e.clocks.ExclusionLocked(i)
+	excluded, clockFault := e.clocks.exclusionLocked(i)
 	switch left := Readable(n.until.Sub(now)); {
 	case clockFault != nil && now < excluded:
 		return reason.Format("%v; no vote for another %v", clockFault, Readable(excluded.Sub(now)))
@@ -74,7 +73,7 @@ func (e *explainer) outlook(refusals []error) Outlook {
 			refusal = refusals[i]
 		}
 		wait, _ := refusal.(reason.Wait)
-		excluded, _ := e.clocks.ExclusionLocked(i)
+		excluded, _ := e.clocks.exclusionLocked(i)
 		switch n := &e.table.nodes[i]; {
 		case n.state == waiting && !isOpenEnded(n.why):
 			if ends, waits = append(ends, max(n.until, excluded)), waits+1; n.isNew {
@@ -82,7 +81,7 @@ func (e *explainer) outlook(refusals []error) Outlook {
 			}
 		case n.state == waiting, n.state == unfit:
 		case wait.Unseen:
-			ends = append(ends, now.Add(e.rules.wait))
+			ends = append(ends, now.Add(e.rules.restartDelay))
 		case n.state == voting && now < excluded:
 			ends = append(ends, excluded)
 		case n.state == voting && refusal == nil:

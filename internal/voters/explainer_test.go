@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlock/redlock/internal/voters/clockcheck"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,7 +22,7 @@ func TestTheOutlookIsTheEndOfTheWaitThatCompletesAQuorum(t *testing.T) {
 		nodes := tableOf(row.first, waiting, waiting)
 		nodes.nodes[1].until, nodes.nodes[1].why = second(20), row.why
 		r := nodes.rules
-		e := explainer{r, nodes, clockcheck.NewArbiter(r.clockConfig(), nil), newCounters(r, nodes)}
+		e := explainer{r, nodes, newClockJudge(r, nodes, nil), newCounters(r, nodes)}
 		require.Equal(t, row.want, e.outlook(nil).In)
 	})
 }

@@ -3,13 +3,12 @@ package voters
 import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/witness"
 )
 
 // A master that was replaced may return in the same run, with its vote but without the locks of its successor. So it must wait again. A
 // pool learns of such a fail-back in two ways, and then voids the marker for all clients:
 //
-//  1. It has seen the successor take over, see witness.Succession. For the only node it is enough that another run has counted within
+//  1. It has seen the successor take over, see roster.Succession. For the only node it is enough that another run has counted within
 //     a guard: no other node's server can be meant, and no other node covers for it.
 //  2. No pool has seen its replicas follow for F, and all were denied a partial resynchronisation since the counts that are stored with
 //     the marker. A replica that was promoted, or has followed one that was, asks to continue a stream that the old master does not know.
@@ -20,7 +19,7 @@ import (
 type successions struct {
 	rules *rules
 	table *table
-	nodes []witness.Succession // guarded by table.mu, because a server may pass from one node to another
+	nodes []runHistory // guarded by table.mu, because a server may pass from one node to another
 }
 
 // sighting is what an inspection has shown of a node's server.
@@ -34,7 +33,7 @@ type sighting struct {
 }
 
 func newSuccessions(r *rules, t *table) *successions {
-	return &successions{r, t, make([]witness.Succession, len(r.Nodes))}
+	return &successions{r, t, make([]runHistory, len(r.Nodes))}
 }
 
 // observe notes which server node i has now, and revokes its vote if it had been replaced.
@@ -42,7 +41,7 @@ func (ss *successions) observe(i int, s sighting, now clock.Mono) {
 	ss.table.mu.Lock()
 	defer ss.table.mu.Unlock()
 	own := &ss.nodes[i]
-	own.Watch(now, inspectVoting+ss.rules.wait)
+	own.noteInspection(now, inspectVoting+ss.rules.restartDelay)
 	if ss.rules.Guard == 0 || !s.fit {
 		return
 	}
@@ -54,16 +53,16 @@ func (ss *successions) observe(i int, s sighting, now clock.Mono) {
 
 	inCluster := ss.rules.Slot(i).InCluster()
 	for j := range ss.nodes {
-		if j != i && !inCluster && !ss.nodes[j].Cede(s.run) { // slots may share a master
+		if j != i && !inCluster && !ss.nodes[j].release(s.run) { // slots may share a master
 			return
 		}
 	}
-	overlaps := len(ss.nodes) == 1 && !s.sharded && tookOver && own.Overlaps(s.run, unseenAfter)
-	if (own.Serve(s.run, now) || overlaps) && s.marked {
+	overlaps := len(ss.nodes) == 1 && !s.sharded && tookOver && own.followsCountedRun(s.run, unseenAfter)
+	if (own.noteServing(s.run, now) || overlaps) && s.marked {
 		ss.table.nodes[i].revoke()
 	}
 	if tookOver {
-		own.Replace(s.run, unseenAfter)
+		own.markReplaced(s.run, unseenAfter)
 	}
 }
 
@@ -71,5 +70,5 @@ func (ss *successions) observe(i int, s sighting, now clock.Mono) {
 func (ss *successions) counted(i int, run protocol.Run, at clock.Mono) {
 	ss.table.mu.Lock()
 	defer ss.table.mu.Unlock()
-	ss.nodes[i].Count(run, at)
+	ss.nodes[i].noteCounted(run, at)
 }

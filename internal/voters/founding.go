@@ -156,7 +156,7 @@ func (f *founding) backdate(i int, since clock.Mono) {
 func (f *founding) extendWaitsLocked(i int) {
 	o := f.owners[i]
 	if o.kind == foreignVote || o.kind == foreignNonce && f.rules.Clock.Mono() < f.abandonedAtLocked() {
-		f.disputed = max(f.disputed, f.rules.Clock.Mono().Add(max(f.rules.wait, f.foreignLocksLocked(i))))
+		f.disputed = max(f.disputed, f.rules.Clock.Mono().Add(max(f.rules.restartDelay, f.foreignLocksLocked(i))))
 	}
 	if f.owners.isRivalQuorum(i) {
 		f.foreignUntil = max(f.foreignUntil, f.rules.Clock.Mono().Add(f.longerWait(o)))
@@ -182,7 +182,7 @@ func (f *founding) foreignLocksLocked(i int) time.Duration {
 
 // longerWait returns our wait, or that of a foreign owner if it is longer.
 func (f *founding) longerWait(o owner) time.Duration {
-	return max(f.rules.wait, f.rules.waitOf(o.terms), o.note.Quarantine)
+	return max(f.rules.restartDelay, f.rules.waitOf(o.terms), o.note.Quarantine)
 }
 
 // permission decides what may be done with node i's marker, which is not our vote in this run.
@@ -228,11 +228,11 @@ func (f *founding) asFounderLocked(i int) permission {
 		case other.kind == unowned: // our nonce is on its way there, and may come second
 			p.action = nonceOnly
 		case other.kind == ownNonce && partly:
-			p = permission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(f.rules.wait)}
+			p = permission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(f.rules.restartDelay)}
 		}
 	}
 	if f.foundsWithoutQuorumLocked(i) {
-		p = permission{action: awaitOthers, why: reasonTooFew, until: now.Add(f.rules.wait)}
+		p = permission{action: awaitOthers, why: reasonTooFew, until: now.Add(f.rules.restartDelay)}
 		if o.settings == f.rules.settings { // the node is ours already, and its wait may have to begin anew
 			p.action = nonceOnly
 		}
@@ -271,7 +271,7 @@ func (f *founding) mayTakeOverLocked(i int) bool {
 		return false
 	case f.foundsWithoutQuorumLocked(i):
 		return false
-	case !f.owners.isFounding() && !slices.ContainsFunc(f.owners, owner.vetoes) && f.longerWait(o) == f.rules.wait:
+	case !f.owners.isFounding() && !slices.ContainsFunc(f.owners, owner.vetoes) && f.longerWait(o) == f.rules.restartDelay:
 		return true // left alone, it would become a vote together with our own nonces
 	}
 	return f.rules.Clock.Mono() >= f.abandonedAtLocked()
@@ -302,7 +302,7 @@ func (f *founding) firstSlotLocked(i int, p permission) permission {
 	p.action = nonceOnly
 	switch first := &f.table.nodes[0]; {
 	case first.state == away, first.state == unfit:
-		p.why, p.until = reasonFirstSlot, max(p.until, f.rules.Clock.Mono().Add(f.rules.wait))
+		p.why, p.until = reasonFirstSlot, max(p.until, f.rules.Clock.Mono().Add(f.rules.restartDelay))
 	case f.owners[0].kind == ownNonce && f.owners[i].kind == clearedForUs:
 		p.why, p.until = reasonFirstSlot, max(p.until, first.until)
 	}

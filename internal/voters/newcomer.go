@@ -8,7 +8,6 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
-	"github.com/redlock/redlock/internal/voters/stamp"
 )
 
 // newcomer is an imaginary pool with our settings that has just heard all nodes. Nobody else has its parts, so it needs no mutex.
@@ -33,7 +32,7 @@ func newNewcomer(r *rules, findings []*Finding, quarantined clock.Mono, trustSta
 		}
 		var age time.Duration
 		if hasTime && trustStamps {
-			age, f.stamped = now.Age(r.watchOf(f.stored.Marker, f.server), f.stamps[forMarker])
+			age, f.stamped = now.age(r.watchOf(f.stored.Marker, f.server), f.stamps[forMarker])
 		}
 		t.nodes[i] = status{state: waiting, process: f.server.Process}
 		n.founding.owners[i] = r.ownerOf(f.stored, f.server, r.Clock.Mono().Add(-age))
@@ -64,14 +63,14 @@ func (n *newcomer) firstStep(i int, f *Finding) {
 }
 
 // timeOfDay returns the time by the findings. ok is false without a majority.
-func (n *newcomer) timeOfDay() (_ stamp.Time, ok bool) {
+func (n *newcomer) timeOfDay() (_ majorityTime, ok bool) {
 	read := make([]int64, len(n.findings))
 	for i, f := range n.findings {
 		if f != nil {
 			read[i] = f.micros
 		}
 	}
-	return stamp.TimeBy(read, n.rules.Clock.Wall())
+	return majorityTimeOf(read, n.rules.Clock.Wall())
 }
 
 // explainSeat notes node i's seat in its finding, and returns why it has no vote by the roster; nil if it has one, or gets one without a wait.
@@ -85,7 +84,7 @@ func (n *newcomer) explainSeat(i int) error {
 		f.Seat = s.Seat + 1
 	}
 	if now, ok := n.timeOfDay(); ok && s.Stage == roster.Claiming {
-		age, _ := now.Age(n.rules.seatWatch(s.Record, f.server), f.stamps[forSeat])
+		age, _ := now.age(n.rules.seatWatch(s.Record, f.server), f.stamps[forSeat])
 		left -= age
 	}
 	if s.Counts() || s.Stage == roster.Unread || left <= 0 {
@@ -102,9 +101,9 @@ func (n *newcomer) explainMarker(i int) error {
 	if s == hasVote {
 		return nil
 	}
-	wait := n.rules.wait.Truncate(time.Second) + time.Second
+	wait := n.rules.restartDelay.Truncate(time.Second) + time.Second
 	may, o := n.founding.permission(i), n.founding.owners[i]
-	left := max(may.until, o.since.Add(max(n.rules.wait, o.note.Quarantine))).Sub(n.rules.Clock.Mono())
+	left := max(may.until, o.since.Add(max(n.rules.restartDelay, o.note.Quarantine))).Sub(n.rules.Clock.Mono())
 	switch {
 	case may.action == keepOut, may.action == takeOver, s == cleared, may.why == reasonFirstSlot, may.why == reasonTooFew:
 		return cmp.Or(n.rules.objection(i, o), may.why) // the permission would speak of a takeover, which Check does not begin

@@ -19,17 +19,23 @@ const Miniredis = serverinfo.Miniredis
 // send nothing.
 type rules struct {
 	Options
-	terms    protocol.Agreement // ours
-	settings string             // the same, as markers have them
-	wait     time.Duration      // how long a nonce has to stay before it becomes a vote
-	majority int
+	terms          protocol.Agreement // ours
+	settings       string             // the same, as markers have them
+	restartDelay   time.Duration      // how long a nonce has to stay before it becomes a vote
+	majority       int
+	clockRetention time.Duration
+	runTolerance   time.Duration
 }
 
 func newRules(o Options) *rules {
 	o.Patience = max(o.Patience, o.Timeout)
 	r := &rules{Options: o, majority: len(o.Nodes)/2 + 1}
 	r.terms = protocol.Agreement{Nodes: len(o.Nodes), Need: o.Need, Guard: o.Guard, Failover: o.Failover}
-	r.settings, r.wait = r.terms.String(), r.waitOf(r.terms)
+	r.settings, r.restartDelay = r.terms.String(), r.waitOf(r.terms)
+	if r.clockRetention = r.Guard; r.Failover != 0 {
+		r.clockRetention = max(r.Guard, 2*r.replicaTerm())
+	}
+	r.runTolerance = max(r.Failover, maxSkew)
 	return r
 }
 

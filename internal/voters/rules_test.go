@@ -114,6 +114,6 @@ func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func TestAReadingOlderThanTheGuardIsNoBaseline(t *testing.T) {
 	v := New(Options{Nodes: []string{"a"}, Need: 1, Guard: time.Minute, Clock: clock.New()}).Voter(0)
-	require.True(t, v.Compare(Sample{Micros: 1}))
-	require.True(t, v.Compare(Sample{Micros: time.Hour.Microseconds(), Asked: clock.At(time.Minute + 1), Heard: clock.At(time.Minute + 1)}))
+	require.True(t, v.Compare(ClockSample{Micros: 1}))
+	require.True(t, v.Compare(ClockSample{Micros: time.Hour.Microseconds(), Asked: clock.At(time.Minute + 1), Heard: clock.At(time.Minute + 1)}))
 }

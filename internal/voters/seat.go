@@ -172,7 +172,7 @@ func (s *seat) seatedAt(w *waits, marked standing) (at clock.Mono, why error) {
 		at = w.began(forSeat).Add(s.rules.seatWait())
 	default:
 		at = now.Add(s.rules.seatWait())
-		if now > w.firstSeen(forMarker).Add(s.rules.wait) {
+		if now > w.firstSeen(forMarker).Add(s.rules.restartDelay) {
 			why = reasonUnwitnessed
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/witness"
+	"github.com/redlock/redlock/internal/roster"
 )
 
 const (
@@ -41,11 +41,11 @@ type slotMaster struct {
 // support is what the other masters have said of one run.
 type support struct {
 	run        protocol.Run
-	seen       clock.Instant // when we first saw the run
-	slack      time.Duration // a witness that was asked longer before that may speak of another run of this server
-	lease      witness.Lease // renewed when n/2 have named it
-	confirmed  bool          // (n+1)/2 have named it
-	delaysWait bool          // its wait cannot begin until it is confirmed
+	seen       clock.Instant      // when we first saw the run
+	slack      time.Duration      // a witness that was asked longer before that may speak of another run of this server
+	term       roster.WitnessTerm // renewed when n/2 have named it
+	confirmed  bool               // (n+1)/2 have named it
+	delaysWait bool               // its wait cannot begin until it is confirmed
 }
 
 // reached takes the census that has led to a new connection.
@@ -120,7 +120,7 @@ func (s *slotMaster) wantsCensus() (_ cluster.Query, ok bool) {
 	case s.support.delaysWait || !s.isNamed():
 		return cluster.Query{}, true
 	}
-	return cluster.Query{MaxAge: every / 2}, s.support.lease.Left(every, now) == 0
+	return cluster.Query{MaxAge: every / 2}, s.support.term.Left(every, now) == 0
 }
 
 // countWitnesses adds the last census to the support.
@@ -130,13 +130,13 @@ func (s *slotMaster) countWitnesses() {
 		return at.Mono <= r.seen.Mono && clock.Elapsed(at, r.seen) > r.slack
 	})
 	if s.shard.toCount() == 0 { // the only master is its own witness, so it keeps its vote when a second one joins
-		r.lease.Renew([]clock.Instant{s.censusAt}, 1)
+		r.term.Renew([]clock.Instant{s.censusAt}, 1)
 	}
-	r.lease.Renew(asked, s.shard.toCount())
+	r.term.Renew(asked, s.shard.toCount())
 	r.confirmed = r.confirmed || len(asked) >= s.shard.toBegin()
 }
 
 // isNamed returns whether enough other masters have named the slot's master within F.
 func (s *slotMaster) isNamed() bool {
-	return s.support.lease.Left(s.rules.Failover, s.rules.Clock.Now()) > 0
+	return s.support.term.Left(s.rules.Failover, s.rules.Clock.Now()) > 0
 }

@@ -8,8 +8,6 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/roster"
-	"github.com/redlock/redlock/internal/voters/clockcheck"
-	"github.com/redlock/redlock/internal/voters/replicalease"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
@@ -23,7 +21,7 @@ type Voter struct {
 	// The pool's parts.
 	table       *table
 	founding    *founding
-	clocks      *clockcheck.Arbiter
+	clocks      *clockJudge
 	counters    *counters
 	successions *successions
 	explainer   *explainer
@@ -35,8 +33,8 @@ type Voter struct {
 	waits     waits
 	seat      seat
 	slot      slotMaster
-	replicas  replicalease.Lease
-	tracker   *clockcheck.Tracker
+	prober    replicaProber
+	tracker   *clockTracker
 	promotion promotion
 	reporter  reporter
 
@@ -73,7 +71,7 @@ type Exchanger interface {
 func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
-func (v *Voter) Connected(inspection []redis.Cmder, s Sample) {
+func (v *Voter) Connected(inspection []redis.Cmder, s ClockSample) {
 	v.schedule.begin(v.rules.Clock.Mono())
 	v.provenAt, v.isWaiting = s.Asked.Mono, false
 	v.readInspection(inspection, s.Asked)
@@ -103,20 +101,20 @@ func (v *Voter) DoubtMarker() {
 
 // Compare compares a reading of the node's clock with earlier ones. If it returns false, the votes that came with the reading do not count:
 // that clock or ours is wrong.
-func (v *Voter) Compare(s Sample) bool {
-	found := v.tracker.Compare(s)
+func (v *Voter) Compare(s ClockSample) bool {
+	found := v.tracker.compare(s)
 	switch found {
-	case clockcheck.Jumped:
+	case clockJumped:
 		v.wantedMarker = protocol.Unmatched
-	case clockcheck.SetBack:
+	case clockSetBack:
 		v.waits.measureAnew(v.marker.standing(), v.Seat().Stage)
 		v.schedule.inspectSoon()
 	}
-	return found.Counts()
+	return found.counts()
 }
 
 // ClockStats returns the last comparison. Any goroutine may call it.
-func (v *Voter) ClockStats() ClockStats { return v.tracker.Stats() }
+func (v *Voter) ClockStats() ClockStats { return v.tracker.lastStats() }
 
 // Abstention is that of node i's Voter.
 func (vs *Voters) Abstention(i int) protocol.Abstention { return vs.Voter(i).Abstention() }
@@ -124,7 +122,7 @@ func (vs *Voters) Abstention(i int) protocol.Abstention { return vs.Voter(i).Abs
 // Abstention explains the answer that the node's goroutine has just read.
 func (v *Voter) Abstention() protocol.Abstention {
 	switch {
-	case v.rules.Clock.Mono() < v.clocks.ExcludedUntil(v.node), v.Seat().Contends:
+	case v.rules.Clock.Mono() < v.clocks.excludedUntil(v.node), v.Seat().Contends:
 		return protocol.Unsound
 	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicates(v.node) != nil:
 		return protocol.Unsound
@@ -146,8 +144,8 @@ func (v *Voter) Next() clock.Mono {
 		return 0
 	}
 	heartbeat := clock.Never
-	if v.rules.needsReplicaLease(v.server) {
-		heartbeat = v.replicas.NextAt()
+	if v.rules.needsReplicaProbes(v.server) {
+		heartbeat = v.prober.nextAt
 	}
 	return min(v.schedule.next(v.rules, v.fault), heartbeat)
 }
@@ -178,7 +176,7 @@ func (v *Voter) Step(c Conn) {
 
 	// 2. Read the clock if one is in doubt. Read it again if the answer took too long to tell anything.
 	for range clockTries {
-		if v.tracker.WantsReading() {
+		if v.tracker.wantsReading() {
 			s, ok := readClock(c, v.rules)
 			if !ok {
 				return
@@ -196,7 +194,7 @@ func (v *Voter) Step(c Conn) {
 	}
 
 	// 4. Decide whether the node votes. If it does not, the connection may be gone afterwards.
-	if !v.keepReplicaLease(c) {
+	if !v.probeReplicas(c) {
 		return
 	}
 	v.decide(c)
@@ -249,15 +247,15 @@ func (v *Voter) setServer(s serverinfo.Server) {
 	v.server = s
 	if other {
 		v.marker.setRun(s.Run)
-		v.tracker.NewRun(s.Run)
+		v.tracker.newRun(s.Run)
 		v.seat.forget()
-		v.replicas.Reset()
+		v.prober.reset()
 	}
-	v.replicas.SetReplicas(s.Replicas)
+	v.prober.replicas = s.Replicas
 	v.gate.update(v.node, func(n *status) {
 		if n.run, n.process = s.Run, s.Process; other {
 			n.revoked = false
-			v.clocks.NewRunLocked(v.node)
+			v.clocks.newRunLocked(v.node)
 		}
 	})
 }
@@ -312,7 +310,7 @@ func (v *Voter) decide(c Conn) {
 
 // chooseMarker sets the marker that requests ask for.
 func (v *Voter) chooseMarker() {
-	until := v.clocks.ExcludedUntil(v.node)
+	until := v.clocks.excludedUntil(v.node)
 	switch {
 	case v.fault != nil, v.marker.found.Marker.IsVote() && v.table.isRevoked(v.node):
 		v.wantedMarker = protocol.Unmatched
@@ -327,7 +325,7 @@ func (v *Voter) chooseMarker() {
 // setState stores whether the node votes, and tells the operator when that changes.
 func (v *Voter) setState(s state, why error, until clock.Mono) {
 	// If its replica lease would not last for a round, acquires wait for its replicas as they wait for a connection.
-	awaited := s == voting && v.replicas.IsAwaited() && v.replicas.Left() <= 2*v.rules.Timeout
+	awaited := s == voting && v.prober.awaitsAcks() && v.prober.termLeft() <= 2*v.rules.Timeout
 	v.gate.update(v.node, func(n *status) {
 		n.state, n.reconnecting, n.why, n.until = s, awaited, why, until
 		n.announced, n.hasVoted = n.announced && s != voting, n.hasVoted || s == voting
@@ -338,7 +336,7 @@ func (v *Voter) setState(s state, why error, until clock.Mono) {
 		v.rules.Pool.BeganToWait(v.node)
 	}
 	if awaited {
-		v.gate.update(v.node, func(n *status) { n.acksDue = v.replicas.AcksDue() })
+		v.gate.update(v.node, func(n *status) { n.acksDue = v.prober.acksDue() })
 		v.gate.shutIfUnsure()
 		return
 	}

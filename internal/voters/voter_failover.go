@@ -9,7 +9,6 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters/replicalease"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
@@ -62,27 +61,27 @@ func (v *Voter) DoubtServer() {
 
 // StaleMaster returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
 func (v *Voter) StaleMaster() error {
-	if err := v.slot.fault(); err != nil || !v.rules.needsReplicaLease(v.server) {
+	if err := v.slot.fault(); err != nil || !v.rules.needsReplicaProbes(v.server) {
 		return err
 	}
-	return v.replicas.Fault()
+	return v.prober.fault()
 }
 
 // keepReplicaLease renews the lease if that is due, and takes the vote of a master without one. It returns false if the connection broke.
-func (v *Voter) keepReplicaLease(c Conn) bool {
-	lease := &v.replicas
-	if !v.rules.needsReplicaLease(v.server) {
-		lease.Reset()
+func (v *Voter) probeReplicas(c Conn) bool {
+	prober := &v.prober
+	if !v.rules.needsReplicaProbes(v.server) {
+		prober.reset()
 		return true
 	}
-	due := v.fault == nil && lease.HasLapsed() || v.rules.Clock.Mono() >= lease.NextAt()
-	if due && (!lease.Renew(c) || !v.checkResyncs(c)) {
+	due := v.fault == nil && prober.expiredUnnoticed() || v.rules.Clock.Mono() >= prober.nextAt
+	if due && (!prober.probe(c) || !v.checkResyncs(c)) {
 		return false
 	}
-	v.reporter.advise(lease.Advice())
-	if fault := lease.Fault(); fault != nil && v.fault == nil && !lease.IsAwaited() {
+	v.reporter.advise(prober.noWait)
+	if fault := prober.fault(); fault != nil && v.fault == nil && !prober.awaitsAcks() {
 		v.fault, v.redial = fault, true
-		if lease.CountRedial() {
+		if prober.countRedial() {
 			v.schedule.inspectSoon()
 		}
 	}
@@ -92,17 +91,17 @@ func (v *Voter) keepReplicaLease(c Conn) bool {
 // checkResyncs applies rule 2 of failback.go to the last heartbeat. It returns false if the connection broke.
 func (v *Voter) checkResyncs(c Conn) bool {
 	s := v.marker.standing()
-	if v.replicas.TakeFailback() && !s.needsNonce() {
-		v.reporter.advise(replicalease.Resynced)
+	if v.prober.takeFailback() && !s.needsNonce() {
+		v.reporter.advise(reasonResynced)
 		v.gate.update(v.node, (*status).revoke)
 		v.chooseMarker()
 	}
 
 	// Store harmless counts, so that replicas which restart in turn do not add up. A new marker brings the counts with it.
-	if v.replicas.Resyncs() == nil || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
+	if v.prober.resyncs == nil || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
 		return true
 	}
-	store := v.replicas.StoreResyncs()
+	store := v.prober.storeResyncs()
 	return c.Exchange(store)
 }
 
@@ -118,13 +117,9 @@ func withResyncs(fields map[string]string, counts protocol.StoredResyncs) map[st
 func (r *rules) mayFailOver(s serverinfo.Server) bool { return r.Guard > 0 && s.Replicated }
 
 // needsReplicaLease returns whether a server counts only while its replicas follow. Without min-replicas-to-write it is meant to go on alone.
-func (r *rules) needsReplicaLease(s serverinfo.Server) bool {
+func (r *rules) needsReplicaProbes(s serverinfo.Server) bool {
 	return r.Guard > 0 && r.Failover > 0 && s.Replicas.Required && s.Fault == nil
 }
 
 // replicaTerm returns how long a replica lease lasts.
 func (r *rules) replicaTerm() time.Duration { return max(r.Failover, serverinfo.MinFailover) }
-
-func (r *rules) newReplicaLease(i int) replicalease.Lease {
-	return replicalease.New(replicalease.Config{Term: r.replicaTerm(), Timeout: r.Timeout, Clock: r.Clock, Keys: r.Keys, Slot: r.Slot(i)})
-}

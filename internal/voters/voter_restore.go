@@ -33,13 +33,13 @@ func (v *Voter) restore(c Conn, s standing) {
 	// 2. Say until when it waits. A wrong clock begins a wait anew, too: it may have expired the keys that the node bridges.
 	forgot := s.needsNonce() || v.table.isRevoked(v.node)
 	quarantine := v.marker.found.Note().Quarantine
-	over := v.waits.began(forMarker).Add(max(v.rules.wait, quarantine))
+	over := v.waits.began(forMarker).Add(max(v.rules.restartDelay, quarantine))
 	switch {
 	case may.action == awaitOthers && now < v.waits.firstSeen(forMarker).Add(v.rules.Timeout): // acquires wait that long for the answers, too
 		over = now
 		v.schedule.inspectBy(v.waits.firstSeen(forMarker).Add(v.rules.Timeout))
 	case forgot:
-		over = now.Add(v.rules.wait)
+		over = now.Add(v.rules.restartDelay)
 	case s >= cleared:
 		over = now
 	}
@@ -65,7 +65,7 @@ func (v *Voter) restore(c Conn, s standing) {
 		v.schedule.inspectBy(now.Add(inspectOthers))
 	case s == cleared && seatedAt == 0:
 		v.writeVote(c, nil)
-	case v.clocks.DoubtsOurClock(): // a guard cannot be measured by a clock in doubt
+	case v.clocks.doubtsOurClock(): // a guard cannot be measured by a clock in doubt
 		v.schedule.inspectBy(now.Add(inspectOthers))
 	default:
 		v.schedule.inspectBy(now.Add(v.rules.Timeout))
@@ -116,7 +116,7 @@ func (v *Voter) writeVote(c Conn, counters map[string]string) {
 
 // replace writes another marker if the last one is still there. Then it decides by the marker that is there afterwards.
 func (v *Voter) replace(c Conn, to protocol.State, counters map[string]string) {
-	mark := protocol.Mark{Key: v.stateKey, From: v.marker.found, To: to, Counters: withResyncs(counters, v.replicas.Resyncs())}
+	mark := protocol.Mark{Key: v.stateKey, From: v.marker.found, To: to, Counters: withResyncs(counters, v.prober.resyncs)}
 	if to.Marker.IsVote() {
 		var seated bool
 		if mark.Roster, seated = v.seat.writeWithVote(); !seated {

@@ -8,7 +8,6 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/internal/roster"
-	"github.com/redlock/redlock/internal/voters/clockcheck"
 )
 
 // Voters decides which nodes of a pool vote. Any goroutine may use it. Its fields are set by New, and then read-only.
@@ -20,7 +19,7 @@ type Voters struct {
 	roster      *roster.Table // nil if the nodes have no seats
 	table       *table
 	founding    *founding
-	clocks      *clockcheck.Arbiter
+	clocks      *clockJudge
 	counters    *counters
 	successions *successions
 	explainer   *explainer
@@ -34,7 +33,7 @@ func New(o Options) *Voters {
 	t := newTable(r)
 	vs := &Voters{Options: &r.Options, rules: r, roster: r.newRoster(), table: t,
 		founding: newFounding(r, t), counters: newCounters(r, t), successions: newSuccessions(r, t)}
-	vs.clocks = clockcheck.NewArbiter(r.clockConfig(), &clockHost{r, t, vs.founding})
+	vs.clocks = newClockJudge(r, t, vs.founding)
 	vs.explainer = &explainer{r, t, vs.clocks, vs.counters}
 	vs.gate = newGate(r, t, vs.founding, vs.roster, vs.explainer.announce)
 	vs.times = newTimeReadings(r, t, vs.gate.review)
@@ -56,8 +55,8 @@ func (vs *Voters) newVoter(i int) *Voter {
 		waits:    waits{rules: r, node: i, times: vs.times, founding: vs.founding},
 		seat:     seat{rules: r, node: i, stateKey: key, roster: vs.roster, table: vs.table},
 		slot:     slotMaster{rules: r},
-		replicas: r.newReplicaLease(i),
-		tracker:  clockcheck.NewTracker(vs.clocks, i),
+		prober:   replicaProber{cfg: r, node: i},
+		tracker:  newClockTracker(vs.clocks, i),
 		reporter: reporter{pool: r.Pool, name: r.Nodes[i]},
 	}
 }
@@ -82,7 +81,7 @@ func (vs *Voters) Unfit(i int) error { return vs.table.unfit(i) }
 
 // Doubt returns the reason for a node whose server says that it has no vote, before anybody knows why.
 func (vs *Voters) Doubt() error {
-	return reason.Wait{Cause: "it restarted, failed over or lost its data", Left: Readable(vs.rules.wait), Unseen: true, Advice: afterFlush}
+	return reason.Wait{Cause: "it restarted, failed over or lost its data", Left: Readable(vs.rules.restartDelay), Unseen: true, Advice: afterFlush}
 }
 
 // Outlook returns when the next lock can be taken. refusals are the nodes' latest reasons, by node, and may be nil: a request can meet a
@@ -93,7 +92,7 @@ func (vs *Voters) Outlook(refusals []error) Outlook { return vs.explainer.outloo
 func (vs *Voters) Lapses() []roster.Lapse { return vs.roster.Lapses() }
 
 // Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
-func (vs *Voters) Barred() time.Duration { return vs.clocks.Barred() }
+func (vs *Voters) Barred() time.Duration { return vs.clocks.ownClockPause() }
 
 // Quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
 func (vs *Voters) Quarantine() time.Duration { return vs.founding.quarantine() }
@@ -148,7 +147,7 @@ func (vs *Voters) FinishHealing(enough <-chan struct{}) {
 // MayDisconnect returns whether the nodes may be disconnected: nobody has used the pool for a while, and no node is about to get its vote.
 // What happens to them meanwhile shows when they are connected again.
 func (vs *Voters) MayDisconnect() bool {
-	return vs.Pool.IsIdle() && !vs.clocks.IsInquiring() && !vs.table.expectsVote()
+	return vs.Pool.IsIdle() && !vs.clocks.isChecking() && !vs.table.expectsVote()
 }
 
 // Expect says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.

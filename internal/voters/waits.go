@@ -154,9 +154,9 @@ func (w *waits) takeAge(c Conn, kind waitKind) bool {
 	if !ok {
 		return true
 	}
-	age, ok := now.Age(s.watch, s.stored)
+	age, ok := now.age(s.watch, s.stored)
 	if !ok {
-		return w.writeStamp(c, kind, s.watch.Format(now.Stamp()), stampDone)
+		return w.writeStamp(c, kind, s.watch.Format(now.stamp()), stampDone)
 	}
 	s.credit, s.phase = max(0, age-w.rules.Clock.Mono().Sub(w.seen[kind])), stampDone
 	w.founding.backdate(w.node, w.began(forMarker))

@@ -31,8 +31,8 @@ func TestATimeCountsOnlyForNoncesThatWereSeenBeforeItWasAskedFor(t *testing.T) {
 	w := waitsOf(tableOf(voting, waiting, waiting))
 	w.times.begin(1, forMarker)
 	w.lendClock(timeConn{meanwhile: func() { w.times.begin(2, forMarker) }}, "a")
-	require.True(t, w.times.open[1][forMarker].Has(0))
-	require.False(t, w.times.open[2][forMarker].Has(0), "a time from before the nonce")
+	require.True(t, w.times.open[1][forMarker].has(0))
+	require.False(t, w.times.open[2][forMarker].has(0), "a time from before the nonce")
 }
 
 func TestCreditBelongsToOneNonceInOneRun(t *testing.T) {

@@ -103,7 +103,7 @@ func handOver(w *wire.Conn, opts *redis.Options) *redis.Options {
 
 // Handshake is what a new connection has shown of its server.
 type Handshake struct {
-	Clock      voters.Sample
+	Clock      voters.ClockSample
 	Inspection []redis.Cmder // with their replies
 	HasScript  bool          // the lock script was loaded
 	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
@@ -123,7 +123,7 @@ func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() cl
 	if err != nil && (!wire.IsServerError(err) || errors.Is(c.Time.Err(), wire.ErrUnanswered)) {
 		return Handshake{}, err
 	}
-	found := Handshake{Clock: voters.Sample{Asked: asked, Heard: now()}, Inspection: inspection, HasScript: script != nil}
+	found := Handshake{Clock: voters.ClockSample{Asked: asked, Heard: now()}, Inspection: inspection, HasScript: script != nil}
 	if refusal := cmp.Or(load.Err(), c.Time.Err()); reason.IsDenied(refusal) {
 		found.Forbidden = refusal
 		return found, nil

@@ -28,7 +28,7 @@ type Replica struct {
 }
 
 // Heartbeat is a write to a master. A replica that acknowledges more than Offset still followed that master after Began.
-type Heartbeat struct {
+type ReplicaProbe struct {
 	Began  clock.Instant
 	Offset int64 // the end of the replication stream, read after Began and before the write
 }
@@ -79,11 +79,11 @@ func (r Replicas) Needed() int {
 }
 
 // Witnesses returns, for each replica that has acknowledged one of the heartbeats, when the last such heartbeat began.
-func (r Replicas) Witnesses(heartbeats []Heartbeat) (asked []clock.Instant) {
+func (r Replicas) Witnesses(probes []ReplicaProbe) (asked []clock.Instant) {
 	for _, each := range r.Online {
-		for _, beat := range slices.Backward(heartbeats) {
-			if each.Offset > beat.Offset {
-				asked = append(asked, beat.Began)
+		for _, probe := range slices.Backward(probes) {
+			if each.Offset > probe.Offset {
+				asked = append(asked, probe.Began)
 				break
 			}
 		}

@@ -119,7 +119,7 @@ func TestAHeartbeatNeedsAllReplicasButOne(t *testing.T) {
 
 // passed returns whether a heartbeat at this offset has enough witnesses.
 func passed(r Replicas, offset int64) bool {
-	return len(r.Witnesses([]Heartbeat{{Offset: offset}})) >= r.Needed()
+	return len(r.Witnesses([]ReplicaProbe{{Offset: offset}})) >= r.Needed()
 }
 
 // redis-cli --rdb shows as a replica that never acknowledges anything.

@@ -1,4 +1,4 @@
-package witness
+package roster
 
 import (
 	"testing"
@@ -8,11 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const term = 15
-
-func at(t time.Duration) clock.Instant { return clock.At(t) }
-
 func TestAServerCountsForATermAfterEnoughWitnessesHaveNamedIt(t *testing.T) {
+	const term = 15
 	type rounds = [][]clock.Instant
 	resumed := clock.Instant{Mono: 1, Boot: 11}
 	for name, row := range map[string]struct {
@@ -38,17 +35,17 @@ func TestAServerCountsForATermAfterEnoughWitnessesHaveNamedIt(t *testing.T) {
 		"no witness is never enough":     {rounds{{}}, 0, at(0), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var l Lease
+			var w WitnessTerm
 			for _, asked := range row.asked {
-				l.Renew(asked, row.need)
+				w.Renew(asked, row.need)
 			}
-			require.Equal(t, row.left, l.Left(term, row.now))
+			require.Equal(t, row.left, w.Left(term, row.now))
 		})
 	}
 }
 
 func TestRenewLeavesItsArgumentInOrder(t *testing.T) {
 	asked := []clock.Instant{at(3), at(9), at(1)}
-	new(Lease).Renew(asked, 2)
+	new(WitnessTerm).Renew(asked, 2)
 	require.Equal(t, []clock.Instant{at(3), at(9), at(1)}, asked)
 }

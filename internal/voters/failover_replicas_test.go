@@ -1,4 +1,4 @@
-package replicalease
+package voters
 
 import (
 	"fmt"
@@ -12,12 +12,12 @@ import (
 )
 
 // master has one replica, and has stored that it never had to resynchronise.
-type master struct {
+type fakeMaster struct {
 	offset, acked, fullSyncs, denied int
 	cutOff                           bool
 }
 
-func (m *master) ExchangeBlocking(_ time.Duration, cmds ...redis.Cmder) bool {
+func (m *fakeMaster) ExchangeBlocking(_ time.Duration, cmds ...redis.Cmder) bool {
 	for _, cmd := range cmds {
 		switch cmd.Name() {
 		case "hmget":
@@ -50,15 +50,15 @@ func TestAMasterCountsWhileItsReplicaAcknowledges(t *testing.T) {
 		"copied for a backup":            {2 * term, false, 1, 0, true, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, m := New(Config{Term: term, Timeout: time.Second, Clock: clock.New()}), new(master)
-			require.Error(t, l.Fault(), name)
-			l.Await(m)
-			require.NoError(t, l.Fault(), name)
+			p, m := replicaProber{cfg: newRules(Options{Failover: term, Timeout: time.Second, Clock: clock.New()})}, new(fakeMaster)
+			require.Error(t, p.fault(), name)
+			p.probeUntilAcked(m)
+			require.NoError(t, p.fault(), name)
 			m.cutOff, m.fullSyncs, m.denied = row.cutOff, row.fullSyncs, row.denied
 			time.Sleep(row.pause)
-			l.Await(m)
-			require.Equal(t, row.counts, l.Fault() == nil, name)
-			require.Equal(t, row.failback, l.TakeFailback(), name)
+			p.probeUntilAcked(m)
+			require.Equal(t, row.counts, p.fault() == nil, name)
+			require.Equal(t, row.failback, p.takeFailback(), name)
 		})
 	}
 }

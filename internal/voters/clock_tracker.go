@@ -1,4 +1,4 @@
-package clockcheck
+package voters
 
 import (
 	"sync/atomic"
@@ -9,45 +9,47 @@ import (
 )
 
 // Tracker follows the clock of one node's server. It belongs to the node's goroutine, except for Stats.
-type Tracker struct {
-	arbiter *Arbiter
-	node    int
+type clockTracker struct {
+	judge *clockJudge
+	node  int
 
 	run       protocol.Run
-	readings  baselines     // of that run's clock
-	corrected time.Duration // the corrections of our clock that the readings include
-	stats     atomic.Pointer[Stats]
+	readings  clockBaselines // of that run's clock
+	corrected time.Duration  // the corrections of our clock that the readings include
+	stats     atomic.Pointer[ClockStats]
 
 	strictUntil clock.Mono // until then no further step back is forgiven
 }
 
 // Finding is what a reading shows of a server's clock.
-type Finding uint8
+type clockResult uint8
 
 // The findings. The votes that came with a reading count unless it is Doubted or Jumped: then that clock or ours is wrong.
 const (
-	Sound   Finding = iota
-	SetBack         // by a step that is forgiven. But our clock may have gone ahead instead, so a wait that it is measuring has to begin anew
-	Doubted         // because of an earlier reading
-	Jumped          // this very reading proves a jump
+	clockSound   clockResult = iota
+	clockSetBack             // by a step that is forgiven. But our clock may have gone ahead instead, so a wait that it is measuring has to begin anew
+	clockDoubted             // because of an earlier reading
+	clockJumped              // this very reading proves a jump
 )
 
 // Counts returns whether the votes that came with the reading count.
-func (f Finding) Counts() bool { return f < Doubted }
+func (f clockResult) counts() bool { return f < clockDoubted }
 
 // NewTracker returns the Tracker of one of an Arbiter's nodes.
-func NewTracker(a *Arbiter, node int) *Tracker { return &Tracker{arbiter: a, node: node} }
+func newClockTracker(judge *clockJudge, node int) *clockTracker {
+	return &clockTracker{judge: judge, node: node}
+}
 
 // NewRun says that further readings are of another run, and so perhaps of another machine.
-func (t *Tracker) NewRun(run protocol.Run) {
-	t.run, t.readings = run, t.readings.forNewRun(t.arbiter.cfg.RunTolerance)
+func (t *clockTracker) newRun(run protocol.Run) {
+	t.run, t.readings = run, t.readings.forNewRun(t.judge.cfg.runTolerance)
 }
 
 // Compare compares a reading with earlier ones.
-func (t *Tracker) Compare(s Sample) Finding {
-	a, cfg, b := t.arbiter, &t.arbiter.cfg, &t.readings
+func (t *clockTracker) compare(s ClockSample) clockResult {
+	judge, cfg, b := t.judge, t.judge.cfg, &t.readings
 	if cfg.Guard == 0 || s.Micros == 0 {
-		return Sound
+		return clockSound
 	}
 
 	// 1. Catch up with what has happened since the last reading.
@@ -56,48 +58,48 @@ func (t *Tracker) Compare(s Sample) Finding {
 		b.shift(putForward)
 		t.corrected += putForward
 	}
-	if a.wasInFlight(s) {
-		return Doubted
+	if judge.wasInFlight(s) {
+		return clockDoubted
 	}
 	if putForward != 0 {
-		return Sound // that may have happened during this reading; the next one shows what this one would have
+		return clockSound // that may have happened during this reading; the next one shows what this one would have
 	}
-	if a.takeSettled(t.node) {
-		a.hearLate(t.run, b, s)
+	if judge.takeSettled(t.node) {
+		judge.hearLate(t.run, b, s)
 		t.dropSettled()
 	}
-	if clock.Elapsed(b.last.Heard, s.Asked) > cfg.Retention {
-		*b = baselines{}
+	if clock.Elapsed(b.last.Heard, s.Asked) > cfg.clockRetention {
+		*b = clockBaselines{}
 	}
 
 	// 2. Compare.
 	setBack := t.forgiveStepBack(s)
 	jumped := b.compare(cfg.Drift, s)
-	if b.keep(s, cfg.MaxAge/4) && !jumped {
+	if b.keep(s, cfg.MaxClockAge()/4) && !jumped {
 		t.updateStats(s)
 	}
 	if jumped {
-		a.exclude(t.node, b.unsettled)
+		judge.exclude(t.node, b.unsettled)
 	}
 
 	// 3. Ask the other nodes, or answer them.
-	t.askWitnesses()
-	if q := a.current.Load(); q != nil && q.suspect != t.node {
-		said := cfg.answerBy(b, q.jump)
+	t.requestCrossCheck()
+	if check := judge.current.Load(); check != nil && check.suspect != t.node {
+		said := cfg.answerCrossCheck(b, check.jump)
 		if said.verdict == deviates {
-			b.inquiry = q
+			b.check = check
 		}
-		a.hear(q, t.node, said)
+		judge.hear(check, t.node, said)
 	}
 	switch {
 	case jumped:
-		return Jumped
+		return clockJumped
 	case b.unsettled.proven():
-		return Doubted
+		return clockDoubted
 	case setBack:
-		return SetBack
+		return clockSetBack
 	}
-	return Sound
+	return clockSound
 }
 
 // maxStepBack is the largest step back that is forgiven. It covers a leap second, and the usual corrections of a VM's clock.
@@ -107,53 +109,53 @@ const maxStepBack = 2 * time.Second
 //
 // Such a step is common, and harmless: keys last a little longer. But a clock that runs slow shows as one small step after another, and so
 // does ours if it runs fast. So only one step in each wait is forgiven.
-func (t *Tracker) forgiveStepBack(s Sample) bool {
-	cfg, b := &t.arbiter.cfg, &t.readings
+func (t *clockTracker) forgiveStepBack(s ClockSample) bool {
+	cfg, b := t.judge.cfg, &t.readings
 	if !b.isComparable() || b.unsettled.proven() || s.Heard.Mono < t.strictUntil {
 		return false
 	}
-	if back := measure(cfg.Drift, behind, b.lower, s); !back.proven() || back.excess > maxStepBack {
+	if back := measureJump(cfg.Drift, behind, b.lower, s); !back.proven() || back.excess > maxStepBack {
 		return false
 	}
-	t.strictUntil, b.last = s.Heard.Mono.Add(cfg.Wait), s
+	t.strictUntil, b.last = s.Heard.Mono.Add(cfg.restartDelay), s
 	b.restart()
 	return true
 }
 
 // WantsReading returns whether the clock must be read now, for an inquiry or after one.
-func (t *Tracker) WantsReading() bool {
-	if q := t.arbiter.current.Load(); q != nil {
-		t.arbiter.tryClose(q) // a node that it waits for may have gone away
+func (t *clockTracker) wantsReading() bool {
+	if check := t.judge.current.Load(); check != nil {
+		t.judge.tryClose(check) // a node that it waits for may have gone away
 	}
-	t.askWitnesses()
-	return t.arbiter.wantsReading(t.node)
+	t.requestCrossCheck()
+	return t.judge.wantsReading(t.node)
 }
 
 // dropSettled drops the readings that would show again what an inquiry has settled.
-func (t *Tracker) dropSettled() {
+func (t *clockTracker) dropSettled() {
 	b := &t.readings
-	switch q := b.inquiry; {
-	case q == nil || !t.arbiter.isLastClosed(q):
-		*b = baselines{} // our own clock may have gone wrong after the last reading
-	case q.outcome == undecided && t.arbiter.cfg.isSmall(b.unsettled):
-		b.unsettled, b.inquiry = jump{}, nil // a wrong rate adds up until the other nodes can tell
+	switch check := b.check; {
+	case check == nil || !t.judge.isLastClosed(check):
+		*b = clockBaselines{} // our own clock may have gone wrong after the last reading
+	case check.outcome == blameNobody && t.judge.cfg.isSmallJump(b.unsettled):
+		b.unsettled, b.check = clockJump{}, nil // a wrong rate adds up until the other nodes can tell
 	default:
 		b.restart()
 	}
 }
 
 // askWitnesses opens an inquiry if this clock has jumped, and it is its turn.
-func (t *Tracker) askWitnesses() {
+func (t *clockTracker) requestCrossCheck() {
 	if b := &t.readings; b.unsettled.proven() {
-		if q := t.arbiter.open(t.node, b.unsettled); q != nil {
-			b.inquiry = q
-			t.arbiter.tryClose(q) // there may be nobody to wait for
+		if check := t.judge.open(t.node, b.unsettled); check != nil {
+			b.check = check
+			t.judge.tryClose(check) // there may be nobody to wait for
 		}
 	}
 }
 
 // Stats is a server's clock as it was last compared with this machine's.
-type Stats struct {
+type ClockStats struct {
 	Offset    time.Duration // how far it is ahead of this machine's wall clock
 	Bound     time.Duration // by how much Offset may be wrong: half a round trip
 	Rate      float64       // how much faster than ours it runs, as a share: 0.01 is 1 %
@@ -161,21 +163,21 @@ type Stats struct {
 }
 
 // Stats returns the last comparison. Any goroutine may call it.
-func (t *Tracker) Stats() Stats {
+func (t *clockTracker) lastStats() ClockStats {
 	if c := t.stats.Load(); c != nil {
 		return *c
 	}
-	return Stats{}
+	return ClockStats{}
 }
 
 // rateWindow is the longest time over which Stats measures a rate.
 const rateWindow = 30 * time.Second
 
 // updateStats stores what Stats shows of the clock. Its rate is counted from an earlier reading.
-func (t *Tracker) updateStats(s Sample) {
-	c := t.Stats()
-	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.width()/2, s.width()/2
-	if share, bound, ok := rate(t.readings.oldest(min(t.arbiter.cfg.Guard, rateWindow)), s); ok {
+func (t *clockTracker) updateStats(s ClockSample) {
+	c := t.lastStats()
+	c.Offset, c.Bound = time.Duration(s.Micros-time.Now().UnixMicro())*time.Microsecond+s.roundTrip()/2, s.roundTrip()/2
+	if share, bound, ok := measureRate(t.readings.oldest(min(t.judge.cfg.Guard, rateWindow)), s); ok {
 		c.Rate, c.RateBound = share, bound
 	}
 	t.stats.Store(&c)

@@ -1,4 +1,4 @@
-package clockcheck
+package voters
 
 import (
 	"math"
@@ -9,19 +9,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
-
 // reading is a Sample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
-func reading(at, width, ahead time.Duration) Sample {
+func reading(at, width, ahead time.Duration) ClockSample {
 	base := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	half := func(d time.Duration) clock.Instant { return clock.At(d) }
-	return Sample{Micros: base.Add(at + ahead).UnixMicro(), Asked: half(at - width/2), Heard: half(at + width/2)}
+	return ClockSample{Micros: base.Add(at + ahead).UnixMicro(), Asked: half(at - width/2), Heard: half(at + width/2)}
 }
 
 // provenJump returns the least deviation from a to b if it is proven, or 0.
-func provenJump(d clock.Drift, a, b Sample) time.Duration {
-	for _, dir := range []direction{ahead, behind} {
-		if j := measure(d, dir, a, b); j.proven() {
+func provenJump(d clock.Drift, a, b ClockSample) time.Duration {
+	for _, dir := range []jumpDirection{ahead, behind} {
+		if j := measureJump(d, dir, a, b); j.proven() {
 			return j.least * time.Duration(dir)
 		}
 	}
@@ -66,9 +64,9 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 			return math.Abs(x) - math.Floor(math.Abs(x))
 		}
 		for _, rate := range []float64{-0.0099, 0, 0.0099} {
-			read := func(start, width time.Duration, x float64) Sample {
+			read := func(start, width time.Duration, x float64) ClockSample {
 				when := start + time.Duration(share(x)*float64(width))
-				return Sample{Micros: 1e15 + time.Duration((1+rate)*float64(when)).Microseconds(),
+				return ClockSample{Micros: 1e15 + time.Duration((1+rate)*float64(when)).Microseconds(),
 					Asked: clock.At(start), Heard: clock.At(start + width)}
 			}
 			a, b := read(0, w1, at1), read(w1+gap, w2, at2)
@@ -79,9 +77,9 @@ func FuzzAnHonestClockDoesNotJump(f *testing.F) {
 }
 
 func TestARateNeedsTimeToShow(t *testing.T) {
-	_, _, ok := rate(reading(0, 0, 0), reading(ms(900), 0, 0))
+	_, _, ok := measureRate(reading(0, 0, 0), reading(ms(900), 0, 0))
 	require.False(t, ok)
-	share, bound, ok := rate(reading(0, ms(2), 0), reading(10*time.Second, ms(2), ms(800)))
+	share, bound, ok := measureRate(reading(0, ms(2), 0), reading(10*time.Second, ms(2), ms(800)))
 	require.True(t, ok)
 	require.InDelta(t, 0.08, share, 1e-9)
 	require.InDelta(t, 0.0002, bound, 1e-9)
@@ -91,7 +89,7 @@ func TestAWrongRateShowsOnceItsExcessIsARoundTrip(t *testing.T) {
 	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
 	for width, want := range map[time.Duration]time.Duration{0: 4 * time.Second, ms(20): 29 * time.Second, ms(240): 307 * time.Second} {
 		for _, perMille := range []time.Duration{11, -11} {
-			var b baselines
+			var b clockBaselines
 			at := time.Duration(0)
 			for at < time.Hour && !b.compare(d, reading(at, width, at*perMille/1000)) {
 				at += ms(250)
@@ -103,7 +101,7 @@ func TestAWrongRateShowsOnceItsExcessIsARoundTrip(t *testing.T) {
 
 func TestSlowReadingsDoNotHideAStep(t *testing.T) {
 	d := clock.Drift{Factor: 0.01, Floor: ms(2)}
-	var b baselines
+	var b clockBaselines
 	require.False(t, b.compare(d, reading(0, ms(1), 0)))
 	for at := ms(250); at < 2*time.Second; at += ms(250) {
 		require.False(t, b.compare(d, reading(at, ms(200), ms(50))))
@@ -114,14 +112,14 @@ func TestSlowReadingsDoNotHideAStep(t *testing.T) {
 }
 
 func TestHistoryIsSmallAndHasAReadingOfEveryAge(t *testing.T) {
-	var b baselines
-	const now = 2 * horizon
+	var b clockBaselines
+	const now = 2 * historyHorizon
 	for at := time.Duration(0); at <= now; at += ms(250) {
 		b.last = reading(at, 0, 0)
 		b.keep(b.last, ms(250))
 	}
 	require.Less(t, len(b.history), 64)
-	for age := time.Second; age < horizon; age += age / 10 {
+	for age := time.Second; age < historyHorizon; age += age / 10 {
 		require.GreaterOrEqual(t, now-b.oldest(age).Heard.Mono.SinceEpoch(), age*3/4)
 	}
 }

@@ -1,11 +1,4 @@
-// Package witness decides for how long a server counts as its node's master.
-//
-// A server cannot tell that it has been replaced, so the evidence comes from witnesses, such as its replicas or the other masters of its
-// cluster. The rule is the same for all of them: a server counts for a term after enough witnesses have named it. A successor waits for
-// that term, and for the locks that were granted in it.
-//
-// The package reads no clock and sends nothing.
-package witness
+package roster
 
 import (
 	"cmp"
@@ -15,47 +8,55 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
+// Package witness decides for how long a server counts as its node's master.
+//
+// A server cannot tell that it has been replaced, so the evidence comes from witnesses, such as its replicas or the other masters of its
+// cluster. The rule is the same for all of them: a server counts for a term after enough witnesses have named it. A successor waits for
+// that term, and for the locks that were granted in it.
+//
+// The package reads no clock and sends nothing.
+
 // Lease is the evidence that one run of a server has not been replaced. The zero value is that of a server that was never named.
 //
 // The term begins when a witness was asked, not when its answer arrived: an answer may have been delayed for any time.
 //
 //	asked --- the witness names the server --- a replacement, at the earliest
 //	  |<------------------- term ------------------->|  the server counts
-type Lease struct {
+type WitnessTerm struct {
 	named bool
 	from  clock.Instant
 }
 
 // Renew begins a new term if at least need witnesses have named the server. asked says, in any order, when each of them was asked; it is
 // not changed. The need-th latest counts, and the lease never moves back. A need below 1 is taken as 1.
-func (l *Lease) Renew(asked []clock.Instant, need int) {
+func (w *WitnessTerm) Renew(asked []clock.Instant, need int) {
 	need = max(need, 1)
 	if len(asked) < need {
 		return
 	}
-	from := slices.SortedFunc(slices.Values(asked), compare)[len(asked)-need]
-	if !l.named || compare(from, l.from) > 0 {
-		l.named, l.from = true, from
+	from := slices.SortedFunc(slices.Values(asked), compareInstants)[len(asked)-need]
+	if !w.named || compareInstants(from, w.from) > 0 {
+		w.named, w.from = true, from
 	}
 }
 
 // Left returns for how long the server still counts; 0 if its term is over, or it was never named.
-func (l Lease) Left(term time.Duration, now clock.Instant) time.Duration {
-	if !l.named {
+func (w WitnessTerm) Left(term time.Duration, now clock.Instant) time.Duration {
+	if !w.named {
 		return 0
 	}
-	return max(0, term-clock.Elapsed(l.from, now))
+	return max(0, term-clock.Elapsed(w.from, now))
 }
 
 // End returns when the term is over; long ago if the server was never named.
-func (l Lease) End(term time.Duration) clock.Instant {
-	if !l.named {
+func (w WitnessTerm) end(term time.Duration) clock.Instant {
+	if !w.named {
 		return clock.At(-clock.Forever)
 	}
-	return clock.Instant{Mono: l.from.Mono.Add(term), Boot: l.from.Boot + term}
+	return clock.Instant{Mono: w.from.Mono.Add(term), Boot: w.from.Boot + term}
 }
 
 // compare orders instants. Only Boot tells apart two that a suspension separates.
-func compare(a, b clock.Instant) int {
+func compareInstants(a, b clock.Instant) int {
 	return cmp.Or(cmp.Compare(a.Mono, b.Mono), cmp.Compare(a.Boot, b.Boot))
 }

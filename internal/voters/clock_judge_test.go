@@ -1,0 +1,56 @@
+package voters
+
+import (
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/stretchr/testify/require"
+)
+
+func TestWhatAStepOfSomeOfThreeClocksCosts(t *testing.T) {
+	for stepped, want := range map[int]struct {
+		revoked []int
+		barred  time.Duration
+	}{
+		0: {},
+		1: {revoked: []int{0}},
+		2: {barred: time.Minute},
+		3: {barred: ms(1500)},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRules(Options{Nodes: []string{"a", "b", "c"}, Guard: time.Minute, Timeout: ms(100), Clock: clock.New(), Pool: noPool{}})
+			nodes := newTable(r)
+			judge := newClockJudge(r, nodes, newFounding(r, nodes))
+			var trackers []*clockTracker
+			for i := range 3 {
+				nodes.nodes[i] = status{state: voting, run: protocol.Run(strconv.Itoa(i))}
+				trackers = append(trackers, newClockTracker(judge, i))
+				trackers[i].newRun(nodes.nodes[i].run)
+				trackers[i].compare(reading(0, 0, 0))
+			}
+			time.Sleep(time.Second)
+			for i, tracker := range trackers {
+				var step time.Duration
+				if i < stepped {
+					step = -time.Hour
+				}
+				tracker.compare(reading(time.Second, 0, step))
+			}
+			var revoked []int
+			for i := range trackers {
+				if nodes.isRevoked(i) {
+					revoked = append(revoked, i)
+				}
+			}
+			require.False(t, judge.isChecking(), stepped)
+			require.Equal(t, want.revoked, revoked, stepped)
+			require.Equal(t, want.revoked != nil, judge.excludedUntil(0) > 0, stepped)
+			require.Equal(t, want.barred, judge.ownClockPause(), stepped)
+			require.Equal(t, want.barred > 0, judge.doubtsOurClock(), stepped)
+		})
+	}
+}
