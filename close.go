@@ -91,7 +91,7 @@ func (p *Pool) Close() error {
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.
-	q.voters.FinishHealing(most.Done()) // or else short-lived clients would leave a restarted node without its vote
+	q.voters.AwaitRecovery(most.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
 	q.nodes.AwaitLoneNode(most)
 	lastTry := min(giveUp, max(began.Add(2*pace), q.clock.Mono().Add(pace)))

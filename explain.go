@@ -88,9 +88,9 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 		if f.Op.Acquires() && !f.Begun && queued >= f.Need {
 			e.verdict = errQueued
 		}
-		outlook := x.voters.Outlook(refusals)
+		outlook := x.voters.ForecastQuorum(refusals)
 		if outlook.IsNew && f.Op.NeedsKey() { // the servers have had this very lock
-			outlook = voters.Outlook{In: outlook.In}
+			outlook = voters.QuorumForecast{In: outlook.In}
 		}
 		e.explainWait(outlook)
 	}
@@ -145,7 +145,7 @@ func (x explainer) conflict(e *QuorumError) {
 	if c == nil {
 		return
 	}
-	e.explainWait(voters.Outlook{In: max(e.RetryAfter, x.voters.Outlook(nil).In, x.voters.Quarantine())})
+	e.explainWait(voters.QuorumForecast{In: max(e.RetryAfter, x.voters.ForecastQuorum(nil).In, x.voters.Quarantine())})
 	if c.Final {
 		e.cause, e.RetryAfter = ErrSettings, 0
 	}
@@ -178,14 +178,14 @@ func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bo
 }
 
 // explainWait adds to the error of an acquire when enough nodes will vote.
-func (e *QuorumError) explainWait(o voters.Outlook) {
+func (e *QuorumError) explainWait(o voters.QuorumForecast) {
 	e.note, e.saysWait, e.RetryAfter, e.at = o.Text, o.Text != "", o.In, time.Now()
 }
 
 // explainBar adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
 func (e *QuorumError) explainBar(bar time.Duration) {
 	bar = voters.Readable(bar)
-	e.explainWait(voters.Outlook{In: max(e.RetryAfter, bar), Text: "our own clock was wrong: no new lock for another " + bar.String()})
+	e.explainWait(voters.QuorumForecast{In: max(e.RetryAfter, bar), Text: "our own clock was wrong: no new lock for another " + bar.String()})
 }
 
 // isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.

@@ -54,7 +54,7 @@ func (q *quorum) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 		connecting, cancel := context.WithTimeout(ctx, q.timeout) // a node that hangs must not hide what the others say
 		q.nodes.Connect(connecting)
 		cancel()
-		settled := q.voters.Settled() // first, or the answers could miss a vote that is just being given
+		settled := q.voters.Gate.IsSettled() // first, or the answers could miss a vote that is just being given
 		failed := q.checkVotes(ctx, probe)
 		switch {
 		case failed == nil:
@@ -99,10 +99,10 @@ func (q *quorum) checkVotes(ctx context.Context, probe *readiness.Probe) *Quorum
 			e.Nodes = append(e.Nodes, &NodeError{Node: q.voters.Nodes[i], Err: why})
 		}
 	}
-	bar := q.voters.Barred()
+	bar := q.voters.OwnClockPause()
 	switch {
 	case e.Granted < e.Need:
-		e.explainWait(q.voters.Outlook(refusals))
+		e.explainWait(q.voters.ForecastQuorum(refusals))
 	case bar <= 0 && q.voters.Quarantine() <= 0:
 		return nil
 	default:

@@ -76,7 +76,7 @@ func (req *nodeRequest) Answered(answer protocol.Answer) {
 	// 1. A fencing token that only a damaged counter can have given would use up the numbers for everybody.
 	if answer.Fence > 0 {
 		if q.nodes.Fences.TooFar(answer.Fence, q.clock.Mono()) {
-			answer = protocol.Failed(q.voters.Damaged(req.node))
+			answer = protocol.Failed(q.voters.DamagedCounterError(req.node))
 		}
 		q.nodes.Fences.Saw(answer.Fence)
 	}

@@ -157,8 +157,8 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	// 1. Build the parts, each on those before it.
 	keys := protocol.Keyspace(o.prefix)
 	q.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
-		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, Timeout: o.pace,
-		Patience: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{q, p.watchdog}})
+		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, BaseTimeout: o.pace,
+		ReplyTimeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{q, p.watchdog}})
 	q.nodes = node.NewSet(nodes, q.voters, events, q.life.Stopping())
 	q.explain = explainer{nodes: q.nodes, voters: q.voters, need: need, clock: c}
 	q.leases = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),

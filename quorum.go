@@ -84,9 +84,9 @@ func (q *quorum) acquire(ctx context.Context, req *lease.Request) (*lease.Lease,
 // startAcquire connects the nodes and asks all of them at once, unless the pool may take no new lock now.
 func (q *quorum) startAcquire(ctx context.Context, req *lease.Request) (*round, error) {
 	q.nodes.Connect(ctx)
-	if bar := q.voters.Barred(); bar > 0 {
+	if bar := q.voters.OwnClockPause(); bar > 0 {
 		err := q.explain.noQuorum(req.Resources(), "")
-		err.explainWait(q.voters.Outlook(nil))
+		err.explainWait(q.voters.ForecastQuorum(nil))
 		err.explainBar(bar)
 		return nil, err
 	}

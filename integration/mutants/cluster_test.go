@@ -12,9 +12,9 @@ const (
 var (
 	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
 	tryAgainIgnored    = one("internal/voters/voter_slot.go", "if why == reasonMigrating {", "if false {")
-	noWitnessesToCount = one(slotRules, "return len(s.masters) / 2", "return 0")
-	namedForGood       = one(slotMaster, "term.Left(s.rules.Failover,", "term.Left(clock.Forever,")
-	fewWitnessesToWait = one(slotRules, "return (len(s.masters) + 1) / 2", "return len(s.masters) / 2")
+	noWitnessesToCount = one(slotRules, "return len(ci.masters) / 2", "return 0")
+	namedForGood       = one(slotMaster, "term.Left(s.cfg.Failover,", "term.Left(clock.Forever,")
+	fewWitnessesToWait = one(slotRules, "return (len(ci.masters) + 1) / 2", "return len(ci.masters) / 2")
 )
 
 // clusterMutants edit the rules for a hash slot's vote. Each lets a lock have two owners.
@@ -26,7 +26,7 @@ var clusterMutants = []mutant{
 		tryAgainIgnored,
 		secondOwner("TestAnAbandonedMigrationThatOnlyARequestSawCostsTheVote")},
 	{"cluster: the marker is not voided during a migration",
-		one(slotMaster, "due := s.mayVoid &&", "due := false &&"),
+		one(slotMaster, "due := s.migration.seen &&", "due := false &&"),
 		secondOwner("TestAnAbandonedMigrationCostsTheVoteAfterItsOnlyWitnessHasExited")},
 	{"cluster: a master counts on its own word",
 		noWitnessesToCount,
@@ -35,10 +35,10 @@ var clusterMutants = []mutant{
 		namedForGood,
 		secondOwner("TestAMasterThatIsCutOffCountsForFAtMost")},
 	{"cluster: a replaced master is a witness",
-		one(slotRules, " && slices.Contains(s.masters, id)", ` && id != ""`),
+		one(slotRules, " && slices.Contains(ci.masters, id)", ` && id != ""`),
 		check{"internal/voters", "TestOnlyMastersThatTheOwnerKnowsAreWitnesses", "a replaced master"}},
 	{"cluster: a wait begins without witnesses",
-		one(slotRules, "need = s.toBegin()", "need = 0"),
+		one(slotRules, "need = ci.witnessesToBeginDelay()", "need = 0"),
 		secondOwner("TestAReplicaThatTookOverWhileCutOffBeginsItsWaitWhenItIsKnown/one process")},
 	{"cluster: a wait begins with half of the witnesses",
 		fewWitnessesToWait,
@@ -47,10 +47,10 @@ var clusterMutants = []mutant{
 		returnUnseen,
 		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
 	{"cluster: further slots vote without the first",
-		one(founding, "f.owners.count(ownVote) > 0", "true"),
+		one(founding, "sc.authors.count(ownVote) > 0", "true"),
 		secondOwner("TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach")},
 	{"cluster: a nonce on the first slot lets further ones vote",
-		one(founding, "f.owners.count(ownVote) > 0", "f.owners.count(ownVote) > 0 || f.owners[0].kind == ownNonce"),
+		one(founding, "sc.authors.count(ownVote) > 0", "sc.authors.count(ownVote) > 0 || sc.authors[0].kind == ownNonce"),
 		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
 	{"cluster: a pool in use follows the first seed that answers after an outage",
 		one(slotCensus, "c.members, c.inUse = membersOf(others[0].directory), false", "c.members = membersOf(others[0].directory)"),

@@ -20,7 +20,7 @@ var simulatedDelayMutants = []mutant{
 
 var initMutants = []mutant{
 	{"init: a repeat ends the wait after a restart",
-		one("internal/voters/init.go", "slices.ContainsFunc(found, view.wasUsed)", "false"),
+		one("internal/voters/init.go", "slices.ContainsFunc(found, inspectionResult.wasUsed)", "false"),
 		check{"integration/suites/command", "TestARepeatedInitEndsNoWait", "grants locks as soon as"}},
 	{"init: a lock without a prefix is overlooked",
 		one("internal/voters/init.go", "isToken || value", "isToken && value"),

@@ -9,7 +9,7 @@ var readyMutants = []mutant{
 		one("health.go", "bar <= 0 && q.voters.Quarantine() <= 0", "bar <= 0"),
 		check{locktest, "TestReadyWaitsForAQuarantine", "ready too early"}},
 	{"Ready ignores that our clock was wrong",
-		one("health.go", "bar := q.voters.Barred()", "bar := time.Duration(0)"),
+		one("health.go", "bar := q.voters.OwnClockPause()", "bar := time.Duration(0)"),
 		check{locktest, "TestReadyWaitsWhileOurOwnClockBarsLocks", "ready too early"}},
 	{"Ready trusts a stamp on the only node's machine",
 		one("health.go", "q.voters.IgnoreStamps()", ""),

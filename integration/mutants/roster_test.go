@@ -12,7 +12,7 @@ var (
 	earlySeat       = "it votes before its wait is over"
 	witnessInReach  = check{locktest, "TestAnEvictedServerKeepsNoLockAlive", "the lock outlasts the wait"}
 	evictionInRound = check{locktest, "TestAGrantIsTakenBackWhenTheSameRoundShowsAnEviction", "two owners"}
-	noRoster        = one(seatSteps, "return r.Guard > 0 && len(r.Nodes) >= roster.MinSeats &&", "return false &&")
+	noRoster        = one(seatSteps, "return cfg.Guard > 0 && len(cfg.Nodes) >= roster.MinSeats &&", "return false &&")
 )
 
 func witnessRule(assertion string) check {
@@ -37,18 +37,18 @@ var rosterMutants = []mutant{
 		one("internal/lease/answer.go", "lapse.Covers(b.server, r.askedAt(b))", "lapse.Covers(b.server, r.start)"),
 		check{"internal/lease", "TestALapseVoidsOnlyTheRequestsThatLeftWithinIt", "the verdict, if"}},
 	{"roster: a lapse ends before the status changes",
-		one(rosterTable, "t.judgeLocked(now())", "t.mu.Unlock(); at := now(); t.mu.Lock(); t.judgeLocked(at)"),
+		one(rosterTable, "t.deriveLocked(now())", "t.mu.Unlock(); at := now(); t.mu.Lock(); t.deriveLocked(at)"),
 		check{rosterTests, "TestALapseEndsOnlyWhenTheOldStatusIsOutOfReach", "the old status can still be read"}},
 	{"roster: only inspections read it",
-		one(seatSteps, "clock.Elapsed(s.readAt, now) < s.rules.rosterTerm()/readsPerTerm && ", ""), evictionInRound},
-	{"roster: a claim needs no wait", one(rosterStatus, "stored && own.Served:", "stored && n.Votes:"),
+		one(seatSteps, "clock.Elapsed(s.readAt, now) < s.cfg.rosterTerm()/readsPerTerm && ", ""), evictionInRound},
+	{"roster: a claim needs no wait", one(rosterStatus, "stored && own.DelayOver:", "stored && n.Votes:"),
 		check{locktest, "TestAVoteWithoutASeatEndsNoWait/an older client", earlySeat}},
-	{"roster: the wait leaves the term out", one(seatSteps, "Failover: r.rosterTerm()}", "}"),
+	{"roster: the wait leaves the term out", one(seatSteps, "Failover: cfg.rosterTerm()}", "}"),
 		check{locktest, "TestAVoteWithoutASeatEndsNoWait/init on it alone", earlySeat}},
 	{"roster: one witness is enough", one(rosterSteps, "case vote >= t.majority:", "case vote+1 >= t.majority:"), witnessRule("one witness")},
 	{"roster: witnesses are read once", one(rosterSteps, "w.Asked.Mono >= since && ", ""), witnessRule("not read again")},
 	{"roster: the fallback does not hear all nodes",
-		one(rosterSteps, "case lack > 0, slices.Contains(present, Unheard):", "case lack > 0:"), witnessRule("a slow node")},
+		one(rosterSteps, "case lack > 0, slices.Contains(present, Connecting):", "case lack > 0:"), witnessRule("a slow node")},
 	{"roster: the fallback needs no witness", one(rosterSteps, "return answer+1 >= t.majority", "return true"),
 		check{rosterTests, "TestAPoolThatIsCutOffBeginsNoWait", "no witness is enough"}},
 	{"roster: there is no fallback", one(rosterSteps, "return answer+1 >= t.majority", "return false"),
@@ -59,11 +59,11 @@ var rosterMutants = []mutant{
 		check{locktest, "TestAnOldListThatGetsNoQuorumEvictsNobody", "has taken the seat"}},
 	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
 		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
-	{"roster: a pool forgets with its servers", one(rosterTable, "if t.isRefounded() {", "if true {"),
+	{"roster: a pool forgets with its servers", one(rosterTable, "if t.wasBootstrappedAgain() {", "if true {"),
 		check{rosterTests, "TestAPoolRemembersAnEvictionThatTheServersForget", "forgotten"}},
 	{"roster: a stranger's is merged", one(rosterTable, "return isFounded(theirs) &&", "return false &&"),
 		check{rosterTests, "TestTheRosterOfAnotherSetIsNotMerged", "a stranger makes a quorum"}},
-	{"roster: any server is a founder", one(rosterStatus, "mayFound := n.Votes && ", "mayFound := "),
+	{"roster: any server is a founder", one(rosterStatus, "mayTakeVacant := n.Votes && ", "mayTakeVacant := "),
 		check{rosterTests, "TestOnlyAServerThatVotesIsAFounder", "without a vote is a founder"}},
 	{"roster: damage leaves a vacancy", one(rosterStatus, "n.Votes && n.damage == nil &&", "n.Votes &&"),
 		check{locktest, "TestAnUnreadableRosterCostsOneWait", "Problem, advice"}},

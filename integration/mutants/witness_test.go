@@ -14,7 +14,7 @@ var (
 	returnUnseen    = one(failback, "|| overlaps) &&", "|| overlaps) && false &&")
 	resyncsIgnored  = one(replicaLease, "|| !brief &&", "|| false && !brief &&")
 	copiesAreDenied = one("internal/voters/serverinfo/replicas.go", "cmp.Or(f.deniedSyncs, f.fullSyncs)", "cmp.Or(f.fullSyncs, f.deniedSyncs)")
-	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(r.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(r.Guard.Microseconds()/2) {")
+	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(cfg.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(cfg.Guard.Microseconds()/2) {")
 	resumedVMWaits  = one(ownClock, "return f.briefUntil", "return f.fullUntil")
 	runsNotCompared = one("internal/voters/clock_baselines.go", "j.excess > b.runTolerance", "false")
 )
@@ -36,7 +36,7 @@ var witnessMutants = []mutant{
 	{"fail-back: resyncs add up",
 		one(masterChecks, "return c.Exchange(store)", "return store != nil"),
 		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
-	{"fail-back: only a known master can return", one(failback, "overlaps := len(ss.nodes) == 1", "overlaps := false"),
+	{"fail-back: only a known master can return", one(failback, "overlaps := len(fd.histories) == 1", "overlaps := false"),
 		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
 	{"fail-back: an unbroken lease proves nothing",
 		one(replicaLease, "brief := unbroken ||", "brief :="),
@@ -54,7 +54,7 @@ var witnessMutants = []mutant{
 		one(failback, "if tookOver {", "if tookOver || true {"),
 		needlessWait("TestANameThatStraysToAnEmptyServerCostsTheOnlyNodeNoWait")},
 	{"fail-back: a server that votes at once is a successor",
-		one(failback, "now.Add(-ss.rules.Guard)", "now"),
+		one(failback, "now.Add(-fd.cfg.Guard)", "now"),
 		needlessWait(strayingName + "to an unknown voter")},
 	{"fail-back: another node's server is a successor",
 		one(failback, "j != i &&", "false &&"),

@@ -13,7 +13,7 @@ func (k *checker) reseated(l *link, n *node, p *process, before string) {
 		k.w.logf("%s claims seat %d for %s: %v", l.c.name, is.Seat, l.h.name, is.Record)
 		p.claimed.in(0)
 	}
-	if !is.Served || is == was {
+	if !is.DelayOver || is == was {
 		return
 	}
 	k.w.logf("%s gives %s its seat", l.c.name, l.h.name)
@@ -37,7 +37,7 @@ func (n *node) lacksSeat(s *peer.Server) bool {
 			witnesses++
 		}
 	}
-	return own.Entry != roster.Founder && !own.Served || witnesses > n.w.plan.Nodes/2
+	return own.Entry != roster.EntryFirst && !own.DelayOver || witnesses > n.w.plan.Nodes/2
 }
 
 // roster returns the node's roster on a server, as it is stored.

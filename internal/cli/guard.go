@@ -50,5 +50,5 @@ func GuardOption(guard time.Duration, given bool) redlock.Option {
 
 type assumedGuard struct {
 	redlock.Option
-	voters.Assumption
+	voters.AssumedGuard
 }

@@ -97,7 +97,7 @@ func TestTheFirstBurstOnADistantNodeDoesNotShrinkTheLimit(t *testing.T) {
 		withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
 			t.Cleanup(func() { time.Sleep(5 * time.Second) })
 			p.Do(func() { p.Delay = 160 * ms })
-			n.voters.Start()
+			n.voters.Gate.Start()
 			n.Wake()
 			for i := 0; i < 3000 && !n.Counts().Connected; i++ {
 				time.Sleep(ms)

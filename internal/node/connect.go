@@ -77,14 +77,14 @@ func (n *Node) useConn(made dial.Result) error {
 		made.Conn.Close()
 		return err
 	}
-	n.voters.Assign(n.index, runID)
+	n.voters.AssignServer(n.index, runID)
 	n.lookup.last = n.clock.Mono()
 	n.link.open(made.Conn, n.wake)
 	n.link.used(n.clock.Now().Boot) // the wait for it was no silence
 	n.ledger.connected(n.box, server)
 	n.sender.connected(made.Handshake)
 	n.box.markUp()
-	n.voter.Reached(made.Location)
+	n.voter.HeardFirstCensus(made.Location)
 	n.voter.Connected(made.Inspection, made.Clock)
 	n.health.reportBack()
 	return nil

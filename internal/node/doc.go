@@ -61,7 +61,7 @@
 //
 // A goroutine that holds a mutex on the left may take those on its right, one at a time:
 //
-//	identities.mu --> mailbox.mu, or the mutex of voters.Voters (in Voters.Expect)
+//	identities.mu --> mailbox.mu, or the mutex of voters.Voters (in Voters.ExpectConnection)
 //	ledger.mu     --> mailbox.mu
 //	mailbox.mu    --> whatever Events.UndoPending takes
 //

@@ -21,7 +21,7 @@ func (n *Node) windowFailed(fault error) {
 	case wire.IsTimeout(fault):
 		n.health.timeouts.Add(1)
 		n.sender.timedOut(now)
-		n.giveUp(reason.Timeout(n.voters.Patience), 0)
+		n.giveUp(reason.Timeout(n.voters.ReplyTimeout), 0)
 	case n.sender.servesVoter() && n.health.countCut(now, n.timeout) > maxCuts:
 		n.giveUp(reason.Of(fault), n.timeout)
 	default:
@@ -48,7 +48,7 @@ func (n *Node) markDown(why error, retryIn time.Duration) {
 	switch {
 	case !connecting:
 		n.voter.Away()
-		if n.voters.IsOutage(why) && !n.voters.MaySuffice() {
+		if n.voters.IsOutage(why) && !n.voters.Gate.QuorumIsPossible() {
 			n.health.retryAt = min(n.health.retryAt, n.clock.Mono().Add(voters.OutagePause))
 		}
 	case wasUp:

@@ -25,7 +25,7 @@ func newGroup(vs *voters.Voters, ev Events) *group {
 	return &group{
 		voters: vs, events: ev,
 		throttle:   throttle{need: vs.Need, votes: vs.Votes},
-		identities: identities{expect: vs.Expect},
+		identities: identities{expect: vs.ExpectConnection},
 		ledger:     ledger{clock: vs.Clock, limit: accountsPerNode * len(vs.Nodes)},
 	}
 }
@@ -35,22 +35,22 @@ func (g *group) Add(r dial.Route) *Node {
 	vs, i, wake := g.voters, g.added, make(wakeup, 1)
 	g.added++
 	n := &Node{
-		index: i, name: vs.Nodes[i], timeout: vs.Timeout, clock: vs.Clock, events: g.events, voters: vs, voter: vs.Voter(i),
+		index: i, name: vs.Nodes[i], timeout: vs.BaseTimeout, clock: vs.Clock, events: g.events, voters: vs, voter: vs.Voter(i),
 		cluster: g.clusterOf(r), ledger: &g.ledger, wake: wake, ended: make(chan struct{}),
-		link:   link{timeout: vs.Patience},
+		link:   link{timeout: vs.ReplyTimeout},
 		health: health{name: vs.Nodes[i], events: g.events},
 		alarm:  alarm{wake: wake},
 	}
 	n.box = newMailbox(n.name, vs.Clock, g.events, wake, &g.throttle)
 	n.identity = g.identities.add(n.name, n.box)
-	n.dialer = dial.New(dial.Config{Route: r, Cluster: n.cluster, Slot: vs.Slot(i), Timeout: vs.Timeout, Patience: vs.Patience,
+	n.dialer = dial.New(dial.Config{Route: r, Cluster: n.cluster, Slot: vs.Slot(i), Timeout: vs.BaseTimeout, Patience: vs.ReplyTimeout,
 		Clock: vs.Clock, Inspector: vs, Index: i, MasterMoved: n.link.abort, Ended: n.ended})
 	n.sender = sender{
-		timeout: vs.Patience, clock: vs.Clock, box: n.box, link: &n.link, ledger: &g.ledger,
-		pacer:       newPacer(vs.Timeout, len(vs.Nodes)),
+		timeout: vs.ReplyTimeout, clock: vs.Clock, box: n.box, link: &n.link, ledger: &g.ledger,
+		pacer:       newPacer(vs.BaseTimeout, len(vs.Nodes)),
 		encoder:     encoder{slot: vs.Slot(i), stateKey: vs.Keys.State()},
 		verifier:    verifier{index: i, voters: vs, voter: n.voter, identity: n.identity, events: g.events, isSlot: n.cluster != nil},
-		serverClock: serverClock{maxAge: vs.MaxClockAge(), timeout: vs.Timeout},
+		serverClock: serverClock{maxAge: vs.MaxClockAge(), timeout: vs.BaseTimeout},
 	}
 	return n
 }
@@ -61,7 +61,7 @@ func (g *group) clusterOf(r dial.Route) *dial.Cluster {
 		return nil
 	}
 	if r.Cluster != g.described {
-		g.described, g.cluster = r.Cluster, dial.NewCluster(r, g.voters.Clock, g.voters.Timeout)
+		g.described, g.cluster = r.Cluster, dial.NewCluster(r, g.voters.Clock, g.voters.BaseTimeout)
 	}
 	return g.cluster
 }

@@ -118,7 +118,7 @@ func (n *Node) followSlot() {
 		n.Redial()
 	} else if l.attempt != nil {
 		if census, ok := l.poll(); ok {
-			n.voter.Located(census.Location)
+			n.voter.HeardCensus(census.Location)
 		}
 	} else if q, ok := n.voter.WantsCensus(); ok && n.clock.Mono().Sub(l.last) >= censusPause {
 		l.begin(n.clock.Mono(), n.dialer.StartCensus(q))

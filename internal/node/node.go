@@ -15,7 +15,7 @@ type Node struct {
 	// Read-only, or safe for concurrent use.
 	index    int
 	name     string        // address without credentials
-	timeout  time.Duration // voters.Options.Timeout: it times connections and retries
+	timeout  time.Duration // voters.Options.BaseTimeout: it times connections and retries
 	clock    clock.Clock
 	events   Events
 	voters   *voters.Voters
@@ -47,7 +47,7 @@ func (n *Node) Run() {
 		if st.closing && (st.pending+n.sender.pending() == 0 || now >= st.closeBy) {
 			return
 		}
-		voterDue := !st.closing && n.link.isOpen() && now >= n.voter.Next()
+		voterDue := !st.closing && n.link.isOpen() && now >= n.voter.NextStep()
 		if due := n.nextDue(st); due > now {
 			n.alarm.sleep(due.Sub(now))
 			continue
@@ -78,14 +78,14 @@ func (n *Node) nextDue(st status) clock.Mono {
 	switch {
 	case st.down:
 		due = n.health.retryAt
-	case !n.link.isOpen() && (n.link.reconnect || n.voters.Started()):
+	case !n.link.isOpen() && (n.link.reconnect || n.voters.Gate.Started()):
 		due = atOnce
 	case !n.link.isOpen():
 		due = min(due, st.undoDue)
 	case st.closing:
 		due = min(due, n.sender.upkeepDue(st))
 	default:
-		due = min(due, n.sender.upkeepDue(st), n.voter.Next())
+		due = min(due, n.sender.upkeepDue(st), n.voter.NextStep())
 	}
 	if st.closing {
 		return min(due, st.closeBy)

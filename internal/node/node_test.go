@@ -85,7 +85,7 @@ func startGuarded(t *testing.T, opts *redis.Options, guard time.Duration) *Node 
 func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 	t.Helper()
 	epoch := time.Now()
-	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, Timeout: timeout,
+	vs := voters.New(voters.Options{Nodes: []string{opts.Addr}, Keys: "lock:", Need: 1, Guard: o.Guard, Failover: o.Failover, BaseTimeout: timeout,
 		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
 	g := newGroup(vs, nobody{})

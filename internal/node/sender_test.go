@@ -60,7 +60,7 @@ func withDistant(t *testing.T, test func(t *testing.T, d *distant)) {
 		opts := d.server.Options()
 		opts.Dialer = relay.Distant(d.server.Dial, relay.Fixed(roundTrip/2))
 		d.Node = startGuarded(t, opts, 30*time.Second)
-		d.voters.Start()
+		d.voters.Gate.Start()
 		d.Wake()
 		d.pass(3*time.Second + roundTrip*7)
 		require.True(t, d.voters.Votes(0))
@@ -73,7 +73,7 @@ func nearby(t *testing.T) *distant {
 	d := &distant{server: newServer(t)}
 	d.server.Info["connected_slaves"] = "1"
 	d.Node = startGuarded(t, d.server.Options(), 30*time.Second)
-	d.voters.Start()
+	d.voters.Gate.Start()
 	d.Wake()
 	d.pass(time.Second / 2)
 	return d
@@ -303,7 +303,7 @@ func TestAServerThatHangsUpOnEveryConnectionIsNotDialledWithoutEnd(t *testing.T)
 		p := newServer(t)
 		p.Raw["mark"] = "nonsense\r\n"
 		n := startGuarded(t, p.Options(), 30*time.Second)
-		n.voters.Start()
+		n.voters.Gate.Start()
 		n.Wake()
 		time.Sleep(10 * timeout)
 		p.Do(func() { require.LessOrEqual(t, p.Dials, 11*(maxCuts+1)) })
@@ -346,7 +346,7 @@ func TestRequestsDoNotUseUpTheirTimeBehindWAIT(t *testing.T) {
 		d := &distant{server: newServer(t)}
 		d.server.Info["connected_slaves"], d.server.Info["min_slaves_good_slaves"], d.server.Deserted = "1", "1", true
 		d.Node = startWith(t, d.server.Options(), voters.Options{Guard: 30 * time.Second, Failover: 15 * time.Second})
-		d.voters.Start()
+		d.voters.Gate.Start()
 		d.Wake()
 		d.pass(10 * ms)
 		require.Equal(t, 1, d.server.Count("wait"))

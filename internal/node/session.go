@@ -43,7 +43,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		}
 		runID, _ := n.voters.Identify(n.index, made.Inspection)
 		return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
-			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.Patience}, nil
+			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout}, nil
 	case <-late.Done():
 		return nil, n.dialer.WhyLate(attempt)
 	case <-ctx.Done():

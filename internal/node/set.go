@@ -19,7 +19,7 @@ type Set struct {
 	Voters      *voters.Voters
 	DialTimeout time.Duration // the longest of any node
 	need        int           // grants for a new lock
-	timeout     time.Duration // voters.Options.Timeout
+	timeout     time.Duration // voters.Options.BaseTimeout
 	clock       clock.Clock
 	ledger      *ledger
 	stopping    <-chan struct{}
@@ -31,7 +31,7 @@ type Set struct {
 
 // NewSet makes a node for each target. The caller runs them. The set's waits end once stopping is closed.
 func NewSet(targets []target.Target, vs *voters.Voters, events Events, stopping <-chan struct{}) *Set {
-	s := &Set{Voters: vs, need: vs.Need, timeout: vs.Timeout, clock: vs.Clock, stopping: stopping}
+	s := &Set{Voters: vs, need: vs.Need, timeout: vs.BaseTimeout, clock: vs.Clock, stopping: stopping}
 	shared := newGroup(vs, events)
 	s.ledger = &shared.ledger
 	for _, t := range targets {
@@ -56,28 +56,28 @@ func (s *Set) Connect(ctx context.Context) {
 	if s.areSilent(now.Boot) {
 		s.Voters.ExpectReconnect(func(i int) bool { return s.All[i].IsSilent(now.Boot) })
 	}
-	if !s.Voters.IsKnown() && s.Voters.Barred() <= 0 {
+	if !s.Voters.Gate.IsOpen() && s.Voters.OwnClockPause() <= 0 {
 		s.connect(ctx)
 	}
 }
 
 // connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout
 // of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum, and none is
-// being healed.
+// recovering.
 func (s *Set) connect(ctx context.Context) {
-	s.Voters.Start()
+	s.Voters.Gate.Start()
 	s.Wake()
-	known := s.Voters.Known()
+	opened := s.Voters.Gate.Opened()
 	for _, patience := range [...]func() time.Duration{
 		func() time.Duration { return s.timeout },
 		func() time.Duration { return s.DialTimeout },
-		s.Voters.HealingWait, // neither healing nor replicas hurry for a short dial timeout
-		s.Voters.ReplicaWait,
+		s.Voters.Gate.RecoveryTimeout, // neither recovery nor replicas hurry for a short dial timeout
+		s.Voters.Gate.ReplicaTimeout,
 	} {
 		late, cancel := overtime.WithTimeout(context.Background(), patience(), overtime.ForConnection)
 		defer cancel()
 		select {
-		case <-known:
+		case <-opened:
 			return
 		case <-ctx.Done():
 			return
@@ -85,16 +85,16 @@ func (s *Set) connect(ctx context.Context) {
 			return
 		case <-late.Done():
 		}
-		if !s.Voters.MaySuffice() {
+		if !s.Voters.Gate.QuorumIsPossible() {
 			break
 		}
 	}
-	s.Voters.Decide()
+	s.Voters.Gate.Open()
 }
 
 // IsReady returns whether an acquire can begin at once.
 func (s *Set) IsReady() bool {
-	return s.Voters.IsKnown() && s.Voters.Barred() <= 0 && s.Voters.Quarantine() <= 0 && !s.areSilent(s.clock.Now().Boot)
+	return s.Voters.Gate.IsOpen() && s.Voters.OwnClockPause() <= 0 && s.Voters.Quarantine() <= 0 && !s.areSilent(s.clock.Now().Boot)
 }
 
 // areSilent returns whether too many connections have been silent for so long that they may be dead.

@@ -33,10 +33,10 @@ func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
 func (s *Set) Timeout() time.Duration { return s.timeout }
 
 // Patience returns how long a node may take to answer. That is Timeout, or longer.
-func (s *Set) Patience() time.Duration { return s.Voters.Patience }
+func (s *Set) Patience() time.Duration { return s.Voters.ReplyTimeout }
 
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
-func (s *Set) EnoughVote() bool { return s.Voters.MaySuffice() }
+func (s *Set) EnoughVote() bool { return s.Voters.Gate.QuorumIsPossible() }
 
 // RoundTrip returns how long the fastest quorum took for its last answers; 0 if too few nodes are up.
 func (s *Set) RoundTrip() time.Duration {

@@ -63,7 +63,7 @@ func start(servers []*peer.Faulty) (s *Set, stop func()) {
 	}
 	p, epoch := new(pool), time.Now()
 	vs := voters.New(voters.Options{Nodes: target.Names(targets), Keys: "lock:", Need: 2, Guard: guard, Failover: failover,
-		Timeout: timeout, Drift: clock.Drift{Factor: 0.01}, Pool: p,
+		BaseTimeout: timeout, Drift: clock.Drift{Factor: 0.01}, Pool: p,
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
 	s = NewSet(targets, vs, p, nil)
 	p.Set = s

@@ -55,7 +55,7 @@ func (v *verifier) marker() protocol.Marker { return v.voter.Marker() }
 
 // compareClock gives the voter a reading from a batch, and returns whether the server's clock has kept pace with ours.
 func (v *verifier) compareClock(micros int64, b *batch, heard clock.Instant) bool {
-	return v.voter.Compare(voters.ClockSample{Micros: micros, Asked: b.asked, Heard: heard})
+	return v.voter.CompareClock(voters.ClockSample{Micros: micros, Asked: b.asked, Heard: heard})
 }
 
 // addRoster begins a batch with a reading of the roster, if the voter wants one.
@@ -67,14 +67,14 @@ func (v *verifier) addRoster(w *wire.Window, b *batch) {
 
 // addCheck ends a batch with a master check, if the voter wants one.
 func (v *verifier) addCheck(w *wire.Window, b *batch) {
-	if b.check = (masterCheck{v.voter.Proof(b.asked.Mono), b.asked.Mono}); b.check.cmd != nil {
+	if b.check = (masterCheck{v.voter.MasterCheck(b.asked.Mono), b.asked.Mono}); b.check.cmd != nil {
 		w.Add(&b.Pipeline, b.check.cmd)
 	}
 }
 
 // lacksCheck returns whether a batch left without a master check, and has taken so long that its grants need one after all.
 func (v *verifier) lacksCheck(b *batch) bool {
-	return b.purpose == forCallers && b.check.cmd == nil && v.voter.NeedsProof(v.voters.Clock.Mono()) &&
+	return b.purpose == forCallers && b.check.cmd == nil && v.voter.NeedsMasterCheck(v.voters.Clock.Mono()) &&
 		slices.ContainsFunc(b.requests, func(r *Request) bool { return r.Op.MayCreate() })
 }
 
@@ -117,7 +117,7 @@ func (v *verifier) examine(b *batch, later []*batch, answers []answer, heard clo
 // wasMaster returns whether the server was the master while it answered b. A check that fails voids all batches behind it, whatever their own
 // checks say.
 func (v *verifier) wasMaster(b *batch, later []*batch) bool {
-	if v.voter.Proven(b.check.cmd, b.check.asked) {
+	if v.voter.PassesMasterCheck(b.check.cmd, b.check.asked) {
 		return !b.voided
 	}
 	for _, behind := range later {
@@ -142,7 +142,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 		}
 	case a.Kind == protocol.NoVote,
 		a.Kind == protocol.NoVoteOurs && e.master && (!e.unread || op == protocol.Hold): // it may bridge a lock; a hold needs no seat
-		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), v.voters.Doubt())
+		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), v.voters.PresumedReason())
 	case a.Kind == protocol.NoAnswer:
 		a.Why = cmp.Or(v.voters.Unfit(v.index), a.Why)
 	case op.MayCreate() && e.outdated:
@@ -152,7 +152,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
 	case op.MayCreate() && !e.seated && !a.Revoked: // it may serve other clients, so it cannot bridge
-		return protocol.Failed(cmp.Or(v.voters.Why(v.index), v.voters.Doubt()))
+		return protocol.Failed(cmp.Or(v.voters.Why(v.index), v.voters.PresumedReason()))
 	}
 	return a.Answer
 }

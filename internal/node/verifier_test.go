@@ -11,7 +11,7 @@ import (
 )
 
 func TestAnAnswerCountsAsFarAsTheEvidenceGoes(t *testing.T) {
-	vs := voters.New(voters.Options{Nodes: []string{"a"}, Keys: "lock:", Need: 1, Timeout: timeout, Pool: nobody{}, Clock: clock.New()})
+	vs := voters.New(voters.Options{Nodes: []string{"a"}, Keys: "lock:", Need: 1, BaseTimeout: timeout, Pool: nobody{}, Clock: clock.New()})
 	v := verifier{voters: vs, voter: vs.Voter(0)}
 	for name, c := range map[string]struct {
 		evidence

@@ -18,7 +18,7 @@ import (
 const (
 	fullResyncsField   = "resyncs"
 	deniedResyncsField = "denied"
-	followedField      = "followed" // when the replicas last acknowledged a heartbeat, at the earliest: in Unix milliseconds by the master's clock
+	followedField      = "followed" // when the replicas last acknowledged a probe, at the earliest: in Unix milliseconds by the master's clock
 )
 
 // Resyncs counts how often a master's process has sent all its data. The state hash stores the counts that are accounted for: the master

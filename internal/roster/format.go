@@ -24,16 +24,16 @@ const (
 
 // Why a stored roster cannot be read.
 const (
-	ErrDamaged = reason.Text("its roster is damaged: this client replaces it, and the server waits as after a restart. " +
+	errDamaged = reason.Text("its roster is damaged: this client replaces it, and the server waits as after a restart. " +
 		"Let nothing else write under the key prefix")
-	ErrNewer = reason.Text("a newer version has written its roster: this client replaces it, and the server waits as after a restart. " +
+	errNewer = reason.Text("a newer version has written its roster: this client replaces it, and the server waits as after a restart. " +
 		"Upgrade this client")
 )
 
 // String returns the text to store.
 func (r Roster) String() string {
 	served := 0
-	if r.Own.Served {
+	if r.Own.DelayOver {
 		served = 1
 	}
 	text := r.Own.append(fmt.Appendf(nil, "%s%x.%x.", format, r.Own.Seat, served))
@@ -63,13 +63,13 @@ func Parse(text string, seats int) (Roster, error) {
 	records := make(Seats, 0, 1+seats)
 	for n := numbers[claimLen-recordLen:]; len(n) > 0; n = n[recordLen:] {
 		r := Record{int64(n[0]), ID(n[1]), ID(n[2]), Entry(n[3])}
-		if n[0] >= maxGeneration || n[3] > uint64(Contender) || min(n[0], n[1], n[3]) == 0 && !r.isVacant() {
-			return Roster{}, ErrDamaged
+		if n[0] >= maxGeneration || n[3] > uint64(entryContender) || min(n[0], n[1], n[3]) == 0 && !r.isVacant() {
+			return Roster{}, errDamaged
 		}
 		records = append(records, r)
 	}
 	if numbers[0] >= uint64(seats) {
-		return Roster{}, ErrDamaged
+		return Roster{}, errDamaged
 	}
 	return Roster{records[1:], Claim{records[0], int(numbers[0]), numbers[1] == 1}}, nil
 }
@@ -77,23 +77,23 @@ func Parse(text string, seats int) (Roster, error) {
 // parseNumbers checks the format and the checksum, and returns all numbers between them.
 func parseNumbers(text string) (numbers []uint64, _ error) {
 	if strings.HasPrefix(text, anyFormat) && !strings.HasPrefix(text+" ", format) {
-		return nil, ErrNewer
+		return nil, errNewer
 	}
 	end := max(0, strings.LastIndexByte(text, ' '))
 	fields, ok := strings.CutPrefix(text[:end], format)
 	if !ok || text[end:] != checksum(text[:end]) {
-		return nil, ErrDamaged
+		return nil, errDamaged
 	}
 	numbers = make([]uint64, 0, claimLen+recordLen*strings.Count(fields, " "))
 	for field := range strings.FieldsFuncSeq(fields, func(r rune) bool { return r == ' ' || r == '.' }) {
 		n, err := strconv.ParseUint(field, 16, 64)
 		if err != nil {
-			return nil, ErrDamaged
+			return nil, errDamaged
 		}
 		numbers = append(numbers, n)
 	}
 	if len(numbers) < claimLen+MinSeats*recordLen || (len(numbers)-claimLen)%recordLen != 0 {
-		return nil, ErrDamaged
+		return nil, errDamaged
 	}
 	return numbers, nil
 }

@@ -31,7 +31,7 @@ func (l Lapse) Covers(server protocol.ServerID, sent clock.Instant) bool {
 }
 
 // Lapses returns those that may still concern a lock. The result is read-only. A nil table has none.
-func (t *Table) Lapses() []Lapse {
+func (t *SeatTable) Lapses() []Lapse {
 	if t != nil {
 		if all := t.lapses.Load(); all != nil {
 			return *all
@@ -41,7 +41,7 @@ func (t *Table) Lapses() []Lapse {
 }
 
 // renewLeaseLocked takes all readings as witnesses for the servers that none of them evicts. t.mu must be held.
-func (t *Table) renewTermLocked() {
+func (t *SeatTable) renewTermLocked() {
 	asked := make([]clock.Instant, 0, len(t.nodes))
 	for i := range t.nodes {
 		if n := &t.nodes[i]; n.Run != 0 {
@@ -52,7 +52,7 @@ func (t *Table) renewTermLocked() {
 }
 
 // noteLapseLocked notes a lapse of node i, if the lease has ended before now. t.mu must be held.
-func (t *Table) noteLapseLocked(i int, successor protocol.ServerID, now clock.Instant) {
+func (t *SeatTable) noteLapseLocked(i int, successor protocol.ServerID, now clock.Instant) {
 	if t.term.Left(t.termLength, now) > 0 {
 		return
 	}

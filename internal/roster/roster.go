@@ -53,10 +53,10 @@ type Entry uint8
 
 // The values are stored.
 const (
-	Founder   Entry = iota + 1 // the seat was vacant
-	Successor                  // it has waited for the locks of an earlier run, known or not
-	_                          // the same; the fourth release stores this for a new address
-	Contender                  // the same, after another address has evicted it: clients have different lists
+	EntryFirst     Entry = iota + 1 // the seat was vacant
+	entrySuccessor                  // it has waited for the locks of an earlier run, known or not
+	_                               // the same; the fourth release stores this for a new address
+	entryContender                  // the same, after another address has evicted it: clients have different lists
 )
 
 func (r Record) isVacant() bool { return r == Record{} }
@@ -66,13 +66,13 @@ func (r Record) compare(o Record) int {
 }
 
 // next returns the generation of the next occupant.
-func (r Record) next(now time.Time) int64 { return max(r.Generation+1, now.UnixMilli()) }
+func (r Record) nextGeneration(now time.Time) int64 { return max(r.Generation+1, now.UnixMilli()) }
 
 // Seats has a record for each seat.
 type Seats []Record
 
 // NoSeat is the index of no seat.
-const NoSeat = -1
+const noSeat = -1
 
 // merge takes the later record of each seat. from may be empty.
 func (s Seats) merge(from Seats) {
@@ -84,19 +84,19 @@ func (s Seats) merge(from Seats) {
 }
 
 // of returns the seat that a run has claimed last.
-func (s Seats) of(run ID) int {
-	seat := NoSeat
+func (s Seats) seatOf(run ID) int {
+	seat := noSeat
 	for k, r := range s {
-		if run != 0 && r.Run == run && (seat == NoSeat || r.compare(s[seat]) > 0) {
+		if run != 0 && r.Run == run && (seat == noSeat || r.compare(s[seat]) > 0) {
 			seat = k
 		}
 	}
 	return seat
 }
 
-func (s Seats) has(run ID) bool { return s.of(run) != NoSeat }
+func (s Seats) has(run ID) bool { return s.seatOf(run) != noSeat }
 
-func (s Seats) latest() Record { return slices.MaxFunc(s, Record.compare) }
+func (s Seats) newest() Record { return slices.MaxFunc(s, Record.compare) }
 
 func (s Seats) count(is func(run ID) bool) (n int) {
 	for _, r := range s {
@@ -110,8 +110,8 @@ func (s Seats) count(is func(run ID) bool) (n int) {
 // Claim is the last record that was made for a server. It stays there after an eviction, and after a restart with data.
 type Claim struct {
 	Record
-	Seat   int
-	Served bool // its wait is over, and it has the others' fence counters
+	Seat      int
+	DelayOver bool // its wait is over, and it has the others' fence counters
 }
 
 // Roster is what one server stores. The zero value is that of a server without one.
@@ -123,14 +123,14 @@ type Roster struct {
 func (r Roster) equal(o Roster) bool { return r.Own == o.Own && slices.Equal(r.Seats, o.Seats) }
 
 // Found returns the rosters of servers that have never had a lock, by node. They take the place of the stored ones.
-func Found(names []string, runs []ID, stored []string, now time.Time) []Roster {
+func Bootstrap(names []string, runs []ID, stored []string, now time.Time) []Roster {
 	seats, rosters := make(Seats, len(names)), make([]Roster, len(names))
 	for _, text := range stored {
 		old, _ := Parse(text, len(names))
 		seats.merge(old.Seats)
 	}
 	for i, name := range names {
-		seats[i] = Record{seats[i].next(now), runs[i], IDOf(name), Founder}
+		seats[i] = Record{seats[i].nextGeneration(now), runs[i], IDOf(name), EntryFirst}
 		rosters[i] = Roster{seats, Claim{Record: seats[i], Seat: i}}
 	}
 	return rosters

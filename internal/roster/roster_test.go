@@ -21,14 +21,14 @@ var (
 	names   = []string{"a:1", "b:1", "c:1"}
 	founded = time.UnixMilli(1_700_000_000_000)
 	later   = founded.Add(time.Hour)
-	first   = Found(names, []ID{a, b, c}, nil, founded)
+	first   = Bootstrap(names, []ID{a, b, c}, nil, founded)
 )
 
 func at(d time.Duration) clock.Instant { return clock.At(d) }
 
 // tableOf returns a table that has read the first rosters of a and b, and this text on the third server.
-func tableOf(run ID, text string) *Table {
-	t := NewTable(names, term, guard)
+func tableOf(run ID, text string) *SeatTable {
+	t := NewSeatTable(names, term, guard)
 	t.Read(0, Reading{Run: a, Text: first[0].String()}, clockAt(0))
 	t.Read(1, Reading{Run: b, Text: first[1].String()}, clockAt(0))
 	t.Read(2, Reading{Run: run, Server: protocol.ServerID(run), Text: text}, clockAt(0))
@@ -36,9 +36,9 @@ func tableOf(run ID, text string) *Table {
 }
 
 // step writes what node i lacks, if anything, and reads it.
-func (t *Table) step(i int, present []Presence, now time.Duration) {
+func (t *SeatTable) step(i int, present []Presence, now time.Duration) {
 	r := t.nodes[i].Reading
-	if w := t.Next(i, present, later); w != (Write{}) {
+	if w := t.NextWrite(i, present, later); w != (protocol.Swap{}) {
 		r.Text = w.To
 	}
 	r.Asked = at(now)
@@ -47,9 +47,9 @@ func (t *Table) step(i int, present []Presence, now time.Duration) {
 
 // eviction returns the roster of a after d has claimed the seat of c.
 func eviction() string {
-	t, present := tableOf(d, ""), []Presence{Votes, Votes, Waits}
+	t, present := tableOf(d, ""), []Presence{Voting, Voting, Waiting}
 	t.step(2, present, 0)
-	return t.Next(0, present, later).To
+	return t.NextWrite(0, present, later).To
 }
 
 func TestTheStoredFormatStays(t *testing.T) {
@@ -83,43 +83,43 @@ func FuzzNoRosterShutsAServerOut(f *testing.F) {
 	f.Add("2.1.1.d.1.2 1.a.1.1 1.b.1.1 fffffffffffffff.c.1.2")
 	f.Fuzz(func(t *testing.T, fields string) {
 		table := tableOf(d, format+fields+checksum(format+fields))
-		table.step(2, []Presence{Votes, Votes, Waits}, 0)
+		table.step(2, []Presence{Voting, Voting, Waiting}, 0)
 		require.Greater(t, table.Status(2, d).Stage, Unseated)
 	})
 }
 
 func TestAWaitBeginsWhenAMajorityOfOthersWasReadAgain(t *testing.T) {
-	table, present := tableOf(d, ""), []Presence{Votes, Votes, Waits}
+	table, present := tableOf(d, ""), []Presence{Voting, Voting, Waiting}
 	table.step(2, present, 1)
 	claim := table.Status(2, d).Record
 	table.step(0, present, 2)
-	require.Equal(t, Spreading, table.Follow(2, claim, present, 3), "one witness is enough")
-	require.Equal(t, Spreading, table.Follow(2, claim, []Presence{Votes, Unheard, Waits}, 3), "the fallback does not wait for a slow node")
+	require.Equal(t, ClaimPending, table.CheckClaim(2, claim, present, 3), "one witness is enough")
+	require.Equal(t, ClaimPending, table.CheckClaim(2, claim, []Presence{Voting, Connecting, Waiting}, 3), "the fallback does not wait for a slow node")
 	table.step(1, present, 3)
-	require.Equal(t, Spread, table.Follow(2, claim, present, 4))
+	require.Equal(t, ClaimStored, table.CheckClaim(2, claim, present, 4))
 	for i := range 2 {
-		require.Equal(t, Spreading, table.Follow(2, claim, present, 5), "a witness is not read again")
-		require.True(t, table.ToReread(i))
+		require.Equal(t, ClaimPending, table.CheckClaim(2, claim, present, 5), "a witness is not read again")
+		require.True(t, table.NeedsReread(i))
 		table.step(i, present, 5)
 	}
-	require.Equal(t, Witnessed, table.Follow(2, claim, present, 6))
+	require.Equal(t, ClaimWitnessed, table.CheckClaim(2, claim, present, 6))
 }
 
 func TestAPoolThatIsCutOffBeginsNoWait(t *testing.T) {
-	table, alone := tableOf(d, ""), []Presence{Silent, Silent, Waits}
-	require.Zero(t, table.Next(2, alone, later))
-	table.step(2, []Presence{Votes, Votes, Waits}, 0)
-	require.Equal(t, Spreading, table.Follow(2, table.Status(2, d).Record, alone, 1), "no witness is enough")
+	table, alone := tableOf(d, ""), []Presence{Unavailable, Unavailable, Waiting}
+	require.Zero(t, table.NextWrite(2, alone, later))
+	table.step(2, []Presence{Voting, Voting, Waiting}, 0)
+	require.Equal(t, ClaimPending, table.CheckClaim(2, table.Status(2, d).Record, alone, 1), "no witness is enough")
 }
 
 func TestAWaitServesOnlyItsOwnClaim(t *testing.T) {
 	table := tableOf(d, "")
-	table.step(2, []Presence{Votes, Votes, Waits}, 0)
+	table.step(2, []Presence{Voting, Voting, Waiting}, 0)
 	claim := table.Status(2, d).Record
-	_, ok := table.Serve(2, claim)
+	_, ok := table.WriteWithVote(2, claim)
 	require.True(t, ok)
 	claim.Generation--
-	_, ok = table.Serve(2, claim)
+	_, ok = table.WriteWithVote(2, claim)
 	require.False(t, ok, "the wait for an earlier claim counts")
 }
 
@@ -132,9 +132,9 @@ func TestAPoolRemembersAnEvictionThatTheServersForget(t *testing.T) {
 
 // Seat by seat, the later records would let a and the stranger count together, and evict b.
 func TestTheRosterOfAnotherSetIsNotMerged(t *testing.T) {
-	foreign := Found(names, []ID{1, 2, d}, nil, later)[2]
+	foreign := Bootstrap(names, []ID{1, 2, d}, nil, later)[2]
 	foreign.Seats[0].Generation = 1
-	table := NewTable(names, term, guard)
+	table := NewSeatTable(names, term, guard)
 	table.Read(2, Reading{Run: d, Text: foreign.String(), Votes: true}, clockAt(0))
 	table.Read(0, Reading{Run: a, Text: first[0].String(), Votes: true}, clockAt(0))
 	require.False(t, table.Status(0, a).Counts() && table.Status(2, d).Counts(), "a stranger makes a quorum")
@@ -143,13 +143,13 @@ func TestTheRosterOfAnotherSetIsNotMerged(t *testing.T) {
 }
 
 func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
-	table, present := NewTable(names, term, guard), []Presence{Votes, Votes, Waits}
+	table, present := NewSeatTable(names, term, guard), []Presence{Voting, Voting, Waiting}
 	for i, run := range []ID{a, b, d} {
 		table.Read(i, Reading{Run: run, Votes: run != d}, clockAt(0))
 	}
 	table.step(0, present, 0)
 	table.step(2, present, 0)
-	require.Equal(t, Record{1, a, IDOf(names[0]), Founder}, table.Status(0, a).Record)
+	require.Equal(t, Record{1, a, IDOf(names[0]), EntryFirst}, table.Status(0, a).Record)
 	require.Equal(t, Claiming, table.Status(2, d).Stage, "a server without a vote is a founder")
 }
 
@@ -167,7 +167,7 @@ func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {
 
 func TestARunThatLeavesItsNodeUnwitnessedLeavesALapse(t *testing.T) {
 	const serverC, serverD = protocol.ServerID(c), protocol.ServerID(d)
-	seatedC, seatedD := first[2].String(), Found(names, []ID{a, b, d}, nil, later)[2].String()
+	seatedC, seatedD := first[2].String(), Bootstrap(names, []ID{a, b, d}, nil, later)[2].String()
 	for name, row := range map[string]struct {
 		before string // the roster of c
 		node   int

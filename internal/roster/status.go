@@ -3,7 +3,7 @@ package roster
 import "slices"
 
 // Status is how far a server is from its seat.
-type Status struct {
+type SeatStatus struct {
 	Stage    Stage
 	Seat     int    // that it has, or would claim
 	Record   Record // its own, from Claiming on
@@ -24,55 +24,55 @@ const (
 	Unread   Stage = iota
 	Unseated       // another run has the seat
 	Claiming
-	Founding // the seat is vacant
+	TakingVacant // the seat is vacant
 	Seated
 )
 
 // Counts returns whether the roster lets the server vote.
-func (s Status) Counts() bool { return s.Stage >= Founding }
+func (s SeatStatus) Counts() bool { return s.Stage >= TakingVacant }
 
 // statusOf derives node i's status from the view. t.mu must be held, as for all methods in this file.
-func (t *Table) statusOf(i int) Status {
+func (t *SeatTable) statusOf(i int) SeatStatus {
 	n := &t.nodes[i]
 	own := n.stored.Own
 	if n.Run == 0 {
-		return Status{}
+		return SeatStatus{}
 	}
 
 	// 1. A record names its run.
-	if k := t.view.of(n.Run); k != NoSeat {
-		r := t.view[k]
-		s, stored := Status{Seat: k, Record: r, Damage: n.damage}, own.Seat == k && own.Record == r
+	if k := t.latest.seatOf(n.Run); k != noSeat {
+		r := t.latest[k]
+		s, stored := SeatStatus{Seat: k, Record: r, Damage: n.damage}, own.Seat == k && own.Record == r
 		switch {
-		case r.Entry == Founder && n.damage == nil, stored && own.Served:
+		case r.Entry == EntryFirst && n.damage == nil, stored && own.DelayOver:
 			s.Stage = Seated
 		case stored:
-			s.Stage, s.Contends = Claiming, r.Entry == Contender
+			s.Stage, s.Contends = Claiming, r.Entry == entryContender
 		default: // it has lost its claim, or our reading is older than that
-			s.Stage, s.Contends = Unseated, r.Entry == Contender && own.Run == n.Run
+			s.Stage, s.Contends = Unseated, r.Entry == entryContender && own.Run == n.Run
 		}
 		return s
 	}
 
 	// 2. None does. Founders that have chosen the same seat do not evict each other, as long as one is vacant.
-	claimed, rival := own.Run == n.Run, t.view[own.Seat]
-	mayFound := n.Votes && n.damage == nil && (!claimed || (own.Entry == Founder || own.Served) && (rival.Entry <= Founder || t.isListed(rival.Run)))
-	s := Status{Stage: Unseated, Damage: n.damage}
-	if s.Seat, s.guessed = t.choose(i, mayFound); mayFound && t.view[s.Seat].isVacant() {
-		s.Stage = Founding
+	claimed, rival := own.Run == n.Run, t.latest[own.Seat]
+	mayTakeVacant := n.Votes && n.damage == nil && (!claimed || (own.Entry == EntryFirst || own.DelayOver) && (rival.Entry <= EntryFirst || t.isListed(rival.Run)))
+	s := SeatStatus{Stage: Unseated, Damage: n.damage}
+	if s.Seat, s.guessed = t.chooseSeat(i, mayTakeVacant); mayTakeVacant && t.latest[s.Seat].isVacant() {
+		s.Stage = TakingVacant
 	} else {
-		s.Contends = claimed && (own.Entry == Contender && !own.Served || !n.stranger && !t.isListed(rival.Run) && rival.Run != n.former)
+		s.Contends = claimed && (own.Entry == entryContender && !own.DelayOver || !n.foreign && !t.isListed(rival.Run) && rival.Run != n.formerRun)
 	}
 	return s
 }
 
 // choose returns the seat that node i should claim: one that no other of our nodes has. Any such seat is safe, but the wrong one evicts a
 // node that is only out of reach. So hints narrow the choice, the best one first.
-func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
+func (t *SeatTable) chooseSeat(i int, vacantFirst bool) (seat int, guessed bool) {
 	n := &t.nodes[i]
 	var free []int
-	for k, r := range t.view {
-		if !t.isListed(r.Run) || t.view.of(r.Run) != k {
+	for k, r := range t.latest {
+		if !t.isListed(r.Run) || t.latest.seatOf(r.Run) != k {
 			free = append(free, k)
 		}
 	}
@@ -81,14 +81,14 @@ func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
 			free = slices.DeleteFunc(free, func(k int) bool { return !hint(k) })
 		}
 	}
-	isVacant := func(k int) bool { return t.view[k].isVacant() }
+	isVacant := func(k int) bool { return t.latest[k].isVacant() }
 	if vacantFirst {
 		narrow(isVacant)
 	}
-	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.stranger && k == n.stored.Own.Seat })
-	narrow(func(k int) bool { return t.view[k].Name == n.name })
-	narrow(func(k int) bool { return !t.hasOurName(t.view[k]) })
-	narrow(func(k int) bool { return k == t.view.of(n.former) })
+	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.foreign && k == n.stored.Own.Seat })
+	narrow(func(k int) bool { return t.latest[k].Name == n.name })
+	narrow(func(k int) bool { return !t.hasOurName(t.latest[k]) })
+	narrow(func(k int) bool { return k == t.latest.seatOf(n.formerRun) })
 	narrow(isVacant)
 	guessed = len(free) > 1 && !isVacant(free[0])
 	narrow(func(k int) bool { return k == i })
@@ -96,6 +96,6 @@ func (t *Table) choose(i int, vacantFirst bool) (seat int, guessed bool) {
 }
 
 // hasOurName returns whether a record was made for a node that we know by the same name.
-func (t *Table) hasOurName(r Record) bool {
-	return slices.ContainsFunc(t.nodes, func(n node) bool { return n.name == r.Name })
+func (t *SeatTable) hasOurName(r Record) bool {
+	return slices.ContainsFunc(t.nodes, func(n nodeRoster) bool { return n.name == r.Name })
 }

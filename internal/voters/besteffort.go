@@ -22,21 +22,21 @@ const (
 )
 
 // lastingErrors begin the replies that only an operator can end.
-var lastingErrors = []string{"CROSSSLOT", "ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
+var permanentErrors = []string{"CROSSSLOT", "ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
 
 // IsOutage returns whether a node that has failed for this reason may vote at any moment.
 func (o *Options) IsOutage(why error) bool {
-	return o.Guard == 0 && !slices.ContainsFunc(lastingErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
+	return o.Guard == 0 && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
 // promotion is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
 // meanwhile grants the locks that other clients take on the new one.
-type promotion struct {
+type promotionWatch struct {
 	until clock.Mono
 }
 
 // note takes two successive inspections.
-func (p *promotion) note(before, after serverinfo.Server, now clock.Mono) {
+func (p *promotionWatch) note(before, after serverinfo.Server, now clock.Mono) {
 	switch {
 	case after.Run != before.Run:
 		p.until = 0
@@ -46,19 +46,19 @@ func (p *promotion) note(before, after serverinfo.Server, now clock.Mono) {
 }
 
 // nextInspection returns when to count a server's replicas again.
-func (p *promotion) nextInspection(s serverinfo.Server, now clock.Mono) clock.Mono {
+func (p *promotionWatch) nextInspection(s serverinfo.Server, now clock.Mono) clock.Mono {
 	switch {
 	case now < p.until:
 		return now.Add(promotionPause)
 	case s.Replicas.Connected > 0:
-		return now.Add(inspectOthers)
+		return now.Add(shortInterval)
 	case s.Replicas.Connected == serverinfo.Unreadable:
 		return clock.Never
 	}
-	return now.Add(inspectVoting)
+	return now.Add(longInterval)
 }
 
 // WantsLookup returns whether the node's name, which was last looked up so long ago, may lead to a promoted replica by now.
 func (v *Voter) WantsLookup(age time.Duration) bool {
-	return v.promotion.until > 0 && age >= promotionPause && v.rules.Clock.Mono() < v.promotion.until
+	return v.promotion.until > 0 && age >= promotionPause && v.cfg.Clock.Mono() < v.promotion.until
 }

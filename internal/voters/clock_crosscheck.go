@@ -41,13 +41,13 @@ const (
 )
 
 // isSmall returns whether a witness may be too far away to refute a jump. That takes twice its uncertainty, which is two round trips.
-func (cfg *rules) isSmallJump(j clockJump) bool { return j.excess <= 4*cfg.Timeout }
+func (cfg *config) isSmallJump(j clockJump) bool { return j.excess <= 4*cfg.BaseTimeout }
 
 // answerBy returns what a witness's readings say about the suspect's jump. Only two that enclose the jump can refute it:
 //
 //	suspect              |-- from --|     jump     |-- to --|
 //	witness   |-- base --|                                  |-- last --|
-func (cfg *rules) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer {
+func (cfg *config) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer {
 	own := b.unsettled
 	after := b.last.Asked.Mono >= j.to.Heard.Mono
 	switch {

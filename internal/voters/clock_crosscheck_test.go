@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyReadingsThatEncloseAJumpRefuteIt(t *testing.T) {
-	cfg := newRules(Options{Drift: clock.Drift{Factor: 0.01, Floor: ms(2)}, Timeout: ms(250)})
+	cfg := newConfig(Options{Drift: clock.Drift{Factor: 0.01, Floor: ms(2)}, BaseTimeout: ms(250)})
 	for name, row := range map[string]struct {
 		jump        time.Duration // of a near suspect, between its readings at 1000 and 2000 ms
 		first, last int           // when the witness was read, in round trips of 200 ms

@@ -19,9 +19,9 @@ import (
 
 // Arbiter decides whose clock is wrong, in one inquiry at a time. Any goroutine may use it.
 type clockJudge struct {
-	cfg      *rules // set by newClockJudge, then read-only, like the next two
-	table    *table
-	founding *founding
+	cfg      *config // set by newClockJudge, then read-only, like the next two
+	table    *nodeTable
+	settings *settingsCheck
 
 	// Written under the host's mutex.
 	current     atomic.Pointer[crossCheck] // nil while no clock is in doubt
@@ -56,8 +56,8 @@ func (f clockFault) Error() string {
 }
 
 // NewArbiter returns an Arbiter that doubts no clock.
-func newClockJudge(cfg *rules, t *table, f *founding) *clockJudge {
-	return &clockJudge{cfg: cfg, table: t, founding: f, exclusions: make([]clockExclusion, len(cfg.Nodes))}
+func newClockJudge(cfg *config, t *nodeTable, sc *settingsCheck) *clockJudge {
+	return &clockJudge{cfg: cfg, table: t, settings: sc, exclusions: make([]clockExclusion, len(cfg.Nodes))}
 }
 
 // IsInquiring returns whether a clock is in doubt.
@@ -124,7 +124,7 @@ func (judge *clockJudge) open(i int, j clockJump) *crossCheck {
 		judge.table.mu.Unlock()
 		return nil
 	}
-	check := &crossCheck{number: judge.closed.Load(), suspect: i, jump: j, repeated: repeated, deadline: now.Add(crossCheckTimeouts * judge.cfg.Timeout),
+	check := &crossCheck{number: judge.closed.Load(), suspect: i, jump: j, repeated: repeated, deadline: now.Add(crossCheckTimeouts * judge.cfg.BaseTimeout),
 		answers: make([]clockAnswer, len(judge.exclusions))}
 	check.answers[i] = clockAnswer{deviates, j, true}
 	check.timer = time.AfterFunc(check.deadline.Sub(now), func() { judge.expire(check) })
@@ -222,7 +222,7 @@ func (judge *clockJudge) settleSuspectLocked(check *crossCheck, now clock.Mono) 
 	n.until, n.quietUntil, n.fault = now.Add(judge.cfg.restartDelay), now.Add(judge.cfg.restartDelay), fault
 	n.settled = true
 	if check.outcome == blameSuspect {
-		judge.table.nodes[check.suspect].revoke()
+		judge.table.nodes[check.suspect].invalidateMarker()
 	}
 	return fault, fault.reported > known
 }

@@ -22,12 +22,12 @@ func TestWhatAStepOfSomeOfThreeClocksCosts(t *testing.T) {
 		3: {barred: ms(1500)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRules(Options{Nodes: []string{"a", "b", "c"}, Guard: time.Minute, Timeout: ms(100), Clock: clock.New(), Pool: noPool{}})
-			nodes := newTable(r)
-			judge := newClockJudge(r, nodes, newFounding(r, nodes))
+			cfg := newConfig(Options{Nodes: []string{"a", "b", "c"}, Guard: time.Minute, BaseTimeout: ms(100), Clock: clock.New(), Pool: noPool{}})
+			nodes := newNodeTable(cfg)
+			judge := newClockJudge(cfg, nodes, newSettingsCheck(cfg, nodes))
 			var trackers []*clockTracker
 			for i := range 3 {
-				nodes.nodes[i] = status{state: voting, run: protocol.Run(strconv.Itoa(i))}
+				nodes.nodes[i] = nodeEntry{state: voting, run: protocol.Run(strconv.Itoa(i))}
 				trackers = append(trackers, newClockTracker(judge, i))
 				trackers[i].newRun(nodes.nodes[i].run)
 				trackers[i].compare(reading(0, 0, 0))
@@ -42,7 +42,7 @@ func TestWhatAStepOfSomeOfThreeClocksCosts(t *testing.T) {
 			}
 			var revoked []int
 			for i := range trackers {
-				if nodes.isRevoked(i) {
+				if nodes.isMarkerInvalid(i) {
 					revoked = append(revoked, i)
 				}
 			}

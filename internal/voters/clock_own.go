@@ -44,7 +44,7 @@ func (judge *clockJudge) doubtsOurClock() bool {
 
 // blameOurClockLocked bars new locks after an inquiry. Our clock is about to be put forward by missed. The host must be locked.
 func (judge *clockJudge) blameOurClockLocked(check *crossCheck, now clock.Mono, missed time.Duration) {
-	noticed := min(judge.cfg.MaxClockAge()+(crossCheckTimeouts+1)*judge.cfg.Timeout, judge.cfg.restartDelay)
+	noticed := min(judge.cfg.MaxClockAge()+(crossCheckTimeouts+1)*judge.cfg.BaseTimeout, judge.cfg.restartDelay)
 	from := now.Add(missed)
 	f := &ownClockFault{check: check, from: from, briefUntil: from.Add(max(noticed, judge.ownClockPause())), fullUntil: from.Add(judge.cfg.restartDelay), alike: map[protocol.Run]bool{}}
 	if judge.cfg.isSmallJump(check.jump) {
@@ -53,7 +53,7 @@ func (judge *clockJudge) blameOurClockLocked(check *crossCheck, now clock.Mono, 
 			f.streak += last.streak
 		}
 	}
-	f.disputed = f.streak >= rateStreak || judge.founding.quarantine() > 0 // the correction shortens a quarantine
+	f.disputed = f.streak >= rateStreak || judge.settings.quarantine() > 0 // the correction shortens a quarantine
 	for i := range judge.exclusions {
 		n := &judge.exclusions[i]
 		f.disputed = f.disputed || now < n.quietUntil // an earlier inquiry has excluded the node, and that ends here

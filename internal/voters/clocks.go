@@ -10,10 +10,10 @@ import (
 const clockTries = 3
 
 // readClock reads a server's time. The Sample is empty if the server refuses. ok is false if the connection broke.
-func readClock(c Conn, r *rules) (_ ClockSample, ok bool) {
-	now, asked := redis.NewTimeCmd(context.Background(), "time"), r.Now()
+func readClock(c Conn, cfg *config) (_ ClockSample, ok bool) {
+	now, asked := redis.NewTimeCmd(context.Background(), "time"), cfg.Now()
 	if ok = c.Exchange(now); !ok || now.Err() != nil {
 		return ClockSample{}, ok
 	}
-	return ClockSample{Micros: now.Val().UnixMicro(), Asked: asked, Heard: r.Now()}, true
+	return ClockSample{Micros: now.Val().UnixMicro(), Asked: asked, Heard: cfg.Now()}, true
 }

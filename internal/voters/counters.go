@@ -10,27 +10,27 @@ import (
 )
 
 // counters passes the fence counters of the voting nodes to those that are about to vote, and may have lost their own.
-type counters struct {
-	rules *rules
-	table *table
-	open  []*collection // by the node that needs it, or nil; guarded by table.mu
+type counterCopier struct {
+	cfg         *config
+	table       *nodeTable
+	collections []*counterCollection // by the node that needs it, or nil; guarded by table.mu
 }
 
 // collection gathers counters for one node.
-type collection struct {
+type counterCollection struct {
 	opened clock.Mono        // counters that were asked for earlier may lack the last fences
 	top    map[string]string // the highest counter of each stripe
 	from   map[int]bool      // the nodes that have given theirs
 }
 
-func newCounters(r *rules, t *table) *counters {
-	return &counters{r, t, make([]*collection, len(r.Nodes))}
+func newCounterCopier(cfg *config, t *nodeTable) *counterCopier {
+	return &counterCopier{cfg, t, make([]*counterCollection, len(cfg.Nodes))}
 }
 
-func (cs *counters) isCollectingLocked(i int) bool { return cs.open[i] != nil }
+func (cc *counterCopier) isCollectingLocked(i int) bool { return cc.collections[i] != nil }
 
 // resetLocked makes every collection begin anew.
-func (cs *counters) resetLocked() { clear(cs.open) }
+func (cc *counterCopier) resetLocked() { clear(cc.collections) }
 
 // collect returns the lowest counters with which node i may vote: the highest of a majority of voting nodes. ok is false while they are
 // not known. since is when we first saw the node's nonce.
@@ -38,17 +38,17 @@ func (cs *counters) resetLocked() { clear(cs.open) }
 // If no majority votes, those nodes that do are enough, and byClock is true: the servers' clocks keep fences rising, because the first new
 // lock comes a guard after the last old one. A majority must be in reach for that, as we could be the ones who are cut off. And all must
 // have answered or timed out, as a new process may find a wait over before it has heard the nodes that vote.
-func (cs *counters) collect(i int, since clock.Mono) (top map[string]string, byClock, ok bool) {
-	cs.table.mu.Lock()
-	c := cs.open[i]
+func (cc *counterCopier) collect(i int, since clock.Mono) (top map[string]string, byClock, ok bool) {
+	cc.table.mu.Lock()
+	c := cc.collections[i]
 	fresh := c == nil || c.opened < since
 	if fresh {
-		c = &collection{opened: cs.rules.Clock.Mono(), top: map[string]string{}, from: map[int]bool{}}
-		cs.open[i] = c
+		c = &counterCollection{opened: cc.cfg.Clock.Mono(), top: map[string]string{}, from: map[int]bool{}}
+		cc.collections[i] = c
 	}
 	vote, known, reached := 0, 0, 0
-	for j := range cs.table.nodes {
-		switch cs.table.nodes[j].state {
+	for j := range cc.table.nodes {
+		switch cc.table.nodes[j].state {
 		case voting:
 			vote++
 			if c.from[j] {
@@ -59,27 +59,27 @@ func (cs *counters) collect(i int, since clock.Mono) (top map[string]string, byC
 			reached++
 		}
 	}
-	ok = known >= cs.rules.majority || vote < cs.rules.majority && known == vote && reached >= cs.rules.majority && cs.table.allHeardLocked(i)
+	ok = known >= cc.cfg.majority || vote < cc.cfg.majority && known == vote && reached >= cc.cfg.majority && cc.table.allHeardLocked(i)
 	if ok {
-		cs.open[i] = nil
+		cc.collections[i] = nil
 	}
-	top, byClock = maps.Clone(c.top), known < cs.rules.majority
-	cs.table.mu.Unlock()
+	top, byClock = maps.Clone(c.top), known < cc.cfg.majority
+	cc.table.mu.Unlock()
 	if fresh && !ok {
-		cs.table.wake()
+		cc.table.wake()
 	}
 	return top, byClock, ok
 }
 
 // areWantedFrom returns whether node i votes and somebody still needs its counters.
-func (cs *counters) areWantedFrom(i int) bool {
-	cs.table.mu.Lock()
-	defer cs.table.mu.Unlock()
-	if cs.table.nodes[i].state != voting {
+func (cc *counterCopier) areWantedFrom(i int) bool {
+	cc.table.mu.Lock()
+	defer cc.table.mu.Unlock()
+	if cc.table.nodes[i].state != voting {
 		return false
 	}
-	for j := range cs.table.nodes {
-		if c := cs.open[j]; c != nil && j != i && !c.from[i] {
+	for j := range cc.table.nodes {
+		if c := cc.collections[j]; c != nil && j != i && !c.from[i] {
 			return true
 		}
 	}
@@ -87,21 +87,21 @@ func (cs *counters) areWantedFrom(i int) bool {
 }
 
 // add gives node i's counters to the collections that were open when they were asked for.
-func (cs *counters) add(i int, read map[string]string, asked clock.Mono) {
-	cs.table.mu.Lock()
-	for _, c := range cs.open {
+func (cc *counterCopier) add(i int, read map[string]string, asked clock.Mono) {
+	cc.table.mu.Lock()
+	for _, c := range cc.collections {
 		if c == nil || c.opened > asked || c.from[i] {
 			continue
 		}
 		c.from[i] = true
-		raise(c.top, read)
+		raiseCounters(c.top, read)
 	}
-	cs.table.mu.Unlock()
-	cs.table.wake()
+	cc.table.mu.Unlock()
+	cc.table.wake()
 }
 
 // raise lifts each stripe's counter to at least that in floor. Counters have a fixed length, so they compare as text.
-func raise(stripes, floor map[string]string) {
+func raiseCounters(stripes, floor map[string]string) {
 	for stripe, counter := range floor {
 		stripes[stripe] = max(stripes[stripe], counter)
 	}
@@ -132,16 +132,16 @@ const reasonCountersAhead = reason.Text("its fence counters are more than a rest
 // If the clocks agree to within a guard, the server's clock passes the lost fences during the wait, and nothing is to do. Counters that are
 // further ahead stem from a wrong clock, or from an older client that has added an hour. They advance by the length of the wait: more would
 // increase their lead, and fences would fall after a later loss of all data.
-func (r *rules) skipAhead(stripes map[string]string, micros uint64) bool {
+func (cfg *config) skipAhead(stripes map[string]string, micros uint64) bool {
 	highest := uint64(0)
 	for _, counter := range stripes {
 		f, _ := strconv.ParseUint(counter, 10, 64)
 		highest = max(highest, f)
 	}
-	if highest <= micros+uint64(r.Guard.Microseconds()) {
+	if highest <= micros+uint64(cfg.Guard.Microseconds()) {
 		return false
 	}
-	skipped := fence.Text(highest + uint64(r.restartDelay.Microseconds()))
+	skipped := fence.Text(highest + uint64(cfg.restartDelay.Microseconds()))
 	for _, stripe := range fence.StripeNames {
 		stripes[stripe] = skipped
 	}

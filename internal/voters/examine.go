@@ -24,10 +24,10 @@ type Finding struct {
 
 	serverinfo.Summary
 
-	view
-	micros  int64 // its time; 0 if it is not read
-	stamps  [waitKinds]string
-	stamped bool // the stamp of its nonce counts. Set by Judge
+	inspectionResult
+	serverTime int64 // its time; 0 if it is not read
+	stamps     [delayKinds]string
+	stamped    bool // the stamp of its nonce counts. Set by Judge
 }
 
 const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")
@@ -35,7 +35,7 @@ const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction pol
 // Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
 // a few seconds, or until c breaks.
 func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
-	f := &Finding{view: vs.rules.read(i, inspection), Needed: inspection}
+	f := &Finding{inspectionResult: vs.cfg.parseInspection(i, inspection), Needed: inspection}
 	info := inspection[0].(*redis.StringCmd)
 	if vs.Guard == 0 {
 		if f.Needed = inspection[1:]; reason.IsDenied(info.Err()) {
@@ -43,21 +43,21 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 		}
 	}
 	if marker := protocol.ReadMarker(vs.KeysOf(i).State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
-		f.view = f.withState(protocol.ParseState([]redis.Cmder{marker}))
+		f.inspectionResult = f.withState(protocol.ParseState([]redis.Cmder{marker}))
 	}
-	f.fault = cmp.Or(f.fault, vs.rules.unwitnessedBy(f.view, at, vs.Clock.Now()))
-	if vs.rules.needsReplicaProbes(f.server) {
-		f.examineReplicas(c, replicaProber{cfg: vs.rules, node: i}, vs.Failover)
+	f.fault = cmp.Or(f.fault, vs.cfg.tooFewWitnessesIn(f.inspectionResult, at, vs.Clock.Now()))
+	if vs.cfg.needsReplicaProbes(f.server) {
+		f.examineReplicas(c, replicaProber{cfg: vs.cfg, node: i}, vs.Failover)
 	}
-	now, stamps := vs.rules.timeAndStamps(i, vs.rules.watchOf(f.stored.Marker, f.server))
+	now, stamps := vs.cfg.timeAndStamps(i, vs.cfg.nonceWatch(f.stored.Marker, f.server))
 	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
-		f.micros, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
+		f.serverTime, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
 	}
 	f.Summary = serverinfo.Summarize(info.Val())
 	if f.server.Fault == nil { // which may say the same
 		f.Advise(f.MemoryAdvice())
 	}
-	f.Advice = append(f.Advice, vs.rules.adviceFor(f.server)...)
+	f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
 	return f
 }
 
@@ -82,7 +82,7 @@ func (f *Finding) Advise(what error) {
 }
 
 // Refused records why the server refuses the commands of a lock, if it does. For a kind of server that never votes, that is only a symptom.
-func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.pause, why, f.fault) }
+func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.slotFault, why, f.fault) }
 
 // Forbidden is Refused for missing ACL permissions. They are shown even beside another cause, so that one check lists all there is to do.
 func (f *Finding) Forbidden(why error) {
@@ -94,20 +94,20 @@ func (f *Finding) Forbidden(why error) {
 // Judge decides for each node whether it votes. findings has nil for a node that did not answer. Judge has no rules of its own: it asks those
 // of a new pool that has seen the findings. What this pool has seen of clocks and waits counts for more.
 func (vs *Voters) Judge(findings []*Finding) {
-	fresh := newNewcomer(vs.rules, findings, vs.founding.quarantined.Load(), !vs.times.distrusted.Load())
+	dry := newDryRun(vs.cfg, findings, vs.settings.quarantineUntil.Load(), !vs.times.ignoreStamps.Load())
 	for i, f := range findings {
 		if f == nil {
 			continue
 		}
-		f.Disagrees, f.Why = fresh.founding.owners[i].isForeign(), f.fault
+		f.Disagrees, f.Why = dry.settings.authors[i].isForeign(), f.fault
 		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
 			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
 		}
-		unseated := fresh.explainSeat(i)
+		unseated := dry.explainSeat(i)
 		if f.Contended {
 			f.Why = cmp.Or(f.fault, unseated)
 		}
-		f.Why = cmp.Or(f.Why, fresh.explainMarker(i), unseated, fresh.explainQuarantine())
-		f.Advise(vs.rules.sharedMaster(i, func(j int) string { return fresh.table.nodes[j].process }))
+		f.Why = cmp.Or(f.Why, dry.explainMarker(i), unseated, dry.explainQuarantine())
+		f.Advise(vs.cfg.sharedMasterAdvice(i, func(j int) string { return dry.table.nodes[j].process }))
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 func TestTheOutlookIsTheEndOfTheWaitThatCompletesAQuorum(t *testing.T) {
 	type row struct {
-		first state // the others wait for 20 and 60 s
-		why   error // of the second
+		first voteState // the others wait for 20 and 60 s
+		why   error     // of the second
 		want  time.Duration
 	}
 	forRows(t, map[string]row{
@@ -20,9 +20,9 @@ func TestTheOutlookIsTheEndOfTheWaitThatCompletesAQuorum(t *testing.T) {
 		"time is not enough":            {unfit, reasonContended, 0},
 	}, func(t *testing.T, row row) {
 		nodes := tableOf(row.first, waiting, waiting)
-		nodes.nodes[1].until, nodes.nodes[1].why = second(20), row.why
-		r := nodes.rules
-		e := explainer{r, nodes, newClockJudge(r, nodes, nil), newCounters(r, nodes)}
-		require.Equal(t, row.want, e.outlook(nil).In)
+		nodes.nodes[1].votesAt, nodes.nodes[1].why = second(20), row.why
+		cfg := nodes.cfg
+		e := voteExplainer{cfg, nodes, newClockJudge(cfg, nodes, nil), newCounterCopier(cfg, nodes)}
+		require.Equal(t, row.want, e.forecastQuorum(nil).In)
 	})
 }

@@ -16,14 +16,14 @@ import (
 //     are denied, too, and only their brevity tells them from a fail-back.
 
 // successions applies rule 1; Voter.checkResyncs applies rule 2.
-type successions struct {
-	rules *rules
-	table *table
-	nodes []runHistory // guarded by table.mu, because a server may pass from one node to another
+type failbackDetector struct {
+	cfg       *config
+	table     *nodeTable
+	histories []runHistory // guarded by table.mu, because a server may pass from one node to another
 }
 
 // sighting is what an inspection has shown of a node's server.
-type sighting struct {
+type serverSighting struct {
 	run       protocol.Run
 	fit       bool
 	marked    bool // its marker is of this run
@@ -32,34 +32,34 @@ type sighting struct {
 	confirmed bool // so many of the others have named it that no earlier master can count
 }
 
-func newSuccessions(r *rules, t *table) *successions {
-	return &successions{r, t, make([]runHistory, len(r.Nodes))}
+func newFailbackDetector(cfg *config, t *nodeTable) *failbackDetector {
+	return &failbackDetector{cfg, t, make([]runHistory, len(cfg.Nodes))}
 }
 
 // observe notes which server node i has now, and revokes its vote if it had been replaced.
-func (ss *successions) observe(i int, s sighting, now clock.Mono) {
-	ss.table.mu.Lock()
-	defer ss.table.mu.Unlock()
-	own := &ss.nodes[i]
-	own.noteInspection(now, inspectVoting+ss.rules.restartDelay)
-	if ss.rules.Guard == 0 || !s.fit {
+func (fd *failbackDetector) observe(i int, s serverSighting, now clock.Mono) {
+	fd.table.mu.Lock()
+	defer fd.table.mu.Unlock()
+	own := &fd.histories[i]
+	own.noteInspection(now, longInterval+fd.cfg.restartDelay)
+	if fd.cfg.Guard == 0 || !s.fit {
 		return
 	}
 	// A successor votes no sooner than a guard after the old master last counted. A server that votes earlier is another node's.
-	tookOver, unseenAfter := s.votes, now.Add(-ss.rules.Guard)
+	tookOver, unseenAfter := s.votes, now.Add(-fd.cfg.Guard)
 	if s.sharded {
 		tookOver, unseenAfter = s.confirmed, now
 	}
 
-	inCluster := ss.rules.Slot(i).InCluster()
-	for j := range ss.nodes {
-		if j != i && !inCluster && !ss.nodes[j].release(s.run) { // slots may share a master
+	inCluster := fd.cfg.Slot(i).InCluster()
+	for j := range fd.histories {
+		if j != i && !inCluster && !fd.histories[j].release(s.run) { // slots may share a master
 			return
 		}
 	}
-	overlaps := len(ss.nodes) == 1 && !s.sharded && tookOver && own.followsCountedRun(s.run, unseenAfter)
+	overlaps := len(fd.histories) == 1 && !s.sharded && tookOver && own.followsCountedRun(s.run, unseenAfter)
 	if (own.noteServing(s.run, now) || overlaps) && s.marked {
-		ss.table.nodes[i].revoke()
+		fd.table.nodes[i].invalidateMarker()
 	}
 	if tookOver {
 		own.markReplaced(s.run, unseenAfter)
@@ -67,8 +67,8 @@ func (ss *successions) observe(i int, s sighting, now clock.Mono) {
 }
 
 // counted notes that the grants of node i's server counted at that time.
-func (ss *successions) counted(i int, run protocol.Run, at clock.Mono) {
-	ss.table.mu.Lock()
-	defer ss.table.mu.Unlock()
-	ss.nodes[i].noteCounted(run, at)
+func (fd *failbackDetector) noteCounted(i int, run protocol.Run, at clock.Mono) {
+	fd.table.mu.Lock()
+	defer fd.table.mu.Unlock()
+	fd.histories[i].noteCounted(run, at)
 }

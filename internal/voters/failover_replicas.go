@@ -40,7 +40,7 @@ const reasonResynced = reason.Text("all its replicas were denied a partial resyn
 //
 // It belongs to a run, not to a connection: a connection may outlive a freeze, and a new one need not wait for a new heartbeat.
 type replicaProber struct {
-	cfg  *rules
+	cfg  *config
 	node int
 
 	probes   []serverinfo.ReplicaProbe // those that could still renew the lease; the oldest first
@@ -50,11 +50,13 @@ type replicaProber struct {
 	failback bool                   // see TakeFailback
 	resyncs  protocol.StoredResyncs // see Resyncs
 
-	nextAt    clock.Mono // when the next heartbeat is due
-	overdue   bool       // the last heartbeat found little left of the lease, or nothing
-	overdueAt clock.Mono // since when
-	sentWait  bool       // WAIT was sent since then
-	redials   int        // for lack of a lease, since it was last ample
+	nextAt clock.Mono // when the next heartbeat is due
+	acks   struct {
+		overdue  bool
+		since    clock.Mono
+		sentWait bool
+	}
+	redials int // for lack of a lease, since it was last ample
 
 	noPublish bool  // the server refuses PUBLISH
 	noWait    error // advice, if it refuses WAIT
@@ -64,7 +66,7 @@ type replicaProber struct {
 func (p *replicaProber) reset() { *p = replicaProber{cfg: p.cfg, node: p.node} }
 
 // HasLapsed returns whether the lease is over, and no acknowledgement is overdue. That happens in a suspend, which NextAt does not show.
-func (p *replicaProber) expiredUnnoticed() bool { return !p.overdue && p.termLeft() <= 0 }
+func (p *replicaProber) expiredUnnoticed() bool { return !p.acks.overdue && p.termLeft() <= 0 }
 
 // TakeFailback returns, once, that the master may have had a successor: no pool has seen its replicas follow for a term, and all were denied
 // a partial resynchronisation since the counts that the server stores. Until the caller has taken that, it is the lease's Fault.
@@ -101,12 +103,12 @@ func (p *replicaProber) termLeft() time.Duration {
 // IsAwaited returns whether an acknowledgement is overdue, but healthy replicas may not have sent it yet. One that has just copied the data
 // gets the stream only after its first acknowledgement, so it may take two.
 func (p *replicaProber) awaitsAcks() bool {
-	return p.overdue && p.cfg.Clock.Mono() < p.acksDue()
+	return p.acks.overdue && p.cfg.Clock.Mono() < p.acksDue()
 }
 
 // AcksDue returns until when the lease IsAwaited.
 func (p *replicaProber) acksDue() clock.Mono {
-	return p.overdueAt.Add(2*ackEvery + p.cfg.Timeout)
+	return p.acks.since.Add(2*ackEvery + p.cfg.BaseTimeout)
 }
 
 // Fault returns why the master's answers do not count now; nil if they do.
@@ -128,7 +130,7 @@ func (p *replicaProber) fault() error {
 func (p *replicaProber) probe(c Exchanger) bool {
 	ctx, began := context.Background(), p.cfg.Clock.Now()
 	if began.Mono > p.nextAt.Add(p.cfg.replicaTerm()/2) { // nobody has looked for long: the replicas get their time again
-		p.overdue, p.sentWait = false, false
+		p.acks.overdue, p.acks.sentWait = false, false
 	}
 
 	// 1. Write. If acquires wait for the result, WAIT asks the replicas to acknowledge at once. Only their offsets are evidence.
@@ -136,10 +138,10 @@ func (p *replicaProber) probe(c Exchanger) bool {
 	before, write := redis.NewStringCmd(ctx, "info"), p.probeWrite()
 	cmds, after, blocks := []redis.Cmder{stored, before, write}, before, time.Duration(0)
 	var wait *redis.Cmd
-	if !p.sentWait && p.noWait == nil && len(p.replicas.Online) > 0 && (p.overdue || p.termLeft() <= 0) {
-		limit := max(time.Millisecond, p.cfg.Timeout/4)
+	if !p.acks.sentWait && p.noWait == nil && len(p.replicas.Online) > 0 && (p.acks.overdue || p.termLeft() <= 0) {
+		limit := max(time.Millisecond, p.cfg.BaseTimeout/4)
 		wait, after = redis.NewCmd(ctx, "wait", p.replicas.Needed(), limit.Milliseconds()), redis.NewStringCmd(ctx, "info")
-		cmds, blocks, p.sentWait = append(cmds, wait, after), limit+waitSlack, true
+		cmds, blocks, p.acks.sentWait = append(cmds, wait, after), limit+waitSlack, true
 	}
 	now := redis.NewTimeCmd(ctx, "time") // last, so that it is not older than INFO
 	p.nextAt = began.Mono
@@ -150,7 +152,7 @@ func (p *replicaProber) probe(c Exchanger) bool {
 		p.noWait = reason.Text("it refuses WAIT, so a pool's first lock waits up to a second for its replicas: grant its user +wait")
 	}
 	if !p.noPublish && (reason.IsForbidden(write.Err()) || write.Err() != nil && strings.HasPrefix(write.Err().Error(), "ERR")) {
-		p.noPublish, p.sentWait = true, false
+		p.noPublish, p.acks.sentWait = true, false
 		return p.probe(c)
 	}
 
@@ -191,12 +193,12 @@ func (p *replicaProber) planNext(began clock.Instant) {
 	now, every := p.cfg.Clock.Mono(), min(p.cfg.replicaTerm()/probesPerTerm, longestProbePause)
 	switch ample := p.termLeft() >= 2*every; {
 	case ample:
-		p.overdue, p.sentWait, p.nextAt = false, false, began.Mono.Add(every)
+		p.acks.overdue, p.acks.sentWait, p.nextAt = false, false, began.Mono.Add(every)
 		p.redials = 0
 	case len(p.replicas.Online) == 0, p.replicas.Good == 0: // there is nobody to wait for
-		p.overdue, p.sentWait, p.nextAt = false, false, now.Add(ackEvery/2)
-	case !p.overdue:
-		p.overdue, p.overdueAt, p.nextAt = true, now, now.Add(shortestProbePause)
+		p.acks.overdue, p.acks.sentWait, p.nextAt = false, false, now.Add(ackEvery/2)
+	case !p.acks.overdue:
+		p.acks.overdue, p.acks.since, p.nextAt = true, now, now.Add(shortestProbePause)
 	case p.awaitsAcks():
 		p.nextAt = now.Add(shortestProbePause)
 	default:

@@ -50,7 +50,7 @@ func TestAMasterCountsWhileItsReplicaAcknowledges(t *testing.T) {
 		"copied for a backup":            {2 * term, false, 1, 0, true, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, m := replicaProber{cfg: newRules(Options{Failover: term, Timeout: time.Second, Clock: clock.New()})}, new(fakeMaster)
+			p, m := replicaProber{cfg: newConfig(Options{Failover: term, BaseTimeout: time.Second, Clock: clock.New()})}, new(fakeMaster)
 			require.Error(t, p.fault(), name)
 			p.probeUntilAcked(m)
 			require.NoError(t, p.fault(), name)

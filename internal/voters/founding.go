@@ -24,52 +24,52 @@ import (
 // would get no lock, its list may well be wrong, and its markers would shut the right clients out.
 
 // founding applies these rules. It knows whose marker each node has, and for how long foreign locks may be held.
-type founding struct {
-	rules *rules
-	table *table
+type settingsCheck struct {
+	cfg   *config
+	table *nodeTable
 
-	quarantined clock.AtomicMono // until then no new locks; written under table.mu
+	quarantineUntil clock.AtomicMono // until then no new locks; written under table.mu
 
 	// Guarded by table.mu.
-	owners       owners     // the last that each node showed, also if it is away by now
-	disputed     clock.Mono // until then a founder gives no vote
-	foreignUntil clock.Mono // the part of quarantined that no stamp can shorten
-	sightings    int        // how often a node has begun to show clients without a guard
-	reread       []int      // by node: sightings, when its last inspection left
+	authors           markerAuthors // the last that each node showed, also if it is away by now
+	noFirstVoteUntil  clock.Mono    // until then a founder gives no vote
+	quarantineFloor   clock.Mono    // the part of quarantined that no stamp can shorten
+	unguardedFinds    int           // how often a node has begun to show clients without a guard
+	findsAtInspection []int         // by node: sightings, when its last inspection left
 }
 
-func newFounding(r *rules, t *table) *founding {
-	return &founding{rules: r, table: t, owners: make(owners, len(r.Nodes)), reread: make([]int, len(r.Nodes))}
+func newSettingsCheck(cfg *config, t *nodeTable) *settingsCheck {
+	return &settingsCheck{cfg: cfg, table: t, authors: make(markerAuthors, len(cfg.Nodes)), findsAtInspection: make([]int, len(cfg.Nodes))}
 }
 
 // ownersLocked returns the owner of each node. The caller must not change them.
-func (f *founding) ownersLocked() owners { return f.owners }
+func (sc *settingsCheck) authorsLocked() markerAuthors { return sc.authors }
 
 // forgetLocked is for a node whose server has passed to another node. A foreign owner stays, because its locks may still be held.
-func (f *founding) forgetLocked(i int) {
-	if !f.owners[i].isForeign() {
-		f.owners[i] = owner{}
+func (sc *settingsCheck) forgetLocked(i int) {
+	if !sc.authors[i].isForeign() {
+		sc.authors[i] = markerAuthor{}
 	}
 }
 
 // permission is what a voter may do with a marker that is not our vote.
-type permission struct {
-	action action
+type writePermission struct {
+	action writeAction
 	why    error         // why not more, if an operator should know
 	note   protocol.Note // takeOver: for our nonce
 	until  clock.Mono    // nonceOnly: no vote before then, if that is known
 }
 
-func (p permission) forbidsWrites() bool { return p.action == awaitOthers || p.action == keepOut }
+func (p writePermission) forbidsWrites() bool { return p.action == awaitOthers || p.action == keepOut }
 
-type action uint8
+type writeAction uint8
 
 const (
-	proceed     action = iota // whatever brings the node to its vote
-	nonceOnly                 // the same, but no vote yet
-	awaitOthers               // nothing, until the other nodes have answered
-	keepOut                   // nothing
-	takeOver                  // replace the foreign marker by our nonce
+	proceed     writeAction = iota // whatever brings the node to its vote
+	nonceOnly                      // the same, but no vote yet
+	awaitOthers                    // nothing, until the other nodes have answered
+	keepOut                        // nothing
+	takeOver                       // replace the foreign marker by our nonce
 )
 
 const (
@@ -85,30 +85,30 @@ type Conflict struct {
 }
 
 // quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
-func (f *founding) quarantine() time.Duration {
-	until := f.quarantined.Load()
+func (sc *settingsCheck) quarantine() time.Duration {
+	until := sc.quarantineUntil.Load()
 	if until == 0 {
 		return 0
 	}
-	return max(0, until.Sub(f.rules.Clock.Mono()))
+	return max(0, until.Sub(sc.cfg.Clock.Mono()))
 }
 
 // conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
-func (f *founding) conflict() *Conflict {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	if f.owners.unguarded() {
+func (sc *settingsCheck) conflict() *Conflict {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	if sc.authors.areUnguarded() {
 		return &Conflict{Why: reasonUnguarded, Final: true}
 	}
-	if i := f.owners.firstVeto(); i >= 0 {
-		return &Conflict{Why: reason.Format("node %s: %v", f.rules.Nodes[i], f.rules.objection(i, f.owners[i])), Final: true}
+	if i := sc.authors.firstBlocker(); i >= 0 {
+		return &Conflict{Why: reason.Format("node %s: %v", sc.cfg.Nodes[i], sc.cfg.whyNotOurs(i, sc.authors[i])), Final: true}
 	}
-	left := f.quarantine()
+	left := sc.quarantine()
 	if left <= 0 {
 		return nil
 	}
-	if i := f.owners.rival(); i >= 0 { // it has not been taken over yet, or cannot be
-		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", f.rules.Nodes[i], f.rules.objection(i, f.owners[i]))}
+	if i := sc.authors.firstOfForeignQuorum(); i >= 0 { // it has not been taken over yet, or cannot be
+		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v", sc.cfg.Nodes[i], sc.cfg.whyNotOurs(i, sc.authors[i]))}
 	}
 	return &Conflict{Why: quarantineError(left)}
 }
@@ -118,208 +118,208 @@ func quarantineError(left time.Duration) error {
 }
 
 // disagrees returns the reason of a node that has no vote because of node i.
-func (f *founding) disagrees(i int) error {
-	return reason.Format("no vote while node %s belongs to clients with other settings", f.rules.Nodes[i])
+func (sc *settingsCheck) blockedBy(i int) error {
+	return reason.Format("no vote while node %s belongs to clients with other settings", sc.cfg.Nodes[i])
 }
 
 // setOwner stores what node i shows now.
-func (f *founding) setOwner(i int, o owner) {
-	f.table.mu.Lock()
-	if f.owners[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
-		o.guard = protocol.GuardOn
+func (sc *settingsCheck) setAuthor(i int, author markerAuthor) {
+	sc.table.mu.Lock()
+	if sc.authors[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
+		author.guard = protocol.GuardOn
 	}
-	if o.guard == protocol.GuardOff && f.owners[i].guard != protocol.GuardOff {
-		f.sightings++
+	if author.guard == protocol.GuardOff && sc.authors[i].guard != protocol.GuardOff {
+		sc.unguardedFinds++
 	}
-	changed := f.owners[i] != o
-	f.extendWaitsLocked(i) // the last owner may have taken locks until this moment
+	changed := sc.authors[i] != author
+	sc.outlastForeignLocksLocked(i) // the last owner may have taken locks until this moment
 	if changed {
-		f.foreignUntil = max(f.foreignUntil, f.owners[i].quarantineEnd())
+		sc.quarantineFloor = max(sc.quarantineFloor, sc.authors[i].quarantineEnd())
 	}
-	f.owners[i] = o
-	f.extendWaitsLocked(i)
-	f.table.mu.Unlock()
+	sc.authors[i] = author
+	sc.outlastForeignLocksLocked(i)
+	sc.table.mu.Unlock()
 	if changed {
-		f.table.wake()
+		sc.table.wake()
 	}
 }
 
 // backdate stores that node i had its nonce before this pool saw it.
-func (f *founding) backdate(i int, since clock.Mono) {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	f.owners[i].since = since
-	f.extendWaitsLocked(i)
+func (sc *settingsCheck) backdate(i int, since clock.Mono) {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	sc.authors[i].since = since
+	sc.outlastForeignLocksLocked(i)
 }
 
 // extendWaitsLocked makes the pool wait for the foreign locks that may be held under node i's marker.
-func (f *founding) extendWaitsLocked(i int) {
-	o := f.owners[i]
-	if o.kind == foreignVote || o.kind == foreignNonce && f.rules.Clock.Mono() < f.abandonedAtLocked() {
-		f.disputed = max(f.disputed, f.rules.Clock.Mono().Add(max(f.rules.restartDelay, f.foreignLocksLocked(i))))
+func (sc *settingsCheck) outlastForeignLocksLocked(i int) {
+	author := sc.authors[i]
+	if author.kind == foreignVote || author.kind == foreignNonce && sc.cfg.Clock.Mono() < sc.abandonedAtLocked() {
+		sc.noFirstVoteUntil = max(sc.noFirstVoteUntil, sc.cfg.Clock.Mono().Add(max(sc.cfg.restartDelay, sc.foreignLockTimeLocked(i))))
 	}
-	if f.owners.isRivalQuorum(i) {
-		f.foreignUntil = max(f.foreignUntil, f.rules.Clock.Mono().Add(f.longerWait(o)))
+	if sc.authors.inForeignQuorum(i) {
+		sc.quarantineFloor = max(sc.quarantineFloor, sc.cfg.Clock.Mono().Add(sc.longerDelay(author)))
 	}
-	until := f.foreignUntil
-	for _, each := range f.owners {
+	until := sc.quarantineFloor
+	for _, each := range sc.authors {
 		until = max(until, each.quarantineEnd())
 	}
-	f.quarantined.Store(until)
+	sc.quarantineUntil.Store(until)
 }
 
 // foreignLocksLocked returns how long locks may outlast node i's foreign marker. A pool renews its locks under its nonce, too,
 // and until its next inspection under ours.
-func (f *founding) foreignLocksLocked(i int) time.Duration {
-	switch o, rival := f.owners[i], f.owners.isRivalQuorum(i); {
-	case o.kind == foreignNonce && (rival || o.terms.Nodes == 1 && f.owners.isFounding()):
-		return f.longerWait(o) + inspectOthers + f.rules.Timeout
+func (sc *settingsCheck) foreignLockTimeLocked(i int) time.Duration {
+	switch author, rival := sc.authors[i], sc.authors.inForeignQuorum(i); {
+	case author.kind == foreignNonce && (rival || author.agreement.Nodes == 1 && sc.authors.isBootstrapping()):
+		return sc.longerDelay(author) + shortInterval + sc.cfg.BaseTimeout
 	case rival:
-		return f.longerWait(o)
+		return sc.longerDelay(author)
 	}
 	return 0
 }
 
 // longerWait returns our wait, or that of a foreign owner if it is longer.
-func (f *founding) longerWait(o owner) time.Duration {
-	return max(f.rules.restartDelay, f.rules.waitOf(o.terms), o.note.Quarantine)
+func (sc *settingsCheck) longerDelay(author markerAuthor) time.Duration {
+	return max(sc.cfg.restartDelay, sc.cfg.restartDelayOf(author.agreement), author.note.Quarantine)
 }
 
 // permission decides what may be done with node i's marker, which is not our vote in this run.
-func (f *founding) permission(i int) permission {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	o := f.owners[i]
-	switch why := f.rules.objection(i, o); {
-	case f.owners.unguarded():
-		return permission{action: keepOut, why: reasonUnguarded}
-	case o.guard == protocol.GuardOff && f.awaitsRereadsLocked():
-		return permission{action: awaitOthers, why: reasonUnheard}
-	case why != nil && f.mayTakeOverLocked(i):
-		return permission{action: takeOver, why: why, note: protocol.Note{Quarantine: max(f.foreignLocksLocked(i), f.quarantine())}}
-	case o.kind == foreignNonce && f.rules.Clock.Mono() >= f.abandonedAtLocked() && f.foundsWithoutQuorumLocked(i):
-		return permission{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
-	case o.kind == foreignNonce:
-		return permission{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
-			why, Readable(f.abandonedAtLocked().Sub(f.rules.Clock.Mono())))}
+func (sc *settingsCheck) permission(i int) writePermission {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	author := sc.authors[i]
+	switch why := sc.cfg.whyNotOurs(i, author); {
+	case sc.authors.areUnguarded():
+		return writePermission{action: keepOut, why: reasonUnguarded}
+	case author.guard == protocol.GuardOff && sc.awaitsReinspectionsLocked():
+		return writePermission{action: awaitOthers, why: reasonUnheard}
+	case why != nil && sc.mayTakeOverLocked(i):
+		return writePermission{action: takeOver, why: why, note: protocol.Note{Quarantine: max(sc.foreignLockTimeLocked(i), sc.quarantine())}}
+	case author.kind == foreignNonce && sc.cfg.Clock.Mono() >= sc.abandonedAtLocked() && sc.bootstrapLacksQuorumLocked(i):
+		return writePermission{action: keepOut, why: reason.Format("%v. Besides, %v", why, reasonTooFew)}
+	case author.kind == foreignNonce:
+		return writePermission{action: keepOut, why: reason.Format("%v. If those clients are gone, this pool takes the node over in %v",
+			why, Readable(sc.abandonedAtLocked().Sub(sc.cfg.Clock.Mono())))}
 	case why != nil:
-		return permission{action: keepOut, why: why}
-	case f.owners.isFounding():
-		return f.firstSlotLocked(i, f.asFounderLocked(i))
+		return writePermission{action: keepOut, why: why}
+	case sc.authors.isBootstrapping():
+		return sc.requireFirstSlotLocked(i, sc.bootstrapPermissionLocked(i))
 	}
-	return f.firstSlotLocked(i, permission{action: proceed})
+	return sc.requireFirstSlotLocked(i, writePermission{action: proceed})
 }
 
 // asFounderLocked is permission for a founder's node that is not foreign.
-func (f *founding) asFounderLocked(i int) permission {
-	o, now := f.owners[i], f.rules.Clock.Mono()
-	partly := o.kind == clearedForUs && o.note.Nodes > 0 && o.note.Nodes < len(f.table.nodes) // Init does not speak for all nodes
+func (sc *settingsCheck) bootstrapPermissionLocked(i int) writePermission {
+	author, now := sc.authors[i], sc.cfg.Clock.Mono()
+	partly := author.kind == clearedForUs && author.note.Nodes > 0 && author.note.Nodes < len(sc.table.nodes) // Init does not speak for all nodes
 
 	// A node that hangs is waited for until its dial times out. After Init, where a caller waits for a lock at once, for a node timeout.
-	if !f.table.allHeardLocked(i) && (o.kind != clearedForUs || partly || now < o.since.Add(f.rules.Timeout)) {
-		return permission{action: awaitOthers, why: reasonUnheard}
+	if !sc.table.allHeardLocked(i) && (author.kind != clearedForUs || partly || now < author.since.Add(sc.cfg.BaseTimeout)) {
+		return writePermission{action: awaitOthers, why: reasonUnheard}
 	}
-	p := permission{action: proceed}
-	for j, other := range f.owners {
+	p := writePermission{action: proceed}
+	for j, other := range sc.authors {
 		switch {
-		case other.vetoes(), other.kind == foreignNonce && now < f.abandonedAtLocked():
-			return permission{action: keepOut, why: f.disagrees(j)}
-		case f.table.nodes[j].state != waiting:
-		case other.kind == unowned: // our nonce is on its way there, and may come second
+		case other.blocksBootstrap(), other.kind == foreignNonce && now < sc.abandonedAtLocked():
+			return writePermission{action: keepOut, why: sc.blockedBy(j)}
+		case sc.table.nodes[j].state != waiting:
+		case other.kind == noAuthor: // our nonce is on its way there, and may come second
 			p.action = nonceOnly
 		case other.kind == ownNonce && partly:
-			p = permission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(f.rules.restartDelay)}
+			p = writePermission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(sc.cfg.restartDelay)}
 		}
 	}
-	if f.foundsWithoutQuorumLocked(i) {
-		p = permission{action: awaitOthers, why: reasonTooFew, until: now.Add(f.rules.restartDelay)}
-		if o.settings == f.rules.settings { // the node is ours already, and its wait may have to begin anew
+	if sc.bootstrapLacksQuorumLocked(i) {
+		p = writePermission{action: awaitOthers, why: reasonTooFew, until: now.Add(sc.cfg.restartDelay)}
+		if author.settingsText == sc.cfg.settingsText { // the node is ours already, and its wait may have to begin anew
 			p.action = nonceOnly
 		}
 		return p
 	}
-	if until := max(f.disputed, f.quarantined.Load()); now < until {
-		p = permission{action: nonceOnly, why: reasonDisputed, until: until}
+	if until := max(sc.noFirstVoteUntil, sc.quarantineUntil.Load()); now < until {
+		p = writePermission{action: nonceOnly, why: reasonDisputed, until: until}
 	}
 	return p
 }
 
 // foundsWithoutQuorumLocked returns whether this pool is a founder for which too few nodes could vote, node i included. A second name of a
 // server is away or unfit, so each server counts once.
-func (f *founding) foundsWithoutQuorumLocked(i int) bool {
+func (sc *settingsCheck) bootstrapLacksQuorumLocked(i int) bool {
 	able := 0
-	for j, o := range f.owners {
-		if s := f.table.nodes[j].state; j == i || s == waiting || s == unfit && o.kind == foreignNonce && o.fit {
+	for j, author := range sc.authors {
+		if s := sc.table.nodes[j].state; j == i || s == waiting || s == unfit && author.kind == foreignNonce && author.fit {
 			able++
 		}
 	}
-	return f.owners.isFounding() && able < f.rules.Need
+	return sc.authors.isBootstrapping() && able < sc.cfg.Need
 }
 
 // mayTakeOverLocked returns whether our nonce may replace the marker of node i, which is not ours.
-func (f *founding) mayTakeOverLocked(i int) bool {
-	vote, _, _ := f.table.countLocked()
-	established := min(vote, f.owners.count(ownVote)) >= f.rules.majority
-	switch o := f.owners[i]; {
-	case o.kind == damaged, o.kind == unknownFormat:
+func (sc *settingsCheck) mayTakeOverLocked(i int) bool {
+	vote, _, _ := sc.table.countLocked()
+	established := min(vote, sc.authors.count(ownVote)) >= sc.cfg.majority
+	switch author := sc.authors[i]; {
+	case author.kind == damaged, author.kind == unknownFormat:
 		return false
-	case o.kind != foreignNonce:
-		return established && f.table.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
+	case author.kind != foreignNonce:
+		return established && sc.table.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
 	case established:
 		return true
-	case f.owners.firstVeto() >= 0, !f.table.allHeardLocked(i):
+	case sc.authors.firstBlocker() >= 0, !sc.table.allHeardLocked(i):
 		return false
-	case f.foundsWithoutQuorumLocked(i):
+	case sc.bootstrapLacksQuorumLocked(i):
 		return false
-	case !f.owners.isFounding() && !slices.ContainsFunc(f.owners, owner.vetoes) && f.longerWait(o) == f.rules.restartDelay:
+	case !sc.authors.isBootstrapping() && !slices.ContainsFunc(sc.authors, markerAuthor.blocksBootstrap) && sc.longerDelay(author) == sc.cfg.restartDelay:
 		return true // left alone, it would become a vote together with our own nonces
 	}
-	return f.rules.Clock.Mono() >= f.abandonedAtLocked()
+	return sc.cfg.Clock.Mono() >= sc.abandonedAtLocked()
 }
 
 // abandonedAtLocked returns when the foreign nonces count as abandoned: their clients would have made votes of them by then. Two founders
 // may wait for each other. Then the one whose settings sort first acts first, and its new nonce makes the other wait again.
-func (f *founding) abandonedAtLocked() (at clock.Mono) {
-	for _, o := range f.owners {
-		if o.kind != foreignNonce {
+func (sc *settingsCheck) abandonedAtLocked() (at clock.Mono) {
+	for _, author := range sc.authors {
+		if author.kind != foreignNonce {
 			continue
 		}
-		grace := 2 * (inspectOthers + f.rules.Timeout)
-		if o.settings < f.rules.settings {
+		grace := 2 * (shortInterval + sc.cfg.BaseTimeout)
+		if author.settingsText < sc.cfg.settingsText {
 			grace *= 2
 		}
-		at = max(at, o.since.Add(f.longerWait(o)+grace))
+		at = max(at, author.since.Add(sc.longerDelay(author)+grace))
 	}
 	return at
 }
 
 // firstSlotLocked applies rule 4 of slot.go. Pools with different numbers of votes share only the first slot, so that is where they meet,
 // and its timeout is no reason to go on without it.
-func (f *founding) firstSlotLocked(i int, p permission) permission {
-	if p.action != proceed || f.rules.Slot(i).Vote == 0 || f.owners.count(ownVote) > 0 {
+func (sc *settingsCheck) requireFirstSlotLocked(i int, p writePermission) writePermission {
+	if p.action != proceed || sc.cfg.Slot(i).Vote == 0 || sc.authors.count(ownVote) > 0 {
 		return p
 	}
 	p.action = nonceOnly
-	switch first := &f.table.nodes[0]; {
+	switch first := &sc.table.nodes[0]; {
 	case first.state == away, first.state == unfit:
-		p.why, p.until = reasonFirstSlot, max(p.until, f.rules.Clock.Mono().Add(f.rules.restartDelay))
-	case f.owners[0].kind == ownNonce && f.owners[i].kind == clearedForUs:
-		p.why, p.until = reasonFirstSlot, max(p.until, first.until)
+		p.why, p.until = reasonFirstSlot, max(p.until, sc.cfg.Clock.Mono().Add(sc.cfg.restartDelay))
+	case sc.authors[0].kind == ownNonce && sc.authors[i].kind == clearedForUs:
+		p.why, p.until = reasonFirstSlot, max(p.until, first.votesAt)
 	}
 	return p
 }
 
 // stampUse decides about the stamp of node i, whose server has this standing.
-func (f *founding) stampUse(i int, s standing) stampUse {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	kind := f.owners[i].kind
+func (sc *settingsCheck) stampUse(i int, stage markerStage) stampUse {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	kind := sc.authors[i].kind
 	switch {
-	case kind != foreignNonce && (kind != ownNonce || s != hasNonce), f.rules.Guard == 0:
+	case kind != foreignNonce && (kind != ownNonce || stage != hasNonce), sc.cfg.Guard == 0:
 		return leaveStamp
-	case f.owners.isFounding() && !f.table.allHeardLocked(i), kind == foreignNonce && f.owners.firstVeto() >= 0:
+	case sc.authors.isBootstrapping() && !sc.table.allHeardLocked(i), kind == foreignNonce && sc.authors.firstBlocker() >= 0:
 		return leaveStamp
-	case kind == ownNonce && f.owners.isFounding() && slices.ContainsFunc(f.owners, owner.isForeign):
+	case kind == ownNonce && sc.authors.isBootstrapping() && slices.ContainsFunc(sc.authors, markerAuthor.isForeign):
 		return eraseStamp // a founder's wait begins when the foreign marker is gone, and the next process may not see it
 	}
 	return useStamp

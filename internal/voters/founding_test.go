@@ -10,48 +10,48 @@ import (
 
 func TestWhatMayBeWrittenBesideOtherMarkers(t *testing.T) {
 	type row struct {
-		others state
-		kinds  [3]ownerKind // the first node is asked about
+		others voteState
+		kinds  [3]authorKind // the first node is asked about
 		after  time.Duration
-		want   action
+		want   writeAction
 	}
 	forRows(t, map[string]row{
-		"a founder has not heard all": {unseen, [...]ownerKind{unowned, unowned, unowned}, 0, awaitOthers},
-		"it has no quorum in reach":   {away, [...]ownerKind{unowned, unowned, unowned}, 0, awaitOthers},
-		"a nonce is on its way":       {waiting, [...]ownerKind{ownNonce, ownNonce, unowned}, 0, nonceOnly},
-		"all have its nonce":          {waiting, [...]ownerKind{ownNonce, ownNonce, ownNonce}, 0, proceed},
-		"one node votes for others":   {waiting, [...]ownerKind{unowned, unowned, foreignVote}, time.Hour, keepOut},
-		"a foreign nonce":             {waiting, [...]ownerKind{foreignNonce, unowned, unowned}, time.Minute, keepOut},
-		"an abandoned one":            {waiting, [...]ownerKind{foreignNonce, unowned, unowned}, 2 * time.Minute, takeOver},
-		"our majority votes":          {voting, [...]ownerKind{foreignVote, ownVote, ownVote}, 0, takeOver},
-		"a later format":              {voting, [...]ownerKind{unknownFormat, ownVote, ownVote}, 0, keepOut},
-		"a damaged marker":            {voting, [...]ownerKind{damaged, ownVote, ownVote}, 0, keepOut},
+		"a founder has not heard all": {unseen, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
+		"it has no quorum in reach":   {away, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
+		"a nonce is on its way":       {waiting, [...]authorKind{ownNonce, ownNonce, noAuthor}, 0, nonceOnly},
+		"all have its nonce":          {waiting, [...]authorKind{ownNonce, ownNonce, ownNonce}, 0, proceed},
+		"one node votes for others":   {waiting, [...]authorKind{noAuthor, noAuthor, foreignVote}, time.Hour, keepOut},
+		"a foreign nonce":             {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, time.Minute, keepOut},
+		"an abandoned one":            {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, 2 * time.Minute, takeOver},
+		"our majority votes":          {voting, [...]authorKind{foreignVote, ownVote, ownVote}, 0, takeOver},
+		"a later format":              {voting, [...]authorKind{unknownFormat, ownVote, ownVote}, 0, keepOut},
+		"a damaged marker":            {voting, [...]authorKind{damaged, ownVote, ownVote}, 0, keepOut},
 	}, func(t *testing.T, row row) {
 		nodes := tableOf(waiting, row.others, row.others)
-		f := newFounding(nodes.rules, nodes)
+		sc := newSettingsCheck(nodes.cfg, nodes)
 		for i, kind := range row.kinds {
-			f.setOwner(i, owner{kind: kind, terms: protocol.Agreement{Nodes: 3, Need: 2}})
+			sc.setAuthor(i, markerAuthor{kind: kind, agreement: protocol.Agreement{Nodes: 3, Need: 2}})
 		}
 		time.Sleep(row.after)
-		require.Equal(t, row.want, f.permission(0).action)
+		require.Equal(t, row.want, sc.permission(0).action)
 	})
 }
 
 func TestAQuarantineOutlastsTheMarkerThatCausedIt(t *testing.T) {
 	type row struct {
-		seen owner
+		seen markerAuthor
 		want time.Duration
 	}
 	forRows(t, map[string]row{
-		"a foreign quorum":       {owner{kind: foreignVote, terms: protocol.Agreement{Need: 1}}, time.Minute},
-		"with a longer guard":    {owner{kind: foreignVote, terms: protocol.Agreement{Need: 1, Guard: time.Hour}}, time.Hour},
-		"a foreign minority":     {owner{kind: foreignVote, terms: protocol.Agreement{Need: 2}}, 0},
-		"another process's note": {owner{kind: ownNonce, note: protocol.Note{Quarantine: time.Hour}}, time.Hour},
+		"a foreign quorum":       {markerAuthor{kind: foreignVote, agreement: protocol.Agreement{Need: 1}}, time.Minute},
+		"with a longer guard":    {markerAuthor{kind: foreignVote, agreement: protocol.Agreement{Need: 1, Guard: time.Hour}}, time.Hour},
+		"a foreign minority":     {markerAuthor{kind: foreignVote, agreement: protocol.Agreement{Need: 2}}, 0},
+		"another process's note": {markerAuthor{kind: ownNonce, note: protocol.Note{Quarantine: time.Hour}}, time.Hour},
 	}, func(t *testing.T, row row) {
 		nodes := tableOf(waiting, voting, voting)
-		f := newFounding(nodes.rules, nodes)
-		f.setOwner(0, row.seen)
-		f.setOwner(0, owner{kind: ownVote})
-		require.Equal(t, row.want, f.quarantine())
+		sc := newSettingsCheck(nodes.cfg, nodes)
+		sc.setAuthor(0, row.seen)
+		sc.setAuthor(0, markerAuthor{kind: ownVote})
+		require.Equal(t, row.want, sc.quarantine())
 	})
 }

@@ -14,13 +14,13 @@ import (
 //
 // That includes healing: nodes get their nonces, stamps and votes in the background. A process that ends after its first answer would never
 // finish that. So an acquire without a quorum waits for it, and so does Close.
-type gate struct {
-	rules    *rules // set by newGate, then read-only, like the others of this group
-	table    *table
-	founding *founding
-	roster   *roster.Table // may be nil
-	announce func()        // is called before the gate opens
-	updated  chan struct{} // gets a signal after each update
+type Gate struct {
+	cfg      *config // set by newGate, then read-only, like the others of this group
+	table    *nodeTable
+	settings *settingsCheck
+	roster   *roster.SeatTable // may be nil
+	announce func()            // is called before the gate opens
+	updated  chan struct{}     // gets a signal after each update
 
 	started   atomic.Bool      // an acquire has waited for the nodes
 	startedAt clock.AtomicMono // when the first one began to
@@ -32,42 +32,42 @@ type gate struct {
 
 // healingExchanges is how many exchanges in a row may lie between the last connection and a quorum: for nonce, clocks and stamp; for
 // claim, witnesses, their second reading, clocks and stamp; for counters and vote; and again for nodes that need those before them.
-const healingExchanges = 20
+const recoveryExchanges = 20
 
-func newGate(r *rules, t *table, f *founding, seats *roster.Table, announce func()) *gate {
-	return &gate{rules: r, table: t, founding: f, roster: seats, announce: announce, updated: make(chan struct{}, 1), opened: make(chan struct{})}
+func newGate(cfg *config, t *nodeTable, sc *settingsCheck, seats *roster.SeatTable, announce func()) *Gate {
+	return &Gate{cfg: cfg, table: t, settings: sc, roster: seats, announce: announce, updated: make(chan struct{}, 1), opened: make(chan struct{})}
 }
 
-func (g *gate) start() {
+func (g *Gate) Start() {
 	if !g.started.Swap(true) {
-		g.startedAt.Store(g.rules.Clock.Mono())
+		g.startedAt.Store(g.cfg.Clock.Mono())
 	}
 }
 
 // whenOpen returns a channel that is closed when the gate is open.
-func (g *gate) whenOpen() <-chan struct{} {
+func (g *Gate) Opened() <-chan struct{} {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	return g.opened
 }
 
 // update changes node i's status under table.mu. Then it opens the gate if it may, and wakes the other nodes if the change concerns them.
-func (g *gate) update(i int, change func(*status)) {
+func (g *Gate) update(i int, change func(*nodeEntry)) {
 	g.table.mu.Lock()
 	n := &g.table.nodes[i]
 	before := *n
 	change(n)
 	concernsOthers := before.state != n.state || before.run != n.run || before.reconnecting && !n.reconnecting
 	if concernsOthers {
-		g.table.generation.Add(1)
+		g.table.version.Add(1)
 	}
 	opens := !g.isOpen.Load() && g.mayOpenLocked()
 	g.table.mu.Unlock()
 	if opens {
-		g.open()
+		g.Open()
 	}
 	if concernsOthers {
-		g.rules.Pool.Wake()
+		g.cfg.Pool.Wake()
 	}
 	select {
 	case g.updated <- struct{}{}:
@@ -76,10 +76,10 @@ func (g *gate) update(i int, change func(*status)) {
 }
 
 // review is update for progress of node i that its status does not show.
-func (g *gate) review(i int) { g.update(i, func(*status) {}) }
+func (g *Gate) recheck(i int) { g.update(i, func(*nodeEntry) {}) }
 
 // open lets acquires go on.
-func (g *gate) open() {
+func (g *Gate) Open() {
 	if g.isOpen.Load() {
 		return
 	}
@@ -96,7 +96,7 @@ func (g *gate) open() {
 }
 
 // shutIfUnsure makes acquires wait again if their outcome depends on nodes that are being connected.
-func (g *gate) shutIfUnsure() {
+func (g *Gate) shutIfUnsure() {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	if g.isOpen.Load() && !g.mayOpenLocked() {
@@ -107,39 +107,39 @@ func (g *gate) shutIfUnsure() {
 
 // mayOpenLocked returns whether an acquire need not wait: enough nodes vote, or enough have to wait for their vote, or every node is decided.
 // One that would fail waits while nodes are healing.
-func (g *gate) mayOpenLocked() bool {
-	for i, o := range g.founding.ownersLocked() {
-		if n := &g.table.nodes[i]; o.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.until <= g.rules.Clock.Mono() {
+func (g *Gate) mayOpenLocked() bool {
+	for i, author := range g.settings.authorsLocked() {
+		if n := &g.table.nodes[i]; author.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.votesAt <= g.cfg.Clock.Mono() {
 			return false // our vote is on its way there, and may come after a foreign one
 		}
 	}
 	vote, wait, open := g.table.countLocked()
-	if (vote < g.rules.Need || g.founding.quarantine() > 0) && g.isHealingLocked() {
+	if (vote < g.cfg.Need || g.settings.quarantine() > 0) && g.isRecoveringLocked() {
 		return false
 	}
-	return vote >= g.rules.Need || wait >= g.rules.Need || open == 0
+	return vote >= g.cfg.Need || wait >= g.cfg.Need || open == 0
 }
 
-func (g *gate) maySuffice() bool {
+func (g *Gate) QuorumIsPossible() bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	vote, _, open := g.table.countLocked()
-	return vote+open >= g.rules.Need || g.isHealingLocked()
+	return vote+open >= g.cfg.Need || g.isRecoveringLocked()
 }
 
-func (g *gate) isSettled() bool {
+func (g *Gate) IsSettled() bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	const exceptNone = -1
-	return g.table.allHeardLocked(exceptNone) && !g.isHealingLocked()
+	return g.table.allHeardLocked(exceptNone) && !g.isRecoveringLocked()
 }
 
 // awaitHealing returns when no node is healing, or when enough is closed. A node that is further away than the quorum may not have been
 // seen yet: it has until a node timeout after start.
-func (g *gate) awaitHealing(enough <-chan struct{}) {
-	timer := time.NewTimer(min(g.rules.Timeout, g.startedAt.Load().Add(g.rules.Timeout).Sub(g.rules.Clock.Mono())))
+func (g *Gate) awaitRecovery(enough <-chan struct{}) {
+	timer := time.NewTimer(min(g.cfg.BaseTimeout, g.startedAt.Load().Add(g.cfg.BaseTimeout).Sub(g.cfg.Clock.Mono())))
 	defer timer.Stop()
-	for early := true; early && g.table.hasUnseen() || g.isHealing(); {
+	for early := true; early && g.table.hasUnseen() || g.isRecovering(); {
 		select {
 		case <-g.updated:
 		case <-timer.C:
@@ -151,41 +151,67 @@ func (g *gate) awaitHealing(enough <-chan struct{}) {
 }
 
 // isHealing returns whether a node may come nearer to its vote without waiting for time to pass.
-func (g *gate) isHealing() bool {
+func (g *Gate) isRecovering() bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
-	return g.isHealingLocked()
+	return g.isRecoveringLocked()
 }
 
 // isHealingLocked is isHealing. Each step that enables another one raises the generation, so nothing is left to do when all nodes in reach have
 // handled the last one.
-func (g *gate) isHealingLocked() bool {
+func (g *Gate) isRecoveringLocked() bool {
 	needed, busy, connecting, inReach := false, false, false, len(g.table.nodes)
 	for i := range g.table.nodes {
-		n, o := &g.table.nodes[i], g.founding.ownersLocked()[i]
-		needed = needed || n.state == waiting || n.state != away && (o.kind == ownNonce || o.isForeign())
+		n, author := &g.table.nodes[i], g.settings.authorsLocked()[i]
+		needed = needed || n.state == waiting || n.state != away && (author.kind == ownNonce || author.isForeign())
 		needed = needed || n.state == voting && g.hasVacantSeatLocked(i)
 		switch {
 		case n.state == unseen, n.reconnecting:
 			connecting = true
 		case n.state == away:
 			inReach--
-		case n.stepping, n.handled != g.table.generation.Load():
+		case n.step.running, n.step.version != g.table.version.Load():
 			busy = true
 		}
 	}
-	return needed && inReach >= g.rules.majority && (busy || connecting && g.needsAllLocked())
+	return needed && inReach >= g.cfg.majority && (busy || connecting && g.recoveryNeedsAllLocked())
 }
 
 // needsAllLocked returns whether healing depends on the nodes that are still connecting. A quorum that votes has the clocks and counters
 // that it takes, unless a node belongs to other clients.
-func (g *gate) needsAllLocked() bool {
+func (g *Gate) recoveryNeedsAllLocked() bool {
 	vote, _, _ := g.table.countLocked()
-	all := g.founding.ownersLocked()
-	return all.firstVeto() < 0 && (vote < g.rules.Need || g.founding.quarantine() > 0 || slices.ContainsFunc(all, owner.isForeign))
+	all := g.settings.authorsLocked()
+	return all.firstBlocker() < 0 && (vote < g.cfg.Need || g.settings.quarantine() > 0 || slices.ContainsFunc(all, markerAuthor.isForeign))
 }
 
 // hasVacantSeatLocked returns whether node i has yet to take its vacant seat.
-func (g *gate) hasVacantSeatLocked(i int) bool {
-	return g.roster != nil && g.roster.Status(i, roster.IDOf(g.table.nodes[i].run)).Stage == roster.Founding
+func (g *Gate) hasVacantSeatLocked(i int) bool {
+	return g.roster != nil && g.roster.Status(i, roster.IDOf(g.table.nodes[i].run)).Stage == roster.TakingVacant
+}
+
+// Started returns whether an acquire has ever waited for the nodes.
+func (g *Gate) Started() bool { return g.started.Load() }
+
+// IsOpen returns whether acquires need not wait.
+func (g *Gate) IsOpen() bool { return g.isOpen.Load() }
+
+// RecoveryTimeout returns for how long acquires should still wait for nodes that recover.
+func (g *Gate) RecoveryTimeout() time.Duration {
+	if !g.isRecovering() {
+		return 0
+	}
+	return recoveryExchanges * g.cfg.BaseTimeout
+}
+
+// ReplicaTimeout returns for how long acquires should still wait for replicas.
+func (g *Gate) ReplicaTimeout() (longest time.Duration) {
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	for i := range g.table.nodes {
+		if n := &g.table.nodes[i]; n.reconnecting {
+			longest = max(longest, n.acksDue.Sub(g.cfg.Clock.Mono()))
+		}
+	}
+	return longest
 }

@@ -38,52 +38,52 @@ func (*UsedError) Error() string {
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
 	// 1. Look at all nodes.
-	r := newRules(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
+	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
 	var names []string
-	var found []view
+	var found []inspectionResult
 	refusal := func(i int, why error) error {
 		return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], why)
 	}
 	for i, client := range clients {
-		got, err := r.lookAlone(ctx, client, i, len(clients))
+		got, err := cfg.inspectForInit(ctx, client, i, len(clients))
 		names, found = append(names, client.Options().Addr), append(found, got)
 		if err = cmp.Or(err, duplicateError(names, i, func(j int) string { return found[j].server.Process })); err != nil {
 			return refusal(i, err)
 		}
 	}
-	r.Nodes = names
+	cfg.Nodes = names
 
 	// 2. Leave a keyspace alone that exists, or may have locks.
 	switch {
-	case slices.ContainsFunc(found, view.wasUsed):
+	case slices.ContainsFunc(found, inspectionResult.wasUsed):
 		used := new(UsedError)
 		for _, got := range found {
-			used.Waits = append(used.Waits, got.waits())
+			used.Waits = append(used.Waits, got.lacksVote())
 		}
 		return used
-	case r.areClearedTogether(found): // clients without a guard leave them so
+	case cfg.areClearedTogether(found): // clients without a guard leave them so
 		return nil
 	}
 	for i, client := range clients {
-		found[i].stored.Guard = r.askGuardUse(ctx, client, i) // for Mark, which keeps it
-		if err := searchLocks(ctx, client, r.KeysOf(i), prefix == ""); err != nil {
+		found[i].stored.Guard = cfg.askGuardUse(ctx, client, i) // for Mark, which keeps it
+		if err := searchLocks(ctx, client, cfg.KeysOf(i), prefix == ""); err != nil {
 			return refusal(i, err)
 		}
 	}
 
 	// 3. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
 	// write that is late finds something else.
-	rosters := r.firstRosters(found)
+	rosters := cfg.firstRosters(found)
 	for i, client := range clients {
-		run, keys := found[i].server.Run, r.KeysOf(i)
+		run, keys := found[i].server.Run, cfg.KeysOf(i)
 		nonce, done := protocol.State{Marker: protocol.Clearing(run)}, protocol.Cleared(run).With(protocol.Note{Nodes: len(clients)})
-		nonce, err := replaceAlone(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
+		nonce, err := markDirectly(ctx, client, protocol.Mark{Key: keys.State(), From: found[i].stored, To: nonce})
 		if err == nil {
 			mark := protocol.Mark{Key: keys.State(), From: nonce, To: done}
 			if rosters != nil {
 				mark.Roster = protocol.Swap{From: nonce.Roster, To: rosters[i].String()}
 			}
-			_, err = replaceAlone(ctx, client, mark)
+			_, err = markDirectly(ctx, client, mark)
 		}
 		if err != nil {
 			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], err, i, len(clients))
@@ -93,8 +93,8 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 }
 
 // firstRosters seats these servers together; it returns nil if they have no seats. So Init ends no wait in another list of nodes.
-func (r *rules) firstRosters(found []view) []roster.Roster {
-	if !r.hasRoster() {
+func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
+	if !cfg.hasRoster() {
 		return nil
 	}
 	var runs []roster.ID
@@ -102,30 +102,30 @@ func (r *rules) firstRosters(found []view) []roster.Roster {
 	for _, got := range found {
 		runs, stored = append(runs, roster.IDOf(got.server.Run)), append(stored, got.stored.Roster)
 	}
-	return roster.Found(r.Nodes, runs, stored, time.Now())
+	return roster.Bootstrap(cfg.Nodes, runs, stored, time.Now())
 }
 
 // lookAlone inspects node i of n. It returns an error if that cannot be one of n nodes.
-func (r *rules) lookAlone(ctx context.Context, client *redis.Client, i, n int) (view, error) {
-	inspection := r.inspection(i, known{})
+func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, n int) (inspectionResult, error) {
+	inspection := cfg.inspectionCommands(i, alreadyKnown{})
 	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
-		return view{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
+		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
-	got := r.read(i, inspection)
+	got := cfg.parseInspection(i, inspection)
 	switch m := got.stored.Marker; {
 	case got.fault != nil:
 		return got, got.fault
-	case m == "", got.listed() == n, m.IsByInit() && !got.wasUsed():
+	case m == "", got.writersNodeCount() == n, m.IsByInit() && !got.wasUsed():
 		return got, nil
-	case got.listed() == 0:
+	case got.writersNodeCount() == 0:
 		return got, reason.Text("it was used before: redlock doctor says what it needs to vote")
 	}
-	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks", got.listed(), n)
+	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks", got.writersNodeCount(), n)
 }
 
 // listed returns how many nodes the writer of the marker had; 0 if that is unknown.
-func (v view) listed() int {
+func (v inspectionResult) writersNodeCount() int {
 	if v.stored.Marker.IsByInit() {
 		return v.stored.Note().Nodes
 	}
@@ -134,24 +134,24 @@ func (v view) listed() int {
 }
 
 // wasUsed returns whether the marker shows that the server may have had a vote.
-func (v view) wasUsed() bool {
+func (v inspectionResult) wasUsed() bool {
 	m := v.stored.Marker
 	return m != "" && (m.IsLegacy() || m.Run() != v.server.Run || !m.IsCleared() && !m.IsNew())
 }
 
 // waits returns whether the marker keeps the server from voting, under whichever settings.
-func (v view) waits() bool {
+func (v inspectionResult) lacksVote() bool {
 	m := v.stored.Marker
 	return m.Run() != v.server.Run || !m.IsVote() && !m.IsCleared()
 }
 
 // areClearedTogether returns whether Init has marked exactly these servers.
-func (r *rules) areClearedTogether(found []view) bool {
+func (cfg *config) areClearedTogether(found []inspectionResult) bool {
 	for _, got := range found {
 		first, _ := roster.Parse(found[0].stored.Roster, len(found))
 		own, _ := roster.Parse(got.stored.Roster, len(found))
 		seated := own.Own.Run == roster.IDOf(got.server.Run) && slices.Equal(own.Seats, first.Seats)
-		if !got.stored.Marker.IsCleared() || got.listed() != len(found) || r.hasRoster() && !seated {
+		if !got.stored.Marker.IsCleared() || got.writersNodeCount() != len(found) || cfg.hasRoster() && !seated {
 			return false
 		}
 	}
@@ -167,7 +167,7 @@ func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keysp
 		}
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !space.MayLock(key) })
 		if err == nil && bare {
-			keys, err = ownLocks(ctx, client, keys)
+			keys, err = filterOurLocks(ctx, client, keys)
 		}
 		if len(keys) > 0 {
 			return reason.Text("it has the key " + reason.Quote(keys[0]) + ", which may be a lock: wait until it has run out")
@@ -179,7 +179,7 @@ func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keysp
 }
 
 // ownLocks returns the keys whose values are those of this library's locks.
-func ownLocks(ctx context.Context, client *redis.Client, keys []string) (locks []string, _ error) {
+func filterOurLocks(ctx context.Context, client *redis.Client, keys []string) (locks []string, _ error) {
 	pipe := client.Pipeline()
 	for _, key := range keys {
 		pipe.GetRange(ctx, key, 0, protocol.MaxToken)
@@ -198,7 +198,7 @@ func ownLocks(ctx context.Context, client *redis.Client, keys []string) (locks [
 }
 
 // replaceAlone returns the state that mark has written.
-func replaceAlone(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
+func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
 	if err := client.ScriptLoad(ctx, protocol.MarkScript().Source).Err(); err != nil {
 		return protocol.State{}, err
 	}

@@ -11,20 +11,20 @@ import (
 )
 
 // newcomer is an imaginary pool with our settings that has just heard all nodes. Nobody else has its parts, so it needs no mutex.
-type newcomer struct {
-	rules    *rules
+type dryRun struct {
+	cfg      *config
 	findings []*Finding // nil for a node that did not answer
-	table    *table
-	founding *founding
-	roster   *roster.Table // may be nil
+	table    *nodeTable
+	settings *settingsCheck
+	roster   *roster.SeatTable // may be nil
 }
 
 // newNewcomer enters the findings. quarantined is the end of the real pool's quarantine: the node that caused it may no longer show it.
-func newNewcomer(r *rules, findings []*Finding, quarantined clock.Mono, trustStamps bool) *newcomer {
-	t := newTable(r)
-	n := &newcomer{rules: r, findings: findings, table: t, founding: newFounding(r, t), roster: r.newRoster()}
-	n.founding.foreignUntil = quarantined
-	now, hasTime := n.timeOfDay()
+func newDryRun(cfg *config, findings []*Finding, quarantined clock.Mono, trustStamps bool) *dryRun {
+	t := newNodeTable(cfg)
+	dry := &dryRun{cfg: cfg, findings: findings, table: t, settings: newSettingsCheck(cfg, t), roster: cfg.newRoster()}
+	dry.settings.quarantineFloor = quarantined
+	now, hasTime := dry.timeOfDay()
 	for i, f := range findings {
 		if f == nil {
 			t.nodes[i].state = away
@@ -32,59 +32,59 @@ func newNewcomer(r *rules, findings []*Finding, quarantined clock.Mono, trustSta
 		}
 		var age time.Duration
 		if hasTime && trustStamps {
-			age, f.stamped = now.age(r.watchOf(f.stored.Marker, f.server), f.stamps[forMarker])
+			age, f.stamped = now.age(cfg.nonceWatch(f.stored.Marker, f.server), f.stamps[forMarker])
 		}
-		t.nodes[i] = status{state: waiting, process: f.server.Process}
-		n.founding.owners[i] = r.ownerOf(f.stored, f.server, r.Clock.Mono().Add(-age))
-		if read := r.readingOf(f.stored, f.server, r.Now()); read.Run != 0 && f.extent == readAll {
-			n.roster.Read(i, read, r.Clock.Pace)
+		t.nodes[i] = nodeEntry{state: waiting, process: f.server.Process}
+		dry.settings.authors[i] = cfg.authorOf(f.stored, f.server, cfg.Clock.Mono().Add(-age))
+		if read := cfg.rosterReading(f.stored, f.server, cfg.Now()); read.Run != 0 && f.extent == readAll {
+			dry.roster.Read(i, read, cfg.Clock.Pace)
 		}
 	}
 	for i, f := range findings {
 		if f != nil {
-			n.firstStep(i, f)
+			dry.firstStep(i, f)
 		}
 	}
-	return n
+	return dry
 }
 
 // firstStep does for node i what its Voter would do first.
-func (n *newcomer) firstStep(i int, f *Finding) {
-	f.fault = cmp.Or(f.fault, n.table.duplicates(i))
-	switch o := &n.founding.owners[i]; {
-	case f.fault != nil, o.kind == damaged:
-		n.table.nodes[i].state = unfit
-	case o.kind == unowned:
-		*o = owner{kind: ownNonce}
+func (dry *dryRun) firstStep(i int, f *Finding) {
+	f.fault = cmp.Or(f.fault, dry.table.duplicateFault(i))
+	switch author := &dry.settings.authors[i]; {
+	case f.fault != nil, author.kind == damaged:
+		dry.table.nodes[i].state = unfit
+	case author.kind == noAuthor:
+		*author = markerAuthor{kind: ownNonce}
 	}
-	if n.rules.Guard > 0 { // a pool without a guard knows no owners, and so no quarantine
-		n.founding.extendWaitsLocked(i)
+	if dry.cfg.Guard > 0 { // a pool without a guard knows no owners, and so no quarantine
+		dry.settings.outlastForeignLocksLocked(i)
 	}
 }
 
 // timeOfDay returns the time by the findings. ok is false without a majority.
-func (n *newcomer) timeOfDay() (_ majorityTime, ok bool) {
-	read := make([]int64, len(n.findings))
-	for i, f := range n.findings {
+func (dry *dryRun) timeOfDay() (_ majorityTime, ok bool) {
+	read := make([]int64, len(dry.findings))
+	for i, f := range dry.findings {
 		if f != nil {
-			read[i] = f.micros
+			read[i] = f.serverTime
 		}
 	}
-	return majorityTimeOf(read, n.rules.Clock.Wall())
+	return majorityTimeOf(read, dry.cfg.Clock.Wall())
 }
 
 // explainSeat notes node i's seat in its finding, and returns why it has no vote by the roster; nil if it has one, or gets one without a wait.
-func (n *newcomer) explainSeat(i int) error {
-	if n.roster == nil {
+func (dry *dryRun) explainSeat(i int) error {
+	if dry.roster == nil {
 		return nil
 	}
-	f, left := n.findings[i], n.rules.seatWait()
-	s := n.roster.Status(i, roster.IDOf(f.server.Run))
+	f, left := dry.findings[i], dry.cfg.seatDelay()
+	s := dry.roster.Status(i, roster.IDOf(f.server.Run))
 	if s.Stage == roster.Claiming || s.Stage == roster.Seated || s.Contends {
 		f.Seat = s.Seat + 1
 	}
-	if now, ok := n.timeOfDay(); ok && s.Stage == roster.Claiming {
-		age, _ := now.age(n.rules.seatWatch(s.Record, f.server), f.stamps[forSeat])
+	if now, ok := dry.timeOfDay(); ok && s.Stage == roster.Claiming {
+		age, _ := now.age(dry.cfg.claimWatch(s.Record, f.server), f.stamps[forSeat])
 		left -= age
 	}
 	if s.Counts() || s.Stage == roster.Unread || left <= 0 {
@@ -95,24 +95,24 @@ func (n *newcomer) explainSeat(i int) error {
 }
 
 // explainMarker returns why node i has no vote by the markers; nil if it has one, or gets one without a wait.
-func (n *newcomer) explainMarker(i int) error {
-	got := n.findings[i]
-	s := n.rules.standingOf(got.stored.Marker, got.server.Run)
-	if s == hasVote {
+func (dry *dryRun) explainMarker(i int) error {
+	got := dry.findings[i]
+	stage := dry.cfg.stageOf(got.stored.Marker, got.server.Run)
+	if stage == hasVote {
 		return nil
 	}
-	wait := n.rules.restartDelay.Truncate(time.Second) + time.Second
-	may, o := n.founding.permission(i), n.founding.owners[i]
-	left := max(may.until, o.since.Add(max(n.rules.restartDelay, o.note.Quarantine))).Sub(n.rules.Clock.Mono())
+	wait := dry.cfg.restartDelay.Truncate(time.Second) + time.Second
+	may, author := dry.settings.permission(i), dry.settings.authors[i]
+	left := max(may.until, author.since.Add(max(dry.cfg.restartDelay, author.note.Quarantine))).Sub(dry.cfg.Clock.Mono())
 	switch {
-	case may.action == keepOut, may.action == takeOver, s == cleared, may.why == reasonFirstSlot, may.why == reasonTooFew:
-		return cmp.Or(n.rules.objection(i, o), may.why) // the permission would speak of a takeover, which Check does not begin
-	case s == legacy:
+	case may.action == keepOut, may.action == takeOver, stage == cleared, may.why == reasonFirstSlot, may.why == reasonTooFew:
+		return cmp.Or(dry.cfg.whyNotOurs(i, author), may.why) // the permission would speak of a takeover, which Check does not begin
+	case stage == legacy:
 		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
-	case s == unmarked:
+	case stage == unmarked:
 		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock, or redlock ready runs. "+
 			"Run redlock init only if it never had a lock", wait)
-	case s == otherRun:
+	case stage == otherRun:
 		return reason.Format("it restarted or failed over: no vote until %v after a service asks for a lock, or redlock ready runs", wait)
 	case !got.stamped:
 		return reason.Format("it is new, restarted, failed over or lost its data: no vote for at most another %v, once a client has connected", wait)
@@ -123,13 +123,13 @@ func (n *newcomer) explainMarker(i int) error {
 }
 
 // explainQuarantine returns why no node's vote gives a new lock; nil if there is no quarantine.
-func (n *newcomer) explainQuarantine() error {
-	left := n.founding.quarantine()
+func (dry *dryRun) explainQuarantine() error {
+	left := dry.settings.quarantine()
 	if left <= 0 {
 		return nil
 	}
-	if i := n.founding.owners.rival(); i >= 0 {
-		return n.founding.disagrees(i)
+	if i := dry.settings.authors.firstOfForeignQuorum(); i >= 0 {
+		return dry.settings.blockedBy(i)
 	}
 	return quarantineError(left)
 }

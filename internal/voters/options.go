@@ -18,8 +18,8 @@ type Options struct {
 	GuardAssumed    bool              // the user has not named it, see unguarded.go
 	Failover        time.Duration     // F; 0: the nodes have no replicas
 	EvictionAllowed bool              // servers that may evict locks vote too
-	Timeout         time.Duration     // how long a node may take to answer or to connect; retries are timed by it, too
-	Patience        time.Duration     // if longer, it replaces Timeout in the wait for an answer alone
+	BaseTimeout     time.Duration     // how long a node may take to answer or to connect; retries are timed by it, too
+	ReplyTimeout    time.Duration     // if longer, it replaces Timeout in the wait for an answer alone
 	Drift           clock.Drift
 	Clock           clock.Clock
 	Pool            Pool
@@ -54,7 +54,7 @@ func (o *Options) MaxClockAge() time.Duration {
 }
 
 // Damaged returns the error for a fence counter of node i that is no number, or years ahead.
-func (o *Options) Damaged(i int) error {
+func (o *Options) DamagedCounterError(i int) error {
 	return reason.Format("a fence counter there is damaged, or years ahead: fix its clock, DEL %s on that node alone, and reset such tokens in fenced stores", o.KeysOf(i).State())
 }
 
@@ -74,18 +74,18 @@ type Pool interface {
 
 // Event is what an operator should know about a node, or about our own clock if Node is empty.
 type Event struct {
-	Kind Kind
+	Kind EventKind
 	Node string
 	Why  error
 }
 
 // Kind says what an Event is about.
-type Kind uint8
+type EventKind uint8
 
 const (
-	VoteLost    Kind = iota // the node has no vote; Why says for how long, or what to do
-	VoteAwaited             // the same in a new keyspace, of which the operator has been told
-	VoteBack                // it has it again
-	ClockWrong              // a clock went wrong by more than the drift allows
-	Advice                  // it votes, but promises less than it seems
+	VoteLost    EventKind = iota // the node has no vote; Why says for how long, or what to do
+	VoteAwaited                  // the same in a new keyspace, of which the operator has been told
+	VoteBack                     // it has it again
+	ClockWrong                   // a clock went wrong by more than the drift allows
+	Advice                       // it votes, but promises less than it seems
 )

@@ -10,7 +10,7 @@ type reporter struct {
 }
 
 // voteLost reports the event that describe returns, unless the operator knows that the node has no vote.
-func (r *reporter) voteLost(describe func() (Kind, error)) {
+func (r *reporter) voteLost(describe func() (EventKind, error)) {
 	if !r.knowsLoss {
 		r.knowsLoss = true
 		kind, why := describe()

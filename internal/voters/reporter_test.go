@@ -10,13 +10,13 @@ import (
 
 type recordingPool struct {
 	noPool
-	kinds []Kind
+	kinds []EventKind
 }
 
 func (p *recordingPool) Report(e Event) { p.kinds = append(p.kinds, e.Kind) }
 
 func TestTheOperatorHearsOnlyNews(t *testing.T) {
-	for steps, want := range map[string][]Kind{
+	for steps, want := range map[string][]EventKind{
 		"back":                     nil,
 		"lost lost back back lost": {VoteLost, VoteBack, VoteLost},
 		"this that this":           {Advice, Advice},
@@ -26,7 +26,7 @@ func TestTheOperatorHearsOnlyNews(t *testing.T) {
 		for step := range strings.FieldsSeq(steps) {
 			switch step {
 			case "lost":
-				r.voteLost(func() (Kind, error) { return VoteLost, nil })
+				r.voteLost(func() (EventKind, error) { return VoteLost, nil })
 			case "back":
 				r.voteBack()
 			default:

@@ -23,11 +23,11 @@ func replies(info string, m protocol.Marker, infoErr, markerErr error) []redis.C
 	return []redis.Cmder{redis.NewStringResult(info, infoErr), redis.NewStringResult(string(m), markerErr), missing, missing}
 }
 
-func guardedAndNot() (guarded, unguarded *rules) {
+func guardedAndNot() (guarded, unguarded *config) {
 	o := Options{Nodes: []string{"n"}, Need: 1, Failover: time.Second}
-	unguarded = newRules(o)
+	unguarded = newConfig(o)
 	o.Guard = time.Minute
-	return newRules(o), unguarded
+	return newConfig(o), unguarded
 }
 
 func TestWhichServersMustNotVote(t *testing.T) {
@@ -36,7 +36,7 @@ func TestWhichServersMustNotVote(t *testing.T) {
 	for fault, row := range map[string]struct {
 		info               string
 		infoErr, markerErr error
-		extent             extent
+		extent             readExtent
 		redial             bool
 	}{
 		"grant its user +info":  {infoErr: errors.New("NOPERM"), extent: readNothing},
@@ -49,11 +49,11 @@ func TestWhichServersMustNotVote(t *testing.T) {
 		"silent for 2s":         {info: silent, extent: readAll, redial: true},
 	} {
 		inspection := replies(row.info, "", row.infoErr, row.markerErr)
-		got := guarded.read(0, inspection)
+		got := guarded.parseInspection(0, inspection)
 		require.ErrorContains(t, got.fault, fault)
 		require.Equal(t, row.extent, got.extent, fault)
 		require.Equal(t, row.redial, got.redial, fault)
-		require.NoError(t, unguarded.read(0, inspection[:1]).fault, "without a guard: %s", fault)
+		require.NoError(t, unguarded.parseInspection(0, inspection[:1]).fault, "without a guard: %s", fault)
 	}
 }
 
@@ -61,11 +61,11 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	const ours, theirs = "redlock/2 n=1 k=1 guard=60000 failover=1000 stripes=1024 run=", "redlock/2 n=3 k=2 guard=1 failover=0 stripes=1024 run="
 	guarded, unguarded := guardedAndNot()
 	for m, want := range map[protocol.Marker]struct {
-		standing  standing
-		owner     ownerKind
+		standing  markerStage
+		owner     authorKind
 		unguarded bool // it votes for a pool without a guard
 	}{
-		"":                          {unmarked, unowned, true},
+		"":                          {unmarked, noAuthor, true},
 		ours + thisRun + " votes":   {hasVote, ownVote, false},
 		ours + "a-forgotten votes":  {hasVote, ownVote, false},
 		ours + "b-0 votes":          {otherRun, ownVote, false},
@@ -73,7 +73,7 @@ func TestWhatAMarkerMeans(t *testing.T) {
 		theirs + thisRun + " votes": {hasNonce, foreignVote, false},
 		theirs + thisRun + " new=1": {hasNonce, foreignNonce, false},
 		protocol.Cleared(thisRun):   {cleared, clearedForUs, true},
-		protocol.Cleared("b-0"):     {otherRun, unowned, true},
+		protocol.Cleared("b-0"):     {otherRun, noAuthor, true},
 		protocol.Clearing(thisRun):  {hasNonce, ownNonce, true},
 		"redlock/3":                 {otherRun, unknownFormat, false},
 		"x":                         {otherRun, damaged, false},
@@ -81,11 +81,11 @@ func TestWhatAMarkerMeans(t *testing.T) {
 		"redlock/1 n=1 k=1 guard=60000 stripes=1024 run=a steady": {legacy, ownNonce, false},
 		"redlock/1 n=1 k=1 guard=60001 stripes=1024 run=a steady": {legacy, foreignVote, false},
 	} {
-		got := guarded.read(0, replies("", m, nil, nil))
+		got := guarded.parseInspection(0, replies("", m, nil, nil))
 		require.NoError(t, got.fault, m)
-		require.Equal(t, want.standing, guarded.standingOf(m, got.server.Run), m)
-		require.Equal(t, want.owner, guarded.ownerOf(got.stored, got.server, 0).kind, m)
-		require.Equal(t, want.unguarded, unguarded.standingOf(m, got.server.Run) == hasVote, m)
+		require.Equal(t, want.standing, guarded.stageOf(m, got.server.Run), m)
+		require.Equal(t, want.owner, guarded.authorOf(got.stored, got.server, 0).kind, m)
+		require.Equal(t, want.unguarded, unguarded.stageOf(m, got.server.Run) == hasVote, m)
 	}
 }
 
@@ -104,8 +104,8 @@ func (noPool) Report(Event)              {}
 // An idle pool does not look at its nodes, so what it knows may be old.
 func TestANodeThatWasRepairedWhileThePoolWasIdleVotes(t *testing.T) {
 	vs := New(Options{Nodes: []string{"n"}, Need: 1, Guard: time.Minute, Clock: clock.New(), Pool: noPool{}})
-	vs.gate.update(0, func(n *status) { n.state, n.why = unfit, reason.Text("it would evict locks") })
-	f := vs.Examine(0, brokenConn{}, replies("", vs.rules.terms.Vote(thisRun), nil, nil), cluster.Location{})
+	vs.Gate.update(0, func(n *nodeEntry) { n.state, n.why = unfit, reason.Text("it would evict locks") })
+	f := vs.Examine(0, brokenConn{}, replies("", vs.cfg.agreement.Vote(thisRun), nil, nil), cluster.Location{})
 	vs.Judge([]*Finding{f})
 	require.NoError(t, f.Why)
 }
@@ -114,6 +114,6 @@ func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func TestAReadingOlderThanTheGuardIsNoBaseline(t *testing.T) {
 	v := New(Options{Nodes: []string{"a"}, Need: 1, Guard: time.Minute, Clock: clock.New()}).Voter(0)
-	require.True(t, v.Compare(ClockSample{Micros: 1}))
-	require.True(t, v.Compare(ClockSample{Micros: time.Hour.Microseconds(), Asked: clock.At(time.Minute + 1), Heard: clock.At(time.Minute + 1)}))
+	require.True(t, v.CompareClock(ClockSample{Micros: 1}))
+	require.True(t, v.CompareClock(ClockSample{Micros: time.Hour.Microseconds(), Asked: clock.At(time.Minute + 1), Heard: clock.At(time.Minute + 1)}))
 }

@@ -21,12 +21,12 @@ func TestWhatARosterBetweenInspectionsMeans(t *testing.T) {
 		"unreadable": {redis.NewStringResult("", errors.New("NOPERM")), true, false},
 	} {
 		nodes := tableOf(voting, voting, voting)
-		r := nodes.rules
-		s := seat{rules: r, table: nodes, roster: r.newRoster()}
-		s.set(protocol.State{Marker: r.terms.Vote(thisRun)}, serverinfo.Server{Run: thisRun}, clock.At(0))
-		require.Nil(t, s.ask(clock.At(r.Failover/4)), name)
-		require.NotNil(t, s.ask(clock.At(r.Failover/3)), name)
-		require.Equal(t, row.inspect, s.hear(row.reply, clock.At(r.Failover/3)), name)
+		cfg := nodes.cfg
+		s := seatKeeper{cfg: cfg, table: nodes, roster: cfg.newRoster()}
+		s.setReading(protocol.State{Marker: cfg.agreement.Vote(thisRun)}, serverinfo.Server{Run: thisRun}, clock.At(0))
+		require.Nil(t, s.askRoster(clock.At(cfg.Failover/4)), name)
+		require.NotNil(t, s.askRoster(clock.At(cfg.Failover/3)), name)
+		require.Equal(t, row.inspect, s.heardRoster(row.reply, clock.At(cfg.Failover/3)), name)
 		require.Equal(t, row.counts, s.status().Counts(), name)
 	}
 }

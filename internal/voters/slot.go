@@ -43,14 +43,14 @@ const (
 )
 
 // shard is what an inspection has shown of a slot's master.
-type shard struct {
+type clusterInfo struct {
 	id        string
 	masters   []string // by ID
 	migrating bool
 }
 
 // readSlot adds what the reply to CLUSTER NODES shows of a slot. refusal is why the marker could not be read, or nil.
-func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal error) view {
+func readSlot(got inspectionResult, slot protocol.Slot, nodes *redis.StringCmd, refusal error) inspectionResult {
 	seen, err := cluster.ParseView(nodes.Val())
 	if nodes.Err() != nil {
 		err = cluster.Refusal(nodes.Err())
@@ -59,26 +59,26 @@ func readSlot(got view, slot protocol.Slot, nodes *redis.StringCmd, refusal erro
 		got.fault = cmp.Or(got.fault, err)
 		return got
 	}
-	got.shard = shard{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
+	got.cluster = clusterInfo{id: seen.Self, masters: seen.MasterIDs(), migrating: seen.IsMigrating(slot.Number)}
 	if len(seen.Masters) > 1 {
 		got.server.Sharded, got.server.Replicas.Required = true, false
 	}
 	switch owner, _ := seen.Owner(slot.Number); {
 	case got.server.Demoted, got.fault == nil && owner.ID != seen.Self:
-		got.fault, got.pause, got.shard.migrating = nil, reasonSlotMoved, false
-	case got.shard.migrating:
-		got.pause = reasonMigrating
+		got.fault, got.slotFault, got.cluster.migrating = nil, reasonSlotMoved, false
+	case got.cluster.migrating:
+		got.slotFault = reasonMigrating
 	default:
-		got.pause = slotError(refusal)
+		got.slotFault = slotError(refusal)
 	}
-	got.fault, got.redial = cmp.Or(got.fault, got.pause), got.pause == reasonSlotMoved
+	got.fault, got.redial = cmp.Or(got.fault, got.slotFault), got.slotFault == reasonSlotMoved
 	return got
 }
 
 // despiteMigration takes back rule 1. The server itself refuses the requests for which it lacks a key.
-func (got view) despiteMigration() view {
-	if got.shard.migrating = false; got.fault == reasonMigrating {
-		got.fault, got.pause = nil, nil
+func (got inspectionResult) ignoreMigration() inspectionResult {
+	if got.cluster.migrating = false; got.fault == reasonMigrating {
+		got.fault, got.slotFault = nil, nil
 	}
 	return got
 }
@@ -101,9 +101,9 @@ func slotError(err error) error {
 
 // witnesses returns when the other masters were asked that have named this one. Only those count that it knows as
 // masters: another may be a replaced one.
-func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
+func (ci clusterInfo) witnesses(at cluster.Location) (asked []clock.Instant) {
 	for id, when := range at.Witnesses {
-		if at.ID == s.id && slices.Contains(s.masters, id) {
+		if at.ID == ci.id && slices.Contains(ci.masters, id) {
 			asked = append(asked, when)
 		}
 	}
@@ -111,45 +111,45 @@ func (s shard) witnesses(at cluster.Location) (asked []clock.Instant) {
 }
 
 // toCount and toBegin return how many witnesses rules 2 and 3 take.
-func (s shard) toCount() int { return len(s.masters) / 2 }
-func (s shard) toBegin() int { return (len(s.masters) + 1) / 2 }
+func (ci clusterInfo) witnessesToCount() int      { return len(ci.masters) / 2 }
+func (ci clusterInfo) witnessesToBeginDelay() int { return (len(ci.masters) + 1) / 2 }
 
 // needsWitnesses returns whether other masters are our evidence that this one has not been replaced.
-func (r *rules) needsWitnesses(s shard) bool {
-	return r.Guard > 0 && r.Failover > 0 && len(s.masters) > 1
+func (cfg *config) needsWitnesses(ci clusterInfo) bool {
+	return cfg.Guard > 0 && cfg.Failover > 0 && len(ci.masters) > 1
 }
 
 // unwitnessed returns an error if so many witnesses are too few for a master that has this standing.
-func (r *rules) unwitnessed(s shard, have int, st standing) error {
-	need := s.toCount()
-	if st < cleared {
-		need = s.toBegin()
+func (cfg *config) tooFewWitnesses(ci clusterInfo, have int, stage markerStage) error {
+	need := ci.witnessesToCount()
+	if stage < cleared {
+		need = ci.witnessesToBeginDelay()
 	}
-	if !r.needsWitnesses(s) || have >= need {
+	if !cfg.needsWitnesses(ci) || have >= need {
 		return nil
 	}
 	lacks := fmt.Sprintf("%d of the %d other masters must confirm that its master owns the slot: bring back each dead master, or promote its replica",
-		need, len(s.masters)-1)
-	if st < cleared {
+		need, len(ci.masters)-1)
+	if stage < cleared {
 		return reason.Text("its wait cannot begin yet: " + lacks)
 	}
 	return reason.Text(lacks)
 }
 
 // unwitnessedBy is unwitnessed for a single census.
-func (r *rules) unwitnessedBy(got view, at cluster.Location, now clock.Instant) error {
-	recent := slices.DeleteFunc(got.shard.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= r.Failover })
-	return r.unwitnessed(got.shard, len(recent), r.standingOf(got.stored.Marker, got.server.Run))
+func (cfg *config) tooFewWitnessesIn(got inspectionResult, at cluster.Location, now clock.Instant) error {
+	recent := slices.DeleteFunc(got.cluster.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= cfg.Failover })
+	return cfg.tooFewWitnesses(got.cluster, len(recent), cfg.stageOf(got.stored.Marker, got.server.Run))
 }
 
 // sharedMaster returns what to do if an earlier node's slot is on the master of node i; nil if none is. process returns what Identify
 // does for a node.
-func (r *rules) sharedMaster(i int, process func(i int) string) error {
-	master := func(j int) string { return strings.TrimSuffix(process(j), r.Slot(j).Tag) }
-	for j := range r.Slot(i).Vote {
+func (cfg *config) sharedMasterAdvice(i int, process func(i int) string) error {
+	master := func(j int) string { return strings.TrimSuffix(process(j), cfg.Slot(j).Tag) }
+	for j := range cfg.Slot(i).Vote {
 		if master(j) != "" && master(j) == master(i) {
 			return reason.Format("it shares its master with slot %d, so one failure costs both votes: move slot %d to a master that has no vote",
-				r.Slot(j).Number, r.Slot(i).Number)
+				cfg.Slot(j).Number, cfg.Slot(i).Number)
 		}
 	}
 	return nil

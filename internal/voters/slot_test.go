@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyMastersThatTheOwnerKnowsAreWitnesses(t *testing.T) {
-	owner := shard{id: "a", masters: []string{"a", "b", "c"}}
+	master := clusterInfo{id: "a", masters: []string{"a", "b", "c"}}
 	at := cluster.Location{ID: "a", Witnesses: map[string]clock.Instant{"b": {Mono: 1}, "before c": {Mono: 2}}}
-	require.Equal(t, []clock.Instant{{Mono: 1}}, owner.witnesses(at), "a replaced master is a witness")
+	require.Equal(t, []clock.Instant{{Mono: 1}}, master.witnesses(at), "a replaced master is a witness")
 }

@@ -13,7 +13,7 @@ import (
 func TestHowManyOfThreeMastersMustNameOne(t *testing.T) {
 	type row struct {
 		witnesses           []string
-		marked              standing
+		stage               markerStage
 		after               time.Duration
 		counts, restartWait bool
 	}
@@ -23,16 +23,16 @@ func TestHowManyOfThreeMastersMustNameOne(t *testing.T) {
 		"not one, to begin its wait": {[]string{"b"}, hasNonce, 0, false, true},
 		"but both":                   {[]string{"b", "c"}, hasNonce, 0, true, false},
 	}, func(t *testing.T, row row) {
-		s := slotMaster{rules: tableOf(voting).rules}
+		s := slotMaster{cfg: tableOf(voting).cfg}
 		at := cluster.Location{ID: "a", Witnesses: map[string]clock.Instant{}}
 		for _, id := range row.witnesses {
-			at.Witnesses[id] = s.rules.Clock.Now()
+			at.Witnesses[id] = s.cfg.Clock.Now()
 		}
-		got := view{server: serverinfo.Server{Run: thisRun}, shard: shard{id: "a", masters: []string{"a", "b", "c"}}}
-		s.reached(at)
+		got := inspectionResult{server: serverinfo.Server{Run: thisRun}, cluster: clusterInfo{id: "a", masters: []string{"a", "b", "c"}}}
+		s.heardFirstCensus(at)
 		s.inspected(got)
 		time.Sleep(row.after)
-		require.Equal(t, row.counts, s.check(row.marked) == nil)
+		require.Equal(t, row.counts, s.check(row.stage) == nil)
 		require.Equal(t, row.restartWait, s.inspected(got))
 	})
 }

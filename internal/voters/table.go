@@ -11,61 +11,63 @@ import (
 )
 
 // table has the state of each node, as its Voter last published it by gate.update.
-type table struct {
-	rules      *rules
-	generation atomic.Uint64 // rises with every change that each node has to look at
+type nodeTable struct {
+	cfg     *config
+	version atomic.Uint64 // rises with every change that each node has to look at
 
 	mu    sync.Mutex // guards nodes, and the parts of the pool that decide by them
-	nodes []status
+	nodes []nodeEntry
 }
 
 // status is what the whole pool knows about a node.
-type status struct {
-	state        state
-	reconnecting bool         // it is being connected again, and may have lost its vote
-	run          protocol.Run // of the server that its connection leads to
-	process      string       // the same server's run_id
-	until        clock.Mono   // waiting: when it may vote
-	why          error        // unfit: why; waiting: what it waits for, if not for time or counters
-	isNew        bool         // waiting: it had no marker
-	hasVoted     bool         // for this pool, at some time
-	announced    bool         // the operator knows that the keyspace is new, and it has not voted since
-	acksDue      clock.Mono   // until then acquires may wait for its replicas
-	revoked      bool         // it may have lost keys within its run, so its vote has to be taken away for all clients
+type nodeEntry struct {
+	state         voteState
+	reconnecting  bool         // it is being connected again, and may have lost its vote
+	run           protocol.Run // of the server that its connection leads to
+	process       string       // the same server's run_id
+	votesAt       clock.Mono   // waiting: when it may vote
+	why           error        // unfit: why; waiting: what it waits for, if not for time or counters
+	notice        struct{ isNew, hasVoted, announced bool }
+	acksDue       clock.Mono // until then acquires may wait for its replicas
+	markerInvalid bool       // it may have lost keys within its run, so its vote has to be taken away for all clients
 
-	stepping bool   // its Voter is in Step
-	handled  uint64 // the generation of its last Step
+	step struct {
+		running bool
+		version uint64
+	}
 }
 
 // revoke makes the node wait anew, unless another client replaces the marker by a nonce first.
-func (n *status) revoke() { n.revoked = true }
+func (n *nodeEntry) invalidateMarker() { n.markerInvalid = true }
 
-type state uint8
+type voteState uint8
 
 const (
-	unseen  state = iota // not connected yet
-	away                 // does not answer
-	unfit                // must not vote: a replica, a migrating slot, other settings, ...
-	waiting              // may have forgotten a lock
+	unseen  voteState = iota // not connected yet
+	away                     // does not answer
+	unfit                    // must not vote: a replica, a migrating slot, other settings, ...
+	waiting                  // may have forgotten a lock
 	voting
 )
 
-func newTable(r *rules) *table { return &table{rules: r, nodes: make([]status, len(r.Nodes))} }
-
-// wake makes every node check what has changed.
-func (t *table) wake() {
-	t.generation.Add(1)
-	t.rules.Pool.Wake()
+func newNodeTable(cfg *config) *nodeTable {
+	return &nodeTable{cfg: cfg, nodes: make([]nodeEntry, len(cfg.Nodes))}
 }
 
-func (t *table) expect(i int) {
+// wake makes every node check what has changed.
+func (t *nodeTable) wake() {
+	t.version.Add(1)
+	t.cfg.Pool.Wake()
+}
+
+func (t *nodeTable) expectConnection(i int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.nodes[i].reconnecting = true
 }
 
 // expectVoting marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
-func (t *table) expectVoting(chosen func(i int) bool) (some bool) {
+func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.nodes {
@@ -78,11 +80,11 @@ func (t *table) expectVoting(chosen func(i int) bool) (some bool) {
 
 // applyRoster takes the votes of the servers that node i's roster has evicted. That cannot wait for their own steps, or else acquires could
 // begin without waiting for the nodes that they need instead.
-func (t *table) applyRoster(i int, seats *roster.Table) {
+func (t *nodeTable) applyRoster(i int, seats *roster.SeatTable) {
 	t.mu.Lock()
 	for j := range t.nodes {
 		if n := &t.nodes[j]; n.state == voting && !seats.Status(j, roster.IDOf(n.run)).Counts() {
-			n.state, n.until = waiting, t.rules.Clock.Mono().Add(t.rules.seatWait())
+			n.state, n.votesAt = waiting, t.cfg.Clock.Mono().Add(t.cfg.seatDelay())
 		}
 	}
 	first := t.nodes[i].state == unseen // its first decision will wake the others
@@ -93,12 +95,12 @@ func (t *table) applyRoster(i int, seats *roster.Table) {
 }
 
 // expectsVote returns whether some node's wait has an end that is still to come, or has only just passed.
-func (t *table) expectsVote() bool {
+func (t *nodeTable) expectsVote() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.rules.Clock.Mono()
+	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {
-		if n := &t.nodes[i]; n.state == waiting && now < n.until.Add(inspectVoting) && !isOpenEnded(n.why) {
+		if n := &t.nodes[i]; n.state == waiting && now < n.votesAt.Add(longInterval) && !isOpenEnded(n.why) {
 			return true
 		}
 	}
@@ -106,7 +108,7 @@ func (t *table) expectsVote() bool {
 }
 
 // unfit returns why node i is unfit; nil if it is not.
-func (t *table) unfit(i int) error {
+func (t *nodeTable) whyUnfit(i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n := &t.nodes[i]; n.state == unfit {
@@ -115,33 +117,22 @@ func (t *table) unfit(i int) error {
 	return nil
 }
 
-func (t *table) isRevoked(i int) bool {
+func (t *nodeTable) isMarkerInvalid(i int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.nodes[i].revoked
+	return t.nodes[i].markerInvalid
 }
 
-func (t *table) votesIn(i int) time.Duration {
+func (t *nodeTable) votesIn(i int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n := &t.nodes[i]; n.state == waiting {
-		return Readable(n.until.Sub(t.rules.Clock.Mono()))
+		return Readable(n.votesAt.Sub(t.cfg.Clock.Mono()))
 	}
 	return 0
 }
 
-func (t *table) replicaWait() (longest time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for i := range t.nodes {
-		if n := &t.nodes[i]; n.reconnecting {
-			longest = max(longest, n.acksDue.Sub(t.rules.Clock.Mono()))
-		}
-	}
-	return longest
-}
-
-func (t *table) hasUnseen() bool {
+func (t *nodeTable) hasUnseen() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.nodes {
@@ -153,10 +144,10 @@ func (t *table) hasUnseen() bool {
 }
 
 // duplicates returns an error if node i is the same server as another node.
-func (t *table) duplicates(i int) error {
+func (t *nodeTable) duplicateFault(i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return duplicateError(t.rules.Nodes, i, func(j int) string {
+	return duplicateError(t.cfg.Nodes, i, func(j int) string {
 		if j != i && t.nodes[j].state == away {
 			return ""
 		}
@@ -165,13 +156,13 @@ func (t *table) duplicates(i int) error {
 }
 
 // sharesMaster is rules.sharedMaster for the nodes that vote.
-func (t *table) sharesMaster(i int) error {
-	if t.rules.Slot(i).Vote == 0 {
+func (t *nodeTable) sharedMasterAdvice(i int) error {
+	if t.cfg.Slot(i).Vote == 0 {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.rules.sharedMaster(i, func(j int) string {
+	return t.cfg.sharedMasterAdvice(i, func(j int) string {
 		if t.nodes[j].state != voting {
 			return ""
 		}
@@ -180,24 +171,24 @@ func (t *table) sharesMaster(i int) error {
 }
 
 // presence returns what the roster needs to know of each node.
-func (t *table) presence() []roster.Presence {
+func (t *nodeTable) presence() []roster.Presence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make([]roster.Presence, len(t.nodes))
 	for i := range t.nodes {
 		if n := &t.nodes[i]; !n.reconnecting {
-			all[i] = [...]roster.Presence{unseen: roster.Unheard, away: roster.Silent, unfit: roster.Silent, waiting: roster.Waits, voting: roster.Votes}[n.state]
+			all[i] = [...]roster.Presence{unseen: roster.Connecting, away: roster.Unavailable, unfit: roster.Unavailable, waiting: roster.Waiting, voting: roster.Voting}[n.state]
 		}
 	}
 	return all
 }
 
 // countLocked counts the nodes that vote, those that wait for their vote, and those that will be known in a moment.
-func (t *table) countLocked() (vote, wait, open int) {
-	now := t.rules.Clock.Mono()
+func (t *nodeTable) countLocked() (vote, wait, open int) {
+	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {
 		switch n := &t.nodes[i]; {
-		case n.reconnecting, n.state == unseen, n.state == waiting && n.until <= now:
+		case n.reconnecting, n.state == unseen, n.state == waiting && n.votesAt <= now:
 			open++
 		case n.state == voting:
 			vote++
@@ -209,7 +200,7 @@ func (t *table) countLocked() (vote, wait, open int) {
 }
 
 // allHeardLocked returns whether all nodes but node i have answered or timed out.
-func (t *table) allHeardLocked(i int) bool {
+func (t *nodeTable) allHeardLocked(i int) bool {
 	for j := range t.nodes {
 		if n := &t.nodes[j]; j != i && (n.state == unseen || n.reconnecting) {
 			return false

@@ -10,12 +10,12 @@ import (
 )
 
 // tableOf returns a table of nodes in these states. Their guard is 50 s, and their wait a minute.
-func tableOf(states ...state) *table {
+func tableOf(states ...voteState) *nodeTable {
 	names := []string{"a", "b", "c", "d", "e"}[:len(states)]
-	t := newTable(newRules(Options{Nodes: names, Need: len(names)/2 + 1, Guard: 50 * time.Second, Failover: 10 * time.Second, Timeout: ms(250),
+	t := newNodeTable(newConfig(Options{Nodes: names, Need: len(names)/2 + 1, Guard: 50 * time.Second, Failover: 10 * time.Second, BaseTimeout: ms(250),
 		Clock: clock.New(), Pool: noPool{}}))
 	for i, s := range states {
-		t.nodes[i] = status{state: s, process: names[i], until: second(60)}
+		t.nodes[i] = nodeEntry{state: s, process: names[i], votesAt: second(60)}
 	}
 	return t
 }
@@ -30,10 +30,10 @@ func forRows[Row any](t *testing.T, rows map[string]Row, test func(*testing.T, R
 }
 
 func TestOnlyANodeInReachMakesAnotherADuplicate(t *testing.T) {
-	for other, want := range map[state]bool{voting: true, waiting: true, unfit: true, unseen: true, away: false} {
+	for other, want := range map[voteState]bool{voting: true, waiting: true, unfit: true, unseen: true, away: false} {
 		nodes := tableOf(voting, other)
-		require.NoError(t, nodes.duplicates(0))
+		require.NoError(t, nodes.duplicateFault(0))
 		nodes.nodes[1].process = "a"
-		require.Equal(t, want, nodes.duplicates(0) != nil, other)
+		require.Equal(t, want, nodes.duplicateFault(0) != nil, other)
 	}
 }

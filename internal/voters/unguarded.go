@@ -20,9 +20,9 @@ const (
 )
 
 // Assumption is embedded in an option that sets a restart guard which the user has not named.
-type Assumption struct{}
+type AssumedGuard struct{}
 
-func (Assumption) assumesGuard() {}
+func (AssumedGuard) assumesGuard() {}
 
 // AssumesGuard returns whether an option embeds Assumption.
 func AssumesGuard(option any) bool {
@@ -32,10 +32,10 @@ func AssumesGuard(option any) bool {
 
 // unguarded returns whether the keyspace belongs to clients without a restart guard. They need a majority to hold a lock, so a stray one
 // that has used fewer nodes does not make it so.
-func (all owners) unguarded() bool {
+func (all markerAuthors) areUnguarded() bool {
 	off := 0
-	for _, o := range all {
-		if o.guard == protocol.GuardOff {
+	for _, author := range all {
+		if author.guard == protocol.GuardOff {
 			off++
 		}
 	}
@@ -43,31 +43,31 @@ func (all owners) unguarded() bool {
 }
 
 // known returns what an inspection of node i need not ask.
-func (f *founding) known(i int) known {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	return known{server: f.table.nodes[i].process != "", guard: f.owners[i].guard == protocol.GuardOn}
+func (sc *settingsCheck) alreadyKnown(i int) alreadyKnown {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	return alreadyKnown{runID: sc.table.nodes[i].process != "", guardOn: sc.authors[i].guard == protocol.GuardOn}
 }
 
 // isTentative returns whether a nonce for node i has to yield to clients without a restart guard: neither the user nor any node has said
 // that the keyspace has one, and they have not used this server. To cancel a nonce deletes the fence counters, too.
-func (f *founding) isTentative(i int) bool {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	hasGuard := func(o owner) bool { return o.guard == protocol.GuardOn }
-	return f.rules.GuardAssumed && f.owners[i].guard != protocol.GuardOff && !slices.ContainsFunc(f.owners, hasGuard)
+func (sc *settingsCheck) isTentative(i int) bool {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	hasGuard := func(author markerAuthor) bool { return author.guard == protocol.GuardOn }
+	return sc.cfg.GuardAssumed && sc.authors[i].guard != protocol.GuardOff && !slices.ContainsFunc(sc.authors, hasGuard)
 }
 
 // needsRereadLocked returns whether node i may show clients without a guard by now, as another node has begun to since its last inspection.
 // Without that, a service's first lock would be seen on one node after the other, and each time be taken for a stray one on a minority.
-func (f *founding) needsRereadLocked(i int) bool {
-	use := f.owners[i].guard
-	return f.reread[i] < f.sightings && f.table.nodes[i].state == waiting && use != protocol.GuardOn && use != protocol.GuardOff
+func (sc *settingsCheck) needsReinspectionLocked(i int) bool {
+	use := sc.authors[i].guard
+	return sc.findsAtInspection[i] < sc.unguardedFinds && sc.table.nodes[i].state == waiting && use != protocol.GuardOn && use != protocol.GuardOff
 }
 
-func (f *founding) awaitsRereadsLocked() bool {
-	for i := range f.owners {
-		if f.needsRereadLocked(i) {
+func (sc *settingsCheck) awaitsReinspectionsLocked() bool {
+	for i := range sc.authors {
+		if sc.needsReinspectionLocked(i) {
 			return true
 		}
 	}
@@ -75,29 +75,29 @@ func (f *founding) awaitsRereadsLocked() bool {
 }
 
 // needsReread is needsRereadLocked. Give sightings to wasReread after the inspection.
-func (f *founding) needsReread(i int) (sightings int, needed bool) {
-	f.table.mu.Lock()
-	defer f.table.mu.Unlock()
-	return f.sightings, f.needsRereadLocked(i)
+func (sc *settingsCheck) needsReinspection(i int) (sightings int, needed bool) {
+	sc.table.mu.Lock()
+	defer sc.table.mu.Unlock()
+	return sc.unguardedFinds, sc.needsReinspectionLocked(i)
 }
 
 // wasReread notes an inspection of node i that has left after so many sightings.
-func (f *founding) wasReread(i, sightings int) {
-	f.table.mu.Lock()
-	news := f.reread[i] < sightings
-	f.reread[i] = sightings
-	f.table.mu.Unlock()
+func (sc *settingsCheck) noteInspection(i, sightings int) {
+	sc.table.mu.Lock()
+	news := sc.findsAtInspection[i] < sightings
+	sc.findsAtInspection[i] = sightings
+	sc.table.mu.Unlock()
 	if news {
-		f.table.wake()
+		sc.table.wake()
 	}
 }
 
 // Unguarded returns whether the keyspace belongs to clients without a restart guard. Its arguments are those of InitSlots.
 func Unguarded(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) bool {
-	r := newRules(Options{Slots: slots, Keys: protocol.Keyspace(prefix)})
+	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix)})
 	answers := make(chan protocol.GuardUse, len(clients))
 	for i, c := range clients {
-		go func() { answers <- r.askGuardUse(ctx, c, i) }() // ends with the client's timeouts, or when it is closed
+		go func() { answers <- cfg.askGuardUse(ctx, c, i) }() // ends with the client's timeouts, or when it is closed
 	}
 	alike := map[protocol.GuardUse]int{}
 	for range clients {
@@ -109,8 +109,8 @@ func Unguarded(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	return false
 }
 
-func (r *rules) askGuardUse(ctx context.Context, client *redis.Client, i int) protocol.GuardUse {
-	cmds := protocol.ReadGuardUse(r.KeysOf(i).State())
+func (cfg *config) askGuardUse(ctx context.Context, client *redis.Client, i int) protocol.GuardUse {
+	cmds := protocol.ReadGuardUse(cfg.KeysOf(i).State())
 	sendInTurn(ctx, client, cmds)
 	use, _ := protocol.ParseGuardUse(cmds)
 	return use

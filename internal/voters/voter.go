@@ -14,28 +14,28 @@ import (
 // Voter brings one node to its vote: it sends the commands, gives the replies to its parts, and publishes what they conclude. It belongs to
 // the node's goroutine.
 type Voter struct {
-	rules    *rules
+	cfg      *config
 	node     int
 	stateKey string // of the hash with the marker, as its server has it
 
 	// The pool's parts.
-	table       *table
-	founding    *founding
-	clocks      *clockJudge
-	counters    *counters
-	successions *successions
-	explainer   *explainer
-	gate        *gate
+	table     *nodeTable
+	settings  *settingsCheck
+	clocks    *clockJudge
+	counters  *counterCopier
+	failbacks *failbackDetector
+	explainer *voteExplainer
+	gate      *Gate
 
 	// Its own parts.
-	schedule  schedule
-	marker    marker
-	waits     waits
-	seat      seat
+	schedule  inspectionSchedule
+	marker    serverMarker
+	delays    restartDelays
+	seat      seatKeeper
 	slot      slotMaster
 	prober    replicaProber
 	tracker   *clockTracker
-	promotion promotion
+	promotion promotionWatch
 	reporter  reporter
 
 	// What the last inspection has shown.
@@ -44,10 +44,10 @@ type Voter struct {
 	redial    bool  // the node's name may lead to another server by now
 	undecided bool  // decide has not run since
 
-	wantedMarker protocol.Marker // what requests ask for, see Marker
-	provenAt     clock.Mono      // when the server was last seen to be in that run
-	generation   uint64          // the last one of the table that was handled
-	isWaiting    bool            // this connection has shown that the node waits for its vote
+	wantedMarker    protocol.Marker // what requests ask for, see Marker
+	masterCheckedAt clock.Mono      // when the server was last seen to be in that run
+	tableVersion    uint64          // the last one of the table that was handled
+	isWaiting       bool            // this connection has shown that the node waits for its vote
 }
 
 // Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
@@ -72,24 +72,24 @@ func (v *Voter) Marker() protocol.Marker { return v.wantedMarker }
 
 // Connected takes the answers of a new connection to Inspection, and the server's time, before any request is sent.
 func (v *Voter) Connected(inspection []redis.Cmder, s ClockSample) {
-	v.schedule.begin(v.rules.Clock.Mono())
-	v.provenAt, v.isWaiting = s.Asked.Mono, false
-	v.readInspection(inspection, s.Asked)
-	v.fault = cmp.Or(v.fault, v.table.duplicates(v.node)) // a request that is sent again leaves before the first step
+	v.schedule.begin(v.cfg.Clock.Mono())
+	v.masterCheckedAt, v.isWaiting = s.Asked.Mono, false
+	v.takeInspection(inspection, s.Asked)
+	v.fault = cmp.Or(v.fault, v.table.duplicateFault(v.node)) // a request that is sent again leaves before the first step
 	v.chooseMarker()
-	v.Compare(s)
+	v.CompareClock(s)
 }
 
 // Connecting says that a new connection is being made. If too few other nodes vote, acquires wait for it as they did for the first one.
 func (v *Voter) Connecting() {
 	v.undecided = true
-	v.gate.update(v.node, func(n *status) { n.reconnecting = true })
+	v.gate.update(v.node, func(n *nodeEntry) { n.reconnecting = true })
 	v.gate.shutIfUnsure()
 }
 
 // Away says that the node does not answer.
 func (v *Voter) Away() {
-	v.gate.update(v.node, func(n *status) { n.state, n.reconnecting = away, false })
+	v.gate.update(v.node, func(n *nodeEntry) { n.state, n.reconnecting = away, false })
 }
 
 // DoubtMarker says that a request did not find the marker of a voting node.
@@ -101,13 +101,13 @@ func (v *Voter) DoubtMarker() {
 
 // Compare compares a reading of the node's clock with earlier ones. If it returns false, the votes that came with the reading do not count:
 // that clock or ours is wrong.
-func (v *Voter) Compare(s ClockSample) bool {
+func (v *Voter) CompareClock(s ClockSample) bool {
 	found := v.tracker.compare(s)
 	switch found {
 	case clockJumped:
 		v.wantedMarker = protocol.Unmatched
 	case clockSetBack:
-		v.waits.measureAnew(v.marker.standing(), v.Seat().Stage)
+		v.delays.restartRunning(v.marker.stage(), v.Seat().Stage)
 		v.schedule.inspectSoon()
 	}
 	return found.counts()
@@ -122,15 +122,15 @@ func (vs *Voters) Abstention(i int) protocol.Abstention { return vs.Voter(i).Abs
 // Abstention explains the answer that the node's goroutine has just read.
 func (v *Voter) Abstention() protocol.Abstention {
 	switch {
-	case v.rules.Clock.Mono() < v.clocks.excludedUntil(v.node), v.Seat().Contends:
+	case v.cfg.Clock.Mono() < v.clocks.excludedUntil(v.node), v.Seat().Contends:
 		return protocol.Unsound
-	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicates(v.node) != nil:
+	case v.server.Fault != nil && !v.server.NotMaster, v.fault != nil && v.table.duplicateFault(v.node) != nil:
 		return protocol.Unsound
-	case v.wantedMarker == protocol.Unmatched && v.table.isRevoked(v.node):
+	case v.wantedMarker == protocol.Unmatched && v.table.isMarkerInvalid(v.node):
 		return protocol.Unsound
 	case v.fault != nil, v.wantedMarker == protocol.Unmatched: // it was a replica, lacked replicas or refused a command, which may be over
 		return protocol.Unexplained
-	case !v.undecided && v.table.unfit(v.node) != nil: // until decide, the table is out of date
+	case !v.undecided && v.table.whyUnfit(v.node) != nil: // until decide, the table is out of date
 		return protocol.Unsound
 	case v.isWaiting && v.Seat().Stage != roster.Unread:
 		return protocol.Waiting
@@ -139,57 +139,57 @@ func (v *Voter) Abstention() protocol.Abstention {
 }
 
 // Next returns when to call Step.
-func (v *Voter) Next() clock.Mono {
-	if v.undecided || v.generation != v.table.generation.Load() {
+func (v *Voter) NextStep() clock.Mono {
+	if v.undecided || v.tableVersion != v.table.version.Load() {
 		return 0
 	}
 	heartbeat := clock.Never
-	if v.rules.needsReplicaProbes(v.server) {
+	if v.cfg.needsReplicaProbes(v.server) {
 		heartbeat = v.prober.nextAt
 	}
-	return min(v.schedule.next(v.rules, v.fault), heartbeat)
+	return min(v.schedule.next(v.cfg, v.fault), heartbeat)
 }
 
 // Step brings the node one step nearer to its vote.
 func (v *Voter) Step(c Conn) {
-	now := v.rules.Clock.Mono()
-	v.generation = v.table.generation.Load()
-	v.gate.update(v.node, func(n *status) { n.stepping = true })
-	defer v.gate.update(v.node, func(n *status) { n.stepping, n.handled = false, v.generation })
+	now := v.cfg.Clock.Mono()
+	v.tableVersion = v.table.version.Load()
+	v.gate.update(v.node, func(n *nodeEntry) { n.step.running = true })
+	defer v.gate.update(v.node, func(n *nodeEntry) { n.step.running, n.step.version = false, v.tableVersion })
 
 	// 1. Inspect the server if it is time. If the node's name may lead to another server by now, connect again.
-	if sightings, outdated := v.founding.needsReread(v.node); outdated && !v.redial || now >= v.schedule.next(v.rules, v.fault) {
+	if sightings, outdated := v.settings.needsReinspection(v.node); outdated && !v.redial || now >= v.schedule.next(v.cfg, v.fault) {
 		v.schedule.begin(now)
 		if v.redial {
 			c.Redial()
 			return
 		}
-		inspection, run, asked := v.rules.inspection(v.node, v.founding.known(v.node)), v.server.Run, v.rules.Now()
+		inspection, run, asked := v.cfg.inspectionCommands(v.node, v.settings.alreadyKnown(v.node)), v.server.Run, v.cfg.Now()
 		if !c.Exchange(inspection...) {
 			return
 		}
-		if v.readInspection(inspection, asked); v.fault != nil || v.server.Run != run {
+		if v.takeInspection(inspection, asked); v.fault != nil || v.server.Run != run {
 			v.chooseMarker() // at once, for requests go on during the rest of this step
 		}
-		v.founding.wasReread(v.node, sightings)
+		v.settings.noteInspection(v.node, sightings)
 	}
 
 	// 2. Read the clock if one is in doubt. Read it again if the answer took too long to tell anything.
 	for range clockTries {
 		if v.tracker.wantsReading() {
-			s, ok := readClock(c, v.rules)
+			s, ok := readClock(c, v.cfg)
 			if !ok {
 				return
 			}
-			v.Compare(s)
+			v.CompareClock(s)
 		}
 	}
 
 	// 3. Keep its roster. Find out how old its nonce and its claim are, and those of the others.
-	if !v.keepRoster(c) {
+	if !v.syncRoster(c) {
 		return
 	}
-	if v.fault == nil && !v.waits.step(c, v.marker.standing(), v.server.Process) {
+	if v.fault == nil && !v.delays.stepStamps(c, v.marker.stage(), v.server.Process) {
 		return
 	}
 
@@ -201,7 +201,7 @@ func (v *Voter) Step(c Conn) {
 
 	// 5. Give our counters to a node that lost its own.
 	if v.counters.areWantedFrom(v.node) && v.StaleMaster() == nil {
-		asked := v.rules.Clock.Mono()
+		asked := v.cfg.Clock.Mono()
 		if read, _, ok := v.readCounters(c); ok {
 			v.counters.add(v.node, read, asked)
 		}
@@ -209,35 +209,35 @@ func (v *Voter) Step(c Conn) {
 }
 
 // readInspection stores what an inspection has shown.
-func (v *Voter) readInspection(inspection []redis.Cmder, asked clock.Instant) {
-	got := v.rules.read(v.node, inspection)
+func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
+	got := v.cfg.parseInspection(v.node, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
-	if v.schedule.inspectAt(v.rules.Clock.Mono().Add(inspectVoting)); v.rules.Guard == 0 {
+	if v.schedule.inspectAt(v.cfg.Clock.Mono().Add(longInterval)); v.cfg.Guard == 0 {
 		v.promotion.note(v.server, got.server, asked.Mono)
 		v.schedule.inspectAt(v.promotion.nextInspection(got.server, asked.Mono))
 	}
 	if got.extent == readServer {
-		got.server = got.server.KeepRun(v.marker.found.Marker)
+		got.server = got.server.KeepRun(v.marker.stored.Marker)
 	}
 	if got.extent >= readServer {
 		v.setServer(got.server)
 	}
-	if got.shard.id != "" {
-		now := v.rules.Clock.Mono()
+	if got.cluster.id != "" {
+		now := v.cfg.Clock.Mono()
 		if v.slot.inspected(got) {
-			v.waits.restart(now)
+			v.delays.restartForMarker(now)
 		}
-		v.schedule.inspectAt(now.Add(min(inspectSlot, v.rules.censusEvery()/2)))
-		if got.pause != nil && !got.shard.migrating {
+		v.schedule.inspectAt(now.Add(min(slotInterval, v.cfg.censusInterval()/2)))
+		if got.slotFault != nil && !got.cluster.migrating {
 			v.schedule.inspectSoon() // a failover is often over in a moment
 		}
 	}
 	if got.extent == readAll {
-		v.seat.set(got.stored, v.server, asked)
+		v.seat.setReading(got.stored, v.server, asked)
 		v.setMarker(got.stored)
 	}
-	if got.shard.migrating {
-		v.gate.update(v.node, (*status).revoke)
+	if got.cluster.migrating {
+		v.gate.update(v.node, (*nodeEntry).invalidateMarker)
 	}
 }
 
@@ -252,9 +252,9 @@ func (v *Voter) setServer(s serverinfo.Server) {
 		v.prober.reset()
 	}
 	v.prober.replicas = s.Replicas
-	v.gate.update(v.node, func(n *status) {
+	v.gate.update(v.node, func(n *nodeEntry) {
 		if n.run, n.process = s.Run, s.Process; other {
-			n.revoked = false
+			n.markerInvalid = false
 			v.clocks.newRunLocked(v.node)
 		}
 	})
@@ -262,46 +262,46 @@ func (v *Voter) setServer(s serverinfo.Server) {
 
 // setMarker stores the marker and its note. Its time begins when we see it first.
 func (v *Voter) setMarker(s protocol.State) {
-	if s.Marker != v.marker.found.Marker || v.waits.firstSeen(forMarker) == 0 && s.Marker == "" {
-		v.waits.start(forMarker)
-		v.gate.update(v.node, func(n *status) { n.revoked = n.revoked && s.Marker.IsVote() }) // a new nonce is the wait that a revocation asks for
+	if s.Marker != v.marker.stored.Marker || v.delays.firstSeen(forMarker) == 0 && s.Marker == "" {
+		v.delays.start(forMarker)
+		v.gate.update(v.node, func(n *nodeEntry) { n.markerInvalid = n.markerInvalid && s.Marker.IsVote() }) // a new nonce is the wait that a revocation asks for
 	}
-	v.waits.follow(forMarker, v.rules.watchOf(s.Marker, v.server))
-	v.marker.found = s
-	marked := v.marker.standing()
-	if why := v.slot.check(marked); why != nil {
-		v.pause(why)
+	v.delays.watch(forMarker, v.cfg.nonceWatch(s.Marker, v.server))
+	v.marker.stored = s
+	stage := v.marker.stage()
+	if why := v.slot.check(stage); why != nil {
+		v.pauseSlot(why)
 	}
-	v.successions.observe(v.node, sighting{run: v.server.Run, fit: v.fault == nil, marked: s.Marker.Run() == v.server.Run,
-		votes: marked == hasVote, sharded: v.server.Sharded, confirmed: v.slot.support.confirmed}, v.rules.Clock.Mono())
-	v.founding.setOwner(v.node, v.rules.ownerOf(s, v.server, v.waits.began(forMarker)))
+	v.failbacks.observe(v.node, serverSighting{run: v.server.Run, fit: v.fault == nil, marked: s.Marker.Run() == v.server.Run,
+		votes: stage == hasVote, sharded: v.server.Sharded, confirmed: v.slot.witnesses.confirmed}, v.cfg.Clock.Mono())
+	v.settings.setAuthor(v.node, v.cfg.authorOf(s, v.server, v.delays.began(forMarker)))
 }
 
 // decide decides from the last inspection whether the node votes.
 func (v *Voter) decide(c Conn) {
 	v.undecided = false
-	s := v.marker.standing()
-	duplicate := v.table.duplicates(v.node)
+	stage := v.marker.stage()
+	duplicate := v.table.duplicateFault(v.node)
 	v.redial = v.redial || duplicate != nil
 	fault := cmp.Or(v.fault, duplicate)
 	switch {
 	case fault != nil:
 		v.fault = fault
-		v.schedule.inspectBy(v.rules.Clock.Mono().Add(inspectOthers))
+		v.schedule.inspectBy(v.cfg.Clock.Mono().Add(shortInterval))
 		v.setState(unfit, fault, 0)
-		v.void(c, s)
-	case s == hasVote && !v.table.isRevoked(v.node) && v.Seat().Counts():
+		v.invalidateInMigration(c, stage)
+	case stage == hasVote && !v.table.isMarkerInvalid(v.node) && v.Seat().Counts():
 		v.marker.resetBackOff()
 		if v.StaleMaster() == nil {
-			v.successions.counted(v.node, v.server.Run, v.schedule.last)
+			v.failbacks.noteCounted(v.node, v.server.Run, v.schedule.last)
 		}
 		v.setState(voting, nil, 0)
-		for _, what := range v.rules.adviceFor(v.server) {
+		for _, what := range v.cfg.adviceFor(v.server) {
 			v.reporter.advise(what)
 		}
-		v.reporter.advise(v.table.sharesMaster(v.node))
+		v.reporter.advise(v.table.sharedMasterAdvice(v.node))
 	default:
-		v.restore(c, s)
+		v.advanceToVote(c, stage)
 	}
 	if v.chooseMarker(); v.fault == nil {
 		v.slot.resume()
@@ -312,9 +312,9 @@ func (v *Voter) decide(c Conn) {
 func (v *Voter) chooseMarker() {
 	until := v.clocks.excludedUntil(v.node)
 	switch {
-	case v.fault != nil, v.marker.found.Marker.IsVote() && v.table.isRevoked(v.node):
+	case v.fault != nil, v.marker.stored.Marker.IsVote() && v.table.isMarkerInvalid(v.node):
 		v.wantedMarker = protocol.Unmatched
-	case v.rules.Clock.Mono() < until:
+	case v.cfg.Clock.Mono() < until:
 		v.wantedMarker = protocol.Unmatched
 		v.schedule.inspectBy(until)
 	default:
@@ -323,28 +323,28 @@ func (v *Voter) chooseMarker() {
 }
 
 // setState stores whether the node votes, and tells the operator when that changes.
-func (v *Voter) setState(s state, why error, until clock.Mono) {
+func (v *Voter) setState(s voteState, why error, until clock.Mono) {
 	// If its replica lease would not last for a round, acquires wait for its replicas as they wait for a connection.
-	awaited := s == voting && v.prober.awaitsAcks() && v.prober.termLeft() <= 2*v.rules.Timeout
-	v.gate.update(v.node, func(n *status) {
-		n.state, n.reconnecting, n.why, n.until = s, awaited, why, until
-		n.announced, n.hasVoted = n.announced && s != voting, n.hasVoted || s == voting
+	awaited := s == voting && v.prober.awaitsAcks() && v.prober.termLeft() <= 2*v.cfg.BaseTimeout
+	v.gate.update(v.node, func(n *nodeEntry) {
+		n.state, n.reconnecting, n.why, n.votesAt = s, awaited, why, until
+		n.notice.announced, n.notice.hasVoted = n.notice.announced && s != voting, n.notice.hasVoted || s == voting
 	})
 	waits := s == waiting && !v.seat.isOnlyObstacle()
 	began := waits && !v.isWaiting
 	if v.isWaiting = waits; began {
-		v.rules.Pool.BeganToWait(v.node)
+		v.cfg.Pool.BeganToWait(v.node)
 	}
 	if awaited {
-		v.gate.update(v.node, func(n *status) { n.acksDue = v.prober.acksDue() })
+		v.gate.update(v.node, func(n *nodeEntry) { n.acksDue = v.prober.acksDue() })
 		v.gate.shutIfUnsure()
 		return
 	}
-	soon := s == waiting && (until <= v.rules.Clock.Mono() || v.fault == nil && v.waits.mayShorten(v.marker.standing(), v.Seat().Stage))
+	soon := s == waiting && (until <= v.cfg.Clock.Mono() || v.fault == nil && v.delays.mayShorten(v.marker.stage(), v.Seat().Stage))
 	switch {
 	case s == voting:
 		v.reporter.voteBack()
-	case !soon && v.gate.isOpen.Load():
-		v.reporter.voteLost(func() (Kind, error) { return v.explainer.kindOfLoss(v.node), cmp.Or(why, v.explainer.why(v.node)) })
+	case !soon && v.gate.IsOpen():
+		v.reporter.voteLost(func() (EventKind, error) { return v.explainer.kindOfLoss(v.node), cmp.Or(why, v.explainer.why(v.node)) })
 	}
 }

@@ -15,25 +15,25 @@ import (
 // The steps by which a Voter notices that its server was replaced by a replica.
 
 // tooShort is not enough time for a master to become a replica, copy the new master's data and be promoted again.
-const tooShort = 5 * time.Millisecond
+const minFailbackTime = 5 * time.Millisecond
 
 // Proof returns a command to send after a batch. Its reply shows that the server is still in the run that we know. A master that was a
 // replica for a moment keeps its connections, and its clients do not notice. A grant is no proof: the promoted server grants, too. Proof
 // returns nil if the server has no replicas, or if the last proof is so fresh that nothing can have happened.
-func (v *Voter) Proof(now clock.Mono) redis.Cmder {
-	if !v.rules.mayFailOver(v.server) || now.Sub(v.provenAt) < tooShort/2 {
+func (v *Voter) MasterCheck(now clock.Mono) redis.Cmder {
+	if !v.cfg.mayFailOver(v.server) || now.Sub(v.masterCheckedAt) < minFailbackTime/2 {
 		return nil
 	}
 	return redis.NewStringCmd(context.Background(), "info", "replication")
 }
 
 // NeedsProof returns whether a batch without a proof took so long that it needs one after all.
-func (v *Voter) NeedsProof(now clock.Mono) bool {
-	return v.rules.mayFailOver(v.server) && now.Sub(v.provenAt) >= tooShort
+func (v *Voter) NeedsMasterCheck(now clock.Mono) bool {
+	return v.cfg.mayFailOver(v.server) && now.Sub(v.masterCheckedAt) >= minFailbackTime
 }
 
 // Proven returns whether the votes of a batch count. asked is when the proof left; a nil proof means that none was needed.
-func (v *Voter) Proven(proof redis.Cmder, asked clock.Mono) bool {
+func (v *Voter) PassesMasterCheck(proof redis.Cmder, asked clock.Mono) bool {
 	if v.StaleMaster() != nil {
 		return false
 	}
@@ -43,11 +43,11 @@ func (v *Voter) Proven(proof redis.Cmder, asked clock.Mono) bool {
 	// A master that has had no replica for an hour forgets its promotion. That is no new one.
 	s := serverinfo.ParseReplication(proof.(*redis.StringCmd).Val())
 	s.Replicas.Required = s.Replicas.Required && !v.server.Sharded
-	if s.NotMaster || s.SilentReplicas(v.rules.Failover) != nil || s.Promoted != v.server.Promoted && s.Promoted != serverinfo.NoPromotion {
+	if s.NotMaster || s.SilentReplicas(v.cfg.Failover) != nil || s.Promoted != v.server.Promoted && s.Promoted != serverinfo.NoPromotion {
 		v.schedule.inspectSoon()
 		return false
 	}
-	v.provenAt = asked
+	v.masterCheckedAt = asked
 	return true
 }
 
@@ -61,7 +61,7 @@ func (v *Voter) DoubtServer() {
 
 // StaleMaster returns an error if the server may have been replaced more than F ago. Then none of its grants and renewals count.
 func (v *Voter) StaleMaster() error {
-	if err := v.slot.fault(); err != nil || !v.rules.needsReplicaProbes(v.server) {
+	if err := v.slot.fault(); err != nil || !v.cfg.needsReplicaProbes(v.server) {
 		return err
 	}
 	return v.prober.fault()
@@ -70,12 +70,12 @@ func (v *Voter) StaleMaster() error {
 // keepReplicaLease renews the lease if that is due, and takes the vote of a master without one. It returns false if the connection broke.
 func (v *Voter) probeReplicas(c Conn) bool {
 	prober := &v.prober
-	if !v.rules.needsReplicaProbes(v.server) {
+	if !v.cfg.needsReplicaProbes(v.server) {
 		prober.reset()
 		return true
 	}
-	due := v.fault == nil && prober.expiredUnnoticed() || v.rules.Clock.Mono() >= prober.nextAt
-	if due && (!prober.probe(c) || !v.checkResyncs(c)) {
+	due := v.fault == nil && prober.expiredUnnoticed() || v.cfg.Clock.Mono() >= prober.nextAt
+	if due && (!prober.probe(c) || !v.applyResyncs(c)) {
 		return false
 	}
 	v.reporter.advise(prober.noWait)
@@ -89,16 +89,16 @@ func (v *Voter) probeReplicas(c Conn) bool {
 }
 
 // checkResyncs applies rule 2 of failback.go to the last heartbeat. It returns false if the connection broke.
-func (v *Voter) checkResyncs(c Conn) bool {
-	s := v.marker.standing()
-	if v.prober.takeFailback() && !s.needsNonce() {
+func (v *Voter) applyResyncs(c Conn) bool {
+	stage := v.marker.stage()
+	if v.prober.takeFailback() && !stage.needsNonce() {
 		v.reporter.advise(reasonResynced)
-		v.gate.update(v.node, (*status).revoke)
+		v.gate.update(v.node, (*nodeEntry).invalidateMarker)
 		v.chooseMarker()
 	}
 
 	// Store harmless counts, so that replicas which restart in turn do not add up. A new marker brings the counts with it.
-	if v.prober.resyncs == nil || v.fault != nil || s != hasVote && s != hasNonce || v.table.isRevoked(v.node) || !v.marker.isOurs() {
+	if v.prober.resyncs == nil || v.fault != nil || stage != hasVote && stage != hasNonce || v.table.isMarkerInvalid(v.node) || !v.marker.isOurs() {
 		return true
 	}
 	store := v.prober.storeResyncs()
@@ -114,12 +114,12 @@ func withResyncs(fields map[string]string, counts protocol.StoredResyncs) map[st
 }
 
 // mayFailOver returns whether a replica could replace the server, and the pool has to notice that.
-func (r *rules) mayFailOver(s serverinfo.Server) bool { return r.Guard > 0 && s.Replicated }
+func (cfg *config) mayFailOver(s serverinfo.Server) bool { return cfg.Guard > 0 && s.Replicated }
 
 // needsReplicaLease returns whether a server counts only while its replicas follow. Without min-replicas-to-write it is meant to go on alone.
-func (r *rules) needsReplicaProbes(s serverinfo.Server) bool {
-	return r.Guard > 0 && r.Failover > 0 && s.Replicas.Required && s.Fault == nil
+func (cfg *config) needsReplicaProbes(s serverinfo.Server) bool {
+	return cfg.Guard > 0 && cfg.Failover > 0 && s.Replicas.Required && s.Fault == nil
 }
 
 // replicaTerm returns how long a replica lease lasts.
-func (r *rules) replicaTerm() time.Duration { return max(r.Failover, serverinfo.MinFailover) }
+func (cfg *config) replicaTerm() time.Duration { return max(cfg.Failover, serverinfo.MinFailover) }

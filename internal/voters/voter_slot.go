@@ -10,15 +10,15 @@ import (
 // The steps of a Voter whose node is a hash slot.
 
 // Reached takes the census that has led to a new connection. Call it before Connected.
-func (v *Voter) Reached(at cluster.Location) { v.slot.reached(at) }
+func (v *Voter) HeardFirstCensus(at cluster.Location) { v.slot.heardFirstCensus(at) }
 
 // WantsCensus returns whether it is time to call Located again, and with which census.
 func (v *Voter) WantsCensus() (_ cluster.Query, ok bool) { return v.slot.wantsCensus() }
 
 // Located takes a census while the connection lasts.
-func (v *Voter) Located(at cluster.Location) {
-	if v.slot.located(at) {
-		v.pause(reasonSlotMoved)
+func (v *Voter) HeardCensus(at cluster.Location) {
+	if v.slot.heardCensus(at) {
+		v.pauseSlot(reasonSlotMoved)
 		v.chooseMarker()
 		v.redial = true
 	}
@@ -31,36 +31,36 @@ func (v *Voter) Located(at cluster.Location) {
 // otherwise nil.
 func (v *Voter) DoubtSlot(err error) error {
 	why := slotError(err)
-	if why == nil || !v.rules.Slot(v.node).InCluster() {
+	if why == nil || !v.cfg.Slot(v.node).InCluster() {
 		return nil
 	}
 	if v.fault == nil {
 		v.schedule.inspectSoon()
 	}
-	if v.rules.Guard == 0 { // our reasons speak of waits, which only a guard has
+	if v.cfg.Guard == 0 { // our reasons speak of waits, which only a guard has
 		return err
 	}
 	if why == reasonMigrating { // it may be abandoned before the inspection
-		v.gate.update(v.node, (*status).revoke)
-		v.pause(why)
+		v.gate.update(v.node, (*nodeEntry).invalidateMarker)
+		v.pauseSlot(why)
 		v.chooseMarker()
 	}
 	return why
 }
 
 // SlotMaster returns the ID that the connected server has in its cluster; "" if no inspection has shown one.
-func (v *Voter) SlotMaster() string { return v.slot.shard.id }
+func (v *Voter) SlotMaster() string { return v.slot.cluster.id }
 
 // pause takes the node's vote until an inspection shows that all is well.
-func (v *Voter) pause(why error) {
+func (v *Voter) pauseSlot(why error) {
 	v.fault = cmp.Or(v.fault, why)
 	v.slot.pause(why)
 }
 
 // void replaces our marker during a migration, for the processes that will not have seen that.
-func (v *Voter) void(c Conn, s standing) {
-	if v.marker.isOurs() && v.rules.Clock.Mono() >= v.marker.writeAt && v.slot.takeVoid(s) {
-		v.writeNonce(c, protocol.Note{Quarantine: v.marker.found.Note().Quarantine})
-		v.gate.update(v.node, (*status).revoke) // its wait has yet to begin
+func (v *Voter) invalidateInMigration(c Conn, stage markerStage) {
+	if v.marker.isOurs() && v.cfg.Clock.Mono() >= v.marker.notBefore && v.slot.takeInvalidation(stage) {
+		v.writeNonce(c, protocol.Note{Quarantine: v.marker.stored.Note().Quarantine})
+		v.gate.update(v.node, (*nodeEntry).invalidateMarker) // its wait has yet to begin
 	}
 }

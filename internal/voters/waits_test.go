@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func waitsOf(nodes *table) *waits {
-	return &waits{rules: nodes.rules, times: newTimeReadings(nodes.rules, nodes, func(int) {}), founding: newFounding(nodes.rules, nodes)}
+func delaysOf(nodes *nodeTable) *restartDelays {
+	return &restartDelays{cfg: nodes.cfg, times: newTimeCollector(nodes.cfg, nodes, func(int) {}), settings: newSettingsCheck(nodes.cfg, nodes)}
 }
 
 // timeConn answers TIME, and calls meanwhile before the answer arrives.
@@ -28,27 +28,27 @@ func (c timeConn) Exchange(cmds ...redis.Cmder) bool {
 }
 
 func TestATimeCountsOnlyForNoncesThatWereSeenBeforeItWasAskedFor(t *testing.T) {
-	w := waitsOf(tableOf(voting, waiting, waiting))
-	w.times.begin(1, forMarker)
-	w.lendClock(timeConn{meanwhile: func() { w.times.begin(2, forMarker) }}, "a")
-	require.True(t, w.times.open[1][forMarker].has(0))
-	require.False(t, w.times.open[2][forMarker].has(0), "a time from before the nonce")
+	d := delaysOf(tableOf(voting, waiting, waiting))
+	d.times.begin(1, forMarker)
+	d.contributeTime(timeConn{meanwhile: func() { d.times.begin(2, forMarker) }}, "a")
+	require.True(t, d.times.open[1][forMarker].has(0))
+	require.False(t, d.times.open[2][forMarker].has(0), "a time from before the nonce")
 }
 
 func TestCreditBelongsToOneNonceInOneRun(t *testing.T) {
 	first := protocol.Watch{Nonce: "1", Run: "a"}
 	for next, want := range map[protocol.Watch]clock.Mono{first: second(-9), {Nonce: "2", Run: "a"}: 0, {Nonce: "1", Run: "b"}: 0} {
-		w := waitsOf(tableOf(waiting))
-		w.stamps[forMarker] = stampState{watch: first, credit: 9 * time.Second}
-		w.follow(forMarker, next)
-		require.Equal(t, want, w.began(forMarker), next)
+		d := delaysOf(tableOf(waiting))
+		d.stamps[forMarker] = stampProgress{watch: first, credit: 9 * time.Second}
+		d.watch(forMarker, next)
+		require.Equal(t, want, d.began(forMarker), next)
 	}
 }
 
 func TestWhenEnoughClocksAreRead(t *testing.T) {
 	for name, row := range map[string]struct {
 		micros map[int]int64
-		third  state
+		third  voteState
 		ok     bool
 	}{
 		"a majority agrees":           {map[int]int64{0: 1, 1: 2}, voting, true},
@@ -56,7 +56,7 @@ func TestWhenEnoughClocksAreRead(t *testing.T) {
 		"a third will settle it":      {map[int]int64{0: 1, 1: 9e6}, voting, false},
 		"no third will come":          {map[int]int64{0: 1, 1: 9e6}, away, true},
 	} {
-		times := waitsOf(tableOf(waiting, voting, row.third)).times
+		times := delaysOf(tableOf(waiting, voting, row.third)).times
 		times.begin(0, forSeat)
 		for i, micros := range row.micros {
 			times.add(times.lacking(i), i, strconv.Itoa(i), micros)

@@ -117,7 +117,7 @@ func (o *operator) newPool(opts ...redlock.Option) (*redlock.Pool, error) {
 
 // checkGroup returns an error if the user has not named all nodes of a group: the others could hold another lock.
 func (o *operator) checkGroup(ctx context.Context) error {
-	o.group, o.used = voters.AgreedSlots(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix)
+	o.group, o.used = voters.AgreedSettings(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix)
 	if o.used && o.group.Nodes != o.nodes.Len() {
 		advice := "name all of them"
 		if o.nodes.Entry(0).Cluster != nil && len(o.nodes.List.URLs) == 1 {

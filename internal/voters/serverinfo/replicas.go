@@ -27,7 +27,7 @@ type Replica struct {
 	lag    time.Duration // since the master read that acknowledgement, which may be much older
 }
 
-// Heartbeat is a write to a master. A replica that acknowledges more than Offset still followed that master after Began.
+// ReplicaProbe is a write to a master. A replica that acknowledges more than Offset still followed that master after Began.
 type ReplicaProbe struct {
 	Began  clock.Instant
 	Offset int64 // the end of the replication stream, read after Began and before the write
@@ -69,7 +69,7 @@ func parseResyncs(f *fields, process string) protocol.Resyncs {
 // advised returns the right min-replicas-to-write: all replicas but one, so that a promoted one can reach it, too.
 func (r Replicas) advised() int64 { return max(1, int64(len(r.Online))-1) }
 
-// Needed returns how many replicas must acknowledge a heartbeat. INFO does not show min-replicas-to-write, so we assume the advised value. But
+// Needed returns how many replicas must acknowledge a probe. INFO does not show min-replicas-to-write, so we assume the advised value. But
 // a master that accepts writes has none above its number of good replicas.
 func (r Replicas) Needed() int {
 	if r.Good == Unreadable {
@@ -78,7 +78,7 @@ func (r Replicas) Needed() int {
 	return int(max(1, min(r.Good, r.advised())))
 }
 
-// Witnesses returns, for each replica that has acknowledged one of the heartbeats, when the last such heartbeat began.
+// Witnesses returns, for each replica that has acknowledged one of the probes, when the last such probe began.
 func (r Replicas) Witnesses(probes []ReplicaProbe) (asked []clock.Instant) {
 	for _, each := range r.Online {
 		for _, probe := range slices.Backward(probes) {

@@ -81,7 +81,7 @@ const Garnet = reason.Text("it is Garnet, whose scripts are not atomic, so a loc
 const Miniredis = reason.Text("it looks like miniredis: use WithBestEffort, or redlocktest.InitMiniredis, also after SetError or Restart")
 
 // SilentReplicas returns an error if the replicas have been silent for so long that one may have been promoted more than F ago. A short lag
-// proves nothing, see package replicalease.
+// proves nothing, see failover_replicas.go in package voters.
 func (s Server) SilentReplicas(failover time.Duration) error {
 	if silence, ok := s.Replicas.silence(); ok && s.Replicas.Required && failover > 0 && silence > failover {
 		return reason.Format("its replicas have been silent for %v: one of them may have been promoted", silence)

@@ -94,7 +94,7 @@ func TestAdviceIsSafeToFollow(t *testing.T) {
 }
 
 // One replica may have stayed with an old master, while the acknowledgements of the others only look new.
-func TestAHeartbeatNeedsAllReplicasButOne(t *testing.T) {
+func TestAProbeNeedsAllReplicasButOne(t *testing.T) {
 	for _, row := range []struct {
 		offsets []int
 		good    string
@@ -117,7 +117,7 @@ func TestAHeartbeatNeedsAllReplicasButOne(t *testing.T) {
 	}
 }
 
-// passed returns whether a heartbeat at this offset has enough witnesses.
+// passed returns whether a probe at this offset has enough witnesses.
 func passed(r Replicas, offset int64) bool {
 	return len(r.Witnesses([]ReplicaProbe{{Offset: offset}})) >= r.Needed()
 }
