@@ -3,7 +3,7 @@ package mutants
 const (
 	refusesBestEffort = "TestAGuardedKeyspaceRefusesBestEffort/"
 	gotIn             = "best effort has got into a guarded keyspace"
-	unguarded         = "internal/voters/unguarded.go"
+	unguarded         = "internal/voters/settings_unguarded.go"
 )
 
 // bestEffortMutants mix clients with and without a restart guard, or let a command shut the latter out.
@@ -27,7 +27,7 @@ var bestEffortMutants = []mutant{
 		one(unguarded, " && sc.authors[i].guard != protocol.GuardOff", ""),
 		check{locktest, "TestAStrayClientThatGoesOnNeitherStopsAServiceNorLowersItsTokens/a new service", "its counters were deleted"}},
 	{"best effort: a minority is judged by old inspections",
-		one(founding, "author.guard == protocol.GuardOff && sc.awaitsReinspectionsLocked()", "false"),
+		one(permission, "author.guard == protocol.GuardOff && sc.awaitsReinspectionsLocked()", "false"),
 		check{locktest, "TestAWaitingPoolYieldsToTheFirstBestEffortLockOnAllNodes", "one by one"}},
 	{"best effort: a lone node gets the usual timeout",
 		one("options.go", "min(loneNodeTimeout, most)", "o.pace"),

@@ -4,14 +4,14 @@ import "slices"
 
 const (
 	slotRules  = "internal/voters/slot.go"
-	slotMaster = "internal/voters/slotmaster.go"
+	slotMaster = "internal/voters/slot_master.go"
 	slotCensus = "internal/cluster/census.go"
 )
 
 // The edits that the simulator must notice as well.
 var (
 	migrationUnseen    = one(slotRules, "migrating: seen.IsMigrating(slot.Number)", "migrating: false")
-	tryAgainIgnored    = one("internal/voters/voter_slot.go", "if why == reasonMigrating {", "if false {")
+	tryAgainIgnored    = one("internal/voters/slot_steps.go", "if why == reasonMigrating {", "if false {")
 	noWitnessesToCount = one(slotRules, "return len(ci.masters) / 2", "return 0")
 	namedForGood       = one(slotMaster, "term.Left(s.cfg.Failover,", "term.Left(clock.Forever,")
 	fewWitnessesToWait = one(slotRules, "return (len(ci.masters) + 1) / 2", "return len(ci.masters) / 2")
@@ -47,10 +47,10 @@ var clusterMutants = []mutant{
 		returnUnseen,
 		secondOwner("TestAMasterThatWinsItsSlotBackWaitsAnewIfAClientSawIt/one process")},
 	{"cluster: further slots vote without the first",
-		one(founding, "sc.authors.count(ownVote) > 0", "true"),
+		one(permission, "sc.authors.count(ownVote) > 0", "true"),
 		secondOwner("TestThreeVotesAreNotFoundedBesideOneWhoseSlotIsOutOfReach")},
 	{"cluster: a nonce on the first slot lets further ones vote",
-		one(founding, "sc.authors.count(ownVote) > 0", "sc.authors.count(ownVote) > 0 || sc.authors[0].kind == ownNonce"),
+		one(permission, "sc.authors.count(ownVote) > 0", "sc.authors.count(ownVote) > 0 || sc.authors[0].kind == ownNonce"),
 		secondOwner("TestANonceOnTheFirstSlotDoesNotFoundThreeVotes")},
 	{"cluster: a pool in use follows the first seed that answers after an outage",
 		one(slotCensus, "c.members, c.inUse = membersOf(others[0].directory), false", "c.members = membersOf(others[0].directory)"),

@@ -1,11 +1,12 @@
 package mutants
 
 const (
-	rosterTests  = "internal/roster"
-	rosterSteps  = rosterTests + "/steps.go"
-	rosterStatus = rosterTests + "/status.go"
-	rosterTable  = rosterTests + "/table.go"
-	seatSteps    = "internal/voters/seat.go"
+	rosterTests   = "internal/roster"
+	rosterWitness = rosterTests + "/witness.go"
+	rosterClaim   = rosterTests + "/claim.go"
+	rosterStatus  = rosterTests + "/status.go"
+	rosterTable   = rosterTests + "/table.go"
+	seatSteps     = "internal/voters/seat.go"
 )
 
 var (
@@ -23,7 +24,7 @@ var rosterMutants = []mutant{
 	{"roster: there is none", noRoster, check{locktest, "TestTwoServersOfOneSeatNeverBothVote", "both vote"}},
 	{"roster: an evicted server's answers count",
 		one("internal/node/verifier.go", "!e.seated &&", "false &&"), witnessInReach},
-	{"roster: an evicted server bridges", one("internal/voters/voter.go", ", v.Seat().Contends:", ":"), witnessInReach},
+	{"roster: an evicted server bridges", one(bridging, ", v.Seat().Contends:", ":"), witnessInReach},
 	{"roster: a confirmation from a lapse counts", one("internal/lease/answer.go", "g.confirmedAt = clock.Earliest(g.confirmedAt, lapse.From)", ""),
 		check{locktest, "TestAConfirmationCountsOnlyForATermWithoutWitnesses", "the lock outlasts the wait"}},
 	{"roster: a grant from a lapse counts", one("internal/lease/answer.go", "if r.verdict == Undecided &&", "if false &&"), evictionInRound},
@@ -45,29 +46,29 @@ var rosterMutants = []mutant{
 		check{locktest, "TestAVoteWithoutASeatEndsNoWait/an older client", earlySeat}},
 	{"roster: the wait leaves the term out", one(seatSteps, "Failover: cfg.rosterTerm()}", "}"),
 		check{locktest, "TestAVoteWithoutASeatEndsNoWait/init on it alone", earlySeat}},
-	{"roster: one witness is enough", one(rosterSteps, "case vote >= t.majority:", "case vote+1 >= t.majority:"), witnessRule("one witness")},
-	{"roster: witnesses are read once", one(rosterSteps, "w.Asked.Mono >= since && ", ""), witnessRule("not read again")},
+	{"roster: one witness is enough", one(rosterWitness, "case vote >= t.majority:", "case vote+1 >= t.majority:"), witnessRule("one witness")},
+	{"roster: witnesses are read once", one(rosterWitness, "w.Asked.Mono >= since && ", ""), witnessRule("not read again")},
 	{"roster: the fallback does not hear all nodes",
-		one(rosterSteps, "case lack > 0, slices.Contains(present, Connecting):", "case lack > 0:"), witnessRule("a slow node")},
-	{"roster: the fallback needs no witness", one(rosterSteps, "return answer+1 >= t.majority", "return true"),
+		one(rosterWitness, "case lack > 0, slices.Contains(present, Connecting):", "case lack > 0:"), witnessRule("a slow node")},
+	{"roster: the fallback needs no witness", one(rosterWitness, "return answer+1 >= t.majority", "return true"),
 		check{rosterTests, "TestAPoolThatIsCutOffBeginsNoWait", "no witness is enough"}},
-	{"roster: there is no fallback", one(rosterSteps, "return answer+1 >= t.majority", "return false"),
+	{"roster: there is no fallback", one(rosterWitness, "return answer+1 >= t.majority", "return false"),
 		check{locktest, "TestARestartBesideADeadNodeHealsAndLeavesThatItsSeat", "the restart does not heal"}},
-	{"roster: a contender has the fallback", one(rosterSteps, "return answer+1 == len(t.nodes)", "return answer+1 >= t.majority"),
+	{"roster: a contender has the fallback", one(rosterWitness, "return answer+1 == len(t.nodes)", "return answer+1 >= t.majority"),
 		check{locktest, "TestAnEvictedServerNeedsAllWitnessesToReturn", "behind the back of a witness"}},
-	{"roster: a contender claims a seat that it cannot get", one(rosterSteps, "if futile || ", "if false && futile || "),
+	{"roster: a contender claims a seat that it cannot get", one(rosterClaim, "if futile || ", "if false && futile || "),
 		check{locktest, "TestAnOldListThatGetsNoQuorumEvictsNobody", "has taken the seat"}},
-	{"roster: a wait serves any claim", one(rosterSteps, " && s.Record == waited:", ":"),
+	{"roster: a wait serves any claim", one(rosterClaim, " && s.Record == waited:", ":"),
 		check{rosterTests, "TestAWaitServesOnlyItsOwnClaim", "an earlier claim"}},
 	{"roster: a pool forgets with its servers", one(rosterTable, "if t.wasBootstrappedAgain() {", "if true {"),
 		check{rosterTests, "TestAPoolRemembersAnEvictionThatTheServersForget", "forgotten"}},
-	{"roster: a stranger's is merged", one(rosterTable, "return isFounded(theirs) &&", "return false &&"),
+	{"roster: a stranger's is merged", one(rosterTable, "return isEstablished(theirs) &&", "return false &&"),
 		check{rosterTests, "TestTheRosterOfAnotherSetIsNotMerged", "a stranger makes a quorum"}},
 	{"roster: any server is a founder", one(rosterStatus, "mayTakeVacant := n.Votes && ", "mayTakeVacant := "),
 		check{rosterTests, "TestOnlyAServerThatVotesIsAFounder", "without a vote is a founder"}},
 	{"roster: damage leaves a vacancy", one(rosterStatus, "n.Votes && n.damage == nil &&", "n.Votes &&"),
 		check{locktest, "TestAnUnreadableRosterCostsOneWait", "Problem, advice"}},
-	{"roster: an evicted server claims at once", one(rosterSteps, "return s.Contends && max", "return false && max"),
+	{"roster: an evicted server claims at once", one(rosterClaim, "return s.Contends && max", "return false && max"),
 		check{locktest, "TestAReplacedMasterDoesNotMakeItsSuccessorWaitAnew", "no vote after the wait"}},
 	{"roster: a server bridges for another seat", one("internal/lease/answer.go", "own.seat != v.Seat", "false"),
 		check{locktest, "TestAServerOfAnotherSeatBridgesNoLock", "the lock outlasts its key"}},

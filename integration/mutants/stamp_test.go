@@ -3,7 +3,7 @@ package mutants
 const (
 	stampText  = "internal/protocol/marker_stamp.go"
 	stampRules = "internal/voters/delay_stamp.go"
-	stampSteps = "internal/voters/waits.go"
+	stampSteps = "internal/voters/delay.go"
 	cutShort   = "the wait was cut short"
 )
 
@@ -43,7 +43,7 @@ var stampMutants = []mutant{
 		one(stampSteps, "stampProgress{watch: what}", "stampProgress{watch: what, credit: s.credit}"),
 		check{locktest, "TestTheAgeOfANonceDoesNotPassToTheNextOne/a flush", cutShort}},
 	{"a founder's stamp outlasts a foreign marker",
-		one(founding, "return eraseStamp", "return leaveStamp"),
+		one(permission, "return eraseStamp", "return leaveStamp"),
 		check{locktest, "TestAForeignMarkerThatOneProcessSawMakesTheNextOneWait", cutShort}},
 	{"a stamped node votes before the others' counters are heard",
 		one("internal/voters/counters.go", " && cc.table.allHeardLocked(i)", ""),

@@ -12,7 +12,7 @@ const (
 // The edits that the simulator must notice as well.
 var (
 	returnUnseen    = one(failback, "|| overlaps) &&", "|| overlaps) && false &&")
-	resyncsIgnored  = one(replicaLease, "|| !brief &&", "|| false && !brief &&")
+	resyncsIgnored  = one(replicaProbes, "|| !brief &&", "|| false && !brief &&")
 	copiesAreDenied = one("internal/voters/serverinfo/replicas.go", "cmp.Or(f.deniedSyncs, f.fullSyncs)", "cmp.Or(f.fullSyncs, f.deniedSyncs)")
 	countersLeap    = one("internal/voters/counters.go", "if highest <= micros+uint64(cfg.Guard.Microseconds()) {", "if highest += 3600e6; highest-3600e6 <= micros+uint64(cfg.Guard.Microseconds()/2) {")
 	resumedVMWaits  = one(ownClock, "return f.briefUntil", "return f.fullUntil")
@@ -34,21 +34,21 @@ var witnessMutants = []mutant{
 		one(resyncs, "full, denied = 0, 0", "full = 0"),
 		check{"internal/protocol", "TestOnlyNewDenialsAreUnaccountedFor", "a reset, then as many denials"}},
 	{"fail-back: resyncs add up",
-		one(masterChecks, "return c.Exchange(store)", "return store != nil"),
+		one("internal/voters/failover_replicas_steps.go", "return c.Exchange(store)", "return store != nil"),
 		needlessWait("TestReplicasThatResyncInTurnCostNoWait")},
 	{"fail-back: only a known master can return", one(failback, "overlaps := len(fd.histories) == 1", "overlaps := false"),
 		check{locktest, "TestAMasterThatReturnsWaitsIfThePoolKnowsOnlyItsSuccessor", "two owners"}},
 	{"fail-back: an unbroken lease proves nothing",
-		one(replicaLease, "brief := unbroken ||", "brief :="),
+		one(replicaProbes, "brief := unbroken ||", "brief :="),
 		check{"internal/voters", "TestAMasterCountsWhileItsReplicaAcknowledges", "resynchronised within the term"}},
 	{"fail-back: the lease of another pool proves nothing",
-		one(replicaLease, "away < p.cfg.replicaTerm()", "false"),
+		one(replicaProbes, "away < p.cfg.replicaTerm()", "false"),
 		needlessWait("TestOrdinaryEventsOfTheOnlyReplicaCostNoVote")},
 	{"fail-back: the lease of another pool never ends",
-		one(replicaLease, " && away < p.cfg.replicaTerm()", ""),
+		one(replicaProbes, " && away < p.cfg.replicaTerm()", ""),
 		secondOwner("TestAMasterThatReturnsWaitsIfAllItsReplicasHaveResynced")},
 	{"fail-back: a time from the future counts",
-		one(replicaLease, "0 <= away && ", ""),
+		one(replicaProbes, "0 <= away && ", ""),
 		check{locktest, "TestATimeFromTheFutureHidesNoFailBack", "a fail-back is missed"}},
 	{"fail-back: a server without a vote is a successor",
 		one(failback, "if tookOver {", "if tookOver || true {"),
@@ -72,11 +72,11 @@ var witnessMutants = []mutant{
 		one(ownClock, "f.streak >= rateStreak", "false"),
 		check{locktest, "TestOurOwnWrongRateCostsTheWholeWait", "a wrong rate passes"}},
 	{"paused VM: the correction shortens a node's wait",
-		one(ownClock, "judge.ownFault.fullUntil", "judge.ownClockFault.briefUntil"),
+		one(ownClock, "judge.ownFault.fullUntil", "judge.ownFault.briefUntil"),
 		check{locktest, "TestAStepOfAllClocksShortensNoWait", "it votes early"}},
 	{"paused VM: restarts hide it", runsNotCompared, secondOwner("TestAPauseDuringWhichAllServersRestartEndsOurLocks")},
 	{"paused VM: a new run's clock is blamed",
-		one(arbiter, "if check.jump.acrossRuns {", "if false {"),
+		one(clockJudge, "if check.jump.acrossRuns {", "if false {"),
 		check{locktest, "TestANewRunWithAnotherClockIsNotBlamedForAStep", "a clock is blamed"}},
 }
 

@@ -11,15 +11,15 @@ import (
 
 // A roster is stored as one line. All numbers are hexadecimal.
 //
-//	roster/1 <own seat>.<served>.<own record> <record of seat 0> ... <CRC-32>
+//	roster/1 <own seat>.<1 if its delay is over>.<own record> <record of seat 0> ... <CRC-32>
 //	a record: <generation>.<run>.<name>.<entry>
 const (
-	anyFormat = "roster/"
+	anyFormat = "roster/" // begins the rosters of all versions
 	format    = anyFormat + "1 "
 
-	recordLen     = 4
-	claimLen      = 2 + recordLen
-	maxGeneration = 1 << 62
+	recordLen     = 4             // numbers in a record
+	claimLen      = 2 + recordLen // numbers in the server's own claim
+	maxGeneration = 1 << 62       // from here on a record counts as damaged, so that the next generation cannot overflow
 )
 
 // Why a stored roster cannot be read.
@@ -32,26 +32,29 @@ const (
 
 // String returns the text to store.
 func (r Roster) String() string {
-	served := 0
+	delayOver := 0
 	if r.Own.DelayOver {
-		served = 1
+		delayOver = 1
 	}
-	text := r.Own.append(fmt.Appendf(nil, "%s%x.%x.", format, r.Own.Seat, served))
+	text := r.Own.append(fmt.Appendf(nil, "%s%x.%x.", format, r.Own.Seat, delayOver))
 	for _, each := range r.Seats {
 		text = each.append(append(text, ' '))
 	}
 	return string(text) + checksum(string(text))
 }
 
+// String returns the record as a roster stores it.
 func (r Record) String() string { return string(r.append(nil)) }
 
 func (r Record) append(text []byte) []byte {
 	return fmt.Appendf(text, "%x.%x.%x.%x", r.Generation, r.Run, r.Name, r.Entry)
 }
 
+// checksum returns the last field of a roster that begins with text, including the space before it.
 func checksum(text string) string { return fmt.Sprintf(" %08x", crc32.ChecksumIEEE([]byte(text))) }
 
-// Parse reads a stored roster. One with another number of seats is left from earlier settings, and counts as none.
+// Parse reads a stored roster of a keyspace with so many seats. An empty text gives the zero Roster. So does a roster with another number of
+// seats, which is left from earlier settings. The error says what an operator should know of a text that cannot be read.
 func Parse(text string, seats int) (Roster, error) {
 	if text == "" {
 		return Roster{}, nil
@@ -60,9 +63,11 @@ func Parse(text string, seats int) (Roster, error) {
 	if err != nil || len(numbers) != claimLen+seats*recordLen {
 		return Roster{}, err
 	}
+	// The record of the server's own claim comes first, followed by those of the seats.
 	records := make(Seats, 0, 1+seats)
 	for n := numbers[claimLen-recordLen:]; len(n) > 0; n = n[recordLen:] {
 		r := Record{int64(n[0]), ID(n[1]), ID(n[2]), Entry(n[3])}
+		// The generation and the entry must be in range. Only a vacant record may lack a generation, a run or an entry.
 		if n[0] >= maxGeneration || n[3] > uint64(entryContender) || min(n[0], n[1], n[3]) == 0 && !r.isVacant() {
 			return Roster{}, errDamaged
 		}
@@ -74,7 +79,7 @@ func Parse(text string, seats int) (Roster, error) {
 	return Roster{records[1:], Claim{records[0], int(numbers[0]), numbers[1] == 1}}, nil
 }
 
-// parseNumbers checks the format and the checksum, and returns all numbers between them.
+// parseNumbers checks the format, the checksum and the length of a stored roster, and returns all its numbers but the checksum.
 func parseNumbers(text string) (numbers []uint64, _ error) {
 	if strings.HasPrefix(text, anyFormat) && !strings.HasPrefix(text+" ", format) {
 		return nil, errNewer

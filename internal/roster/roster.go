@@ -1,21 +1,3 @@
-// Package roster decides which server has which of a keyspace's N seats.
-//
-// While an address is replaced, some clients list A, B, C and others A, B, D. The majorities A, C and B, D share no server, and to its
-// clients the empty D looks like C after a restart. So the evidence has to be on A and B: every server stores who has each seat.
-//
-//  1. A server counts only while the latest record of a seat names its run. A later record evicts it.
-//  2. A server without a seat claims one. Its wait begins when the record is on a majority of the other nodes, and was read there again:
-//     one of them may have lost it in between. Every quorum with the evicted server includes one of these witnesses.
-//  3. A pool reads a node's roster less than a term before each request, and the wait covers that term. When it learns of an eviction,
-//     the server's answers count only up to a term after a majority last showed none.
-//  4. A pool copies the latest records to every node, at the latest together with that node's vote.
-//  5. If too few others vote, the witnesses are all that answer. Otherwise a restart beside a dead node would never heal. A new
-//     address looks the same, so we assume that no replacement is begun during a partition. But a server that another address has
-//     evicted has not restarted: all nodes have to answer for it then, and it makes no claim until they do.
-//  6. A server that votes takes a vacant seat without a wait, so a keyspace gets its first roster without a pause. That record has the
-//     lowest generation: if it spreads late, it evicts nobody who has waited.
-//
-// integration/model/roster.go checks the rules. This package reads no clock and sends nothing; internal/voters takes the steps.
 package roster
 
 import (
@@ -25,13 +7,16 @@ import (
 	"time"
 )
 
-// MinSeats is the least number of nodes that has a roster. With fewer, no majority of other nodes exists.
+// This file has the data that each server stores. A keyspace of N nodes has N seats. A server's Roster has a Record for each seat, which
+// names the run that has it, and the server's own Claim. A run is the life of a server between two restarts or promotions.
+
+// MinSeats is the least number of nodes that has a roster. With fewer, the other nodes are no majority, and so cannot witness a claim.
 const MinSeats = 3
 
 // ID is the hash of a server's run, or of a node's name. It is 0 for none.
 type ID uint64
 
-// IDOf returns the ID of a run or a name. It is part of the stored format.
+// IDOf returns the ID of a run or a name, which is never 0. The hash function is part of the stored format.
 func IDOf[T ~string](text T) ID {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(text)) // never fails
@@ -40,41 +25,45 @@ func IDOf[T ~string](text T) ID {
 
 // Record says who has a seat. The zero value is that of a vacant one.
 type Record struct {
-	// Generation rises with each occupant. It is the time of the claim, in milliseconds since 1970, unless the last one was higher: so a
-	// server that returns with old data does not evict those that have lost theirs meanwhile.
+	// Generation orders the records of one seat. It is the time of the claim, in milliseconds since 1970, or one more than the previous
+	// generation if that is higher. A plain counter would not do: after the other servers have lost their data and begun to count again,
+	// a server that returns with an old roster would evict them.
 	Generation int64
-	Run        ID
-	Name       ID // by which the claiming client knew the node. Clients may differ in that, so it is only a hint
-	Entry      Entry
+
+	Run   ID    // the run that has the seat
+	Name  ID    // the name by which the claiming client knew the node. Clients may spell it differently, so it is only a hint
+	Entry Entry // how the run came to the seat
 }
 
 // Entry is how a server came to its seat.
 type Entry uint8
 
-// The values are stored.
+// The values of Entry are stored, and must not change.
 const (
-	EntryFirst     Entry = iota + 1 // the seat was vacant
-	entrySuccessor                  // it has waited for the locks of an earlier run, known or not
-	_                               // the same; the fourth release stores this for a new address
-	entryContender                  // the same, after another address has evicted it: clients have different lists
+	EntryFirst     Entry = iota + 1 // the seat was vacant, or redlock init assigned it: no restart delay applies
+	entrySuccessor                  // it has to outlast the locks of an earlier run, known or not
+	_                               // like entrySuccessor; the fourth release stores this for a new address
+	entryContender                  // like entrySuccessor, after another address has evicted it: clients have different lists
 )
 
 func (r Record) isVacant() bool { return r == Record{} }
 
+// compare orders two records of a seat; the greater one is the later. The fields after Generation only break ties, so that all clients
+// pick the same winner of two simultaneous claims.
 func (r Record) compare(o Record) int {
 	return cmp.Or(cmp.Compare(r.Generation, o.Generation), cmp.Compare(r.Run, o.Run), cmp.Compare(r.Entry, o.Entry), cmp.Compare(r.Name, o.Name))
 }
 
-// next returns the generation of the next occupant.
+// nextGeneration returns the generation for a record that is to replace r.
 func (r Record) nextGeneration(now time.Time) int64 { return max(r.Generation+1, now.UnixMilli()) }
 
 // Seats has a record for each seat.
 type Seats []Record
 
-// NoSeat is the index of no seat.
+// noSeat is the index of no seat.
 const noSeat = -1
 
-// merge takes the later record of each seat. from may be empty.
+// merge keeps, for each seat, the later of the records in s and in from. from may be empty.
 func (s Seats) merge(from Seats) {
 	for k, r := range from {
 		if r.compare(s[k]) > 0 {
@@ -83,7 +72,7 @@ func (s Seats) merge(from Seats) {
 	}
 }
 
-// of returns the seat that a run has claimed last.
+// seatOf returns the seat whose record names a run, or noSeat. If several do, it returns the one that the run has claimed last.
 func (s Seats) seatOf(run ID) int {
 	seat := noSeat
 	for k, r := range s {
@@ -94,10 +83,13 @@ func (s Seats) seatOf(run ID) int {
 	return seat
 }
 
+// has returns whether some record names the run.
 func (s Seats) has(run ID) bool { return s.seatOf(run) != noSeat }
 
+// newest returns the latest record of all seats. It is vacant only if they all are.
 func (s Seats) newest() Record { return slices.MaxFunc(s, Record.compare) }
 
+// count returns for how many seats the function accepts the run. A vacant seat has the run 0.
 func (s Seats) count(is func(run ID) bool) (n int) {
 	for _, r := range s {
 		if is(r.Run) {
@@ -107,22 +99,24 @@ func (s Seats) count(is func(run ID) bool) (n int) {
 	return n
 }
 
-// Claim is the last record that was made for a server. It stays there after an eviction, and after a restart with data.
+// Claim is the last record that was made for a server. The server keeps it after an eviction, and after a restart with its data, so it
+// tells which seat the server used to have.
 type Claim struct {
 	Record
-	Seat      int
-	DelayOver bool // its wait is over, and it has the others' fence counters
+	Seat      int  // the index of the claimed seat
+	DelayOver bool // the claim's restart delay is over, and the server has the other nodes' fence counters
 }
 
 // Roster is what one server stores. The zero value is that of a server without one.
 type Roster struct {
-	Seats Seats
+	Seats Seats // the latest records that have reached this server
 	Own   Claim
 }
 
 func (r Roster) equal(o Roster) bool { return r.Own == o.Own && slices.Equal(r.Seats, o.Seats) }
 
-// Found returns the rosters of servers that have never had a lock, by node. They take the place of the stored ones.
+// Bootstrap returns, by node, the rosters that redlock init writes to servers that have never had a lock. Node i gets seat i. stored has the
+// rosters that are there already: the new records are later than all of theirs, so that no leftover can evict them.
 func Bootstrap(names []string, runs []ID, stored []string, now time.Time) []Roster {
 	seats, rosters := make(Seats, len(names)), make([]Roster, len(names))
 	for _, text := range stored {

@@ -9,8 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
-// Without a restart guard, a server votes as soon as it answers. No wait hides how long we take to find it, or to leave the one that it has
-// replaced. So both have to be about as quick as in a plain Redis client.
+// A best-effort pool has no restart guard, and a server votes as soon as it answers. No restart delay then hides how long we take to find a
+// server that is back, or to leave a master that has been replaced. So both have to be about as quick as in a plain Redis client. This file
+// has the timing for that.
 
 const (
 	// OutagePause is the time between attempts during an outage, see IsOutage.
@@ -21,21 +22,22 @@ const (
 	promotionTime  = 10 * time.Second
 )
 
-// lastingErrors begin the replies that only an operator can end.
+// permanentErrors begin the replies that only an operator can end.
 var permanentErrors = []string{"CROSSSLOT", "ERR ", "MISCONF", "NOAUTH", "NOPERM", "OOM", "WRONGPASS", "WRONGTYPE"}
 
-// IsOutage returns whether a node that has failed for this reason may vote at any moment.
+// IsOutage returns whether a node that has failed for this reason may vote again at any moment, so that quick retries are worth it. That is
+// never so with a guard, where a server that returns has a restart delay before it.
 func (o *Options) IsOutage(why error) bool {
 	return o.Guard == 0 && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
-// promotion is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
+// promotionWatch is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
 // meanwhile grants the locks that other clients take on the new one.
 type promotionWatch struct {
-	until clock.Mono
+	until clock.Mono // when the suspicion ends; 0 if there is none
 }
 
-// note takes two successive inspections.
+// note compares two successive inspections. Fewer replicas raise the suspicion, and another run ends it: the node has found a new server.
 func (p *promotionWatch) note(before, after serverinfo.Server, now clock.Mono) {
 	switch {
 	case after.Run != before.Run:
@@ -45,7 +47,8 @@ func (p *promotionWatch) note(before, after serverinfo.Server, now clock.Mono) {
 	}
 }
 
-// nextInspection returns when to count a server's replicas again.
+// nextInspection returns when to count a server's replicas again: very soon under a suspicion, soon if it has any that could leave, and
+// never if it does not show them.
 func (p *promotionWatch) nextInspection(s serverinfo.Server, now clock.Mono) clock.Mono {
 	switch {
 	case now < p.until:

@@ -8,43 +8,48 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Package clockcheck notices that a clock has jumped or runs at a wrong rate, and finds out whether it is a server's or ours.
+// This is part of rule 5 (docs/safety.md). When a node's tracker finds that its server's clock has jumped against ours (clock_tracker.go),
+// the judge excludes the node at once: this pool does not count its vote for a restart delay, by when no lock from before the jump is left.
+// Then it opens a cross-check, in which the other nodes say whether their clocks show the same jump (clock_crosscheck.go). The node that
+// has jumped is the suspect, and the outcome settles its jump:
 //
-// Each node has a Tracker, which compares every reading of its server's clock with earlier ones. If they differ by more than the drift and the
-// round trips explain, the pool's Arbiter excludes the node and opens an inquiry, in which the other Trackers say what their clocks did
-// meanwhile. If the wrong clock is the server's, the node stays excluded for a wait. If it is ours, it is corrected, and new locks pause.
-// One small step back in each wait needs no inquiry, because it ends no key early.
-//
-// The package sends nothing: its callers read the servers' clocks.
+//   - If the suspect's clock is wrong, its marker is invalidated as well, so that it begins a restart delay for all clients.
+//   - If ours is wrong, all exclusions end, our clock is corrected, and new locks pause (clock_own.go).
+//   - If the others cannot tell, the suspect stays excluded in this pool alone.
 
-// Arbiter decides whose clock is wrong, in one inquiry at a time. Any goroutine may use it.
+// clockJudge decides whose clock is wrong, in one cross-check at a time. Any goroutine may use it. It shares table.mu with the table of
+// nodes, so that a node's vote and its exclusion are read and changed together.
 type clockJudge struct {
-	cfg      *config // set by newClockJudge, then read-only, like the next two
+	// Set by newClockJudge, then read-only.
+	cfg      *config
 	table    *nodeTable
 	settings *settingsCheck
 
-	// Written under the host's mutex.
-	current     atomic.Pointer[crossCheck] // nil while no clock is in doubt
-	closed      atomic.Uint64              // how many inquiries are over
-	pausedUntil clock.AtomicMono           // until then no new locks, because our own clock was wrong
+	// Written under table.mu, and read without it.
+	current     atomic.Pointer[crossCheck] // the open cross-check; nil while no clock is in doubt
+	closed      atomic.Uint64              // how many cross-checks are over
+	pausedUntil clock.AtomicMono           // no new lock is taken before this time, because our own clock was wrong; 0 if it never was
 
-	// Guarded by the host's mutex.
-	exclusions []clockExclusion
-	ownFault   *ownClockFault // the last one; nil if our clock was never wrong
+	// Guarded by table.mu.
+	exclusions []clockExclusion // by node
+	ownFault   *ownClockFault   // the last one; nil if our clock was never wrong
 }
 
-// exclusion is what is held against one node's clock.
+// clockExclusion is what is held against one node's clock.
 type clockExclusion struct {
-	until      clock.Mono // this pool does not count its vote before then, whatever its marker says
+	until      clock.Mono // this pool does not count its vote before this time, whatever its marker says
 	fault      error      // why: a clockFault, or nil
-	quietUntil clock.Mono // until then another jump is not reported
-	settled    bool       // an inquiry has dealt with what its readings show: the next one is due at once, and begins a new series
+	quietUntil clock.Mono // a restart delay after the last cross-check that excluded it. Until then the same finding is not reported again
+
+	// settled tells the node's tracker that a cross-check has dealt with what its readings show. The next reading is due at once, and the
+	// tracker drops the old ones then.
+	settled bool
 }
 
 // clockFault says why a node is excluded.
 type clockFault struct {
 	jump     clockJump
-	reported crossCheckOutcome // the most certain one that the operator knows
+	reported crossCheckOutcome // the most certain outcome that the operator has been told
 }
 
 func (f clockFault) Error() string {
@@ -55,32 +60,33 @@ func (f clockFault) Error() string {
 	return "its clock fell behind ours by " + by
 }
 
-// NewArbiter returns an Arbiter that doubts no clock.
+// newClockJudge returns a judge that doubts no clock.
 func newClockJudge(cfg *config, t *nodeTable, sc *settingsCheck) *clockJudge {
 	return &clockJudge{cfg: cfg, table: t, settings: sc, exclusions: make([]clockExclusion, len(cfg.Nodes))}
 }
 
-// IsInquiring returns whether a clock is in doubt.
+// isChecking returns whether a cross-check is open.
 func (judge *clockJudge) isChecking() bool { return judge.current.Load() != nil }
 
-// ExclusionLocked returns until when node i's vote does not count, and why. That time may have passed, or be 0.
+// exclusionLocked returns until when node i's vote does not count, and why. That time may have passed, or be 0.
 func (judge *clockJudge) exclusionLocked(i int) (until clock.Mono, why error) {
 	return judge.exclusions[i].until, judge.exclusions[i].fault
 }
 
-// ExcludedUntil returns the time of ExclusionLocked.
+// excludedUntil returns until when node i's vote does not count. That time may have passed, or be 0.
 func (judge *clockJudge) excludedUntil(i int) clock.Mono {
 	judge.table.mu.Lock()
 	defer judge.table.mu.Unlock()
 	return judge.exclusions[i].until
 }
 
-// NewRunLocked ends node i's exclusion, which was that of another run.
+// newRunLocked ends node i's exclusion after a restart or a failover. It was about the previous run, and the new one has its own restart
+// delay.
 func (judge *clockJudge) newRunLocked(i int) {
 	judge.exclusions[i].until, judge.exclusions[i].fault = 0, nil
 }
 
-// wantsReading returns whether node i's clock must be read, for an inquiry or after one.
+// wantsReading returns whether node i's clock must be read: a cross-check has just settled its readings, or lacks its final answer.
 func (judge *clockJudge) wantsReading(i int) bool {
 	judge.table.mu.Lock()
 	defer judge.table.mu.Unlock()
@@ -88,7 +94,7 @@ func (judge *clockJudge) wantsReading(i int) bool {
 	return judge.exclusions[i].settled || check != nil && !check.answers[i].final
 }
 
-// takeSettled returns, once, that an inquiry has settled what node i's clock showed.
+// takeSettled returns true, once, after a cross-check has settled what node i's readings show.
 func (judge *clockJudge) takeSettled(i int) (settled bool) {
 	judge.table.mu.Lock()
 	defer judge.table.mu.Unlock()
@@ -96,12 +102,13 @@ func (judge *clockJudge) takeSettled(i int) (settled bool) {
 	return settled
 }
 
-// isLastClosed returns whether q is over, and no inquiry has ended since.
+// isLastClosed returns whether a cross-check is over, and no other has ended since.
 func (judge *clockJudge) isLastClosed(check *crossCheck) bool {
 	return check.number+1 == judge.closed.Load()
 }
 
-// exclude takes a node's vote away in this pool, unless an inquiry has settled the jump since it was read.
+// exclude takes node i's vote away in this pool, for a restart delay, because its clock has made the jump j. It does nothing if a
+// cross-check has settled the node's readings since the tracker compared them.
 func (judge *clockJudge) exclude(i int, j clockJump) {
 	now := judge.cfg.Clock.Mono()
 	judge.table.mu.Lock()
@@ -112,20 +119,23 @@ func (judge *clockJudge) exclude(i int, j clockJump) {
 	}
 }
 
-// open begins an inquiry into a jump of node i. It returns nil if the jump is settled or has to wait.
+// open begins a cross-check of node i's jump, and wakes the other nodes to answer it. It returns nil if the jump is settled already, or has
+// to wait its turn: the tracker then asks again later.
 func (judge *clockJudge) open(i int, j clockJump) *crossCheck {
 	now := judge.cfg.Clock.Mono()
 	judge.table.mu.Lock()
 	n := &judge.exclusions[i]
 	repeated := now < n.quietUntil && judge.cfg.isSmallJump(j)
-	// A wrong rate jumps again and again. Inquiries without a pause would delay the requests to all other nodes.
+
+	// A wrong rate jumps again and again. Cross-checks without a pause would delay the requests to all other nodes.
 	lastClosed := n.quietUntil.Add(-judge.cfg.restartDelay)
-	if n.settled || judge.current.Load() != nil || repeated && now.Sub(lastClosed) < 3*judge.cfg.MaxClockAge() {
+	tooSoon := repeated && now.Sub(lastClosed) < 3*judge.cfg.MaxClockAge()
+	if n.settled || judge.current.Load() != nil || tooSoon {
 		judge.table.mu.Unlock()
 		return nil
 	}
-	check := &crossCheck{number: judge.closed.Load(), suspect: i, jump: j, repeated: repeated, deadline: now.Add(crossCheckTimeouts * judge.cfg.BaseTimeout),
-		answers: make([]clockAnswer, len(judge.exclusions))}
+	check := &crossCheck{number: judge.closed.Load(), suspect: i, jump: j, repeated: repeated,
+		deadline: now.Add(crossCheckTimeouts * judge.cfg.BaseTimeout), answers: make([]clockAnswer, len(judge.exclusions))}
 	check.answers[i] = clockAnswer{deviates, j, true}
 	check.timer = time.AfterFunc(check.deadline.Sub(now), func() { judge.expire(check) })
 	judge.current.Store(check)
@@ -134,7 +144,8 @@ func (judge *clockJudge) open(i int, j clockJump) *crossCheck {
 	return check
 }
 
-// expire ends an inquiry at its deadline by the pool's clock, which may lag behind a timer.
+// expire is called by a cross-check's timer, and ends it with the answers that it has. The deadline is by the pool's clock, which may lag
+// behind a timer; then the timer is set again.
 func (judge *clockJudge) expire(check *crossCheck) {
 	left := check.deadline.Sub(judge.cfg.Now().Mono)
 	judge.tryClose(check)
@@ -143,7 +154,8 @@ func (judge *clockJudge) expire(check *crossCheck) {
 	}
 }
 
-// hear takes node i's answer. A final one yields only to proof.
+// hear takes node i's answer, and ends the cross-check if that decides it. A final answer is replaced only by one that proves something:
+// that the node's clock agrees with ours, or that it has jumped.
 func (judge *clockJudge) hear(check *crossCheck, i int, said clockAnswer) {
 	judge.table.mu.Lock()
 	if !check.answers[i].final || said.verdict == agrees || said.jump.proven() {
@@ -153,7 +165,8 @@ func (judge *clockJudge) hear(check *crossCheck, i int, said clockAnswer) {
 	judge.tryClose(check)
 }
 
-// tryClose ends an inquiry if its outcome is certain, or if no more answers will come in time.
+// tryClose ends a cross-check if its outcome is certain, or if no more answers will come in time, and carries the outcome out. Several
+// goroutines may try at once; only one of them ends it.
 func (judge *clockJudge) tryClose(check *crossCheck) {
 	now := judge.cfg.Clock.Mono()
 	judge.table.mu.Lock()
@@ -166,6 +179,8 @@ func (judge *clockJudge) tryClose(check *crossCheck) {
 	check.outcome = result
 	judge.closed.Add(1)
 	if result == blameOurClock {
+		// If the servers' clocks went ahead, ours has missed that time, and must catch up. If ours went ahead, that has only shortened our
+		// locks.
 		by := check.ourError()
 		how, missed := "stood still for", by
 		if check.jump.direction == behind {
@@ -186,7 +201,7 @@ func (judge *clockJudge) tryClose(check *crossCheck) {
 	judge.table.wake()
 }
 
-// countAnswersLocked counts the answers so far. The host must be locked.
+// countAnswersLocked counts the answers so far. The count is complete at the deadline, or when every node in reach has given a final answer.
 func (judge *clockJudge) countAnswersLocked(check *crossCheck, now clock.Mono) clockTally {
 	t := clockTally{complete: true}
 	for i, said := range check.answers {
@@ -197,7 +212,8 @@ func (judge *clockJudge) countAnswersLocked(check *crossCheck, now clock.Mono) c
 			t.sound++
 		case said.verdict == deviates:
 			t.deviate++
-		case said.verdict == steady && now >= judge.exclusions[i].until, n.state == unseen: // no lock rests on one that was never connected
+		case said.verdict == steady && now >= judge.exclusions[i].until, n.state == unseen:
+			// A steady clock counts unless it is excluded itself. So does a node that was never connected, because no lock rests on it.
 			t.sound++
 		}
 		if !said.final && n.state != unseen && n.state != away && now < check.deadline {
@@ -207,13 +223,18 @@ func (judge *clockJudge) countAnswersLocked(check *crossCheck, now clock.Mono) c
 	return t
 }
 
-// settleSuspectLocked excludes the suspect of an inquiry that has ended, and returns what to tell the operator. The host must be locked.
+// settleSuspectLocked applies an outcome that does not blame our clock. The suspect is excluded for a restart delay from now, and if its
+// fault is certain, its marker is invalidated. It returns the fault, and whether that is more than the operator has been told lately.
 func (judge *clockJudge) settleSuspectLocked(check *crossCheck, now clock.Mono) (_ clockFault, isNews bool) {
 	n := &judge.exclusions[check.suspect]
-	if check.jump.acrossRuns { // another machine has another clock, which has expired no key
+
+	// A jump between two runs only tests our own clock. The new run may be on another machine, whose other time has expired no key.
+	if check.jump.acrossRuns {
 		n.until, n.fault, n.settled = 0, nil, true
 		return clockFault{}, false
 	}
+
+	// Report a finding only if it is more certain than the last one. blameSuspect reads like blameSuspectLocally, and so counts as that.
 	known := outcomePending
 	if earlier, ok := n.fault.(clockFault); ok && now < n.quietUntil {
 		known = earlier.reported
@@ -227,6 +248,7 @@ func (judge *clockJudge) settleSuspectLocked(check *crossCheck, now clock.Mono) 
 	return fault, fault.reported > known
 }
 
+// reportExclusion tells the operator how node i's clock has jumped. blamed is false if the other nodes could not tell whose clock is wrong.
 func (judge *clockJudge) reportExclusion(i int, how error, blamed bool) {
 	event := Event{Kind: ClockWrong, Node: judge.cfg.Nodes[i], Why: reason.Text(how.Error())}
 	if !blamed {

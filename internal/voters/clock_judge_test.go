@@ -13,13 +13,13 @@ import (
 
 func TestWhatAStepOfSomeOfThreeClocksCosts(t *testing.T) {
 	for stepped, want := range map[int]struct {
-		revoked []int
-		barred  time.Duration
+		invalidated []int
+		pause       time.Duration
 	}{
 		0: {},
-		1: {revoked: []int{0}},
-		2: {barred: time.Minute},
-		3: {barred: ms(1500)},
+		1: {invalidated: []int{0}},
+		2: {pause: time.Minute},
+		3: {pause: ms(1500)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := newConfig(Options{Nodes: []string{"a", "b", "c"}, Guard: time.Minute, BaseTimeout: ms(100), Clock: clock.New(), Pool: noPool{}})
@@ -40,17 +40,17 @@ func TestWhatAStepOfSomeOfThreeClocksCosts(t *testing.T) {
 				}
 				tracker.compare(reading(time.Second, 0, step))
 			}
-			var revoked []int
+			var invalidated []int
 			for i := range trackers {
 				if nodes.isMarkerInvalid(i) {
-					revoked = append(revoked, i)
+					invalidated = append(invalidated, i)
 				}
 			}
 			require.False(t, judge.isChecking(), stepped)
-			require.Equal(t, want.revoked, revoked, stepped)
-			require.Equal(t, want.revoked != nil, judge.excludedUntil(0) > 0, stepped)
-			require.Equal(t, want.barred, judge.ownClockPause(), stepped)
-			require.Equal(t, want.barred > 0, judge.doubtsOurClock(), stepped)
+			require.Equal(t, want.invalidated, invalidated, stepped)
+			require.Equal(t, want.invalidated != nil, judge.excludedUntil(0) > 0, stepped)
+			require.Equal(t, want.pause, judge.ownClockPause(), stepped)
+			require.Equal(t, want.pause > 0, judge.doubtsOurClock(), stepped)
 		})
 	}
 }

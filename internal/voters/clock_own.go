@@ -7,18 +7,25 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// ownFault is an inquiry's conclusion that our own clock was wrong. The nodes' clocks may have been set instead, which expires keys early, so
-// the pool takes no new lock for a whole wait. But if three servers have moved alike and none objects, the fault is ours beyond reasonable
-// doubt, as after a pause of our VM. Then new locks pause only until a connected holder would have noticed a step: a new pool does not
-// wait either. The correction of our clock has shortened all validities and witness leases.
-type ownClockFault struct {
-	check                 *crossCheck // set by blameOurClockLocked, then read-only, like the next four
-	from                  clock.Mono  // when it ended; monotonic, after the correction
-	briefUntil, fullUntil clock.Mono  // when new locks may be taken in either case
-	streak                int         // small jumps in a row, each within a wait of the last
+// This is part of rule 5 (docs/safety.md). If most servers' clocks jump alike against ours, a cross-check (clock_crosscheck.go) concludes
+// that ours was wrong, as after a pause of our VM. If it stood still, it is put forward, which shortens the validity of all locks and the
+// terms of all witnesses. But the servers' clocks may have been set instead, which expires keys early. So the pool takes no new lock for a
+// whole restart delay: the full pause.
+//
+// If three servers have moved alike and none objects, the fault is ours beyond reasonable doubt, and a brief pause is enough. It lasts until
+// a connected holder would have noticed a step. A new pool, which has no earlier readings, would not wait either.
 
-	alike    map[protocol.Run]bool // the servers that have moved; guarded by the host's mutex, like the field below
-	disputed bool                  // the whole wait applies, however many they are
+// ownClockFault is a cross-check's conclusion that our own clock was wrong.
+type ownClockFault struct {
+	// Set by blameOurClockLocked, then read-only.
+	check                 *crossCheck
+	from                  clock.Mono // when the cross-check ended, by the corrected clock
+	briefUntil, fullUntil clock.Mono // the ends of the brief and of the full pause
+	streak                int        // how many small jumps of our clock there were in a row, each within a restart delay of the last
+
+	// Guarded by table.mu.
+	alike    map[protocol.Run]bool // the servers whose clocks have shown the jump
+	disputed bool                  // the full pause applies, however many they are
 }
 
 const (
@@ -26,7 +33,8 @@ const (
 	rateStreak   = 3 // so many small jumps are a wrong rate, which a correction does not end
 )
 
-// Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
+// ownClockPause returns for how long no new lock may be taken because our own clock was wrong; 0 if there is no such pause. Every acquire
+// asks, so it takes no mutex, and reads no clock unless there has been a pause.
 func (judge *clockJudge) ownClockPause() time.Duration {
 	until := judge.pausedUntil.Load()
 	if until == 0 {
@@ -35,28 +43,37 @@ func (judge *clockJudge) ownClockPause() time.Duration {
 	return max(0, until.Sub(judge.cfg.Clock.Mono()))
 }
 
-// DoubtsOurClock returns whether our clock is being checked, or was wrong within the last wait.
+// doubtsOurClock returns whether our clock cannot be trusted to end a restart delay: a cross-check is open, or one has blamed our clock
+// within the last restart delay. That applies even after a brief pause, because the correction has shortened the delays that were running.
 func (judge *clockJudge) doubtsOurClock() bool {
 	judge.table.mu.Lock()
 	defer judge.table.mu.Unlock()
 	return judge.current.Load() != nil || judge.ownFault != nil && judge.cfg.Clock.Mono() < judge.ownFault.fullUntil
 }
 
-// blameOurClockLocked bars new locks after an inquiry. Our clock is about to be put forward by missed. The host must be locked.
+// blameOurClockLocked pauses new locks after a cross-check that has blamed our clock, which is about to be put forward by missed. It ends
+// the exclusions of all nodes, and has their trackers begin anew.
 func (judge *clockJudge) blameOurClockLocked(check *crossCheck, now clock.Mono, missed time.Duration) {
+	// A connected holder notices a step with its next reading of a clock, and the cross-check that follows.
 	noticed := min(judge.cfg.MaxClockAge()+(crossCheckTimeouts+1)*judge.cfg.BaseTimeout, judge.cfg.restartDelay)
 	from := now.Add(missed)
-	f := &ownClockFault{check: check, from: from, briefUntil: from.Add(max(noticed, judge.ownClockPause())), fullUntil: from.Add(judge.cfg.restartDelay), alike: map[protocol.Run]bool{}}
+	f := &ownClockFault{check: check, from: from, briefUntil: from.Add(max(noticed, judge.ownClockPause())),
+		fullUntil: from.Add(judge.cfg.restartDelay), alike: map[protocol.Run]bool{}}
+
+	// A clock that runs at a wrong rate is blamed for one small jump after another.
 	if judge.cfg.isSmallJump(check.jump) {
 		f.streak = 1
 		if last := judge.ownFault; last != nil && now < last.fullUntil {
 			f.streak += last.streak
 		}
 	}
-	f.disputed = f.streak >= rateStreak || judge.settings.quarantine() > 0 // the correction shortens a quarantine
+
+	// The brief pause will not do for a wrong rate. Nor will it if the correction cuts something else short: a quarantine for other clients'
+	// locks, or the exclusion of a node by an earlier cross-check.
+	f.disputed = f.streak >= rateStreak || judge.settings.quarantine() > 0
 	for i := range judge.exclusions {
 		n := &judge.exclusions[i]
-		f.disputed = f.disputed || now < n.quietUntil // an earlier inquiry has excluded the node, and that ends here
+		f.disputed = f.disputed || now < n.quietUntil
 		f.hear(judge.table.nodes[i].run, check.answers[i].verdict)
 		*n = clockExclusion{settled: true}
 	}
@@ -64,6 +81,7 @@ func (judge *clockJudge) blameOurClockLocked(check *crossCheck, now clock.Mono, 
 	judge.pausedUntil.Store(f.pauseEnd())
 }
 
+// hear counts one server's verdict: a clock that has shown the jump supports the brief pause, and one that has not rules it out.
 func (f *ownClockFault) hear(run protocol.Run, said clockVerdict) {
 	switch said {
 	case deviates:
@@ -73,6 +91,7 @@ func (f *ownClockFault) hear(run protocol.Run, said clockVerdict) {
 	}
 }
 
+// pauseEnd returns until when new locks pause, by the verdicts so far.
 func (f *ownClockFault) pauseEnd() clock.Mono {
 	if len(f.alike) >= enoughClocks && !f.disputed {
 		return f.briefUntil
@@ -80,7 +99,8 @@ func (f *ownClockFault) pauseEnd() clock.Mono {
 	return f.fullUntil
 }
 
-// wasInFlight returns whether a reading was asked for before the last inquiry that blamed our clock had ended.
+// wasInFlight returns whether a reading was asked for before the last cross-check that blamed our clock had ended. Such a reading may have
+// been timed by the wrong clock, and proves nothing.
 func (judge *clockJudge) wasInFlight(s ClockSample) bool {
 	if judge.pausedUntil.Load() == 0 {
 		return false
@@ -90,8 +110,9 @@ func (judge *clockJudge) wasInFlight(s ClockSample) bool {
 	return s.Asked.Mono < judge.ownFault.from
 }
 
-// hearLate takes a run's first reading after an inquiry, and its earlier ones. An inquiry that blames our clock ends with a majority's
-// answers, because held locks cannot wait for the rest.
+// hearLate takes a server's first reading after a cross-check that has blamed our clock, with its earlier readings, and adjusts the pause.
+// Such a cross-check ends as soon as a majority has answered, because held locks cannot wait for the rest. So the third server that allows
+// the brief pause, or one that objects, is often heard only here.
 func (judge *clockJudge) hearLate(run protocol.Run, earlier *clockBaselines, s ClockSample) {
 	judge.table.mu.Lock()
 	defer judge.table.mu.Unlock()
@@ -99,12 +120,16 @@ func (judge *clockJudge) hearLate(run protocol.Run, earlier *clockBaselines, s C
 	if f == nil || !judge.isLastClosed(f.check) || earlier.last.Micros == 0 {
 		return
 	}
-	b, j := *earlier, f.check.jump
+	b, j := *earlier, f.check.jump // a copy, which leaves the tracker's readings as they are
 	b.compare(judge.cfg.Drift, s)
+	isMuchSmaller := func() bool {
+		return measureJump(judge.cfg.Drift, j.direction, earlier.oldest(2*judge.cfg.MaxClockAge()), s).most < j.least/2
+	}
 	switch own := b.unsettled; {
 	case own.proven() && own.resembles(j):
 		f.hear(run, deviates)
-	case judge.ownClockPause() > 0 && (own.proven() || measureJump(judge.cfg.Drift, j.direction, earlier.oldest(2*judge.cfg.MaxClockAge()), s).most < j.least/2):
+	case judge.ownClockPause() > 0 && (own.proven() || isMuchSmaller()):
+		// This clock has jumped in another way, or by less than half as much. That counts only while the pause lasts.
 		f.disputed = true
 	}
 	judge.pausedUntil.Store(f.pauseEnd())

@@ -6,21 +6,26 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// Sample is one reading of a server's clock: its time, and ours right before the question and right after the answer.
+// This file has the arithmetic by which two readings of a server's clock are compared with our own clock, for rule 5 (docs/safety.md). It
+// keeps no state. A reading is uncertain by its round trip, so every result is a pair of bounds, and a jump counts as proven only if even
+// the lower bound is more than the allowed drift explains. A slow network can therefore hide a jump, but never feign one.
+
+// ClockSample is one reading of a server's clock: its time, and ours right before the question and right after the answer.
 type ClockSample struct {
 	Micros       int64 // microseconds since 1970; 0: no reading
 	Asked, Heard clock.Instant
 }
 
+// roundTrip returns how long the reading took, which is its uncertainty.
 func (s ClockSample) roundTrip() time.Duration { return clock.Elapsed(s.Asked, s.Heard) }
 
-// What readings of good clocks may differ by, even if no drift is allowed.
+// What readings of sound clocks may differ by, even if the user allows no drift.
 const (
-	offsetGrain = time.Millisecond
-	rateGrain   = 200e-6 // two quartz oscillators
+	offsetGrain = time.Millisecond // at any interval
+	rateGrain   = 200e-6           // as a share of the interval: two quartz oscillators
 )
 
-// deviation returns bounds for how far the server's clock got ahead of ours from a to b. Negative: it fell behind.
+// deviation returns bounds for how far the server's clock got ahead of ours from reading a to reading b. Negative: it fell behind.
 //
 //	ours      a.Asked  a.Heard                         b.Asked  b.Heard
 //	             |--------|                               |--------|
@@ -32,29 +37,31 @@ func deviation(a, b ClockSample) (low, high time.Duration) {
 	return theirs - clock.Elapsed(a.Asked, b.Heard), theirs - clock.Elapsed(a.Heard, b.Asked)
 }
 
-// allowance returns how far a clock within the drift may deviate over an interval.
+// driftAllowance returns how far a sound clock may deviate from ours over an interval: the user's drift, plus the grains.
 func driftAllowance(d clock.Drift, interval time.Duration) time.Duration {
 	return clock.Drift{Factor: d.Factor + rateGrain, Floor: d.Floor + offsetGrain}.Allowance(interval)
 }
 
-// direction is the way in which a server's clock deviates from ours.
+// jumpDirection is the way in which a server's clock deviates from ours.
 type jumpDirection int8
 
 const (
-	ahead  jumpDirection = 1
-	behind jumpDirection = -1
+	ahead  jumpDirection = 1  // it went ahead, which expires keys early; or ours stood still
+	behind jumpDirection = -1 // it fell behind; or ours went ahead
 )
 
-// jump is how far a server's clock deviated in one direction between two readings.
+// clockJump is how far a server's clock deviated from ours in one direction between two readings. The cause may be a step or a wrong rate.
+// The zero value is no jump.
 type clockJump struct {
 	direction   jumpDirection
-	from, to    ClockSample
-	least, most time.Duration // the bounds that the round trips leave
-	excess      time.Duration // of least over the allowance
-	acrossRuns  bool          // from is of the run before, so the readings may be of two clocks
+	from, to    ClockSample   // the two readings
+	least, most time.Duration // the bounds of its size that the round trips leave
+	excess      time.Duration // by how much least exceeds the allowance for drift
+	acrossRuns  bool          // from was read before a restart or failover, so the readings may be of two machines' clocks
 }
 
-// measure returns the jump from a to b. Its bounds hold at any round-trip time: a long one only widens them.
+// measureJump returns the jump in one direction from reading a to reading b, proven or not. Its bounds hold at any round-trip time: a long
+// one only widens them.
 func measureJump(d clock.Drift, dir jumpDirection, a, b ClockSample) clockJump {
 	least, most := deviation(a, b)
 	if dir == behind {
@@ -66,14 +73,14 @@ func measureJump(d clock.Drift, dir jumpDirection, a, b ClockSample) clockJump {
 // proven returns whether neither the drift nor the round trips explain the jump: that clock or ours is wrong.
 func (j clockJump) proven() bool { return j.excess > 0 }
 
-// resembles returns whether one fault of our own clock may have caused both jumps. Sizes are compared loosely, because each node shows a
-// wrong rate over another interval.
+// resembles returns whether one fault of our own clock may have caused both jumps, which two servers have shown. Sizes are compared loosely,
+// within a factor of four, because each node shows a wrong rate over another interval.
 func (j clockJump) resembles(k clockJump) bool {
 	return j.direction == k.direction && j.least/4 <= k.most && k.least/4 <= j.most
 }
 
-// rate returns how much faster the server's clock ran than ours from a to b, as a share, and by how much that may be wrong. ok is false if
-// the interval is too short to tell.
+// measureRate returns how much faster the server's clock ran than ours from a to b, as a share, and by how much that may be wrong. ok is
+// false if the interval is too short to tell.
 func measureRate(a, b ClockSample) (share, bound float64, ok bool) {
 	ours := (clock.Elapsed(a.Asked, b.Asked) + clock.Elapsed(a.Heard, b.Heard)) / 2
 	if a.Micros == 0 || ours < time.Second {

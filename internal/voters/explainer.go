@@ -9,7 +9,10 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// explainer tells callers and operators whether a node votes, why not, and when it will. It has no state of its own.
+// This file turns the pool's table of nodes into answers for callers and operators. It decides nothing. A waiting node is one in its restart
+// delay, and a node is excluded if this pool does without its vote because its clock has jumped (clock_judge.go).
+
+// voteExplainer tells whether a node votes, why not, and when it will. It has no state of its own.
 type voteExplainer struct {
 	cfg      *config
 	table    *nodeTable
@@ -22,10 +25,11 @@ func (e *voteExplainer) votes(i int) bool {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
 	excluded, _ := e.clocks.exclusionLocked(i)
-	return e.table.nodes[i].state == voting && (excluded == 0 || e.cfg.Clock.Mono() >= excluded)
+	return e.table.nodes[i].state == voting && (excluded == 0 || e.cfg.Clock.Mono() >= excluded) // the usual case reads no clock
 }
 
-// why returns why node i has no vote now; nil if no reason is known.
+// why returns why node i has no vote now. An exclusion for its clock comes first, then a reason that its Voter has published. For a node
+// that is merely waiting, it says what is left to wait for. It returns nil for a node that votes, is away, or has not been seen.
 func (e *voteExplainer) why(i int) error {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
@@ -40,7 +44,7 @@ func (e *voteExplainer) why(i int) error {
 		return nil
 	case n.votesAt <= now && e.counters.isCollectingLocked(i) && len(e.table.nodes) > 1:
 		return reason.Text("it waits for the others' fence counters: no vote until a majority of the nodes is in reach")
-	case n.votesAt <= now:
+	case n.votesAt <= now: // or a clock is in doubt, see clockJudge.doubtsOurClock
 		return reason.Text("it is about to vote, but the requests for that have not been answered yet")
 	case n.notice.isNew:
 		return reason.Wait{Cause: "it is new, or lost its data", Left: left}
@@ -52,19 +56,24 @@ func (e *voteExplainer) why(i int) error {
 	}
 }
 
-// Outlook says when enough nodes will vote. It is zero if they do, or if it takes more than time.
+// QuorumForecast says when enough nodes will vote for a new lock. It is zero if they do, or if it takes more than time.
 type QuorumForecast struct {
 	In    time.Duration
-	Text  string // may be empty
-	IsNew bool   // the whole keyspace may be
+	Text  string // one explanation for all nodes; empty unless restart delays alone account for the missing votes
+	IsNew bool   // the waiting nodes had no marker, and none has voted for this pool, so the whole keyspace may be new
 }
 
+// afterFlush is the advice for a loss of data, whose most common cause is a test that flushes its servers.
 const afterFlush = "After a flush in a test, call redlocktest.Init"
 
-// outlook is Voters.Outlook.
+// forecastQuorum returns when a quorum will vote: if k votes are missing, at the k-th earliest end of a restart delay or an exclusion.
+// refusals has, by node, the reason with which each has just failed a request, and may be nil.
 func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
+
+	// 1. Count the votes that are lacking, and collect the times at which more will come. waits counts the nodes whose restart delay has a
+	// known end, and fresh those of them that had no marker.
 	var ends []clock.Mono
 	now, lacking, waits, fresh := e.cfg.Clock.Mono(), e.cfg.Need, 0, 0
 	for i := range e.table.nodes {
@@ -79,8 +88,8 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 			if ends, waits = append(ends, max(n.votesAt, excluded)), waits+1; n.notice.isNew {
 				fresh++
 			}
-		case n.state == waiting, n.state == unfit:
-		case wait.Unseen:
+		case n.state == waiting, n.state == unfit: // time alone will not help
+		case wait.Unseen: // a request has found its vote gone, and no inspection has followed yet
 			ends = append(ends, now.Add(e.cfg.restartDelay))
 		case n.state == voting && now < excluded:
 			ends = append(ends, excluded)
@@ -92,10 +101,12 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	if lacking <= 0 || len(ends) < lacking || ends[lacking-1] <= now {
 		return QuorumForecast{}
 	}
+
+	// 2. Sum up the cause. Advise redlock init only if no node has ever voted for us: otherwise locks may be held, and it would be unsafe.
 	o := QuorumForecast{In: Readable(ends[lacking-1].Sub(now))}
 	switch {
-	case waits < lacking:
-	case fresh == waits && slices.ContainsFunc(e.table.nodes, func(n nodeEntry) bool { return n.notice.hasVoted }): // locks may be held, so Init would be unsafe
+	case waits < lacking: // restart delays that we have seen do not explain it: leave it to the nodes' own reasons
+	case fresh == waits && slices.ContainsFunc(e.table.nodes, func(n nodeEntry) bool { return n.notice.hasVoted }):
 		o.Text = fmt.Sprintf("%d of %d nodes lost their data: next lock in %v. %s", fresh, len(e.table.nodes), o.In, afterFlush)
 	case fresh == len(ends) && lacking == e.cfg.Need:
 		o.IsNew = true
@@ -108,7 +119,8 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	return o
 }
 
-// announce tells the operator if the pool begins with a wait.
+// announce tells the operator if restart delays keep the pool from a quorum. The gate calls it before it lets acquires go on. If the
+// keyspace is new, it notes that, so that the nodes' own reports need not be warnings.
 func (e *voteExplainer) announce() {
 	o := e.forecastQuorum(nil)
 	if o.Text == "" {
@@ -122,7 +134,8 @@ func (e *voteExplainer) announce() {
 	}
 }
 
-// kindOfLoss returns how to report that node i has no vote.
+// kindOfLoss returns how to report that node i has no vote: as VoteAwaited if it only sits out the first restart delay of a new keyspace
+// that has been announced, and otherwise as VoteLost.
 func (e *voteExplainer) kindOfLoss(i int) EventKind {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
@@ -132,7 +145,7 @@ func (e *voteExplainer) kindOfLoss(i int) EventKind {
 	return VoteLost
 }
 
-// Readable returns a remaining time as messages show it, rounded up.
+// Readable returns a remaining time as messages show it: rounded up to a multiple of 10 ms, and never 0.
 func Readable(d time.Duration) time.Duration {
 	const step = 10 * time.Millisecond
 	return max(step, (d + step - 1).Truncate(step))

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheOutlookIsTheEndOfTheWaitThatCompletesAQuorum(t *testing.T) {
+func TestTheForecastIsTheEndOfTheWaitThatCompletesAQuorum(t *testing.T) {
 	type row struct {
 		first voteState // the others wait for 20 and 60 s
 		why   error     // of the second

@@ -6,11 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAMasterThatReturnsAfterASuccessorIsRevoked(t *testing.T) {
+func TestAMasterThatReturnsAfterASuccessorLosesItsMarker(t *testing.T) {
 	for name, row := range map[string]struct {
 		between serverSighting
 		at      int
-		revoked bool
+		invalid bool
 	}{
 		"a successor has voted":        {serverSighting{run: "new", fit: true, votes: true}, 60, true},
 		"it has only waited":           {serverSighting{run: "new", fit: true}, 60, false},
@@ -25,6 +25,6 @@ func TestAMasterThatReturnsAfterASuccessorIsRevoked(t *testing.T) {
 		fd.observe(0, old, 0)
 		fd.observe(0, row.between, second(row.at))
 		fd.observe(0, old, second(row.at+1))
-		require.Equal(t, row.revoked, nodes.isMarkerInvalid(0), name)
+		require.Equal(t, row.invalid, nodes.isMarkerInvalid(0), name)
 	}
 }

@@ -13,11 +13,11 @@ func TestTheGateOpensWhenWaitingWouldChangeNothing(t *testing.T) {
 		announced int
 	}
 	forRows(t, map[string]row{
-		"a quorum votes":        {[]voteState{voting, voting, unseen}, true, 1},
-		"the last node decides": {[]voteState{voting, away, unseen}, false, 0},
-		"no quorum is in reach": {[]voteState{voting, away, away}, false, 1},
-		"a quorum has to wait":  {[]voteState{waiting, waiting, voting}, false, 1},
-		"it is still healing":   {[]voteState{waiting, waiting, voting}, true, 0},
+		"a quorum votes":         {[]voteState{voting, voting, unseen}, true, 1},
+		"the last node decides":  {[]voteState{voting, away, unseen}, false, 0},
+		"no quorum is in reach":  {[]voteState{voting, away, away}, false, 1},
+		"a quorum has to wait":   {[]voteState{waiting, waiting, voting}, false, 1},
+		"it is still recovering": {[]voteState{waiting, waiting, voting}, true, 0},
 	}, func(t *testing.T, row row) {
 		nodes, announced := tableOf(row.states...), 0
 		g := newGate(nodes.cfg, nodes, newSettingsCheck(nodes.cfg, nodes), nil, func() { announced++ })

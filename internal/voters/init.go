@@ -16,10 +16,15 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
+// A new server has no marker, and so looks like one that has lost its data: the first lock would have to wait for a restart delay (rule 4
+// of docs/safety.md). With redlock init, an operator declares that the servers hold no lock. This file writes that declaration, the cleared
+// marker, through plain clients and without a pool. It is safe only under assumption 2, so it refuses wherever it can see a sign of earlier
+// use.
+
 // Init lets the nodes of a new keyspace vote at once. It writes into each marker that no lock is held there. That must be true. Otherwise
 // two clients can own one lock, and no server can notice it: a server that lost its data looks like a new one. So Init changes nothing if
 // one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
-// its vote without a wait. A client with fewer nodes than Init was given is refused.
+// its vote without a restart delay. A client with fewer nodes than Init was given is refused.
 //
 // A repeated call changes nothing. It returns a *UsedError once a client has taken the markers over, or a server has restarted with one.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
@@ -28,7 +33,7 @@ func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 
 // UsedError says that the keyspace exists already, with as many nodes as Init was given.
 type UsedError struct {
-	Waits []bool // by node: it may have forgotten a lock, so it has to sit out the restart guard
+	Waits []bool // by node: it may have forgotten a lock, so it has to sit out a restart delay
 }
 
 func (*UsedError) Error() string {
@@ -37,8 +42,8 @@ func (*UsedError) Error() string {
 
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
-	// 1. Look at all nodes.
-	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true}) // the most lenient pool that reads markers
+	// 1. Inspect all nodes, as the most lenient pool would that reads markers.
+	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true})
 	var names []string
 	var found []inspectionResult
 	refusal := func(i int, why error) error {
@@ -61,7 +66,7 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 			used.Waits = append(used.Waits, got.lacksVote())
 		}
 		return used
-	case cfg.areClearedTogether(found): // clients without a guard leave them so
+	case cfg.areClearedTogether(found): // a repeated call; clients without a guard leave the markers so
 		return nil
 	}
 	for i, client := range clients {
@@ -71,8 +76,8 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 		}
 	}
 
-	// 3. Mark each, unless it has changed meanwhile. A missing marker may go missing again, so a unique one comes first: then a
-	// write that is late finds something else.
+	// 3. Mark each, unless it has changed meanwhile. That takes two writes. A missing marker may go missing again, in a flush after the server
+	// was used, and a late write would then clear it wrongly. So a unique marker comes first, and only that is replaced by the cleared one.
 	rosters := cfg.firstRosters(found)
 	for i, client := range clients {
 		run, keys := found[i].server.Run, cfg.KeysOf(i)
@@ -92,7 +97,8 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 	return nil
 }
 
-// firstRosters seats these servers together; it returns nil if they have no seats. So Init ends no wait in another list of nodes.
+// firstRosters returns, by node, the rosters that seat these servers together; nil if they have no seats. A roster names just these runs, so
+// an Init of some servers ends no restart delay in another list of nodes.
 func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
 	if !cfg.hasRoster() {
 		return nil
@@ -105,7 +111,8 @@ func (cfg *config) firstRosters(found []inspectionResult) []roster.Roster {
 	return roster.Bootstrap(cfg.Nodes, runs, stored, time.Now())
 }
 
-// lookAlone inspects node i of n. It returns an error if that cannot be one of n nodes.
+// inspectForInit inspects node i of n. It returns an error if the server must not vote, or has a marker of a keyspace with another number of
+// nodes, or an unknown one. A marker that an earlier Init has left unused is no obstacle.
 func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, n int) (inspectionResult, error) {
 	inspection := cfg.inspectionCommands(i, alreadyKnown{})
 	sendInTurn(ctx, client, inspection)
@@ -113,6 +120,7 @@ func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, 
 		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
 	got := cfg.parseInspection(i, inspection)
+	// A keyspace of n nodes is no error here. InitSlots reports it once it has seen them all.
 	switch m := got.stored.Marker; {
 	case got.fault != nil:
 		return got, got.fault
@@ -121,10 +129,11 @@ func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, 
 	case got.writersNodeCount() == 0:
 		return got, reason.Text("it was used before: redlock doctor says what it needs to vote")
 	}
-	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks", got.writersNodeCount(), n)
+	return got, reason.Format("it was used before, as one of %d nodes and not of %d: name all of them, for the others may vote and hold locks",
+		got.writersNodeCount(), n)
 }
 
-// listed returns how many nodes the writer of the marker had; 0 if that is unknown.
+// writersNodeCount returns how many nodes the writer of the marker had; 0 if that is unknown.
 func (v inspectionResult) writersNodeCount() int {
 	if v.stored.Marker.IsByInit() {
 		return v.stored.Note().Nodes
@@ -133,19 +142,21 @@ func (v inspectionResult) writersNodeCount() int {
 	return terms.Nodes
 }
 
-// wasUsed returns whether the marker shows that the server may have had a vote.
+// wasUsed returns whether the marker shows that the server may have had a vote. Any marker does, except two of the present run: that of
+// Init, and a nonce that was the server's first marker.
 func (v inspectionResult) wasUsed() bool {
 	m := v.stored.Marker
 	return m != "" && (m.IsLegacy() || m.Run() != v.server.Run || !m.IsCleared() && !m.IsNew())
 }
 
-// waits returns whether the marker keeps the server from voting, under whichever settings.
+// lacksVote returns whether the marker keeps the server from voting, under whichever settings: it is missing, of another run, or a nonce.
 func (v inspectionResult) lacksVote() bool {
 	m := v.stored.Marker
 	return m.Run() != v.server.Run || !m.IsVote() && !m.IsCleared()
 }
 
-// areClearedTogether returns whether Init has marked exactly these servers.
+// areClearedTogether returns whether one Init has marked exactly these servers: each is cleared for so many nodes and, if they have seats,
+// has its own in the same roster as the others.
 func (cfg *config) areClearedTogether(found []inspectionResult) bool {
 	for _, got := range found {
 		first, _ := roster.Parse(found[0].stored.Roster, len(found))
@@ -158,7 +169,8 @@ func (cfg *config) areClearedTogether(found []inspectionResult) bool {
 	return true
 }
 
-// searchLocks returns an error if a server may have a lock. Under a prefix any key may be one. Bare names are shared with all other data.
+// searchLocks scans a server, and returns an error if it may have a lock, or cannot be scanned. Under a prefix, any key that could be a
+// lock's counts. bare says that there is no prefix: the names are then shared with all other data, so only keys with a lock's value count.
 func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keyspace, bare bool) error {
 	for cursor := uint64(0); ; {
 		keys, next, err := client.Scan(ctx, cursor, space.Pattern("*"), 1000).Result()
@@ -178,7 +190,7 @@ func searchLocks(ctx context.Context, client *redis.Client, space protocol.Keysp
 	}
 }
 
-// ownLocks returns the keys whose values are those of this library's locks.
+// filterOurLocks returns the keys whose values are those of this library's locks. Keys of other types than strings are none.
 func filterOurLocks(ctx context.Context, client *redis.Client, keys []string) (locks []string, _ error) {
 	pipe := client.Pipeline()
 	for _, key := range keys {
@@ -197,12 +209,13 @@ func filterOurLocks(ctx context.Context, client *redis.Client, keys []string) (l
 	return locks, nil
 }
 
-// replaceAlone returns the state that mark has written.
+// markDirectly runs a compare-and-set of the marker through a plain client, and returns the state that it has written. If only the roster
+// has changed meanwhile, as a waiting pool may do, it tries again. If the marker has, it returns an error.
 func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark) (protocol.State, error) {
 	if err := client.ScriptLoad(ctx, protocol.MarkScript().Source).Err(); err != nil {
 		return protocol.State{}, err
 	}
-	for range maxRosterWrites { // a waiting pool may write the roster meanwhile
+	for range maxRosterWrites {
 		cmds := mark.Commands()
 		sendInTurn(ctx, client, cmds)
 		now, replaced, err := mark.Result(cmds)
@@ -217,7 +230,8 @@ func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark)
 	return protocol.State{}, reason.Text("its marker has just been changed: a client is at work")
 }
 
-// sendInTurn sends commands until one fails. The error stays with that command.
+// sendInTurn sends commands one by one until one fails. The error stays with that command. A missing value is no failure, and neither is a
+// refusal of the slot, which the later commands explain.
 func sendInTurn(ctx context.Context, client *redis.Client, cmds []redis.Cmder) {
 	for _, cmd := range cmds {
 		if err := client.Process(ctx, cmd); err != nil && !errors.Is(err, redis.Nil) && slotError(err) == nil {

@@ -8,21 +8,27 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
+// This file has what a pool gives to its voters: the options, and the callbacks by which it hears from them.
+
 // Options are what all voters of a pool share.
 type Options struct {
-	Nodes           []string          // their names, for messages
+	Nodes           []string          // their names, for messages and as hints in the roster
 	Slots           []protocol.Slot   // by node; may be nil if none is in a cluster
 	Keys            protocol.Keyspace // without a slot's tag, see KeysOf
-	Need            int               // how many must grant an acquire
-	Guard           time.Duration     // no lock lives longer without a renewal; 0: every node that answers votes
-	GuardAssumed    bool              // the user has not named it, see unguarded.go
-	Failover        time.Duration     // F; 0: the nodes have no replicas
+	Need            int               // the quorum: how many nodes must grant an acquire
+	Guard           time.Duration     // the restart guard: no lock lives longer without a renewal. 0: every node that answers votes
+	GuardAssumed    bool              // Guard is a default that the user has not named, see settings_unguarded.go
+	Failover        time.Duration     // F: how long a replaced master may go on granting locks. 0: the nodes have no replicas
 	EvictionAllowed bool              // servers that may evict locks vote too
-	BaseTimeout     time.Duration     // how long a node may take to answer or to connect; retries are timed by it, too
-	ReplyTimeout    time.Duration     // if longer, it replaces Timeout in the wait for an answer alone
-	Drift           clock.Drift
-	Clock           clock.Clock
-	Pool            Pool
+
+	// Both of these are the node timeout, except in a best-effort pool of one node. That has no other node to turn to, and so waits longer
+	// for a reply, but connects and retries as quickly as any pool.
+	BaseTimeout  time.Duration // times connections, retries and the voters' own steps
+	ReplyTimeout time.Duration // how long to wait for a reply; New raises it to at least BaseTimeout
+
+	Drift clock.Drift // by how much the rates of two sound clocks may differ
+	Clock clock.Clock
+	Pool  Pool
 }
 
 // Slot returns node i's hash slot; the zero value if it is a standalone server.
@@ -33,10 +39,11 @@ func (o *Options) Slot(i int) protocol.Slot {
 	return o.Slots[i]
 }
 
-// KeysOf returns the keyspace as node i's server has it.
+// KeysOf returns the keyspace as node i's server has it: for a slot, each key begins with the slot's hash tag.
 func (o *Options) KeysOf(i int) protocol.Keyspace { return o.Slot(i).Keys(o.Keys) }
 
-// Now returns the time on clocks that can be compared with those of nodes. Without a guard nobody compares them, and one clock is enough.
+// Now returns the time on those of our clocks that can be compared with the servers' clocks. Without a guard nobody compares them, and the
+// cheaper monotonic clock is enough.
 func (o *Options) Now() clock.Instant {
 	if o.Guard == 0 {
 		return clock.Instant{Mono: o.Clock.Mono()}
@@ -44,7 +51,8 @@ func (o *Options) Now() clock.Instant {
 	return o.Clock.Pace()
 }
 
-// MaxClockAge returns how old the last reading of a node's clock may be. It stays well below the time for which readings are kept.
+// MaxClockAge returns how old the last reading of a connected node's clock may get before it is read again. That stays well below the guard,
+// which is the least time for which readings are kept, so that a new reading always has an earlier one to be compared with.
 func (o *Options) MaxClockAge() time.Duration {
 	const longest, shortest = time.Second, 2 * time.Millisecond
 	if o.Guard == 0 {
@@ -53,20 +61,22 @@ func (o *Options) MaxClockAge() time.Duration {
 	return max(shortest, min(longest, o.Guard/3))
 }
 
-// Damaged returns the error for a fence counter of node i that is no number, or years ahead.
+// DamagedCounterError returns the error for a fence counter of node i that is no number, or years ahead.
 func (o *Options) DamagedCounterError(i int) error {
-	return reason.Format("a fence counter there is damaged, or years ahead: fix its clock, DEL %s on that node alone, and reset such tokens in fenced stores", o.KeysOf(i).State())
+	return reason.Format("a fence counter there is damaged, or years ahead: fix its clock, DEL %s on that node alone, and reset such tokens in fenced stores",
+		o.KeysOf(i).State())
 }
 
 // Pool is told what the voters find out. Report must not call them back.
 type Pool interface {
-	// Wake makes each node call Step.
+	// Wake makes each node's goroutine look at Voter.NextStep again.
 	Wake()
-	// ClockMissed says by how much our own clock must be put forward because it stood still; 0 if it was wrong in another way.
+	// ClockMissed says that our own clock was wrong. If it stood still, the pool must put it forward by missed; otherwise missed is 0.
 	ClockMissed(missed time.Duration)
 	// IsIdle returns whether nobody has used the pool for a while.
 	IsIdle() bool
-	// BeganToWait says that node i was found waiting for its vote: for the first time, or on a new connection.
+	// BeganToWait says that node i was found in its restart delay: for the first time, or on a new connection. Held locks should be renewed
+	// there soon, while the node may still bridge them.
 	BeganToWait(i int)
 	// Report tells the operator.
 	Report(Event)
@@ -79,13 +89,14 @@ type Event struct {
 	Why  error
 }
 
-// Kind says what an Event is about.
+// EventKind says what an Event is about.
 type EventKind uint8
 
+// The kinds of events.
 const (
 	VoteLost    EventKind = iota // the node has no vote; Why says for how long, or what to do
 	VoteAwaited                  // the same in a new keyspace, of which the operator has been told
-	VoteBack                     // it has it again
+	VoteBack                     // the node has its vote again
 	ClockWrong                   // a clock went wrong by more than the drift allows
-	Advice                       // it votes, but promises less than it seems
+	Advice                       // anything else, such as a server that votes but promises less than it seems
 )

@@ -1,12 +1,14 @@
 package voters
 
+// A Voter decides anew after every inspection, up to several times a second. The operator should hear only of changes.
+
 // reporter tells the operator about one node, and does not repeat itself.
 type reporter struct {
 	pool Pool
-	name string
+	name string // of the node
 
 	knowsLoss bool            // the operator knows that the node has no vote
-	advised   map[string]bool // by text
+	advised   map[string]bool // the advice that has been given, by its text
 }
 
 // voteLost reports the event that describe returns, unless the operator knows that the node has no vote.

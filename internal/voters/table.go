@@ -7,10 +7,13 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/roster"
 )
 
-// table has the state of each node, as its Voter last published it by gate.update.
+// Each node has a goroutine of its own, but most decisions depend on all nodes: whether a quorum votes, or whether all have answered. So
+// each node's Voter publishes its state in a table, which the other nodes and the pool read. There are no messages between nodes. A change
+// that may concern the others raises the table's version and wakes them, and each then takes a step (Voter.Step) to look at it.
+
+// nodeTable has the state of each node, as its Voter last published it by Gate.update.
 type nodeTable struct {
 	cfg     *config
 	version atomic.Uint64 // rises with every change that each node has to look at
@@ -19,54 +22,73 @@ type nodeTable struct {
 	nodes []nodeEntry
 }
 
-// status is what the whole pool knows about a node.
+// nodeEntry is what the whole pool knows about a node.
 type nodeEntry struct {
-	state         voteState
-	reconnecting  bool         // it is being connected again, and may have lost its vote
-	run           protocol.Run // of the server that its connection leads to
-	process       string       // the same server's run_id
-	votesAt       clock.Mono   // waiting: when it may vote
-	why           error        // unfit: why; waiting: what it waits for, if not for time or counters
-	notice        struct{ isNew, hasVoted, announced bool }
-	acksDue       clock.Mono // until then acquires may wait for its replicas
-	markerInvalid bool       // it may have lost keys within its run, so its vote has to be taken away for all clients
+	state   voteState
+	votesAt clock.Mono // if waiting: when it may vote, at the earliest
+	why     error      // if unfit: why. If waiting: what it waits for, unless that is only its restart delay or fence counters
 
-	step struct {
-		running bool
-		version uint64
-	}
+	// reconnecting says that state may be about to change, so that nothing should be concluded from it. The node is being connected, or its
+	// replicas have yet to acknowledge a probe, for which they have until acksDue.
+	reconnecting bool
+	acksDue      clock.Mono
+
+	run     protocol.Run // of the server that its connection leads to
+	process string       // the same server's run_id, and for a slot its tag; "" if unknown
+
+	// markerInvalid says that the server may have lost keys within its run, which its marker does not show: by a wrong clock, a fail-back or
+	// a migration. Its Voter has to replace the marker by a new nonce, which takes the vote away for all clients.
+	markerInvalid bool
+
+	step   stepProgress
+	notice noticeFacts
 }
 
-// revoke makes the node wait anew, unless another client replaces the marker by a nonce first.
+// stepProgress tells whether a node's Voter has anything left to do at the moment.
+type stepProgress struct {
+	running bool   // it is in Step
+	version uint64 // the table's version when its last finished Step began
+}
+
+// noticeFacts are what only the wording of messages depends on.
+type noticeFacts struct {
+	isNew     bool // it is waiting because it had no marker at all
+	hasVoted  bool // for this pool, at some time
+	announced bool // the operator was told that the keyspace is new, and the node has not voted since
+}
+
+// invalidateMarker makes the node begin a new restart delay, unless another client replaces the marker by a nonce first.
 func (n *nodeEntry) invalidateMarker() { n.markerInvalid = true }
 
+// voteState says whether a node votes.
 type voteState uint8
 
 const (
 	unseen  voteState = iota // not connected yet
 	away                     // does not answer
-	unfit                    // must not vote: a replica, a migrating slot, other settings, ...
-	waiting                  // may have forgotten a lock
-	voting
+	unfit                    // must not vote, however long it waits: a replica, a migrating slot, other settings, ...
+	waiting                  // may have forgotten a lock, and will vote after its restart delay
+	voting                   // has its vote, though this pool may exclude it for its clock
 )
 
 func newNodeTable(cfg *config) *nodeTable {
 	return &nodeTable{cfg: cfg, nodes: make([]nodeEntry, len(cfg.Nodes))}
 }
 
-// wake makes every node check what has changed.
+// wake makes every node take a step, to check what has changed.
 func (t *nodeTable) wake() {
 	t.version.Add(1)
 	t.cfg.Pool.Wake()
 }
 
+// expectConnection marks node i as reconnecting, until its Voter publishes its next state.
 func (t *nodeTable) expectConnection(i int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.nodes[i].reconnecting = true
 }
 
-// expectVoting marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
+// expectReconnect marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
 func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,23 +100,8 @@ func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	return some
 }
 
-// applyRoster takes the votes of the servers that node i's roster has evicted. That cannot wait for their own steps, or else acquires could
-// begin without waiting for the nodes that they need instead.
-func (t *nodeTable) applyRoster(i int, seats *roster.SeatTable) {
-	t.mu.Lock()
-	for j := range t.nodes {
-		if n := &t.nodes[j]; n.state == voting && !seats.Status(j, roster.IDOf(n.run)).Counts() {
-			n.state, n.votesAt = waiting, t.cfg.Clock.Mono().Add(t.cfg.seatDelay())
-		}
-	}
-	first := t.nodes[i].state == unseen // its first decision will wake the others
-	t.mu.Unlock()
-	if !first {
-		t.wake()
-	}
-}
-
-// expectsVote returns whether some node's wait has an end that is still to come, or has only just passed.
+// expectsVote returns whether some node's restart delay has an end that is still to come, or has only just passed. An idle pool stays
+// connected for that, because only a client can give the node its vote.
 func (t *nodeTable) expectsVote() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,7 +114,7 @@ func (t *nodeTable) expectsVote() bool {
 	return false
 }
 
-// unfit returns why node i is unfit; nil if it is not.
+// whyUnfit returns why node i is unfit; nil if it is not.
 func (t *nodeTable) whyUnfit(i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,12 +124,14 @@ func (t *nodeTable) whyUnfit(i int) error {
 	return nil
 }
 
+// isMarkerInvalid returns whether node i needs a new nonce, whatever its marker says.
 func (t *nodeTable) isMarkerInvalid(i int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.nodes[i].markerInvalid
 }
 
+// votesIn returns how long node i still has to wait, rounded up and never 0; or 0 if it is not waiting.
 func (t *nodeTable) votesIn(i int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,6 +141,7 @@ func (t *nodeTable) votesIn(i int) time.Duration {
 	return 0
 }
 
+// hasUnseen returns whether some node has neither answered nor failed yet.
 func (t *nodeTable) hasUnseen() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,47 +153,8 @@ func (t *nodeTable) hasUnseen() bool {
 	return false
 }
 
-// duplicates returns an error if node i is the same server as another node.
-func (t *nodeTable) duplicateFault(i int) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return duplicateError(t.cfg.Nodes, i, func(j int) string {
-		if j != i && t.nodes[j].state == away {
-			return ""
-		}
-		return t.nodes[j].process
-	})
-}
-
-// sharesMaster is rules.sharedMaster for the nodes that vote.
-func (t *nodeTable) sharedMasterAdvice(i int) error {
-	if t.cfg.Slot(i).Vote == 0 {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.cfg.sharedMasterAdvice(i, func(j int) string {
-		if t.nodes[j].state != voting {
-			return ""
-		}
-		return t.nodes[j].process
-	})
-}
-
-// presence returns what the roster needs to know of each node.
-func (t *nodeTable) presence() []roster.Presence {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	all := make([]roster.Presence, len(t.nodes))
-	for i := range t.nodes {
-		if n := &t.nodes[i]; !n.reconnecting {
-			all[i] = [...]roster.Presence{unseen: roster.Connecting, away: roster.Unavailable, unfit: roster.Unavailable, waiting: roster.Waiting, voting: roster.Voting}[n.state]
-		}
-	}
-	return all
-}
-
-// countLocked counts the nodes that vote, those that wait for their vote, and those that will be known in a moment.
+// countLocked counts the nodes that vote, those that have to wait for their vote, and those whose state is open: it will be known in a
+// moment, because they are being connected or their restart delay has just ended. Nodes that are away or unfit are in none of the counts.
 func (t *nodeTable) countLocked() (vote, wait, open int) {
 	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {

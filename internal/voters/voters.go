@@ -10,12 +10,18 @@ import (
 	"github.com/redlock/redlock/internal/roster"
 )
 
+// This file is what the rest of a pool sees of the package. Most methods only pass a question on to the part that knows the answer. Nodes
+// are named by their index in Options.Nodes, and doc.go defines the terms.
+
 // Voters decides which nodes of a pool vote. Any goroutine may use it. Its fields are set by New, and then read-only.
 type Voters struct {
 	*Options
-	cfg    *config
-	voters []*Voter
+	Gate *Gate // holds acquires back until it is known whether enough nodes vote
 
+	cfg    *config
+	voters []*Voter // by node
+
+	// The parts that all nodes share; doc.go says what each is for.
 	roster    *roster.SeatTable // nil if the nodes have no seats
 	table     *nodeTable
 	settings  *settingsCheck
@@ -23,11 +29,10 @@ type Voters struct {
 	counters  *counterCopier
 	failbacks *failbackDetector
 	explainer *voteExplainer
-	Gate      *Gate
 	times     *timeCollector
 }
 
-// New makes the voters of a pool.
+// New makes the voters of a pool. It starts no goroutine: each node's own goroutine drives its Voter.
 func New(o Options) *Voters {
 	cfg := newConfig(o)
 	t := newNodeTable(cfg)
@@ -44,6 +49,7 @@ func New(o Options) *Voters {
 	return vs
 }
 
+// newVoter makes the Voter of node i. Until its first connection, it asks for a marker that no server has.
 func (vs *Voters) newVoter(i int) *Voter {
 	cfg, key := vs.cfg, vs.KeysOf(i).State()
 	return &Voter{
@@ -67,10 +73,11 @@ func (vs *Voters) Voter(i int) *Voter { return vs.voters[i] }
 // Votes returns whether node i has a vote, as far as this pool knows.
 func (vs *Voters) Votes(i int) bool { return vs.explainer.votes(i) }
 
-// VotesApart is Votes, but slots that share a master count once.
+// VotesApart is Votes for a caller that counts how many failures a lock survives. Slots of a cluster that share a master fail together, so
+// only the first of them counts.
 func (vs *Voters) VotesApart(i int) bool { return vs.Votes(i) && vs.table.sharedMasterAdvice(i) == nil }
 
-// VotesIn returns how much is left of node i's wait for its vote. It is positive for as long as the node waits, and otherwise 0.
+// VotesIn returns how much is left of node i's restart delay. It is positive for as long as the node is waiting, and otherwise 0.
 func (vs *Voters) VotesIn(i int) time.Duration { return vs.table.votesIn(i) }
 
 // Why returns why node i has no vote now; nil if no reason is known.
@@ -79,21 +86,22 @@ func (vs *Voters) Why(i int) error { return vs.explainer.why(i) }
 // Unfit returns why the server of node i must not vote, however long it waits; nil if it may.
 func (vs *Voters) Unfit(i int) error { return vs.table.whyUnfit(i) }
 
-// Doubt returns the reason for a node whose server says that it has no vote, before anybody knows why.
+// PresumedReason returns the reason for a node whose server has answered that it has no vote, before an inspection has found out why. It
+// presumes the usual cause, and a whole restart delay.
 func (vs *Voters) PresumedReason() error {
 	return reason.Wait{Cause: "it restarted, failed over or lost its data", Left: Readable(vs.cfg.restartDelay), Unseen: true, Advice: afterFlush}
 }
 
-// Outlook returns when the next lock can be taken. refusals are the nodes' latest reasons, by node, and may be nil: a request can meet a
-// fault before an inspection does.
+// ForecastQuorum returns when enough nodes will vote for the next lock. refusals has, by node, the reason with which each has just failed a
+// request, and may be nil. It matters because a request can meet a fault before an inspection does.
 func (vs *Voters) ForecastQuorum(refusals []error) QuorumForecast {
 	return vs.explainer.forecastQuorum(refusals)
 }
 
-// Lapses returns when the answers of evicted servers were counted in error.
+// Lapses returns the times in which servers were counted although they may have been evicted from their seats. Their answers are void.
 func (vs *Voters) Lapses() []roster.Lapse { return vs.roster.Lapses() }
 
-// Barred returns for how long no new lock may be taken because our own clock was wrong; 0 if it was not.
+// OwnClockPause returns for how long no new lock may be taken because our own clock was wrong; 0 if there is no such pause.
 func (vs *Voters) OwnClockPause() time.Duration { return vs.clocks.ownClockPause() }
 
 // Quarantine returns for how long no new lock may be taken, because clients with other settings may hold some; 0 if there is no such time.
@@ -102,10 +110,12 @@ func (vs *Voters) Quarantine() time.Duration { return vs.settings.quarantine() }
 // Conflict returns why clients with other settings keep this pool from new locks; nil if they do not.
 func (vs *Voters) Conflict() *Conflict { return vs.settings.conflict() }
 
-// IgnoreStamps makes the pool count each wait by itself. That is for a client that shares its clock with the only node. Call it before Start.
+// IgnoreStamps makes the pool measure each nonce's restart delay by itself, without credit for what earlier processes have stamped. That is
+// for a client that shares its clock with the only node, where one step of that clock could end a delay. Call it before Gate.Start.
 func (vs *Voters) IgnoreStamps() { vs.times.ignoreStamps.Store(true) }
 
-// AwaitRecovery returns when no node is healing, or when enough is closed. Only one goroutine may call it.
+// AwaitRecovery returns when no node has a step towards its vote left that it can take at once, or when enough is closed. A pool calls it
+// before it closes, or else short-lived clients would leave a restarted node without its vote for good. Only one goroutine may call it.
 func (vs *Voters) AwaitRecovery(enough <-chan struct{}) {
 	if !vs.Gate.Started() || vs.Guard == 0 || vs.MayDisconnect() {
 		return
@@ -113,17 +123,17 @@ func (vs *Voters) AwaitRecovery(enough <-chan struct{}) {
 	vs.Gate.awaitRecovery(enough)
 }
 
-// MayDisconnect returns whether the nodes may be disconnected: nobody has used the pool for a while, and no node is about to get its vote.
-// What happens to them meanwhile shows when they are connected again.
+// MayDisconnect returns whether the nodes may be disconnected: nobody has used the pool for a while, no clock is being checked, and no node
+// is waiting for a vote that time will bring. What happens to them meanwhile shows when they are connected again.
 func (vs *Voters) MayDisconnect() bool {
 	return vs.Pool.IsIdle() && !vs.clocks.isChecking() && !vs.table.expectsVote()
 }
 
-// Expect says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.
+// ExpectConnection says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.
 func (vs *Voters) ExpectConnection(i int) { vs.table.expectConnection(i) }
 
-// ExpectReconnect makes acquires wait for voting nodes whose connections are about to be replaced: those for which is returns true. It is
-// called under a mutex, and must neither block nor call the voters.
+// ExpectReconnect makes acquires wait for voting nodes whose connections are about to be replaced: those for which is returns true. That
+// function is called under a mutex, and must neither block nor call the voters.
 func (vs *Voters) ExpectReconnect(is func(i int) bool) {
 	if vs.table.expectReconnect(is) {
 		vs.Gate.shutIfUnsure()
@@ -136,30 +146,15 @@ func (vs *Voters) Inspection(i int) []redis.Cmder {
 	return vs.cfg.inspectionCommands(i, vs.settings.alreadyKnown(i))
 }
 
-// Identify returns the run_id (for a slot, with its tag) in the replies to Inspection, "" if there is none, and whether that kind of server may vote.
+// Identify reads the replies to Inspection. It returns the server's run_id (for a slot, with its tag), or "" if there is none, and whether
+// the server is a master of a kind that may vote. It changes nothing, so it also serves for connections that are not the node's own.
 func (vs *Voters) Identify(i int, inspection []redis.Cmder) (runID string, fit bool) {
 	got := vs.cfg.parseInspection(i, inspection)
 	return got.server.Process, got.fault == nil && !got.server.NotMaster
 }
 
-// IsWitnessed returns whether a census is enough for the server that has answered node i's Inspection.
+// IsWitnessed returns whether, in the census at, enough other masters of the cluster have named the server that has answered node i's
+// Inspection. It is true for a server that needs no such witnesses.
 func (vs *Voters) IsWitnessed(i int, inspection []redis.Cmder, at cluster.Location) bool {
 	return vs.cfg.tooFewWitnessesIn(vs.cfg.parseInspection(i, inspection), at, vs.Clock.Now()) == nil
-}
-
-// Assign says that a server is node i's from now on. What it has shown under another node's name must not count a second time.
-func (vs *Voters) AssignServer(i int, runID string) {
-	t := vs.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.nodes[i].process == runID {
-		return
-	}
-	vs.counters.resetLocked() // they are collected by node
-	for j := range t.nodes {
-		if n := &t.nodes[j]; runID != "" && n.process == runID {
-			n.process = ""
-			vs.settings.forgetLocked(j)
-		}
-	}
 }

@@ -61,8 +61,8 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	const ours, theirs = "redlock/2 n=1 k=1 guard=60000 failover=1000 stripes=1024 run=", "redlock/2 n=3 k=2 guard=1 failover=0 stripes=1024 run="
 	guarded, unguarded := guardedAndNot()
 	for m, want := range map[protocol.Marker]struct {
-		standing  markerStage
-		owner     authorKind
+		stage     markerStage
+		author    authorKind
 		unguarded bool // it votes for a pool without a guard
 	}{
 		"":                          {unmarked, noAuthor, true},
@@ -83,8 +83,8 @@ func TestWhatAMarkerMeans(t *testing.T) {
 	} {
 		got := guarded.parseInspection(0, replies("", m, nil, nil))
 		require.NoError(t, got.fault, m)
-		require.Equal(t, want.standing, guarded.stageOf(m, got.server.Run), m)
-		require.Equal(t, want.owner, guarded.authorOf(got.stored, got.server, 0).kind, m)
+		require.Equal(t, want.stage, guarded.stageOf(m, got.server.Run), m)
+		require.Equal(t, want.author, guarded.authorOf(got.stored, got.server, 0).kind, m)
 		require.Equal(t, want.unguarded, unguarded.stageOf(m, got.server.Run) == hasVote, m)
 	}
 }

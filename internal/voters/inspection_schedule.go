@@ -6,22 +6,25 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
+// An inspection reads a server's INFO and its marker. Requests notice a lost marker by themselves, so a node that votes needs few
+// inspections. One without a vote needs more, to see when the cause is gone.
+
 const (
 	longInterval  = 10 * time.Second     // between inspections of a node that votes
-	shortInterval = time.Second          // of one that does not: another client may give it its vote
-	minPause      = 2 * time.Millisecond // at least, between two inspections or two writes of the marker
+	shortInterval = time.Second          // between those of a node that does not: another client may give it its vote
+	minPause      = 2 * time.Millisecond // at least, between two inspections or two attempts to write the marker
 )
 
-// schedule says when a node's server is inspected.
+// inspectionSchedule says when a node's server is inspected.
 type inspectionSchedule struct {
 	last clock.Mono // when the last inspection began
-	due  clock.Mono
+	due  clock.Mono // when the next one is wanted
 }
 
 // begin notes that an inspection begins.
 func (s *inspectionSchedule) begin(now clock.Mono) { s.last = now }
 
-// inspectAt sets the next inspection, which may postpone it.
+// inspectAt sets the time of the next inspection, which may postpone it.
 func (s *inspectionSchedule) inspectAt(at clock.Mono) { s.due = at }
 
 // inspectBy brings the next inspection forward, if it is later than at.
@@ -30,7 +33,8 @@ func (s *inspectionSchedule) inspectBy(at clock.Mono) { s.due = min(s.due, at) }
 // inspectSoon asks for an inspection as early as next allows.
 func (s *inspectionSchedule) inspectSoon() { s.due = 0 }
 
-// next returns when to inspect a server that has this fault, or none. There is always a pause, so nothing can make us ask without end.
+// next returns when to inspect a server that has this fault, or none. There is always a pause after the last inspection, so that no reply
+// can make us ask without end. It is longer for a server with a fault, unless a pool without a guard expects that to pass at any moment.
 func (s *inspectionSchedule) next(cfg *config, fault error) clock.Mono {
 	switch {
 	case fault == nil:

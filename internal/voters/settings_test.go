@@ -16,16 +16,16 @@ func TestWhatMayBeWrittenBesideOtherMarkers(t *testing.T) {
 		want   writeAction
 	}
 	forRows(t, map[string]row{
-		"a founder has not heard all": {unseen, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
-		"it has no quorum in reach":   {away, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
-		"a nonce is on its way":       {waiting, [...]authorKind{ownNonce, ownNonce, noAuthor}, 0, nonceOnly},
-		"all have its nonce":          {waiting, [...]authorKind{ownNonce, ownNonce, ownNonce}, 0, proceed},
-		"one node votes for others":   {waiting, [...]authorKind{noAuthor, noAuthor, foreignVote}, time.Hour, keepOut},
-		"a foreign nonce":             {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, time.Minute, keepOut},
-		"an abandoned one":            {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, 2 * time.Minute, takeOver},
-		"our majority votes":          {voting, [...]authorKind{foreignVote, ownVote, ownVote}, 0, takeOver},
-		"a later format":              {voting, [...]authorKind{unknownFormat, ownVote, ownVote}, 0, keepOut},
-		"a damaged marker":            {voting, [...]authorKind{damaged, ownVote, ownVote}, 0, keepOut},
+		"a new pool has not heard all": {unseen, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
+		"it has no quorum in reach":    {away, [...]authorKind{noAuthor, noAuthor, noAuthor}, 0, awaitOthers},
+		"a nonce is on its way":        {waiting, [...]authorKind{ownNonce, ownNonce, noAuthor}, 0, nonceOnly},
+		"all have its nonce":           {waiting, [...]authorKind{ownNonce, ownNonce, ownNonce}, 0, proceed},
+		"one node votes for others":    {waiting, [...]authorKind{noAuthor, noAuthor, foreignVote}, time.Hour, keepOut},
+		"a foreign nonce":              {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, time.Minute, keepOut},
+		"an abandoned one":             {waiting, [...]authorKind{foreignNonce, noAuthor, noAuthor}, 2 * time.Minute, takeOver},
+		"our majority votes":           {voting, [...]authorKind{foreignVote, ownVote, ownVote}, 0, takeOver},
+		"a later format":               {voting, [...]authorKind{unknownFormat, ownVote, ownVote}, 0, keepOut},
+		"a damaged marker":             {voting, [...]authorKind{damaged, ownVote, ownVote}, 0, keepOut},
 	}, func(t *testing.T, row row) {
 		nodes := tableOf(waiting, row.others, row.others)
 		sc := newSettingsCheck(nodes.cfg, nodes)

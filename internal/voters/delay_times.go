@@ -1,10 +1,12 @@
 package voters
 
-import (
-	"sync/atomic"
-)
+import "sync/atomic"
 
-// timeReadings collects the nodes' times for the waits that need them to read or write a stamp.
+// A stamp records when a node's restart delay began. To write one, or to tell its age, takes the times of a majority of the nodes
+// (delay_stamp.go), and each server can only be asked by its own node's goroutine. So a node that needs the times opens a collection here
+// and wakes the others. Each adds its server's time in its next step, and wakes the first node again.
+
+// timeCollector collects the nodes' times for the restart delays that need them to read or write a stamp.
 type timeCollector struct {
 	cfg      *config
 	table    *nodeTable
@@ -12,27 +14,31 @@ type timeCollector struct {
 
 	ignoreStamps atomic.Bool // the stamps of nonces are neither read nor written, see Voters.IgnoreStamps
 
-	open [][delayKinds]*nodeTimes // by the node that waits; guarded by table.mu, like what they point to
+	// open has the collections by the node that waits and the kind of its delay; nil where there is none. It is guarded by table.mu, like
+	// the collections themselves.
+	open [][delayKinds]*nodeTimes
 }
 
 func newTimeCollector(cfg *config, t *nodeTable, progress func(node int)) *timeCollector {
 	return &timeCollector{cfg: cfg, table: t, progress: progress, open: make([][delayKinds]*nodeTimes, len(cfg.Nodes))}
 }
 
-// begin asks all nodes for their times, for a wait of node i.
+// begin asks all nodes for their times, for a delay of node i.
 func (tc *timeCollector) begin(i int, kind delayKind) {
 	tc.set(i, kind, newNodeTimes(len(tc.open)))
 	tc.table.wake()
 }
 
-// finish drops the readings, and has all nodes look at the result: a shorter wait may shorten theirs.
+// finish drops a collection that has served its purpose, and has all nodes look at the result: a shorter delay may shorten theirs.
 func (tc *timeCollector) finish(i int, kind delayKind) {
 	tc.drop(i, kind)
 	tc.table.wake()
 }
 
+// drop ends node i's collection for a delay, if there is one.
 func (tc *timeCollector) drop(i int, kind delayKind) { tc.set(i, kind, nil) }
 
+// set replaces node i's collection for a delay, and calls progress if that changes anything.
 func (tc *timeCollector) set(i int, kind delayKind, r *nodeTimes) {
 	tc.table.mu.Lock()
 	changed := tc.open[i][kind] != r
@@ -43,7 +49,7 @@ func (tc *timeCollector) set(i int, kind delayKind, r *nodeTimes) {
 	}
 }
 
-// lacking returns the readings that lack node i's time.
+// lacking returns the open collections, of all nodes, that lack node i's time.
 func (tc *timeCollector) lacking(i int) (lacking []*nodeTimes) {
 	tc.table.mu.Lock()
 	defer tc.table.mu.Unlock()
@@ -57,7 +63,7 @@ func (tc *timeCollector) lacking(i int) (lacking []*nodeTimes) {
 	return lacking
 }
 
-// add gives node i's time to the readings that lacked it before it was asked for.
+// add gives node i's time to the collections that lacking returned before the time was asked for. process is its server's run_id.
 func (tc *timeCollector) add(lacking []*nodeTimes, i int, process string, micros int64) {
 	tc.table.mu.Lock()
 	for _, r := range lacking {
@@ -67,7 +73,8 @@ func (tc *timeCollector) add(lacking []*nodeTimes, i int, process string, micros
 	tc.table.wake()
 }
 
-// timeFor returns the time by the readings for node i. ok is false while they are too few, or disagree and more are to come.
+// timeFor returns the time by node i's open collection for a delay. ok is false while it needs more readings: until it has a majority, until
+// it has node i's own, with which the stored stamp is read, and while the clocks disagree and another node may still answer.
 func (tc *timeCollector) timeFor(i int, kind delayKind) (now majorityTime, ok bool) {
 	wall := tc.cfg.Clock.Wall()
 	tc.table.mu.Lock()

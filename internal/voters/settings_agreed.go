@@ -7,7 +7,11 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// AgreedSlots is Agreed for nodes that may be hash slots, as in InitSlots.
+// Each server's marker names the settings of its clients: the node count, the quorum, the guard and F. An operator's command reads them from
+// there, so that it can join a keyspace without being told.
+
+// AgreedSettings returns the settings that most nodes vote under or, where none votes, wait under. A tie goes to the settings that sort
+// first. ok is false if no marker has any. The arguments are those of InitSlots.
 func AgreedSettings(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) (most protocol.Agreement, ok bool) {
 	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix)})
 	weight, voting := map[protocol.Agreement]int{}, map[protocol.Agreement]int{}
@@ -25,7 +29,7 @@ func AgreedSettings(ctx context.Context, clients []*redis.Client, slots []protoc
 		}
 		if weight[a]++; m.IsVote() {
 			voting[a]++
-			weight[a] += len(clients)
+			weight[a] += len(clients) // one vote outweighs any number of nonces
 		}
 		if weight[a] > weight[most] || weight[a] == weight[most] && a.String() < most.String() {
 			most, ok = a, true
