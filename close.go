@@ -94,7 +94,7 @@ func (p *Pool) Close() error {
 	}
 
 	// 3. Let the nodes finish their queues and undo lists, and end them.
-	p.voters.FinishHealing(most.Done()) // or else short-lived clients would leave a restarted node without its vote
+	p.voters.AwaitRecovery(most.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
 	p.nodes.AwaitLoneNode(most)
 	lastTry := min(giveUp, max(began.Add(2*unit), p.clock.Mono().Add(unit)))

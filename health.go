@@ -54,7 +54,7 @@ func (p *Pool) awaitVotes(ctx context.Context, probe *readiness.Probe) error {
 		connecting, cancel := context.WithTimeout(ctx, p.timeout) // a node that hangs must not hide what the others say
 		p.nodes.Connect(connecting)
 		cancel()
-		settled := p.voters.Settled() // first, or the answers could miss a vote that is just being given
+		settled := p.voters.Gate.IsSettled() // first, or the answers could miss a vote that is just being given
 		failed := p.checkVotes(ctx, probe)
 		switch {
 		case failed == nil:
@@ -101,10 +101,10 @@ func (p *Pool) checkVotes(ctx context.Context, probe *readiness.Probe) *QuorumEr
 			e.Nodes = append(e.Nodes, &NodeError{Node: p.voters.Nodes[i], Err: why})
 		}
 	}
-	bar := p.voters.Barred()
+	bar := p.voters.OwnClockPause()
 	switch {
 	case e.Granted < e.Need:
-		e.explainWait(p.voters.Outlook(refusals))
+		e.explainWait(p.voters.ForecastQuorum(refusals))
 	case bar <= 0 && p.voters.Quarantine() <= 0:
 		return nil
 	default:

@@ -67,7 +67,7 @@ func (req *nodeRequest) Answered(answer protocol.Answer) {
 	// 1. Reject a fencing token that only a damaged counter can have given. It would use up the numbers for everybody.
 	if answer.Fence > 0 {
 		if p.nodes.Fences.TooFar(answer.Fence, p.clock.Mono()) {
-			answer = protocol.Failed(p.voters.Damaged(req.node))
+			answer = protocol.Failed(p.voters.DamagedCounterError(req.node))
 		}
 		p.nodes.Fences.Saw(answer.Fence)
 	}

@@ -3,7 +3,7 @@ package mutants
 const (
 	refusesBestEffort = "TestAGuardedKeyspaceRefusesBestEffort/"
 	gotIn             = "best effort has got into a guarded keyspace"
-	unguarded         = "internal/voters/unguarded.go"
+	unguarded         = "internal/voters/settings_unguarded.go"
 )
 
 // bestEffortMutants mix clients with and without a restart guard, or let a command shut the latter out.
@@ -15,7 +15,7 @@ var bestEffortMutants = []mutant{
 		lua("state", "string.find(marker, NEW_PATTERN) and ", ""),
 		check{locktest, refusesBestEffort + "an earlier release has ended a command's wait", gotIn}},
 	{"best effort: a command forgets the guard that it has seen",
-		one(unguarded, "return o.guard == protocol.GuardOn }", "return false }"),
+		one(unguarded, "return author.guard == protocol.GuardOn }", "return false }"),
 		check{locktest, refusesBestEffort + "a command waits after a flush", gotIn}},
 	{"best effort: a guessed guard does not yield",
 		lua("state", "[1] == GUARD_TENTATIVE", "[1] == GUARD_OFF"),
@@ -24,10 +24,10 @@ var bestEffortMutants = []mutant{
 		one("options.go", "o.guard, o.assumed = defaultGuard, true", "o.guard = defaultGuard"),
 		check{locktest, "TestAForgottenWithBestEffortChangesNothing", "it has changed the servers"}},
 	{"best effort: a used server gets a tentative nonce",
-		one(unguarded, " && f.owners[i].guard != protocol.GuardOff", ""),
+		one(unguarded, " && sc.authors[i].guard != protocol.GuardOff", ""),
 		check{locktest, "TestAStrayClientThatGoesOnNeitherStopsAServiceNorLowersItsTokens/a new service", "its counters were deleted"}},
 	{"best effort: a minority is judged by old inspections",
-		one(founding, "o.guard == protocol.GuardOff && f.awaitsRereadsLocked()", "false"),
+		one(permission, "author.guard == protocol.GuardOff && sc.awaitsReinspectionsLocked()", "false"),
 		check{locktest, "TestAWaitingPoolYieldsToTheFirstBestEffortLockOnAllNodes", "one by one"}},
 	{"best effort: a lone node gets the usual timeout",
 		one("options.go", "min(loneNodeTimeout, most)", "o.retryUnit"),

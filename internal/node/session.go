@@ -18,7 +18,7 @@ import (
 // and holds up no renewal.
 type Session struct {
 	Inspection []redis.Cmder // answers to voters.Inspection
-	Clock      voters.Sample
+	Clock      voters.ClockSample
 	Server     protocol.ServerID
 	Slot       protocol.Slot
 	Location   cluster.Location  // of a slot's master
@@ -43,7 +43,7 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		}
 		runID, _ := n.voters.Identify(n.index, made.Inspection)
 		return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
-			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.Patience}, nil
+			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout}, nil
 	case <-late.Done():
 		return nil, n.dialer.WhyLate(attempt)
 	case <-ctx.Done():

@@ -9,69 +9,81 @@ import (
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters/replicalease"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
 
+// This file serves Pool.Check, and so redlock doctor: it tells an operator whether each node votes, and if not, what to do. Examine looks at
+// each server through a connection of its own, and Judge then combines the findings. Neither changes a marker.
+
 // Finding is what a server looks like to an operator.
 type Finding struct {
-	Why       error   // why it has no vote, and what to do; nil if it votes. Set by Judge, like the next three
-	Disagrees bool    // it belongs to clients with other settings
-	Seat      int     // counted from 1; 0 if it has none
-	Contended bool    // another server has claimed its seat
-	Advice    []error // what to change although it votes
+	// Set by Judge.
+	Why       error // why it has no vote, and what to do; nil if it votes
+	Disagrees bool  // it belongs to clients with other settings
+	Seat      int   // its seat in the roster, counted from 1; 0 if it has none
+	Contended bool  // another server has claimed its seat
 
+	Advice []error       // what to change although it votes
 	Needed []redis.Cmder // the commands of the inspection without which it has no vote
 
 	serverinfo.Summary
 
-	view
-	micros  int64 // its time; 0 if it is not read
-	stamps  [waitKinds]string
-	stamped bool // the stamp of its nonce counts. Set by Judge
+	inspectionResult
+	serverTime int64              // in microseconds since 1970; 0 if it was not read
+	stamps     [delayKinds]string // the stored stamps, which tell when the restart delays of its nonce and its claim began
+	stamped    bool               // the stamp of its nonce is valid. Set by Judge
 }
 
 const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")
 
-// Examine looks at node i's server, given its replies to Inspection and, for a slot, who has named it. It changes no marker. It takes up to
-// a few seconds, or until c breaks.
+// Examine looks at node i's server, given its replies to Inspection and, for a slot, the census that has led to it. It changes no marker. It
+// takes up to a few seconds, or until c breaks.
 func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at cluster.Location) *Finding {
-	f := &Finding{view: vs.rules.read(i, inspection), Needed: inspection}
+	f := &Finding{inspectionResult: vs.cfg.parseInspection(i, inspection), Needed: inspection}
 	info := inspection[0].(*redis.StringCmd)
+
+	// 1. Without a guard, a server votes even if it refuses INFO. The inspection has not read the marker then, but the lock script would.
 	if vs.Guard == 0 {
 		if f.Needed = inspection[1:]; reason.IsDenied(info.Err()) {
 			f.Advise(reasonNoInfo)
 		}
 	}
 	if marker := protocol.ReadMarker(vs.KeysOf(i).State()); vs.Guard == 0 && c.ExchangeBlocking(0, marker) {
-		f.view = f.withState(protocol.ParseState([]redis.Cmder{marker}))
+		f.inspectionResult = f.withState(protocol.ParseState([]redis.Cmder{marker}))
 	}
-	f.fault = cmp.Or(f.fault, vs.rules.unwitnessedBy(f.view, at, vs.Clock.Now()))
-	if vs.rules.needsReplicaLease(f.server) {
-		f.examineReplicas(c, vs.rules.newReplicaLease(i), vs.Failover)
+
+	// 2. Ask its witnesses: the other masters of its cluster, or its replicas.
+	f.fault = cmp.Or(f.fault, vs.cfg.tooFewWitnessesIn(f.inspectionResult, at, vs.Clock.Now()))
+	if vs.cfg.needsReplicaProbes(f.server) {
+		f.examineReplicas(c, replicaProber{cfg: vs.cfg, node: i}, vs.Failover)
 	}
-	now, stamps := vs.rules.timeAndStamps(i, vs.rules.watchOf(f.stored.Marker, f.server))
+
+	// 3. Read what Judge needs to tell how much is left of a restart delay.
+	now, stamps := vs.cfg.timeAndStamps(i, vs.cfg.nonceWatch(f.stored.Marker, f.server))
 	if vs.Guard > 0 && f.fault == nil && c.ExchangeBlocking(0, now, stamps[forMarker], stamps[forSeat]) && now.Err() == nil {
-		f.micros, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
+		f.serverTime, f.stamps = now.Val().UnixMicro(), [...]string{stamps[forMarker].Val(), stamps[forSeat].Val()}
 	}
+
+	// 4. Collect the advice.
 	f.Summary = serverinfo.Summarize(info.Val())
-	if f.server.Fault == nil { // which may say the same
+	if f.server.Fault == nil { // a fault may say the same
 		f.Advise(f.MemoryAdvice())
 	}
-	f.Advice = append(f.Advice, vs.rules.adviceFor(f.server)...)
+	f.Advice = append(f.Advice, vs.cfg.adviceFor(f.server)...)
 	return f
 }
 
-// examineReplicas finds out whether a master's replicas follow it, and whether its min-replicas settings fit, if our user may read them.
-func (f *Finding) examineReplicas(c Exchanger, lease replicalease.Lease, failover time.Duration) {
-	lease.SetReplicas(f.server.Replicas)
-	lease.Await(c)
-	f.Advise(lease.Advice())
+// examineReplicas finds out with a new prober whether a master's replicas follow it. If they do, it checks that the master's min-replicas
+// settings fit the failover time, provided that our user may read them.
+func (f *Finding) examineReplicas(c Exchanger, prober replicaProber, failover time.Duration) {
+	prober.replicas = f.server.Replicas
+	prober.probeUntilAcked(c)
+	f.Advise(prober.noWait)
 	config := redis.NewMapStringStringCmd(context.Background(), "config", "get", "min-replicas-*")
-	if fault := lease.Fault(); fault != nil {
+	if fault := prober.fault(); fault != nil {
 		f.fault = cmp.Or(f.fault, fault)
 	} else if c.ExchangeBlocking(0, config) {
-		f.Advice = append(f.Advice, lease.Replicas().AdviceOnConfig(config.Val(), failover)...)
+		f.Advice = append(f.Advice, prober.replicas.AdviceOnConfig(config.Val(), failover)...)
 	}
 }
 
@@ -82,8 +94,9 @@ func (f *Finding) Advise(what error) {
 	}
 }
 
-// Refused records why the server refuses the commands of a lock, if it does. For a kind of server that never votes, that is only a symptom.
-func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.pause, why, f.fault) }
+// Refused records why the server refuses the commands of a lock, if it does. That takes the place of what the inspection has found, unless
+// the refusal is only a symptom: of a kind of server that never votes, or of a slot that is not served.
+func (f *Finding) Refused(why error) { f.fault = cmp.Or(f.server.Fault, f.slotFault, why, f.fault) }
 
 // Forbidden is Refused for missing ACL permissions. They are shown even beside another cause, so that one check lists all there is to do.
 func (f *Finding) Forbidden(why error) {
@@ -92,23 +105,27 @@ func (f *Finding) Forbidden(why error) {
 	}
 }
 
-// Judge decides for each node whether it votes. findings has nil for a node that did not answer. Judge has no rules of its own: it asks those
-// of a new pool that has seen the findings. What this pool has seen of clocks and waits counts for more.
+// Judge decides for each node whether it votes, and completes its finding. findings has nil for a node that did not answer. Judge has no
+// rules of its own: it asks those of an imaginary new pool that has seen the findings (dryRun). What this pool has seen of clocks and
+// restart delays counts for more.
 func (vs *Voters) Judge(findings []*Finding) {
-	fresh := newNewcomer(vs.rules, findings, vs.founding.quarantined.Load(), !vs.times.distrusted.Load())
+	dry := newDryRun(vs.cfg, findings, vs.settings.quarantineUntil.Load(), !vs.times.ignoreStamps.Load())
 	for i, f := range findings {
 		if f == nil {
 			continue
 		}
-		f.Disagrees, f.Why = fresh.founding.owners[i].isForeign(), f.fault
-		if vs.Unfit(i) == nil { // or else it may have been repaired since, for an idle pool does not look
-			f.Why = cmp.Or(f.Why, vs.Why(i)) // it knows for how long
+		f.Disagrees, f.Why = dry.settings.authors[i].isForeign(), f.fault
+
+		// The server's own fault comes first, and then this pool's reason, which knows how long a delay lasts. But if this pool holds the
+		// node unfit, that may be out of date: an idle pool does not look, and the server may have been repaired since.
+		if vs.Unfit(i) == nil {
+			f.Why = cmp.Or(f.Why, vs.Why(i))
 		}
-		unseated := fresh.explainSeat(i)
+		unseated := dry.explainSeat(i)
 		if f.Contended {
 			f.Why = cmp.Or(f.fault, unseated)
 		}
-		f.Why = cmp.Or(f.Why, fresh.explainMarker(i), unseated, fresh.explainQuarantine())
-		f.Advise(vs.rules.sharedMaster(i, func(j int) string { return fresh.table.nodes[j].process }))
+		f.Why = cmp.Or(f.Why, dry.explainMarker(i), unseated, dry.explainQuarantine())
+		f.Advise(vs.cfg.sharedMasterAdvice(i, func(j int) string { return dry.table.nodes[j].process }))
 	}
 }

@@ -7,65 +7,89 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/roster"
 )
 
-// table has the state of each node, as its Voter last published it by gate.update.
-type table struct {
-	rules      *rules
-	generation atomic.Uint64 // rises with every change that each node has to look at
+// Each node has a goroutine of its own, but most decisions depend on all nodes: whether a quorum votes, or whether all have answered. So
+// each node's Voter publishes its state in a table, which the other nodes and the pool read. There are no messages between nodes. A change
+// that may concern the others raises the table's version and wakes them, and each then takes a step (Voter.Step) to look at it.
+
+// nodeTable has the state of each node, as its Voter last published it by Gate.update.
+type nodeTable struct {
+	cfg     *config
+	version atomic.Uint64 // rises with every change that each node has to look at
 
 	mu    sync.Mutex // guards nodes, and the parts of the pool that decide by them
-	nodes []status
+	nodes []nodeEntry
 }
 
-// status is what the whole pool knows about a node.
-type status struct {
-	state        state
-	reconnecting bool         // it is being connected again, and may have lost its vote
-	run          protocol.Run // of the server that its connection leads to
-	process      string       // the same server's run_id
-	until        clock.Mono   // waiting: when it may vote
-	why          error        // unfit: why; waiting: what it waits for, if not for time or counters
-	isNew        bool         // waiting: it had no marker
-	hasVoted     bool         // for this pool, at some time
-	announced    bool         // the operator knows that the keyspace is new, and it has not voted since
-	acksDue      clock.Mono   // until then acquires may wait for its replicas
-	revoked      bool         // it may have lost keys within its run, so its vote has to be taken away for all clients
+// nodeEntry is what the whole pool knows about a node.
+type nodeEntry struct {
+	state   voteState
+	votesAt clock.Mono // if waiting: when it may vote, at the earliest
+	why     error      // if unfit: why. If waiting: what it waits for, unless that is only its restart delay or fence counters
 
-	stepping bool   // its Voter is in Step
-	handled  uint64 // the generation of its last Step
+	// reconnecting says that state may be about to change, so that nothing should be concluded from it. The node is being connected, or its
+	// replicas have yet to acknowledge a probe, for which they have until acksDue.
+	reconnecting bool
+	acksDue      clock.Mono
+
+	run     protocol.Run // of the server that its connection leads to
+	process string       // the same server's run_id, and for a slot its tag; "" if unknown
+
+	// markerInvalid says that the server may have lost keys within its run, which its marker does not show: by a wrong clock, a fail-back or
+	// a migration. Its Voter has to replace the marker by a new nonce, which takes the vote away for all clients.
+	markerInvalid bool
+
+	step   stepProgress
+	notice noticeFacts
 }
 
-// revoke makes the node wait anew, unless another client replaces the marker by a nonce first.
-func (n *status) revoke() { n.revoked = true }
+// stepProgress tells whether a node's Voter has anything left to do at the moment.
+type stepProgress struct {
+	running bool   // it is in Step
+	version uint64 // the table's version when its last finished Step began
+}
 
-type state uint8
+// noticeFacts are what only the wording of messages depends on.
+type noticeFacts struct {
+	isNew     bool // it is waiting because it had no marker at all
+	hasVoted  bool // for this pool, at some time
+	announced bool // the operator was told that the keyspace is new, and the node has not voted since
+}
+
+// invalidateMarker makes the node begin a new restart delay, unless another client replaces the marker by a nonce first.
+func (n *nodeEntry) invalidateMarker() { n.markerInvalid = true }
+
+// voteState says whether a node votes.
+type voteState uint8
 
 const (
-	unseen  state = iota // not connected yet
-	away                 // does not answer
-	unfit                // must not vote: a replica, a migrating slot, other settings, ...
-	waiting              // may have forgotten a lock
-	voting
+	unseen  voteState = iota // not connected yet
+	away                     // does not answer
+	unfit                    // must not vote, however long it waits: a replica, a migrating slot, other settings, ...
+	waiting                  // may have forgotten a lock, and will vote after its restart delay
+	voting                   // has its vote, though this pool may exclude it for its clock
 )
 
-func newTable(r *rules) *table { return &table{rules: r, nodes: make([]status, len(r.Nodes))} }
-
-// wake makes every node check what has changed.
-func (t *table) wake() {
-	t.generation.Add(1)
-	t.rules.Pool.Wake()
+func newNodeTable(cfg *config) *nodeTable {
+	return &nodeTable{cfg: cfg, nodes: make([]nodeEntry, len(cfg.Nodes))}
 }
 
-func (t *table) expect(i int) {
+// wake makes every node take a step, to check what has changed.
+func (t *nodeTable) wake() {
+	t.version.Add(1)
+	t.cfg.Pool.Wake()
+}
+
+// expectConnection marks node i as reconnecting, until its Voter publishes its next state.
+func (t *nodeTable) expectConnection(i int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.nodes[i].reconnecting = true
 }
 
-// expectVoting marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
-func (t *table) expectVoting(chosen func(i int) bool) (some bool) {
+// expectReconnect marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
+func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.nodes {
@@ -76,37 +100,22 @@ func (t *table) expectVoting(chosen func(i int) bool) (some bool) {
 	return some
 }
 
-// applyRoster takes the votes of the servers that node i's roster has evicted. That cannot wait for their own steps, or else acquires could
-// begin without waiting for the nodes that they need instead.
-func (t *table) applyRoster(i int, seats *roster.Table) {
-	t.mu.Lock()
-	for j := range t.nodes {
-		if n := &t.nodes[j]; n.state == voting && !seats.Status(j, roster.IDOf(n.run)).Counts() {
-			n.state, n.until = waiting, t.rules.Clock.Mono().Add(t.rules.seatWait())
-		}
-	}
-	first := t.nodes[i].state == unseen // its first decision will wake the others
-	t.mu.Unlock()
-	if !first {
-		t.wake()
-	}
-}
-
-// expectsVote returns whether some node's wait has an end that is still to come, or has only just passed.
-func (t *table) expectsVote() bool {
+// expectsVote returns whether some node's restart delay has an end that is still to come, or has only just passed. An idle pool stays
+// connected for that, because only a client can give the node its vote.
+func (t *nodeTable) expectsVote() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.rules.Clock.Mono()
+	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {
-		if n := &t.nodes[i]; n.state == waiting && now < n.until.Add(inspectVoting) && !isOpenEnded(n.why) {
+		if n := &t.nodes[i]; n.state == waiting && now < n.votesAt.Add(longInterval) && !isOpenEnded(n.why) {
 			return true
 		}
 	}
 	return false
 }
 
-// unfit returns why node i is unfit; nil if it is not.
-func (t *table) unfit(i int) error {
+// whyUnfit returns why node i is unfit; nil if it is not.
+func (t *nodeTable) whyUnfit(i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n := &t.nodes[i]; n.state == unfit {
@@ -115,33 +124,25 @@ func (t *table) unfit(i int) error {
 	return nil
 }
 
-func (t *table) isRevoked(i int) bool {
+// isMarkerInvalid returns whether node i needs a new nonce, whatever its marker says.
+func (t *nodeTable) isMarkerInvalid(i int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.nodes[i].revoked
+	return t.nodes[i].markerInvalid
 }
 
-func (t *table) votesIn(i int) time.Duration {
+// votesIn returns how long node i still has to wait, rounded up and never 0; or 0 if it is not waiting.
+func (t *nodeTable) votesIn(i int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n := &t.nodes[i]; n.state == waiting {
-		return Readable(n.until.Sub(t.rules.Clock.Mono()))
+		return Readable(n.votesAt.Sub(t.cfg.Clock.Mono()))
 	}
 	return 0
 }
 
-func (t *table) replicaWait() (longest time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for i := range t.nodes {
-		if n := &t.nodes[i]; n.reconnecting {
-			longest = max(longest, n.acksDue.Sub(t.rules.Clock.Mono()))
-		}
-	}
-	return longest
-}
-
-func (t *table) hasUnseen() bool {
+// hasUnseen returns whether some node has neither answered nor failed yet.
+func (t *nodeTable) hasUnseen() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.nodes {
@@ -152,52 +153,13 @@ func (t *table) hasUnseen() bool {
 	return false
 }
 
-// duplicates returns an error if node i is the same server as another node.
-func (t *table) duplicates(i int) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return duplicateError(t.rules.Nodes, i, func(j int) string {
-		if j != i && t.nodes[j].state == away {
-			return ""
-		}
-		return t.nodes[j].process
-	})
-}
-
-// sharesMaster is rules.sharedMaster for the nodes that vote.
-func (t *table) sharesMaster(i int) error {
-	if t.rules.Slot(i).Vote == 0 {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.rules.sharedMaster(i, func(j int) string {
-		if t.nodes[j].state != voting {
-			return ""
-		}
-		return t.nodes[j].process
-	})
-}
-
-// presence returns what the roster needs to know of each node.
-func (t *table) presence() []roster.Presence {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	all := make([]roster.Presence, len(t.nodes))
-	for i := range t.nodes {
-		if n := &t.nodes[i]; !n.reconnecting {
-			all[i] = [...]roster.Presence{unseen: roster.Unheard, away: roster.Silent, unfit: roster.Silent, waiting: roster.Waits, voting: roster.Votes}[n.state]
-		}
-	}
-	return all
-}
-
-// countLocked counts the nodes that vote, those that wait for their vote, and those that will be known in a moment.
-func (t *table) countLocked() (vote, wait, open int) {
-	now := t.rules.Clock.Mono()
+// countLocked counts the nodes that vote, those that have to wait for their vote, and those whose state is open: it will be known in a
+// moment, because they are being connected or their restart delay has just ended. Nodes that are away or unfit are in none of the counts.
+func (t *nodeTable) countLocked() (vote, wait, open int) {
+	now := t.cfg.Clock.Mono()
 	for i := range t.nodes {
 		switch n := &t.nodes[i]; {
-		case n.reconnecting, n.state == unseen, n.state == waiting && n.until <= now:
+		case n.reconnecting, n.state == unseen, n.state == waiting && n.votesAt <= now:
 			open++
 		case n.state == voting:
 			vote++
@@ -209,7 +171,7 @@ func (t *table) countLocked() (vote, wait, open int) {
 }
 
 // allHeardLocked returns whether all nodes but node i have answered or timed out.
-func (t *table) allHeardLocked(i int) bool {
+func (t *nodeTable) allHeardLocked(i int) bool {
 	for j := range t.nodes {
 		if n := &t.nodes[j]; j != i && (n.state == unseen || n.reconnecting) {
 			return false
