@@ -103,11 +103,13 @@ func (r *runner) run(exe string, m mutant, active string, edits []edit) (output,
 	cmd := exec.CommandContext(ctx, exe, "-test.v", "-test.short", "-test.fullpath", "-test.run", pattern)
 	cmd.Dir, cmd.WaitDelay = filepath.Join(r.root, m.killer.dir), time.Second
 	cmd.Env = append(cmd.Environ(), envMutant+"="+active, envScripts+"="+root, "REDLOCK_TEST_PROVIDER=processes")
-	out, err := cmd.CombinedOutput()
+	var results, logs strings.Builder // kept apart, or a line of the log could land inside the message of an assertion
+	cmd.Stdout, cmd.Stderr = &results, &logs
+	err := cmd.Run()
 	if ctx.Err() != nil {
 		err = errTimeout
 	}
-	return output(out), err
+	return output(results.String() + logs.String()), err
 }
 
 // copyScripts returns a new root with the edited scripts.
