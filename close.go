@@ -64,9 +64,9 @@ func (p *Pool) Close() error {
 
 	// Close has two node timeouts in all. Its steps share them, so that silent nodes in an early one leave time for the later ones. Only the
 	// waits for answers get the long timeout of a best-effort pool's only node; the others go by the usual one.
-	began, unit := p.clock.Mono(), p.nodes.Timeout()
+	began, base := p.clock.Mono(), p.nodes.BaseTimeout()
 	giveUp := began.Add(2 * p.timeout)
-	forWork, cancel := context.WithTimeout(context.Background(), unit)
+	forWork, cancel := context.WithTimeout(context.Background(), base)
 	defer cancel()
 	firstHalf, cancel := context.WithTimeout(context.Background(), p.timeout)
 	defer cancel()
@@ -97,7 +97,7 @@ func (p *Pool) Close() error {
 	p.voters.AwaitRecovery(most.Done()) // or else short-lived clients would leave a restarted node without its vote
 	var err error
 	p.nodes.AwaitLoneNode(most)
-	lastTry := min(giveUp, max(began.Add(2*unit), p.clock.Mono().Add(unit)))
+	lastTry := min(giveUp, max(began.Add(2*base), p.clock.Mono().Add(base)))
 	if left := p.nodes.Close(lastTry); left > 0 {
 		err = usageError("closed with %d releases unconfirmed; those keys run out with their TTL or lease", left)
 		events.emit(evUndoPending, Event{Pending: left, Err: err})

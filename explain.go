@@ -88,11 +88,11 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 		if f.Op.Acquires() && !f.Begun && queued >= f.Need {
 			e.verdict = errQueued
 		}
-		outlook := x.voters.ForecastQuorum(refusals)
-		if outlook.IsNew && f.Op.NeedsKey() { // the servers have had this very lock
-			outlook = voters.QuorumForecast{In: outlook.In}
+		forecast := x.voters.ForecastQuorum(refusals)
+		if forecast.IsNew && f.Op.NeedsKey() { // the servers have had this very lock
+			forecast = voters.QuorumForecast{In: forecast.In}
 		}
-		e.explainWait(outlook)
+		e.explainForecast(forecast)
 	}
 	return e
 }
@@ -146,7 +146,7 @@ func (x explainer) conflict(e *QuorumError) {
 	if c == nil {
 		return
 	}
-	e.explainWait(voters.QuorumForecast{In: max(e.RetryAfter, x.voters.ForecastQuorum(nil).In, x.voters.Quarantine())})
+	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, x.voters.ForecastQuorum(nil).In, x.voters.Quarantine())})
 	if c.Final {
 		e.cause, e.RetryAfter = ErrSettings, 0
 	}
@@ -179,15 +179,15 @@ func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bo
 	return others < x.need
 }
 
-// explainWait adds to the error of an acquire when enough nodes will vote.
-func (e *QuorumError) explainWait(o voters.QuorumForecast) {
-	e.note, e.saysWait, e.RetryAfter, e.at = o.Text, o.Text != "", o.In, time.Now()
+// explainForecast adds to the error of an acquire when enough nodes will vote.
+func (e *QuorumError) explainForecast(f voters.QuorumForecast) {
+	e.note, e.saysWait, e.RetryAfter, e.at = f.Text, f.Text != "", f.In, time.Now()
 }
 
-// explainBar adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
-func (e *QuorumError) explainBar(bar time.Duration) {
-	bar = voters.Readable(bar)
-	e.explainWait(voters.QuorumForecast{In: max(e.RetryAfter, bar), Text: "our own clock was wrong: no new lock for another " + bar.String()})
+// explainClockPause adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
+func (e *QuorumError) explainClockPause(clockPause time.Duration) {
+	clockPause = voters.Readable(clockPause)
+	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: "our own clock was wrong: no new lock for another " + clockPause.String()})
 }
 
 // isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.

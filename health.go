@@ -101,17 +101,17 @@ func (p *Pool) checkVotes(ctx context.Context, probe *readiness.Probe) *QuorumEr
 			e.Nodes = append(e.Nodes, &NodeError{Node: p.voters.Nodes[i], Err: why})
 		}
 	}
-	bar := p.voters.OwnClockPause()
+	clockPause := p.voters.OwnClockPause()
 	switch {
 	case e.Granted < e.Need:
-		e.explainWait(p.voters.ForecastQuorum(refusals))
-	case bar <= 0 && p.voters.Quarantine() <= 0:
+		e.explainForecast(p.voters.ForecastQuorum(refusals))
+	case clockPause <= 0 && p.voters.Quarantine() <= 0:
 		return nil
 	default:
 		e.Nodes = nil // they are not the obstacle
 	}
-	if bar > 0 {
-		e.explainBar(bar)
+	if clockPause > 0 {
+		e.explainClockPause(clockPause)
 	}
 	p.explain.conflict(e)
 	return e

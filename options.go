@@ -48,7 +48,7 @@ type poolOptions struct {
 	lock        lockOptions    // the defaults of its calls, as they were given
 	defaults    lease.Settings // of a call without options
 	nodeTimeout time.Duration  // how long a node may take to answer
-	retryUnit   time.Duration  // the unit of all other waits for nodes: retries, dials, a waiter's turn. At most nodeTimeout
+	baseTimeout time.Duration  // the unit of all other waits for nodes: retries, dials, a waiter's turn. At most nodeTimeout
 	guard       time.Duration  // the restart guard; 0: none
 	failover    time.Duration  // F
 	assumed     bool           // the user has not named the guard, so the pool takes no servers over from best-effort clients
@@ -286,13 +286,13 @@ func newPoolOptions(opts []Option) (*poolOptions, error) {
 // A lone node is the only one of a pool without a restart guard. To give up on it early gains nothing, as no other node can vote in its
 // place, so it gets as long as go-redis would give it.
 func (o *poolOptions) setNodes(n int) {
-	o.lone, o.retryUnit = n == 1 && o.guard == 0, o.nodeTimeout
+	o.lone, o.baseTimeout = n == 1 && o.guard == 0, o.nodeTimeout
 	if o.nodeTimeout > 0 {
 		return
 	}
 	most := o.defaults.TTL / timeoutShare
-	o.retryUnit = min(defaultNodeTimeout, most)
-	if o.nodeTimeout = o.retryUnit; o.lone {
+	o.baseTimeout = min(defaultNodeTimeout, most)
+	if o.nodeTimeout = o.baseTimeout; o.lone {
 		o.nodeTimeout = min(loneNodeTimeout, most)
 	}
 	o.defaults.NodeTimeout = o.nodeTimeout

@@ -64,10 +64,10 @@ func (p *Pool) acquire(ctx context.Context, spec *lease.Spec) (*lease.Acquisitio
 // checkMayAcquire returns an error if the pool must take no new lock now, however its nodes would vote. That is so after its own clock was
 // wrong, for it could not tell a lock's validity, and during a quarantine.
 func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
-	if bar := p.voters.OwnClockPause(); bar > 0 {
+	if clockPause := p.voters.OwnClockPause(); clockPause > 0 {
 		err := p.explain.noQuorum(spec.Resources(), "")
-		err.explainWait(p.voters.ForecastQuorum(nil))
-		err.explainBar(bar)
+		err.explainForecast(p.voters.ForecastQuorum(nil))
+		err.explainClockPause(clockPause)
 		return err
 	}
 	if p.isQuarantined(spec.Predecessor) {

@@ -19,7 +19,7 @@ const leftoversLast = 3 * time.Second
 // noteFailure takes a failed attempt of a call, and remembers for confirmRefusal if the nodes may have applied it unseen.
 func (p *Pool) noteFailure(c *lockCall, failed *QuorumError) {
 	if failed.findings().MayHaveRefusedOthers() {
-		c.doubtUntil = p.clock.Mono().Add(p.nodes.Timeout() + leftoversLast)
+		c.doubtUntil = p.clock.Mono().Add(p.nodes.BaseTimeout() + leftoversLast)
 	}
 }
 

@@ -21,7 +21,7 @@ const tryForAtMost = 4
 
 // retryUnit returns the unit by which the retries of a round are timed. That is its node timeout, but without the additional time that the
 // only node of a best-effort pool gets to answer: a TryLock on a dead server would otherwise take 12 s.
-func (p *Pool) retryUnit(r *lease.Round) time.Duration { return min(r.Timeout, p.nodes.Timeout()) }
+func (p *Pool) retryUnit(r *lease.Round) time.Duration { return min(r.Timeout, p.nodes.BaseTimeout()) }
 
 // tryRetries is what limits the attempts of one such call.
 type tryRetries struct {

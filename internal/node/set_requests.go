@@ -32,19 +32,19 @@ func (s *Set) ForwardRelease(r *Request, acquired, released protocol.Epoch) {
 
 // ReleaseToken releases a token that is nobody's any more.
 func (s *Set) ReleaseToken(owner string, keys []string) {
-	s.tellAll(&protocol.Question{Op: protocol.Release, Keys: keys, Token: owner, TTL: s.Voters.Guard, Timeout: s.Patience()})
+	s.tellAll(&protocol.Question{Op: protocol.Release, Keys: keys, Token: owner, TTL: s.Voters.Guard, Timeout: s.ReplyTimeout()})
 }
 
 // RecordDone stores, for the rest of a minimum hold, that no work relies on the lock with this token. It uses no lock's fence counter.
 func (s *Set) RecordDone(owner string, rest time.Duration) {
 	o, _ := token.Read(owner)
 	s.tellAll(&protocol.Question{Op: protocol.Renew, Keys: []string{token.DoneKey(s.Voters.Keys, token.ID(owner), o.Since)}, Token: "done",
-		Stripes: []string{protocol.ReadyField}, Fence: fence.Text(0), TTL: rest, Millis: protocol.Millis(rest), Timeout: s.Patience()})
+		Stripes: []string{protocol.ReadyField}, Fence: fence.Text(0), TTL: rest, Millis: protocol.Millis(rest), Timeout: s.ReplyTimeout()})
 }
 
 // PassOn has a node offer the keys to the next process, if it had offered them to us.
 func (s *Set) PassOn(i int, keys []string, next protocol.Action) {
-	s.ask(context.Background(), i, &protocol.Question{Op: protocol.Pass, Keys: keys, Next: next, Timeout: s.Patience()}, ignore)
+	s.ask(context.Background(), i, &protocol.Question{Op: protocol.Pass, Keys: keys, Next: next, Timeout: s.ReplyTimeout()}, ignore)
 }
 
 // Poll implements waiting.Nodes: it asks a node that is up how long the keys will last.
@@ -52,7 +52,7 @@ func (s *Set) Poll(i int, keys []string, answered func(left []time.Duration)) {
 	if !s.All[i].IsUp() {
 		return
 	}
-	s.ask(context.Background(), i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.Patience()}, func(a protocol.Answer) {
+	s.ask(context.Background(), i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.ReplyTimeout()}, func(a protocol.Answer) {
 		if a.TTLs != nil {
 			answered(a.TTLs)
 		}
@@ -65,12 +65,12 @@ func (s *Set) Peek(ctx context.Context, i int, keys []string, answered func(prot
 		answered(protocol.Answer{})
 		return
 	}
-	s.ask(ctx, i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.Patience()}, answered)
+	s.ask(ctx, i, &protocol.Question{Op: protocol.Peek, Keys: keys, Timeout: s.ReplyTimeout()}, answered)
 }
 
-// AwaitLoneNode returns once a connected node with extra patience has answered all that it was asked so far, or ctx has ended.
+// AwaitLoneNode returns once a connected node with a longer ReplyTimeout has answered all that it was asked so far, or ctx has ended.
 func (s *Set) AwaitLoneNode(ctx context.Context) {
-	if s.Patience() == s.timeout || !s.All[0].Counts().Connected {
+	if s.ReplyTimeout() == s.timeout || !s.All[0].Counts().Connected {
 		return
 	}
 	answered := make(chan struct{})
@@ -91,7 +91,7 @@ func (s *Set) Subscribe(ctx context.Context, i int, channel string, ready func()
 func (s *Set) TestVotes(ctx context.Context, need int) []protocol.Answer {
 	const name = protocol.ReadyField
 	question := &protocol.Question{Op: protocol.Acquire, Keys: []string{s.Voters.Keys.Own(name)}, Stripes: []string{name},
-		Token: token.New(s.Fences.Time(s.clock.Mono()), ""), Fence: fence.Text(0), TTL: time.Millisecond, Millis: 1, Timeout: s.Patience()}
+		Token: token.New(s.Fences.Time(s.clock.Mono()), ""), Fence: fence.Text(0), TTL: time.Millisecond, Millis: 1, Timeout: s.ReplyTimeout()}
 	type reply struct {
 		protocol.Answer
 		node int

@@ -29,11 +29,11 @@ func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
 	return max(1, known[(len(s.All)-1)/2]+at.SinceEpoch().Microseconds()), len(known)
 }
 
-// Timeout returns the node timeout by which retries and turns are timed.
-func (s *Set) Timeout() time.Duration { return s.timeout }
+// BaseTimeout returns the node timeout by which retries and turns are timed.
+func (s *Set) BaseTimeout() time.Duration { return s.timeout }
 
-// Patience returns how long a node may take to answer. That is Timeout, or longer.
-func (s *Set) Patience() time.Duration { return s.Voters.ReplyTimeout }
+// ReplyTimeout returns how long a node may take to answer. That is BaseTimeout, or longer for the only node of a best-effort pool.
+func (s *Set) ReplyTimeout() time.Duration { return s.Voters.ReplyTimeout }
 
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
 func (s *Set) EnoughVote() bool { return s.Voters.Gate.QuorumIsPossible() }

@@ -25,8 +25,8 @@ type Nodes interface {
 	// Peek asks a node how long the keys will last. It does not block, and calls answered once: without TTLs if the node fails or has no vote.
 	// Once ctx has ended, a request that is still queued is dropped.
 	Peek(ctx context.Context, node int, keys []string, answered func(protocol.Answer))
-	// Patience returns how long a node may take to answer.
-	Patience() time.Duration
+	// ReplyTimeout returns how long a node may take to answer.
+	ReplyTimeout() time.Duration
 }
 
 // Semaphores are those for which a pool has calls under way.

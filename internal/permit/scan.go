@@ -115,7 +115,7 @@ func (s *Semaphore) askNodes() view {
 		s.pool.nodes.Peek(ctx, node, s.keys(), func(a protocol.Answer) { arriving <- a })
 	}
 	var answers [][]time.Duration
-	v, late := newView(nil, s.permits, ls.K, ls.N), time.After(2*s.pool.nodes.Patience())
+	v, late := newView(nil, s.permits, ls.K, ls.N), time.After(2*s.pool.nodes.ReplyTimeout())
 	for pending := ls.N; pending > 0 && !v.isEnough(); pending-- {
 		select {
 		case a := <-arriving:

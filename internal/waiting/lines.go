@@ -22,8 +22,8 @@ type Nodes interface {
 	// PassOn sends a node a release without a token. The node applies the action to its queue of each key. Then it offers the key to the
 	// first waiter, if the key is free or was offered to us.
 	PassOn(node int, keys []string, action protocol.Action)
-	// Timeout returns how long a node may take to answer.
-	Timeout() time.Duration
+	// BaseTimeout returns the node timeout by which a waiter's turn is timed.
+	BaseTimeout() time.Duration
 	// EnoughVote returns whether K nodes vote, or may in a moment.
 	EnoughVote() bool
 	// Poll asks a node how long the keys will last. It calls answered once if an answer comes.
@@ -70,7 +70,7 @@ type Lines struct {
 func New(o Options) *Lines {
 	var bits [8]byte
 	_, _ = rand.Read(bits[:]) // does not fail
-	patience := protocol.Patience(o.Nodes.Timeout())
+	patience := protocol.Patience(o.Nodes.BaseTimeout())
 	ls := &Lines{Options: o, name: protocol.NewWaiter(bits, patience, o.Label), patience: patience, lines: map[lineID]*line{},
 		listeners: map[protocol.Waiter]Listener{}, waiters: map[string]int{}}
 	ls.subscriptions.worksFrom = slices.Repeat([]clock.Mono{clock.Never}, o.N)

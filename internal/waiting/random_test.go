@@ -155,8 +155,8 @@ func (p *process) PassOn(node int, _ []string, next protocol.Action) {
 	p.send(node, func(s *server) { p.w.release(s, "nobody's", next.String()) })
 }
 
-func (*process) Timeout() time.Duration { return time.Second / 4 }
-func (*process) EnoughVote() bool       { return true }
+func (*process) BaseTimeout() time.Duration { return time.Second / 4 }
+func (*process) EnoughVote() bool           { return true }
 
 func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) {
 	p.send(node, func(s *server) {

@@ -104,8 +104,8 @@ func (p *pool) PassOn(node int, keys []string, next protocol.Action) {
 	p.events <- fmt.Sprintf("node %d: pass on %s %s", node, strings.Join(keys, "+"), p.plain(next))
 }
 
-func (*pool) Timeout() time.Duration { return time.Second / 4 }
-func (*pool) EnoughVote() bool       { return true }
+func (*pool) BaseTimeout() time.Duration { return time.Second / 4 }
+func (*pool) EnoughVote() bool           { return true }
 
 func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) {
 	p.mu.Lock()
