@@ -139,7 +139,7 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 		return errNoNodes
 	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
 		return errPollingOnCluster
-	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Vote > 0 }):
+	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
 		// Without markers, clients with different numbers of votes would go unnoticed, and not exclude each other.
 		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out WithClusterVotes, or votes= in its URL")
 	}

@@ -115,11 +115,11 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, 
 		gaveUp = p.await(ctx, r, stop)
 	}
 
-	// 3. Store the hold of WithOnce.
-	complete := !a.Once
+	// 3. Store the hold of WithOnce. Without that, such a lock must not be taken, even if its vote was won.
+	holdIsMissing := a.Once
 	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
 		r, gaveUp = p.storeOnce(ctx, a)
-		complete = true
+		holdIsMissing = false
 	}
 	if gaveUp == ErrClosed {
 		a.End(gaveUp) // it never was a lock, so there is nothing to report
@@ -128,7 +128,7 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, 
 	}
 
 	// 4. The lock is ours if the last round was won, and TTL - elapsed - drift is still positive (clockdrift.go).
-	failure, e := r.Take(complete && !p.isQuarantined(predecessor))
+	failure, e := r.Take(!holdIsMissing && !p.isQuarantined(predecessor))
 	if failure == nil {
 		return a, nil
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The algorithm is in five files. They have the whole path of a plain Lock, TryLock, renewal and Unlock:
+// The algorithm is in five files. A plain Lock, TryLock, renewal and Unlock can be followed through them:
 //
 //	redlock.go      a call comes in, and gets a handle; Unlock ends it
 //	quorum.go       all nodes are asked; K grants in time make a lock, and anything less is rolled back
@@ -46,7 +46,7 @@ type Pool struct {
 	opts     *poolOptions
 	need     int           // K: how many grants an acquire needs
 	timeout  time.Duration // how long a node may take to answer
-	keyspace string        // under which register found it first; empty: another pool was there
+	keyspace string        // its nodes and key prefix, if it is the only open pool of the process for them; see register
 
 	// Its parts. The pool only joins them, and each guards its own state.
 	clock      clock.Clock
@@ -125,7 +125,7 @@ func (p *Pool) newCall(s lease.Settings, wait waitOptions, names lease.Names) lo
 
 // lock is every exported call that locks resources by their names. Those must call it directly, so that it can find their caller's line.
 func (p *Pool) lock(ctx context.Context, resources []string, mode callMode, opts []LockOption) (acquired *Lock, err error) {
-	// 1. Check the arguments.
+	// 1. Check the arguments. The settings include the TTL and its validity, from poolOptions.terms in clockdrift.go.
 	if ctx == nil {
 		return nil, errNilContext
 	}
@@ -151,7 +151,7 @@ func (p *Pool) lock(ctx context.Context, resources []string, mode callMode, opts
 		p.report.gaveUp(ctx, &c, err)
 		noteInTransaction(ctx, acquired)
 	}()
-	if p.watchdog.sawDropped.Load() { // not before, as it costs a busy process 2 % of its locks
+	if p.watchdog.sawDropped.Load() { // only then, because finding the caller costs a busy process 2 % of its locks
 		c.at = reason.Caller(1)
 	}
 
@@ -193,13 +193,42 @@ func (p *Pool) try(ctx context.Context, c *lockCall) (*lease.Acquisition, error)
 	for ; ; c.attempt++ {
 		a, r, err := p.acquire(ctx, &c.Spec)
 		if err == nil {
-			retries.tiebreak.awaitFollowers(ctx, a)
+			retries.tiebreak.awaitFollowers(ctx, a) // it returns at once, unless an earlier vote was split
 			return a, nil
 		}
 		if err := retries.awaitNext(ctx, c, r, err); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// waitingCall is a call that waits if the resource is held. It has a position in the line of this process's calls for the
+// resource, and implements waiting.Caller. wait.go has the rest of its methods.
+//
+// Its own goroutine uses its fields. While that is in AwaitTurn, the methods of waiting.Caller may use them instead.
+type waitingCall struct {
+	waiting.Call
+	lockCall
+	pool *Pool
+	ctx  context.Context // the caller's, without the limit of WithMaxWait
+
+	sent   *lease.Round // the acquire that AskAhead has sent for its present turn
+	shared *Lock        // the read lock that Share has given it
+
+	backoff         backoff
+	endedConnecting bool // ctx had ended by the time that the nodes were connected
+	inconclusive    bool // the last attempt has not shown that the resource is taken, see hasVerdict
+
+	// Only of a MultiLock, for Contended.
+	failedRound *lease.Round // the last one
+	rival       string       // the token that has last split a vote with it
+}
+
+// newWaitingCall returns a call that has yet to enter its line.
+func (p *Pool) newWaitingCall(ctx context.Context, c *lockCall) *waitingCall {
+	w := &waitingCall{lockCall: *c, pool: p, ctx: ctx}
+	w.waits = true
+	return w
 }
 
 // waitLock returns a handle once the call has its lock. If that is lost before it can be returned, the call waits anew.
@@ -252,7 +281,8 @@ func (p *Pool) acquireInTurn(ctx context.Context, w *waitingCall) (*lease.Acquis
 	defer cancel()
 
 	for attemptCtx := ctx; ; attemptCtx = limited { // WithMaxWait never cuts the first attempt short
-		// 2. Wait for the turn. A node that denies the acquire puts this place into its queue, and wakes us when the key is free.
+		// 2. Wait for the turn, which the first call of a new line has at once. A node that denies the acquire puts this place into its
+		// queue, and wakes us when the key is free.
 		place, err := w.AwaitTurn(limited)
 		if err != nil {
 			return w.endBetweenAttempts(err)

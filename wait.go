@@ -16,34 +16,6 @@ import (
 // This file has what Pool.acquireInTurn does when a call does not get its lock at once: it stays in line, or gives up. internal/waiting decides
 // when the call asks again.
 
-// waitingCall is a call that waits if the resource is held. It implements waiting.Caller.
-//
-// Its own goroutine uses its fields. While that is in AwaitTurn, the methods of waiting.Caller may use them instead.
-type waitingCall struct {
-	waiting.Call
-	lockCall
-	pool *Pool
-	ctx  context.Context // the caller's, without the limit of WithMaxWait
-
-	sent   *lease.Round // the acquire that AskAhead has sent for its present turn
-	shared *Lock        // the read lock that Share has given it
-
-	backoff         backoff
-	endedConnecting bool // ctx had ended by the time that the nodes were connected
-	inconclusive    bool // the last attempt has not shown that the resource is taken, see hasVerdict
-
-	// Only of a MultiLock, for Contended.
-	failedRound *lease.Round // the last one
-	rival       string       // the token that has last split a vote with it
-}
-
-// newWaitingCall returns a call that has yet to enter its line.
-func (p *Pool) newWaitingCall(ctx context.Context, c *lockCall) *waitingCall {
-	w := &waitingCall{lockCall: *c, pool: p, ctx: ctx}
-	w.waits = true
-	return w
-}
-
 // want returns what decides how the call stands in line.
 func (w *waitingCall) want() waiting.Want {
 	return waiting.Want{Keys: w.Keys(), Fair: w.Fair, Reads: w.Mode == lease.Shared, Expires: w.IsLease() || w.MinHold > 0, Since: w.since,

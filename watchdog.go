@@ -58,7 +58,7 @@ func (w *watchdog) run() {
 	}
 }
 
-// now reads the clock where no mutex is held. The simulator freezes processes here, by this name.
+// now reads the clock where no mutex is held. The tests in integration/sim freeze a process here, and find the place by this name.
 func (w *watchdog) now() clock.Instant { return w.pool.clock.Now() }
 
 // attend does what is due for a lock. It begins a renewal up to slack early, so that those of many locks share a batch.
@@ -130,7 +130,7 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 	case lease.TransitUnanswered:
 		err = ErrHandedOver
 	}
-	p.carryOut(r.Acquisition, e) // it reports a loss that the answers have shown
+	p.carryOut(r.Acquisition, e) // that reports a loss which the answers have shown, and schedules the next renewal
 	return cmp.Or(result.Cause, err)
 }
 

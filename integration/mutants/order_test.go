@@ -36,7 +36,7 @@ var orderMutants = []mutant{
 		one("internal/waiting/reserve.go", "		l.forgetOffers(now)\n", ""),
 		check{"internal/waiting", "TestOffersOfAKeyThatWasGivenUpBeginNoRound/one that came just before", "both asks"}},
 	{"a MultiLock that yields counts new offers of its other keys",
-		one("internal/waiting/offer.go", "case reserves && unwanted:", "case false:"),
+		one("internal/waiting/offer.go", "passOn()\n\t\treturn false", "passOn()"),
 		check{"internal/waiting", "TestOffersOfAKeyThatWasGivenUpBeginNoRound/those that were on their way", "both asks"}},
 	{"a MultiLock keeps to its first key after a tie",
 		one("internal/lease/failure.go", "first > others", "first >= others"),

@@ -9,7 +9,7 @@ var splitVoteMutants = []mutant{
 		one("internal/lease/splitvote.go", "case c.rivals == 0 || c.largest >= c.need:", "case c.rivals >= 0:"),
 		check{locktest, "TestASplitVoteHasOneWinnerHoweverShortItsWork", "winners"}},
 	{"the winner of a split vote returns at once",
-		one("redlock.go", "\t\t\tretries.tiebreak.awaitFollowers(ctx, a)\n", ""),
+		one("redlock.go", "retries.tiebreak.awaitFollowers(ctx, a)", ""),
 		check{locktest, "TestASplitVoteHasOneWinnerHoweverShortItsWork", "winners"}},
 	{"a split vote waits for slow nodes",
 		one("internal/lease/round.go", "!r.limited && t.granted", "false && t.granted"),

@@ -36,7 +36,7 @@ var workMutants = []mutant{
 		one("quorum.go", "r, gaveUp = p.storeOnce(ctx, a)", "_, gaveUp = p.storeOnce(ctx, a)"),
 		check{locktest, "TestNoJobRunsUnlessItsHoldIsStored", "the job runs"}},
 	{"once: a ctx that ends with the vote skips the hold",
-		one("quorum.go", "complete := !a.Once", "complete := true"),
+		one("quorum.go", "holdIsMissing := a.Once", "holdIsMissing := false"),
 		check{locktest, "TestACtxThatEndsWithTheVoteDoesNotSkipTheHold", "the expiry on"}},
 	{"once: a restarted node gets the lock for a TTL",
 		one("internal/lease/renewal.go", "ttl = max(ttl, a.proof.keep().left(now))", ""),

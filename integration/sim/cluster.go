@@ -171,7 +171,7 @@ func (c *cluster) lapse(m *peer.ClusterNode, nodes ...*node) {
 	}
 }
 
-// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one (rule 4 in
+// delayFounding notes that a member has a fault for d. The further slots of a new keyspace get no vote before the first one (see
 // internal/voters/slot.go). So a fault of that slot's master delays all of them, at worst by a wait after it.
 func (c *cluster) delayFounding(h *host, d time.Duration) {
 	if w := c.w; len(w.nodes) > 1 && w.now() < w.warmUp() && h == w.nodes[0].master() && !c.isFounded() {

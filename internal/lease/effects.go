@@ -5,7 +5,7 @@ import "time"
 // Effects is what the caller has to do after a call that has changed an acquisition. It is the only way in which this package gives orders:
 // it does no I/O and sets no timer, and nothing that could block may happen under an acquisition's mutex. The zero value asks for nothing.
 //
-// Pool.carryOut in package redlock works through the first two groups of fields, in their order, whichever method has returned them.
+// Pool.carryOut in package redlock works through the first two groups of fields, in their order.
 type Effects struct {
 	// For the acquisition.
 	Release    bool          // it is dead: release its keys. This is true once at most

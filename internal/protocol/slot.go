@@ -12,7 +12,7 @@ const Slots = 16384
 type Slot struct {
 	Number int
 	Tag    string // the hash tag before every key and channel, such as {42}
-	Vote   int    // which of its cluster's votes it is, from 0
+	Index  int    // among the slots of its cluster that are nodes, from 0
 }
 
 // SlotOf returns the slot of one of a cluster's votes. It must not depend on the topology, or clients would disagree. Slots that are
@@ -22,7 +22,7 @@ func SlotOf(prefix Keyspace, vote, votes int) Slot {
 	var digits [8]byte
 	for n := int64(0); ; n++ { // every slot has a tag below 110 000
 		if tag := strconv.AppendInt(digits[:0], n, 10); int(crc16(tag))%Slots == number {
-			return Slot{Number: number, Tag: "{" + string(tag) + "}", Vote: vote}
+			return Slot{Number: number, Tag: "{" + string(tag) + "}", Index: vote}
 		}
 	}
 }

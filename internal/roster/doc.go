@@ -19,18 +19,20 @@
 //
 // # The protocol
 //
-//		claim on D --> copied to A and B --> read there again --> restart delay --> D votes
-//		                      |
-//		                      +--> C is evicted: within a term, no pool counts it any more
+//	claim on D --> copied to A and B --> read there again --> restart delay --> D votes
+//	                      |
+//	                      +--> C is evicted: within a term, no pool counts it any more
 //
-//	  - Rule 6: a server counts only while the latest record of a seat names its run (status.go). A pool reads a node's roster less than a
-//	    term before each request. If it learns of an eviction late, it discards the server's answers from a term after a majority last showed
-//	    none (lapse.go).
-//	  - Rule 7: a server without a seat claims one (claim.go). Its restart delay begins when a majority of the nodes, not counting itself, store
-//	    the claim (witness.go). Every quorum that includes the evicted server also includes one of these witnesses.
-//	  - Rule 8: if too few nodes vote, all that answer are the witnesses (witness.go).
-//	  - A pool copies the latest records to every node, at the latest together with that node's vote (claim.go).
-//	  - A server that votes takes a vacant seat without a delay, so a keyspace gets its first roster without a pause (claim.go).
+// In that picture, D replaces C. These rules make it safe:
+//
+//   - Rule 6: a server counts only while the latest record of a seat names its run (status.go). A pool reads a node's roster less than a
+//     term before each request. If it learns of an eviction late, it discards the server's answers from a term after a majority last showed
+//     none (lapse.go).
+//   - Rule 7: a server without a seat claims one (claim.go). Its restart delay begins when a majority of the nodes, not counting itself, store
+//     the claim (witness.go). Every quorum that includes the evicted server also includes one of these witnesses.
+//   - Rule 8: if too few nodes vote, all that answer are the witnesses (witness.go).
+//   - A pool copies the latest records to every node, at the latest together with that node's vote (claim.go).
+//   - A server that votes takes a vacant seat without a delay, so a keyspace gets its first roster without a pause (claim.go).
 //
 // roster.go has the stored data, format.go its text, and table.go what a pool makes of the rosters of all its nodes. witness_term.go
 // measures the term of rule 6, also for the other kinds of witness: a master's replicas, and the other masters of a cluster.

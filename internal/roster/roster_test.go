@@ -142,7 +142,7 @@ func TestTheRosterOfAnotherSetIsNotMerged(t *testing.T) {
 	require.Equal(t, []Stage{Seated, Seated, Unseated}, []Stage{table.Status(0, a).Stage, table.Status(1, b).Stage, table.Status(2, d).Stage})
 }
 
-func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
+func TestOnlyAServerThatVotesTakesAVacantSeat(t *testing.T) {
 	table, present := NewSeatTable(names, term, guard), []Presence{Voting, Voting, Waiting}
 	for i, run := range []ID{a, b, d} {
 		table.Read(i, Reading{Run: run, Votes: run != d}, clockAt(0))
@@ -150,7 +150,7 @@ func TestOnlyAServerThatVotesIsAFounder(t *testing.T) {
 	table.step(0, present, 0)
 	table.step(2, present, 0)
 	require.Equal(t, Record{1, a, IDOf(names[0]), EntryFirst}, table.Status(0, a).Record)
-	require.Equal(t, Claiming, table.Status(2, d).Stage, "a server without a vote is a founder")
+	require.Equal(t, Claiming, table.Status(2, d).Stage, "a server without a vote takes a vacant seat")
 }
 
 func TestOnlyAnEvictionThatIsSeenLateLeavesALapse(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reading is a Sample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
+// reading is a ClockSample taken at the given time of ours, in a round trip of the given width, of a clock that is ahead.
 func reading(at, width, ahead time.Duration) ClockSample {
 	base := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	half := func(d time.Duration) clock.Instant { return clock.At(d) }

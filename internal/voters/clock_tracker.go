@@ -12,9 +12,10 @@ import (
 // the lock again. A client whose own clock stands still, as in a paused VM, trusts its locks for too long. Both show as a jump of the
 // server's clock against ours: a deviation between two readings that neither the allowed drift nor the round trips explain.
 //
-// So each node has a tracker that compares every reading of its server's clock with earlier ones. A grant carries the server's time, so a
-// jump shows before that grant counts. The tracker then has the pool's clockJudge exclude the node, and open a cross-check, in which the
-// other nodes' trackers say what their clocks did meanwhile. That settles the jump: it decides whose clock is wrong (clock_judge.go).
+// So each node has a tracker that compares every reading of its server's clock with earlier ones. The grant of an acquire carries the
+// server's time, so a jump shows before that grant counts. Between acquires, the periodic readings show it. The tracker then has the pool's
+// clockJudge exclude the node, and open a cross-check, in which the other nodes' trackers say what their clocks did meanwhile.
+// That settles the jump: it decides whose clock is wrong (clock_judge.go).
 
 // clockTracker follows the clock of one node's server. It belongs to the node's goroutine, except for lastStats.
 type clockTracker struct {

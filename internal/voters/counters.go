@@ -138,12 +138,12 @@ func parseCounters(values []any, micros uint64) (sound map[string]string, anyDam
 const reasonCountersAhead = reason.Text("its fence counters are more than a restart guard ahead of its clock, so fencing tokens would fall " +
 	"if a majority lost its data: check the clock, and keep the servers' data until it has caught up")
 
-// skipAhead moves counters past any fences that were lost, on a server whose clock shows micros, and returns whether it had to.
+// jumpAhead moves counters past any fences that were lost, on a server whose clock shows micros, and returns whether it had to.
 //
 // If the clocks agree to within a guard, the server's clock passes the lost fences during the restart delay, and nothing is to do. Counters
 // that are further ahead stem from a wrong clock, or from an older client that has added an hour. All stripes then advance to the highest
 // one plus the length of the delay: more would increase their lead, and fences would fall after a later loss of all data.
-func (cfg *config) skipAhead(stripes map[string]string, micros uint64) bool {
+func (cfg *config) jumpAhead(stripes map[string]string, micros uint64) bool {
 	highest := uint64(0)
 	for _, counter := range stripes {
 		f, _ := strconv.ParseUint(counter, 10, 64)

@@ -13,15 +13,18 @@ import (
 // These steps of a Voter read its server's fence counters, from which fencing tokens are made. They are part of rule 9 (docs/safety.md): a
 // server that has lost its data must not hand out lower tokens than before. counters.go has the argument.
 
-// skipLostFences returns the counters to store on a node that may have lost the last fences, when too few other nodes can tell them. known
-// are those that the others did tell. They suffice if the server's clock will make up for the rest. If they or the server's own counters
-// are too far ahead of that clock, the result skips further ahead, and the operator is warned. ok is that of readCounters.
-func (v *Voter) skipLostFences(c Conn, known map[string]string) (_ map[string]string, ok bool) {
+// jumpPastLostFences returns the counters to store on a server that may have lost its latest fences, when too few other nodes answer to tell
+// them. known are the counters of those that did answer.
+//
+// Usually that is the result: fences follow the clocks, so the server's clock will be above every lost fence by the time that it votes. That
+// fails if known, or the server's own counters, are far ahead of its clock. Then the result is higher still, by what may have been lost, and
+// the operator is warned. ok is that of readCounters.
+func (v *Voter) jumpPastLostFences(c Conn, known map[string]string) (_ map[string]string, ok bool) {
 	own, micros, ok := v.readCounters(c)
 	if !ok {
 		return nil, false
 	}
-	if raiseCounters(own, known); !v.cfg.skipAhead(own, micros) {
+	if raiseCounters(own, known); !v.cfg.jumpAhead(own, micros) {
 		return known, true
 	}
 	v.reporter.advise(reasonCountersAhead)

@@ -41,7 +41,7 @@ func TestWhoseCountersANodeNeeds(t *testing.T) {
 func TestOnlyCountersBeyondAGuardSkipAWait(t *testing.T) {
 	for ahead, want := range map[uint64]uint64{50e6: 50e6, 51e6: 111e6} {
 		stripes := map[string]string{fence.StripeNames[0]: fence.Text(ahead)}
-		require.Equal(t, want != ahead, tableOf(waiting).cfg.skipAhead(stripes, 0))
+		require.Equal(t, want != ahead, tableOf(waiting).cfg.jumpAhead(stripes, 0))
 		require.Equal(t, fence.Text(want), stripes[fence.StripeNames[0]])
 	}
 }

@@ -78,7 +78,7 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		v.schedule.inspectBy(now.Add(v.cfg.BaseTimeout))
 		counters, byClock, ok := v.counters.collect(v.node, max(v.delays.firstSeen(forMarker), v.delays.firstSeen(forSeat)))
 		if ok && byClock && len(v.cfg.Nodes) > 1 { // the only node has skipped lost fences with its nonce
-			counters, ok = v.skipLostFences(c, counters)
+			counters, ok = v.jumpPastLostFences(c, counters)
 		}
 		if ok {
 			v.writeVote(c, counters)

@@ -12,8 +12,9 @@ import (
 
 // This is part of rule 3 (docs/safety.md): the marker names the server's run, which ends with a promotion. A master can become a replica,
 // copy another master's data and be promoted again, all without closing a connection. The marker that it has then may be the one that our
-// requests ask for, although locks have been lost on the way. Only INFO shows the promotion. So on a server that has replicas, each batch
-// of requests ends with a master check, an INFO replication, and its grants count only if that still shows the run that we know.
+// requests ask for, although locks have been lost on the way. Only INFO shows the promotion. So on a server that has replicas, a batch of
+// requests ends with a master check, an INFO replication, and its grants count only if that still shows the run that we know. Only a batch
+// that follows the last check very closely needs none.
 
 // minFailbackTime is not enough time for a master to become a replica, copy the new master's data and be promoted again. A master check that
 // is more recent than this makes another unnecessary.

@@ -20,7 +20,8 @@ import (
 //
 // So we do not take the master's word, and probe it: we read our clock, then the master's replication offset, and then we write. A replica
 // that acknowledges a higher offset still followed this master after that reading of our clock. If enough have done so, the master's
-// answers count for one term from that reading. A term is F, which a successor's restart delay covers.
+// answers count for one term from that reading. A term is F, the failover time (WithFailover), which a successor's restart delay
+// covers. But see config.replicaTerm for an F below 3 s.
 //
 // The probes also show a fail-back: a master that has been replaced, and has then got its replicas back (failback.go).
 
@@ -75,7 +76,8 @@ func (cfg *config) needsReplicaProbes(s serverinfo.Server) bool {
 	return cfg.Guard > 0 && cfg.Failover > 0 && s.Replicas.Required && s.Fault == nil
 }
 
-// replicaTerm returns for how long an acknowledged probe counts: F, but no less than the servers' own settings could keep.
+// replicaTerm returns for how long an acknowledged probe counts: F, but at least 3 s. No min-replicas-max-lag stops a replaced master sooner,
+// so a shorter F is a mistake, on which serverinfo advises.
 func (cfg *config) replicaTerm() time.Duration { return max(cfg.Failover, serverinfo.MinFailover) }
 
 // reset forgets all evidence, as for another run.
@@ -118,7 +120,8 @@ func (p *replicaProber) fault() error {
 }
 
 // takeFailback returns true, once, if the master may have had a successor: no pool has seen its replicas follow for a term, and all were
-// denied a partial resynchronisation since the counts that the server stores. Until the caller has taken that, it is the prober's fault.
+// denied a partial resynchronisation since the counts that the server stores. Until this call, fault gives that as the reason why
+// the master's answers do not count.
 func (p *replicaProber) takeFailback() (suspected bool) {
 	suspected, p.failback = p.failback, false
 	return suspected

@@ -45,7 +45,7 @@ func (v *Voter) applyResyncs(c Conn) bool {
 	// Store harmless counts, so that replicas which restart in turn do not add up to a fail-back. That is only for a server that keeps our
 	// marker: a new marker brings the counts with it, and a server of other clients must not be changed.
 	keepsMarker := v.fault == nil && (stage == hasVote || stage == hasNonce)
-	if v.prober.resyncs == nil || !keepsMarker || v.table.isMarkerInvalid(v.node) || !v.marker.isOurs() {
+	if v.prober.resyncs == nil || !keepsMarker || v.table.isMarkerInvalid(v.node) || !v.marker.hasOurSettings() {
 		return true
 	}
 	store := v.prober.storeResyncs()

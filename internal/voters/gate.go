@@ -12,7 +12,7 @@ import (
 
 // A new pool does not know yet which nodes vote, and an acquire that went ahead would fail for no good reason. The gate makes acquires wait
 // for as long as the answer is only moments away. It gives no votes: every answer is judged by the same rules, whenever its acquire has
-// passed.
+// passed. Only in one case does it keep a quorum that votes from granting, see mayOpenLocked.
 //
 // The gate also stays shut for recovery. A node is recovering while it can come nearer to its vote without waiting for time to pass: while
 // its nonce, its stamp, its claim to a seat or its vote is being written. That happens in the background, and a process that ends after its
@@ -36,8 +36,13 @@ type Gate struct {
 	opened  chan struct{} // closed while the gate is open; guarded by table.mu
 }
 
-// recoveryExchanges is how many round trips in a row may lie between the last connection and a quorum: for nonce, clocks and stamp; for
-// claim, witnesses, their second reading, clocks and stamp; for counters and vote; and again for nodes that need those before them.
+// recoveryExchanges is how many round trips in a row may lie between the last connection and a quorum. One node needs ten at most:
+//
+//   - three for its nonce: to write it, to read the other nodes' clocks, and to stamp it;
+//   - five for its seat: the claim, its copy to the witnesses, their second reading, and again the clocks and a stamp;
+//   - two for its vote: to copy the fence counters, and to write it.
+//
+// That is doubled for nodes that can only begin once others have got so far.
 const recoveryExchanges = 20
 
 // newGate returns a gate that is shut.
@@ -147,7 +152,8 @@ func (g *Gate) update(i int, change func(*nodeEntry)) {
 	}
 }
 
-// recheck is update for progress of node i that its entry does not show.
+// recheck opens the gate if it may open now, and wakes awaitRecovery. timeCollector calls it when node i begins or ceases to collect times for a
+// stamp. That is a step of its recovery, but changes nothing in the node's entry, so no update would follow.
 func (g *Gate) recheck(i int) { g.update(i, func(*nodeEntry) {}) }
 
 // shutIfUnsure makes acquires wait again if their outcome depends on nodes that are being connected.
@@ -162,10 +168,12 @@ func (g *Gate) shutIfUnsure() {
 
 // mayOpenLocked returns whether an acquire need not wait: a quorum votes, or a quorum has to sit out a restart delay, or the state of every
 // node is known. But an acquire that would fail waits while nodes are recovering.
+//
+// So does any acquire while our vote is on its way to a node that redlock init has just cleared. A client with a shorter list of nodes may
+// get there first, and that one node may be its whole quorum. We learn of that only when our write fails, and must not grant on the other
+// nodes before (rule 3).
 func (g *Gate) mayOpenLocked() bool {
 	for i, author := range g.settings.authorsLocked() {
-		// redlock init has cleared this node, and our vote is on its way there. A client with other settings may get there first, so wait
-		// and see.
 		if n := &g.table.nodes[i]; author.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.votesAt <= g.cfg.Clock.Mono() {
 			return false
 		}

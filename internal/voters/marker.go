@@ -45,8 +45,9 @@ func (m *serverMarker) stage() markerStage {
 	return m.cfg.stageOf(m.stored.Marker, m.run)
 }
 
-// isOurs returns whether clients with our settings have written the marker.
-func (m *serverMarker) isOurs() bool { return m.stored.Marker.Settings() == m.cfg.settingsText }
+// hasOurSettings returns whether the marker names exactly our settings. Steps that do not go through the permission to take a node over
+// check that first, so that they never change a server of other clients.
+func (m *serverMarker) hasOurSettings() bool { return m.stored.Marker.Settings() == m.cfg.settingsText }
 
 // backOff delays the next write after another client was first. The pause doubles each time, from milliseconds up to a second, so that
 // clients that keep undoing each other's writes do not flood the server.

@@ -45,16 +45,17 @@ func (v *Voter) chooseMarker() {
 
 // writeNonce begins a restart delay for all clients, by replacing the marker with a new nonce and the given note.
 func (v *Voter) writeNonce(c Conn, n protocol.Note) {
-	// The only node has no others to copy fence counters from. If its own have to skip lost fences, they do so together with the nonce
-	// (rule 9).
+	// The only node has no others to copy fence counters from. If its own have to jump past fences that it may have lost, they do so
+	// together with the nonce (rule 9).
 	var counters map[string]string
 	if len(v.cfg.Nodes) == 1 {
 		var ok bool
-		if counters, ok = v.skipLostFences(c, nil); !ok {
+		if counters, ok = v.jumpPastLostFences(c, nil); !ok {
 			return
 		}
 	}
 	nonce := v.cfg.agreement.Nonce(v.server.Run, v.marker.stored.Marker).With(n)
+	// If the guard is only our default, and the server is empty, it may be meant for best-effort clients. They may remove a tentative nonce.
 	if v.settings.isTentative(v.node) {
 		nonce.Guard = protocol.GuardTentative
 	}

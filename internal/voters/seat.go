@@ -260,7 +260,7 @@ func (t *nodeTable) presence() []roster.Presence {
 // hasRoster returns whether the nodes have seats. That takes a guard, and at least three nodes. The slots of one cluster need none: its
 // other masters say which server counts.
 func (cfg *config) hasRoster() bool {
-	return cfg.Guard > 0 && len(cfg.Nodes) >= roster.MinSeats && !slices.ContainsFunc(cfg.Slots, func(s protocol.Slot) bool { return s.Vote > 0 })
+	return cfg.Guard > 0 && len(cfg.Nodes) >= roster.MinSeats && !slices.ContainsFunc(cfg.Slots, func(s protocol.Slot) bool { return s.Index > 0 })
 }
 
 // newRoster returns an empty table of seats; nil if the nodes have none.

@@ -145,8 +145,9 @@ func (all markerAuthors) count(kind authorKind) (n int) {
 
 // isBootstrapping returns whether the keyspace is not established for us, because no node has a vote under our settings.
 //
-// There is one exception. If a majority has restarted and waits under our nonces, a stray client may have got votes on the rest. We keep the
-// keyspace then, provided that all foreign markers are for a list of our length: every quorum of theirs needs one of our nodes.
+// There is one exception. Suppose that a majority of the nodes has restarted, and waits under our nonces. Meanwhile a stray client with other
+// settings may have got votes on the rest. If we bootstrapped, those votes could get us refused. So the keyspace stays ours, provided that
+// all foreign markers are for as many nodes as we have. Every quorum of that client then needs one of our nodes, so it can take no lock.
 func (all markerAuthors) isBootstrapping() bool {
 	if all.count(ownVote) > 0 {
 		return false
@@ -161,7 +162,8 @@ func (all markerAuthors) isBootstrapping() bool {
 			return true
 		}
 	}
-	return returning <= len(all)/2 || all.count(foreignVote) == 0
+	staysOurs := returning > len(all)/2 && all.count(foreignVote) > 0
+	return !staysOurs
 }
 
 // inForeignQuorum returns whether node i is one of so many nodes with the same foreign settings that those clients can take or renew locks

@@ -178,7 +178,7 @@ func (sc *settingsCheck) abandonedAtLocked() (at clock.Mono) {
 // slot votes under our settings. Pools with different numbers of votes share only the first slot, so that is the only place where they
 // would see each other's markers, and its timeout is no reason to go on without it.
 func (sc *settingsCheck) requireFirstSlotLocked(i int, p writePermission) writePermission {
-	if p.action != proceed || sc.cfg.Slot(i).Vote == 0 || sc.authors.count(ownVote) > 0 {
+	if p.action != proceed || sc.cfg.Slot(i).Index == 0 || sc.authors.count(ownVote) > 0 {
 		return p
 	}
 	p.action = nonceOnly

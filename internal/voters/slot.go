@@ -30,7 +30,8 @@ import (
 // after ordinary crashes, which look the same.
 //
 // A further slot gets its vote only once some slot votes under our settings, see settingsCheck.requireFirstSlotLocked.
-// integration/model/cluster*.go finds two owners without each of these four conditions.
+//
+// integration/model/cluster*.go finds two owners if that condition is left out, or any one of the three rules above.
 //
 // A replaced master can also win its slot back, by raising its epoch before it hears of its successor. A client that sees that invalidates the
 // marker, see failback.go. To make the epoch part of the run would be safe without such a client, but each resharding would cost all votes.
@@ -162,7 +163,7 @@ func (cfg *config) tooFewWitnessesIn(got inspectionResult, at cluster.Location, 
 // one failure costs both. process returns a node's run_id with its slot's tag, or "" for a node that is to be left out.
 func (cfg *config) sharedMasterAdvice(i int, process func(i int) string) error {
 	master := func(j int) string { return strings.TrimSuffix(process(j), cfg.Slot(j).Tag) }
-	for j := range cfg.Slot(i).Vote {
+	for j := range cfg.Slot(i).Index {
 		if master(j) != "" && master(j) == master(i) {
 			return reason.Format("it shares its master with slot %d, so one failure costs both votes: move slot %d to a master that has no vote",
 				cfg.Slot(j).Number, cfg.Slot(i).Number)
@@ -173,7 +174,7 @@ func (cfg *config) sharedMasterAdvice(i int, process func(i int) string) error {
 
 // sharedMasterAdvice is config.sharedMasterAdvice among the nodes that vote. For a node that is no slot, or the first one, it takes no mutex.
 func (t *nodeTable) sharedMasterAdvice(i int) error {
-	if t.cfg.Slot(i).Vote == 0 {
+	if t.cfg.Slot(i).Index == 0 {
 		return nil
 	}
 	t.mu.Lock()

@@ -63,7 +63,7 @@ func (v *Voter) pauseSlot(why error) {
 // invalidateInMigration replaces our marker, which is at this stage, by a new nonce while the slot migrates. Processes that have not seen
 // the migration then wait, too, even if it is abandoned and this one has exited (rule 5). It does nothing for any other node.
 func (v *Voter) invalidateInMigration(c Conn, stage markerStage) {
-	if v.marker.isOurs() && v.cfg.Clock.Mono() >= v.marker.notBefore && v.slot.takeInvalidation(stage) {
+	if v.marker.hasOurSettings() && v.cfg.Clock.Mono() >= v.marker.notBefore && v.slot.takeInvalidation(stage) {
 		v.writeNonce(c, protocol.Note{Quarantine: v.marker.stored.Note().Quarantine})
 		// The restart delay must not begin during the migration, so this nonce has to be replaced in turn when that is over.
 		v.gate.update(v.node, (*nodeEntry).invalidateMarker)

@@ -168,7 +168,7 @@ func (l *line) lowerBarrier(now clock.Mono) {
 	}
 	l.starvation.barrierFell(now)
 	l.leaveOtherQueues()
-	if !l.timing.isPaused(now) { // the barrier may have kept the blocking key too, which sends no wake-up
+	if !l.timing.isBackingOff(now) { // the barrier may have kept the blocking key too, which sends no wake-up
 		l.rejoin()
 	}
 }

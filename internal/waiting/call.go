@@ -101,10 +101,10 @@ func (c *Call) lineUp(want Want) {
 	}
 	c.line, l.calls = l, append(l.calls, c)
 
-	// The line may be in a long pause that an earlier call has chosen. The new call's own limit must hold for it all the same.
+	// The line may be in a long back-off that an earlier call has chosen. The new call's own limit must hold for it all the same.
 	c.maxPause = min(cmp.Or(want.MaxPause, clock.Forever), clock.Forever)
 	if soon := want.Since.Add(c.maxPause); l.timing.notBefore > soon {
-		l.timing.pauseUntil(soon)
+		l.timing.backOffUntil(soon)
 		l.advance()
 	}
 }
@@ -241,8 +241,8 @@ func (c *Call) Refused(r Refusal) {
 		r.Pause = min(r.Pause, later.maxPause)
 	}
 	switch {
-	case !r.Held: // back off, though the nodes will offer us the keys that we have just given back
-		l.timing.pauseUntil(now.Add(r.Pause))
+	case !r.Held: // back off, even if a node still has our place, and offers us a key that we have just given back
+		l.timing.backOffUntil(now.Add(r.Pause))
 	case !ls.hearsOffers():
 		l.timing.askBy(now.Add(r.Pause))
 	case r.Left > 0 && r.Left < pollEvery: // the next poll would come too late
@@ -261,8 +261,8 @@ func (c *Call) Leave() {
 	if c.unreported { // the nodes may not know our place, so the next call asks at once
 		l.timing.due = 0
 	}
-	if soon := ls.Clock.Mono().Add(pollEvery); l.timing.notBefore > soon && l.calls[0] == c { // the long pause was this call's choice
-		l.timing.pauseUntil(soon)
+	if soon := ls.Clock.Mono().Add(pollEvery); l.timing.notBefore > soon && l.calls[0] == c { // the long back-off was this call's choice
+		l.timing.backOffUntil(soon)
 	}
 	l.remove(c)
 	l.advance()

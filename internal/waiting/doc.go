@@ -30,15 +30,15 @@
 //  3. Nobody unlocks, or the wake-up is lost. About once a second the poll asks the nodes when the keys expire, and makes a round due for
 //     that time (poll.go). A call that gets no wake-ups, or no quorum of answers, asks again after a pause (Call.Refused).
 //
-// All three end in line.start. It sends the acquire from the goroutine that has the news, through [Caller.AskAhead], and only then wakes the
-// call, which counts the answers. So no offer waits for that goroutine to be scheduled.
+// For a call that sleeps, all three end in line.start. It sends the acquire from the goroutine that has the news, through [Caller.AskAhead],
+// and only then wakes the call, which counts the answers. So no offer waits for that goroutine to be scheduled.
 //
 // # No waiting call is forgotten
 //
 //   - A node offers a key only to a process that is subscribed or about to be, and drops one that does not answer.
 //   - A process that does not want an offer passes it on.
 //   - If a wake-up is lost or the holder dies, the poll finds within about a second that the keys are gone.
-//   - A call that pauses for lack of a quorum asks again when the poll finds one.
+//   - A call that backs off for lack of a quorum asks again when the poll finds one.
 //   - Nodes may forget their queues. So the first call of a line asks again after a minute, which puts it back into them.
 //
 // # Other kinds of calls

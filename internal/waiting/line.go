@@ -11,7 +11,7 @@ import (
 // line is the calls of this process for the same key, or one call for several keys. They are served in the order in which they came. Only
 // the first one asks the nodes, so a thousand waiting goroutines cost them no more than one. A line without calls is deleted.
 //
-// To ask is to begin a round: an acquire on all nodes. The first call does so as soon as one of these is true, unless the line is in a pause:
+// To ask is to begin a round: an acquire on all nodes. The first call does so as soon as one of these is true, unless the line backs off:
 //
 //   - The nodes do not know its place in their queues yet.
 //   - K nodes have offered it the key (offer.go).
@@ -31,7 +31,7 @@ type line struct {
 	// Its position in the nodes' queues, see place.go.
 	place   protocol.Place // as it was last sent to the nodes; NoPlace before that
 	arrival arrival        // from which the latest place was made
-	queued  bool           // the nodes may have that place in their queues. They remove it when they grant the lock
+	queued  bool           // a round has failed since the last lock, so some nodes may have that place in their queues
 	streak  streak
 
 	last   lastRound
@@ -62,24 +62,25 @@ type lastRound struct {
 
 // timing is when a line asks, apart from offers.
 type timing struct {
-	notBefore clock.Mono  // the end of its pause: whatever else is due, no round begins earlier
+	notBefore clock.Mono  // the end of its back-off: whatever else is due, no round begins earlier
 	due       clock.Mono  // a round begins then even without offers; 0: at once; clock.Never: none is planned
 	askedAt   clock.Mono  // when the last round began
 	timer     *time.Timer // calls line.advance; nil until it is needed
 
-	// A poll may end a long pause, but no sooner than this after the last round; see line.endLongPause.
+	// A poll may end a long back-off, but no sooner than this after the last round; see line.endLongBackOff.
 	recallAfter time.Duration
 }
 
-// pauseUntil plans the next round for a time, and allows none before it.
-func (t *timing) pauseUntil(at clock.Mono) { t.notBefore, t.due = at, at }
+// backOffUntil plans the next round for a time, and allows none before it.
+func (t *timing) backOffUntil(at clock.Mono) { t.notBefore, t.due = at, at }
 
 // askBy plans a round for a time, unless one is planned earlier.
 func (t *timing) askBy(at clock.Mono) { t.due = min(t.due, at) }
 
-// isPaused returns whether the line backs off after a round that too few nodes have answered. It has left the queues for that time: at
-// their head, it would only delay processes that can reach a quorum.
-func (t *timing) isPaused(now clock.Mono) bool { return now < t.notBefore }
+// isBackingOff returns whether the line must not ask yet, because too few nodes have answered its last round. That round's release has asked
+// the nodes to remove its place, which at the head of their queues would only delay processes that can reach a quorum. The line does not put
+// it back meanwhile.
+func (t *timing) isBackingOff(now clock.Mono) bool { return now < t.notBefore }
 
 // open makes l a new line without calls, and lists it. ls.mu must be held.
 func (ls *Lines) open(l *line, id lineID, keys []string) *line {
@@ -131,7 +132,7 @@ func (l *line) schedule(now clock.Mono) bool {
 	// 1. Is a round due?
 	l.givePlace(c, now)
 	placeIsNew := c.place != l.place
-	if !l.timing.isPaused(now) && (placeIsNew || l.offers.suffice(l.lines.K) || now >= l.timing.due) {
+	if !l.timing.isBackingOff(now) && (placeIsNew || l.offers.suffice(l.lines.K) || now >= l.timing.due) {
 		return true
 	}
 
@@ -160,7 +161,11 @@ func (l *line) start(now clock.Mono) {
 	c.wakeUp()
 }
 
-// beginRound notes that the first call asks now, and gives it the place to ask with. That uses up whatever has made the round due.
+// beginRound notes that the first call asks now, which uses up whatever has made the round due. From here until the call reports the result,
+// with Won or Refused, nobody begins another round.
+//
+// It also gives the call the place to ask with. That carries a standing, which tells the nodes how to treat their queues. A call for several
+// keys whose last vote was split may get a stronger one for a while: it insists (insist.go).
 func (l *line) beginRound(now clock.Mono) {
 	c := l.calls[0]
 	l.offers.useUp(l.lines.K)

@@ -111,7 +111,9 @@ func (l *line) offeredOtherKey(node int, m protocol.WakeUp) (counts bool) {
 		return false
 	case reserves: // somebody else has asked for the key or released it, so the call may be in the way of others from now on
 		l.reservation.begin(l.lines.Clock.Mono())
-	case unwanted && !m.Probe: // this node has named another key in its denial than the rest, so its offer is as good as theirs
+	case unwanted && !m.Probe:
+		// This node has named another key in its denial than the rest, and would keep it from other calls until our next round. The offer
+		// still counts, for it may mean that our turn has come.
 		passOn()
 	}
 	return true

@@ -99,7 +99,7 @@ func (l *line) needsRefresh(now clock.Mono) bool {
 // refresh puts a line back into queues that may have lost it. A round does that. But the round of a fair call for several keys that has
 // yielded could begin a longer reservation (reserve.go), so that one only joins the queue of its blocking key.
 func (l *line) refresh(now clock.Mono) {
-	if !l.reservation.yielded || l.timing.isPaused(now) {
+	if !l.reservation.yielded || l.timing.isBackingOff(now) {
 		l.timing.due = 0
 		return
 	}
@@ -147,7 +147,7 @@ func (p *poll) answered(left []time.Duration) {
 			continue
 		}
 		if p.enoughVote {
-			l.endLongPause(now)
+			l.endLongBackOff(now)
 		}
 		for node, answer := range p.answers {
 			byNode[node] = answer[i]
@@ -170,12 +170,12 @@ func (l *line) keyIsFreeIn(left time.Duration, now clock.Mono) {
 	l.advance()
 }
 
-// endLongPause has a line ask that backs off for lack of a quorum, now that K nodes have answered a poll. Otherwise it could sleep on for long
+// endLongBackOff has a line ask that backs off for lack of a quorum, now that K nodes have answered a poll. Otherwise it could sleep on for long
 // after an outage is over. It asks even if the key is held, because it has left the queues.
 //
 // Nodes may answer polls and still refuse acquires, as they do when they are out of memory. So the time after which a poll may do this again
 // doubles, until a round gets a quorum of answers.
-func (l *line) endLongPause(now clock.Mono) {
+func (l *line) endLongBackOff(now clock.Mono) {
 	t := &l.timing
 	if t.notBefore > now.Add(pollEvery) && now.Sub(t.askedAt) >= t.recallAfter {
 		t.notBefore, t.due, t.recallAfter = 0, now.Add(rand.N(expiryJitter)), min(max(pollEvery, 2*t.recallAfter), askAgain)

@@ -54,7 +54,7 @@ func (l *line) noteProbe(node int, key string) {
 func (l *line) answerProbes(now clock.Mono) {
 	for _, p := range l.probes {
 		switch {
-		case l.timing.isPaused(now): // it has left the queues
+		case l.timing.isBackingOff(now): // it wants no place for now
 		case l.standsInAllQueues() || l.isBlockedBy(p.key):
 			l.lines.Nodes.PassOn(p.node, []string{p.key}, protocol.Join(l.place))
 		case !l.reservation.yielded: // one that has yielded has left this queue already

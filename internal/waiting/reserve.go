@@ -75,7 +75,7 @@ func (l *line) yieldIfOver(now clock.Mono) clock.Mono {
 		l.forgetOffers(now)
 	}
 	if r.check > 0 && now >= r.check {
-		if r.check = 0; !l.timing.isPaused(now) {
+		if r.check = 0; !l.timing.isBackingOff(now) {
 			l.rejoin()
 		}
 	}
@@ -86,9 +86,9 @@ func (l *line) yieldIfOver(now clock.Mono) clock.Mono {
 // given up. The round would find one of these taken by the call that it has let pass, and begin a longer reservation. No offer of the blocking
 // key is lost, because the nodes repeat it when the line rejoins.
 //
-// A line that is in a pause, or gets no wake-ups, has planned its round for that reason, and keeps it.
+// A line that backs off, or gets no wake-ups, has planned its round for that reason, and keeps it.
 func (l *line) forgetOffers(now clock.Mono) {
-	if len(l.offers.from) > 0 && !l.timing.isPaused(now) && l.lines.hearsOffers() {
+	if len(l.offers.from) > 0 && !l.timing.isBackingOff(now) && l.lines.hearsOffers() {
 		l.offers.from, l.timing.due = l.offers.from[:0], clock.Never
 		l.rejoin()
 	}

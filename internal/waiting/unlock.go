@@ -40,7 +40,7 @@ func (l *line) passToNextCall(release func(protocol.Action)) {
 	}
 	l.givePlace(c, now)
 	hearsOffers := l.lines.hearsOffers()
-	if !l.letsOthersGoFirst(c, hearsOffers) && !l.timing.isPaused(now) {
+	if !l.letsOthersGoFirst(c, hearsOffers) && !l.timing.isBackingOff(now) {
 		release(protocol.Retake(c.place))
 		l.start(now)
 		return

@@ -36,7 +36,7 @@ func nodesOfServer(ctx context.Context, nodes *cli.Nodes, name string) ([]int, e
 		var found []member
 		var err error
 		switch {
-		case t.Cluster != nil && t.Slot.Vote == 0:
+		case t.Cluster != nil && t.Slot.Index == 0:
 			found, err = clusterMembers(ctx, nodes, i)
 		case nodes.Entry(i).Sentinel != nil:
 			found, err = replicationMembers(ctx, nodes, i)

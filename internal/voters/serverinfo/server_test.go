@@ -123,7 +123,7 @@ func passed(r Replicas, offset int64) bool {
 }
 
 // redis-cli --rdb shows as a replica that never acknowledges anything.
-func TestTheConnectionOfABackupCostsNoHeartbeat(t *testing.T) {
+func TestTheConnectionOfABackupCostsNoProbe(t *testing.T) {
 	for state, good := range map[string]int{"wait_bgsave": 1, "send_bulk": 1, "online": 2} {
 		s := ParseReplication(fmt.Sprintf("connected_slaves:2\nmin_slaves_good_slaves:%d\nmaster_repl_offset:6\n"+
 			"slave0:state=online,offset=6,lag=-1\nslave1:state=%s,offset=0,lag=60\n", good, state))
