@@ -169,9 +169,9 @@ func (g *Gate) shutIfUnsure() {
 // mayOpenLocked returns whether an acquire need not wait: a quorum votes, or a quorum has to sit out a restart delay, or the state of every
 // node is known. But an acquire that would fail waits while nodes are recovering.
 //
-// So does any acquire while our vote is on its way to a node that redlock init has just cleared. A client with a shorter list of nodes may
-// get there first, and that one node may be its whole quorum. We learn of that only when our write fails, and must not grant on the other
-// nodes before (rule 3).
+// So does any acquire while our vote is on its way to a node that redlock init has just cleared. A client with other settings may get
+// there first, and have a quorum of its own list that need not overlap with ours. We learn of that client only when our write fails, so no
+// lock is taken until that write is answered (rule 3, see settings_quarantine.go).
 func (g *Gate) mayOpenLocked() bool {
 	for i, author := range g.settings.authorsLocked() {
 		if n := &g.table.nodes[i]; author.kind == clearedForUs && n.state == waiting && !n.reconnecting && n.votesAt <= g.cfg.Clock.Mono() {

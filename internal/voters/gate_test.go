@@ -32,3 +32,16 @@ func TestTheGateOpensWhenWaitingWouldChangeNothing(t *testing.T) {
 		require.False(t, g.isOpen.Load(), "while the voting nodes reconnect")
 	})
 }
+
+func TestAQuorumWaitsForOurVoteOnANodeThatInitHasCleared(t *testing.T) {
+	nodes := tableOf(voting, voting, waiting)
+	settings := newSettingsCheck(nodes.cfg, nodes)
+	settings.authors[2].kind = clearedForUs
+	g := newGate(nodes.cfg, nodes, settings, nil, func() {})
+	g.update(2, func(n *nodeEntry) { n.votesAt = 0 })
+	require.False(t, g.IsOpen(), "another client may get that node first")
+
+	settings.authors[2].kind = ownVote
+	g.update(2, func(n *nodeEntry) { n.state = voting })
+	require.True(t, g.IsOpen())
+}
