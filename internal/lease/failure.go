@@ -36,6 +36,8 @@ type Denial struct {
 	Key      int  // the index of the key to wait for
 }
 
+// newFailure copies a round that has failed. For an acquire it also works out what its caller needs in order to go on: whether others have
+// the keys, when those expire, and whether another attempt could succeed at once.
 func newFailure(r *Round) *Failure {
 	a, t := r.Acquisition, r.tally
 	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: a.Resources(), Need: t.need, Granted: t.granted,

@@ -9,8 +9,12 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// A node carries a fencing token if it has the lock's keys, has answered no higher token, and its counter has reached this one. Once K nodes
-// do, every later owner needs a grant from one of them, and gets a higher token. integration/model/fence.go has the proof.
+// Each node answers an acquire with a number from its own counter, and the numbers may differ. To take the highest would not do: only one
+// node might know it, and the next owner's quorum could miss that node and get a lower fencing token.
+//
+// So the token must be known to K nodes. A node carries a token if it has the lock's keys, has answered no higher token, and its counter
+// has reached this one. Once K nodes do, every later owner needs a grant from one of them, and gets a higher token.
+// integration/model/fence.go has the proof.
 
 const reasonHigherFence = reason.Text("answered a higher fence than the lock's; it does not carry that")
 
@@ -33,6 +37,8 @@ func (r *Round) SettleFence() *Round {
 	return newRaise(r)
 }
 
+// newRaise makes the round that raises the counters of the nodes which have granted an acquire with a lower fence than the chosen one. The
+// other nodes are not asked, and count as what the acquire has shown: as grants if they carry the fence already, and otherwise as failures.
 func newRaise(acquire *Round) *Round {
 	a, kind := acquire.Acquisition, raising
 	if acquire.kind == adopting {
@@ -60,7 +66,8 @@ func newRaise(acquire *Round) *Round {
 	return r
 }
 
-// lowestFence returns the smallest token that need of the nodes can carry. At least need nodes must have granted.
+// lowestFence returns the smallest token that need of the nodes can carry. A node can be raised to a token but never lowered, so that is
+// the need-th lowest answer. At least need nodes must have granted.
 func (b *bid) lowestFence(grants []grant, need int) uint64 {
 	var buf [16]uint64
 	answers := buf[:0]

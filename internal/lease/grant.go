@@ -5,7 +5,8 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// grant is what one node's answers prove about a lock.
+// grant is what one node's answers prove about an acquisition. It answers two questions, and errs in opposite directions for them. For the
+// deadline, a node counts only if it has certainly had the keys since confirmedAt. For the release, it counts if it may ever have had them.
 type grant struct {
 	keys        keyState
 	everHeld    bool          // it held our keys at some time
@@ -42,7 +43,11 @@ func (g *grant) noteReturned(answer protocol.Kind, resent bool) {
 	g.inDoubt = g.inDoubt || resent || answer == protocol.NoAnswer
 }
 
-// note stores the answer to an acquire or a renewal. A grant holds for at least one TTL from start.
+// note stores the answer to an acquire or a renewal. A grant holds for at least one TTL from start. Answers may arrive out of order, so an
+// older confirmation does not replace a newer one.
+//
+// A node that had lost the keys and has set them again confirms nothing yet: another client may have had them there in between. It counts
+// from its next confirmation.
 func (g *grant) note(answer protocol.Kind, start clock.Instant) {
 	switch answer {
 	case protocol.Granted:

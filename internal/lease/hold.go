@@ -51,6 +51,7 @@ var noLongKeys longKeys
 // orZero is for reading only.
 func (k *longKeys) orZero() *longKeys { return cmp.Or(k, &noLongKeys) }
 
+// lifetime, keep and hold return the fields of longKeys, or zero for a lock that has none.
 func (p *proof) lifetime() Span  { return p.long.orZero().lifetime }
 func (p *proof) keep() Span      { return p.long.orZero().keep }
 func (p *proof) hold() holdState { return p.long.orZero().hold }
@@ -59,7 +60,8 @@ func (p *proof) hold() holdState { return p.long.orZero().hold }
 // could be dropped.
 func (p *proof) awaitsUnlock() bool { return p.long.orZero().unlocking }
 
-// longestExpiry returns for how long a node may keep the keys if it misses their release.
+// longestExpiry returns for how long a node may keep the keys if it misses their release. The transport has to repeat the release for that
+// long, or a node that comes back would keep a dead lock for the whole lease or hold.
 func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	if s := p.resized(); s != nil {
 		return s.longest + d.Allowance(s.longest)
@@ -144,7 +146,8 @@ func (r *Round) MayWinNext() bool {
 	return r.verdict == Unknown && r.tally.denied > 0
 }
 
-// isSuperseded returns whether a round is from before the last Unlock, and would undo the expiry of the minimum hold.
+// isSuperseded returns whether a round is a renewal from before the last Unlock, of a lock whose minimum hold has begun since. If it were
+// still sent, it would give the keys a TTL in place of the rest of the hold.
 func (r *Round) isSuperseded() bool {
 	return r.Acquisition.proof.hold() != holdNotBegun && r.Op != protocol.Hold
 }

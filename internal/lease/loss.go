@@ -74,7 +74,8 @@ func (a *Acquisition) lose(why *Loss) Effects {
 	return Effects{Release: ended, Report: a.report(report), Err: why.Err()}
 }
 
-// loseWork ends the handles, and begins the rest of the minimum hold in place of a release.
+// loseWork ends the handles at the deadline of a lock whose minimum hold goes on. A release would let another host run the job again, so
+// the rest of the hold begins in its place.
 func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
 	for a.handles != nil {
 		a.handles.lose(why)
@@ -94,7 +95,7 @@ func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
 	return min(a.proof.remaining(now)-a.Grace, clock.Forever)
 }
 
-// beginGrace ends the ctx of each handle, but not the handle.
+// beginGrace ends the ctx of each handle, but not the handle. The work gets time to stop while the lock is still valid.
 func (a *Acquisition) beginGrace(now clock.Instant) {
 	a.trouble = cmp.Or(a.trouble, new(trouble))
 	a.trouble.grace = newLoss(a, Loss{Reason: a.proof.expiryReason(now), Ahead: true})
@@ -125,8 +126,11 @@ func (loss *Loss) Err() error {
 	return loss.worded
 }
 
-// weigh counts an answer that lacks the token as evidence of a loss. It does so after the verdict, too: a renewal sets missing keys again,
-// so no later round would see what it saw.
+// weigh counts an answer that lacks the token as evidence of a loss. The lock is lost once so many voting nodes lack it in one round that
+// no majority can have had it, because another client may then have had a quorum.
+//
+// Answers count after the verdict, too. A renewal sets missing keys again, so no later round would see what this one has seen, and the
+// caller would never learn that its work was unprotected.
 func (r *Round) weigh(v *Reply) {
 	p, lacks := &r.Acquisition.proof, v.Absent
 	if v.Kind == protocol.Refilled {
@@ -149,8 +153,12 @@ func (r *Round) weigh(v *Reply) {
 	}
 }
 
-// mustFindKeys returns whether the keys cannot have expired on node i. The answers to Unlock, and to renewals before it, may come after the end
-// of a minimum hold; they still tell of the work, unless an earlier request has cut the expiry.
+// mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is evidence of a loss. That is so until the
+// lock's end.
+//
+// A short minimum hold may end while the answers to Unlock, or to a renewal before it, are on their way. These still tell whether the work
+// was protected, as long as its own deadline has not passed. But they tell nothing if an unanswered request may have cut the expiry on that
+// node.
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
@@ -167,8 +175,10 @@ func (r *Round) noteLoss() {
 	}
 }
 
-// evidence returns what the round has found against the lock. Once a node shows a revocation, those that bridge the lock are taken to have
-// forgotten theirs.
+// evidence returns what the round has found against the lock.
+//
+// A restarted node has forgotten an operator's revocation together with the keys, and would bridge the lock as if nothing had happened. So
+// once any node shows a revocation, those that bridge the lock count as revoked, too.
 func (r *Round) evidence() tally {
 	t := r.tally
 	if t.revoked > 0 {
@@ -197,7 +207,8 @@ func (r *Round) unclaimedLoss() *Loss {
 	return r.Acquisition.seenLoss
 }
 
-// judgeUnlock returns whether the release of Unlock has enough answers to tell a loss. If there was one, the handle learns of it.
+// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was lost. If it was, the handle learns of it.
+// Unlock must not return nil while the pending answers could still show that the work was unprotected.
 func (r *Round) judgeUnlock() bool {
 	a, refilled := r.Acquisition, 0
 	if r.noteLoss(); a.seenLoss != nil {

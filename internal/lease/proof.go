@@ -18,7 +18,8 @@ type proof struct {
 	long        *longKeys     // nil if its keys simply last for a TTL
 }
 
-// remaining returns for how long the lock lasts without another renewal. Zero or less means that it is over.
+// remaining returns for how long the lock lasts without another renewal. Zero or less means that it is over. Once a minimum hold has begun
+// no work relies on the lock, so it lasts until the end of the hold, confirmed or not.
 func (p *proof) remaining(now clock.Instant) time.Duration {
 	if p.hold() != holdNotBegun {
 		return p.lifetime().left(now)
@@ -26,7 +27,8 @@ func (p *proof) remaining(now clock.Instant) time.Duration {
 	return p.proven(now)
 }
 
-// proven returns for how long the lock still proves ownership.
+// proven returns for how long the lock still proves ownership: the validity less the time since the last confirmation, unless the end of a
+// long lease or WithMaxHold comes first.
 func (p *proof) proven(now clock.Instant) time.Duration {
 	left := remaining(p.Validity, p.confirmedAt, now)
 	if p.lifetime().isSet() {
@@ -61,7 +63,8 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	}
 }
 
-// expiryReason returns what sets the deadline, which may still be ahead.
+// expiryReason returns which limit sets the deadline, and so is the reason of a loss at that time. The deadline may still be ahead, as when
+// the grace begins.
 func (p *proof) expiryReason(now clock.Instant) Reason {
 	switch {
 	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= remaining(p.Validity, p.confirmedAt, now):

@@ -71,8 +71,12 @@ func (h *Handle) IsReleased() bool {
 	return h.acquisition.outcome != nil && h.acquisition.outcome.released
 }
 
-// Release makes the round that releases a dead acquisition on every node that may ever have had its keys. The others count as free, like those
-// that confirm the release, and K free nodes win it. Only the first release changes the queues of waiters.
+// Release makes the round that releases a dead acquisition on every node that may ever have had its keys. Only the first release changes
+// the queues of waiters.
+//
+// The other nodes are not asked: a slow node drops the unsent acquires of locks that have ended, and their releases would pile up in its
+// queue. They count as free, like those that confirm the release, and K free nodes win it. But a node whose server has moved since the
+// acquire is always asked, because that server may have got the keys under another node's name.
 func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

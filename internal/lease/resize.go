@@ -59,7 +59,8 @@ func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, 
 // resized returns nil while a lease has its first terms.
 func (p *proof) resized() *resizing { return p.long.orZero().resizing }
 
-// changeTerms is step 1. It proves nothing new: a longer lease begins when a majority has confirmed it.
+// changeTerms is step 1. It proves nothing new: the deadline stays where it was, or falls, and a longer lease begins only when a majority
+// has confirmed it.
 func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	if p.resized() == nil {
 		p.long = cmp.Or(p.long, &longKeys{})
@@ -97,7 +98,11 @@ func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	return s.serial
 }
 
-// discount is step 3. It turns v into a failure if a cut below the present TTL may yet undo it.
+// discount is step 3. It turns v into a failure if a cut below the present TTL may yet undo it: we would count on a long expiry that the
+// node then shortens.
+//
+// A cut that got no answer can be applied until its last second on the server's clock, so an answer from a later second shows that it never
+// will be. Cuts are kept by node, but follow their server to another node.
 func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {
 	own := &s.cuts[v.Node]
 	if op == protocol.Shorten {

@@ -43,6 +43,9 @@ type Round struct {
 const longestBackstop = 30 * time.Second
 
 // newRound makes a round for all nodes, which gives the keys an expiry of ttl.
+//
+// A round that may set the keys also raises the nodes' counters to the lock's fencing token, so that a node which has lost them learns it
+// again. A token that is years ahead of the clocks is left out: it would damage each counter again that an operator has just repaired.
 func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
 	env := a.env
 	r, votes := newPerNode[Round, Ballot](env.N)
@@ -197,7 +200,8 @@ func (r *Round) cast(i int, v protocol.Answer) {
 	r.tally.add(v.Kind)
 }
 
-// conclude decides the round as soon as its tally does, with five exceptions.
+// conclude decides the round as soon as its tally does, with five exceptions. None of them makes a lock: they only delay a release, or
+// hasten or delay the failure of an acquire.
 func (r *Round) conclude() Effects {
 	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {

@@ -97,7 +97,14 @@ const (
 	VoteHopeless                       // nobody has the lock, and we cannot get it now: too few nodes answer, or abandoned keys are in the way
 )
 
-// Outcome returns what the contest says about asking again.
+// Outcome returns what the contest says about asking again. The nodes within our reach are those that we have, those that may still answer,
+// and those of rivals whose rounds may fail.
+//
+//   - Without any such rival, or with an owner that has a quorum, there is nothing to wait for, and the round's error stands.
+//   - If too few nodes are within reach, another attempt is useless. The error then stands if somebody may hold the lock, and must not be
+//     ErrHeld otherwise.
+//   - A rival that has a majority, and may still get its quorum, is left to win.
+//   - Anything else is a split vote.
 func (c Contest) Outcome() ContestOutcome {
 	withinReach := c.ours + c.pending + c.rivals
 	hasMajority := c.largest >= c.majority()

@@ -44,7 +44,11 @@ func (t *tally) add(answer protocol.Kind) {
 
 func (t tally) pending() int { return t.nodes - t.granted - t.denied - t.silent }
 
-// verdict returns the outcome as soon as the pending answers cannot change it.
+// verdict returns the outcome as soon as the pending answers cannot change it, so that a slow node does not set the pace.
+//
+// A round that can no longer be won may still have to wait. Refused says that others have the keys, and Unknown that too few nodes have
+// answered, and callers act differently on these. A renewal that an operator's marks have refused waits, too, until it can tell whether
+// they keep rivals out.
 func (t tally) verdict() Verdict {
 	switch {
 	case t.granted >= t.need:
@@ -68,6 +72,7 @@ func (t tally) abandoned() Verdict {
 	return Unknown
 }
 
+// isRefused returns whether the round would fail even if all nodes that have not denied it granted.
 func (t tally) isRefused() bool { return t.nodes-t.denied < t.need }
 
 // isLost returns whether no majority can have had the token.
