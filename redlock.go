@@ -46,7 +46,7 @@ type Pool struct {
 	opts     *poolOptions
 	need     int           // K: how many grants an acquire needs
 	timeout  time.Duration // how long a node may take to answer
-	keyspace string        // its nodes and key prefix, if it is the only open pool of the process for them; see register
+	keyspace string        // its nodes and key prefix, unless another open pool had them first; see register
 
 	// Its parts. The pool only joins them, and each guards its own state.
 	clock      clock.Clock

@@ -19,7 +19,7 @@
 //	release    Acquisition.Release                        Round.FinishRelease
 //
 // In between, the transport calls [Round.Sending] and [Round.Answered] for each node. Only [Acquisition.CheckDeadline] ends a lock at its
-// deadline, so the driver calls it before anything that depends on whether the lock is held.
+// deadline, so package redlock calls it before anything that depends on whether the lock is held.
 //
 // # When a lock is owned
 //

@@ -20,7 +20,7 @@ type Round struct {
 	Acquisition       *Acquisition  // read-only once the round is sent, like the others of this group
 	Lateness          time.Duration // how much later than planned the watchdog began it
 	Scheduled         bool          // the watchdog has begun it, and no caller waits for it
-	Done              chan struct{} // the driver closes it at the verdict; nil if no caller waits for that
+	Done              chan struct{} // its sender closes it at the verdict; nil if no caller waits for that
 	kind              roundKind
 	firstKey          int            // index of the lock's key with which Keys begins, see beginWith
 	countsFrom        *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease

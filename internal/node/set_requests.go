@@ -134,7 +134,7 @@ func (s *Set) ask(ctx context.Context, i int, question *protocol.Question, answe
 
 func ignore(protocol.Answer) {}
 
-// request implements Handler. It is dropped if its ctx ends before it is sent.
+// loneRequest is a request outside a round. It implements Handler, and is dropped if its ctx ends before it is sent.
 type loneRequest struct {
 	Request
 	ctx      context.Context

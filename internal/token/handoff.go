@@ -11,7 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Handoff is what the string says with which one process passes a lock to another.
+// Handoff is the content of the string with which one process passes a lock to another.
 //
 // That string is a stored format. In unpadded URL-safe base64, it has a CRC-32 of the rest, a CRC-32 of the keyspace, and then the token and
 // the resources, each after its length as a varint.
