@@ -24,8 +24,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-const scope = "github.com/redlock/redlock/otel"
-
 // The buckets of the histograms, in seconds.
 var (
 	acquireBuckets = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
@@ -78,7 +76,9 @@ func New(opts ...Option) *Telemetry {
 	for _, opt := range opts {
 		opt(t)
 	}
-	t.meter, t.tracer = t.meters.Meter(scope), t.tracers.Tracer(scope)
+	version := scopeVersion()
+	t.meter = t.meters.Meter(scope, metric.WithInstrumentationVersion(version))
+	t.tracer = t.tracers.Tracer(scope, trace.WithInstrumentationVersion(version))
 	var errs [3]error
 	t.acquireTime, errs[0] = t.meter.Float64Histogram("redlock.acquire.duration", metric.WithUnit("s"),
 		metric.WithDescription("How long calls took to get a lock, or to give up"), metric.WithExplicitBucketBoundaries(acquireBuckets...))
@@ -102,8 +102,8 @@ func (t *Telemetry) Observer() redlock.Observer {
 	o := t.also
 	o.Acquired = both(t.acquireEnded, o.Acquired)
 	o.GaveUp = both(t.acquireEnded, o.GaveUp)
-	o.Released = both(func(ev redlock.Event) { t.holdEnded(ev, "released") }, o.Released)
-	o.Lost = both(func(ev redlock.Event) { t.holdEnded(ev, "lost") }, o.Lost)
+	o.Released = both(func(ev redlock.Event) { t.holdEnded(ev, released) }, o.Released)
+	o.Lost = both(func(ev redlock.Event) { t.holdEnded(ev, lost) }, o.Lost)
 	o.ClockStepped = both(func(redlock.Event) { t.clockSteps.Add(context.Background(), 1, metric.WithAttributes(t.attrs...)) }, o.ClockStepped)
 	return o
 }
@@ -120,7 +120,7 @@ func both(ours, users func(redlock.Event)) func(redlock.Event) {
 
 // acquireEnded makes the span of a call that has ended, as a child of the caller's span.
 func (t *Telemetry) acquireEnded(ev redlock.Event) {
-	result := outcome(ev.Err)
+	result := outcomeOf(ev.Err)
 	attrs := t.describe(ev, result)
 	ctx, span := t.tracer.Start(ev.Context, "redlock.acquire", trace.WithTimestamp(ev.Time.Add(-ev.Wait)), trace.WithAttributes(attrs...))
 	if ev.Fence > 0 {
@@ -129,17 +129,14 @@ func (t *Telemetry) acquireEnded(ev redlock.Event) {
 	if ev.Holder != nil {
 		span.SetAttributes(attribute.String("redlock.holder", ev.Holder.Label))
 	}
-	switch result {
-	case "acquired", "held", "cancelled": // these belong to normal work
-	default:
-		span.SetStatus(codes.Error, result) // the text of the error would name the resource
-		span.SetAttributes(attribute.String("error.type", result))
+	if result.isError() {
+		span.SetStatus(codes.Error, string(result)) // the text of the error would name the resource
 	}
 	t.acquireTime.Record(ctx, ev.Wait.Seconds(), metric.WithAttributes(attrs...), metric.WithAttributes(t.attrs...))
 	span.End(trace.WithTimestamp(ev.Time))
 }
 
-func (t *Telemetry) holdEnded(ev redlock.Event, result string) {
+func (t *Telemetry) holdEnded(ev redlock.Event, result outcome) {
 	ctx := ev.Context
 	if ctx == nil {
 		ctx = context.Background()
@@ -148,34 +145,10 @@ func (t *Telemetry) holdEnded(ev redlock.Event, result string) {
 }
 
 // describe returns the attributes that metrics and spans share.
-func (t *Telemetry) describe(ev redlock.Event, result string) []attribute.KeyValue {
-	attrs := []attribute.KeyValue{attribute.String("outcome", result)}
+func (t *Telemetry) describe(ev redlock.Event, result outcome) []attribute.KeyValue {
+	attrs := result.attributes()
 	if t.class != nil {
 		attrs = append(attrs, attribute.String("redlock.class", t.class(ev.Resources[0])))
 	}
 	return attrs
-}
-
-// outcome returns how a call ended, as one of a few fixed words. If it ran out of time, the word says what was in its way, if that is known.
-func outcome(err error) string {
-	var asked *redlock.NodeError
-	switch {
-	case err == nil:
-		return "acquired"
-	case errors.Is(err, context.Canceled):
-		return "cancelled"
-	case errors.Is(err, redlock.ErrHeld):
-		return "held"
-	case errors.Is(err, context.DeadlineExceeded) && !errors.As(err, &asked):
-		return "timeout"
-	case errors.Is(err, redlock.ErrNoQuorum):
-		return "no_quorum"
-	case errors.Is(err, redlock.ErrTooManyWaiters):
-		return "too_many_waiters"
-	case errors.Is(err, redlock.ErrHandoffSpent):
-		return "handoff_spent"
-	case errors.Is(err, redlock.ErrClosed):
-		return "closed"
-	}
-	return "other"
 }

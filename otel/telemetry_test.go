@@ -93,6 +93,11 @@ func attributesOf(span sdktrace.ReadOnlySpan) map[string]string {
 	return all
 }
 
+// outcomeWith returns an outcome under both of its names, with further attributes.
+func outcomeWith(word string, more ...attribute.KeyValue) attribute.Set {
+	return attribute.NewSet(append(more, attribute.String("redlock.outcome", word), attribute.String("outcome", word))...)
+}
+
 func TestTheSpanOfAnAcquireIsAChildOfTheCallers(t *testing.T) {
 	r := newRig(t, WithClass(func(resource string) string { return strings.Split(resource, ":")[0] }))
 	rival := r.open(t, redlock.WithLabel("the rival"))
@@ -121,8 +126,8 @@ func TestTheSpanOfAnAcquireIsAChildOfTheCallers(t *testing.T) {
 	require.Equal(t, parent.SpanContext().TraceID(), span.SpanContext().TraceID())
 	require.WithinRange(t, span.StartTime(), began.Add(-time.Millisecond), began.Add(took))
 	require.WithinRange(t, span.EndTime(), <-freed, began.Add(took))
-	require.Equal(t, map[string]string{"outcome": "acquired", "redlock.class": "account", "redlock.holder": "the rival",
-		"redlock.fence": fmt.Sprint(lock.Fence())}, attributesOf(span))
+	require.Equal(t, map[string]string{"redlock.outcome": "acquired", "outcome": "acquired", "redlock.class": "account",
+		"redlock.holder": "the rival", "redlock.fence": fmt.Sprint(lock.Fence())}, attributesOf(span))
 }
 
 func TestACallWithoutALockSaysWhy(t *testing.T) {
@@ -140,13 +145,22 @@ func TestACallWithoutALockSaysWhy(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 
 	spans := r.ended(t, 2)
-	require.Equal(t, "held", attributesOf(spans[0])["outcome"])
+	held := outcomeWith("held")
+	failed := outcomeWith("no_quorum", attribute.String("error.type", "no_quorum"))
+	require.Subset(t, spans[0].Attributes(), held.ToSlice())
+	require.NotContains(t, attributesOf(spans[0]), "error.type")
 	require.Equal(t, codes.Unset, spans[0].Status().Code)
-	require.Equal(t, "no_quorum", attributesOf(spans[1])["outcome"])
+	require.Subset(t, spans[1].Attributes(), failed.ToSlice())
 	require.Equal(t, codes.Error, spans[1].Status().Code)
 	for _, s := range spans {
 		require.Equal(t, parent.SpanContext().SpanID(), s.Parent().SpanID())
 	}
+
+	var series []attribute.Set
+	for _, point := range r.collect(t)["redlock.acquire.duration"].Data.(metricdata.Histogram[float64]).DataPoints {
+		series = append(series, point.Attributes)
+	}
+	require.ElementsMatch(t, []attribute.Set{held, failed}, series)
 }
 
 func TestOutcomes(t *testing.T) {
@@ -165,13 +179,16 @@ func TestOutcomes(t *testing.T) {
 	_ = r.Close()
 	_, closed := r.Lock(bg, "a")
 	for _, c := range []struct {
-		err  error
-		want string
+		err     error
+		want    outcome
+		isError bool
 	}{
-		{nil, "acquired"}, {tooLate, "timeout"}, {left, "cancelled"}, {heldTooLong, "held"}, {within, "held"}, {closed, "closed"},
-		{redlock.ErrTooManyWaiters, "too_many_waiters"}, {redlock.ErrHandoffSpent, "handoff_spent"}, {errors.New("new"), "other"},
+		{nil, "acquired", false}, {left, "cancelled", false}, {heldTooLong, "held", false}, {within, "held", false},
+		{tooLate, "timeout", true}, {closed, "closed", true}, {errors.New("new"), "other", true},
+		{redlock.ErrTooManyWaiters, "too_many_waiters", true}, {redlock.ErrHandoffSpent, "handoff_spent", true},
 	} {
-		require.Equal(t, c.want, outcome(c.err), "%v", c.err)
+		require.Equal(t, c.want, outcomeOf(c.err), "%v", c.err)
+		require.Equal(t, c.isError, c.want.isError(), c.want)
 	}
 }
 
@@ -183,7 +200,7 @@ func TestDurationsAreCountedByOutcomeAndNeverByResource(t *testing.T) {
 		require.NoError(t, lock.Unlock(bg))
 	}
 	for name, result := range map[string]string{"redlock.acquire.duration": "acquired", "redlock.hold.duration": "released"} {
-		require.Equal(t, attribute.NewSet(attribute.String("outcome", result), attribute.String("pool", "payments")), r.durations(t, name, 50).Attributes)
+		require.Equal(t, outcomeWith(result, attribute.String("pool", "payments")), r.durations(t, name, 50).Attributes)
 	}
 }
 
@@ -192,7 +209,7 @@ func TestALossIsCounted(t *testing.T) {
 	lock, err := r.Lock(bg, "a", redlock.WithLease(time.Second))
 	require.NoError(t, err)
 	<-lock.Lost()
-	require.Equal(t, attribute.NewSet(attribute.String("outcome", "lost")), r.durations(t, "redlock.hold.duration", 1).Attributes)
+	require.Equal(t, outcomeWith("lost", attribute.String("error.type", "lost")), r.durations(t, "redlock.hold.duration", 1).Attributes)
 	require.EqualValues(t, 1, r.collect(t)["redlock.lost"].Data.(metricdata.Sum[float64]).DataPoints[0].Value)
 }
 
@@ -250,4 +267,17 @@ func TestStopEndsTheWatch(t *testing.T) {
 	all := r.collect(t)
 	require.NotContains(t, all, "redlock.node.votes")
 	require.Contains(t, all, "redlock.held", "the first pool, which nobody has used, is still watched")
+}
+
+// make install-check tests the version of an installed module.
+func TestMetricsAndSpansHaveAScopeWithAVersion(t *testing.T) {
+	r := newRig(t)
+	require.NoError(t, r.Do(bg, "a", func(context.Context) error { return nil }))
+	ofSpans := r.ended(t, 1)[0].InstrumentationScope()
+	require.Equal(t, "github.com/redlock/redlock/otel", ofSpans.Name)
+	require.NotEmpty(t, ofSpans.Version)
+	var all metricdata.ResourceMetrics
+	require.NoError(t, r.metrics.Collect(bg, &all))
+	require.Len(t, all.ScopeMetrics, 1)
+	require.Equal(t, ofSpans, all.ScopeMetrics[0].Scope)
 }

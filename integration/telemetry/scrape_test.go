@@ -147,11 +147,11 @@ func TestPrometheusAnswersEveryQueryOfTheDashboard(t *testing.T) {
 
 	// 1. What it scraped is true.
 	for expr, want := range map[string]map[string]string{
-		`sum(redlock_held{job="payments"} > bool 0)`:                      {"map[]": "1"},
-		`sum(redlock_node_votes)`:                                         {"map[]": "2"}, // the third is stopped
-		`count(redlock_node_votes)`:                                       {"map[]": "3"},
-		`count by (outcome) (redlock_acquire_duration_seconds_count > 5)`: {"map[outcome:acquired]": "1", "map[outcome:held]": "1"},
-		`count by (outcome) (redlock_hold_duration_seconds_count > 5)`:    {"map[outcome:released]": "1"},
+		`sum(redlock_held{job="payments"} > bool 0)`:                           {"map[]": "1"},
+		`sum(redlock_node_votes)`:                                              {"map[]": "2"}, // the third is stopped
+		`count(redlock_node_votes)`:                                            {"map[]": "3"},
+		`count by (outcome) (redlock_acquire_duration_seconds_count > 5)`:      {"map[outcome:acquired]": "1", "map[outcome:held]": "1"},
+		`count by (redlock_outcome) (redlock_hold_duration_seconds_count > 5)`: {"map[redlock_outcome:released]": "1"},
 	} {
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
 			got, err := server.query(expr)
