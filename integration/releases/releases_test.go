@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// releases has every release that users may upgrade from. A new one needs a line here, and nothing else.
+// releases has every release that users may upgrade from. .ci/release adds the line of a new one.
 var releases = []release{
 	{revision: "59011bf", format: 1, exceptions: []string{
 		"NodeStats.Subscribed: changed from int to bool",
