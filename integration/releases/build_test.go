@@ -45,7 +45,7 @@ func (r release) cacheDir(t testing.TB) string {
 		return buildDir
 	}
 	commit, err := exec.Command("git", "-C", repository, "rev-parse", "--verify", r.revision+"^{commit}").Output()
-	require.NoError(t, err, "release %s is built from git history, which is missing here; in a shallow clone, run git fetch --unshallow", r.revision)
+	require.NoError(t, err, "release %s is built from git history, which is missing here: run git fetch --tags, in a shallow clone with --unshallow", r.revision)
 	return cachePath(t, strings.TrimSpace(string(commit)))
 }
 
