@@ -74,15 +74,18 @@ func Of(err error) error {
 }
 
 // WithoutSecrets makes a connection's error safe to show: a server that does not know AUTH or HELLO quotes their
-// arguments.
+// arguments. What a server said stays a redis.Error.
 func WithoutSecrets(err error, secrets ...string) error {
 	text := err.Error()
 	if i := strings.Index(text, ", with args beginning with"); i >= 0 {
 		text = text[:i]
 	}
 	clean := Hide(text, secrets...)
-	if clean == err.Error() {
+	switch {
+	case clean == err.Error():
 		return err
+	case isReply(err):
+		return Server(clean)
 	}
 	return Text(clean)
 }

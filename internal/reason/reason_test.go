@@ -1,6 +1,7 @@
 package reason
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,12 @@ func TestTheTextOfAServerBeginsWithItsError(t *testing.T) {
 	} {
 		require.EqualError(t, ServerText(said), want)
 	}
+}
+
+// Redis 8 and Valkey name the user in a refusal, which Redis 7.0 does not.
+func TestAReplyWithoutSecretsIsStillAReply(t *testing.T) {
+	require.Equal(t, Server("NOPERM User *** has no permissions"), WithoutSecrets(Server("NOPERM User app has no permissions"), "app"))
+	require.Equal(t, Text("no token for ***"), WithoutSecrets(errors.New("no token for app"), "app"))
 }
 
 func TestOnlyWholeWordsAreHidden(t *testing.T) {
