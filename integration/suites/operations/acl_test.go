@@ -100,10 +100,14 @@ func TestEachRightIsNeeded(t *testing.T) {
 				Until(t, "nothing is refused", func() bool { return len(complaint(t, p)) == 0 })
 				return
 			}
+			refusal := deniedByACL
+			if right == "+info" { // best effort needs no INFO, so this reason has words of its own
+				refusal = regexp.MustCompile(`may not call INFO: grant its user \+info`)
+			}
 			told, refused := complaint(t, p), 0
 			for _, why := range told { // some may not have answered when that was decided
 				require.NotContains(t, why, LeastPassword)
-				if deniedByACL.MatchString(why) {
+				if refusal.MatchString(why) {
 					refused++
 				}
 			}
