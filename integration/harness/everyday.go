@@ -245,8 +245,12 @@ func (d *Everyday) runOnce(ctx context.Context, host, n int) error {
 	defer rec.Add(redlocktest.Record{Kind: redlocktest.ClientEnded})
 	ctx, cancel := context.WithTimeout(ctx, 3*d.w.Recovery())
 	defer cancel()
-	cmd := exec.CommandContext(ctx, d.Command, "run", "-E", "0", "--once", jobOnce.String(), fmt.Sprint("--best-effort=", d.BestEffort),
-		resource, "--", "printenv", "REDLOCK_FENCE")
+	args := []string{"run", "-E", "0", "--once", jobOnce.String()}
+	if d.BestEffort {
+		// Without --wait, the command gives up after two thirds of its hold. Ours is so short that this would be within the longest stall.
+		args = append(args, "--best-effort", "--wait", "0")
+	}
+	cmd := exec.CommandContext(ctx, d.Command, append(args, resource, "--", "printenv", "REDLOCK_FENCE")...)
 	var stderr strings.Builder
 	cmd.Env, cmd.Stderr = append(os.Environ(), "REDLOCK_NODES="+strings.Join(d.urls(host), ",")), &stderr
 	out, err := cmd.Output()
