@@ -72,7 +72,7 @@ func exportedNames(t *testing.T) []string {
 func TestTheDocsNameTheMetricsThatAreExported(t *testing.T) {
 	t.Parallel()
 	exported := exportedNames(t)
-	known := append([]string{"redlock_node", "redlock_class"}, exported...) // these two are labels
+	known := append([]string{"redlock_node", "redlock_class", "redlock_outcome"}, exported...) // these three are labels
 	for _, name := range exported {
 		known = append(known, ofHistogram.ReplaceAllString(name, ""))
 	}
