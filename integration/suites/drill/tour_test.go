@@ -4,6 +4,8 @@ package drill
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -31,12 +33,16 @@ func TestTheDrillKeepsItsPromises(t *testing.T) {
 	for _, said := range []string{"acquired ", "margin ", "2: 2 nodes may forget", "refused ", "held by \"", "node 5 is stopped",
 		"node 5 lost", "degraded ", "on 4 of 5 nodes, margin 1", "node 4 is stopped", "node 4 lost", "on 3 of 5 nodes, margin 0", "return",
 		"restored ", "on 5 of 5 nodes, margin 2", "nodes 3 and 5 are stopped", "node 4 is frozen", "renewal failed",
-		"not extended (granted by ", "needed 3):", "no answer within", "connection refused", "refused ", "LOST", "deadline", "before another client",
-		"acquired ", "clean "} {
+		"not extended", "client B tries", "refused  ", "LOST", "deadline", "before another client", "acquired ", "clean "} {
 		i := strings.Index(out[at:], said)
 		require.GreaterOrEqual(t, i, 0, "%q is missing after:\n%s", said, out[:at])
 		at += i
 	}
+	// A renewal has failed once three nodes have, which may be before the others grant it. So only the reasons are certain.
+	_, reasons, _ := strings.Cut(out, "not extended")
+	reasons, _, _ = strings.Cut(reasons, "client B tries")
+	require.Contains(t, reasons, "node 4: no answer within")
+	require.Contains(t, reasons, "connection refused")
 	require.NotContains(t, out, "\x1b", "colours in a pipe")
 	require.NotContains(t, out, "FAIL")
 
@@ -98,9 +104,17 @@ func TestADrillThatCannotLockFails(t *testing.T) {
 
 func TestAnInterruptedTourPrintsNoCleanUpAndNoSummary(t *testing.T) {
 	skipIfShort(t)
-	r := launch(t, "--ttl 10s")
-	require.Eventually(t, func() bool { return strings.Contains(r.Stdout.String(), "node 5 is stopped") }, clitest.Patience, 5*time.Millisecond)
+	stdout, err := os.Create(filepath.Join(t.TempDir(), "stdout")) // unlike a buffer, it can be read while the drill writes
+	require.NoError(t, err)
+	defer stdout.Close()
+	printed := func() string {
+		text, err := os.ReadFile(stdout.Name())
+		assert.NoError(t, err)
+		return string(text)
+	}
+	r := clitest.Launch(t, nil, []string{"drill", "--ttl", "10s"}, func(c *exec.Cmd) { c.Stdout = stdout })
+	require.Eventually(t, func() bool { return strings.Contains(printed(), "node 5 is stopped") }, clitest.Patience, 5*time.Millisecond)
 	r.Signal(os.Interrupt)
 	r.RequireExit(cli.ExitInterrupted, "the drill was interrupted")
-	require.NotRegexp(t, `is started|acquire:|promises kept`, r.Stdout.String())
+	require.NotRegexp(t, `is started|acquire:|promises kept`, printed())
 }
