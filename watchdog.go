@@ -118,6 +118,7 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 		p.report.renewed(r)
 	case lease.Failed:
 		failure := (*unconfirmed)(p.explain.failure(result.Failure))
+		p.nodes.Hurry()
 		p.report.renewalFailed(r, failure)
 		err = failure
 	case lease.Abandoned:

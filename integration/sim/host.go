@@ -1,11 +1,11 @@
 package sim
 
 import (
-	"errors"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/redlock/redlock/internal/testkit/peer"
@@ -103,7 +103,7 @@ func (h *host) now() *process {
 	return h.present
 }
 
-var errRefused = errors.New("connection refused")
+var errRefused = syscall.ECONNREFUSED
 
 // admit accepts a connection. It goes to the old master if that is given and still runs, otherwise to the present one.
 func (h *host) admit(c net.Conn, old *process) (*process, error) {

@@ -56,7 +56,7 @@ func newFailure(r *Round) *Failure {
 	}
 	f.Expiry = r.votes.expiryOf(t.need - free)
 	if r.Op.NeedsKey() {
-		f.Spent, f.Contested = r.votes.judgeAdoption(t.need, a.env.Fences.Time(a.env.Clock.Mono()), a.env.NodeTimeout)
+		f.Spent, f.Contested = r.votes.judgeAdoption(t.need, a.env.Fences.Time(a.env.Clock.Mono()), a.env.BaseTimeout)
 	}
 	return f
 }

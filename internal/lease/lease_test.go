@@ -27,6 +27,7 @@ func (*pool) VotesApart(int) bool                { return true }
 func (*pool) Abstention(int) protocol.Abstention { return protocol.Waiting }
 func (p *pool) Lapses() []roster.Lapse           { return p.lapses }
 func (*pool) Epoch() protocol.Epoch              { return 0 }
+func (*pool) IsLate(int) bool                    { return false }
 func (*pool) HasMoved(int, protocol.Epoch) bool  { return false }
 
 type lostBy Reason
@@ -43,7 +44,8 @@ func usual() *Settings {
 }
 
 func (p *pool) acquire(s *Settings, owner string) *Round {
-	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, Failover: 15 * time.Second, Clock: p, Wall: time.Now, Voters: p, Servers: p,
+	env := &Env{N: 3, K: 2, NodeTimeout: usual().NodeTimeout, BaseTimeout: usual().NodeTimeout,
+		Failover: 15 * time.Second, Clock: p, Wall: time.Now, Voters: p, Servers: p,
 		Fences: new(fence.Proposer), Handles: uncounted{}, LossError: func(l *Loss) error { return lostBy(l.Reason) }}
 	return Acquire(env, &Spec{Settings: s, Names: Names{"a", "a"}}, owner)
 }

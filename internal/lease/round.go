@@ -130,7 +130,8 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 // requests may still wait to be sent.
 //
 // Only the transport can tell a silent server from an answer that we have not read yet, so timeouts are its job. A round has a limit only
-// against a user's connection that hangs, or if a short TTL has cut its timeout below that of the transport.
+// against a user's connection that hangs, or if a short TTL has cut its timeout below that of the transport. Even then it
+// waits until the transport has found the node late, unless its timeout is too short for that.
 func (r *Round) Expire() (next time.Duration, e Effects) {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -138,18 +139,25 @@ func (r *Round) Expire() (next time.Duration, e Effects) {
 }
 
 func (r *Round) expire() (next time.Duration, e Effects) {
-	a := r.Acquisition
-	now, limit, next := a.env.Clock.Mono(), r.Timeout, r.Timeout
-	if limit >= a.env.NodeTimeout {
-		limit = max(2*limit, min(a.proof.TTL, longestBackstop))
-	}
+	env := r.Acquisition.env
+	now, next := env.Clock.Mono(), r.Timeout
+	backstop := max(2*r.Timeout, min(r.Acquisition.proof.TTL, longestBackstop))
+	isShort := r.Timeout < env.NodeTimeout
 	for i, b := range r.votes {
-		switch left := b.sentAt.Mono.Add(limit).Sub(now); {
-		case !b.Sent || b.Cast:
-		case left > 0:
-			next = min(next, left)
-		default:
+		if b.Cast || b.Skipped {
+			continue
+		}
+		isLate, waited := isShort && env.Servers.IsLate(i), now.Sub(b.sentAt.Mono)
+		switch {
+		case !b.Sent && (!isLate || now < r.answersDue):
+		case b.Sent && waited < r.Timeout:
+			next = min(next, r.Timeout-waited)
+		case isLate, r.Timeout < env.BaseTimeout, waited >= backstop:
 			e = cmp.Or(r.count(i, protocol.Failed(reason.Timeout(r.Timeout))), e)
+		case isShort: // this process is behind, and the transport has yet to look
+			next = min(next, env.BaseTimeout/4)
+		default:
+			next = min(next, backstop-waited)
 		}
 	}
 	r.answersDue = now.Add(next)

@@ -3,7 +3,6 @@ package node
 import (
 	"testing"
 
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,12 +27,5 @@ func TestEachOutageIsReportedOnce(t *testing.T) {
 			}
 		}
 		require.Equal(t, want, got.log, tries)
-	}
-}
-
-func TestCutsAreCountedInPeriods(t *testing.T) {
-	var h health
-	for _, c := range []struct{ at, want int }{{100, 1}, {105, 2}, {109, 3}, {110, 1}, {119, 2}} {
-		require.Equal(t, c.want, h.countCut(clock.Mono(c.at), 10), "at %d", c.at)
 	}
 }

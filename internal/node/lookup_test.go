@@ -9,20 +9,25 @@ import (
 )
 
 func TestANameIsLookedUpAgainWithinF(t *testing.T) {
-	for name, c := range map[string]struct {
-		failover time.Duration
-		failed   bool
-		want     time.Duration
-	}{
-		"no F":            {0, false, longestLookupPause},
-		"a long F":        {time.Hour, false, longestLookupPause},
-		"a third is left": {15 * time.Second, false, 10 * time.Second},
-		"2 s are left":    {4 * time.Second, false, 2 * time.Second},
-		"a tiny F":        {ms, false, time.Second},
-		"after a failure": {15 * time.Second, true, lookUpAfterFailure},
+	for name, c := range map[string]struct{ failover, want time.Duration }{
+		"no F":            {0, longestLookupPause},
+		"a long F":        {time.Hour, longestLookupPause},
+		"a third is left": {15 * time.Second, 10 * time.Second},
+		"2 s are left":    {4 * time.Second, 2 * time.Second},
+		"a tiny F":        {ms, time.Second},
 	} {
-		l := lookup{last: clock.Mono(time.Minute), failed: c.failed}
-		require.False(t, l.isDue(l.last.Add(c.want-1), c.failover), name)
-		require.True(t, l.isDue(l.last.Add(c.want), c.failover), name)
+		require.Equal(t, c.want, lookupPause(c.failover), name)
+	}
+}
+
+func TestALookupsPauseCountsFromTheStartOfTheLastDial(t *testing.T) {
+	const pause = 10 * time.Second
+	began := clock.Mono(time.Minute)
+	ended := began.Add(4 * time.Second)
+	for range 1000 {
+		var l lookups
+		l.plan(began, ended, pause, firstSpread)
+		require.LessOrEqual(t, l.due, began.Add(pause), "it is late")
+		require.Greater(t, l.due, ended, "slow dials are all repeated at once")
 	}
 }

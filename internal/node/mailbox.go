@@ -25,6 +25,8 @@ type mailbox struct {
 	closing bool  // nothing new is accepted
 	closeBy clock.Mono
 	undos   undoer
+
+	bearable time.Duration // see bearableSilence
 }
 
 func newMailbox(name string, c clock.Clock, ev Events, wake wakeup, t *throttle) *mailbox {
@@ -35,6 +37,7 @@ func newMailbox(name string, c clock.Clock, ev Events, wake wakeup, t *throttle)
 func (m *mailbox) submit(r *Request) (why error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.bearable = min(m.bearable, r.bearableSilence())
 	switch {
 	case m.closing:
 		why = reason.Closed
@@ -109,6 +112,24 @@ func (m *mailbox) queuedAcquires() int {
 	return m.queues[acquires].len()
 }
 
+// bearableSilence returns the least of all requests since resetBearable, refused ones too;
+// clock.Forever if there was none.
+func (m *mailbox) bearableSilence() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.bearable
+}
+
+// resetBearable begins anew with the requests that are queued, and with those that were sent.
+func (m *mailbox) resetBearable(ofSent time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.bearable = ofSent
+	for l := range m.queues {
+		m.bearable = min(m.bearable, leastBearable(m.queues[l].all()))
+	}
+}
+
 // counts returns the mailbox's part of the node's counters.
 func (m *mailbox) counts() Counts {
 	m.mu.Lock()
@@ -177,19 +198,6 @@ func (m *mailbox) close(by clock.Mono) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closing, m.closeBy = true, by
-}
-
-func (m *mailbox) closeDeadline() (by clock.Mono, closing bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.closeBy, m.closing
-}
-
-// needsNoConnection returns whether the node is closing and down, with nothing to undo.
-func (m *mailbox) needsNoConnection() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.closing && m.down != nil && m.undos.list.len() == 0
 }
 
 // The undo list. Its rules are those of undoer.

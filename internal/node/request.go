@@ -49,6 +49,14 @@ type Handler interface {
 	Answered(protocol.Answer)
 }
 
+// abandoned replaces the Handler of a request that was failed while it is still in flight.
+type abandoned struct{}
+
+func (abandoned) Sending(clock.Instant) bool { return false }
+func (abandoned) Answered(protocol.Answer)   {}
+
+func (r *Request) isAbandoned() bool { return r.Handler == abandoned{} }
+
 // Waiters is implemented by a Handler that knows the pool's waiting calls.
 type Waiters interface {
 	// HasLeft returns whether a place is the pool's own, and no call waits for the key under it any more.

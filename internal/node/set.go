@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/fence"
+	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
@@ -22,6 +23,7 @@ type Set struct {
 	timeout     time.Duration // voters.Options.BaseTimeout
 	clock       clock.Clock
 	ledger      *ledger
+	hurry       *dial.Hurry
 	stopping    <-chan struct{}
 
 	Fences   fence.Proposer
@@ -33,7 +35,7 @@ type Set struct {
 func NewSet(targets []target.Target, vs *voters.Voters, events Events, stopping <-chan struct{}) *Set {
 	s := &Set{Voters: vs, need: vs.Need, timeout: vs.BaseTimeout, clock: vs.Clock, stopping: stopping}
 	shared := newGroup(vs, events)
-	s.ledger = &shared.ledger
+	s.ledger, s.hurry = &shared.ledger, &shared.hurry
 	for _, t := range targets {
 		n := shared.Add(t.Route)
 		s.All, s.Fences.Clocks = append(s.All, n), append(s.Fences.Clocks, n)
@@ -47,6 +49,14 @@ func (s *Set) Wake() {
 	for _, n := range s.All {
 		n.Wake()
 	}
+}
+
+// Hurry says that a renewal has failed. Until the next one has had its time, the pauses between
+// dials are short.
+func (s *Set) Hurry() {
+	const untilNextRenewal = 2 * time.Second
+	s.hurry.Until(s.clock.Mono().Add(untilNextRenewal + s.ReplyTimeout()))
+	s.Wake()
 }
 
 // Connect connects the nodes if necessary, and waits for that.
@@ -117,17 +127,18 @@ func (s *Set) Use(now clock.Mono) { s.lastUse.Store(now) }
 // IsUnused returns whether the last Use was so long ago that the connections may be closed.
 func (s *Set) IsUnused() bool { return s.clock.Mono().Sub(s.lastUse.Load()) >= restAfter }
 
-// Close lets the nodes finish their queues and undo lists until giveUp, and ends them. It returns how many releases are left unconfirmed.
-func (s *Set) Close(giveUp clock.Mono) (left int) {
+// Close lets the nodes finish their queues and undo lists until giveUp, and ends them. A late node that the quorum needs
+// has until ctx ends. Close returns how many releases are left unconfirmed.
+func (s *Set) Close(ctx context.Context, giveUp clock.Mono) (left int) {
 	for _, n := range s.All {
 		n.Close(giveUp)
 	}
-	abort := time.AfterFunc(max(0, giveUp.Sub(s.clock.Mono())), func() {
+	stop := context.AfterFunc(ctx, func() {
 		for _, n := range s.All {
 			n.Abort()
 		}
 	})
-	defer abort.Stop()
+	defer stop()
 	for _, n := range s.All {
 		<-n.Done()
 	}

@@ -32,8 +32,14 @@ func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
 // BaseTimeout returns the node timeout by which retries and turns are timed.
 func (s *Set) BaseTimeout() time.Duration { return s.timeout }
 
-// ReplyTimeout returns how long a node may take to answer. That is BaseTimeout, or longer for the only node of a best-effort pool.
+// ReplyTimeout returns how long a node that the quorum needs may take to answer.
 func (s *Set) ReplyTimeout() time.Duration { return s.Voters.ReplyTimeout }
+
+// IsLate returns whether requests wait for node i because of its server, and not for this process.
+func (s *Set) IsLate(i int) bool {
+	state := s.All[i].link.state()
+	return state == late || state == reconnecting
+}
 
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
 func (s *Set) EnoughVote() bool { return s.Voters.Gate.QuorumIsPossible() }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
@@ -17,6 +19,8 @@ import (
 const (
 	// pingEvery is how long a subscription may be silent before we check that it is alive.
 	pingEvery = 2 * time.Second
+	// resubscribePause is the least time between failed dials.
+	resubscribePause = 100 * time.Millisecond
 	// refusedPause is how long we wait before we ask a server again that refused a subscription.
 	refusedPause = 30 * time.Second
 )
@@ -26,34 +30,55 @@ const (
 	errNewToken = reason.Text("its credentials have changed")
 )
 
-// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection breaks
-// or ctx ends.
+// Subscribe calls ready when the node has confirmed the subscription, and message for each message.
+// It returns when the connection breaks or ctx ends. If there never was a subscription, it first
+// waits until the next dial is due.
 func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), message func(text string)) error {
-	err := n.dialAndListen(ctx, channel, ready, message)
-	if err != nil && (strings.HasPrefix(err.Error(), "NOPERM") || strings.HasPrefix(err.Error(), "ERR unknown command")) {
-		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(err))
-		select {
-		case <-time.After(refusedPause):
-		case <-ctx.Done():
-		}
+	confirmed := false
+	tried := n.dialAndListen(ctx, channel, func() { confirmed = true; ready() }, message)
+	pause := time.Duration(0)
+	if text := tried.Err.Error(); strings.HasPrefix(text, "NOPERM") || strings.HasPrefix(text, "ERR unknown command") {
+		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(tried.Err))
+		pause = refusedPause
+	} else if !confirmed && !tried.Free && ctx.Err() == nil {
+		pause = n.resubscribe.after(tried, n.clock.Mono())
 	}
-	return err
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+	return tried.Err
 }
 
-func (n *Node) dialAndListen(ctx context.Context, channel string, ready func(), message func(text string)) error {
+// resubscribe is the back-off of a node's subscriptions, of which one may begin while another ends.
+type resubscribe struct {
+	mu      sync.Mutex // guards backoff
+	backoff dial.Backoff
+}
+
+// after returns the pause that follows a failed dial.
+func (r *resubscribe) after(failed dial.Result, now clock.Mono) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.backoff.Failed(failed, resubscribePause)
+	return r.backoff.Due(now).Sub(now)
+}
+
+// dialAndListen returns the result of its dial, with the error that has ended the subscription.
+func (n *Node) dialAndListen(ctx context.Context, channel string, ready func(), message func(text string)) dial.Result {
 	attempt := n.dialer.Start(dial.ForSubscription, n.sender.networkTrip())
 	defer attempt.Cancel()
 	select {
 	case made := <-attempt.Done():
-		if made.Err != nil {
-			return made.Err
+		if made.Err == nil {
+			runID, _ := n.voters.Identify(n.index, made.Inspection)
+			s := subscription{conn: made.Conn, server: protocol.ServerIDOf(runID), node: n.identity,
+				slot: n.voters.Slot(n.index), timeout: max(n.timeout, keepLate)}
+			made.Err = s.listen(ctx, channel, ready, message)
 		}
-		attempt.Cancel() // a second dialer may be running
-		runID, _ := n.voters.Identify(n.index, made.Inspection)
-		s := subscription{conn: made.Conn, server: protocol.ServerIDOf(runID), node: n.identity, slot: n.voters.Slot(n.index), timeout: n.timeout}
-		return s.listen(ctx, channel, ready, message)
+		return made
 	case <-ctx.Done():
-		return ctx.Err()
+		return dial.Result{Err: ctx.Err()}
 	}
 }
 
@@ -97,7 +122,7 @@ func (s subscription) listen(ctx context.Context, channel string, ready func(), 
 		// 2. Read the next message or confirmation.
 		limit := pingEvery
 		if asked {
-			limit = max(s.timeout, pingEvery)
+			limit = s.timeout
 		}
 		_ = c.Wire.SetReadDeadline(time.Now().Add(limit))
 		_, err := in.Peek(1)

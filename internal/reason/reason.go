@@ -86,6 +86,8 @@ func WithoutSecrets(err error, secrets ...string) error {
 		return err
 	case isReply(err):
 		return Server(clean)
+	case IsHangUp(err):
+		return HungUp(clean)
 	}
 	return Text(clean)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/reason"
 )
@@ -132,7 +133,9 @@ func (g *group) ask(ctx context.Context, addr string) (_ view, err error) {
 			err = ctx.Err() // a closed connection is but its effect
 		}
 	}()
-	nc, err := g.dial(ctx, addr)
+	detour, end := dialtrace.Detour(ctx)
+	defer end()
+	nc, err := g.dial(detour, addr)
 	if err != nil {
 		return view{}, err
 	}
@@ -157,7 +160,11 @@ func (g *group) failure(p poll) error {
 	if p.answered() {
 		who = "no majority of the Sentinels"
 	}
-	return reason.Format("%s names the master %q (%s)", who, g.MasterName, cmp.Or(strings.Join(each, "; "), "none is given"))
+	err := reason.Format("%s names the master %q (%s)", who, g.MasterName, cmp.Or(strings.Join(each, "; "), "none is given"))
+	if slices.ContainsFunc(p, func(v view) bool { return reason.IsHangUp(v.err) }) {
+		return reason.HungUp(err)
+	}
+	return err
 }
 
 // explain says why a Sentinel's view has led to no master, and what to do.

@@ -44,7 +44,7 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 	for vote := range votes {
 		t.Cluster.Slots = append(t.Cluster.Slots, protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number)
 	}
-	masters := dial.NewCluster(t.Route, clock.New(), patience)
+	masters := dial.NewCluster(t.Route, clock.New(), patience, nil)
 	for vote := range votes {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
 		o.Addr += " slot " + strconv.Itoa(slot.Number)
@@ -138,10 +138,10 @@ func (s *serverOptions) get(addr string) *redis.Options {
 		}
 		s.byAddr.Store(addr, mine)
 	}
-	newClient := s.cluster.NewClient
-	if newClient == nil {
-		newClient = redis.NewClient
+	if shared := sharedOptions(s.cluster, addr); s.cluster.NewClient == nil {
+		mine.opts = withDefaults(&shared)
+	} else {
+		mine.opts = optionsOf(s.cluster.NewClient, shared)
 	}
-	mine.opts = optionsOf(newClient, sharedOptions(s.cluster, addr))
 	return mine.opts
 }

@@ -2,6 +2,7 @@ package voters
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -34,6 +35,7 @@ type slotMaster struct {
 	census        cluster.Location // the last one
 	censusAt      clock.Instant    // when it came
 	censusIsFirst bool             // it has led to this connection, which is not inspected yet
+	early         time.Duration    // by so much the next one comes sooner, so that pools do not ask together
 	witnesses     runWitnesses
 
 	// paused is why the node is treated as if it did not answer; nil if it is not. Unlike a denial, that does not void what the node has
@@ -64,11 +66,13 @@ type runWitnesses struct {
 
 // heardFirstCensus takes the census that has led to a new connection. It is counted when the inspection has shown which run it is about.
 func (s *slotMaster) heardFirstCensus(at cluster.Location) {
+	s.early = rand.N(s.cfg.censusInterval()/2 + 1)
 	s.census, s.censusAt, s.censusIsFirst = at, s.cfg.Clock.Now(), true
 }
 
 // heardCensus takes a later census, and returns whether the slot has moved: enough masters name another server.
 func (s *slotMaster) heardCensus(at cluster.Location) (moved bool) {
+	s.early = rand.N(s.cfg.censusInterval()/10 + 1)
 	s.census, s.censusAt = at, s.cfg.Clock.Now()
 	s.countWitnesses()
 	return at.ID != s.cluster.id && len(at.Witnesses) >= s.cluster.witnessesToCount()
@@ -131,17 +135,17 @@ func (s *slotMaster) fault() error {
 	return s.paused
 }
 
-// wantsCensus returns whether a census is due, and how old the masters' reports in it may be. A server that lacks witnesses wants a fresh
+// nextCensus returns when a census is due, and how old the masters' reports in it may be. A server that lacks witnesses wants a fresh
 // one at once. Otherwise one is due a censusInterval after its witnesses were asked or, if it needs none, after the last census.
-func (s *slotMaster) wantsCensus() (_ cluster.Query, ok bool) {
+func (s *slotMaster) nextCensus() (_ cluster.Query, in time.Duration) {
 	every, now := s.cfg.censusInterval(), s.cfg.Clock.Now()
 	switch {
 	case !s.cfg.needsWitnesses(s.cluster):
-		return cluster.Query{MaxAge: every / 2}, clock.Elapsed(s.censusAt, now) >= every
+		return cluster.Query{MaxAge: every / 2}, every - s.early - clock.Elapsed(s.censusAt, now)
 	case s.witnesses.delayBlocked || !s.isNamed():
-		return cluster.Query{}, true
+		return cluster.Query{}, 0
 	}
-	return cluster.Query{MaxAge: every / 2}, s.witnesses.term.Left(every, now) == 0
+	return cluster.Query{MaxAge: every / 2}, s.witnesses.term.Left(every-s.early, now)
 }
 
 // countWitnesses renews the term of the present run by the last census, and notes whether that confirms the run. It leaves out the witnesses

@@ -2,6 +2,7 @@ package voters
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/redlock/redlock/internal/cluster"
 	"github.com/redlock/redlock/internal/protocol"
@@ -13,8 +14,8 @@ import (
 // HeardFirstCensus takes the census that has led to a new connection. Call it before Connected.
 func (v *Voter) HeardFirstCensus(at cluster.Location) { v.slot.heardFirstCensus(at) }
 
-// WantsCensus returns whether it is time for another census, and the query for it. Give the result to HeardCensus.
-func (v *Voter) WantsCensus() (_ cluster.Query, ok bool) { return v.slot.wantsCensus() }
+// NextCensus returns the query for the next census, and how long until that is due. Give the result to HeardCensus.
+func (v *Voter) NextCensus() (_ cluster.Query, in time.Duration) { return v.slot.nextCensus() }
 
 // HeardCensus takes a census while the connection lasts. If the slot has moved, the server's answers cease to count, and the node will
 // redial. A paused node is inspected soon in any case, since the census may have brought the witnesses that it lacked.

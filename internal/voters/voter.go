@@ -59,7 +59,8 @@ type Conn interface {
 	// Requests go on meanwhile. The answers to earlier ones reach PassesMasterCheck, CompareClock and the like during the call; those to
 	// later ones do not before the next Exchange, or the end of Step.
 	Exchange(cmds ...redis.Cmder) bool
-	// Redial replaces the connection, and looks up the node's name again.
+	// Redial replaces the connection, and looks up the node's name again. It may decline for a
+	// moment, and then has to be called again.
 	Redial()
 	Exchanger
 }
@@ -90,8 +91,10 @@ func (v *Voter) Connected(inspection []redis.Cmder, s ClockSample) {
 	v.CompareClock(s)
 }
 
-// Away says that the node does not answer.
+// Away says that the node does not answer. If it does again on the same connection, the next Step
+// publishes its state.
 func (v *Voter) Away() {
+	v.undecided = true
 	v.gate.update(v.node, func(n *nodeEntry) { n.state, n.reconnecting = away, false })
 }
 

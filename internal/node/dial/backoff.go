@@ -1,34 +1,89 @@
 package dial
 
 import (
-	"sync/atomic"
+	"math/rand/v2"
 	"time"
-)
 
-// backoff spaces the short tries that run beside a patient one.
-//
-// They make up for a lost SYN, so they come every node timeout while TCP does not connect. A server that accepts connections and does not
-// answer is another matter: it is frozen or busy, will answer the patient try first, and then has to serve each connection that was made
-// meanwhile. Only behind a proxy or a firewall that has dropped the patient connection does a new one help. So the pause doubles then.
-type backoff struct {
-	unanswered atomic.Int32 // tries in a row that have connected, and timed out
-}
+	"github.com/redlock/redlock/internal/clock"
+)
 
 const (
+	// RedialFor is how long a server is dialled in quick succession after it has cut a connection.
+	RedialFor = 250 * time.Millisecond
+
+	firstRedial  = 8 * time.Millisecond
 	longestPause = 2 * time.Second
-	maxDoublings = 16
+	hurriedPause = 250 * time.Millisecond
+	forgetAfter  = 2 * longestPause // a failure so long after the last one begins a new series
 )
 
-// pause returns the time from the start of one try to that of the next.
-func (b *backoff) pause(nodeTimeout time.Duration) time.Duration {
-	if nodeTimeout >= longestPause {
-		return nodeTimeout
-	}
-	return min(nodeTimeout<<min(b.unanswered.Load(), maxDoublings), longestPause)
+// Backoff owns the pauses in a series of dials. It is for one goroutine.
+//
+// A TLS handshake costs a server as much as hundreds of requests, and all pools of a fleet see a
+// fault at the same instant. So the pauses grow, and are random. Each counts from the start of a
+// dial: one that has used up its timeout has left the server alone for long enough.
+type Backoff struct {
+	Hurry *Hurry // may be nil
+
+	began clock.Mono    // the last dial
+	pause time.Duration // from then to the next
+	limit time.Duration // the last random pause was between half of this and all of it
+
+	wasCut bool
+	cutAt  clock.Mono
 }
 
-// grow is for a try that has connected, and got no answer in time.
-func (b *backoff) grow() { b.unanswered.Add(1) }
+// Due returns when the next dial may begin.
+func (b *Backoff) Due(now clock.Mono) clock.Mono {
+	if b.Hurry != nil && now < b.Hurry.until.Load() {
+		return b.began.Add(min(b.pause, hurriedPause))
+	}
+	return b.began.Add(b.pause)
+}
 
-// reset is for a try that has ended in any other way.
-func (b *backoff) reset() { b.unanswered.Store(0) }
+// Failed takes a dial that was in vain. The pause is no shorter than least, and no longer either
+// if the dial has cost no server anything.
+func (b *Backoff) Failed(r Result, least time.Duration) {
+	if r.Began.Sub(b.began) > forgetAfter {
+		b.limit = 0
+	}
+	b.Pause(r.Began, least)
+	if !r.Free {
+		b.limit = min(max(b.limit, least)/2*3, longestPause)
+		b.pause = max(least, Jitter(b.limit))
+	}
+}
+
+// Pause sets the next pause, and leaves later ones as they are.
+func (b *Backoff) Pause(from clock.Mono, d time.Duration) { b.began, b.pause = from, d }
+
+// Reset begins a new series, whose first dial is due at once.
+func (b *Backoff) Reset() { *b = Backoff{Hurry: b.Hurry} }
+
+// Cut notes that the other end has closed a connection. Only the first cut of a series counts.
+func (b *Backoff) Cut(now clock.Mono) {
+	if !b.wasCut {
+		b.wasCut, b.cutAt = true, now
+	}
+}
+
+// Redial plans a quick dial and returns true, if less than window has passed since the cut. Those
+// pauses double, and the last one ends with the window.
+func (b *Backoff) Redial(now clock.Mono, window time.Duration) bool {
+	passed := now.Sub(b.cutAt)
+	if !b.wasCut || passed >= window {
+		return false
+	}
+	b.Pause(now, min(Jitter(max(firstRedial, passed/2*3)), window-passed))
+	return true
+}
+
+// Jitter returns a random time from half of d to d.
+func Jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
+
+// Hurry keeps the pauses of a pool short while a renewal is overdue: a long one could cost the
+// lock. It is safe for concurrent use.
+type Hurry struct{ until clock.AtomicMono }
+
+// Until sets when the hurry ends.
+func (h *Hurry) Until(end clock.Mono) { h.until.Store(end) }

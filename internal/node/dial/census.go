@@ -8,20 +8,26 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/overtime"
 	"github.com/redlock/redlock/internal/reason"
 )
 
+// replaceSilentAfter is the longest wait on a connection that was kept. Then one new one is dialled.
+const replaceSilentAfter = time.Second
+
 // censusTransport carries the questions of a census. It implements cluster.Transport.
 type censusTransport struct {
-	route    Route // read-only, like the next two
-	timeout  time.Duration
-	patience time.Duration // of the census
+	route   Route // read-only, like the next two
+	timeout time.Duration
+	clock   clock.Clock
 
 	idle     idleConns
+	failures censusFailures
 	hung     hungCalls
-	slowness atomic.Int64 // how long credentials took last
+	dials    atomic.Uint64 // that may have reached a server
+	slowness atomic.Int64  // how long credentials took last
 }
 
 // Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall may have dropped the old one, or its
@@ -29,7 +35,7 @@ type censusTransport struct {
 func (t *censusTransport) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error) {
 	got, err := t.sendOnIdle(ctx, addr, cmds)
 	if err != nil && ctx.Err() == nil {
-		got, err = t.sendOnNew(ctx, addr, cmds)
+		got, err = t.sendUnlessPaused(ctx, addr, cmds)
 	}
 	if err != nil {
 		return nil, err
@@ -46,7 +52,7 @@ func (t *censusTransport) sendOnIdle(ctx context.Context, addr string, cmds [][]
 	if c == nil {
 		return censusAnswer{}, wire.ErrUnanswered
 	}
-	ctx, cancel := overtime.WithTimeout(ctx, t.patience+c.setUp, overtime.ForAnswer)
+	ctx, cancel := overtime.WithTimeout(ctx, Jitter(replaceSilentAfter)+c.setUp, overtime.ForAnswer)
 	defer cancel()
 	return callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) {
 		got, err := c.ask(ctx, cmds)
@@ -55,6 +61,40 @@ func (t *censusTransport) sendOnIdle(ctx context.Context, addr string, cmds [][]
 		}
 		return got, err
 	})
+}
+
+// sendUnlessPaused is sendOnNew under a Backoff. During a pause it returns the last error.
+func (t *censusTransport) sendUnlessPaused(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	f := t.failures.of(addr, t.clock.Mono())
+	if now := t.clock.Mono(); now < f.Due(now) {
+		return censusAnswer{}, f.err
+	}
+	for {
+		began := t.clock.Mono()
+		got, err := t.sendOnNew(ctx, addr, cmds)
+		now, free := t.clock.Mono(), isUnreachable(err)
+		if !free {
+			t.dials.Add(1)
+		}
+		if err == nil || free {
+			t.failures.forget(addr)
+			return got, err
+		}
+		if reason.IsHangUp(err) {
+			f.Cut(now)
+		}
+		if ctx.Err() != nil || !f.Redial(now, RedialFor) {
+			f.Failed(Result{Began: began}, hurriedPause)
+			f.err = err
+			t.failures.put(addr, f)
+			return got, err
+		}
+		select {
+		case <-time.After(f.Due(now).Sub(now)):
+		case <-ctx.Done():
+			return got, err
+		}
+	}
 }
 
 func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {

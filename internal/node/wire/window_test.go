@@ -18,7 +18,7 @@ func TestAReplyThatDoesNotFitItsCommandEndsTheWindow(t *testing.T) {
 		go func() { _, _ = io.Copy(io.Discard, far) }() // ends with the connection
 		conn := NewConn(near)
 		conn.Established()
-		w, p := OpenWindow(conn, func() {}), &Pipeline{Timeout: time.Second}
+		w, p := OpenWindow(conn, Limits{}, func() {}), &Pipeline{Timeout: time.Second}
 		defer w.Close()
 		first, second := redis.NewTimeCmd(t.Context(), "time"), redis.NewStringCmd(t.Context(), "info")
 		w.Add(p, first)

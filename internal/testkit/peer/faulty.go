@@ -3,8 +3,8 @@ package peer
 import (
 	"bufio"
 	"context"
-	"errors"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -107,7 +107,7 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	p.Dials++
 	number := p.Dials
 	if p.Refusing {
-		return nil, errors.New("connection refused")
+		return nil, syscall.ECONNREFUSED
 	}
 	client, server := net.Pipe()
 	p.conns[server] = struct{}{}

@@ -3,10 +3,10 @@ package peer
 import (
 	"bufio"
 	"context"
-	"errors"
 	"net"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redlock/redlock/internal/resp"
@@ -27,7 +27,7 @@ type Sentinel struct {
 // with ctx.
 func DialSentinel(ctx context.Context, state func() Sentinel) (net.Conn, error) {
 	if state().Master == "" {
-		return nil, errors.New("connection refused")
+		return nil, syscall.ECONNREFUSED
 	}
 	near, far := net.Pipe()
 	go func() {

@@ -1,0 +1,99 @@
+// Package dialtrace shows how far a dialer has got, to tell a lost SYN from a slow handshake.
+//
+// It relies on the hooks that net.Dialer finds in a ctx, and so sees through tls.Dialer and any
+// wrapper that passes its ctx on. Of other dialers it sees nothing, and they are never stuck.
+package dialtrace
+
+import (
+	"context"
+	"net/http/httptrace"
+	"sync"
+	"time"
+)
+
+// Trace follows one call of a dialer. It is safe for concurrent use.
+type Trace struct {
+	// Set before Attach, then read-only. The functions may be called more than once.
+	Patience  time.Duration
+	OnStuck   func() // IsWaiting has been true for Patience
+	OnConnect func() // TCP has connected, other than on a detour; nothing was sent yet
+
+	mu        sync.Mutex // guards the fields below
+	pending   int        // DNS queries and TCP connects
+	open      int        // connections
+	connected bool
+	stuck     *time.Timer // nil unless IsWaiting
+}
+
+type traceKey struct{}
+
+// Attach returns the ctx for the dialer.
+func (t *Trace) Attach(ctx context.Context) context.Context {
+	return t.withHooks(context.WithValue(ctx, traceKey{}, t), t.OnConnect)
+}
+
+// IsWaiting returns whether the dialer only waits for DNS or TCP, so that no server works for it.
+func (t *Trace) IsWaiting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stuck != nil
+}
+
+// HasConnected returns whether the dialer is known to have reached any server, if only on a detour.
+func (t *Trace) HasConnected() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.connected
+}
+
+// Detour is for a dialer that asks another server for the way, such as a Sentinel. It returns the
+// ctx with which to dial that one. Call end when that connection is closed, or has failed.
+func Detour(ctx context.Context) (_ context.Context, end func()) {
+	t, ok := ctx.Value(traceKey{}).(*Trace)
+	if !ok {
+		return ctx, func() {}
+	}
+	made := 0 // guarded by t.mu
+	ctx = t.withHooks(unhooked{ctx}, func() { t.update(func() { made++ }) })
+	return ctx, func() { t.update(func() { t.open -= made }) }
+}
+
+func (t *Trace) withHooks(ctx context.Context, onConnect func()) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart:     func(httptrace.DNSStartInfo) { t.update(func() { t.pending++ }) },
+		DNSDone:      func(httptrace.DNSDoneInfo) { t.update(func() { t.pending-- }) },
+		ConnectStart: func(_, _ string) { t.update(func() { t.pending++ }) },
+		ConnectDone: func(_, _ string, err error) {
+			if err == nil {
+				t.update(func() { t.open, t.connected = t.open+1, true })
+				onConnect()
+			}
+			t.update(func() { t.pending-- })
+		},
+	})
+}
+
+// update changes the counts under t.mu, and starts or stops the timer for OnStuck.
+func (t *Trace) update(change func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change()
+	switch waiting := t.pending > 0 && t.open == 0; {
+	case waiting && t.stuck == nil:
+		t.stuck = time.AfterFunc(t.Patience, t.OnStuck)
+	case !waiting && t.stuck != nil:
+		t.stuck.Stop()
+		t.stuck = nil
+	}
+}
+
+// unhooked hides the hooks of a ctx, which httptrace would otherwise call along with new ones.
+type unhooked struct{ context.Context }
+
+func (u unhooked) Value(key any) any {
+	v := u.Context.Value(key)
+	if _, isHooks := v.(*httptrace.ClientTrace); isHooks {
+		return nil
+	}
+	return v
+}
