@@ -21,7 +21,6 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 			return
 		}
 		accepted++
-		o.setNodes(1)
 		d, pause, err := o.settings(nil)
 		require.NoError(t, err)
 		require.True(t, d.Validity > 0 && d.Validity <= d.TTL && d.TTL <= longest && d.NodeTimeout > 0 && d.NodeTimeout <= d.TTL/4, "%+v", d)
@@ -45,11 +44,10 @@ func TestExtremeOptionsAreRefusedOrMakeSense(t *testing.T) {
 func TestACallsOptionsOverrideThePools(t *testing.T) {
 	o, err := newPoolOptions([]Option{WithLease(time.Minute), WithRestartGuard(time.Hour), WithLabel("pool"), WithRetry(1, 2)})
 	require.NoError(t, err)
-	o.setNodes(3)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
 	require.Equal(t, lease.Terms{TTL: time.Minute, Validity: 59398 * time.Millisecond, Fixed: true, ConfirmedFor: defaultTTL}, d.Terms)
-	require.Equal(t, lease.Policy{NodeTimeout: 250 * time.Millisecond, Label: "pool"}, d.Policy)
+	require.Equal(t, lease.Policy{NodeTimeout: 3 * time.Second, Label: "pool"}, d.Policy)
 	require.Equal(t, pauseRange{1, 2}, pause.pauses)
 
 	d, _, err = o.settings([]LockOption{WithTTL(400 * time.Millisecond), WithLabel("call")})
@@ -74,11 +72,11 @@ func TestACallsOptionsOverrideThePools(t *testing.T) {
 func TestTheDefaults(t *testing.T) {
 	o, err := newPoolOptions(nil)
 	require.NoError(t, err)
-	o.setNodes(3)
 	d, pause, err := o.settings(nil)
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, d.TTL)
-	require.Equal(t, 250*time.Millisecond, d.NodeTimeout)
+	require.Equal(t, 3*time.Second, d.NodeTimeout)
+	require.Equal(t, 250*time.Millisecond, o.baseTimeout)
 	require.Equal(t, pauseRange{20 * time.Millisecond, time.Second}, pause.pauses)
 	require.Equal(t, "lock:", o.prefix)
 	require.Equal(t, defaultLabel, d.Label)

@@ -49,13 +49,16 @@ const (
 	retries      = 16              // of a caller that gets ErrNoQuorum
 )
 
-// stallUnder stops all nodes together, mostly for a little longer than a client waits for an answer, and starts callers at that moment. It
+// stallUnder stops all nodes together, mostly for a little longer than one of the node timeouts, and starts callers at that moment. It
 // returns once they have ended, and the clients have recovered.
 func (x *nemesis) stallUnder(callers func()) bool {
 	p := x.w.plan
 	d := between(x.rng, p.NodeTimeout, 2*p.NodeTimeout)
 	if x.rng.IntN(4) == 0 {
 		d = between(x.rng, 0, min(longestStall, 8*p.NodeTimeout))
+	}
+	if x.rng.IntN(3) == 0 {
+		d += p.patience() - p.NodeTimeout
 	}
 	x.w.stall(d)
 	callers()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/redlock/redlock/internal/testkit/peer"
 )
 
 // link is the network between one client and one host. The packets of each connection arrive in order and late. Some get lost, stuck
@@ -119,11 +121,15 @@ func (l *link) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	meant := l.h
 	l = cmp.Or(l.astray.Load(), l)
 	f := l.fate()
-	if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
-		return nil, ctx.Err()
-	}
 	near, far := net.Pipe()
-	p, err := l.h.admit(far, l.old.Load())
+	var p *process
+	err := peer.Connect(ctx, func() (err error) {
+		if !sleep(ctx, f.there) || !l.there.pass(ctx) || !l.back.pass(ctx) {
+			return ctx.Err()
+		}
+		p, err = l.h.admit(far, l.old.Load())
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

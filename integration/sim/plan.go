@@ -17,7 +17,8 @@ type plan struct {
 	Clients     int
 	Workers     int // of each client
 	TTL         time.Duration
-	NodeTimeout time.Duration
+	NodeTimeout time.Duration // of a node that the quorum can spare
+	Impatient   bool          // and of any other: the clients pass WithNodeTimeout, even if that is the default
 	Retry       time.Duration
 	Time        time.Duration // virtual
 	Delay       time.Duration // one way, on average
@@ -115,6 +116,7 @@ func newPlan(seed uint64) plan {
 		}
 		p.Spellings = seed%17 >= 15
 	}
+	p.Impatient = p.Impatient || seed%7 == 0
 	if p.Class != storm && p.Class != clocks { // only one clock may go wrong during a wait
 		p.Wall = pick(r, []time.Duration{0, 0, -8 * time.Hour, 8 * time.Hour})
 	}
@@ -139,6 +141,19 @@ func (p *plan) relax(r *rand.Rand) {
 	p.Time, p.Calm, p.Clocks, p.Ahead = 2*time.Minute, 2*time.Second, time.Second, false
 	anySetting(p, r)
 	p.Need, p.HandsOver = p.Nodes/2+1, !p.BestEffort && r.IntN(2) == 0
+}
+
+// setsTimeout returns whether the clients pass WithNodeTimeout.
+func (p plan) setsTimeout() bool {
+	return p.Impatient || p.NodeTimeout != min(250*time.Millisecond, p.TTL/4)
+}
+
+// patience returns how long a round waits for a node that the quorum needs.
+func (p plan) patience() time.Duration {
+	if p.setsTimeout() {
+		return p.NodeTimeout
+	}
+	return min(3*time.Second, p.TTL/4)
 }
 
 // pollPause returns the longest pause of a client that polls.

@@ -65,13 +65,16 @@ func (c *client) beginWith(guard redlock.Option) {
 	if c.polls() {
 		options = append(options, redlock.WithPolling(w.plan.pollPause()/5, w.plan.pollPause()))
 	}
+	if w.plan.setsTimeout() {
+		options = append(options, redlock.WithNodeTimeout(w.plan.NodeTimeout))
+	}
 	w.check.mu.Lock() // also for clock.Simulate
 	defer w.check.mu.Unlock()
 	clock.Simulate = c.machine.clocks
 	defer func() { clock.Simulate = nil }()
 	p.label = fmt.Sprintf("%s#%d", c.name, len(w.pools))
 	var err error
-	p.Pool, err = c.newPool(clients, append(options, redlock.WithTTL(w.plan.TTL), redlock.WithNodeTimeout(w.plan.NodeTimeout),
+	p.Pool, err = c.newPool(clients, append(options, redlock.WithTTL(w.plan.TTL),
 		redlock.WithQuorum(redlock.AtLeast(c.need)), guard, redlock.WithFailover(c.failover),
 		redlock.WithRetry(w.plan.Retry, 10*w.plan.Retry), redlock.WithLabel(p.label), redlock.WithLogger(nil),
 		redlock.WithObserver(redlock.Observer{ClockStepped: func(e redlock.Event) {

@@ -19,6 +19,7 @@ var everydayScenarios = []*scenario{
 	{"adopt-in-stall", everyday, anySize, adoptInStall},
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
 	{"waiter-leaves-in-stall", everyday, anySetting, waiterLeavesInStall},
+	{"call-outlasts-stall", everyday, anySize, callOutlastsStall},
 	{"late-acquire", everyday, anySetting, lateAcquire},
 	{"split-leftovers", everyday, nearby, splitLeftovers},
 	{"clock-set-back", minority, func(p *plan, _ *rand.Rand) { p.Nodes = 1 }, clockSetBack},
@@ -48,9 +49,9 @@ func (s *stage) eachRecovery(step func()) {
 	}
 }
 
-// stallBriefly stops all nodes for a little longer than a node timeout: 280 to 400 ms by default.
+// stallBriefly stops all nodes for a little longer than a round waits for them.
 func (s *stage) stallBriefly() {
-	s.stall(between(s.r, s.plan.NodeTimeout*112/100, s.plan.NodeTimeout*160/100))
+	s.stall(s.plan.patience() + between(s.r, s.plan.NodeTimeout*12/100, s.plan.NodeTimeout*60/100))
 }
 
 // dailyJobInStall starts a job that runs once a day on three hosts.
@@ -70,6 +71,18 @@ func retryInStall(s *stage) {
 		s.stallBriefly()
 		if err := s.holder.retry(k); err != nil {
 			s.holder.refused(k.names[0], began, err)
+		}
+	})
+}
+
+// callOutlastsStall makes one try during an ordinary stall. It must get the lock.
+func callOutlastsStall(s *stage) {
+	s.eachRecovery(func() {
+		k, d := call{method: byTry, names: s.callForFree(s.r).names}, between(s.r, 0, longestStall)
+		s.stall(d)
+		s.pass(0, d)
+		if err := s.holder.with(always, k, func(*hold) {}); err != nil {
+			s.check.report(ruleRefused, "%v in a stall of %v: %v", k.names, d, err)
 		}
 	})
 }
@@ -146,7 +159,7 @@ func lateAcquire(s *stage) {
 	s.eachRecovery(func() {
 		k := s.callForFree(s.r)
 		k.minHold = 0
-		late := s.plan.NodeTimeout + between(s.r, 400*time.Millisecond, 600*time.Millisecond)
+		late := s.plan.patience() + between(s.r, 400*time.Millisecond, 600*time.Millisecond)
 		s.abandon(k, late, map[*client][]time.Duration{s.holder: make([]time.Duration, s.plan.Nodes)})
 		_ = s.holder.retry(k)
 	})
@@ -157,7 +170,7 @@ func splitLeftovers(s *stage) {
 	const behind = 20 * time.Millisecond
 	s.eachRecovery(func() {
 		k := call{method: byTry, names: s.callForFree(s.r).names}
-		s.abandon(k, 3*s.plan.NodeTimeout, map[*client][]time.Duration{
+		s.abandon(k, s.plan.patience()+2*s.plan.NodeTimeout, map[*client][]time.Duration{
 			s.holder: {0, behind, behind}, s.rival: {behind, 0, behind}, s.third: {behind, behind, 0}})
 		s.pass(behind, 2*behind)
 		s.rivals(s.r, k, s.clients...)

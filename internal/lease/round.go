@@ -98,6 +98,13 @@ func (r *Round) Verdict() Verdict {
 	return r.verdict
 }
 
+// NeedsAll returns whether the round is undecided, and cannot spare another silent node.
+func (r *Round) NeedsAll() bool {
+	r.Acquisition.mu.Lock()
+	defer r.Acquisition.mu.Unlock()
+	return r.verdict == Undecided && r.tally.nodes-r.tally.silent <= r.tally.need
+}
+
 // Sending returns whether the request for node i may leave now. It may not if nobody wants it any more, or if it can no longer be answered
 // in time. A request that leaves may create the keys, so its node gets a release later. Both are decided under one mutex: no request can
 // slip out after the release.

@@ -71,6 +71,7 @@ func abandon(t *testing.T, ps Peers, key string, try func() (*Lock, error)) {
 	time.AfterFunc(time.Millisecond, func() { owner = ps[0].Owner(key); ps.lag(0) })
 	_, err := try()
 	require.ErrorIs(t, err, ErrNoQuorum)
+	ps.cut()
 	time.Sleep(defaultNodeTimeout)
 	synctest.Wait()
 	require.NotEmpty(t, owner)
@@ -86,7 +87,7 @@ func TestAKeyThatLandsAfterItsReleaseIsNoHolderForItsOwnPool(t *testing.T) {
 	for kind, try := range calls {
 		for _, nodes := range []int{1, 3} {
 			runOnPeers(t, fmt.Sprint(kind, "/", nodes), nodes, func(t *testing.T, ps Peers) {
-				p := warmPool(t, ps)
+				p := warmPool(t, ps, impatient)
 				abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
 				_, err := try(p)
 				require.NoError(t, err, "its own key is in the way")
@@ -145,7 +146,7 @@ func TestAPermitThatItsOwnPoolHasAbandonedIsFree(t *testing.T) {
 	for range 20 { // a search begins at a random permit
 		onPeers(t, 1, func(t *testing.T, ps Peers) {
 			const permits = 8
-			p := warmPool(t, ps)
+			p := warmPool(t, ps, impatient)
 			abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
 			for i := 1; i < permits; i++ {
 				ps.set(fmt.Sprintf("lock:redlock:permit:%04d:a", i), peer.Value{S: "another's"})
@@ -176,7 +177,7 @@ func TestAMinorityThatRefusesReleasesDoesNotSlowASemaphore(t *testing.T) {
 
 func TestAnAbandonedKeyThatCannotBeReleasedIsNoHolder(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		p := warmPool(t, ps)
+		p := warmPool(t, ps, impatient)
 		abandon(t, ps, "lock:a", func() (*Lock, error) { return p.TryLock(bg, "a") })
 		ps.fail("del", "NOPERM this user has no permissions to run the 'del' command")
 		_, err := p.TryLock(bg, "a")
@@ -200,7 +201,7 @@ func TestAReadLockIsReleasedOnceItsServerTakesWritesAgain(t *testing.T) {
 
 func TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		p, other := warmPool(t, ps), warmPool(t, ps)
+		p, other := warmPool(t, ps, impatient), warmPool(t, ps, impatient)
 		ps.lag(time.Millisecond) // so the late acquire runs before the new connection is ready
 		ps.stall(280 * time.Millisecond)
 		requireNoQuorum(t, p, "a")
@@ -262,7 +263,7 @@ func TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder(t *testing.T) {
 	}
 	for kind, try := range calls {
 		runOnPeers(t, kind, 3, func(t *testing.T, ps Peers) {
-			p := warmPool(t, ps, WithBestEffort())
+			p := warmPool(t, ps, WithBestEffort(), impatient)
 			occupy := func(value string) {
 				ps.setFor("lock:a", value, defaultTTL)
 				ps.setFor("lock:redlock:permit:0001:a", value, defaultTTL)
@@ -286,7 +287,7 @@ func TestACallWhoseAttemptHasTimedOutIsRefusedOnlyByAHolder(t *testing.T) {
 func TestATimeoutDoubtsOnlyTheRefusalOfItsOwnCallAndOnlyForAMoment(t *testing.T) {
 	for _, permits := range []int{1, 2} {
 		runOnPeers(t, fmt.Sprint(permits, " permits"), 3, func(t *testing.T, ps Peers) {
-			p := warmPool(t, ps, WithBestEffort())
+			p := warmPool(t, ps, WithBestEffort(), impatient)
 			offer := string(protocol.NewPlace(1, protocol.NewWaiter([8]byte{}, time.Second, "another")))
 			ps.setFor("lock:a", offer, time.Hour)
 			ps.setFor("lock:redlock:permit:0001:a", offer, time.Hour)

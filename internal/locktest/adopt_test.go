@@ -20,12 +20,13 @@ func cutOffInItsTry(t *testing.T, ps Peers, text string) (reconnect func()) {
 		link.Server = x.Server
 		links = append(links, link)
 	}
-	p := testPool(t, links, WithLogger(nil))
+	p := testPool(t, links, WithLogger(nil), impatient)
 	require.NoError(t, unlocked(p.TryLock(bg, "to connect")))
 	time.Sleep(time.Millisecond)
 	for _, x := range links {
 		x.Do(func() { x.Lag, x.Refusing = 400*time.Millisecond, true })
 	}
+	time.AfterFunc(defaultNodeTimeout/2, links.cut)
 	require.ErrorIs(t, unlocked(p.Adopt(bg, text)), ErrNoQuorum)
 	time.Sleep(time.Second)
 	return func() {

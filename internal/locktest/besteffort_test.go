@@ -109,7 +109,7 @@ func TestBestEffortCallsOutlastAnOutage(t *testing.T) {
 		require.NoError(t, unlocked(p.TryLock(timeout(t, lasting(760*time.Millisecond)), "b")))
 		require.NoError(t, unlocked(p.Lock(timeout(t, lasting(10010*time.Millisecond)), "c")))
 
-		over := lasting(loneNodeTimeout + 6*defaultNodeTimeout)
+		over := lasting(neededNodeTimeout + 6*defaultNodeTimeout)
 		requireNoQuorum(t, p, "d") // a try does not wait for ever
 		time.Sleep(over)
 	})

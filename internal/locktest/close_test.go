@@ -60,7 +60,7 @@ func TestAnObserverMayBlockOrCloseThePool(t *testing.T) {
 
 func TestCloseTakesAtMostTwoNodeTimeouts(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := testPool(t, ps)
+		p := testPool(t, ps, impatient)
 		mustLock(t, p)
 		synctest.Wait()
 		ps.freeze()
@@ -94,7 +94,7 @@ func TestCloseWaitsNoLongerForTheReleasesOfManyLocksAtFarNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := farPeers(t, 100*time.Microsecond) // the releases take them a second
 		ps.delay(160 * time.Millisecond)
-		p := testPool(t, ps, WithLogger(nil))
+		p := testPool(t, ps, WithLogger(nil), impatient)
 		var calls sync.WaitGroup
 		for i := range 10_000 {
 			calls.Go(func() {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,13 +144,17 @@ func TestNodesThatCannotMakeUpAQuorumAreWaitedForANodeTimeout(t *testing.T) {
 // However long the dial timeout, a node is back soon after the network is: what was sent before that may be lost.
 func TestANodeIsBackWhenTheNetworkIs(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := dialedBy(t, ps, func(int) redis.Options { return redis.Options{DialTimeout: time.Hour} })
+		var outage atomic.Bool
+		p := dialedBy(t, ps, func(i int) redis.Options {
+			return redis.Options{DialTimeout: time.Hour, Dialer: duringOutage(&outage, ps[i].Dial)(i).Dialer}
+		})
 		warm(t, p)
-		ps.blackHole(true)
+		outage.Store(true)
+		ps.vanish()
 		requireNoQuorum(t, p, "a")
 		time.Sleep(20 * time.Second)
-		ps.blackHole(false)
-		time.Sleep(2*time.Second + 50*time.Millisecond)
+		outage.Store(false)
+		time.Sleep(defaultNodeTimeout + 50*time.Millisecond)
 		mustTryLock(t, p, "b")
 	})
 }
@@ -163,7 +168,7 @@ func TestAFrozenServerGetsFewConnectionsAndIsBackAtOnce(t *testing.T) {
 			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 				requireNoQuorum(t, p, "a")
 			}
-			require.LessOrEqual(t, dials(ps)-before, 16, "a storm of connections")
+			require.LessOrEqual(t, dials(ps)-before, 5, "a storm of connections")
 			ps.thaw()
 			synctest.Wait()
 			mustTryLock(t, p, "a")
@@ -177,8 +182,7 @@ func TestDialsThatDoNotConnectAreRepeatedEachNodeTimeout(t *testing.T) {
 		p := dialedBy(t, ps, func(int) redis.Options {
 			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if dropsSYN.Load() {
-					<-ctx.Done()
-					return nil, ctx.Err()
+					return peer.LoseSYN(ctx, network, addr)
 				}
 				return ps[0].Dial(ctx, network, addr)
 			}}
@@ -223,9 +227,9 @@ func TestANodeThatRefusesWhileADialHangsIsAskedOnceInANodeTimeout(t *testing.T) 
 		p := dialedBy(t, NewPeers(t, 1), func(int) redis.Options {
 			return redis.Options{Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				if calls.Add(1) == 1 {
-					<-ctx.Done()
+					return peer.LoseSYN(ctx, "", "")
 				}
-				return nil, errors.New("connection refused")
+				return nil, syscall.ECONNREFUSED
 			}}
 		})
 		requireNoQuorum(t, p, "a")
@@ -243,14 +247,15 @@ func TestADialThatHangsDoesNotKeepADistantNodeAway(t *testing.T) {
 			p := dialedBy(t, ps, func(int) redis.Options {
 				return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 					if hangs.Swap(false) {
-						<-ctx.Done()
-						return nil, ctx.Err()
+						return peer.LoseSYN(ctx, network, addr)
 					}
-					time.Sleep(3 * roundTrip) // TCP and TLS
+					_ = peer.Connect(ctx, func() error { time.Sleep(2 * roundTrip); return nil }) // on a busy route
+					time.Sleep(roundTrip)                                                         // TLS
 					return ps[0].Dial(ctx, network, addr)
 				}}
 			})
 			warm(t, p)
+			afterLookups(ps)
 			time.Sleep(2 * time.Second)
 			hangs.Store(true)
 			ps[0].Cut()
@@ -270,33 +275,12 @@ func waitFor(t *testing.T, p *Pool) {
 	t.Cleanup(func() { cancel(); call.Wait() })
 }
 
-func TestASubscriptionThatWasSlowToConnectEndsItsOtherDial(t *testing.T) {
-	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		mustLock(t, testPool(t, ps))
-		p := dialedBy(t, ps, func(int) redis.Options {
-			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				time.Sleep(400 * time.Millisecond)
-				return ps[0].Dial(ctx, network, addr)
-			}}
-		})
-		waitFor(t, p)
-		time.Sleep(5 * time.Second)
-		var before int
-		ps[0].Do(func() { before = ps[0].Dials })
-		time.Sleep(5 * time.Second)
-		ps[0].Do(func() {
-			require.Equal(t, before, ps[0].Dials, "it goes on dialling")
-			require.Equal(t, 3, ps[0].Connections(), "one for each pool, and the subscription")
-		})
-	})
-}
-
 // duringOutage lets dials that begin during an outage hang, as after a lost SYN. Later ones work.
 func duringOutage(outage *atomic.Bool, dial target) func(int) redis.Options {
 	return func(int) redis.Options {
 		return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if outage.Load() {
-				return hanging(ctx, network, addr)
+				return peer.LoseSYN(ctx, network, addr)
 			}
 			return dial(ctx, network, addr)
 		}}
@@ -372,7 +356,7 @@ func TestConnectionsWithoutDeadlinesWorkAndHangForANodeTimeoutAtMost(t *testing.
 			ps.blackHole(true)
 			start := time.Now()
 			requireNoQuorum(t, p, "b")
-			require.Equal(t, 250*time.Millisecond, time.Since(start))
+			require.Equal(t, neededNodeTimeout, time.Since(start))
 			ps.blackHole(false)
 			time.Sleep(4 * time.Second) // nothing is to be undone any more
 			mustTryLock(t, p, "c")

@@ -53,7 +53,7 @@ func TestExtendForMakesALeaseLongerOrShorter(t *testing.T) {
 				time.Sleep(s)
 				require.NoError(t, l.Extend(bg))
 				requireLeaseEnds(t, l, time.Now().Add(c[1]))
-				time.Sleep(s) // the note of a cut expires
+				time.Sleep(s + neededNodeTimeout) // the note of a cut expires
 				require.Zero(t, leftovers(ps))
 			})
 		})
@@ -117,20 +117,21 @@ func applyLate(ps Peers, call func() error) error {
 	synctest.Wait()
 	ps.delay(time.Second)
 	time.AfterFunc(time.Millisecond, func() { ps.delay(0) })
+	time.AfterFunc(defaultNodeTimeout+time.Millisecond, ps.cut) // so that later requests overtake it
 	defer func(until time.Time) { time.Sleep(time.Until(until)) }(time.Now().Add(700 * time.Millisecond))
 	return call()
 }
 
 func TestARequestThatIsAppliedLateDoesNotUndercutExtendFor(t *testing.T) {
 	runOnPeers(t, "Extend", 3, func(t *testing.T, ps Peers) {
-		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithLease(8*time.Second))
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil), impatient), WithLease(8*time.Second))
 		require.ErrorIs(t, applyLate(ps, func() error { return l.Extend(bg) }), ErrNotExtended)
 		require.NoError(t, l.ExtendFor(bg, 20*time.Second))
 		time.Sleep(time.Second)
 		requireCovered(t, ps, l)
 	})
 	runOnPeers(t, "a shorter ExtendFor", 3, func(t *testing.T, ps Peers) {
-		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithLease(20*time.Second))
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil), impatient), WithLease(20*time.Second))
 		require.ErrorIs(t, applyLate(ps, func() error { return l.ExtendFor(bg, 8*time.Second) }), ErrNotExtended)
 		err := l.ExtendFor(bg, 20*time.Second)
 		time.Sleep(3 * time.Second)
@@ -141,7 +142,7 @@ func TestARequestThatIsAppliedLateDoesNotUndercutExtendFor(t *testing.T) {
 		requireLeaseEnds(t, l, time.Now().Add(20*time.Second))
 	})
 	runOnPeers(t, "on a minority", 3, func(t *testing.T, ps Peers) {
-		l := mustLock(t, warmPool(t, ps, WithLogger(nil)), WithLease(20*time.Second))
+		l := mustLock(t, warmPool(t, ps, WithLogger(nil), impatient), WithLease(20*time.Second))
 		require.NoError(t, applyLate(ps[:1], func() error { return l.ExtendFor(bg, 8*time.Second) }))
 		require.NoError(t, l.ExtendFor(bg, 20*time.Second))
 		time.Sleep(time.Second)

@@ -322,8 +322,11 @@ func TestAServerOfTheWrongKindSaysWhatToGive(t *testing.T) {
 		"an ACL is no proxy": {func(x *peer.Faulty) { x.Errs["script load"] = "NOPERM command not allowed" }, `6379\W+NOPERM`},
 	}, func(t *testing.T, _ string, f fault) {
 		ps := NewPeers(t, 1)
-		f.spoil(ps[0])
-		_, err := foundingPool(t, ps, WithLogger(nil)).TryLock(bg, "a")
+		spoilt := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ps.locked(f.spoil)
+			return ps[0].Dial(ctx, network, addr)
+		}
+		_, err := poolOf(t, []*redis.Options{{Addr: ps[0].Name, Dialer: spoilt}}, WithLogger(nil)).TryLock(bg, "a")
 		require.Regexp(t, f.says, err)
 	})
 }

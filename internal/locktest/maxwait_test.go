@@ -90,7 +90,7 @@ func TestAWaitWithoutAQuorumEndsAtItsLimitOrAfterItsFirstAttempt(t *testing.T) {
 	for name, fault := range map[string]func(Peers){"dead": Peers.refuse, "frozen": Peers.freeze} {
 		for _, limit := range []time.Duration{0, 1, 100 * time.Millisecond, 3 * time.Second} {
 			runOnPeers(t, name+" "+limit.String(), 3, func(t *testing.T, ps Peers) {
-				p := warmPool(t, ps, WithLogger(nil))
+				p := warmPool(t, ps, WithLogger(nil), impatient)
 				fault(ps[1:])
 				var calls sync.WaitGroup
 				for range 3 {

@@ -219,6 +219,7 @@ func TestPendingReleasesStayWithAServerThatItsNodeHasLeft(t *testing.T) {
 				z.point(1, noSuchHost)
 				time.Sleep(10 * time.Millisecond) // a dial may be under way
 				ps[:2].delay(300 * time.Millisecond)
+				time.AfterFunc(100*time.Millisecond, ps[:2].cut)
 				requireNoQuorum(t, p, "a")
 				time.Sleep(time.Second)
 				require.NotEmpty(t, ps[1].Owner("lock:a"))

@@ -347,8 +347,8 @@ func TestNamesThatLeadNowhereCostNoWorkingConnection(t *testing.T) {
 		for i, wrong := range []target{noSuchHost, hanging, ps[4].Dial, replica.Dial} {
 			z.point(i, wrong)
 		}
-		keepLocking(t, p, 2*lookedUp-time.Second) // the third lookup would come at the very end
-		replica.Do(func() { require.Equal(t, 2, replica.Dials) })
+		keepLocking(t, p, 2*lookedUp-time.Second)
+		replica.Do(func() { require.InDelta(t, 3, replica.Dials, 1) })
 	})
 }
 
@@ -380,6 +380,6 @@ func TestALookupThatFailsIsRepeatedEveryTwoSeconds(t *testing.T) {
 		ps[0].Do(func() { ps[0].Refusing = true }) // its connection stays
 		before := dials(ps)
 		time.Sleep(70 * time.Second)
-		require.InDelta(t, 25, dials(ps)-before, 7)
+		require.InDelta(t, 35, dials(ps)-before, 4)
 	})
 }

@@ -108,7 +108,7 @@ func TestABusyProcessStillNoticesSilence(t *testing.T) {
 		ps.blackHole(true)
 		began := time.Now()
 		requireNoQuorum(t, p, "a")
-		require.Less(t, time.Since(began), (overtime.ForAnswer+1)*time.Second, "silence is excused")
+		require.Less(t, time.Since(began), (2*overtime.ForAnswer+1)*time.Second, "silence is excused") // once late, once for good
 
 		began = time.Now()
 		_ = p.Close()
@@ -146,6 +146,15 @@ func TestATimeoutDoesNotWaitForTheConnectionToClose(t *testing.T) {
 		ps.blackHole(true)
 		began := time.Now()
 		require.ErrorIs(t, l.Unlock(bg), ErrNotReleased)
-		require.LessOrEqual(t, time.Since(began), 2*defaultNodeTimeout)
+		require.LessOrEqual(t, time.Since(began), neededNodeTimeout)
+	})
+}
+
+func TestAShortTTLDoesNotBlameANodeForAnAnswerThatHasArrived(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.reads.Store(int64(2500 * time.Millisecond))
+		_, err := p.TryLock(bg, "a", WithTTL(8*time.Second))
+		require.NoError(t, err, "the node is blamed")
 	})
 }

@@ -44,7 +44,7 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 			scenario.RequireLost(t, err, LossSilence)
 			why := scenario.NodeReasons(t, err)
 			for _, x := range ps[:3] {
-				require.Contains(t, why[x.Name], "no answer within 250ms")
+				require.Contains(t, why[x.Name], "no answer within 750ms")
 			}
 		}
 		synctest.Wait()
@@ -79,7 +79,7 @@ func TestOneFailedRenewalRoundLosesNothing(t *testing.T) {
 func TestARenewalRoundThatTimesOutLosesNothing(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var r scenario.Recorder
-		l := mustLock(t, testPool(t, ps, WithTTL(3*time.Second), WithObserver(r.Observer())))
+		l := mustLock(t, testPool(t, ps, WithTTL(3*time.Second), impatient, WithObserver(r.Observer())))
 		time.Sleep(750 * time.Millisecond) // until just before the first renewal
 		ps.freeze()
 		time.Sleep(750 * time.Millisecond)

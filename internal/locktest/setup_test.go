@@ -21,6 +21,8 @@ import (
 const (
 	defaultTTL         = 30 * time.Second
 	defaultNodeTimeout = 250 * time.Millisecond
+	neededNodeTimeout  = 3 * time.Second
+	dialTimeout        = 5 * time.Second
 	guard              = 30 * time.Second
 	restAfter          = time.Minute          // an idle pool closes its connections
 	longest            = 365 * 24 * time.Hour // of every duration in an option
@@ -30,6 +32,9 @@ var bg = context.Background()
 
 // patient are the options of the few pools that run in real time: a busy machine must not make them time out.
 var patient = []Option{WithTTL(4 * time.Minute), WithRestartGuard(4 * time.Minute), WithNodeTimeout(time.Minute), WithLogger(nil)}
+
+// impatient makes a short delay a timeout, also of nodes that the quorum needs.
+var impatient = WithNodeTimeout(defaultNodeTimeout)
 
 // bubble runs a test in virtual time: a goroutine left behind fails it.
 func bubble(t *testing.T, f func(t *testing.T)) {

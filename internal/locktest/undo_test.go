@@ -18,7 +18,7 @@ func TestAFailedRoundOfAFrozenMajorityLeavesNothing(t *testing.T) {
 		ps[:3].freeze()
 		start := time.Now()
 		requireNoQuorum(t, p, "a")
-		require.Equal(t, 250*time.Millisecond, time.Since(start))
+		require.Equal(t, ttl/4, time.Since(start))
 
 		time.Sleep(ttl + ttl/2)
 		ps[:3].thaw()
@@ -29,7 +29,7 @@ func TestAFailedRoundOfAFrozenMajorityLeavesNothing(t *testing.T) {
 
 func TestARequestThatLandsLateIsUndone(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
-		p := warmPool(t, ps)
+		p := warmPool(t, ps, impatient)
 		ps[:3].delay(300 * time.Millisecond) // past the node timeout, before the latest second
 		_, err := p.TryLock(bg, "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
@@ -44,7 +44,7 @@ func TestARequestThatLandsLateIsUndone(t *testing.T) {
 
 func TestARequestThatLandsAfterItsReleaseIsUndoneWithinASecond(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
-		p := warmPool(t, ps)
+		p := warmPool(t, ps, impatient)
 		ps.delay(300 * time.Millisecond)
 		requireNoQuorum(t, p, "a")
 		time.Sleep(100 * time.Millisecond)
@@ -107,7 +107,7 @@ func TestALoserLeavesNothingOnASlowThirdNode(t *testing.T) {
 func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		start := time.Now()
-		scenario.UnlockDuringOutage(t, fakeServers{t, ps}, testPool(t, ps), ps.freeze, func() {
+		scenario.UnlockDuringOutage(t, fakeServers{t, ps}, testPool(t, ps, impatient), ps.freeze, func() {
 			require.Equal(t, 250*time.Millisecond, time.Since(start))
 			time.Sleep(5 * time.Second)
 			ps.thaw()

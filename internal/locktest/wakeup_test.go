@@ -133,7 +133,7 @@ func TestASilentSubscriptionIsReplaced(t *testing.T) {
 			time.Sleep(4*time.Second + 200*time.Millisecond)
 			require.True(t, other.Stats().Nodes[0].Subscribed)
 			ps[0].Do(func() { ps[0].Deaf = true })
-			time.Sleep(4*time.Second + time.Millisecond)
+			time.Sleep(5*time.Second + time.Millisecond)
 			require.False(t, other.Stats().Nodes[0].Subscribed)
 			ps[0].Do(func() { ps[0].Deaf = false })
 		}

@@ -38,7 +38,7 @@ func (n *Node) closeBy(st status) clock.Mono {
 
 // hasNothingLeft returns whether the node is closing, with no request to answer and nothing to undo.
 func (n *Node) hasNothingLeft(st status) bool {
-	return st.closing && st.pending == 0 && !n.sender.hasRequests()
+	return st.closing && st.pending == 0 && len(n.sender.requests()) == 0
 }
 
 // finish fails what Run leaves behind, and waits for the dialing goroutines until the pool gives up.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -110,6 +111,13 @@ func (m *mailbox) queuedAcquires() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.queues[acquires].len()
+}
+
+// queued returns a copy of the queues.
+func (m *mailbox) queued() []*Request {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Concat(m.queues[renewals].all(), m.queues[releases].all(), m.queues[acquires].all())
 }
 
 // bearableSilence returns the least of all requests since resetBearable, refused ones too;

@@ -220,7 +220,7 @@ func TestACutConnectionRefusesNobody(t *testing.T) {
 
 func TestCutsInQuickSuccessionRefuseNobody(t *testing.T) {
 	withNode(t, func(t *testing.T, p *peer.Faulty, n *Node, v *voter) {
-		for i := range 3 * maxCuts {
+		for i := range 50 {
 			n.ask(v, protocol.Acquire, fmt.Sprint("k", i), "t")
 			time.Sleep(time.Millisecond)
 			require.Equal(t, protocol.Granted, v.all()[i].Kind)

@@ -57,6 +57,12 @@ func (abandoned) Answered(protocol.Answer)   {}
 
 func (r *Request) isAbandoned() bool { return r.Handler == abandoned{} }
 
+// Round is implemented by a Handler that asks all nodes the same question.
+type Round interface {
+	// NeedsAnswer returns whether so many others have failed that there is no quorum without this node.
+	NeedsAnswer() bool
+}
+
 // Waiters is implemented by a Handler that knows the pool's waiting calls.
 type Waiters interface {
 	// HasLeft returns whether a place is the pool's own, and no call waits for the key under it any more.

@@ -72,7 +72,7 @@ func start(servers []*peer.Faulty) (s *Set, stop func()) {
 		running.Go(n.Run)
 	}
 	return s, func() {
-		s.Close(s.clock.Mono().Add(timeout))
+		s.Close(context.Background(), s.clock.Mono().Add(timeout))
 		running.Wait()
 	}
 }
@@ -183,7 +183,7 @@ func TestCloseGivesUpInTimeAndCountsUnconfirmedReleases(t *testing.T) {
 		s.ReleaseToken("token", []string{"lock:a"})
 
 		var left int
-		require.Equal(t, timeout/2, timeOf(func() { left = s.Close(s.clock.Mono().Add(timeout / 2)) }))
+		require.Equal(t, timeout/2, timeOf(func() { left = s.Close(t.Context(), s.clock.Mono().Add(timeout/2)) }))
 		require.Equal(t, 1, left)
 		for i, want := range []bool{false, false, true} {
 			servers[i].Do(func() {

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
@@ -32,7 +30,7 @@ const (
 
 // Subscribe calls ready when the node has confirmed the subscription, and message for each message.
 // It returns when the connection breaks or ctx ends. If there never was a subscription, it first
-// waits until the next dial is due.
+// waits until the next dial is due. Calls must not overlap.
 func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), message func(text string)) error {
 	confirmed := false
 	tried := n.dialAndListen(ctx, channel, func() { confirmed = true; ready() }, message)
@@ -41,27 +39,15 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(tried.Err))
 		pause = refusedPause
 	} else if !confirmed && !tried.Free && ctx.Err() == nil {
-		pause = n.resubscribe.after(tried, n.clock.Mono())
+		now := n.clock.Mono()
+		n.resubscribe.Failed(tried, resubscribePause)
+		pause = n.resubscribe.Due(now).Sub(now)
 	}
 	select {
 	case <-time.After(pause):
 	case <-ctx.Done():
 	}
 	return tried.Err
-}
-
-// resubscribe is the back-off of a node's subscriptions, of which one may begin while another ends.
-type resubscribe struct {
-	mu      sync.Mutex // guards backoff
-	backoff dial.Backoff
-}
-
-// after returns the pause that follows a failed dial.
-func (r *resubscribe) after(failed dial.Result, now clock.Mono) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.backoff.Failed(failed, resubscribePause)
-	return r.backoff.Due(now).Sub(now)
 }
 
 // dialAndListen returns the result of its dial, with the error that has ended the subscription.

@@ -105,7 +105,7 @@ func (t *censusTransport) sendOnNew(ctx context.Context, addr string, cmds [][]a
 	defer pass.close()
 	ctx, cancel := overtime.WithTimeout(ctx, pass.opts.DialTimeout, overtime.ForConnection)
 	defer cancel()
-	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return dialAndAsk(ctx, pass.opts, cmds) })
+	got, err := callOrAbandon(ctx, &t.hung, t.timeout, func() (censusAnswer, error) { return t.dialAndAsk(ctx, pass.opts, cmds) })
 	switch {
 	case err == nil:
 		t.hung.succeeded()
@@ -155,16 +155,16 @@ type censusAnswer struct {
 }
 
 // dialAndAsk connects, logs in and sends commands. The error of a command that the server refuses stays with the command.
-func dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
+func (t *censusTransport) dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censusAnswer, err error) {
 	defer wire.Recover(&err)
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, opts.DialTimeout)
 	defer cancel()
-	nc, err := wire.ShieldDialer(opts.Dialer)(limited, opts.Network, opts.Addr)
+	conn, err := t.dial(limited, opts)
 	if err != nil {
 		return censusAnswer{}, err
 	}
-	c := &censusConn{conn: wrapConn(nc, opts)}
+	c := &censusConn{conn: conn}
 	got, err := c.ask(ctx, cmds)
 	if err == nil || wire.IsServerError(err) && !errors.Is(got.replies[0].Err(), wire.ErrUnanswered) && !redis.IsAuthError(err) {
 		c.setUp = time.Since(began)
@@ -172,6 +172,26 @@ func dialAndAsk(ctx context.Context, opts *redis.Options, cmds [][]any) (_ censu
 	}
 	c.close()
 	return censusAnswer{}, cmp.Or(c.conn.Wire.Rejection(), explainUnsuitable(c.conn.Wire.Greeting(), opts, err), err)
+}
+
+// dial returns a connection on which nothing was sent yet.
+func (t *censusTransport) dial(ctx context.Context, opts *redis.Options) (*Conn, error) {
+	done := make(chan Result, 1)
+	r := &race{
+		ctx: ctx, clock: t.clock, running: make(semaphore, 1), deliver: func(made Result) { done <- made },
+		every: t.timeout, forConnect: t.timeout, forCallback: clock.Forever,
+		connect: func(one *try) (made Result) {
+			defer wire.Recover(&made.Err)
+			nc, err := one.dial(one.ctx, opts)
+			if err != nil {
+				return Result{Err: err, Free: one.wasFree(err)}
+			}
+			return Result{Conn: wrapConn(nc, opts)}
+		},
+	}
+	r.run()
+	made := <-done
+	return made.Conn, made.Err
 }
 
 // ask sends commands in one pipeline, and returns the first error. It cuts the connection if ctx ends meanwhile.

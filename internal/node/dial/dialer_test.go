@@ -38,7 +38,8 @@ func TestAFaultOfAUsersDialerCostsOneTry(t *testing.T) {
 		"it fails":           {func(context.Context) error { return io.EOF }, "EOF", 0},
 		"it panics":          {func(context.Context) error { panic("a bug") }, "a bug", 0},
 		"it returns nothing": {func(context.Context) error { return nil }, "neither a connection nor an error", 0},
-		"it hangs":           {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, "", timeout},
+		"it hangs":           {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, "deadline", defaultDialTimeout},
+		"its SYN is lost":    {func(ctx context.Context) error { _, err := peer.LoseSYN(ctx, "", ""); return err }, "", timeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,7 @@ func callOrAbandon[T interface{ close() }](ctx context.Context, h *hungCalls, pa
 		case err := <-done:
 			return result, err
 		case <-ended:
-			ended, overdue = nil, time.After(min(patience, time.Hour)<<min(h.inARow.Load()/maxDialers, 20))
+			ended, overdue = nil, time.After(min(patience, time.Hour)<<min(h.inARow.Load(), 20))
 		case <-overdue:
 			if h.areTooMany() {
 				overdue = time.After(patience)

@@ -35,13 +35,6 @@ func NewPeers(t *testing.T, n int) Peers {
 	for i := range ps {
 		ps[i] = NewPeer(t, i)
 	}
-	t.Cleanup(func() { // once the pools are closed: what a server was still to answer is no goroutine of theirs
-		var slowest time.Duration
-		for _, x := range ps {
-			x.Do(func() { slowest = max(slowest, x.Delay+x.Lag) })
-		}
-		time.Sleep(slowest)
-	})
 	return ps
 }
 

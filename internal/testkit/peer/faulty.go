@@ -146,14 +146,14 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 			reply, cut := p.Execute(&session, j.args, nil)
 			if j.args[0] == "wait" && string(reply) == ":0\r\n" { // an idle server notices the timeout up to 100 ms late
 				limit, _ := time.ParseDuration(j.args[2] + "ms")
-				time.Sleep(limit + 99*time.Millisecond)
+				p.sleep(limit + 99*time.Millisecond)
 			}
 			if cut {
 				open = false
 				_ = server.Close()
 			}
 			if lag := p.lagging(); lag > 0 {
-				time.Sleep(lag)
+				p.sleep(lag)
 			}
 			if open {
 				out.put(reply)
@@ -179,7 +179,7 @@ func (p *Faulty) ready(arrived time.Time, number int) bool {
 		return false
 	}
 	if wait > 0 {
-		time.Sleep(wait)
+		p.sleep(wait)
 	}
 	p.Mu.Lock()
 	gate := p.gate
@@ -189,6 +189,14 @@ func (p *Faulty) ready(arrived time.Time, number int) bool {
 		return true
 	case <-p.stopped:
 		return false
+	}
+}
+
+// sleep ends early if the server stops: a client need not wait for every reply before it ends.
+func (p *Faulty) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-p.stopped:
 	}
 }
 
@@ -202,7 +210,7 @@ func (p *Faulty) toil(args []string) {
 	var work time.Duration
 	p.Do(func() { work = p.Work })
 	if work > 0 {
-		time.Sleep(work * time.Duration(Requests(args)))
+		p.sleep(work * time.Duration(Requests(args)))
 	}
 }
 

@@ -1,0 +1,227 @@
+package locktest
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/testkit/peer"
+	"github.com/stretchr/testify/require"
+)
+
+// netFault is what a network does to new connections.
+type netFault int32
+
+const (
+	passes       netFault = iota
+	dropsPackets          // a SYN is lost
+	hasNoDNS
+	hangsUp  // as a sidecar does without its server
+	swallows // a proxy accepts, and passes nothing on
+)
+
+// uplink is the way from a pool to its servers.
+type uplink struct {
+	fault    atomic.Int32
+	accepted atomic.Int32 // TCP connections, each of which would cost a TLS handshake
+}
+
+func (w *uplink) set(f netFault) { w.fault.Store(int32(f)) }
+
+func (w *uplink) setFor(f netFault, d time.Duration) {
+	w.set(f)
+	time.AfterFunc(d, func() { w.set(passes) })
+}
+
+func (w *uplink) to(dial target) target {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		fault := netFault(w.fault.Load())
+		switch fault {
+		case dropsPackets:
+			return peer.LoseSYN(ctx, network, addr)
+		case hasNoDNS:
+			return nil, &net.DNSError{Err: "server misbehaving", Name: addr}
+		}
+		_ = peer.Connect(ctx, func() error { w.accepted.Add(1); return nil })
+		switch fault {
+		case hangsUp:
+			near, far := net.Pipe()
+			return near, far.Close()
+		case swallows:
+			return hanging(ctx, network, addr)
+		}
+		return dial(ctx, network, addr)
+	}
+}
+
+// pool returns a pool that is not connected yet.
+func (w *uplink) pool(t *testing.T, ps Peers, opts ...Option) *Pool {
+	markFounded(t, ps, opts)
+	dialer := func(i int) redis.Options { return redis.Options{Dialer: w.to(ps[i].Dial)} }
+	return dialedBy(t, ps, dialer, append(opts, WithLogger(nil))...)
+}
+
+// onNetwork runs a test in virtual time for each kind of pool. All its servers are behind w.
+func onNetwork(t *testing.T, f func(t *testing.T, w *uplink, ps Peers, p *Pool)) {
+	for name, s := range withoutQuorum {
+		if s.faulty == s.nodes {
+			runOnPeers(t, name, s.nodes, func(t *testing.T, ps Peers) {
+				w := new(uplink)
+				f(t, w, ps, w.pool(t, ps, s.option))
+			})
+		}
+	}
+	runOnPeers(t, "Sentinel", 2, func(t *testing.T, ps Peers) {
+		w := new(uplink)
+		f(t, w, ps[:1], sentinelPoolBy(t, w.to(newSplitBrain(ps).dial)))
+	})
+	runInBubble(t, "cluster", func(t *testing.T) {
+		w, c := new(uplink), newShards(t, 3, 1)
+		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs()[:1], Dialer: w.to(c.Dial)})
+		f(t, w, c.peers(), bestEffortPoolOf(t, client))
+	})
+}
+
+func sentinelPoolBy(t *testing.T, dial target) *Pool {
+	return bestEffortPoolOf(t, NewFailoverClient(&redis.FailoverOptions{MasterName: "locks", SentinelAddrs: threeSentinels, Dialer: dial}))
+}
+
+func bestEffortPoolOf(t *testing.T, client redis.UniversalClient) *Pool {
+	p, err := NewUniversal([]redis.UniversalClient{client}, WithBestEffort(), WithLogger(nil))
+	require.NoError(t, err)
+	t.Cleanup(func() { _, _ = p.Close(), client.Close() })
+	return p
+}
+
+func TestASidecarThatHangsUpForAMomentFailsNoCall(t *testing.T) {
+	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
+		for range 4 { // the first time, it meets the pool's first commands
+			w.setFor(hangsUp, 60*time.Millisecond)
+			ps.cut()
+			require.NoError(t, unlocked(p.TryLock(bg, "a")), "it gives up too soon")
+			time.Sleep(700 * time.Millisecond)
+		}
+	})
+}
+
+func TestExtendOutlastsAQuickRestart(t *testing.T) {
+	onBlankPeers(t, 1, func(t *testing.T, ps Peers) {
+		l := mustLock(t, bestEffortPool(t, ps))
+		ps.refuse()
+		time.AfterFunc(100*time.Millisecond, func() { ps[0].Restart(true); ps.accept() })
+		require.NoError(t, l.Extend(bg))
+	})
+}
+
+func TestRequestsWaitForASlowHandshakeAfterACut(t *testing.T) {
+	onNetwork(t, func(t *testing.T, _ *uplink, ps Peers, p *Pool) {
+		l := mustLock(t, p)
+		synctest.Wait()
+		ps.cut()
+		ps.stall(2 * time.Second)
+		require.NoError(t, l.Unlock(bg))
+	})
+}
+
+func TestAStallWithoutDNSFailsNoCall(t *testing.T) {
+	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
+		l := mustAcquire(t, p, "held")
+		synctest.Wait()
+		w.set(hasNoDNS)
+		ps.stall(400 * time.Millisecond)
+		for range 40 {
+			require.NoError(t, unlocked(p.TryLock(bg, "a")))
+			time.Sleep(time.Second)
+		}
+		require.NoError(t, l.Err())
+	})
+}
+
+func TestAShortLockOutlastsAForgottenConnection(t *testing.T) {
+	onNetwork(t, func(t *testing.T, _ *uplink, ps Peers, p *Pool) {
+		l := mustLock(t, p, WithTTL(3*time.Second))
+		for range 5 {
+			time.Sleep(4100 * time.Millisecond)
+			require.NoError(t, l.Err(), "renewals repeat on the dead connection")
+			ps.vanish()
+		}
+	})
+}
+
+func TestAShortLockOutlastsAForgottenConnectionWithoutTheLongerWait(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, 3 * time.Second} {
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			l := mustLock(t, warmPool(t, ps, impatient, WithTTL(ttl)))
+			synctest.Wait()
+			ps.vanish()
+			time.Sleep(2 * ttl)
+			require.NoError(t, l.Err())
+		})
+	}
+}
+
+func TestALockOutlastsAPartitionThatDropsPackets(t *testing.T) {
+	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
+		l := mustLock(t, p, WithTTL(8*time.Second)) // 5.2 s are left when it is renewed
+		for d := time.Second; d <= 4*time.Second; d += 250 * time.Millisecond {
+			synctest.Wait()
+			w.setFor(dropsPackets, d)
+			ps.vanish()
+			time.Sleep(d + 8*time.Second)
+			require.NoError(t, l.Err(), "a lost SYN was not repeated in %v", d)
+		}
+	})
+}
+
+func TestLocksOutlastAShortDowntimeBehindASidecar(t *testing.T) {
+	for range 5 { // the pauses are random
+		onPeers(t, 3, func(t *testing.T, ps Peers) {
+			var w uplink
+			p := w.pool(t, ps)
+			for i := range 20 { // in each phase of the renewal cycle
+				mustAcquire(t, p, strconv.Itoa(i))
+				time.Sleep(defaultTTL / 3 / 20)
+			}
+			w.setFor(hangsUp, 4*time.Second)
+			ps.each(func(x *peer.Faulty) { x.Reboot(false) })
+			time.Sleep(4*time.Second + defaultNodeTimeout + time.Millisecond)
+			for _, n := range p.Stats().Nodes {
+				require.True(t, n.Connected, "it pauses although renewals are overdue")
+			}
+			time.Sleep(time.Minute)
+			require.Zero(t, p.Stats().Lost)
+		})
+	}
+}
+
+func TestANameThatMovesIsFollowedAlthoughALookupIsSwallowed(t *testing.T) {
+	onPeers(t, 2, func(t *testing.T, ps Peers) {
+		var w uplink
+		b := newSplitBrain(ps)
+		p := poolOf(t, []*redis.Options{{Addr: virtualIP, Dialer: w.to(b.dial)}}, WithLogger(nil))
+		mustLock(t, p)
+		afterLookups(ps)
+		b.promote(func(*splitBrain) {})
+		w.setFor(swallows, 11*time.Second)
+		time.Sleep(failover)
+		requireNoQuorum(t, p, "b")
+	})
+}
+
+func TestLateAnswersDoNotPostponeALookup(t *testing.T) {
+	onPeers(t, 2, func(t *testing.T, ps Peers) {
+		b := newSplitBrain(ps)
+		warm(t, b.pool(t, "plain"))
+		afterLookups(ps)
+		b.promote(func(*splitBrain) {})
+		ps[:1].delay(1400 * time.Millisecond)
+		time.Sleep(10*time.Second + time.Millisecond)
+		require.Equal(t, 1, connections(ps[1:]), "it has stayed with the old master")
+	})
+}

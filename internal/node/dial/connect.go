@@ -1,0 +1,113 @@
+package dial
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/node/wire"
+	"github.com/redlock/redlock/internal/overtime"
+	"github.com/redlock/redlock/internal/reason"
+)
+
+// connect finds the server and gets credentials, and then makes a connection within the dial
+// timeout. It returns even if a callback never does.
+func (d *Dialer) connect(a *Attempt, t *try) Result {
+	began := d.cfg.Clock.Mono()
+	pass, at, err := d.prepare(a, t)
+	asked := d.censusHasDialled()
+	if err != nil {
+		return Result{Err: err, Began: began, Free: !asked}
+	}
+	ctx, cancel := overtime.WithTimeout(t.ctx, d.opts.DialTimeout, overtime.ForConnection)
+	defer cancel()
+	made, err := callOrAbandon(ctx, &d.hung, d.cfg.Timeout, func() (Result, error) {
+		r := d.dialAndCheck(ctx, a, t, pass.opts)
+		return r, r.Err
+	})
+	if err != nil {
+		pass.close()
+		return Result{Err: err, Began: began, Free: !asked && t.wasFree(err)}
+	}
+	d.hung.succeeded()
+	made.Began, made.Conn.login, made.Location = began, pass.login, d.witnessed(t.ctx, at, made.Inspection)
+	return made
+}
+
+// prepare returns where to connect to, and with which credentials.
+func (d *Dialer) prepare(a *Attempt, t *try) (pass ticket, at cluster.Location, err error) {
+	limit := d.opts.DialTimeout
+	if t.isPatient() {
+		limit = max(limit, slowestProvider)
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, limit)
+	defer cancel()
+	route, err := a.route(ctx)
+	if err != nil {
+		return pass, at, err
+	}
+	a.hasClient.Store(true)
+	at, err = d.locate(ctx, a)
+	if err != nil {
+		return pass, at, err
+	}
+	opts, err := d.find(ctx, a, route)
+	if err != nil {
+		return pass, at, err
+	}
+	master := at // the call may outlive this function
+	pass, err = callOrAbandon(ctx, &d.hung, d.opts.DialTimeout, func() (ticket, error) {
+		return d.ticketFor(ctx, route, opts, master)
+	})
+	if err == nil {
+		a.hasCredentials.Store(true)
+	}
+	return pass, at, err
+}
+
+// dialAndCheck makes a connection that is ready for requests, before ctx ends.
+func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *redis.Options) (r Result) {
+	defer wire.Recover(&r.Err)
+	// The dialer gets a deadline, as from go-redis: it may have no other limit.
+	limited, cancel := context.WithTimeout(ctx, d.opts.DialTimeout)
+	defer cancel()
+	nc, err := t.dial(limited, opts)
+	if err != nil {
+		return Result{Err: err}
+	}
+	if d.lacksDeadlines.Load() || nc.SetReadDeadline(time.Time{}) != nil {
+		nc = wire.WithDeadlines(nc)
+	}
+	// go-redis heeds a ctx's deadline, but not its cancellation.
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
+	defer stop()
+	inspector := d.cfg.Inspector
+	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, inspector.Now, inspector.Inspection(d.cfg.Index))
+	switch {
+	case ctx.Err() != nil:
+		r.close()
+		return Result{Err: ctx.Err()} // the true reason; a closed connection is only its effect
+	case r.Err != nil:
+		return Result{Err: withAdvice(reason.WithoutSecrets(r.Err, opts.Username, opts.Password))}
+	case r.Forbidden != nil && a.purpose != ForSession: // a session goes on, to find out what else is missing
+		r.close()
+		return Result{Err: r.Forbidden}
+	case !r.Conn.Wire.KeepsDeadlines(d.cfg.Timeout):
+		r.close()
+		d.lacksDeadlines.Store(true)
+		return d.dialAndCheck(ctx, a, t, opts)
+	}
+	return r
+}
+
+// isUnreachable returns whether a dial has failed before any handshake: the name is unknown, there
+// is no route, or the port is closed.
+func isUnreachable(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial" ||
+		errors.As(err, new(*net.DNSError)) || errors.Is(err, syscall.ECONNREFUSED)
+}

@@ -1,0 +1,167 @@
+package dial
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/dialtrace"
+	"github.com/redlock/redlock/internal/node/wire"
+)
+
+// race makes one connection, at the cost of one handshake.
+//
+// It has a patient try, which gets the whole dial timeout. Further tries run beside that, one at a
+// time, only while it is known not to have reached the server:
+//
+//   - It waits for DNS or for TCP, which retransmits a lost SYN only after seconds. It goes on all
+//     the same, for the server may be far away, or its name may have another address.
+//   - It has waited for a dial timeout for a user's callback, such as a credentials provider.
+//
+// The first try that may reach the server is chosen, and the other one is cancelled.
+type race struct {
+	ctx         context.Context // read-only, like the others of this group
+	clock       clock.Clock
+	hurry       *Hurry
+	every       time.Duration // the least time between further tries
+	forConnect  time.Duration // after so long a try that waits for DNS or TCP is stuck
+	forCallback time.Duration // and one that has not called its dialer
+	connect     func(*try) Result
+	deliver     func(Result) // is called once, by the try that is chosen
+	running     semaphore    // the further tries take a place in it
+
+	patient       *try // set by run before any other begins, like callbackHangs
+	callbackHangs *time.Timer
+
+	beside, chosen atomic.Pointer[try]
+	hasSecond      atomic.Bool // a goroutine runs tryBeside
+	isDialing      atomic.Bool // the patient try has called its dialer
+}
+
+// run makes the patient try. A timer starts the others, which end with r.ctx or once any is chosen.
+func (r *race) run() {
+	t := r.newTry()
+	t.trace.OnStuck = func() {
+		if !r.hasSecond.Swap(true) {
+			r.running.run(r.ctx, r.tryBeside)
+		}
+	}
+	r.patient = t
+	r.callbackHangs = time.AfterFunc(r.forCallback, t.trace.OnStuck)
+	result := r.connect(t)
+	r.callbackHangs.Stop()
+	if t.choose() {
+		r.deliver(result)
+	}
+}
+
+// tryBeside makes tries while the patient one is stuck.
+func (r *race) tryBeside() {
+	backoff := Backoff{Hurry: r.hurry}
+	for r.ctx.Err() == nil && r.chosen.Load() == nil {
+		now, next := r.clock.Mono(), time.After(r.every)
+		isStuck := !r.isDialing.Load() || r.patient.trace.IsWaiting()
+		if isStuck && now >= backoff.Due(now) {
+			result, chosen := r.tryBriefly()
+			if chosen {
+				r.deliver(result)
+				return
+			}
+			result.Began = now
+			backoff.Failed(result, r.every) // it may have asked Sentinels
+		}
+		select {
+		case <-next:
+		case <-r.ctx.Done():
+		}
+	}
+}
+
+// tryBriefly makes a try that is given up if it gets stuck, too.
+func (r *race) tryBriefly() (_ Result, chosen bool) {
+	t := r.newTry()
+	t.trace.OnStuck = func() {
+		if r.chosen.Load() != t {
+			t.cancel()
+		}
+	}
+	r.beside.Store(t)
+	result := r.connect(t)
+	return result, t.end()
+}
+
+// try is one pass through all steps of a connection.
+type try struct {
+	race   *race
+	ctx    context.Context
+	cancel context.CancelFunc
+	trace  dialtrace.Trace
+
+	mu    sync.Mutex // guards ended
+	ended bool
+}
+
+func (r *race) newTry() *try {
+	t := &try{race: r}
+	t.ctx, t.cancel = context.WithCancel(r.ctx)
+	t.trace.Patience, t.trace.OnConnect = r.forConnect, func() { t.choose() }
+	return t
+}
+
+func (t *try) isPatient() bool { return t == t.race.patient }
+
+// dial calls the user's dialer. Only the try that is chosen gets a connection. ctx must end with t's.
+func (t *try) dial(ctx context.Context, opts *redis.Options) (net.Conn, error) {
+	// After a callback has hung, nothing says that a trace will show how far the dialer gets.
+	r := t.race
+	if t.isPatient() && !r.callbackHangs.Stop() || !t.isPatient() && !r.isDialing.Load() {
+		t.choose()
+	}
+	r.isDialing.Store(true)
+	if t.ctx.Err() != nil { // the dialer may not look
+		return nil, t.ctx.Err()
+	}
+	nc, err := wire.ShieldDialer(opts.Dialer)(t.trace.Attach(ctx), opts.Network, opts.Addr)
+	if err == nil && !t.choose() {
+		_ = nc.Close()
+		return nil, context.Canceled
+	}
+	return nc, err
+}
+
+// choose makes t the try whose result counts, and cancels the other. It returns false, and cancels
+// t, if another one was chosen before.
+func (t *try) choose() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ended { // its dialer was left behind
+		return false
+	}
+	r := t.race
+	r.chosen.CompareAndSwap(nil, t)
+	chosen := r.chosen.Load()
+	for _, other := range []*try{r.patient, r.beside.Load()} {
+		if other != nil && other != chosen {
+			other.cancel()
+		}
+	}
+	return chosen == t
+}
+
+// end returns whether t was chosen. It cannot be afterwards.
+func (t *try) end() (chosen bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ended = true
+	t.cancel()
+	return t.race.chosen.Load() == t
+}
+
+// wasFree returns whether a try whose dial has failed with err has cost no server a handshake.
+func (t *try) wasFree(err error) bool {
+	return (t.ctx.Err() != nil || isUnreachable(err)) && !t.trace.HasConnected()
+}
