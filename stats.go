@@ -53,8 +53,8 @@ type Stats struct {
 
 // NodeStats is one node of Stats.
 type NodeStats struct {
-	Node        string // address
-	Connected   bool
+	Node        string        // address
+	Connected   bool          // it has a connection, and requests are sent on it
 	Down        string        // why it gets no requests; empty while it is up
 	Queued      int           // requests that wait for it
 	Requests    uint64        // requests that it answered

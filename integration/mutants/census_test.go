@@ -6,7 +6,7 @@ const (
 )
 
 var (
-	staysInOldCluster  = one("internal/node/lookup.go", "!n.cluster.IsMember(id)", "false")
+	staysInOldCluster  = one("internal/node/census.go", "!n.cluster.IsMember(id)", "false")
 	seedStaysConnected = one("internal/cluster/cluster.go", "err == nil && l.census.mayStayConnected(s, &r)", "err == nil")
 )
 
@@ -18,7 +18,7 @@ var censusMutants = []mutant{
 		one("internal/node/dial/idleconns.go", "AfterFunc(keepUnused,", "AfterFunc(time.Hour,"),
 		check{locktest, keptTest, "connections of an idle pool"}},
 	{"census: a dead connection is not replaced at once",
-		one("internal/node/dial/census.go", "t.patience+c.setUp", "time.Minute"),
+		one("internal/node/dial/census.go", "Jitter(replaceSilentAfter)+c.setUp", "time.Minute"),
 		check{locktest, "TestCensusConnectionsThatAFirewallDropsFailNoCall", "other masters"}},
 }
 

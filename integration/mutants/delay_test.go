@@ -1,6 +1,6 @@
 package mutants
 
-var roundTimesOut = one("internal/lease/round.go", "max(2*limit, min(a.proof.TTL, longestBackstop))", "2 * limit")
+var roundTimesOut = one("internal/lease/round.go", "max(2*r.Timeout, min(r.Acquisition.proof.TTL, longestBackstop))", "r.Timeout")
 
 var delayMutants = []mutant{
 	{"own delay: a round times out before its answers are read", roundTimesOut,
@@ -9,7 +9,7 @@ var delayMutants = []mutant{
 		one("internal/overtime/overtime.go", "turns == 0 ||", "turns == -20 ||"),
 		check{locktest, "TestABusyProcessStillNoticesSilence", "silence is excused"}},
 	{"own delay: a slow connection is replaced before its first use",
-		one("internal/node/connect.go", "n.link.used(n.clock.Now().Boot)", ""),
+		one("internal/node/link.go", "l.used(now.Boot)", ""),
 		check{locktest, "TestABusyProcessConnectsBeyondTheDialTimeout", "the node is blamed"}},
 }
 

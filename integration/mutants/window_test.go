@@ -46,7 +46,7 @@ var windowMutants = []mutant{
 		check{transport, "TestAnOldLimitDoesNotTimeOutAServerThatAnswers", "Timeouts"}},
 
 	{"window: a cut sends only the oldest pipeline again",
-		one("internal/node/settle.go", "	if r.Resent || s.clock", "	if r.Resent || s.hasResends() || s.clock"),
+		one("internal/node/settle.go", "r.Resent || s.clock", "r.Resent || s.resend.len() > 0 || s.clock"),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "out of order"}},
 	{"window: the tail of a cut is not in doubt",
 		one("internal/node/settle.go", "	s.box.noteDoubt(r, b.Wrote())\n", ""),

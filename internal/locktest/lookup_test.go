@@ -117,7 +117,13 @@ func TestEveryKindOfNodeLeavesAMasterThatWasNotDemoted(t *testing.T) {
 }
 
 func TestAFailedLookupIsRepeatedWithinF(t *testing.T) {
-	onPeers(t, 2, func(t *testing.T, ps Peers) { requireOneOwner(t, ps, "plain", func(b *splitBrain) { b.failing = 1 }) })
+	onPeers(t, 2, func(t *testing.T, ps Peers) {
+		b := newSplitBrain(ps)
+		p := b.pool(t, "plain")
+		warm(t, p)
+		afterLookups(ps) // the first one comes early
+		b.requireOneOwner(t, p, func(b *splitBrain) { b.failing = 1 })
+	})
 }
 
 func TestAQuietPoolLeavesItsOldMasterWithinAShortF(t *testing.T) {

@@ -225,3 +225,50 @@ func TestLateAnswersDoNotPostponeALookup(t *testing.T) {
 		require.Equal(t, 1, connections(ps[1:]), "it has stayed with the old master")
 	})
 }
+
+// fullBuffers is a connection whose writes block while it is clogged.
+type fullBuffers struct {
+	net.Conn
+	clogged *atomic.Bool
+	closed  context.Context
+	close   context.CancelFunc
+}
+
+func (c fullBuffers) Write(p []byte) (int, error) {
+	for c.clogged.Load() && c.closed.Err() == nil {
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-c.closed.Done():
+		}
+	}
+	return c.Conn.Write(p)
+}
+
+func (c fullBuffers) Close() error {
+	c.close()
+	return c.Conn.Close()
+}
+
+func TestABlockedWriteIsAwaitedOnlyIfTheQuorumNeedsTheNode(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		var clogged [3]atomic.Bool
+		p := dialedBy(t, ps, func(i int) redis.Options {
+			return redis.Options{Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				nc, err := ps[i].Dial(ctx, network, addr)
+				closed, cancel := context.WithCancel(bg)
+				return fullBuffers{nc, &clogged[i], closed, cancel}, err
+			}}
+		}, WithLogger(nil))
+		warm(t, p)
+		time.Sleep(time.Second / 2)
+		ps[2:].setFor("lock:a", "another's", time.Hour) // so the verdict hangs on the first node
+		clogged[0].Store(true)
+		began := time.Now()
+		requireNoQuorum(t, p, "a")
+		require.InDelta(t, defaultNodeTimeout, time.Since(began), float64(5*time.Millisecond))
+
+		clogged[1].Store(true)
+		time.AfterFunc(2*time.Second, func() { clogged[1].Store(false) })
+		mustTryLock(t, p, "b")
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"runtime"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -156,5 +158,21 @@ func TestAShortTTLDoesNotBlameANodeForAnAnswerThatHasArrived(t *testing.T) {
 		s.reads.Store(int64(2500 * time.Millisecond))
 		_, err := p.TryLock(bg, "a", WithTTL(8*time.Second))
 		require.NoError(t, err, "the node is blamed")
+	})
+}
+
+// The process comes to read its answers ever later, but it does run: it is not suspended.
+func TestAStarvedProcessKeepsItsConnection(t *testing.T) {
+	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
+		warm(t, p)
+		s.reads.Store(int64(6 * time.Second))
+		var calls sync.WaitGroup
+		for i := range 40 { // across several inspections
+			calls.Go(func() { _ = unlocked(p.TryLock(bg, strconv.Itoa(i))) })
+			time.Sleep(time.Second)
+		}
+		s.reads.Store(0)
+		calls.Wait()
+		require.Zero(t, p.Stats().Nodes[0].Reconnects, "it has replaced a healthy connection")
 	})
 }

@@ -8,14 +8,36 @@
 //
 // Renewals leave first and have room of their own in the window, so no number of callers costs a held lock.
 //
+// # Late answers and dials
+//
+// An answer is late after a node timeout, 250 ms by default, from when its batch was written; or
+// after up to two, while the server keeps answering earlier ones. A node is needed if the others
+// that vote and answer in time are no quorum, or if a round under way would fail without it.
+//
+// What one pool does about a fault, a thousand do at the same instant. A server that spends its time
+// on handshakes which nobody waits for never recovers. Hence five rules:
+//
+//  1. A round waits for a late node only while that is needed, and then for 3 s or a quarter of the
+//     TTL. So a short stall fails no call, and a minority sets no pace (Node.watchAnswers).
+//  2. A late answer costs no connection. A node that can be spared is skipped until it has caught
+//     up. Its connection is closed only when an answer is outstanding for 3 s (link).
+//  3. One replacement is dialled beside a silent connection, which a NAT may have forgotten: after
+//     0.5 to 1 s, sooner for a short TTL, and only if a request wants a needed node. Whichever
+//     answers first is used. After one that was in vain there is none for 10 s (Node.planReplacement).
+//  4. A dial that may have reached the server is neither abandoned nor doubled (package dial). After
+//     a failure the pause grows randomly to 2 s, unless the dial has cost no server a handshake. While
+//     a renewal is overdue, no pause is longer than 250 ms (dial.Backoff). Periodic dials are spread
+//     randomly, and only ever come earlier (lookups).
+//  5. A needed node whose connection is cut redials for 250 ms before its requests fail, and any
+//     other for 30 ms (Node.dialFailed).
+//
 // # A request that timed out
 //
-// A request's time begins when its batch is written, not when it is submitted. The batch gets one node timeout, or up to two while the
-// server keeps answering earlier ones. If the oldest batch is not answered by then:
+// When a node is skipped or goes down:
 //
-//  1. The connection is closed. Replies that have arrived are delivered. Every other request, in flight or queued, is answered with
-//     protocol.NoAnswer (Node.windowFailed). Only a release is sent again, in step 5.
-//  2. The node is down: Submit fails requests at once until a new connection works (Node.markDown).
+//  1. Replies that have arrived are delivered. Every other request, in flight or queued, is answered
+//     with protocol.NoAnswer. Only a release is sent again, in step 5.
+//  2. Submit fails requests at once, until the server answers again.
 //  3. The server may still apply the request, whose bytes can wait in a socket buffer. But a request that can create a key carries its
 //     latest second on the server's clock, after which the script refuses it. Until then its token is in doubt (sender.fail).
 //  4. The node does not release that token by itself, because the lock may be held on the other nodes. The caller submits a release when
@@ -30,7 +52,7 @@
 // a node that may have created the keys gets a release when the lock ends.
 //
 // A round leaves timeouts to this package, which alone can tell a silent server from a reply that was not read yet. It counts a node as
-// silent by itself (Round.Expire) in two cases: after a quarter of the TTL, if that is less than the node timeout; and, in case a user's
+// silent by itself (Round.Expire) in two cases: after a quarter of the TTL, if that is less than the node would get; and, in case a user's
 // connection hangs, after the TTL or 30 s, whichever is less, but no sooner than two node timeouts. A grant that comes after the verdict
 // does not change it, but still counts for the margin and the deadline of a held lock.
 //
@@ -42,10 +64,11 @@
 //
 // Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and changes these:
 //
-//	link     the connection, and for how long it was silent
+//	link     the connection, its state, and the dial that may bring the next
 //	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, yielder and pacer
-//	health   when to try an unreachable server again, and what the operator was told
-//	lookup   the dials that show whether the address leads to another server by now
+//	late     when to skip a late connection, and when to dial beside it
+//	health   what the operator was told
+//	lookups  when to dial to see whether the address leads to another server; census for a hash slot
 //
 // Other goroutines only read their atomic fields, or close the socket. They reach Run through these:
 //

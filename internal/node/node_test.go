@@ -187,7 +187,7 @@ func TestADownNodeGetsNoRequests(t *testing.T) {
 		require.Equal(t, 1, n.Counts().UndoPending)
 		time.Sleep(10 * time.Second)
 		p.SetBlackHole(false)
-		time.Sleep(3 * time.Second) // the dials have backed off
+		time.Sleep(n.DialTimeout()) // the black hole has swallowed a dial
 		require.Zero(t, n.Counts().UndoPending)
 		require.Equal(t, 1, p.Count("release"))
 		n.ask(v, protocol.Acquire, "k", "t")
