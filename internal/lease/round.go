@@ -156,7 +156,7 @@ func (r *Round) expire() (next time.Duration, e Effects) {
 		}
 		isLate, waited := isShort && env.Servers.IsLate(i), now.Sub(b.sentAt.Mono)
 		switch {
-		case !b.Sent && (!isLate || now < r.answersDue):
+		case !b.Sent && (!isLate || now < r.answersDue): // its time has not begun
 		case b.Sent && waited < r.Timeout:
 			next = min(next, r.Timeout-waited)
 		case isLate, r.Timeout < env.BaseTimeout, waited >= backstop:

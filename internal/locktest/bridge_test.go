@@ -363,6 +363,7 @@ func TestAMovedNameDoesNotBridgeOverAForgottenGrant(t *testing.T) {
 				acquired <- err
 			}()
 			time.Sleep(time.Millisecond)
+			rivals.point(2, noSuchHost) // or a lookup might show them the restart
 			ps[2].Reboot(false)
 			holders.move(2, ps[2].Dial)
 			for range 2 { // a lapse voids the first

@@ -44,7 +44,7 @@ func TestAFrozenMajorityIsALossByTheDeadline(t *testing.T) {
 			scenario.RequireLost(t, err, LossSilence)
 			why := scenario.NodeReasons(t, err)
 			for _, x := range ps[:3] {
-				require.Contains(t, why[x.Name], "no answer within 750ms")
+				require.Regexp(t, "no answer within [27]50ms", why[x.Name]) // the first may be spared
 			}
 		}
 		synctest.Wait()

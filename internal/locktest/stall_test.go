@@ -279,17 +279,20 @@ func TestACallWaitsForAQuarterOfItsOwnTTL(t *testing.T) {
 }
 
 func TestACallIsNotRefusedForAnAttemptThatEndedInTheSameStall(t *testing.T) {
-	inBubbles(t, tryCalls, func(t *testing.T, _ string, try func(*Pool) (*Lock, error)) {
-		ps := blankPeers(t, 1)
-		p := bestEffortPool(t, ps)
-		warm(t, p)
-		ps.stall(time.Second)
-		first := resultOf(t, func() error { return unlocked(p.TryLock(timeout(t, 400*time.Millisecond), "a")) })
-		time.Sleep(100 * time.Millisecond)
-		_, err := try(p)
-		require.NoError(t, err, "nobody has the lock")
-		require.ErrorIs(t, <-first, context.DeadlineExceeded)
-	})
+	const ms = time.Millisecond
+	for _, c := range []struct{ second, firstEnds, stall time.Duration }{{100 * ms, 400 * ms, time.Second}, {200 * ms, 350 * ms, 400 * ms}} {
+		inBubbles(t, tryCalls, func(t *testing.T, _ string, try func(*Pool) (*Lock, error)) {
+			ps := blankPeers(t, 1)
+			p := bestEffortPool(t, ps)
+			warm(t, p)
+			ps.stall(c.stall)
+			first := resultOf(t, func() error { return unlocked(p.TryLock(timeout(t, c.firstEnds), "a")) })
+			time.Sleep(c.second)
+			_, err := try(p)
+			require.NoError(t, err, "nobody has the lock")
+			require.ErrorIs(t, <-first, context.DeadlineExceeded)
+		})
+	}
 }
 
 func TestTheContextOfShutdownEndsTheLongerWait(t *testing.T) {
@@ -318,5 +321,52 @@ func TestNodesBeyondTheNodeTimeoutServeAQuorum(t *testing.T) {
 			require.NoError(t, unlocked(p.TryLock(bg, strconv.Itoa(i))))
 			time.Sleep(time.Duration(i) * 37 * time.Millisecond)
 		}
+	})
+}
+
+func TestARoundDoesNotLoseNodesThatAreLateInTurn(t *testing.T) {
+	onPeers(t, 5, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[:1].stall(time.Second)
+		lockAndUnlock(t, p, "a")
+		time.Sleep(time.Second / 2)
+		ps[1:3].stall(1500 * time.Millisecond)
+		mustTryLock(t, p, "b") // without the first node, which is back before the others
+	})
+}
+
+func TestAMinorityThatIsAlwaysLateIsSkippedOnce(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[:1].delay(300 * time.Millisecond)
+		keepLocking(t, p, 25*time.Second)
+		require.EqualValues(t, 1, p.Stats().Nodes[0].Timeouts, "it comes and goes")
+		ps[:1].delay(0)
+		time.Sleep(1500 * time.Millisecond)
+		require.True(t, p.Stats().Nodes[0].Votes)
+	})
+}
+
+func TestALateAnswerLeavesNoReleaseInDoubt(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps[:1].stall(400 * time.Millisecond)
+		l := mustLock(t, p)
+		time.Sleep(time.Second / 2)
+		require.NoError(t, l.Unlock(bg))
+		require.NoError(t, p.Close())
+	})
+}
+
+func TestShutdownDoesNotShareTheLongerWaitOfAnotherClose(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		mustLock(t, p)
+		ps.freeze()
+		closed, began := resultOf(t, p.Close), time.Now()
+		synctest.Wait()
+		require.ErrorIs(t, p.Shutdown(timeout(t, 200*time.Millisecond)), context.DeadlineExceeded)
+		require.LessOrEqual(t, time.Since(began), 200*time.Millisecond+2*defaultNodeTimeout)
+		require.Error(t, <-closed)
 	})
 }

@@ -47,11 +47,12 @@ func TestARequestThatLandsAfterItsReleaseIsUndoneWithinASecond(t *testing.T) {
 		p := warmPool(t, ps, impatient)
 		ps.delay(300 * time.Millisecond)
 		requireNoQuorum(t, p, "a")
+		ps.cut()
+		ps.delay(0)
 		time.Sleep(100 * time.Millisecond)
 		token := ps[0].Owner("lock:a")
 		require.NotEmpty(t, token)
-		ps.delay(0)
-		time.Sleep(700 * time.Millisecond)
+		time.Sleep(time.Second)
 		require.Zero(t, leftovers(ps))
 
 		ps.set("lock:a", peer.Value{S: token}) // as a copy of the request does that was delayed for longer

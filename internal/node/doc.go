@@ -19,11 +19,12 @@
 //
 //  1. A round waits for a late node only while that is needed, and then for 3 s or a quarter of the
 //     TTL. So a short stall fails no call, and a minority sets no pace (Node.watchAnswers).
-//  2. A late answer costs no connection. A node that can be spared is skipped until it has caught
-//     up. Its connection is closed only when an answer is outstanding for 3 s (link).
+//  2. A late answer costs no connection. A node that can be spared is skipped until it answers
+//     in time. Its connection is closed only when an answer is outstanding for 3 s (link).
 //  3. One replacement is dialled beside a silent connection, which a NAT may have forgotten: after
 //     0.5 to 1 s, sooner for a short TTL, and only if a request wants a needed node. Whichever
-//     answers first is used. After one that was in vain there is none for 10 s (Node.planReplacement).
+//     answers first is used. Then there is none for 10 s, with the exceptions of rule 4. A lookup
+//     may serve as one (Node.planReplacement).
 //  4. A dial that may have reached the server is neither abandoned nor doubled (package dial). After
 //     a failure the pause grows randomly to 2 s, unless the dial has cost no server a handshake. While
 //     a renewal is overdue, no pause is longer than 250 ms (dial.Backoff). Periodic dials are spread
@@ -39,7 +40,8 @@
 //     with protocol.NoAnswer. Only a release is sent again, in step 5.
 //  2. Submit fails requests at once, until the server answers again.
 //  3. The server may still apply the request, whose bytes can wait in a socket buffer. But a request that can create a key carries its
-//     latest second on the server's clock, after which the script refuses it. Until then its token is in doubt (sender.fail).
+//     latest second on the server's clock, after which the script refuses it. If the connection ends without the answer,
+//     the token is in doubt until then (sender.fail).
 //  4. The node does not release that token by itself, because the lock may be held on the other nodes. The caller submits a release when
 //     its acquire has failed or its lock has ended.
 //  5. A release goes on the undo list if it fails, or if its token is in doubt. It is repeated until the server has run it after the

@@ -215,7 +215,7 @@ func (m *mailbox) noteDoubt(r *Request, wrote bool) {
 	if wrote && r.Op.MayCreate() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.undos.list.doubt(r.Token, r.latest)
+		m.undos.doubt(r, m.clock.Mono())
 	}
 }
 

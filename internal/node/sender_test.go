@@ -174,6 +174,7 @@ func TestTheOldestTimeoutFailsAllBehindIt(t *testing.T) {
 			require.ErrorContains(t, c.Why, "no answer")
 			require.Equal(t, timeout-time.Duration(i)*10*ms, c.took, "with the oldest")
 		}
+		d.pass(keepLate)
 		require.EqualValues(t, 1, d.Counts().Timeouts)
 		d.box.mu.Lock()
 		defer d.box.mu.Unlock()

@@ -38,7 +38,13 @@ func (s *Set) ReplyTimeout() time.Duration { return s.Voters.ReplyTimeout }
 // IsLate returns whether requests wait for node i because of its server, and not for this process.
 func (s *Set) IsLate(i int) bool {
 	state := s.All[i].link.state()
-	return state == late || state == reconnecting
+	return state == late || state == awaited || state == reconnecting
+}
+
+// HasStalled returns whether rounds have waited for a late node within the last d.
+func (s *Set) HasStalled(d time.Duration) bool {
+	since := s.clock.Mono().Add(-d)
+	return slices.ContainsFunc(s.All, func(n *Node) bool { return n.link.state() == awaited || n.neededAt.Load() > since })
 }
 
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.

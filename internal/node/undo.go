@@ -72,6 +72,15 @@ func (u *undoer) isFinal(token string, answer protocol.Kind) bool {
 	return answer == protocol.Granted && (!inDoubt || u.server.second() > latest)
 }
 
+// doubt takes a request that may still be applied. Its release may be on the list already.
+func (u *undoer) doubt(r *Request, now clock.Mono) {
+	u.list.doubt(r.Token, r.latest)
+	if entry := u.list.tokens[r.Token]; entry != nil {
+		lastWrite := now.Add(min(u.server.untilPast(r.latest, now), clock.Forever))
+		entry.latest, entry.expiry = max(entry.latest, r.latest), max(entry.expiry, r.keysEnd(lastWrite))
+	}
+}
+
 // add puts a release on the list. It is tried within retryIn, even if its token is still in doubt: that most often frees the keys for good.
 func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	latest, lastWrite := u.list.inDoubt[r.Token], now

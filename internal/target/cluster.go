@@ -138,10 +138,10 @@ func (s *serverOptions) get(addr string) *redis.Options {
 		}
 		s.byAddr.Store(addr, mine)
 	}
-	if shared := sharedOptions(s.cluster, addr); s.cluster.NewClient == nil {
-		mine.opts = withDefaults(&shared)
-	} else {
-		mine.opts = optionsOf(s.cluster.NewClient, shared)
+	newClient := s.cluster.NewClient
+	if newClient == nil {
+		newClient = redis.NewClient
 	}
+	mine.opts = optionsOf(newClient, sharedOptions(s.cluster, addr))
 	return mine.opts
 }

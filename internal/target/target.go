@@ -6,9 +6,7 @@ package target
 
 import (
 	"cmp"
-	"crypto/tls"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 
@@ -133,14 +131,7 @@ func finish(listed []Target, prefix string, votes int) (all []Target, _ error) {
 
 // withDefaults returns how o connects, with the defaults that a client would have.
 func withDefaults(o *redis.Options) *redis.Options {
-	full := optionsOf(redis.NewClient, *o)
-	if o.Dialer == nil && o.TLSConfig != nil {
-		// The TLS dialer of go-redis 9.21 ignores its ctx, so package dialtrace would see nothing.
-		withOurs := *full
-		withOurs.Dialer = (&tls.Dialer{NetDialer: &net.Dialer{Timeout: full.DialTimeout}, Config: o.TLSConfig}).DialContext
-		return &withOurs
-	}
-	return full
+	return optionsOf(redis.NewClient, *o)
 }
 
 // optionsOf returns the options of a client that never connects.

@@ -1,7 +1,6 @@
 package target
 
 import (
-	"context"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/stretchr/testify/require"
 )
 
@@ -52,25 +50,4 @@ func TestAClustersNewClientIsCalledOnceForAnAddress(t *testing.T) {
 	}
 	callers.Wait()
 	require.EqualValues(t, 1, calls.Load())
-}
-
-func TestTheTCPConnectOfATLSURLShowsBeforeItsHandshake(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer silent.Close()
-	for _, scheme := range []string{"rediss", "rediss+cluster"} {
-		u, err := ParseURL(scheme + "://" + silent.Addr().String() + "?dial_timeout=1m")
-		require.NoError(t, err)
-		nodes, err := FromURLs([]URL{u}, "lock:", 0)
-		require.NoError(t, err)
-		o := nodes[0].Options
-		if c := nodes[0].Cluster; c != nil {
-			o = c.Options(c.Seeds[0])
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		trace := dialtrace.Trace{Patience: time.Hour, OnConnect: cancel}
-		_, err = o.Dialer(trace.Attach(ctx), o.Network, o.Addr)
-		require.ErrorIs(t, err, context.Canceled, scheme)
-		require.False(t, trace.IsWaiting(), scheme)
-	}
 }

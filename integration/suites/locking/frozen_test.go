@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -162,5 +163,21 @@ func tillLost(t *testing.T, l *redlock.Lock) {
 			return
 		}
 		time.Sleep(time.Millisecond)
+	}
+}
+
+// A planned failover pauses writes. New connections answer meanwhile, and are of no use.
+func TestAPauseOfWritesFailsNoCall(t *testing.T) {
+	r := NewRig(t, Timed)
+	p := r.WarmPool()
+	l := MustLock(t, p)
+	r.AwaitOwners(l, 5)
+	if r.Server(0).Client().Do(bg, "client", "pause", 0, "write").Err() != nil {
+		t.Skip("CLIENT PAUSE WRITE needs Redis 6.2")
+	}
+	r.Do(All, "client", "pause", 2000, "write")
+	require.NoError(timing.Sensitive(t), l.Unlock(bg))
+	for _, n := range p.Stats().Nodes {
+		require.LessOrEqual(t, n.Reconnects, uint64(1))
 	}
 }

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/cluster"
+	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -68,4 +70,26 @@ func TestAFaultOfAUsersDialerCostsOneTry(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheTCPConnectOfATLSClientShowsBeforeItsHandshake(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	client := redis.NewClient(&redis.Options{Addr: silent.Addr().String(), TLSConfig: new(tls.Config)})
+	defer client.Close()
+	o := clientOptions(client.Options(), time.Second)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	trace := dialtrace.Trace{Patience: time.Hour, OnConnect: cancel}
+	_, err = o.Dialer(trace.Attach(ctx), o.Network, o.Addr)
+	require.ErrorIs(t, err, context.Canceled)
+	require.False(t, trace.IsWaiting())
+}
+
+func TestAUsersDialerIsKeptBesideATLSConfig(t *testing.T) {
+	own := func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
+	o := clientOptions(&redis.Options{Dialer: own, TLSConfig: new(tls.Config)}, time.Second)
+	_, err := o.Dialer(t.Context(), "", "")
+	require.ErrorIs(t, err, io.EOF)
 }
