@@ -116,7 +116,7 @@ func (s *scenarioRun) lossOf(token string) (loss redlocktest.Record, found bool)
 // up to a node timeout later.
 func (s *scenarioRun) checkBlocked(r *contender, since time.Time) {
 	r.stop()
-	in := r.succeededAfter(since.Add(s.nodeTimeout))
+	in := r.succeededAfter(since.Add(s.nodeTimeout.needed(s.ttl)))
 	_, tries := r.firstSuccess()
 	s.timeline.event(time.Now(), plain, "client B", "tried %d times, got the lock: %v", tries, yesNo(in))
 	s.promise("blocked", fmt.Sprintf("without a majority, nobody gets the lock (%d tries)", tries), !in)

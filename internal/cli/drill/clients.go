@@ -28,9 +28,6 @@ type client struct {
 	measuring sync.WaitGroup
 }
 
-// nodeTimeout returns the library's default for a TTL.
-func nodeTimeout(ttl time.Duration) time.Duration { return min(250*time.Millisecond, ttl/4) }
-
 // newClient makes a client. A proxy in front of each node can break its connections without touching the node.
 func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option) (*client, error) {
 	c := &client{name: name, quiet: quiet, record: s.history.Client(name)}
@@ -46,14 +43,14 @@ func (s *scenarioRun) newClient(name string, quiet bool, more ...redlock.Option)
 	}
 	var err error
 	s.keyspaces[s.keyspace] = s.resource
-	opts := append(s.keyspace.options(), redlock.WithTTL(s.ttl), redlock.WithNodeTimeout(s.nodeTimeout), redlock.WithLabel(label(name)),
+	opts := append(s.keyspace.options(), redlock.WithTTL(s.ttl), redlock.WithLabel(label(name)),
 		redlock.WithObserver(withListener(c.record.Observer(), func(ev redlock.Event) {
 			select {
 			case s.events <- clientEvent{c, ev}:
 			default: // the scenario has ended, and nobody reads events
 			}
 		})))
-	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), slices.Concat(opts, s.opts, more)...); err != nil {
+	if c.pool, err = redlock.NewUniversal(target.AsClients(nodes), slices.Concat(opts, s.nodeTimeout.options(), s.opts, more)...); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())

@@ -101,7 +101,8 @@ finished, 125 for wrong arguments, 130 if it was interrupted.`,
 	f := cmd.Flags()
 	o.nodes.Register(f)
 	f.DurationVar(&o.ttl, "ttl", drillTTL, "the lock's TTL; a scenario takes about five times as long")
-	f.DurationVar(&o.nodeTimeout, "node-timeout", 0, "how long a node may take to answer, at most a quarter of the TTL (default 250ms, or a quarter of the TTL if that is less)")
+	f.DurationVar(&o.nodeTimeout, "node-timeout", 0, "how long a node may take to answer, at most a quarter of the TTL "+
+		"(default 250ms, or 3s for a node that the quorum needs, within that limit)")
 	f.BoolVar(&o.list, "list", false, "list the scenarios")
 	f.StringVar(&o.commands.stop, "stop-cmd", "", "`COMMAND` for sh that stops one of your nodes; {node} (its number), {host}, {port} and {addr} are replaced")
 	f.StringVar(&o.commands.start, "start-cmd", "", "`COMMAND` that starts it again")

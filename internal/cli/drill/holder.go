@@ -29,7 +29,7 @@ const holderCommand = "drill-holder"
 type holderRequest struct {
 	Nodes    cli.NodeList
 	TTL      time.Duration
-	Timeout  time.Duration // of a node
+	Timeout  nodeTimeout
 	Space    keyspace
 	Resource string
 	History  string
@@ -86,7 +86,8 @@ func (h *holder) run() (err error) {
 	var measuring sync.WaitGroup
 	measuring.Go(func() { record.MeasureDelay(ctx) })
 	defer func() { stop(); measuring.Wait() }()
-	pool, err := o.Nodes.Open(append(o.Space.options(), redlock.WithTTL(o.TTL), redlock.WithNodeTimeout(o.Timeout), redlock.WithLabel(label(pausedName)),
+	opts := append(o.Space.options(), o.Timeout.options()...)
+	pool, err := o.Nodes.Open(append(opts, redlock.WithTTL(o.TTL), redlock.WithLabel(label(pausedName)),
 		redlock.WithObserver(record.Observer()))...)
 	if err != nil {
 		return err

@@ -113,9 +113,7 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	defer func() { _ = history.Close() }()
 	s := newScenarioRun(ctx, line, f, o.ttl, o.settle, history, path)
 	s.opts, s.keyspace.Failover = o.opts, space.Failover
-	if o.nodeTimeout != 0 {
-		s.nodeTimeout = o.nodeTimeout
-	}
+	s.nodeTimeout = nodeTimeout(o.nodeTimeout)
 	s.printIntro(sc)
 	if again && sc.maxStopped != nil && s.settle > 0 {
 		line.row(time.Now(), dim, "wait", "for "+s.settle.String()+" (--settle), so that all nodes have their votes for other locks, too")

@@ -17,7 +17,7 @@ type scenarioRun struct {
 	ctx         context.Context
 	nodes       nodeSet
 	ttl         time.Duration
-	nodeTimeout time.Duration
+	nodeTimeout nodeTimeout
 	settle      time.Duration // how long to wait after a node was started, before the next one is stopped
 	history     *redlocktest.History
 	path        string // of the history's file; the paused holder opens it, too
@@ -47,7 +47,7 @@ var errEnded = errors.New("the scenario ends here")
 
 // newScenarioRun prepares a run. The caller closes it.
 func newScenarioRun(ctx context.Context, line *timeline, f nodeSet, ttl, settle time.Duration, h *redlocktest.History, path string) *scenarioRun {
-	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, nodeTimeout: nodeTimeout(ttl), settle: settle, history: h, path: path, resource: newResource(),
+	return &scenarioRun{ctx: ctx, nodes: f, ttl: ttl, settle: settle, history: h, path: path, resource: newResource(),
 		keyspace: keyspace{Nodes: f.Len(), Guard: ttl}, keyspaces: map[keyspace]string{}, stopped: map[int]bool{}, events: make(chan clientEvent, 1<<14),
 		timeline: line, names: shortNames(addresses(f))}
 }

@@ -21,7 +21,7 @@ func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r 
 	s.step("freeze", "node %d, for both clients", s.nodes.Len())
 	repair := s.breakLinks(frozen, s.lastNodes(1), s.clients...)
 	s.promise("held", "the lock is held and renewed for more than a TTL on the others", s.keepsRenewing(a, lock, s.nodes.Len()-1))
-	s.checkFast(a, s.nodeTimeout/2, "other locks do not wait for the node that hangs")
+	s.checkFast(a, s.nodeTimeout.spare(s.ttl)/2, "other locks do not wait for the node that hangs")
 	s.step("thaw", "the node: it executes the requests that came meanwhile")
 	repair()
 	back := s.waitFor("the nodes to get the lock again", s.patience(), func() bool { return s.isEverywhere(lock) })
@@ -33,7 +33,7 @@ func frozenNode(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r 
 
 // slowNodes delays the answers of a minority.
 func slowNodes(s *scenarioRun, a, b *client) error {
-	delay := s.nodeTimeout * 4 / 5
+	delay := s.nodeTimeout.spare(s.ttl) * 4 / 5
 	slow := s.lastNodes(s.minority())
 	s.step("slow down", "%d of %d nodes: each answer takes %v longer", len(slow), s.nodes.Len(), delay)
 	repair := s.breakLinks(delayed(delay), slow, s.clients...)
@@ -136,7 +136,7 @@ func contend(s *scenarioRun) error {
 
 	// 2. Meanwhile, the nodes hang, one after the other.
 	n := s.nodes.Len()
-	pause := max(6*s.ttl/time.Duration(2*n), 2*s.nodeTimeout)
+	pause := max(6*s.ttl/time.Duration(2*n), 2*s.nodeTimeout.spare(s.ttl))
 	for i := range n {
 		repair := s.breakLinks(frozen, []int{i}, s.clients...)
 		s.showFor("the node to thaw", pause)
