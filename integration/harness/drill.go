@@ -146,8 +146,10 @@ func (d *Drill) checkDeposed(c Cost, stalled time.Duration) error {
 func (d *Drill) checkResumed(c Cost, stalled time.Duration) error {
 	// Clients look for the new master once the old one refuses them, and find it once the endpoint leads there.
 	found := max(c.Found, c.Promoted+c.OldWrote) + stalled
-	// Recovery covers the default node timeout. A longer one delays them further: a silent server has up to twice that time to answer.
-	if limit := max(found, c.Followed+stalled) + d.w.Recovery() + 2*d.w.NodeTimeout; c.Voted > limit {
+	// Recovery covers the default timeout of a spare node, but the only node is needed. With
+	// WithNodeTimeout, a silent server has up to twice that time to answer.
+	silence := max(d.w.neededTimeout()-d.w.nodeTimeout(), 2*d.w.NodeTimeout)
+	if limit := max(found, c.Followed+stalled) + d.w.Recovery() + silence; c.Voted > limit {
 		return fmt.Errorf("the new master granted its first lock after %v; at most %v were promised", c.Voted, limit)
 	}
 	found = max(found, c.Found+d.w.contest.holderLag()+stalled)

@@ -50,7 +50,7 @@ func (l *Locks) Start(w *World) {
 		}
 		a := worker.Assignment{
 			Name: name, Index: i, Library: l.Library, Store: l.store.Addr(), Seed: w.Seed + uint64(i),
-			TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.nodeTimeout(),
+			TTL: w.TTL, Guard: w.Guard, Failover: w.Failover, NodeTimeout: w.NodeTimeout, RedsyncTimeout: w.nodeTimeout(),
 			Workers: l.Workers, Resources: l.Resources, Held: l.Held,
 		}
 		l.processes = append(l.processes, w.Spawn(name, func(run int) *exec.Cmd {

@@ -36,11 +36,21 @@ func (t Timing) Options() []redlock.Option {
 	if t == Defaults {
 		return nil
 	}
-	return []redlock.Option{
-		redlock.WithTTL(t.TTL), redlock.WithRestartGuard(t.Guard), redlock.WithFailover(t.Failover), redlock.WithNodeTimeout(t.nodeTimeout()),
+	opts := []redlock.Option{
+		redlock.WithTTL(t.TTL), redlock.WithRestartGuard(t.Guard), redlock.WithFailover(t.Failover),
 	}
+	if t.NodeTimeout != 0 {
+		opts = append(opts, redlock.WithNodeTimeout(t.NodeTimeout))
+	}
+	return opts
 }
 
+// nodeTimeout returns how long a round waits for a node that the quorum can spare.
 func (t Timing) nodeTimeout() time.Duration {
 	return cmp.Or(t.NodeTimeout, min(250*time.Millisecond, t.TTL/4))
+}
+
+// neededTimeout returns how long a round waits for a node that the quorum needs.
+func (t Timing) neededTimeout() time.Duration {
+	return cmp.Or(t.NodeTimeout, min(3*time.Second, t.TTL/4))
 }

@@ -134,7 +134,8 @@ func (w *World) Notes() judge.Notes {
 	defer w.mu.Unlock()
 	n := w.notes
 	n.Effects, n.Finals = maps.Clone(n.Effects), maps.Clone(n.Finals)
-	n.Topology, n.Seed, n.Nodes, n.TTL, n.NodeTimeout, n.Recovery = w.Name, w.Seed, len(w.Nodes), w.TTL, w.nodeTimeout(), w.Recovery()
+	n.Topology, n.Seed, n.Nodes, n.TTL, n.Recovery = w.Name, w.Seed, len(w.Nodes), w.TTL, w.Recovery()
+	n.NodeTimeout, n.NeededTimeout = w.nodeTimeout(), w.neededTimeout()
 	n.Workload, n.Repeated, n.Lossy = describe(w.Workload), w.repeated.Load(), w.lossy.Load()
 	return n
 }

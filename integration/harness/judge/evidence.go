@@ -33,7 +33,9 @@ type Notes struct {
 	Topology, Workload string
 	Seed               uint64
 	Nodes              int
-	TTL, NodeTimeout   time.Duration
+	TTL                time.Duration
+	NodeTimeout        time.Duration // how long a round waits for a node that the quorum can spare
+	NeededTimeout      time.Duration // the same for one that it needs
 	Recovery           time.Duration // the longest time for which a healed node may have no vote
 	Slack              time.Duration // how late a loss may be reported, beyond the delay that its process measured
 

@@ -79,14 +79,15 @@ func (e *Evidence) checkTidy() error {
 			continue // still held, or lost and not given back yet
 		}
 		if !held {
-			since = first[id] // it belongs to an acquire that failed or is under way
+			// Its acquire has failed or is under way, and may wait longer for a needed node.
+			since = first[id] + max(0, e.NeededTimeout-e.NodeTimeout)
 		}
 		if told[id] || k.At < since+limit || killed.within(owner(k.Token), k.At-e.TTL-longestStep, k.At) ||
 			troubles.within(k.Node, owner(k.Token), k.At-limit, k.At) {
 			continue
 		}
 		told[id] = true
-		errs = append(errs, fmt.Errorf("%s of %s (%s) was still on %s at %v, %v after it was given back or first seen",
+		errs = append(errs, fmt.Errorf("%s of %s (%s) was still on %s at %v, %v after it was given back or due to be",
 			k.Key, owner(k.Token), k.Token, k.Node, k.At, k.At-since))
 	}
 	switch err := errors.Join(append(errs, lines.Err())...); {

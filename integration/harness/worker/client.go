@@ -33,7 +33,9 @@ type Assignment struct {
 	History string // path
 	Seed    uint64
 
-	TTL, Guard, Failover, NodeTimeout time.Duration
+	TTL, Guard, Failover time.Duration
+	NodeTimeout          time.Duration // 0: the library's default
+	RedsyncTimeout       time.Duration // redsync's node timeout
 
 	Workers, Resources int
 	Held               int // if positive, the client is a service: it keeps so many locks, and none of its calls should fail

@@ -53,9 +53,15 @@ type redlockLocker struct {
 }
 
 func newRedlock(a Assignment, rec *redlocktest.Recorder) (locker, error) {
-	pool, err := redlock.Open(a.Nodes, redlock.WithTTL(a.TTL), redlock.WithRestartGuard(a.Guard), redlock.WithFailover(a.Failover),
-		redlock.WithNodeTimeout(a.NodeTimeout), redlock.WithLabel(a.Name), redlock.WithLogger(nil),
-		redlock.WithObserver(named(rec.Observer(), a.Nodes)))
+	opts := []redlock.Option{
+		redlock.WithTTL(a.TTL), redlock.WithRestartGuard(a.Guard), redlock.WithFailover(a.Failover),
+		redlock.WithLabel(a.Name), redlock.WithLogger(nil),
+		redlock.WithObserver(named(rec.Observer(), a.Nodes)),
+	}
+	if a.NodeTimeout != 0 {
+		opts = append(opts, redlock.WithNodeTimeout(a.NodeTimeout))
+	}
+	pool, err := redlock.Open(a.Nodes, opts...)
 	return &redlockLocker{pool, rec}, err
 }
 

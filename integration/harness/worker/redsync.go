@@ -39,7 +39,7 @@ func newRedsync(a Assignment, rec *redlocktest.Recorder) (locker, error) {
 		o.ContextTimeoutEnabled = true
 		clients = append(clients, redis.NewClient(o))
 	}
-	return redsyncOn(clients, rec, "redsync:", a.TTL, a.NodeTimeout), nil
+	return redsyncOn(clients, rec, "redsync:", a.TTL, a.RedsyncTimeout), nil
 }
 
 func redsyncOn(clients []redis.UniversalClient, rec *redlocktest.Recorder, prefix string, ttl, timeout time.Duration) *redsyncLocker {

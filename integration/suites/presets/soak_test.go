@@ -38,7 +38,7 @@ var soak = struct {
 	duration:    flag.Duration("duration", 2*time.Minute, "for how long things are broken"),
 	pace:        flag.Duration("pace", time.Second, "between two faults on average"),
 	ttl:         flag.Duration("ttl", 1500*time.Millisecond, "TTL of the locks; the restart guard is as long"),
-	nodeTimeout: flag.Duration("node-timeout", 0, "of the clients; default a sixth of the TTL"),
+	nodeTimeout: flag.Duration("node-timeout", 0, "of the clients; 0: the library's default"),
 	clients:     flag.Int("clients", 4, "client processes"),
 	workers:     flag.Int("workers", 6, "goroutines in each that lock"),
 	resources:   flag.Int("resources", 12, "resources that they contend for"),
@@ -58,7 +58,7 @@ func TestSoak(t *testing.T) {
 		t.Skip("takes minutes: run make soak")
 	}
 	defer func() { assert.False(t, t.Skipped(), "the soak was asked for, but cannot run here") }()
-	timing := harness.Timing{TTL: *soak.ttl, Guard: *soak.ttl, NodeTimeout: cmp.Or(*soak.nodeTimeout, *soak.ttl/6)}
+	timing := harness.Timing{TTL: *soak.ttl, Guard: *soak.ttl, NodeTimeout: *soak.nodeTimeout}
 	topology := harness.Plain(timing)
 	if *soak.replicas {
 		topology = harness.Replicated(timing)
