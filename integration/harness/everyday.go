@@ -245,10 +245,11 @@ func (d *Everyday) runOnce(ctx context.Context, host, n int) error {
 	defer rec.Add(redlocktest.Record{Kind: redlocktest.ClientEnded})
 	ctx, cancel := context.WithTimeout(ctx, 3*d.w.Recovery())
 	defer cancel()
-	args := []string{"run", "-E", "0", "--once", jobOnce.String()}
+	// Without --wait, the command gives up after two thirds of its hold. Ours is so short that this
+	// would be within the longest stall.
+	args := []string{"run", "-E", "0", "--once", jobOnce.String(), "--wait", "0"}
 	if d.BestEffort {
-		// Without --wait, the command gives up after two thirds of its hold. Ours is so short that this would be within the longest stall.
-		args = append(args, "--best-effort", "--wait", "0")
+		args = append(args, "--best-effort")
 	}
 	cmd := exec.CommandContext(ctx, d.Command, append(args, resource, "--", "printenv", "REDLOCK_FENCE")...)
 	var stderr strings.Builder

@@ -41,7 +41,7 @@ var (
 
 // Stall returns a fault in which servers stand still for d.
 func Stall(d time.Duration) *Fault {
-	return &Fault{Name: fmt.Sprint("stall of ", d), Effect: takesNode, Inject: func(w *World, s Step) (func() error, error) {
+	return &Fault{Name: fmt.Sprint("stall of ", d), Effect: takesNode | judge.AnswersLate, Inject: func(w *World, s Step) (func() error, error) {
 		thaw, err := freeze(w, s)
 		time.Sleep(d)
 		return thaw, err

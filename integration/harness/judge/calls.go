@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -76,6 +77,12 @@ func outcomeOf(text string) outcome {
 		return refused
 	}
 	return failed
+}
+
+// endedByDeadline returns whether the call's ctx has ended it. A node's error may read the same.
+func (c *call) endedByDeadline() bool {
+	verdict, _, _ := strings.Cut(c.text, " node ")
+	return strings.Contains(verdict, context.DeadlineExceeded.Error())
 }
 
 func (c *call) isProbe() bool { return strings.HasPrefix(c.resources[0], ProbePrefix) }

@@ -70,6 +70,7 @@ const (
 	FailsOver                        // a replica is promoted
 	Pauses                           // the process stands still, all or most of the time, which may cost it its locks
 	DeletesKeys                      // held locks are deleted on the servers
+	AnswersLate                      // with TakesNode: the node only stalls, and then answers every request
 )
 
 // Has returns whether e includes one of the given effects.

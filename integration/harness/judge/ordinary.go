@@ -21,7 +21,7 @@ func Ordinary() []Check {
 	return append(Complete(),
 		Check{"held", "no held lock was lost", ofLocks(func(e *Evidence) error { return e.describeAll(lossesOf(e.Records)) })},
 		Check{"votes", "no node waited for its vote, except after its failover", ofLocks(func(e *Evidence) error { return e.describeAll(e.needlessWaits()) })},
-		Check{"calls", "a call failed only while a majority refused writes or did not answer in time", OnlyTiming(ofLocks((*Evidence).checkCalls))},
+		Check{"calls", "a call failed only while a majority refused writes, or stalled for longer than the call could wait", OnlyTiming(ofLocks((*Evidence).checkCalls))},
 	)
 }
 
@@ -43,7 +43,7 @@ func NoWorseThan(other *Evidence) Check {
 type Cost struct {
 	Calls         int
 	Failed        int // calls with any error but a refusal
-	Needless      int // those of them that had a majority
+	Needless      int // those of them that no outage explains
 	FalseRefusals int
 	Lost          int // held locks
 	Waited        int // nodes
@@ -91,43 +91,6 @@ func (e *Evidence) checkCalls() error {
 // failures returns the calls that failed after all clients were first served, and before they were told to stop.
 func (e *Evidence) failures(calls []*call) []*call {
 	return slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return c.outcome != failed || c.began < e.Began || c.returned > e.Ended })
-}
-
-// needlessFailures returns the failures during which a majority was in service. A pool has to connect again after an outage. For that it gets
-// one node timeout, plus the measured delay of its process. The next call has to succeed.
-func (e *Evidence) needlessFailures(calls []*call) []*call {
-	outages := e.outages()
-	meetsOutage := func(from, to time.Duration) bool {
-		away := map[string]bool{}
-		for _, t := range outages {
-			if t.from <= to && from <= t.to {
-				away[t.node] = true
-			}
-		}
-		return away[""] || e.Nodes-len(away) <= e.Nodes/2
-	}
-	return slices.DeleteFunc(e.failures(calls), func(c *call) bool {
-		from := c.began - e.NodeTimeout
-		return meetsOutage(from, c.returned) || meetsOutage(from-e.Stalled(from, c.began), c.returned) // the first test is much cheaper
-	})
-}
-
-// outages returns when nodes were out of service, through a fault or a busy machine. Those without a node are stalls of the clients' process.
-func (e *Evidence) outages() (all []trouble) {
-	for _, t := range e.troubles() {
-		if !t.effect.Has(FailsOver) { // nothing else may cost a wait
-			t.to = t.healed
-		}
-		if t.effect.Has(TakesNode | Pauses) {
-			all = append(all, t)
-		}
-	}
-	for _, rec := range e.Records {
-		if rec.Kind == redlocktest.NodeEvent && rec.Text == NodeSlow {
-			all = append(all, trouble{from: rec.Began, to: rec.At, node: rec.Node})
-		}
-	}
-	return all
 }
 
 // lastFault says which fault came last before a moment.

@@ -25,8 +25,9 @@
 //
 //   - held: no held lock is lost.
 //   - votes: no node waits, except after its failover.
-//   - calls: a call fails only while a majority refuses writes or does not answer, or within a node timeout after that. The harness pings
-//     each master and measures its own delay, so an outage that a busy machine causes counts like a planned one.
+//   - calls: a call fails only while a majority refuses writes, or within 250 ms after that. A stall
+//     of up to 2 s may fail only the calls whose ctx ends in it. The harness pings each master and
+//     measures its own delay, so a stall that a busy machine causes counts like a planned one.
 //
 // CI plays the first round without the cluster, in a quarter of the time. stalls_test.go aims a stall at each kind of call, and
 // majority_test.go requires service beside a dead node from clients that name the servers differently.

@@ -20,7 +20,7 @@ type ordinaryResult struct {
 func ordinaryTable(results []ordinaryResult) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprint(table, "\nsite\tlibrary\tcalls\tfailed\tof these, with a majority\tfalse refusals\theld locks lost\tnodes that waited")
+	fmt.Fprint(table, "\nsite\tlibrary\tcalls\tfailed\tof these, outside an outage\tfalse refusals\theld locks lost\tnodes that waited")
 	row := func(site, library string, c judge.Cost) {
 		fmt.Fprintf(table, "\n%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d", site, library, c.Calls, c.Failed, c.Needless, c.FalseRefusals, c.Lost, c.Waited)
 	}
@@ -39,7 +39,7 @@ func ordinarySentence(results []ordinaryResult, failed bool) string {
 		events, ours, redsync = events+r.events, ours.Plus(r.ours), redsync.Plus(r.redsync)
 	}
 	describe := func(c judge.Cost) string {
-		return fmt.Sprintf("%d held locks were lost, %d refusals were false, and %d of %d calls failed, %d of them while a majority answered",
+		return fmt.Sprintf("%d held locks were lost, %d refusals were false, and %d of %d calls failed, %d of them outside an outage",
 			c.Lost, c.FalseRefusals, c.Failed, c.Calls, c.Needless)
 	}
 	verdict := "no violation"
