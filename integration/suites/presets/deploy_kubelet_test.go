@@ -46,7 +46,7 @@ type container struct {
 
 // kubelet runs the manifest's servers and probes as local processes. Addresses stand in for the pods' DNS names.
 type kubelet struct {
-	*fleet
+	*deployment
 	set statefulSet
 	container
 }
@@ -60,7 +60,7 @@ func newKubelet(t *testing.T, timing harness.Timing) *kubelet {
 	for _, arg := range k.Args {
 		args = append(args, expand(arg, k.variables(0)))
 	}
-	k.fleet = deployed(t, timing, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
+	k.deployment = deployed(t, timing, k.set.Spec.Replicas, append(args, "--appendfsync", "no")...) // unlike pods, they would all stall on one disk
 	return k
 }
 

@@ -38,7 +38,7 @@ func TestARestartBesideADeadNodeHealsHoweverTheServiceNamesTheServers(t *testing
 				long(t)
 			}
 			t.Parallel()
-			f := newFleet(t, harness.Standalone{Timing: brief.OrDefaults(), Nodes: 3})
+			f := newDeployment(t, harness.Standalone{Timing: brief.OrDefaults(), Nodes: 3})
 			mustRun(t, nodesEnv(f.URLs), command(t), "init", "--yes")
 			service := &harness.Locks{Clients: 1, URLs: c.before(f.URLs)}
 			requireService(t, f.Site, service, func(w *harness.World) {
@@ -60,8 +60,8 @@ func TestARestartBesideADeadNodeHealsHoweverTheServiceNamesTheServers(t *testing
 // D has replaced C, which still runs. A dies. A forgotten cron job runs once with A, B and C, and then C is stopped.
 func TestOneRunWithAnOldListBesideADeadNodeDoesNotStopTheService(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, harness.Standalone{Timing: brief.OrDefaults(), Nodes: 3})
-	old := newFleet(t, harness.Standalone{Timing: f.Timing, Nodes: 1})
+	f := newDeployment(t, harness.Standalone{Timing: brief.OrDefaults(), Nodes: 3})
+	old := newDeployment(t, harness.Standalone{Timing: f.Timing, Nodes: 1})
 	c := old.server(0)
 	old.URLs = slices.Concat(f.URLs[:2], old.URLs)
 	old.found()

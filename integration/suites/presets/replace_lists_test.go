@@ -48,9 +48,9 @@ func TestSimultaneousCallsWithListsThatDifferHaveOneWinner(t *testing.T) {
 func TestInitOnANewServerAloneSavesNoWait(t *testing.T) {
 	t.Parallel()
 	long(t)
-	for name, replace := range map[string]func(f *fleet, node int){
-		"same address": func(f *fleet, node int) { f.server(node).Restart() },
-		"new address":  func(f *fleet, node int) { f.URLs[node] = deployed(f.t, brief, 1).URLs[0] },
+	for name, replace := range map[string]func(f *deployment, node int){
+		"same address": func(f *deployment, node int) { f.server(node).Restart() },
+		"new address":  func(f *deployment, node int) { f.URLs[node] = deployed(f.t, brief, 1).URLs[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,8 +79,8 @@ func TestInitOnANewServerAloneSavesNoWait(t *testing.T) {
 	}
 }
 
-// open returns a pool with the fleet's timing. It is closed with the test.
-func (f *fleet) open(urls []string) *redlock.Pool {
+// open returns a pool with the deployment's timing. It is closed with the test.
+func (f *deployment) open(urls []string) *redlock.Pool {
 	p, err := redlock.Open(urls, append(f.Options(), redlock.WithLogger(nil))...)
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = p.Close() })

@@ -51,10 +51,10 @@ func TestARollingDeployReplacesTheAddressOfADeadServer(t *testing.T) {
 	})
 }
 
-// replacement is a fleet with one more server, which is empty, and two lists that differ in their last address. Each list is nearer to
+// replacement is a deployment with one more server, which is empty, and two lists that differ in their last address. Each list is nearer to
 // another half of the shared servers, so simultaneous calls split those, and the last server decides.
 type replacement struct {
-	*fleet
+	*deployment
 	replaced      int
 	before, after []string
 
@@ -65,7 +65,7 @@ type replacement struct {
 func newReplacement(t *testing.T, nodes int) *replacement {
 	f, spare := deployed(t, brief, nodes), deployed(t, brief, 1)
 	f.found()
-	r := &replacement{fleet: f, replaced: nodes - 1, before: slices.Clone(f.URLs), after: slices.Concat(f.URLs[:nodes-1], spare.URLs)}
+	r := &replacement{deployment: f, replaced: nodes - 1, before: slices.Clone(f.URLs), after: slices.Concat(f.URLs[:nodes-1], spare.URLs)}
 	for i := range nodes / 2 {
 		r.before[2*i], r.after[2*i+1] = f.detour(2*i), f.detour(2*i+1)
 	}
@@ -74,7 +74,7 @@ func newReplacement(t *testing.T, nodes int) *replacement {
 }
 
 // detour returns a URL by which requests take 2 ms longer to reach a node.
-func (f *fleet) detour(node int) string {
+func (f *deployment) detour(node int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(f.t, err)
 	f.t.Cleanup(relay.Serve(l, relay.To(func() string { return f.addr(node) }), relay.Fixed(2*time.Millisecond)))

@@ -54,7 +54,7 @@ func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
 }
 
 // replace kills a node's server, and starts it empty after the downtime. It returns when that was.
-func (f *fleet) replace(w *harness.World, node int) time.Time {
+func (f *deployment) replace(w *harness.World, node int) time.Time {
 	restart, err := w.Begin(harness.Step{Fault: harness.Find("kill"), Nodes: []int{node}})
 	require.NoError(f.t, err)
 	time.Sleep(f.paced(downtime))

@@ -27,48 +27,48 @@ const (
 // brief is a timing whose waits take seconds, with room for a busy machine.
 var brief = harness.Timing{TTL: 4 * time.Second, Guard: 4 * time.Second, Failover: 100 * time.Millisecond, NodeTimeout: time.Second}
 
-// fleet is new servers, and an operator who has the built command.
-type fleet struct {
+// deployment is new servers, and an operator who has the built command.
+type deployment struct {
 	*harness.Site
 	t *testing.T
 }
 
-func newFleet(t *testing.T, topology harness.Standalone) *fleet {
+func newDeployment(t *testing.T, topology harness.Standalone) *deployment {
 	topology.Provider, topology.Fresh = servers.NeedsProcesses(t), true
 	command(t) // the build must not count against a test's time limits
-	return &fleet{topology.Start(t), t}
+	return &deployment{topology.Start(t), t}
 }
 
 // deployed returns n servers with a password, at the round-trip time in REDLOCK_TEST_RTT.
-func deployed(t *testing.T, timing harness.Timing, n int, args ...string) *fleet {
+func deployed(t *testing.T, timing harness.Timing, n int, args ...string) *deployment {
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("REDLOCK_TEST_RTT"), "0"))
 	require.NoError(t, err, "REDLOCK_TEST_RTT")
-	return newFleet(t, harness.Standalone{Timing: timing.OrDefaults(), Nodes: n, RoundTrip: roundTrip,
+	return newDeployment(t, harness.Standalone{Timing: timing.OrDefaults(), Nodes: n, RoundTrip: roundTrip,
 		Options: []servers.Option{servers.WithPassword(password), servers.WithArgs(args...)}})
 }
 
-func (f *fleet) server(node int) *servers.Server { return f.Nodes[node].Server() }
+func (f *deployment) server(node int) *servers.Server { return f.Nodes[node].Server() }
 
 // addr returns the address at which clients reach a node.
-func (f *fleet) addr(node int) string { return harness.Host(f.URLs[node]) }
+func (f *deployment) addr(node int) string { return harness.Host(f.URLs[node]) }
 
-// command returns a call of redlock on the fleet's nodes.
-func (f *fleet) command(args ...string) *exec.Cmd {
+// command returns a call of redlock on the deployment's nodes.
+func (f *deployment) command(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(f.t.Context(), command(f.t), args...)
 	cmd.Env = append(os.Environ(), nodesEnv(f.URLs)...)
 	return cmd
 }
 
-// keyspaceFlags returns the flags that go with the fleet's timing.
-func (f *fleet) keyspaceFlags() string {
+// keyspaceFlags returns the flags that go with the deployment's timing.
+func (f *deployment) keyspaceFlags() string {
 	if f.Timing == harness.Defaults {
 		return ""
 	}
 	return fmt.Sprintf("--ttl=%v --guard=%v --failover=%v", f.TTL, f.Guard, f.Failover)
 }
 
-// run returns a call of redlock run with the fleet's timing.
-func (f *fleet) run(args ...string) *exec.Cmd {
+// run returns a call of redlock run with the deployment's timing.
+func (f *deployment) run(args ...string) *exec.Cmd {
 	flags := strings.Fields(f.keyspaceFlags())
 	if len(flags) > 0 {
 		flags = append(flags, "--grace=300ms")
@@ -77,19 +77,19 @@ func (f *fleet) run(args ...string) *exec.Cmd {
 }
 
 // found gives the new servers their votes without a wait.
-func (f *fleet) found() {
+func (f *deployment) found() {
 	mustRun(f.t, nodesEnv(f.URLs), command(f.t), "init", "--yes")
 	mustRun(f.t, nodesEnv(f.URLs), append([]string{command(f.t), "ready", "--wait=1m"}, strings.Fields(f.keyspaceFlags())...)...)
 }
 
 // marker returns a node's marker, and whether that gives it a vote.
-func (f *fleet) marker(node int) (marker string, votes bool) {
+func (f *deployment) marker(node int) (marker string, votes bool) {
 	marker = f.server(node).Client().HGet(f.t.Context(), protocol.Keyspace("lock:").State(), "marker").Val()
 	return marker, strings.HasSuffix(marker, " votes")
 }
 
 // requireVote checks that a node votes, and that it has waited for that since it was started.
-func (f *fleet) requireVote(node int, started time.Time) {
+func (f *deployment) requireVote(node int, started time.Time) {
 	f.t.Helper()
 	marker, votes := f.marker(node)
 	require.True(f.t, votes, "ready without a vote: %s", marker)
@@ -97,7 +97,7 @@ func (f *fleet) requireVote(node int, started time.Time) {
 }
 
 // paced shortens a downtime or the period of a probe, unless the timing is the default one.
-func (f *fleet) paced(d time.Duration) time.Duration {
+func (f *deployment) paced(d time.Duration) time.Duration {
 	if f.Timing == harness.Defaults {
 		return d
 	}
