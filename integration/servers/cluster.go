@@ -27,6 +27,7 @@ type ClusterSpec struct {
 	Replicas    int           // of each shard
 	NodeTimeout time.Duration // cluster-node-timeout; 0: the server's default, 15 s
 	TLS         bool          // for clients, the bus and replication
+	Certificate *Certificate  // for TLS; nil: a new one
 	Cuts        bool          // all traffic passes proxies, so that members can be cut off; needs Linux
 }
 
@@ -69,7 +70,7 @@ func StartCluster(t testing.TB, spec ClusterSpec, opts ...Option) *Cluster {
 		opt(&c.cfg)
 	}
 	if spec.TLS {
-		c.cert = new(NewCertificate(t))
+		c.cert = cmp.Or(spec.Certificate, new(NewCertificate(t)))
 	}
 	if spec.Cuts {
 		if runtime.GOOS != "linux" {
@@ -108,8 +109,7 @@ func (c *Cluster) startMember(i int, opts []Option) *Member {
 	announce := "--cluster-announce-port"
 	if c.cert != nil {
 		m.port, announce = c.reservePort(), "--cluster-announce-tls-port"
-		args = append(args, "--tls-port", strconv.Itoa(m.port), "--tls-cert-file", c.cert.File, "--tls-key-file", c.cert.KeyFile,
-			"--tls-ca-cert-file", c.cert.File, "--tls-auth-clients", "no", "--tls-cluster", "yes", "--tls-replication", "yes")
+		args = append(append(args, c.cert.serverArgs(m.port)...), "--tls-cluster", "yes")
 	}
 	var front, bus *gate
 	if c.cuts != nil {
