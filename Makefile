@@ -11,7 +11,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 .PHONY: help check test test-build test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
 	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-release fuzz image drill \
-	ordinary acceptance rolling replace switching failover cluster soak payments sim mutants
+	ordinary fleet acceptance rolling replace switching failover cluster soak payments sim mutants
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
@@ -89,7 +89,7 @@ servers-if-changed: ## the same for CI's share of releases and compat, and for t
 	@for step in 'releases SHORT=1' test-oldest 'compat SHORT=1'; do .ci/if-changed $$step || exit 1; done
 
 VERIFY := 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
-	ordinary 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
+	ordinary fleet 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
 
 verify: ## before a release: all long runs, and the results table of docs/internals/verification.md; it resumes. VERIFY='model fuzz' for some
 	@.ci/verify $(VERIFY)
@@ -153,6 +153,11 @@ drill: ## take nodes away under a lock and watch
 
 ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; seven minutes
 	cd integration && REDLOCK_TEST_PROVIDER=processes ORDINARY=1 go test -count=1 -timeout 20m -v ./suites/presets -run '^TestAnOrdinaryDay'
+
+CASE :=
+
+fleet: ## hundreds of pools over TLS through stalls, restarts and failovers, beside redsync; twelve minutes. CASE=sentinel/redlock/stall-2s for one
+	cd integration && REDLOCK_TEST_PROVIDER=processes FLEET=1 go test -count=1 -timeout 1h -v ./suites/presets -run '^TestFleetsRecover$$/$(CASE)'
 
 acceptance: ## scheduled jobs after a restart of all servers, and split votes, with default settings; three minutes
 	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./suites/presets \

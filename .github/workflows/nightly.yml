@@ -21,6 +21,7 @@ jobs:
           - cluster FAULTS=1000 SEED=${{ github.run_number }}
           - compat
           - failover
+          - fleet
           - fuzz INPUTS=2000000
           - install-check cross-build test-newest test-oldest
           - model STATES=100000000

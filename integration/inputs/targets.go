@@ -34,6 +34,7 @@ var complete = map[string][]source{
 		command, program(".", ".", "./fencesql", "./redlocktest/..."), program("otel", ".")},
 
 	"ordinary":   {presets, command},
+	"fleet":      {presets},
 	"soak":       {presets},
 	"failover":   {presets},
 	"cluster":    {presets},

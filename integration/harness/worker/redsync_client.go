@@ -18,7 +18,16 @@ func NewRedsyncClient(conns []redis.UniversalClient, rec *redlocktest.Recorder, 
 
 // Try asks for a resource once. If it gets the lock, it calls work and extends the lock until that returns.
 func (c RedsyncClient) Try(ctx context.Context, resource string, work func()) error {
-	h, err := c.locker.acquire(ctx, plan{resources: []string{resource}, try: true})
+	return c.do(ctx, plan{resources: []string{resource}, try: true}, work)
+}
+
+// Wait is Try, but it keeps asking until ctx ends.
+func (c RedsyncClient) Wait(ctx context.Context, resource string, work func()) error {
+	return c.do(ctx, plan{resources: []string{resource}}, work)
+}
+
+func (c RedsyncClient) do(ctx context.Context, p plan, work func()) error {
+	h, err := c.locker.acquire(ctx, p)
 	if err != nil {
 		return err
 	}

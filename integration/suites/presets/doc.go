@@ -11,6 +11,8 @@
 //     readiness probe. Workload: 100 held locks, a rival and steady calls.
 //   - make ordinary: one server, guarded and with best effort; one replicated node; three servers; a cluster. Default timings. Faults:
 //     harmless events. Workload: harness.Everyday, beside redsync.
+//   - make fleet: TLS servers; default timings. Faults: stalls, CLIENT KILL, restarts and failovers.
+//     Workload: 150 to 1 000 pools of package harness/fleet, and then as many of redsync.
 //
 // make rolling also runs the other files of docs/deploy. make acceptance runs scheduled jobs after a restart of all servers, and
 // simultaneous calls that split the vote. Both have default timings.
