@@ -51,12 +51,11 @@ func New(t testing.TB, site *Site, library worker.Library, mix Mix) *Fleet {
 // the pools so that the servers can, and the next event gets new ones.
 func (f *Fleet) Play(t testing.TB, e Event) (r Result) {
 	// 1. A calm fleet, or none.
-	var before Calls
 	if e.newPools {
 		f.stop()
 	} else {
 		f.warmUp(t)
-		before = f.workload.calls()
+		f.workload.takeCalls() // those so far do not count
 	}
 	began, dials := time.Now(), f.site.dials(t)
 
@@ -65,14 +64,14 @@ func (f *Fleet) Play(t testing.TB, e Event) (r Result) {
 	for _, repair := range e.inject(t, f.site) {
 		repairing.Go(repair)
 	}
+	ended := time.Now()
 	if e.newPools {
 		f.start(t, 0)
 	}
-	r.Recovery, r.Err = f.workload.awaitRecovery(t.Context(), recoveryLimit+e.noVote)
+	r.Recovery, r.Err = f.workload.awaitRecovery(ended, recoveryLimit+e.noVote)
 
 	// 3. Its cost.
-	after := f.workload.calls()
-	r.Calls = Calls{after.Made - before.Made, after.Failed - before.Failed}
+	r.Calls = f.workload.takeCalls()
 	if r.Err != nil {
 		f.stop()
 	}
@@ -88,7 +87,7 @@ func (f *Fleet) warmUp(t testing.TB) {
 		return
 	}
 	f.start(t, startGap*time.Duration(len(f.site.masters)))
-	if _, err := f.workload.awaitRecovery(t.Context(), recoveryLimit); err != nil {
+	if _, err := f.workload.awaitRecovery(time.Now(), recoveryLimit); err != nil {
 		f.stop()
 		t.Fatalf("before the event: %v", err)
 	}

@@ -27,7 +27,10 @@ type member struct {
 }
 
 // Calls counts calls. A lock and its unlock are one call.
-type Calls struct{ Made, Failed int }
+type Calls struct {
+	Made, Failed int
+	Example      error // of a failure
+}
 
 // symptom is a sign that an event is not over.
 type symptom struct {
@@ -77,6 +80,7 @@ func (m *member) count(err error) {
 	m.calls.Made++
 	if err != nil {
 		m.calls.Failed++
+		m.calls.Example = err
 		m.symptom = symptom{time.Now(), err}
 	}
 }
@@ -103,8 +107,10 @@ func (m *member) hadTurnSince(since time.Time) bool {
 	return m.lastTurn.After(since)
 }
 
-func (m *member) counted() Calls {
+func (m *member) takeCalls() Calls {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.calls
+	calls := m.calls
+	m.calls = Calls{}
+	return calls
 }

@@ -15,32 +15,46 @@ const (
 	calm      = 3 * time.Second // without a symptom, after which an event may be over
 )
 
-// awaitRecovery returns the time from now until the fleet's last symptom. The fleet has recovered
-// when it has been calm for a while, and then each pool gets a lock. Until it is calm, no call
-// helps the idle pools to connect.
-func (w *workload) awaitRecovery(ctx context.Context, limit time.Duration) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// awaitRecovery returns the time from since until the fleet's last symptom. The fleet has recovered
+// when it has been calm for a while, and stays so while each pool gets a lock. Until it is calm, no
+// call helps the idle pools to connect.
+func (w *workload) awaitRecovery(since time.Time, limit time.Duration) (time.Duration, error) {
+	ctx, cancel := context.WithDeadline(context.Background(), since.Add(limit))
 	defer cancel()
-	began := time.Now()
-	last, affected := symptom{at: began}, 0
 	for harness.Sleep(ctx, lookEvery) {
-		w.reportStuckWaiters(began)
-		affected = 0
-		for _, m := range w.members {
-			s := m.examine()
-			if s.at.After(last.at) {
-				last = s
-			}
-			if time.Since(s.at) < calm {
-				affected++
-			}
+		last := w.lastSymptom(since)
+		if time.Since(last.at) < calm {
+			continue
 		}
-		if time.Since(last.at) >= calm && w.allLock(ctx) {
-			return last.at.Sub(began), nil
+		locked := w.allLock(ctx)
+		if locked && w.lastSymptom(since).at.Equal(last.at) {
+			return last.at.Sub(since), nil
 		}
 	}
 	return 0, fmt.Errorf("no recovery in %v: %d of %d pools have symptoms, the last: %v",
-		limit, affected, len(w.members), last.err)
+		limit, w.affected(), len(w.members), w.lastSymptom(since).err)
+}
+
+// lastSymptom examines all pools. If none has had a symptom since then, the result has that time.
+func (w *workload) lastSymptom(since time.Time) symptom {
+	w.reportStuckWaiters(since)
+	last := symptom{at: since}
+	for _, m := range w.members {
+		if s := m.examine(); s.at.After(last.at) {
+			last = s
+		}
+	}
+	return last
+}
+
+// affected returns how many pools are not calm.
+func (w *workload) affected() (n int) {
+	for _, m := range w.members {
+		if time.Since(m.examine().at) < calm {
+			n++
+		}
+	}
+	return n
 }
 
 // reportStuckWaiters reports each group of rivals in which nobody has had the lock since then.

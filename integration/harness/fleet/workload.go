@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -61,11 +62,13 @@ func (w *workload) stop() {
 	w.working.Wait()
 }
 
-func (w *workload) calls() (sum Calls) {
+// takeCalls returns the counts of all pools, and resets them.
+func (w *workload) takeCalls() (sum Calls) {
 	for _, m := range w.members {
-		c := m.counted()
+		c := m.takeCalls()
 		sum.Made += c.Made
 		sum.Failed += c.Failed
+		sum.Example = cmp.Or(sum.Example, c.Example)
 	}
 	return sum
 }

@@ -78,6 +78,9 @@ func (s fleetSetup) play(t *testing.T, library worker.Library, report func(fleet
 		t.Run(e.Name, func(t *testing.T) {
 			r := f.Play(t, e)
 			report(fleetResult{r, s.name, e.Name, library, s.mix.Pools()})
+			if r.Calls.Failed > 0 {
+				t.Log("one of the failed calls:", r.Calls.Example)
+			}
 			require.NoError(t, r.Err)
 		})
 	}
