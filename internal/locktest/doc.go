@@ -6,6 +6,10 @@
 // database or the command are in other packages.
 //
 //   - A minority hangs: no effect (TestAHungMinorityCostsNothing).
+//   - A majority stalls for less than 3 s: calls wait (TestAStallOfNeededNodesFailsNoCall).
+//   - A server stalls under a fleet with TLS: it recovers (TestAFleetLetsAStalledServerRecover).
+//   - A NAT forgets a connection: held locks stay (TestAShortLockOutlastsAForgottenConnection).
+//   - A sidecar closes all connections: no effect (TestASidecarThatHangsUpForAMomentFailsNoCall).
 //   - A majority hangs during an acquire: ErrNoQuorum; no key stays (TestAFailedRoundOfAFrozenMajorityLeavesNothing).
 //   - A majority hangs under a held lock: ErrLost by the deadline (TestAFrozenMajorityIsALossByTheDeadline).
 //   - A majority hangs after the work: Do returns nil (TestWorkThatIsDoneStaysDoneWhenAMajorityFallsSilent).
