@@ -17,6 +17,6 @@ func lateReader(s *stage) {
 	for _, l := range s.holder.links {
 		l.lag.Store(int64(lag))
 	}
-	defer time.AfterFunc(lag/2, func() { s.holder.machine.freeze(min(3*s.plan.NodeTimeout, s.plan.TTL/2)) }).Stop()
+	defer time.AfterFunc(lag/2, func() { s.holder.machine.freeze(min(s.plan.patience()+2*s.plan.NodeTimeout, s.plan.TTL/2)) }).Stop()
 	s.hold(s.holder, try(), func(*hold) { s.challenge(s.rival) })
 }

@@ -203,7 +203,8 @@ func TestAnAbandonedKeyIsGoneForOthersAsSoonAsItsServerAnswers(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, other := warmPool(t, ps, impatient), warmPool(t, ps, impatient)
 		ps.lag(time.Millisecond) // so the late acquire runs before the new connection is ready
-		ps.stall(280 * time.Millisecond)
+		time.AfterFunc(defaultNodeTimeout/2, ps.cut)
+		ps.stall(400 * time.Millisecond)
 		requireNoQuorum(t, p, "a")
 		time.Sleep(50 * time.Millisecond)
 		require.Zero(t, leftovers(ps), "the release is late")

@@ -249,8 +249,11 @@ func TestADialThatHangsDoesNotKeepADistantNodeAway(t *testing.T) {
 					if hangs.Swap(false) {
 						return peer.LoseSYN(ctx, network, addr)
 					}
-					_ = peer.Connect(ctx, func() error { time.Sleep(2 * roundTrip); return nil }) // on a busy route
-					time.Sleep(roundTrip)                                                         // TLS
+					onBusyRoute := func() error { time.Sleep(2 * roundTrip); return ctx.Err() }
+					if err := peer.Connect(ctx, onBusyRoute); err != nil {
+						return nil, err
+					}
+					time.Sleep(roundTrip) // TLS
 					return ps[0].Dial(ctx, network, addr)
 				}}
 			})

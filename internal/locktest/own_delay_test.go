@@ -63,7 +63,7 @@ func onBusyProcess(t *testing.T, f func(*testing.T, Peers, *Pool, *scheduler)) {
 func TestAnAnswerThatHasArrivedIsNoTimeout(t *testing.T) {
 	onBusyProcess(t, func(t *testing.T, _ Peers, p *Pool, s *scheduler) {
 		warm(t, p)
-		s.reads.Store(int64(1500 * time.Millisecond))
+		s.reads.Store(int64(neededNodeTimeout + time.Second/2))
 		asked := time.Now()
 		l, err := p.TryLock(bg, "a")
 		require.NoError(t, err, "the node is blamed")

@@ -223,7 +223,7 @@ func TestALateMinorityIsSkippedUntilItHasCaughtUp(t *testing.T) {
 		ps[:1].stall(2 * time.Second)
 		began := time.Now()
 		for range 10 {
-			requireNoQuorum(t, p, "a")
+			require.ErrorIs(t, unlocked(p.TryLock(bg, "a")), ErrNoQuorum, "a minority sets the pace")
 		}
 		require.Equal(t, defaultNodeTimeout, time.Since(began), "a minority sets the pace")
 		node := p.Stats().Nodes[0]
