@@ -15,6 +15,7 @@ type census struct {
 	last    clock.Mono    // when the last one began, or the node has connected
 	due     clock.Mono    // of the next periodic one; clock.Never if that is not known
 	attempt *dial.Attempt // nil: none is under way
+	backoff dial.Backoff  // for a server that lacks witnesses, which wants one census after another
 }
 
 func (c *census) stop() {
@@ -44,6 +45,7 @@ func (n *Node) followSlot() {
 	if c.attempt != nil {
 		if found := c.attempt.Peek(); found != nil {
 			c.stop()
+			c.backoff.Failed(*found, censusPause)
 			if found.Err == nil {
 				n.voter.HeardCensus(found.Location)
 			}
@@ -52,7 +54,7 @@ func (n *Node) followSlot() {
 	}
 	if q, in := n.voter.NextCensus(); in > 0 {
 		c.due = now.Add(in)
-	} else if rested {
+	} else if isPeriodic := q.MaxAge > 0; rested && (isPeriodic || now >= c.backoff.Due(now)) {
 		c.last, c.attempt = now, n.dialer.StartCensus(q)
 	}
 }

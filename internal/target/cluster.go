@@ -44,7 +44,7 @@ func slotsOf(t Target, prefix string, votes int) (all []Target) {
 	for vote := range votes {
 		t.Cluster.Slots = append(t.Cluster.Slots, protocol.SlotOf(protocol.Keyspace(prefix), vote, votes).Number)
 	}
-	masters := dial.NewCluster(t.Route, clock.New(), patience, nil)
+	masters := dial.NewCluster(t.Route, clock.New(), patience)
 	for vote := range votes {
 		slot, o := protocol.SlotOf(protocol.Keyspace(prefix), vote, votes), *t.Options
 		o.Addr += " slot " + strconv.Itoa(slot.Number)

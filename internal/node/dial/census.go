@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,7 @@ type censusTransport struct {
 	clock   clock.Clock
 
 	idle     idleConns
-	failures censusFailures
+	hangsUp  sync.Map // the addresses that have hung up on their last dial
 	hung     hungCalls
 	dials    atomic.Uint64 // that may have reached a server
 	slowness atomic.Int64  // how long credentials took last
@@ -35,7 +36,7 @@ type censusTransport struct {
 func (t *censusTransport) Send(ctx context.Context, addr string, cmds ...[]any) ([]*redis.Cmd, error) {
 	got, err := t.sendOnIdle(ctx, addr, cmds)
 	if err != nil && ctx.Err() == nil {
-		got, err = t.sendUnlessPaused(ctx, addr, cmds)
+		got, err = t.sendRedialling(ctx, addr, cmds)
 	}
 	if err != nil {
 		return nil, err
@@ -63,34 +64,30 @@ func (t *censusTransport) sendOnIdle(ctx context.Context, addr string, cmds [][]
 	})
 }
 
-// sendUnlessPaused is sendOnNew under a Backoff. During a pause it returns the last error.
-func (t *censusTransport) sendUnlessPaused(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
-	f := t.failures.of(addr, t.clock.Mono())
-	if now := t.clock.Mono(); now < f.Due(now) {
-		return censusAnswer{}, f.err
-	}
+// sendRedialling is sendOnNew, which it repeats for RedialFor when a server begins to hang up.
+//
+// Longer pauses are for the census as a whole. If each address had its own, a seed that leads to
+// another cluster could be asked alone after an outage, and would win the seeds' vote.
+func (t *censusTransport) sendRedialling(ctx context.Context, addr string, cmds [][]any) (censusAnswer, error) {
+	var backoff Backoff
 	for {
-		began := t.clock.Mono()
 		got, err := t.sendOnNew(ctx, addr, cmds)
-		now, free := t.clock.Mono(), isUnreachable(err)
-		if !free {
+		if !isUnreachable(err) {
 			t.dials.Add(1)
 		}
-		if err == nil || free {
-			t.failures.forget(addr)
+		if !reason.IsHangUp(err) {
+			t.hangsUp.Delete(addr)
 			return got, err
 		}
-		if reason.IsHangUp(err) {
-			f.Cut(now)
+		now := t.clock.Mono()
+		if _, known := t.hangsUp.Swap(addr, true); !known {
+			backoff.Cut(now)
 		}
-		if ctx.Err() != nil || !f.Redial(now, RedialFor) {
-			f.Failed(Result{Began: began}, hurriedPause)
-			f.err = err
-			t.failures.put(addr, f)
+		if !backoff.Redial(now, RedialFor) {
 			return got, err
 		}
 		select {
-		case <-time.After(f.Due(now).Sub(now)):
+		case <-time.After(backoff.Due(now).Sub(now)):
 		case <-ctx.Done():
 			return got, err
 		}
