@@ -42,7 +42,7 @@ var lateMutants = []mutant{
 		one("internal/node/dial/race.go", " && !t.trace.HasConnected()", ""),
 		check{locktest, "TestADeadMasterCausesNoStormOnItsSentinels", "a storm"}},
 	{"dial: the voter redials without a pause",
-		one("internal/node/exchange.go", "now >= n.link.backoff.Due(now)", "true"),
+		one("internal/node/exchange.go", "now < n.link.backoff.Due(now)", "false"),
 		check{locktest, "TestAServerThatCannotVoteIsDialledEverMoreRarely", "a storm"}},
 	{"dial: an overdue renewal waits for a long pause",
 		one("watchdog.go", "p.nodes.Hurry()", ""),

@@ -197,7 +197,8 @@ func TestAStallCostsNoConnectionAndOneDialAtMost(t *testing.T) {
 
 // afterLookups returns when the first server has just got a lookup, so that none comes for a while.
 func afterLookups(ps Peers) {
-	for before := dials(ps[:1]); dials(ps[:1]) == before; {
+	before, end := dials(ps[:1]), time.Now().Add(restAfter)
+	for dials(ps[:1]) == before && time.Now().Before(end) {
 		time.Sleep(100 * time.Millisecond)
 	}
 }

@@ -44,7 +44,8 @@ func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
 func TestALostMessageEndsNoSubscription(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Mute = true
-		p, other := warmPool(t, ps), testPool(t, ps)
+		rareLookups := WithFailover(0) // the first comes after 3 s at the earliest
+		p, other := warmPool(t, ps, rareLookups), testPool(t, ps, rareLookups)
 		waitsFor(t, mustLock(t, p), other, never)
 		before := dials(ps)
 		waitsFor(t, mustLock(t, p), other, never)

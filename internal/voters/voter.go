@@ -59,9 +59,9 @@ type Conn interface {
 	// Requests go on meanwhile. The answers to earlier ones reach PassesMasterCheck, CompareClock and the like during the call; those to
 	// later ones do not before the next Exchange, or the end of Step.
 	Exchange(cmds ...redis.Cmder) bool
-	// Redial replaces the connection, and looks up the node's name again. It may decline for a
-	// moment, and then has to be called again.
-	Redial()
+	// Redial replaces the connection, and looks up the node's name again. It returns false, and
+	// does nothing, during the pause after the last dial.
+	Redial() bool
 	Exchanger
 }
 
@@ -123,8 +123,9 @@ func (v *Voter) Step(c Conn) {
 	// node's name may lead to another server, connect again instead.
 	if finds, outdated := v.settings.needsReinspection(v.node); outdated && !v.redial || now >= v.schedule.next(v.cfg, v.fault) {
 		v.schedule.begin(now)
-		if v.redial {
-			c.Redial()
+		// If it is too soon for that, the inspection shows what a new connection to the same server
+		// would. But a slot waits: its old master may not know what the census has shown.
+		if v.redial && (c.Redial() || v.cfg.Slot(v.node).InCluster()) {
 			return
 		}
 		inspection, run, asked := v.cfg.inspectionCommands(v.node, v.settings.alreadyKnown(v.node)), v.server.Run, v.cfg.Now()
