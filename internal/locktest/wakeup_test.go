@@ -44,13 +44,16 @@ func TestALostMessageCostsOnePollNotATTL(t *testing.T) {
 func TestALostMessageEndsNoSubscription(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		ps[0].Mute = true
-		rareLookups := WithFailover(0) // the first comes after 3 s at the earliest
-		p, other := warmPool(t, ps, rareLookups), testPool(t, ps, rareLookups)
+		var w uplink
+		other := w.pool(t, ps)
+		warm(t, other)
+		afterLookups(ps)
+		p := warmPool(t, ps)
 		waitsFor(t, mustLock(t, p), other, never)
-		before := dials(ps)
+		before := w.accepted.Load()
 		waitsFor(t, mustLock(t, p), other, never)
 		require.True(t, other.Stats().Nodes[0].Subscribed)
-		require.Equal(t, before, dials(ps))
+		require.Equal(t, before, w.accepted.Load())
 	})
 }
 
