@@ -6,7 +6,7 @@ go 1.25.0
 replace github.com/redlock/redlock => ../
 
 require (
-	github.com/redlock/redlock v0.0.0-20261231061147-3c1cc464a75a
+	github.com/redlock/redlock v0.0.0-20261231154340-fecde0dd012d
 	github.com/stretchr/testify v1.11.1
 	go.opentelemetry.io/otel v1.43.0
 	go.opentelemetry.io/otel/metric v1.43.0
