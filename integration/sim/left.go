@@ -68,12 +68,23 @@ func (k *checker) suspects() {
 				since = now
 			}
 			since = max(since, n.trouble, n.master().unwell, k.poolOf(token).c.trouble)
+			if !ok && k.isAsking(e) { // the attempt may wait for a needed node, on two connections
+				since = max(since, now+2*(k.w.plan.patience()-k.w.plan.NodeTimeout))
+			}
 			if there[s] = since; now-since > k.w.plan.NodeTimeout+3*time.Second {
 				k.violate(ruleLeft, "%s on %s: %s, since %v", key, n.name, token, since)
 			}
 		}
 	}
 	k.seen = there
+}
+
+// isAsking returns whether the pool that has made an entry has a call for its key. k.mu must be held.
+func (k *checker) isAsking(e entry) bool {
+	p := k.poolOf(e.token)
+	return slices.ContainsFunc(k.claimed[p.c], func(c *claim) bool {
+		return c.pool == p && slices.ContainsFunc(c.wanted, func(r string) bool { return keyOf(r) == e.key })
+	})
 }
 
 // excused returns whether a key may stay until it expires. k.mu must be held.

@@ -215,7 +215,16 @@ func (m *mailbox) noteDoubt(r *Request, wrote bool) {
 	if wrote && r.Op.MayCreate() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.undos.doubt(r, m.clock.Mono())
+		m.undos.doubt(r)
+	}
+}
+
+// noteAbandoned notes a request that has failed, and may still create keys on the present connection.
+func (m *mailbox) noteAbandoned(r *Request) {
+	if r.Op.MayCreate() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.undos.abandon(r, m.clock.Mono())
 	}
 }
 

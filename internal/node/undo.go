@@ -39,6 +39,7 @@ type undoer struct {
 	list        undoList
 	server      clockReading // the newest
 	pausedUntil clock.Mono   // the server refused a release of the last try; 0 if it did not
+	writesUntil clock.Mono   // see abandon
 
 	done, dropped uint64 // entries that were settled, and that did not fit
 }
@@ -73,11 +74,19 @@ func (u *undoer) isFinal(token string, answer protocol.Kind) bool {
 }
 
 // doubt takes a request that may still be applied. Its release may be on the list already.
-func (u *undoer) doubt(r *Request, now clock.Mono) {
+func (u *undoer) doubt(r *Request) {
 	u.list.doubt(r.Token, r.latest)
 	if entry := u.list.tokens[r.Token]; entry != nil {
-		lastWrite := now.Add(min(u.server.untilPast(r.latest, now), clock.Forever))
-		entry.latest, entry.expiry = max(entry.latest, r.latest), max(entry.expiry, r.keysEnd(lastWrite))
+		entry.latest = max(entry.latest, r.latest)
+	}
+}
+
+// abandon takes a request that has failed, but is still in flight. No entry may expire before the
+// keys that it can create: the connection may yet end, and put its token in doubt.
+func (u *undoer) abandon(r *Request, now clock.Mono) {
+	u.writesUntil = max(u.writesUntil, now.Add(r.Timeout+maxLateness))
+	if entry := u.list.tokens[r.Token]; entry != nil {
+		entry.expiry = max(entry.expiry, r.keysEnd(u.writesUntil))
 	}
 }
 
@@ -90,7 +99,7 @@ func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	u.dropped += uint64(u.list.add(&undo{
 		keys: r.Keys, token: r.Token, next: r.Next.Deferred(), latest: latest,
 		due:    min(lastWrite, now.Add(retryIn)),
-		expiry: r.keysEnd(lastWrite),
+		expiry: r.keysEnd(max(lastWrite, u.writesUntil)),
 	}))
 }
 

@@ -84,3 +84,12 @@ func TestUndoEntriesOfOneTokenMerge(t *testing.T) {
 	require.Empty(t, l.take(11, 64), "gone by itself")
 	require.Zero(t, l.len())
 }
+
+func TestAReleaseStaysListedWhileAnAbandonedRequestCanCreateItsKeys(t *testing.T) {
+	var u undoer
+	r := &Request{Question: &protocol.Question{Token: "t", TTL: 500 * time.Millisecond, Timeout: 125 * time.Millisecond}}
+	u.abandon(r, 0)
+	u.add(r, 0, 0)
+	u.list.dropExpired(clock.Mono(keepLate + r.TTL))
+	require.Equal(t, 1, u.list.len(), "its own key would pass for a holder")
+}

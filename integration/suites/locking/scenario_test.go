@@ -39,7 +39,7 @@ func TestUnlockIsBoundedAndFinishedLater(t *testing.T) {
 			if name == "disconnected" && !s.Server(0).CanDisconnect() {
 				t.Skip("needs servers with a network of their own")
 			}
-			scenario.UnlockDuringOutage(t, s, s.Pool(), func() { s.Each(All, outage.begin) }, func() { s.Each(All, outage.end); s.Gone() })
+			scenario.UnlockDuringOutage(t, s, s.Pool(redlock.WithNodeTimeout(NodeTimeout)), func() { s.Each(All, outage.begin) }, func() { s.Each(All, outage.end); s.Gone() })
 		})
 	}
 	t.Run("refused", func(t *testing.T) {
