@@ -1,6 +1,11 @@
 package node
 
-import "github.com/redlock/redlock/internal/protocol"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/redlock/redlock/internal/protocol"
+)
 
 // An acquire may be denied for something that this pool has given up, because the server has applied an earlier attempt late, or has missed
 // its release. That is the attempt's token, or an offer to the place that the attempt has left in a queue. No caller must take either for a
@@ -32,11 +37,28 @@ func (s *sender) removalOf(denial *answer) *Request {
 		return nil
 	}
 	if !protocol.IsOffer(denial.Owner) {
-		return s.box.releaseOf(denial.Owner)
+		return cmp.Or(s.box.releaseOf(denial.Owner), s.overtakenRelease(denial.Owner))
 	}
 	place, keys := protocol.Place(denial.Owner), denial.to.Keys[denial.Key:denial.Key+1]
 	if waiters, ok := denial.to.Handler.(Waiters); !ok || !waiters.HasLeft(place, keys[0]) {
 		return nil
 	}
 	return &Request{Question: &protocol.Question{Op: protocol.Pass, Keys: keys, Next: protocol.Leave(place)}, Handler: unawaited{}}
+}
+
+// overtakenRelease returns a copy of a token's release that is being sent again; nil if there is
+// none. The server has refused the first one, as after SCRIPT FLUSH, and has run later requests.
+func (s *sender) overtakenRelease(token string) *Request {
+	again := slices.Clip(s.resend.all())
+	for _, b := range s.inFlight.batches.all() {
+		if len(b.requests) > 0 && b.requests[0].Resent { // such requests have batches of their own
+			again = append(again, b.requests...)
+		}
+	}
+	for _, r := range again {
+		if r.Op.Releases() && r.Token == token {
+			return (&undo{keys: r.Keys, token: token, next: r.Next.Deferred()}).request()
+		}
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -387,4 +388,23 @@ func TestTheScriptIsLoadedOnceForAllBatchesThatLeftWithoutIt(t *testing.T) {
 		require.True(t, e.planReload(1, 3))
 		require.Equal(t, want, e.planReload(refused, 5), "batch %d", refused)
 	}
+}
+
+func TestAnAcquireThatOvertakesARefusedReleaseIsNotDenied(t *testing.T) {
+	withDistant(t, func(t *testing.T, d *distant) {
+		d.callFor(protocol.Acquire, "k", "first")
+		d.pass(2 * roundTrip)
+		var reload func()
+		d.server.Do(func() {
+			scripts := maps.Clone(d.server.Scripts)
+			reload = func() { d.server.Scripts = scripts }
+			clear(d.server.Scripts)
+		})
+		d.callFor(protocol.Release, "k", "first")
+		d.pass(roundTrip * 3 / 4) // its refusal is on the way back
+		d.server.Do(reload)       // as another client does
+		next := d.callFor(protocol.Acquire, "k", "next")
+		d.pass(time.Second)
+		require.Equal(t, protocol.Granted, next.Kind, "its own key is in the way")
+	})
 }
