@@ -24,7 +24,7 @@ type Event struct {
 	Nodes     int           // how many there are
 	Margin    int           // Lock.Margin at that moment
 	Validity  time.Duration // acquired, renewed: what is left
-	Pending   int           // undo_pending: tokens on that node's undo list
+	Pending   int           // undo_pending: releases that the node has not confirmed
 	Err       error         // why: denied: a *QuorumError; gave_up: what the call returned; lost: a *LostError; of a node: its reason
 
 	Context context.Context // acquired, gave_up, released by Unlock: what the acquiring call got; it may have ended
@@ -47,10 +47,10 @@ type Observer struct {
 	Released      func(Event) // Unlock or Close gave the lock back; Err matches ErrNotReleased where too few nodes have confirmed it
 	NodeLost      func(Event) // a node no longer answers; it has no vote until it does
 	NodeBack      func(Event) // a node answers again
-	VoteLost      func(Event) // a node has no vote: it restarted, failed over, lost its data, or must not vote at all; Err says which
+	VoteLost      func(Event) // a node has no vote: it restarted, failed over, lost its data, refuses writes, or must not vote at all; Err says which
 	VoteBack      func(Event) // a node has its vote again
 	ClockStepped  func(Event) // a node's clock, or, where Node is empty, our own, went wrong by more than the allowance
-	UndoPending   func(Event) // a node has missed releases, which the pool repeats from its undo list
+	UndoPending   func(Event) // a node has missed or refused releases, which the pool repeats
 	Warning       func(Event) // a configuration that promises less than it seems, or a call that waits for an operator
 
 	// Deprecated: Use VoteLost. NodeUnsteady gets the same events after it, with the name "node_unsteady".

@@ -162,7 +162,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.explain = explainer{nodes: p.nodes, voters: p.voters, need: need, clock: c}
 	p.env = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, BaseTimeout: o.baseTimeout,
 		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
-		ForgetsHolds: len(nodes) == 1 && o.guard == 0, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: &p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
+		ForgetsHolds: len(nodes) == 1 && o.guard == 0, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
 	p.lines = waiting.New(waiting.Options{Nodes: p.nodes, N: len(nodes), K: need, Keyspace: keys, MaxWaiters: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})
 	p.semaphores = permit.New(p.nodes, p.lines, p.life.Stopping())

@@ -1,10 +1,16 @@
 package redlock
 
 import (
+	"cmp"
+	"slices"
 	"time"
 )
 
 // Stats returns the pool's counters. It never waits for a node.
+//
+// A pool that has not been used for a minute disconnects, and sees no new fault until its next use.
+// But a call of Stats that shows a faulty node counts as a use, so monitoring follows a known fault
+// until it is repaired.
 func (p *Pool) Stats() Stats {
 	c := &p.report.counters
 	s := Stats{
@@ -26,6 +32,9 @@ func (p *Pool) Stats() Stats {
 		n := p.nodeStats(i)
 		n.Steady = n.Votes
 		s.Nodes = append(s.Nodes, n)
+	}
+	if slices.ContainsFunc(s.Nodes, func(n NodeStats) bool { return n.Down != "" || n.NoVote != "" }) {
+		p.nodes.StayConnected()
 	}
 	return s
 }
@@ -62,14 +71,14 @@ type NodeStats struct {
 	Reconnects  uint64        // connections replaced after they broke
 	Timeouts    uint64        // pipelines without an answer in time
 	RoundTrip   time.Duration // of the last pipeline
-	Votes       bool          // it has a vote; always true while it is up where WithRestartGuard is 0
+	Votes       bool          // it has a vote, and its server does not refuse locks, as with a full disk
 	NoVote      string        // why it has none; empty while it has
-	VotesIn     time.Duration // what is left of its restart guard; 0 unless it waits for its vote
+	VotesIn     time.Duration // what is left of its restart delay; 0 unless it waits for its vote
 	Clock       ClockStats    // its clock, by the readings of the last seconds; zero where WithRestartGuard is 0
 	Subscribed  bool          // it tells us when it is the turn of one of our calls; false while none waits
-	UndoPending int           // releases that it has yet to confirm, and that the pool repeats (its undo list)
-	Undone      uint64        // tokens taken back by the undo list
-	UndoDropped uint64        // tokens that the full undo list had to forget; they run out with their TTL
+	UndoPending int           // releases that it has yet to confirm, and that the pool repeats
+	Undone      uint64        // releases that it has confirmed after they were repeated
+	UndoDropped uint64        // releases given up because too many were pending; their keys expire
 
 	// Deprecated: Use Votes, which has the same value.
 	Steady bool
@@ -94,8 +103,8 @@ func (p *Pool) nodeStats(i int) NodeStats {
 	if n.Down != nil {
 		s.Down = n.Down.Error()
 	}
-	if why := p.voters.Why(i); why != nil {
-		s.NoVote = why.Error()
+	if why := cmp.Or(p.voters.Why(i), p.voters.Refusal(i)); why != nil {
+		s.Votes, s.NoVote = false, why.Error()
 	}
 	return s
 }

@@ -67,7 +67,7 @@
 // Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and changes these:
 //
 //	link     the connection, its state, and the dial that may bring the next
-//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, yielder and pacer
+//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, trial, yielder and pacer
 //	late     when to skip a late connection, and when to dial beside it
 //	health   what the operator was told
 //	lookups  when to dial to see whether the address leads to another server; census for a hash slot

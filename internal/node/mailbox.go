@@ -50,7 +50,7 @@ func (m *mailbox) submit(r *Request) (why error) {
 		return nil
 	}
 	if r.Op.Releases() {
-		m.undoLaterLocked(r, 0)
+		m.undoLaterLocked(r, 0, m.down)
 	}
 	return why
 }
@@ -235,7 +235,7 @@ func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 	defer m.mu.Unlock()
 	for i := range answers {
 		if a := &answers[i]; a.to.Op.Releases() && !m.undos.isFinal(a.to.Token, a.Kind) {
-			m.undoLaterLocked(a.to, undoRetry)
+			m.undoLaterLocked(a.to, undoRetry, a.Why)
 		}
 	}
 	if reading.micros > 0 {
@@ -247,15 +247,15 @@ func (m *mailbox) settleAnswers(answers []answer, reading clockReading) {
 func (m *mailbox) undoLater(r *Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.undoLaterLocked(r, 0)
+	m.undoLaterLocked(r, 0, m.down)
 }
 
 // undoLaterLocked puts a release on the undo list, and reports the first entry. m.mu must be held.
-func (m *mailbox) undoLaterLocked(r *Request, retryIn time.Duration) {
+func (m *mailbox) undoLaterLocked(r *Request, retryIn time.Duration, why error) {
 	first := m.undos.list.len() == 0
 	m.undos.add(r, m.clock.Mono(), retryIn)
 	if first {
-		m.events.UndoPending(m.name, m.undos.list.len(), m.down)
+		m.events.UndoPending(m.name, m.undos.list.len(), reason.Explain(why))
 	}
 }
 

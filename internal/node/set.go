@@ -18,6 +18,7 @@ import (
 type Set struct {
 	All         []*Node // set by NewSet, then read-only, like the others of this group
 	Voters      *voters.Voters
+	Fences      *fence.Proposer
 	DialTimeout time.Duration // the longest of any node
 	need        int           // grants for a new lock
 	timeout     time.Duration // voters.Options.BaseTimeout
@@ -26,7 +27,6 @@ type Set struct {
 	hurry       *dial.Hurry
 	stopping    <-chan struct{}
 
-	Fences   fence.Proposer
 	lastUse  clock.AtomicMono // when a lock was last asked for or given back
 	queueing sync.Mutex       // held while an acquire joins the nodes' queues, so that all have the same order
 }
@@ -35,7 +35,7 @@ type Set struct {
 func NewSet(targets []target.Target, vs *voters.Voters, events Events, stopping <-chan struct{}) *Set {
 	s := &Set{Voters: vs, need: vs.Need, timeout: vs.BaseTimeout, clock: vs.Clock, stopping: stopping}
 	shared := newGroup(vs, events)
-	s.ledger, s.hurry = &shared.ledger, &shared.hurry
+	s.ledger, s.hurry, s.Fences = &shared.ledger, &shared.hurry, &shared.fences
 	for _, t := range targets {
 		n := shared.Add(t.Route)
 		s.All, s.Fences.Clocks = append(s.All, n), append(s.Fences.Clocks, n)
@@ -123,6 +123,15 @@ const restAfter = time.Minute
 
 // Use notes that a lock is asked for or given back.
 func (s *Set) Use(now clock.Mono) { s.lastUse.Store(now) }
+
+// StayConnected is a Use without a request. It also connects nodes that were idle.
+func (s *Set) StayConnected() {
+	wasUnused := s.IsUnused()
+	s.Use(s.clock.Mono())
+	if wasUnused {
+		s.Wake()
+	}
+}
 
 // IsUnused returns whether the last Use was so long ago that the connections may be closed.
 func (s *Set) IsUnused() bool { return s.clock.Mono().Sub(s.lastUse.Load()) >= restAfter }

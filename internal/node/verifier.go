@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/fence"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
@@ -24,6 +25,8 @@ type verifier struct {
 	identity *identity
 	events   Events
 	isSlot   bool
+	fences   *fence.Proposer
+	damaged  error // the reason for a damaged fence counter
 
 	refusals queueRefusals
 }
@@ -129,6 +132,14 @@ func (v *verifier) wasMaster(b *batch, later []*batch) bool {
 // movedAway returns whether a server refuses writes as an old master does: it is a replica by now, or its replicas have left it.
 func movedAway(why error) bool {
 	return why != nil && (strings.HasPrefix(why.Error(), "READONLY") || strings.HasPrefix(why.Error(), "NOREPLICAS"))
+}
+
+// checkFence rejects a fencing token that only a damaged counter can have given. It would use up
+// the numbers for everybody.
+func (v *verifier) checkFence(a *protocol.Answer, now clock.Mono) {
+	if a.Fence > 0 && v.fences.TooFar(a.Fence, now) {
+		*a = protocol.Failed(v.damaged)
+	}
 }
 
 // verdict returns as much of an answer as the evidence supports, with the reason if it is no vote.

@@ -91,6 +91,9 @@
 //   - If the request left after the other nodes' confirmation of its seat had run out, and the server then turns out to be evicted or
 //     replaced (roster.Lapse); or if its server has answered the same round under another name. Package lease discards these answers.
 //
+// "it refuses locks" is only a report, from a trial of package node (Voter.ReportRefusal). Such a
+// node is asked, and its answers count.
+//
 // Though its nodes vote, a pool takes no new lock after "our own clock was wrong" (clock_own.go), or while "clients with other settings may
 // hold locks" (settings_quarantine.go). Without a guard nothing waits, and no clock is compared. Then a node lacks its vote only if it is
 // away, Garnet or a duplicate, refuses writes or its slot, or has the marker of clients with a guard.

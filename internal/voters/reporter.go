@@ -20,6 +20,15 @@ func (r *reporter) voteLost(describe func() (EventKind, error)) {
 	}
 }
 
+// voting reports on a node that has its vote. refusal is why it grants no lock all the same, or nil.
+func (r *reporter) voting(refusal error) {
+	if refusal == nil {
+		r.voteBack()
+		return
+	}
+	r.voteLost(func() (EventKind, error) { return VoteLost, refusal })
+}
+
 // voteBack reports that the node votes, if its loss was reported.
 func (r *reporter) voteBack() {
 	if r.knowsLoss {

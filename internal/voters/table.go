@@ -1,6 +1,7 @@
 package voters
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,9 @@ type nodeEntry struct {
 	// markerInvalid says that the server may have lost keys within its run, which its marker does not show: by a wrong clock, a fail-back or
 	// a migration. Its Voter has to replace the marker by a new nonce, which takes the vote away for all clients.
 	markerInvalid bool
+
+	// refusal is why the server has refused its last trial lock; nil if it has not. It decides no vote.
+	refusal error
 
 	step   stepProgress
 	notice noticeFacts
@@ -112,6 +116,23 @@ func (t *nodeTable) expectsVote() bool {
 		}
 	}
 	return false
+}
+
+// hasRefusal returns whether some server refuses locks. An idle pool stays connected, to report the end.
+func (t *nodeTable) hasRefusal() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.nodes, func(n nodeEntry) bool { return n.refusal != nil })
+}
+
+// refusal returns why node i refuses locks although it has its vote; nil otherwise.
+func (t *nodeTable) refusal(i int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := &t.nodes[i]; n.state == voting {
+		return n.refusal
+	}
+	return nil
 }
 
 // whyUnfit returns why node i is unfit; nil if it is not.

@@ -98,6 +98,16 @@ func (v *Voter) Away() {
 	v.gate.update(v.node, func(n *nodeEntry) { n.state, n.reconnecting = away, false })
 }
 
+// ReportRefusal says why the server refuses locks, or with nil that it takes them. The operator hears
+// of that as of a lost vote. But the server has forgotten nothing, so its answers go on counting.
+func (v *Voter) ReportRefusal(why error) {
+	var state voteState
+	v.gate.update(v.node, func(n *nodeEntry) { n.refusal, state = why, n.state })
+	if state == voting {
+		v.reporter.voting(why)
+	}
+}
+
 // NextStep returns when to call Step: at once if there is news, from this server or from another node, and otherwise when the next
 // inspection or replica probe is due.
 func (v *Voter) NextStep() clock.Mono {
@@ -235,7 +245,7 @@ func (v *Voter) setState(s voteState, why error, until clock.Mono) {
 	soon := s == waiting && (until <= v.cfg.Clock.Mono() || v.fault == nil && v.delays.mayShorten(v.marker.stage(), v.Seat().Stage))
 	switch {
 	case s == voting:
-		v.reporter.voteBack()
+		v.reporter.voting(v.table.refusal(v.node))
 	case !soon && v.gate.IsOpen():
 		v.reporter.voteLost(func() (EventKind, error) { return v.explainer.kindOfLoss(v.node), cmp.Or(why, v.explainer.why(v.node)) })
 	}

@@ -83,6 +83,9 @@ func (vs *Voters) VotesIn(i int) time.Duration { return vs.table.votesIn(i) }
 // Why returns why node i has no vote now; nil if no reason is known.
 func (vs *Voters) Why(i int) error { return vs.explainer.why(i) }
 
+// Refusal returns why node i refuses locks although it Votes; nil otherwise. It is only for reports.
+func (vs *Voters) Refusal(i int) error { return vs.table.refusal(i) }
+
 // Unfit returns why the server of node i must not vote, however long it waits; nil if it may.
 func (vs *Voters) Unfit(i int) error { return vs.table.whyUnfit(i) }
 
@@ -124,9 +127,9 @@ func (vs *Voters) AwaitRecovery(enough <-chan struct{}) {
 }
 
 // MayDisconnect returns whether the nodes may be disconnected: nobody has used the pool for a while, no clock is being checked, and no node
-// is waiting for a vote that time will bring. What happens to them meanwhile shows when they are connected again.
+// refuses locks or is waiting for a vote that time will bring. What happens to them meanwhile shows when they are connected again.
 func (vs *Voters) MayDisconnect() bool {
-	return vs.Pool.IsIdle() && !vs.clocks.isChecking() && !vs.table.expectsVote()
+	return vs.Pool.IsIdle() && !vs.clocks.isChecking() && !vs.table.expectsVote() && !vs.table.hasRefusal()
 }
 
 // ExpectConnection says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.
