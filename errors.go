@@ -38,7 +38,7 @@ var (
 )
 
 // notBegun are the errors that promise that no work was done.
-var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued}
+var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued, errNotAsked}
 
 type withinError struct{}
 
@@ -74,9 +74,15 @@ var ErrNotReleased = errors.New("redlock: not released on enough nodes yet")
 // errQueued is the verdict of a call that gave up before any node was asked: nothing is known about the resource or the nodes.
 var errQueued = errors.New("redlock: not asked yet, for other calls of this process were before it")
 
+// errNotAsked is the verdict of a call whose ctx had ended before it began.
+var errNotAsked = errors.New("redlock: no node was asked")
+
 // QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and the error of the caller's ctx if that ended the
 // call. If ctx ended before any node was asked, it matches only ctx's error. errors.As finds a *NodeError in it for each node that did not
 // grant.
+//
+// Test for ctx's error first: a call that is cancelled while healthy nodes are being asked also
+// matches ErrNoQuorum.
 type QuorumError struct {
 	Op        string       // "acquire"
 	Resources []string     // sorted, without duplicates
@@ -92,6 +98,7 @@ type QuorumError struct {
 	verdict  error          // the sentinel that it matches, and the beginning of its text
 	cause    error          // what else it matches; nil if nothing
 	ctxErr   error          // the caller's ctx error, nil while that ctx was alive
+	cutShort bool           // the caller gave up on nodes that could still have answered in time
 	note     string         // explains the verdict in the text
 	saysWait bool           // the note says when the nodes will vote, so the text leaves out those in their restart delay
 	at       time.Time      // when the nodes had answered, from which Holder and RetryAfter count

@@ -46,6 +46,26 @@ func (x explainer) noQuorum(resources []string, note string) *QuorumError {
 	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: x.need, verdict: ErrNoQuorum, note: note}
 }
 
+// notAsked returns the error of a call whose ctx had ended before it began.
+func (x explainer) notAsked(resources []string, ctxErr error) *QuorumError {
+	e := x.noQuorum(resources, "")
+	e.verdict, e.ctxErr = errNotAsked, ctxErr
+	return e
+}
+
+// lacksNodes returns whether so many nodes have failed a round, or are late, that the others are no
+// quorum. Late ones count, or else callers with short deadlines would hide an outage.
+func (x explainer) lacksNodes(f *lease.Failure) bool {
+	healthy := 0
+	for i, b := range f.Ballots {
+		answered := b.Cast && (b.Kind == protocol.Granted || b.Kind == protocol.Denied)
+		if answered || !b.Cast && !x.nodes.IsLate(i) {
+			healthy++
+		}
+	}
+	return healthy < f.Need
+}
+
 // failure returns why a round was not won, node by node.
 func (x explainer) failure(f *lease.Failure) *QuorumError {
 	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,

@@ -138,6 +138,7 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, 
 	}
 	p.explain.conflict(err)
 	err.ctxErr = cmp.Or(gaveUp, ctx.Err()) // it may have ended while the nodes were being connected
+	err.cutShort = gaveUp != nil && !p.explain.lacksNodes(failure)
 
 	// 5. Roll back what we cannot keep.
 	p.carryOut(a, e)

@@ -160,7 +160,7 @@ func (p *Pool) lock(ctx context.Context, resources []string, mode callMode, opts
 	case l != nil || err != nil:
 		return l, err
 	case ctx.Err() != nil:
-		return nil, p.explain.noQuorum(c.Resources(), "the ctx had ended before any node was asked").withContext(ctx.Err())
+		return nil, p.explain.notAsked(c.Resources(), ctx.Err())
 	case mode == nonBlocking || wait.isOver(0):
 		return p.tryLock(ctx, &c)
 	}

@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -58,9 +57,10 @@ func (r *reporter) denied(err error, c *lockCall) {
 	if !ok {
 		return
 	}
-	if errors.Is(err, ErrHeld) {
+	switch {
+	case failed.isTaken():
 		r.counters.denied.Add(1)
-	} else {
+	case failed.verdict == ErrNoQuorum && !failed.cutShort: // operators are paged for this one
 		r.counters.noQuorum.Add(1)
 	}
 	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,

@@ -42,8 +42,8 @@ func (p *Pool) Stats() Stats {
 // Stats are counters since the pool was made, and gauges of this moment.
 type Stats struct {
 	Acquired       uint64 // locks handed out
-	Denied         uint64 // acquire rounds that failed because another holds the resource
-	NoQuorum       uint64 // acquire rounds that failed because too few nodes answered
+	Denied         uint64 // acquire rounds that failed because others hold the resource, or contend for it
+	NoQuorum       uint64 // acquire rounds that failed because too few nodes answered, and not because the caller gave up
 	Renewed        uint64 // renewals, and Extends, that a majority confirmed
 	RenewalsFailed uint64 // those that no majority confirmed
 	Refilled       uint64 // times that a held lock was written to a node that lacked it
