@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -111,6 +112,18 @@ func (l *ledger) prune(n *mailbox) (pending int) {
 		}
 	}
 	return pending
+}
+
+// owedTokens returns the tokens of the releases that prune counts.
+func (l *ledger) owedTokens(n *mailbox) (tokens []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range l.accounts {
+		if a.node == n && a.misnamed {
+			tokens = slices.AppendSeq(tokens, maps.Keys(a.owed.tokens))
+		}
+	}
+	return tokens
 }
 
 // extend is undoList.extend for n's former servers.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -267,6 +268,12 @@ func (m *mailbox) releaseOf(token string) *Request {
 		return u.request()
 	}
 	return nil
+}
+
+func (m *mailbox) undoTokens() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Keys(m.undos.list.tokens))
 }
 
 func (m *mailbox) undoKeys() map[string]bool {

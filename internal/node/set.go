@@ -137,8 +137,8 @@ func (s *Set) StayConnected() {
 func (s *Set) IsUnused() bool { return s.clock.Mono().Sub(s.lastUse.Load()) >= restAfter }
 
 // Close lets the nodes finish their queues and undo lists until giveUp, and ends them. A late node that the quorum needs
-// has until ctx ends. Close returns how many releases are left unconfirmed.
-func (s *Set) Close(ctx context.Context, giveUp clock.Mono) (left int) {
+// has until ctx ends. Close returns what is left.
+func (s *Set) Close(ctx context.Context, giveUp clock.Mono) Unconfirmed {
 	for _, n := range s.All {
 		n.Close(giveUp)
 	}
@@ -151,8 +151,5 @@ func (s *Set) Close(ctx context.Context, giveUp clock.Mono) (left int) {
 	for _, n := range s.All {
 		<-n.Done()
 	}
-	for _, n := range s.All {
-		left += n.Counts().UndoPending
-	}
-	return left
+	return s.unconfirmed()
 }

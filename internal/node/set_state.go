@@ -89,6 +89,28 @@ func (s *Set) Abandoned() (keys []string) {
 	return keys
 }
 
+// Unconfirmed counts releases that lack confirmations.
+type Unconfirmed struct {
+	ByNodes  int // once for each node that has not confirmed them
+	ByQuorum int // those whose keys may be on enough nodes to keep the next owner out
+}
+
+func (s *Set) unconfirmed() (u Unconfirmed) {
+	spare, nodes := len(s.All)-s.need, map[string]int{}
+	for _, n := range s.All {
+		u.ByNodes += n.Counts().UndoPending
+		tokens := append(n.box.undoTokens(), s.ledger.owedTokens(n.box)...)
+		slices.Sort(tokens)
+		for _, token := range slices.Compact(tokens) {
+			nodes[token]++
+			if nodes[token] == spare+1 {
+				u.ByQuorum++
+			}
+		}
+	}
+	return u
+}
+
 // MajorityVotesIn returns how long until a majority votes: 0 if it does, clock.Forever if too few nodes vote or wait.
 func (s *Set) MajorityVotesIn() time.Duration {
 	waits := make([]time.Duration, len(s.All))

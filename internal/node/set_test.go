@@ -182,9 +182,9 @@ func TestCloseGivesUpInTimeAndCountsUnconfirmedReleases(t *testing.T) {
 		servers[2].Freeze()
 		s.ReleaseToken("token", []string{"lock:a"})
 
-		var left int
+		var left Unconfirmed
 		require.Equal(t, timeout/2, timeOf(func() { left = s.Close(t.Context(), s.clock.Mono().Add(timeout/2)) }))
-		require.Equal(t, 1, left)
+		require.Equal(t, Unconfirmed{ByNodes: 1}, left)
 		for i, want := range []bool{false, false, true} {
 			servers[i].Do(func() {
 				_, kept := servers[i].Get("lock:a")
