@@ -14,7 +14,8 @@ import (
 // call Pool.Lock again. If you drop the handle without Unlock, the lock stays held until the pool is closed, because its work may go on. A
 // warning tells you.
 //
-// The zero Lock holds nothing, and behaves like one that was unlocked. A mock gets a held one from redlocktest.HeldLock.
+// The zero Lock and the nil handle of a failed call hold nothing, and behave like a lock that was
+// unlocked. A mock gets a held one from redlocktest.HeldLock.
 type Lock struct {
 	pool   *Pool           // read-only, like ctx
 	ctx    context.Context // that the acquiring call got
@@ -24,7 +25,7 @@ type Lock struct {
 var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
 
 // isZero returns whether no pool has made the handle.
-func (l *Lock) isZero() bool { return l.pool == nil }
+func (l *Lock) isZero() bool { return l == nil || l.pool == nil }
 
 func (l *Lock) acquisition() *lease.Acquisition { return l.handle.Acquisition() }
 
