@@ -21,7 +21,7 @@ func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
 		if ctx == nil {
 			ctx = context.Background()
 		}
-		l.LogAttrs(ctx, eventKinds[k].level, "redlock: "+eventKinds[k].name, append(ev.attrs(), more...)...)
+		l.LogAttrs(ctx, eventKinds[k].level, "redlock: "+eventKinds[k].name, append(ev.attrs(k), more...)...)
 	}
 }
 
@@ -36,11 +36,11 @@ func (e *events) logOmitted() {
 	}
 }
 
-// attrs returns the fields that are set, for the log.
-func (ev Event) attrs() []slog.Attr {
+// attrs returns the fields that are set, and mean something for this kind of event.
+func (ev Event) attrs(k eventKind) []slog.Attr {
 	var as []slog.Attr
 	if len(ev.Resources) > 0 {
-		as = append(as, slog.String("resources", reason.Names(ev.Resources)))
+		as = append(as, slog.String("resources", reason.PlainNames(ev.Resources)))
 	}
 	text := func(name, v string) {
 		if v != "" {
@@ -66,11 +66,13 @@ func (ev Event) attrs() []slog.Attr {
 	span("wait", ev.Wait)
 	span("hold", ev.Hold)
 	span("lateness", ev.Lateness)
-	if ev.Nodes > 0 && len(ev.Resources) > 0 {
-		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes),
-			slog.Int("margin", ev.Margin))
+	if ev.Nodes > 0 && len(ev.Resources) > 0 && k != evLost { // its figures are from before the loss
+		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes))
+		if k != evDenied && k != evReleased {
+			as = append(as, slog.Int("margin", ev.Margin))
+			span("validity", ev.Validity)
+		}
 	}
-	span("validity", ev.Validity)
 	number("pending", ev.Pending)
 	if ev.Holder != nil && ev.Err == nil { // an error names the holder itself
 		text("waited_for", ev.Holder.String())

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -129,15 +130,35 @@ const (
 )
 
 // Quote is a name as messages show it.
-func Quote(name string) string {
-	if len(name) > longestName {
-		return strconv.Quote(name[:longestName]) + "... (" + strconv.Itoa(len(name)) + " bytes)"
+func Quote(name string) string { return shorten(name, strconv.Quote) }
+
+// shorten formats a name, or the beginning of a long one. It cuts no character in two.
+func shorten(name string, format func(string) string) string {
+	if len(name) <= longestName {
+		return format(name)
 	}
-	return strconv.Quote(name)
+	end := longestName
+	for end > longestName-utf8.UTFMax && !utf8.RuneStart(name[end]) {
+		end--
+	}
+	return format(name[:end]) + "... (" + strconv.Itoa(len(name)) + " bytes)"
 }
 
 // Names lists a few names, quoted, and says how many more there are.
-func Names(names []string) string {
+func Names(names []string) string { return list(names, strconv.Quote) }
+
+// PlainNames is Names for a log's attribute, which the handler quotes. Only a name that is not
+// UTF-8 is quoted here, because JSON would lose its bytes.
+func PlainNames(names []string) string {
+	return list(names, func(name string) string {
+		if utf8.ValidString(name) {
+			return name
+		}
+		return strconv.Quote(name)
+	})
+}
+
+func list(names []string, format func(string) string) string {
 	var b strings.Builder
 	for i, name := range names {
 		if i == mostNames {
@@ -147,7 +168,7 @@ func Names(names []string) string {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		b.WriteString(Quote(name))
+		b.WriteString(shorten(name, format))
 	}
 	return b.String()
 }
