@@ -51,6 +51,16 @@ func (judge *clockJudge) doubtsOurClock() bool {
 	return judge.current.Load() != nil || judge.ownFault != nil && judge.cfg.Clock.Mono() < judge.ownFault.fullUntil
 }
 
+// blamedUntil returns until when the last fault of our clock lets no restart delay end; 0 without one.
+func (judge *clockJudge) blamedUntil() clock.Mono {
+	judge.table.mu.Lock()
+	defer judge.table.mu.Unlock()
+	if judge.ownFault == nil {
+		return 0
+	}
+	return judge.ownFault.fullUntil
+}
+
 // blameOurClockLocked pauses new locks after a cross-check that has blamed our clock, which is about to be put forward by missed. It ends
 // the exclusions of all nodes, and has their trackers begin anew.
 func (judge *clockJudge) blameOurClockLocked(check *crossCheck, now clock.Mono, missed time.Duration) {

@@ -50,9 +50,14 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		over = now
 	}
 	isNew := stage == unmarked || stage == hasNonce && v.marker.stored.Marker.IsNew()
-	v.gate.update(v.node, func(n *nodeEntry) { n.notice.isNew = isNew })
 	seatedAt, unseated := v.seat.seatedAt(&v.delays, stage)
 	over = max(over, may.until, seatedAt)
+	blamedUntil := v.clocks.blamedUntil()
+	prolonged := blamedUntil > max(now, over) && may.action != awaitOthers && (stage == hasNonce || seatedAt > 0)
+	if prolonged {
+		over = blamedUntil
+	}
+	v.gate.update(v.node, func(n *nodeEntry) { n.notice.isNew, n.notice.prolonged = isNew, prolonged })
 	v.setState(waiting, cmp.Or(may.why, unseated), over)
 
 	// 3. Take the next step. The cases are in the order in which a node passes them.

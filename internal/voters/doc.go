@@ -79,8 +79,9 @@
 //     clients with different lists contend for the seat.
 //   - "no node votes yet", "no slot votes yet": the first vote of a keyspace has further conditions (settings_permission.go).
 //   - "it waits for the others' fence counters", which takes a majority in reach (counterCopier.collect).
-//   - "it is about to vote": its vote is being written. But the node also stays in this state while a clock is in doubt, or ours was wrong
-//     within the last restart delay, because the delay cannot be measured then (clockJudge.doubtsOurClock).
+//   - "our own clock was wrong during its restart delay", which then begins anew in this pool.
+//   - "it is about to vote": its vote is being written, or a clock is being checked
+//     (clockJudge.doubtsOurClock).
 //
 // A voting node's answers do not count in this pool:
 //

@@ -38,6 +38,8 @@ func (e *voteExplainer) why(i int) error {
 	switch left := Readable(n.votesAt.Sub(now)); {
 	case clockFault != nil && now < excluded:
 		return reason.Format("%v; no vote for another %v", clockFault, Readable(excluded.Sub(now)))
+	case n.state == waiting && n.notice.prolonged && now < n.votesAt && !isOpenEnded(n.why):
+		return reason.Wait{Cause: "our own clock was wrong during its restart delay", Left: left}
 	case n.state == unfit, n.state == waiting && n.why != nil:
 		return n.why
 	case n.state != waiting:

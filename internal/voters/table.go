@@ -57,6 +57,7 @@ type stepProgress struct {
 // noticeFacts are what only the wording of messages depends on.
 type noticeFacts struct {
 	isNew     bool // it is waiting because it had no marker at all
+	prolonged bool // its restart delay has begun anew, because our clock was wrong
 	hasVoted  bool // for this pool, at some time
 	announced bool // the operator was told that the keyspace is new, and the node has not voted since
 }
