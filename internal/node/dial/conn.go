@@ -125,6 +125,9 @@ func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() cl
 		return Handshake{}, err
 	}
 	found := Handshake{Clock: voters.ClockSample{Asked: asked, Heard: now()}, Inspection: inspection, HasScript: script != nil}
+	if c.Time.Err() == errMalformedTime {
+		return Handshake{}, errMalformedTime
+	}
 	if refusal := cmp.Or(load.Err(), c.Time.Err()); reason.IsDenied(refusal) {
 		found.Forbidden = refusal
 		return found, nil
@@ -175,10 +178,12 @@ func (c *Conn) send(ctx context.Context, cmds []redis.Cmder) error {
 	for _, cmd := range cmds {
 		cmd.SetErr(wire.ErrUnanswered)
 	}
-	if err := c.pipe.BatchProcess(ctx, cmds...); err != nil {
+	sent := withRawTimes(ctx, cmds)
+	if err := c.pipe.BatchProcess(ctx, sent...); err != nil {
 		return err
 	}
 	_, err := c.pipe.Exec(ctx)
+	parseTimes(cmds, sent)
 	return err
 }
 
