@@ -67,7 +67,7 @@ func TestCloseTakesAtMostTwoNodeTimeouts(t *testing.T) {
 		start := time.Now()
 		time.Sleep(100 * time.Millisecond)
 		err := p.Close()
-		require.ErrorContains(t, err, "5 releases unconfirmed")
+		require.ErrorContains(t, err, "1 releases unconfirmed by a quorum")
 		require.LessOrEqual(t, time.Since(start), 600*time.Millisecond)
 	})
 }

@@ -174,7 +174,7 @@ func TestAJSONLogHasPlainNamesAndOnlyFiguresThatApply(t *testing.T) {
 
 func TestStatsBlameOurOwnClockForALongerRestartDelay(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		p := guarded(t, ps, WithRestartGuard(30*time.Second))
+		p := warmPool(t, ps, WithRestartGuard(30*time.Second))
 		ps[0].Reboot(false)
 		time.Sleep(20 * time.Second)
 		moveClocks(ps, 3*time.Second)

@@ -122,8 +122,8 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 			_, err := p.TryLock(bg, "a")
 			require.ErrorIs(t, err, ErrNoQuorum)
 			require.Contains(t, scenario.NodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
-			require.Equal(t, before+1, ps[2].Count("acquire"), "one request, no retries")
 			synctest.Wait()
+			require.Equal(t, before+2, ps[2].Count("acquire"), "one request and one trial, no retries")
 			require.Zero(t, leftovers(ps))
 		})
 	}

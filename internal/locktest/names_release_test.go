@@ -342,11 +342,13 @@ func TestStatsAndCloseCountWhatAMisnamedServerIsOwed(t *testing.T) {
 		z.move(0, ps[1].Dial)
 		time.Sleep(2 * time.Second)
 		require.NoError(t, short.Unlock(bg))
-		require.NoError(t, long.Unlock(bg))
 		synctest.Wait()
-		require.Equal(t, 2, undoPending(p))
+		ps[3:].refuse() // with the misnamed server, they keep a majority of the keys
+		_ = long.Unlock(bg)
+		time.Sleep(time.Second)
+		require.Equal(t, 2, p.Stats().Nodes[0].UndoPending)
 		time.Sleep(10 * time.Second)
-		require.Equal(t, 1, leftovers(ps))
-		require.ErrorContains(t, p.Close(), "1 releases unconfirmed")
+		require.Equal(t, 3, leftovers(ps))
+		require.ErrorContains(t, p.Close(), "1 releases unconfirmed by a quorum")
 	})
 }

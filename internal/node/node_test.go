@@ -382,7 +382,7 @@ func TestAServerThatRefusesReleasesIsNotFloodedWithThem(t *testing.T) {
 		synctest.Wait()
 		before := p.Count("release")
 		time.Sleep(10 * time.Second)
-		require.LessOrEqual(t, p.Count("release")-before, 51, "one try every 200 ms")
+		require.LessOrEqual(t, p.Count("release")-before, 61, "one try every 200 ms, and a trial every second")
 		require.Equal(t, 500, n.Counts().UndoPending)
 
 		p.Do(func() { delete(p.Errs, "release") })

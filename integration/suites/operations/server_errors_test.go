@@ -341,3 +341,29 @@ func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 	})
 	AwaitVotes(t, p, All...)
 }
+
+func TestAServerThatRefusesLocksIsReportedUntilItTakesThemAgain(t *testing.T) {
+	for _, name := range []string{"OOM", "MISCONF", "NOPERM", "NOPERM within"} {
+		t.Run(name, func(t *testing.T) {
+			r := NewRigWith(t, breakable(t), Real)
+			var events scenario.Recorder
+			p, tr := r.WarmPool(redlock.WithObserver(events.Observer())), troubles[name]
+			AwaitVotes(t, p, All...)
+			marker := r.Server(0).Client().HGet(bg, StateKey, "marker").Val()
+			end := tr.on(t, r, 0)
+			defer end()
+			Until(t, "it is reported", func() bool {
+				Succeeds(t, Unlocked(p.TryLock(bg, "a")))
+				return len(events.Of("vote_lost")) > 0
+			})
+			require.False(t, p.Stats().Nodes[0].Votes)
+			require.Regexp(t, tr.word, events.Of("vote_lost")[0].Err)
+
+			end()
+			Until(t, "it is back, with no lock taken", func() bool {
+				return len(events.Of("vote_back")) > 0 && p.Stats().Nodes[0].Votes
+			})
+			require.Equal(t, marker, r.Server(0).Client().HGet(bg, StateKey, "marker").Val(), "a restart delay")
+		})
+	}
+}
