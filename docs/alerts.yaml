@@ -20,8 +20,10 @@ groups:
           action: Look at the servers without a vote. The log says what is wrong with each.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#no-locks-are-granted
       - alert: RedlockNextFailureStopsLocks
-        expr: count without (redlock_node) (redlock_node_votes == 0) >= floor((count without (redlock_node) (redlock_node_votes) - 1) / 2)
-        for: 1m # longer than the restart delay of a planned restart
+        # A node counts after a minute, which is longer than its restart delay. So a rolling restart pages nobody.
+        expr: >-
+          count without (redlock_node) (max_over_time(redlock_node_votes[1m]) == 0 and redlock_node_votes offset 1m == 0)
+          >= floor((count without (redlock_node) (redlock_node_votes) - 1) / 2)
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} servers have no vote for {{ $labels.instance }}: if one more fails, nobody gets a lock"
@@ -56,7 +58,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.redlock_node }} answers, but refuses releases from {{ $labels.instance }}"
-          action: Check the user's ACL permissions, MISCONF and READONLY.
+          action: The log line "undo_pending" has the server's error.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#releases-are-refused
       - alert: RedlockReleasesForgotten
         expr: increase(redlock_node_undo_dropped_total[15m]) > 0
@@ -66,7 +68,10 @@ groups:
           action: They run out with their TTL. Find out why the server refuses releases.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#releases-are-refused
       - alert: RedlockLocksDegraded
-        expr: redlock_degraded > 0
+        # Under contention, a new lock often lacks a server for a moment. So recent locks do not count.
+        expr: >-
+          redlock_degraded > 0 unless redlock_degraded <= sum without (redlock_outcome, outcome, redlock_class)
+          (increase(redlock_acquire_duration_seconds_count{redlock_outcome="acquired"}[2m]))
         for: 5m
         labels: {severity: ticket}
         annotations:

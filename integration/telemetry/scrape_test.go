@@ -84,14 +84,11 @@ func requireCommand(t *testing.T, name string) {
 // server is a Prometheus that scrapes a service.
 type server struct{ url string }
 
-func startPrometheus(t *testing.T, s *service) *server {
+func startPrometheus(t *testing.T, settings string) *server {
 	requireCommand(t, "prometheus")
 	dir := t.TempDir()
 	config := filepath.Join(dir, "prometheus.yml")
-	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `
-global: {scrape_interval: 250ms, evaluation_interval: 250ms}
-scrape_configs: [{job_name: payments, metrics_path: /, static_configs: [{targets: [%q]}]}]
-`, strings.TrimPrefix(s.metrics.URL, "http://")), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte(settings), 0o600))
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	addr := free.Addr().String()
@@ -142,7 +139,10 @@ func (s *server) query(expr string) (map[string]string, error) {
 func TestPrometheusAnswersEveryQueryOfTheDashboard(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	server := startPrometheus(t, s)
+	server := startPrometheus(t, fmt.Sprintf(`
+global: {scrape_interval: 250ms, evaluation_interval: 250ms}
+scrape_configs: [{job_name: payments, metrics_path: /, static_configs: [{targets: [%q]}]}]
+`, strings.TrimPrefix(s.metrics.URL, "http://")))
 	s.work(t)
 
 	// 1. What it scraped is true.

@@ -64,6 +64,25 @@ tests:
         eval_time: 5m
         exp_samples: [{labels: '{alertname="RedlockNextFailureStopsLocks"}', value: 1}, {labels: '{alertname="RedlockServerWithoutVote"}', value: 2}]
 
+  - name: three servers are restarted in turn
+    interval: 30s
+    input_series:
+      - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '0 0 1 1 1 1 1x34'}
+      - {series: 'redlock_node_votes{instance="a",redlock_node="2"}', values: '1 1 0 0 1 1 1x34'}
+      - {series: 'redlock_node_votes{instance="a",redlock_node="3"}', values: '1 1 1 1 0 0 1x34'}
+    promql_expr_test:
+      - {expr: 'max_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
+
+  - name: under contention some new lock always lacks a server, while a quiet process has old ones that do
+    interval: 30s
+    input_series:
+      - {series: 'redlock_degraded{instance="a"}', values: '9x40'}
+      - {series: 'redlock_degraded{instance="b"}', values: '9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired",outcome="acquired"}', values: '0+100x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired",outcome="acquired"}', values: '0+1x40'}
+    promql_expr_test:
+      - {expr: 'count by (instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{instance="b"}', value: 1}]}
+
   - name: the only server has no vote
     interval: 30s
     input_series: [{series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x10 0x40'}]
