@@ -24,7 +24,7 @@ var (
 	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum, WithRestartGuard or WithFailover, or that only
 	// one side has WithBestEffort. The pool gets no lock until an operator acts. The error is a *QuorumError that names the settings that
 	// differ, and also matches ErrNoQuorum.
-	ErrSettings = errors.New("redlock: the keyspace has other settings")
+	ErrSettings = errors.New("redlock: other clients of these nodes have other settings")
 	// ErrWithin says that the ctx of the call already has a lock of the same pool on this resource, or on some of these: the call would wait for
 	// itself. It also matches ErrHeld, but is no *QuorumError.
 	ErrWithin error = withinError{}

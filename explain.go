@@ -123,9 +123,9 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	case v.Revoked:
 		return reason.Text("an operator has revoked it")
 	case v.Key < 0:
-		return reason.Text("is not ours there any more")
+		return reason.Text("another owner has the key, or it has expired")
 	case f.Op.NeedsKey() && v.Owner == "":
-		return reason.Text("is not there any more")
+		return reason.Text("the key has expired, or was released")
 	case protocol.IsOffer(v.Owner):
 		return reason.Text("another call waits for " + reason.Quote(f.Resources[v.Key]) + ", and comes first")
 	}

@@ -33,12 +33,12 @@ var poolCounters = []measure[redlock.Stats]{
 var nodeGauges = []measure[redlock.NodeStats]{
 	{"redlock.node.votes", "{vote}", "1 if the node has a vote", votes},
 	{"redlock.node.up", "{node}", "1 if the node answers", up},
-	{"redlock.node.undo.pending", "{token}", "Tokens that the node may hold although nobody wants them", func(s redlock.NodeStats) float64 { return float64(s.UndoPending) }},
+	{"redlock.node.undo.pending", "{token}", "Releases that the node has not confirmed", func(s redlock.NodeStats) float64 { return float64(s.UndoPending) }},
 	{"redlock.node.clock.rate", "1", "How much faster than ours the node's clock runs at least, as a share", rate},
 }
 
 var nodeCounters = []measure[redlock.NodeStats]{
-	{"redlock.node.undo.dropped", "{token}", "Tokens that the full undo list forgot", func(s redlock.NodeStats) float64 { return float64(s.UndoDropped) }},
+	{"redlock.node.undo.dropped", "{token}", "Releases given up because too many were pending", func(s redlock.NodeStats) float64 { return float64(s.UndoDropped) }},
 	{"redlock.node.timeouts", "{request}", "Pipelines without an answer in time", func(s redlock.NodeStats) float64 { return float64(s.Timeouts) }},
 	{"redlock.node.reconnects", "{connection}", "Connections replaced after they broke", func(s redlock.NodeStats) float64 { return float64(s.Reconnects) }},
 }

@@ -106,7 +106,7 @@ func (k *checker) punctual(h *hold) {
 // caused checks a loss in a schedule that should lose no lock. k.mu must be held.
 func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	p := k.w.plan
-	rivals := strings.Contains(lost.Error(), "is not ours there any more") || strings.Contains(lost.Error(), "did not hold the key")
+	rivals := strings.Contains(lost.Error(), "another owner has the key, or it has expired") || strings.Contains(lost.Error(), "did not hold the key")
 	switch {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
 	case lost.Reason == redlock.LossLease && !h.leaseMayBeOver():

@@ -103,7 +103,7 @@ var faults = map[string]fault{
 	"hash slots":         {begin: imitate(servers.HashSlots), says: "CROSSSLOT"},
 	"no TIME in scripts": {begin: imitate(servers.NoTimeInScripts), says: "its scripts"},
 
-	"two lists of nodes": {says: "seat|place", begin: func(s *site) { s.stranger(append(s.URLs()[:2:2], s.another().URL())...) }},
+	"two lists of nodes": {says: "two servers contend", begin: func(s *site) { s.stranger(append(s.URLs()[:2:2], s.another().URL())...) }},
 	"other settings": {says: "its clients have", opts: bestEffort, begin: func(s *site) {
 		theirs := s.another()
 		redlocktest.Init(s.t, theirs.Client())

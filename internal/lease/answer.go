@@ -17,8 +17,8 @@ type Reply struct {
 }
 
 const (
-	reasonNameMoved = reason.Text("its name has moved during the request: one server must not vote twice")
-	reasonEvicted   = reason.Text("its server has changed or lost its seat, so this answer does not count")
+	reasonNameMoved = reason.Text("its address has led to another server during the request: one server must not vote twice")
+	reasonEvicted   = reason.Text("its server may have been replaced, so this answer does not count")
 )
 
 // Answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant

@@ -16,7 +16,7 @@ import (
 // has reached this one. Once K nodes do, every later owner needs a grant from one of them, and gets a higher token.
 // integration/model/fence.go has the proof.
 
-const reasonHigherFence = reason.Text("answered a higher fence than the lock's; it does not carry that")
+const reasonHigherFence = reason.Text("it has already issued a higher fencing token than this lock's")
 
 // SettleFence chooses the fencing token after the verdict of an acquire: the lowest that K nodes can carry. It returns nil if they do
 // already, or if the acquire has failed. Otherwise it returns a round that raises the nodes that answered less.

@@ -16,7 +16,7 @@ func TestAMasterThatRestartsBesideADeadShardSaysWhatEndsTheOutage(t *testing.T) 
 		p := c.pool()
 		_, err := lockWithin(p, healedWithin)
 		require.Error(t, err)
-		require.Regexp(t, `its wait cannot begin.*bring back each dead master`, unlocked(p.TryLock(bg, "a")))
+		require.Regexp(t, `its restart delay cannot begin.*bring back each dead master`, unlocked(p.TryLock(bg, "a")))
 
 		dead.Reboot(true)
 		require.NoError(t, unlocked(lockWithin(p, healedWithin)))
@@ -26,6 +26,6 @@ func TestAMasterThatRestartsBesideADeadShardSaysWhatEndsTheOutage(t *testing.T) 
 func TestAMigratingSlotSaysHowToReshardWithoutAnOutage(t *testing.T) {
 	onShards(t, 1, func(t *testing.T, c shards) {
 		c.migrate()
-		require.Regexp(t, `its slot is migrating.*for a wait.*leave the votes' slots in place`, unlocked(c.pool().TryLock(bg, "a")))
+		require.Regexp(t, `its slot is migrating.*for the restart delay.*leave the votes' slots in place`, unlocked(c.pool().TryLock(bg, "a")))
 	})
 }

@@ -53,7 +53,7 @@ func TestCommonErrorsAreShortAndNameTheCause(t *testing.T) {
 				}
 				return try(poolOf(t, nodes, WithLogger(nil)))
 			}},
-		"new servers": {`acquire "a": no quorum: new keyspace, or lost data: first lock in 45.46s. Only if it never had a lock, run redlock init (in tests: redlocktest.Init)`,
+		"new servers": {`acquire "a": no quorum: new nodes, or lost data: first lock in 45.46s. Only if it never had a lock, run redlock init (in tests: redlocktest.Init)`,
 			func(t *testing.T, ps Peers) error { return try(byDefault(t, ps)) }},
 		"all servers crash under a held lock": {`acquire "a": no quorum: 3 of 3 nodes lost their data: next lock in 43.46s. After a flush in a test, call redlocktest.Init`,
 			func(t *testing.T, ps Peers) error {
@@ -73,7 +73,7 @@ func TestCommonErrorsAreShortAndNameTheCause(t *testing.T) {
 			func(t *testing.T, ps Peers) error { inUse(t, ps); return try(byDefault(t, ps[:1])) }},
 		"best effort beside a guard": {`acquire "a": node 10.0.0.1:6379: its clients have WithRestartGuard(30s), this pool WithBestEffort: use theirs, or see docs/operations.md#changes`,
 			func(t *testing.T, ps Peers) error { inUse(t, ps); return try(byDefault(t, ps[:1], WithBestEffort())) }},
-		"a forgotten WithBestEffort": {`acquire "a": best-effort clients use this keyspace: add WithBestEffort. To turn the guard on, stop them and set WithRestartGuard(30s)`,
+		"a forgotten WithBestEffort": {`acquire "a": best-effort clients use this key prefix: add WithBestEffort. To turn the guard on, stop them and set WithRestartGuard(30s)`,
 			func(t *testing.T, ps Peers) error { warm(t, bestEffortPool(t, ps)); return try(byDefault(t, ps)) }},
 		"a long TTL": {`a TTL of 1m0s is more than the restart guard: set WithTTL(30s) or less. That does not limit the work, as a held lock is renewed`,
 			func(t *testing.T, ps Peers) error { return try(byDefault(t, ps), WithTTL(time.Minute)) }},

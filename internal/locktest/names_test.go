@@ -262,7 +262,7 @@ func TestAServerThatChangesNamesAnswersARoundOnce(t *testing.T) {
 			z.move(0, noSuchHost)
 			time.Sleep(1500 * time.Millisecond)
 			z.move(1, ps[0].Dial)
-			require.ErrorContains(t, <-result, "its name has moved", "one server votes twice")
+			require.ErrorContains(t, <-result, "has led to another server", "one server votes twice")
 		})
 	}
 }

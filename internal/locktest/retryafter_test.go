@@ -75,7 +75,7 @@ func TestANewKeyspaceIsExplainedOnce(t *testing.T) {
 		log := &lineLog{}
 		ps.flush()
 		p := foundingPool(t, ps, WithLogger(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))))
-		require.Regexp(t, `^redlock: acquire "a": no quorum: new keyspace, or lost data: first lock in [\d.]+s\. [^;]+$`, unlocked(p.TryLock(bg, "a")))
+		require.Regexp(t, `^redlock: acquire "a": no quorum: new nodes, or lost data: first lock in [\d.]+s\. [^;]+$`, unlocked(p.TryLock(bg, "a")))
 		time.Sleep(50 * time.Second)
 		synctest.Wait()
 		require.Equal(t, 1, strings.Count(log.text.String(), "\n"), log.text.String())

@@ -83,7 +83,7 @@ func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {
 					require.False(t, lastVotes(leaves) && lastVotes(stays), "both vote")
 					time.Sleep(4 * time.Second)
 				}
-				require.ErrorContains(t, events.Of("vote_lost")[0].Err, "two servers contend for its seat")
+				require.ErrorContains(t, events.Of("vote_lost")[0].Err, "two servers contend for its vote")
 				h, err := stays.Check(bg)
 				require.NoError(t, err)
 				for i, node := range h.Nodes {

@@ -238,7 +238,7 @@ func TestASplitVoteThatIsCutShortIsNotErrHeld(t *testing.T) {
 		_, err := p.TryLock(timeout(t, time.Millisecond), "a")
 		require.ErrorIs(t, err, ErrNoQuorum)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, "the vote was split")
+		require.ErrorContains(t, err, "split the vote")
 		require.Equal(t, time.Millisecond, time.Since(began))
 	})
 	runOnPeers(t, "by Close", 3, func(t *testing.T, ps Peers) {

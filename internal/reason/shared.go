@@ -4,7 +4,7 @@ package reason
 const (
 	Sentinel = Text("it is a Sentinel, not a master: give redis+sentinel://host:port?master_name=NAME, or a client from redis.NewFailoverClient")
 
-	NoWakeUps = Text("it cannot tell waiting calls when it is their turn, so they have to ask again and again")
+	NoWakeUps = Text("it cannot tell waiting calls when it is their turn, so they poll")
 
 	UnexpectedReplicas = Text("it has replicas, but WithFailover(0) says that there are none, so a failover could let two owners in: " +
 		"remove the replicas, or change that option: see docs/operations.md#changes")

@@ -24,9 +24,9 @@ const (
 
 // Why a stored roster cannot be read.
 const (
-	errDamaged = reason.Text("its roster is damaged: this client replaces it, and the server waits as after a restart. " +
+	errDamaged = reason.Text("its stored list of nodes is damaged: this client replaces it, and a restart delay begins. " +
 		"Let nothing else write under the key prefix")
-	errNewer = reason.Text("a newer version has written its roster: this client replaces it, and the server waits as after a restart. " +
+	errNewer = reason.Text("a newer version has written its stored list of nodes: this client replaces it, and a restart delay begins. " +
 		"Upgrade this client")
 )
 

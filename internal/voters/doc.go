@@ -55,7 +55,7 @@
 //
 //   - "it is a slave, not a master", "it would evict locks", "its INFO shows no run_id" and the like: this kind of server never votes
 //     (serverinfo.Parse). An operator has to act, unless the node's name comes to lead to a master.
-//   - "may not call INFO", "its marker cannot be read" or "written", "its roster cannot be written", "its fence counters cannot be read": it
+//   - "may not call INFO", "the library's state cannot be read" or "written", "its stored list of nodes cannot be written", "its fence counters cannot be read": it
 //     refuses a command (config.parseInspection, Voter.markUnfit).
 //   - "it is the same server as": two names lead to one server (duplicates.go). The node redials until its name leads elsewhere.
 //   - "one may have been promoted", "it takes no writes": it may be a replaced master (Voter.probeReplicas, Voter.DoubtServer,
@@ -65,7 +65,7 @@
 //   - "its marker is damaged", "its clients have another version" (config.whyNotOurs). An operator has to act.
 //   - Its marker, or another node's while none votes for us, has other settings (settings_permission.go). The pool takes a node over once
 //     its own majority votes, or a foreign nonce is abandoned. Otherwise an operator has to act.
-//   - "best-effort clients use this keyspace": the user has named no guard, and has to choose (settings_unguarded.go).
+//   - "best-effort clients use this key prefix": the user has named no guard, and has to choose (settings_unguarded.go).
 //
 // A node is waiting until all of these are over (Voter.advanceToVote):
 //
@@ -74,7 +74,7 @@
 //     invalidated for a wrong clock (clock_judge.go), a fail-back (failback.go) or a migration (slot_steps.go). Time that earlier processes
 //     have stamped counts (delay.go). A small step back of its clock begins the delay anew in this pool. redlock init spares new servers
 //     the delay.
-//   - "it takes the seat of another server", "have to record its seat", "two servers contend": its claim to a seat has a delay of its own,
+//   - "it replaces another server", "have to confirm it", "two servers contend": its claim to a seat has a delay of its own,
 //     which begins when the other nodes have recorded it (seatKeeper.seatedAt). That has no bound while they are out of reach, or while
 //     clients with different lists contend for the seat.
 //   - "no node votes yet", "no slot votes yet": the first vote of a keyspace has further conditions (settings_permission.go).

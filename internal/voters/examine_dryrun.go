@@ -119,7 +119,7 @@ func (dry *dryRun) explainMarker(i int) error {
 		// takeover, which Check does not begin.
 		return cmp.Or(dry.cfg.whyNotOurs(i, author), may.why)
 	case stage == legacy: // in this case and the next two, no pool has written a nonce yet
-		return reason.Format("its marker is of %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
+		return reason.Format("its data has the format %s: the first client of this version migrates it, and it votes %v later", protocol.LegacyFormat, wait)
 	case stage == unmarked:
 		return reason.Format("it is new, or lost its data: no vote until %v after a service asks for a lock, or redlock ready runs. "+
 			"Run redlock init only if it never had a lock", wait)

@@ -37,7 +37,7 @@ type UsedError struct {
 }
 
 func (*UsedError) Error() string {
-	return "redlock: the nodes were used before: each has its vote, or gets it back by itself when its wait is over; no node was changed"
+	return "redlock: the nodes were used before: each has its vote, or gets it back by itself after its restart delay; no node was changed"
 }
 
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
@@ -227,7 +227,7 @@ func markDirectly(ctx context.Context, client *redis.Client, mark protocol.Mark)
 		}
 		mark.Roster.From = now.Roster
 	}
-	return protocol.State{}, reason.Text("its marker has just been changed: a client is at work")
+	return protocol.State{}, reason.Text("a client has just begun to use it")
 }
 
 // sendInTurn sends commands one by one until one fails. The error stays with that command. A missing value is no failure, and neither is a

@@ -112,7 +112,7 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 // server's run, because INFO forgets an old promotion (serverinfo.Server.KeepRun).
 func (got inspectionResult) withState(stored protocol.State, err error) inspectionResult {
 	if err != nil {
-		got.fault = cmp.Or(got.fault, refusalError("its marker cannot be read", err))
+		got.fault = cmp.Or(got.fault, refusalError("the library's state cannot be read", err))
 		return got
 	}
 	got.extent, got.stored, got.server = readAll, stored, got.server.KeepRun(stored.Marker)

@@ -41,7 +41,7 @@ func TestWhichServersMustNotVote(t *testing.T) {
 	}{
 		"grant its user +info":  {infoErr: errors.New("NOPERM"), extent: readNothing},
 		"INFO failed":           {infoErr: errors.New("BUSY"), extent: readNothing},
-		"marker cannot be read": {markerErr: errors.New("WRONGTYPE"), extent: readServer},
+		"state cannot be read": {markerErr: errors.New("WRONGTYPE"), extent: readServer},
 		"a cluster node":        {info: "cluster_enabled:1", markerErr: errors.New("CLUSTERDOWN"), extent: readServer},
 		"no run_id":             {info: "run_id:", extent: readAll},
 		"would evict":           {info: "maxmemory:1\nmaxmemory_policy:allkeys-lru", extent: readAll},

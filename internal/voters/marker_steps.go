@@ -76,7 +76,7 @@ func (v *Voter) migrateLegacy(c Conn) {
 	case redis.HasErrorPrefix(trial.Err(), "NOPERM"):
 		v.markUnfit("it is not migrated from "+protocol.LegacyFormat, reason.Text("grant its user +getrange"))
 	default:
-		v.reporter.advise(reason.Format("it is being migrated from %s, whose clients are refused from now on: it waits as after a restart",
+		v.reporter.advise(reason.Format("it is being migrated from %s, whose clients are refused from now on: a restart delay begins",
 			protocol.LegacyFormat))
 		v.writeNonce(c, protocol.Note{})
 	}
@@ -98,7 +98,7 @@ func (v *Voter) replaceMarker(c Conn, to protocol.State, counters map[string]str
 		return
 	}
 	if err != nil {
-		v.markUnfit("its marker cannot be written", err)
+		v.markUnfit("the library's state cannot be written", err)
 		return
 	}
 	if !replaced {

@@ -204,8 +204,8 @@ func (s *seatKeeper) seatedAt(d *restartDelays, stage markerStage) (at clock.Mon
 
 // The reasons of a node whose wait for a seat has no bound.
 const (
-	reasonUnwitnessed = reason.Text("the other nodes have to record its seat before its wait begins: repair or replace those that are out of reach")
-	reasonContended   = reason.Text("two servers contend for its seat: give all clients the same list, and repair or replace nodes that are out of reach")
+	reasonUnwitnessed = reason.Text("the other nodes have to confirm it before its restart delay begins: repair or replace those that are out of reach")
+	reasonContended   = reason.Text("two servers contend for its vote: give all clients the same list, and repair or replace nodes that are out of reach")
 )
 
 // isOpenEnded returns whether a node that waits for this reason may do so for any time. An idle pool does not stay connected for it, and so
@@ -221,7 +221,7 @@ func seatError(s roster.SeatStatus, stage markerStage, left time.Duration) error
 	case s.Damage != nil:
 		return s.Damage
 	case stage >= cleared:
-		return reason.Wait{Cause: "it takes the seat of another server or an earlier run", Left: Readable(left)}
+		return reason.Wait{Cause: "it replaces another server, or has restarted", Left: Readable(left)}
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (v *Voter) writeRoster(c Conn) bool {
 	}
 	switch fit := v.seat.noteWrite(err != nil); {
 	case !fit:
-		v.markUnfit("its roster cannot be written", err)
+		v.markUnfit("its stored list of nodes cannot be written", err)
 	case err == nil && after.Marker != found.Marker:
 		v.schedule.inspectSoon()
 	}

@@ -124,7 +124,7 @@ func (cfg *config) whyNotOurs(i int, author markerAuthor) error {
 	case author.kind == unknownFormat:
 		return reason.Format("its clients have another version of this library (%s): use theirs", reason.Quote(author.settingsText))
 	case cfg.isLegacyOfOurs(author.agreement):
-		return reason.Format("%s: to migrate the keyspace from %s, set WithRestartGuard(%v) or more",
+		return reason.Format("%s: to migrate its data from %s, set WithRestartGuard(%v) or more",
 			author.agreement.Contrast(cfg.agreement), protocol.LegacyFormat, author.agreement.Guard)
 	}
 	return reason.Text(author.agreement.Contrast(cfg.agreement) + ": " + protocol.UseTheirs)

@@ -15,7 +15,7 @@ import (
 // and writes nothing if most say no. Empty servers cannot tell, so there its nonce is tentative: a best-effort client may remove it.
 
 const (
-	reasonUnguarded = reason.Text("best-effort clients use this keyspace: add WithBestEffort. To turn the guard on, stop them and set " +
+	reasonUnguarded = reason.Text("best-effort clients use this key prefix: add WithBestEffort. To turn the guard on, stop them and set " +
 		"WithRestartGuard(30s)")
 	reasonGuardTurnedOn = reason.Text("this pool turns the restart guard on: best-effort clients have used this node, and are refused from now on")
 )

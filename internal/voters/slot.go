@@ -42,8 +42,8 @@ import (
 
 // Why a slot has no vote.
 const (
-	reasonSlotMoved   = reason.Text("its slot has moved to another master, which has to sit out the restart guard if there is one")
-	reasonMigrating   = reason.Text("its slot is migrating: no vote until that ends, and for a wait after it. When you reshard, leave the votes' slots in place")
+	reasonSlotMoved   = reason.Text("its slot has moved to another master, which has no vote for the restart delay, if there is one")
+	reasonMigrating   = reason.Text("its slot is migrating: no vote until that ends, and for the restart delay after it. When you reshard, leave the votes' slots in place")
 	reasonClusterDown = reason.Text("the cluster is down, or this master is cut off: bring the missing master back, or promote its replica")
 	reasonFirstSlot   = reason.Text("no slot votes yet: the first one has to, for clients with another number of votes would be seen only there")
 )
@@ -147,7 +147,7 @@ func (cfg *config) tooFewWitnesses(ci clusterInfo, have int, stage markerStage) 
 	lacks := fmt.Sprintf("%d of the %d other masters must confirm that its master owns the slot: bring back each dead master, or promote its replica",
 		need, len(ci.masters)-1)
 	if stage < cleared {
-		return reason.Text("its wait cannot begin yet: " + lacks)
+		return reason.Text("its restart delay cannot begin yet: " + lacks)
 	}
 	return reason.Text(lacks)
 }

@@ -217,7 +217,7 @@ func TestAMarkerThatCannotBeWrittenIsThatNodesReason(t *testing.T) {
 	end := oom.on(t, r, Minority...)
 	r.Do(Minority, "FLUSHALL")
 	for _, i := range Minority {
-		Eventually(t, "it says why", func() error { return Contains(p.Stats().Nodes[i].NoVote, "its marker cannot be written: OOM") })
+		Eventually(t, "it says why", func() error { return Contains(p.Stats().Nodes[i].NoVote, "the library's state cannot be written: OOM") })
 	}
 	quiet(t, p, 50*time.Millisecond, All...)
 	Succeeds(t, l.Err())
