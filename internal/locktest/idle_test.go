@@ -114,7 +114,7 @@ func TestASubscriptionFromBeforeTheMachineSleptIsReplaced(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		ps.vanish()
 		c.Suspend(5*time.Second, ps)
-		time.Sleep(4*time.Second + 200*time.Millisecond)
+		time.Sleep(5*time.Second + 200*time.Millisecond) // 2 s until the next ping, which gets 3 s
 		for _, x := range ps {
 			x.Do(func() {
 				for _, subscribers := range x.Subscribers {
