@@ -72,6 +72,12 @@ var rootMutants = []mutant{
 		check{locktest, "TestMaxHoldEndsALock", "Zero(t, leftovers(ps))"}},
 
 	// Fences.
+	{"TIME may have any number of microseconds",
+		one("internal/node/wire/resp.go", " || micros >= perSecond", ""),
+		check{locktest, "TestAMalformedTimeIsRefusedBeforeAnyWrite", "An error is expected"}},
+	{"a fence that is years ahead counts",
+		one("internal/node/settle.go", "s.verifier.checkFence(&a.Answer, heard.Mono)", ""),
+		check{locktest, "TestANodeThatRefusesLocksIsReportedUntilItTakesThemAgain", "a_counter_years_ahead"}},
 	{"different answers are not raised",
 		one("internal/lease/fence.go", "if r.verdict != Won {", "if true {"),
 		check{locktest, "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},

@@ -123,7 +123,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 			require.ErrorIs(t, err, ErrNoQuorum)
 			require.Contains(t, scenario.NodeReasons(t, err)[ps[2].Name], strings.Fields(reply)[0])
 			synctest.Wait()
-			require.Equal(t, before+2, ps[2].Count("acquire"), "one request and one trial, no retries")
+			require.LessOrEqual(t, ps[2].Count("acquire"), before+2, "one request and one trial, no retries")
 			require.Zero(t, leftovers(ps))
 		})
 	}

@@ -46,6 +46,7 @@ var refusalsOfLocks = map[string]serverFault{
 func useLock(t *testing.T, p *Pool, resources ...string) {
 	l, err := p.MultiLock(bg, resources)
 	require.NoError(t, err)
+	synctest.Wait()
 	require.NoError(t, l.Extend(bg))
 	synctest.Wait()
 	require.NoError(t, l.Unlock(bg))

@@ -46,9 +46,8 @@ func (judge *clockJudge) ownClockPause() time.Duration {
 // doubtsOurClock returns whether our clock cannot be trusted to end a restart delay: a cross-check is open, or one has blamed our clock
 // within the last restart delay. That applies even after a brief pause, because the correction has shortened the delays that were running.
 func (judge *clockJudge) doubtsOurClock() bool {
-	judge.table.mu.Lock()
-	defer judge.table.mu.Unlock()
-	return judge.current.Load() != nil || judge.ownFault != nil && judge.cfg.Clock.Mono() < judge.ownFault.fullUntil
+	// In this order: a cross-check ends, and lays its blame, under the mutex that blamedUntil takes.
+	return judge.current.Load() != nil || judge.cfg.Clock.Mono() < judge.blamedUntil()
 }
 
 // blamedUntil returns until when the last fault of our clock lets no restart delay end; 0 without one.
