@@ -48,4 +48,13 @@ var commandMutants = append([]mutant{
 	{"a suspended machine waits for the timer of the grace",
 		one("internal/cli/run/supervisor.go", "lock.Err() != nil || lock.Context().Err() != nil", "lock.Context().Err() != nil"),
 		check{"internal/cli/run", "TestASuspendedMachineNoticesTheGraceAtOnce", "require.True(t, isEnding(lock))"}},
+	{"awaited children get no TERM when the lock's grace begins",
+		one("internal/cli/run/supervisor.go", "s.superviseLeftovers(next == actTerm)", "s.superviseLeftovers(false)"),
+		check{command, "TestAwaitedChildrenEndByTheDeadline", "no TERM before KILL"}},
+	{"awaited children that the lock cuts short are a success",
+		one("internal/cli/run/supervisor.go", "s.stage == commandRuns || s.waitChildren", "s.stage == commandRuns"),
+		check{command, "TestMaxHoldEndsTheWaitForLeftovers", "exit code after the cut"}},
+	{"the watcher does not report that it has killed leftovers",
+		one("internal/cli/run/watcher_unix.go", "exit.Overdue = w.overdue.Load()", ""),
+		check{"internal/cli/run", "TestTheWatcherReportsThatItHasKilledLeftovers", "would pass for a success"}},
 }, readyMutants...)

@@ -104,12 +104,12 @@ func TestTheWholeJobAndNothingElseEnds(t *testing.T) {
 
 func TestTheLockIsKeptUntilOtherProcessGroupsHaveEnded(t *testing.T) {
 	t.Parallel()
-	ns, ws, r := launchProbed(t, 3, shellJob("run k --grace 15s", "timeout 60 $P left stubborn & exec $P command"))
+	ns, ws, r := launchProbed(t, 3, shellJob("run k --wait-children --grace 15s", "timeout 60 $P left stubborn & exec $P command"))
 	command, left := ws.pair("command")
 	command.exit(4)
 	rival := clitest.Launch(t, ns, underLock("-w 0.3 k", "exit", "0"))
 	require.NotZero(t, rival.Code(), "a rival ran beside the job")
-	require.Equal(t, "terminated", clitest.Await(t, "TERM", left.said))
+	requireSpared(t, left)
 	left.exit(0)
 	r.RequireExit(4)
 	requireFree(t, ns, "lock:k")

@@ -82,7 +82,7 @@ type childEvent struct {
 	Stage     stage
 	Stopped   syscall.Signal // at commandRuns
 	Status    status         // at the later stages
-	Overdue   bool           // the watcher killed the command, because its time had come
+	Overdue   bool           // the watcher killed the job, because its time had come
 	Unwatched bool           // we killed the job, because its watcher had died
 }
 

@@ -15,6 +15,7 @@ func adoptOrphans() {}
 
 func findProcess(int) process               { return process{} }
 func (process) descendants() []process      { return nil }
+func (process) name() string                { return "" }
 func (process) isStopped() bool             { return false }
 func (process) signal(syscall.Signal) error { return errors.ErrUnsupported }
 

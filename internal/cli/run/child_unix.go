@@ -4,6 +4,7 @@ package run
 
 import (
 	"encoding/gob"
+	"fmt"
 	"os"
 	"strconv"
 	"syscall"
@@ -12,6 +13,9 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 	"golang.org/x/sys/unix"
 )
+
+// seesChildren says that a job includes the processes that its command starts.
+const seesChildren = true
 
 // child is a started command, the leader of a process group of its own, and redlock's side of the connection to its watcher.
 type child struct {
@@ -115,6 +119,16 @@ func (ch *child) findStopped() (pid int) {
 		}
 	}
 	return 0
+}
+
+// processNames returns the name and PID of each process of the job that is known.
+func (ch *child) processNames() (names []string) {
+	for _, p := range ch.job.root.descendants() {
+		if name := p.name(); name != "" {
+			names = append(names, fmt.Sprintf("%q (%d)", name, p.pid))
+		}
+	}
+	return names
 }
 
 // checkGroup notices the end of the command's group, see job.hasGroup.

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"runtime"
 	"strings"
 	"time"
 
@@ -38,6 +39,8 @@ type flags struct {
 	shared   bool // others may read at the same time
 	heldExit int  // the exit code if another client holds the lock
 
+	waitChildren bool // the job lasts until its last process has ended
+
 	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool // which flags were given
 }
 
@@ -51,6 +54,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long the lock outlives a crash; at most --guard")
 	set.DurationVar(&f.grace, "grace", 0, "time to stop before the lock ends (default: a third of the TTL, at most 5s)")
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "signal only the command, not its workers")
+	set.BoolVar(&f.waitChildren, "wait-children", false, "wait for all processes that the command leaves behind (default: for one --grace)")
 	cli.RegisterBestEffort(set)
 	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "restart guard of all clients; 0 is as --best-effort")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "failover time of all clients; 0 is only for servers without replicas")
@@ -96,6 +100,9 @@ func (f *flags) check() error {
 		}
 	}
 	switch {
+	case f.waitChildren && !seesChildren:
+		return cli.Usagef("--wait-children does not work on %s, where redlock sees only the command itself: "+
+			"let the command wait for its children", runtime.GOOS)
 	case f.nonblock && f.waitGiven:
 		return cli.Usagef("-n tries once, and -w waits: give one of them")
 	case f.permitsGiven && (f.permits < 1 || f.permits > permit.Most):

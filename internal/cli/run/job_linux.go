@@ -82,6 +82,12 @@ func (p process) isStopped() bool {
 	return now.process == p && now.stopped
 }
 
+// name returns "" if the process has ended. It leaves out the arguments, which may have passwords.
+func (p process) name() string {
+	name, _ := os.ReadFile("/proc/" + strconv.Itoa(p.pid) + "/comm")
+	return strings.TrimSuffix(string(name), "\n")
+}
+
 // procStat is a part of /proc/PID/stat.
 type procStat struct {
 	process

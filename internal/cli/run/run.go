@@ -17,7 +17,7 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Example: `  redlock run nightly-report -- ./report.sh
   redlock run -n db:orders db:ledger -- ./backup.sh      # give up if it is held
   redlock run --permits 2 reboot -- ./reboot.sh          # two hosts at a time
-  redlock run -E 0 --once 20h --max-hold 1h bill -- ./bill   # once on all hosts`,
+  redlock run -E 0 --once 20h --max-hold 1h --wait-children bill -- ./bill`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,7 +57,7 @@ The command gets these variables, but not REDLOCK_NODES:
 Exit codes: the command's own, 128 + n if signal n ended it or the wait, or
   117  another client holds the lock (-E sets another code)
   118  too few nodes answered
-  119  the lock was lost, or the command was ended because it was about to be
+  119  the lock was lost, or the job was ended because it was about to be
   125  wrong arguments, or the nodes belong to clients with other settings
   126  the command cannot be executed
   127  the command was not found`

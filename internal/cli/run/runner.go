@@ -5,6 +5,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +106,7 @@ func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Si
 		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
 	}
 	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, guarded: r.guard > 0,
-		reason: r.reason, log: r.log}
+		reason: r.reason, log: r.log, waitChildren: r.waitChildren}
 	var err error
 	if s.child, err = start(cmd, s.firstKillTime); err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func (r *runner) reason(lock *redlock.Lock) string {
 	if isMaxHold(context.Cause(lock.Context())) {
 		return fmt.Sprintf("--max-hold %v is over", r.maxHold)
 	}
-	if err := r.observer.renewalError(); err != nil {
+	if err := cmp.Or(lock.Err(), r.observer.renewalError()); err != nil {
 		return cli.Reason(err)
 	}
 	return "it was not renewed"
@@ -155,7 +156,7 @@ func exitFor(s *supervisor, lost error) error {
 	case lost != nil:
 		return cli.Exitf(cli.ExitLost, "%s; the command has ended (%s)", cli.Reason(lost), ending)
 	case s.endedByUs:
-		return cli.Exitf(cli.ExitLost, "the command was ended because its lock was about to expire (%s)", ending)
+		return cli.Exitf(cli.ExitLost, "the job was cut short, because its lock was about to expire; the command has ended (%s)", ending)
 	}
 	return &cli.ExitError{Code: s.status.exitCode()}
 }

@@ -38,6 +38,8 @@ func (r routing) isDirect(sig os.Signal) bool {
 	return r.singleChild && !isJobControl(sig) || r.reloads && slices.Contains(reloadSignals, sig)
 }
 
+func isJobControl(sig os.Signal) bool { return isSuspend(sig) || isContinue(sig) }
+
 // signalError is the cause of a wait that a signal ended.
 type signalError struct{ os.Signal }
 

@@ -24,5 +24,5 @@ var whileAttached = []os.Signal{unix.SIGTTOU}
 // brokenPipe comes if redlock writes a message and nobody reads it.
 const brokenPipe = unix.SIGPIPE
 
-func isContinue(s os.Signal) bool   { return s == unix.SIGCONT }
-func isJobControl(s os.Signal) bool { return s == unix.SIGTSTP || isContinue(s) }
+func isContinue(s os.Signal) bool { return s == unix.SIGCONT }
+func isSuspend(s os.Signal) bool  { return s == unix.SIGTSTP }

@@ -19,19 +19,20 @@ const (
 
 // supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or for stderr.
 type supervisor struct {
-	lock    *redlock.Lock // set by run, then read-only, like the others of this group
-	child   *child
-	term    *terminal
-	signals <-chan os.Signal
-	routing routing
-	stalls  *stallWatch
-	grace   time.Duration
-	guarded bool                       // the pool has a restart guard
-	reason  func(*redlock.Lock) string // why its grace has begun
-	log     *cli.Logger
+	lock         *redlock.Lock // set by run, then read-only, like the others of this group
+	child        *child
+	term         *terminal
+	signals      <-chan os.Signal
+	routing      routing
+	stalls       *stallWatch
+	grace        time.Duration
+	guarded      bool                       // the pool has a restart guard
+	reason       func(*redlock.Lock) string // why its grace has begun
+	log          *cli.Logger
+	waitChildren bool // leftovers count as much as the command
 
 	stage       stage
-	exitedAt    time.Time
+	leftovers   leftovers
 	status      status
 	toldToStop  bool      // it was sent TERM or INT from outside, or its terminal has hung up
 	endedByUs   bool      // we ended it, because its lock had expired or was about to
@@ -121,13 +122,12 @@ func (s *supervisor) enforce() time.Duration {
 		wait = min(wait, left/8) // the watcher must learn of a renewal well before its old time to kill
 	}
 
-	// 2. The command has exited, and processes of the job are left. End them before the lock is released: the next owner must not meet
-	// them. They have a whole grace, unless the lock ends earlier.
+	// 2. The command has exited, and processes of the job are left.
 	if s.stage == commandExited {
 		s.child.checkGroup()
-		wait = min(wait, jobInterval)
+		wait = min(wait, pollInterval(time.Since(s.leftovers.since)))
 		if next != actKill {
-			s.endLeftovers()
+			s.superviseLeftovers(next == actTerm)
 			return wait
 		}
 	}
@@ -219,26 +219,27 @@ func (s *supervisor) noteKill() bool {
 		return false
 	}
 	s.killedAt = time.Now()
-	s.endedByUs = s.endedByUs || s.stage == commandRuns
+	s.noteCutByLock()
 	if lost := s.loss(); lost != nil {
-		s.log.Printf("KILL to the command: %s", cli.Reason(lost))
+		s.log.Printf("KILL to %s: %s", s.remainder(), cli.Reason(lost))
 	} else {
-		s.log.Printf("KILL to the command, because its lock was about to expire")
+		s.log.Printf("KILL to %s, because its lock was about to expire", s.remainder())
 	}
 	return true
 }
 
-// endLeftovers ends what is left of the job after the command has exited.
-func (s *supervisor) endLeftovers() {
-	if !s.jobTermSent {
-		s.jobTermSent = true
-		s.log.Printf("the command has exited and left processes behind: TERM to them now, KILL in %v", s.grace)
-		s.reportSignalError(s.child.terminate())
-		_ = s.child.wake()
+// noteCutByLock records that the lock ends the job. Leftovers count only if the user waits for
+// them: a script may leave a tunnel behind, and has succeeded all the same.
+func (s *supervisor) noteCutByLock() {
+	s.endedByUs = s.endedByUs || s.stage == commandRuns || s.waitChildren
+}
+
+// remainder names what still runs, for a message.
+func (s *supervisor) remainder() string {
+	if s.stage == commandRuns {
+		return "the command"
 	}
-	if time.Since(s.exitedAt) >= s.grace {
-		_ = s.child.kill()
-	}
+	return "the rest of the job"
 }
 
 // reportSignalError says that a signal could not be sent.
@@ -255,28 +256,30 @@ func (s *supervisor) handleEvent(ev childEvent) {
 		return
 	}
 	if ev.Unwatched {
-		s.log.Printf("KILL to the command, because its parent process, job-watcher, has died")
+		s.log.Printf("KILL to %s, because redlock's helper process, job-watcher, has died", s.remainder())
+		s.noteCutBySignal(ev.Status.Signal)
 	}
 	if ev.Overdue {
 		s.noteKill()
 	}
 	if s.stage == commandRuns {
-		s.exitedAt, s.status = time.Now(), ev.Status
-		s.term.takeBack(s.child)
+		s.leftovers.since, s.status = time.Now(), ev.Status
+		s.term.takeBack(s.child) // so that Ctrl-C ends the wait for leftovers
 	}
 	s.stage = ev.Stage
 }
 
 // handleStop stops redlock with its command, if a shell expects that. Meanwhile only the watcher keeps the deadline.
-func (s *supervisor) handleStop(by syscall.Signal) {
+func (s *supervisor) handleStop(by os.Signal) {
 	suspend, proceed := s.term.onStop(s.child, by)
 	if suspend {
-		s.log.Printf("the command is stopped, and its lock is not renewed: continue it within %v",
+		s.log.Printf("%s is stopped, and its lock is not renewed: continue it within %v", s.remainder(),
 			time.Until(s.killTime(s.lock.ValidUntil())).Truncate(time.Second))
 		s.log.Flush(killInterval)
 		s.term.suspend(s.child)
 		// The shell has continued redlock. If the lock was lost meanwhile, the command stays stopped, and enforce kills it.
-		if proceed = s.lock.Err() == nil; proceed {
+		proceed = s.lock.Err() == nil
+		if proceed && s.stage == commandRuns {
 			s.term.give(s.child)
 		}
 	}
@@ -295,8 +298,22 @@ func (s *supervisor) forward(sig os.Signal) {
 	if sig == syscall.SIGTERM {
 		s.stalls.noteTerm()
 	}
-	s.toldToStop = s.toldToStop || sig == os.Interrupt || sig == syscall.SIGTERM || s.term.isHangUp(sig)
+	if s.isStop(sig) {
+		s.toldToStop = true
+		if s.awaitsLeftovers() {
+			s.noteCutBySignal(sig)
+			return // enforce sends them TERM, which must not come twice
+		}
+	}
 	s.reportSignalError(s.send(sig))
+	if isSuspend(sig) && s.stage == commandExited {
+		s.handleStop(sig) // the watcher reports only the stops of the command
+	}
+}
+
+// isStop returns whether a signal tells the job to end.
+func (s *supervisor) isStop(sig os.Signal) bool {
+	return sig == os.Interrupt || sig == syscall.SIGTERM || s.term.isHangUp(sig)
 }
 
 // send sends a signal to the command's group, or to the command alone.

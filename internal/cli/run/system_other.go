@@ -10,6 +10,8 @@ import (
 	"github.com/redlock/redlock/internal/cli"
 )
 
+const seesChildren = false
+
 // child is a started command. This system has no process groups, so redlock cannot end what the command started. It has no TERM either:
 // terminate and kill do the same.
 type child struct {
@@ -53,6 +55,7 @@ func (ch *child) resume() error           { return nil }
 func (ch *child) wake() error             { return nil }
 
 func (ch *child) pid() int               { return ch.process.Pid }
+func (ch *child) processNames() []string { return nil }
 func (ch *child) findStopped() (pid int) { return 0 }
 
 // setKillTime does nothing: there is no watcher.
@@ -80,5 +83,5 @@ var (
 
 const brokenPipe = syscall.SIGPIPE
 
-func isContinue(os.Signal) bool   { return false }
-func isJobControl(os.Signal) bool { return false }
+func isContinue(os.Signal) bool { return false }
+func isSuspend(os.Signal) bool  { return false }

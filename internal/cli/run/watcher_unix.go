@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"os"
+	"os/signal"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -92,9 +93,8 @@ func (w *watcher) run() int {
 	// 3. Wait for what it has left behind.
 	if !w.job.reap() {
 		_ = w.out.Encode(exit)
-		for !w.job.reap() {
-			time.Sleep(jobInterval)
-		}
+		w.awaitLeftovers()
+		exit.Overdue = w.overdue.Load()
 	}
 	exit.Stage = jobEnded
 	_ = w.out.Encode(exit)
@@ -113,6 +113,19 @@ func (o watchOrder) start() startReport {
 	}
 	defer p.Release() // os.Process.Wait does not report a stop, so we wait ourselves
 	return startReport{PID: p.Pid}
+}
+
+// awaitLeftovers returns once the job has ended.
+func (w *watcher) awaitLeftovers() {
+	deaths := make(chan os.Signal, 1)
+	signal.Notify(deaths, unix.SIGCHLD)
+	exitedAt := time.Now()
+	for !w.job.reap() {
+		select {
+		case <-deaths:
+		case <-time.After(pollInterval(time.Since(exitedAt))): // a process may also leave the job
+		}
+	}
 }
 
 // killWhenDue kills the job at the last time that redlock has sent. If redlock ends, it does so at once, because nobody would notice
