@@ -44,7 +44,7 @@ func TestAMinimumHoldOutlivesRedlockHoweverTheJobEnds(t *testing.T) {
 func TestAJobThatCannotStartLeavesNoLongHold(t *testing.T) {
 	t.Parallel()
 	ns, script := redlocktest.Start(t, 3), filepath.Join(t.TempDir(), "job")
-	clitest.WriteScript(t, script, "#!/no/such/interpreter\n")
+	clitest.WriteScript(t, script, foreignProgram)
 	require.NotZero(t, clitest.Launch(t, ns, []string{"run", "--min-hold", "23h", "k", "--", script}).Code())
 	require.Zero(t, holdingLong(ns, "k"))
 }

@@ -122,9 +122,9 @@ func TestTheAdviceForAJobThatCannotStartEndsItsHold(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "unused", "")
 	script := filepath.Join(s.dir, "job")
-	clitest.WriteScript(t, script, "#!/no/such/interpreter\n")
+	clitest.WriteScript(t, script, foreignProgram)
 	r := clitest.Launch(t, s.ns, []string{"run", "--once", "23h", "k", "it's $a key", "--", script})
-	r.RequireExit(cli.ExitNotFound, "the job has not run")
+	r.RequireExit(cli.ExitCannotExec, "the job has not run")
 	requireHoldStays(t, s.ns)
 
 	_, advice, _ := strings.Cut(r.Stderr.String(), "with the same nodes: ")

@@ -81,9 +81,9 @@ func TestExitCodes(t *testing.T) {
 func TestTheLockIsReleasedIfTheCommandCannotStart(t *testing.T) {
 	ns := redlocktest.Start(t, 3)
 	script := filepath.Join(t.TempDir(), "script")
-	clitest.WriteScript(t, script, "#!/no/such/interpreter\n")
+	clitest.WriteScript(t, script, foreignProgram)
 	r := clitest.Launch(t, ns, []string{"run", "k", "--", script})
-	r.RequireExit(cli.ExitNotFound)
+	r.RequireExit(cli.ExitCannotExec, "built for another system")
 	asked := int64(0)
 	for _, n := range ns.All() {
 		asked += n.Requests("evalsha")

@@ -18,9 +18,12 @@ type command struct {
 	env  []string
 }
 
-// findCommand finds the program before anything is locked.
+// findCommand finds and checks the program before anything is locked.
 func findCommand(args []string) (command, error) {
-	path, err := exec.LookPath(args[0])
+	path, err := lookPath(args[0])
+	if err == nil {
+		err = checkProgram(path)
+	}
 	if err != nil {
 		return command{}, startError(args[0], err)
 	}
@@ -37,14 +40,26 @@ func startError(name string, err error) error {
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
-	}
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		err = path.Err
 	}
+	switch {
+	case errors.As(err, new(missingError)):
+		return cli.Exitf(cli.ExitNotFound, "%s: cannot execute: %v", name, err)
+	case isNotFound(err):
+		return cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
+	}
 	return cli.Exitf(cli.ExitCannotExec, "%s: cannot execute: %v", name, err)
+}
+
+// missingError says that a program exists, but a file that it needs to start does not.
+type missingError string
+
+func (e missingError) Error() string { return string(e) }
+
+func isNotFound(err error) bool {
+	return errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist)
 }
 
 // status is how a command ended.

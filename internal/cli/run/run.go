@@ -60,7 +60,7 @@ Exit codes: the command's own, 128 + n if signal n ended it or the wait, or
   119  the lock was lost, or the job was ended because it was about to be
   125  wrong arguments, or the nodes belong to clients with other settings
   126  the command cannot be executed
-  127  the command was not found`
+  127  the command or its interpreter was not found`
 
 func (r *runner) run(keys, args []string) error {
 	// 1. Check the arguments.

@@ -4,6 +4,7 @@ package run
 
 import (
 	"os"
+	"os/exec"
 	"syscall"
 	"time"
 
@@ -42,7 +43,9 @@ func (ch *child) wait() {
 	ch.events <- childEvent{Stage: jobEnded, Status: status{Code: code}}
 }
 
-func runsAsAnother(string) bool { return false }
+func lookPath(name string) (string, error) { return exec.LookPath(name) }
+func checkProgram(string) error            { return nil }
+func runsAsAnother(string) bool            { return false }
 
 // signal and signalCommand do nothing: a console sends an interrupt to all its processes by itself.
 func (ch *child) signal(os.Signal) error        { return nil }

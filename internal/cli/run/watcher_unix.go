@@ -105,7 +105,12 @@ func (o watchOrder) start() startReport {
 	if sharedClock() >= o.KillAt {
 		return startReport{Late: true}
 	}
-	p, err := os.StartProcess(o.Path, o.Args, &os.ProcAttr{Files: stdio(), Sys: cli.GroupAttr()})
+	attr := &os.ProcAttr{Files: stdio(), Sys: cli.GroupAttr()}
+	p, err := os.StartProcess(o.Path, o.Args, attr)
+	if errors.Is(err, unix.ENOEXEC) && isPlainScript(o.Path) { // as execvp does
+		const shell = "/bin/sh"
+		p, err = os.StartProcess(shell, append([]string{shell, "--", o.Path}, o.Args[1:]...), attr)
+	}
 	if err != nil {
 		failed := startReport{Errno: unix.EINVAL}
 		errors.As(err, &failed.Errno)
