@@ -86,6 +86,15 @@ func TestNoRefusalAdvisesAnotherGuard(t *testing.T) {
 	}
 }
 
+func TestAnImpossibleNodeTimeoutIsRefused(t *testing.T) {
+	t.Setenv(cli.EnvNodes, "127.0.0.1:1")
+	for _, line := range []string{"run % k -- true", "lead % k -- true", "ready %"} {
+		for _, flag := range []string{"--node-timeout -1s", "--node-timeout 8s"} {
+			assert.Contains(t, refusal(t, strings.Fields(strings.Replace(line, "%", flag, 1))...), flag)
+		}
+	}
+}
+
 func TestAMisplacedSecretOrFileIsNotRepeated(t *testing.T) {
 	t.Setenv(cli.EnvNodes, "rediss://127.0.0.1:1")
 	for _, input := range []string{"redis://u:hunter2@a:1", ":hunter2@a:1", "a:1,password=hunter2", "-----BEGIN\nhunter2\n", strings.Repeat("x", 5000) + "hunter2"} {

@@ -35,6 +35,22 @@ func TestRunHasAFlagForEachSettingOfAKeyspace(t *testing.T) {
 	clitest.Launch(t, ns, clitest.RunTrue("k -w 30 --eviction-allowed")).RequireExit(cli.ExitUsage, "--quorum")
 }
 
+func TestTheNodeTimeoutIsThatOfTheFlag(t *testing.T) {
+	t.Parallel()
+	ns := redlocktest.Start(t, 3)
+	ns.Node(0).Delay(300 * time.Millisecond)
+	nodes := strings.Join(ns.URLs(), "?dial_timeout=30s,")
+	clitest.Launch(t, nil, strings.Fields("ready --node-timeout 7s --nodes "+nodes)).RequireExit(0)
+
+	ns.Node(1).Delay(300 * time.Millisecond)
+	clitest.Launch(t, ns, clitest.RunTrue("--node-timeout 7s k")).RequireExit(0)
+	for _, verb := range []string{"run", "lead"} {
+		log, toLog := toLogFile(t)
+		clitest.Launch(t, ns, shellJob(verb+" --node-timeout 20ms "+verb, "true"), toLog)
+		log.await("no answer within 20ms")
+	}
+}
+
 func TestQuietLeavesOnlyErrors(t *testing.T) {
 	ns := redlocktest.Start(t, 1)
 	clitest.Launch(t, ns, clitest.RunTrue("k")).RequireExit(0, "warning: a pool of one node")

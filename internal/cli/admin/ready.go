@@ -47,6 +47,7 @@ type readyRun struct {
 	node                 string
 	wait                 time.Duration
 	ttl, guard, failover time.Duration
+	nodeTimeout          cli.NodeTimeout
 	quorum               int
 	evictionAllowed      bool
 	given                func(flag string) bool
@@ -77,7 +78,8 @@ func newReady(s cli.Streams) *cobra.Command {
 	r.register(cmd)
 	f.DurationVar(&r.guard, "guard", cli.DefaultGuard, "your services' WithRestartGuard")
 	f.DurationVar(&r.failover, "failover", cli.DefaultFailover, "your services' WithFailover")
-	f.DurationVar(&r.ttl, "ttl", 0, "your services' WithTTL; a node has a quarter of it to answer, and at most 250ms (default: as --guard)")
+	f.DurationVar(&r.ttl, "ttl", 0, "your services' WithTTL (default: as --guard)")
+	r.nodeTimeout.Register(f)
 	f.IntVar(&r.quorum, "quorum", 0, "your services' WithQuorum, as a number of nodes (default: a majority)")
 	f.BoolVar(&r.evictionAllowed, "eviction-allowed", false, "your services have WithEvictionAllowed")
 	_ = cmd.RegisterFlagCompletionFunc("node", r.completeNode) // the flag exists
@@ -89,10 +91,10 @@ func (r *readyRun) run(ctx context.Context) error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	var patience time.Duration // for one check: to connect, and as long again for the nodes that did
+	var patience time.Duration // for one check: to connect, as long again for the nodes that did, and a slow answer
 	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration {
 		timeout := cmp.Or(max(0, given), readyDialTimeout)
-		patience = max(patience, 2*timeout)
+		patience = max(patience, 2*timeout+time.Duration(r.nodeTimeout))
 		return timeout
 	})
 	if err != nil {
@@ -184,7 +186,7 @@ func (r *readyRun) options() []redlock.Option {
 	if r.evictionAllowed {
 		opts = append(opts, redlock.WithEvictionAllowed())
 	}
-	return opts
+	return append(opts, r.nodeTimeout.Options()...)
 }
 
 // await returns nil once the wanted nodes vote. However short --wait is, the pool has patience to do its part for them: otherwise
@@ -220,7 +222,7 @@ func singleNodeAdvice(nodes []redlock.NodeStats, wait time.Duration) string {
 	if len(nodes) > 1 || nodes[0].VotesIn == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; with a single node, one run has to see the whole wait: give --wait %v", cli.WholeSeconds(wait+wait/3))
+	return fmt.Sprintf("; with a single node, one check has to last for the whole restart delay: give --wait %v", cli.WholeSeconds(wait+wait/3))
 }
 
 // completeNode offers the listed addresses to the shell.

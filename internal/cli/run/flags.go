@@ -22,6 +22,7 @@ const (
 type flags struct {
 	sources  cli.NodeFlags
 	routing  routing
+	timeout  cli.NodeTimeout
 	wait     time.Duration // 0: try once
 	ttl      time.Duration
 	grace    time.Duration
@@ -50,6 +51,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.SortFlags = false
 	f.sources.UseEnv = true
 	f.sources.Register(set)
+	f.timeout.Register(set)
 	set.IntVar(&f.permits, "permits", 0, "let up to `N` commands run at once; for one key")
 	set.DurationVar(&f.ttl, "ttl", cli.DefaultTTL, "how long the lock outlives a crash; at most --guard")
 	set.DurationVar(&f.grace, "grace", 0, "time to stop before the lock ends (default: a third of the TTL, at most 5s)")
@@ -205,5 +207,5 @@ func (f *flags) options(observer redlock.Observer) []redlock.Option {
 	if f.onceGiven {
 		opts = append(opts, redlock.WithOnce(f.once))
 	}
-	return opts
+	return append(opts, f.timeout.Options()...)
 }

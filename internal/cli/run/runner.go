@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/redlock/redlock"
@@ -21,7 +22,7 @@ import (
 // Commands makes redlock run and redlock lead.
 func Commands(s cli.Streams) []*cobra.Command { return CommandsWith()(s) }
 
-// CommandsWith is Commands with options of the pool that have no flag. Tests give their nodes more time to answer.
+// CommandsWith is Commands with other defaults for the pool. Tests give their nodes more time to answer.
 func CommandsWith(opts ...redlock.Option) cli.Group {
 	return func(s cli.Streams) []*cobra.Command {
 		commands := []*cobra.Command{newRun(s.Log, opts), newLead(s.Log, opts)}
@@ -63,7 +64,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		r.log.Warn(w)
 	}
 	r.observer = &observer{log: r.log, waits: !r.triesOnce(), states: r.states}
-	pool, err := nodes.OpenRotating(r.log.Warn, append(r.options(r.observer.callbacks()), r.opts...)...)
+	pool, err := nodes.OpenRotating(r.log.Warn, slices.Concat(r.opts, r.options(r.observer.callbacks()))...)
 	if err != nil {
 		return command{}, nil, err
 	}
