@@ -53,8 +53,8 @@ func TestTheNodeTimeoutIsThatOfTheFlag(t *testing.T) {
 
 func TestQuietLeavesOnlyErrors(t *testing.T) {
 	ns := redlocktest.Start(t, 1)
-	clitest.Launch(t, ns, clitest.RunTrue("k")).RequireExit(0, "warning: a pool of one node")
-	r := clitest.Launch(t, ns, clitest.RunTrue("k --quiet"))
+	clitest.Launch(t, ns, shellJob("lead k", "true")).RequireExit(0, "warning: a pool of one node")
+	r := clitest.Launch(t, ns, shellJob("lead k --quiet", "true"))
 	r.RequireExit(0)
 	require.Empty(t, r.Stderr.String())
 

@@ -108,9 +108,26 @@ func shellLine(words []string) (line string) {
 	return line
 }
 
+func cronLine(t *testing.T) string {
+	crontab := strings.Split(recipe(t, "cron", "cron"), "\n")
+	return strings.SplitN(crontab[len(crontab)-1], " ", 6)[5] // after the five fields for the time
+}
+
+// cron mails whatever a job prints.
+func TestTheRecipeForCronIsSilentOnFewNodes(t *testing.T) {
+	for _, nodes := range []int{1, 2} {
+		s := newSite(t, "billing", "")
+		s.ns = redlocktest.Start(t, nodes)
+		for _, host := range []string{"runs the job", "skips it"} {
+			r := s.host(strings.Replace(cronLine(t), " run ", " run --node-timeout 7s ", 1)) // for a busy machine
+			r.RequireExit(0)
+			require.Empty(t, r.Stdout.String()+r.Stderr.String(), "on %d nodes, the host that %s", nodes, host)
+		}
+	}
+}
+
 func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 	t.Parallel()
-	crontab := strings.Split(recipe(t, "cron", "cron"), "\n")
 	var job struct {
 		Spec struct {
 			JobTemplate struct {
@@ -120,7 +137,7 @@ func TestTheRecipesForScheduledJobsRunThemOnce(t *testing.T) {
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(recipe(t, "Kubernetes CronJob", "yaml")), &job))
 	for name, line := range map[string]string{
-		"cron":       strings.SplitN(crontab[len(crontab)-1], " ", 6)[5], // after the five fields for the time
+		"cron":       cronLine(t),
 		"Kubernetes": job.Spec.JobTemplate.Spec.Template.Spec.Containers[0].line(),
 	} {
 		t.Run(name, func(t *testing.T) {

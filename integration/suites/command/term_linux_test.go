@@ -45,3 +45,10 @@ func TestCtrlZStopsTheJobAndItsShellContinuesIt(t *testing.T) {
 	c.Shows("ended with 9")
 	r.RequireExit(0)
 }
+
+func TestRunAdvisesMoreNodesOnATerminal(t *testing.T) {
+	c, console := clitest.OnConsole(t)
+	r := clitest.Launch(t, redlocktest.Start(t, 1), clitest.RunTrue("k"), console)
+	c.Shows("warning: a pool of one node")
+	r.RequireExit(0)
+}

@@ -36,8 +36,13 @@ func (o *observer) callbacks() redlock.Observer {
 
 // warning passes on what concerns the nodes and the settings. A warning about one lock is advice for the Go code that holds it, and that
 // code is ours: stallWatch says the same in terms of the job.
+//
+// Advice on the number of nodes and the length of the guard is the same at every start, and cron
+// would mail it each time. So run gives it only on a terminal.
 func (o *observer) warning(ev redlock.Event) {
-	if len(ev.Resources) == 0 {
+	isAdvice := ev.Need > 0 // no other warning about the pool names the quorum
+	isRead := o.states != nil || o.log.OnTerminal()
+	if len(ev.Resources) == 0 && (!isAdvice || isRead) {
 		o.log.Warn(ev.Err)
 	}
 }
