@@ -20,10 +20,10 @@ func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) erro
 	switch {
 	case !errors.As(err, &exit), !r.onceGiven:
 	case lock != nil:
-		return cli.Exitf(exit.Code, "%v; the job has not run, but its --once hold keeps all hosts out for %v. To end it, with the same nodes: %s",
+		return cli.Exitf(exit.Code, "%v; the job has not run, but the minimum hold of --once keeps all hosts out for %v. To end it, with the same nodes: %s",
 			exit, r.once, r.releaseCommand(lock))
 	case unreleased != nil && exit.Code != r.heldExit:
-		return cli.Exitf(exit.Code, "%v; the job has not run here, but nodes may have stored its --once hold: if redlock inspect names this process, "+
+		return cli.Exitf(exit.Code, "%v; the job has not run here, but nodes may have stored the minimum hold of --once: if redlock inspect names this process, "+
 			"use redlock release", exit)
 	}
 	return err

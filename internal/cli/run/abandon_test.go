@@ -36,7 +36,7 @@ func TestAHoldWhoseConfirmationIsLostDoesNotSkipTheJobInSilence(t *testing.T) {
 					require.Greater(t, time.Since(began), outage, "the first attempt has succeeded")
 					return
 				}
-				require.ErrorContains(t, r.abandon(pool, lock, r.notAcquired(t.Context(), err)), "may have stored its --once hold")
+				require.ErrorContains(t, r.abandon(pool, lock, r.notAcquired(t.Context(), err)), "may have stored the minimum hold")
 
 				time.Sleep(outage) // longer than a TTL
 				_, err = fakepool.StartPool(t, redlock.New, fakepool.ClientOptions(peers), new(fakepool.Clock), opts...).TryLock(t.Context(), "k")

@@ -29,8 +29,8 @@ type campaign struct {
 	end      context.CancelCauseFunc // of ctx
 }
 
-// errTermEnded is the result of a term whose command was ended before the deadline. The lock may still be held.
-var errTermEnded = errors.New("the command was ended, because its lock was about to expire")
+// errTermEnded is the result of a term whose job was ended before the deadline. The lock may still be held.
+var errTermEnded = errors.New("the job was ended, because its lock was about to expire")
 
 // run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that
 // had neither: if redlock is stopped just after a renewal, the watcher still has the earlier deadline, and kills the job by that.
@@ -121,7 +121,7 @@ func (c *campaign) term(lock *redlock.Lock) error {
 	case lost == nil:
 		return errTermEnded
 	default:
-		c.log.Printf("%s; campaigning again", cli.Reason(lost))
+		c.log.Printf("%s; standing by again", cli.Reason(lost))
 	}
 	return exitFor(s, lost)
 }

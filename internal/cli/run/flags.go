@@ -58,7 +58,7 @@ func (f *flags) register(cmd *cobra.Command) {
 	set.BoolVar(&f.routing.singleChild, "single-child", false, "signal only the command, not its workers")
 	set.BoolVar(&f.waitChildren, "wait-children", false, "wait for all processes that the command leaves behind (default: for one --grace)")
 	cli.RegisterBestEffort(set)
-	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "restart guard of all clients; 0 is as --best-effort")
+	set.DurationVar(&f.guard, "guard", cli.DefaultGuard, "restart guard of all clients; 0 means --best-effort")
 	set.DurationVar(&f.failover, "failover", cli.DefaultFailover, "failover time of all clients; 0 is only for servers without replicas")
 	set.IntVar(&f.quorum, "quorum", 0, "quorum of all clients (default: a majority)")
 	set.BoolVar(&f.evicting, "eviction-allowed", false, "accept servers that may evict a lock, and so give it two owners")
@@ -112,7 +112,7 @@ func (f *flags) check() error {
 	case f.permitsGiven && f.shared:
 		return cli.Usagef("-s lets any number of commands run at once, and --permits limits that number: give one of them")
 	case f.heldExit < 0 || f.heldExit > 255:
-		return cli.Usagef("-E %d is no exit code: give one from 0 to 255", f.heldExit)
+		return cli.Usagef("-E %d is not an exit code: give one from 0 to 255", f.heldExit)
 	case f.waitGiven && f.wait < 0:
 		return cli.Usagef("--wait %v is negative: give 0 to try once, or leave it out to wait for ever", f.wait)
 	case f.ttl < minTTL:
@@ -143,15 +143,15 @@ func (f *flags) checkHold() error {
 	case f.onceGiven && f.minHoldGiven:
 		return cli.Usagef("--once is a --min-hold that also survives a crash: leave out --min-hold")
 	case f.onceGiven && f.wait > 0:
-		return cli.Usagef("with --wait, a host could outwait the hold of --once and run the job again: leave out --wait; --once waits for the nodes by itself")
+		return cli.Usagef("with --wait, a host could run the job again when the minimum hold ends: leave out --wait; --once waits for the nodes by itself")
 	case f.shared:
-		return cli.Usagef("-s lets several hosts in at once, so in spite of %s the job would run on each of them: leave out -s", flag)
+		return cli.Usagef("-s lets several hosts hold the lock at once, so in spite of %s the job would run on each of them: leave out -s", flag)
 	case hold <= 0:
-		return cli.Usagef("%s %v: give a time that is longer than the hosts' clocks may differ", flag, hold)
+		return cli.Usagef("%s %v: give a time that exceeds the spread of the hosts' start times", flag, hold)
 	case hold > longestHold:
 		return cli.Usagef("%s %v is too long: give at most a year (%dh)", flag, hold, longestHold/time.Hour)
 	case f.onceGiven && f.guard == 0 && f.ttl > cli.DefaultTTL:
-		return cli.Usagef("with --best-effort or --guard 0, redlock release could not end the hold of --once after a crash: give --ttl %v or less",
+		return cli.Usagef("with --best-effort or --guard 0, redlock release could not end the minimum hold of --once after a crash: give --ttl %v or less",
 			cli.DefaultTTL)
 	}
 	return nil

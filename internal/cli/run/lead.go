@@ -13,7 +13,7 @@ const leadHelp = `Lead runs COMMAND on one of the hosts that give this NAME, whi
 stand by. With --permits N, up to N hosts lead. When the command exits, lead
 exits with its code, and another host takes over.
 
-If the lock is lost, lead ends the command as run does, and campaigns again.
+If the lock is lost, lead ends the command as run does, and becomes a standby.
 Each term has a higher REDLOCK_FENCE. Changes of state are logged to stderr.
 
 HUP, USR1 and USR2 go to the command alone, and a standby ignores them, so you

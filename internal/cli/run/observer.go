@@ -87,7 +87,7 @@ func (o *observer) obstacle(nodes []redlock.NodeStats) string {
 	case votes <= len(nodes)/2, !errors.As(o.denial, &denial), !errors.Is(denial, redlock.ErrHeld):
 		return cmp.Or(cli.DescribeVotes(nodes), "no quorum yet")
 	case denial.Holder == nil, denial.Holder.Label == "":
-		return "held by another"
+		return "held by another client"
 	}
 	return "held by " + strconv.Quote(denial.Holder.Label)
 }

@@ -75,7 +75,7 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		return command{}, nil, err
 	}
 	if r.minHoldGiven && r.wait > 0 {
-		r.log.Notef("warning: with --wait, a host can outwait the --min-hold of another, and run the job again: leave out --wait")
+		r.log.Notef("warning: with --wait, a host can run the job again when the --min-hold of another ends: leave out --wait")
 	}
 	if count, ok := strayCount(keys); ok && r.nonblock {
 		r.log.Notef("warning: -n means --nonblock and takes no number, so %q is locked as a key: to let %s commands run at once, give --permits %s",
