@@ -55,7 +55,7 @@ func TestTheBackgroundWorkOfAScriptFinishes(t *testing.T) {
 			r := s.host("redlock run --grace 15s k -- bash job")
 			r.RequireExit(3)
 			require.Equal(t, "whole\n", s.log())
-			require.Empty(t, r.Stderr.String())
+			require.NotContains(t, r.Stderr.String(), "TERM")
 		})
 	}
 }

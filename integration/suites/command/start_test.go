@@ -77,7 +77,7 @@ func TestACommandStartsAsUnderFlock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, "unused", "")
 			clitest.WriteScript(t, filepath.Join(s.dir, "job"), c.content)
-			r := s.host("env " + c.env + " ./redlock run --once 20h k -- " + c.command + " 'one argument'")
+			r := s.host("env " + c.env + " ./redlock run k -- " + c.command + " 'one argument'")
 			r.RequireExit(0)
 			require.Contains(t, r.Stdout.String(), "one argument")
 		})
