@@ -29,7 +29,8 @@ type campaign struct {
 	end      context.CancelCauseFunc // of ctx
 }
 
-// errTermEnded is the result of a term whose job was ended before the deadline. The lock may still be held.
+// errTermEnded is the result of a term whose job was ended before the deadline. The lock may
+// still be held.
 var errTermEnded = errors.New("the job was ended, because its lock was about to expire")
 
 // run returns the result of the last term, or why there was none. Lead campaigns again after a loss or a grace. The loop is for a term that

@@ -63,12 +63,12 @@ func (s *supervisor) terminateLeftovers(why string) {
 	_ = s.child.wake()
 }
 
-// awaitsLeftovers returns whether the command has exited, and the rest of the job may still finish.
+// awaitsLeftovers returns whether the command has exited, and the rest of the job may finish.
 func (s *supervisor) awaitsLeftovers() bool {
 	return s.stage == commandExited && s.leftovers.killAt.IsZero()
 }
 
-// noteCutBySignal keeps a job whose awaited children a signal has ended from passing for a success.
+// noteCutBySignal records that a signal ends awaited children, so that the job is no success.
 func (s *supervisor) noteCutBySignal(sig os.Signal) {
 	if s.waitChildren && s.status.exitCode() == 0 {
 		s.status.Signal, _ = sig.(syscall.Signal)

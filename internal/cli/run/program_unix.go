@@ -29,8 +29,8 @@ const (
 // shells take a carriage return in their #! line for an option. Others, such as perl, ignore it.
 var shells = []string{"sh", "ash", "bash", "dash", "ksh", "zsh"}
 
-// lookPath differs from exec.LookPath in that it follows relative entries of PATH, and tells a file
-// that is not executable from none.
+// lookPath differs from exec.LookPath in that it follows relative entries of PATH, and tells a
+// file that is not executable from a missing one.
 func lookPath(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return name, checkExecutable(name)
@@ -89,7 +89,7 @@ func checkProgram(path string) error {
 	return nil
 }
 
-// explainStart returns the cause of the error with which the system has refused to start a program.
+// explainStart returns why the system has refused to start a program.
 // The file may have changed during the wait for the lock.
 func explainStart(path string, refusal error) error {
 	if err := checkExecutable(path); err != nil {

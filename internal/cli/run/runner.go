@@ -22,7 +22,7 @@ import (
 // Commands makes redlock run and redlock lead.
 func Commands(s cli.Streams) []*cobra.Command { return CommandsWith()(s) }
 
-// CommandsWith is Commands with other defaults for the pool. Tests give their nodes more time to answer.
+// CommandsWith is Commands with other defaults for the pool. Tests give their nodes more time.
 func CommandsWith(opts ...redlock.Option) cli.Group {
 	return func(s cli.Streams) []*cobra.Command {
 		commands := []*cobra.Command{newRun(s.Log, opts), newLead(s.Log, opts)}
