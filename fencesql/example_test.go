@@ -34,10 +34,27 @@ func Example() {
 		log.Fatal(err)
 	}
 
-	const key, account, cents = "order-1001", "42", 1500
-	errRefused := errors.New("no such account, insufficient funds, or a key of another withdrawal")
-	// The tables are account (id TEXT PRIMARY KEY, cents BIGINT) and withdrawal (key TEXT PRIMARY KEY, account TEXT, cents BIGINT).
-	withdraw := func(ctx context.Context, tx *sql.Tx) error {
+	switch err := withdraw(ctx, pool, store, "order-1001", "42", 1500); {
+	case err == nil:
+		log.Print("booked")
+	case errors.Is(err, errRefused):
+		log.Print(err)
+	case errors.Is(err, redlock.ErrHeld), errors.Is(err, fencesql.ErrStale):
+		log.Print("another owner has the account, and this attempt wrote nothing: try again with the same key")
+	default: // such as fencesql.ErrCommitUnknown, or a lock that was lost after the commit
+		log.Print("it may be booked: try again with the same key: ", err)
+	}
+}
+
+var errRefused = errors.New("invalid withdrawal, insufficient funds, or a key of another one")
+
+// withdraw uses the tables account (id TEXT PRIMARY KEY, cents BIGINT) and
+// withdrawal (key TEXT PRIMARY KEY, account TEXT, cents BIGINT).
+func withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, key, account string, cents int64) error {
+	if key == "" || account == "" || cents <= 0 {
+		return errRefused
+	}
+	book := func(ctx context.Context, tx *sql.Tx) error {
 		var same bool
 		err := tx.QueryRowContext(ctx, `SELECT account = $2 AND cents = $3 FROM withdrawal WHERE key = $1`, key, account, cents).Scan(&same)
 		if err == nil && !same {
@@ -57,19 +74,9 @@ func Example() {
 		return err
 	}
 
-	err = pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, withdraw) },
+	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error { return store.Tx(ctx, book) },
 		redlock.WithMaxWait(2*time.Second),  // a busy account gives ErrHeld
 		redlock.WithRunToCompletion(),       // a caller who hangs up does not interrupt the payment
 		redlock.WithMaxHold(10*time.Second), // a database that hangs does not block the account for ever
 	)
-	switch {
-	case err == nil:
-		log.Print("booked")
-	case errors.Is(err, errRefused):
-		log.Print(err)
-	case errors.Is(err, redlock.ErrHeld), errors.Is(err, fencesql.ErrStale):
-		log.Print("another owner has the account, and this attempt wrote nothing: try again with the same key")
-	default: // such as fencesql.ErrCommitUnknown, or a lock that was lost after the commit
-		log.Print("it may be booked: try again with the same key: ", err)
-	}
 }

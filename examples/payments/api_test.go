@@ -114,6 +114,7 @@ func TestAMalformedTransferChangesNothingAndLeavesItsKeyFree(t *testing.T) {
 	bodies := []string{
 		``, `null`, `[]`, `{`, `{}`, `{"from": "alice", "to": "bob"}`, `{"from": "alice", "to": "bob", "amount": 1} {}`,
 		`{"from": "alice", "to": "alice", "amount": 1}`, `{"from": "alice", "to": "b\u0000", "amount": 1}`, `{"from": 1, "to": "bob", "amount": 1}`,
+		`{"to": "bob", "amount": 1}`, `{"from": "alice", "amount": 1}`,
 	}
 	for _, amount := range []string{
 		`0`, `-1`, `1.5`, `1e1`, `"1"`, `null`, `9007199254740992`, `9223372036854775808`, `1, "amount": 2`, `1, "Amount": 2`, `1, "currency": "EUR"`,

@@ -14,21 +14,24 @@ import (
 	"github.com/redlock/redlock/fencesql"
 )
 
-var ErrRefused = errors.New("invalid amount, insufficient funds, or a key of another payment")
+var ErrRefused = errors.New("invalid payment, insufficient funds, or a key of another payment")
 
 // Withdraw books a payment at most once, in the table entries (id TEXT PRIMARY KEY, account TEXT, cents BIGINT).
 // After any error but ErrRefused it may have been booked: call again with the same idempotency key.
 func Withdraw(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, key, account string, cents int64) error {
+	if key == "" || account == "" || cents <= 0 {
+		return ErrRefused
+	}
 	return pool.Do(ctx, "account:"+account, func(ctx context.Context) error {
 		return store.Tx(ctx, func(ctx context.Context, tx *sql.Tx) error { // fails if a later owner has been here
 			var balance, used, booked int64
 			err := tx.QueryRowContext(ctx, `SELECT COALESCE(SUM(cents), 0), COUNT(*) FILTER (WHERE id = $1),
-				COUNT(*) FILTER (WHERE id = $1 AND account = $2 AND cents = $3 AND cents < 0)
+				COUNT(*) FILTER (WHERE id = $1 AND account = $2 AND cents = $3)
 				FROM entries WHERE id = $1 OR account = $2`, key, account, -cents).Scan(&balance, &used, &booked)
 			if err != nil || booked > 0 {
 				return err
 			}
-			if used > 0 || cents <= 0 || cents > balance {
+			if used > 0 || cents > balance {
 				return ErrRefused
 			}
 			_, err = tx.ExecContext(ctx, `INSERT INTO entries (id, account, cents) VALUES ($1, $2, $3)`, key, account, -cents)

@@ -79,7 +79,11 @@ func TestWithdrawBooksEachPaymentOnceAndRefusesTheRest(t *testing.T) {
 		require.ErrorIs(t, <-b.withdraw(ctx, "too much", "ann", 41), ErrRefused)
 		require.ErrorIs(t, <-b.withdraw(ctx, "negative", "ann", -1), ErrRefused)
 		require.ErrorIs(t, <-b.withdraw(ctx, "mistyped", "an", 1), ErrRefused)
+		require.ErrorIs(t, <-b.withdraw(ctx, "", "ann", 1), ErrRefused, "no key")
+		require.ErrorIs(t, <-b.withdraw(ctx, "no amount", "ann", 0), ErrRefused)
 		require.Equal(t, int64(40), b.balance())
+		b.exec(`INSERT INTO entries VALUES ('stray deposit', '', 100)`)
+		require.ErrorIs(t, <-b.withdraw(ctx, "no account", "", 1), ErrRefused)
 	}
 	t.Run("SQLite", func(t *testing.T) {
 		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "db"))

@@ -31,6 +31,10 @@ func underLock(pool *redlock.Pool, fn work) work {
 	}
 }
 
+func TestNobodyIsCreditedWithoutAPayee(t *testing.T) {
+	require.ErrorContains(t, snippets.LockPayee(t.Context(), nil, nil, nil, "", add(1)), "needs a payee")
+}
+
 func TestNoCreditIsLostIfALockInsideTxIsClaimed(t *testing.T) {
 	on(t, levels, func(t *testing.T, s *site) {
 		const payments = 25

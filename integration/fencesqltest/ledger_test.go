@@ -72,6 +72,9 @@ func TestTheLedgerBooksATransferOnceAndRefusesWrongOnes(t *testing.T) {
 			{transfer("x", "a0", "a0", 1), ledger.ErrInvalid},
 			{transfer("x", "a0", "a1", -1), ledger.ErrInvalid},
 			{transfer("", "a0", "a1", 1), ledger.ErrInvalid},
+			{transfer("x", "", "a1", 1), ledger.ErrInvalid},
+			{transfer("x", "a0", "", 1), ledger.ErrInvalid},
+			{transfer("x", "a0", "a1", 0), ledger.ErrInvalid},
 		} {
 			require.ErrorIs(t, l.Transfer(t.Context(), c.Transfer), c.want, c.Transfer)
 			require.Equal(t, []int64{40, 160, 13}, []int64{s.cents("a0"), s.cents("a1"), s.number("SELECT count(*) FROM account")})

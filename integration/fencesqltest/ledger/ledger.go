@@ -57,7 +57,7 @@ var (
 
 // Transfer books t once, however often it is called.
 func (l *Ledger) Transfer(ctx context.Context, t Transfer) error {
-	if t.Key == "" || t.From == t.To || t.Cents <= 0 {
+	if t.Key == "" || t.From == "" || t.To == "" || t.From == t.To || t.Cents <= 0 {
 		return ErrInvalid
 	}
 	return l.pool.MultiDo(ctx, []string{"account:" + t.From, "account:" + t.To}, func(ctx context.Context) error {

@@ -4,6 +4,7 @@ package snippets
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +18,9 @@ import (
 
 // LockPayee runs credit under another lock, inside the function of a Tx.
 func LockPayee(ctx context.Context, pool *redlock.Pool, store *fencesql.Store, tx *sql.Tx, payee string, credit func(context.Context, *sql.Tx) error) error {
+	if payee == "" {
+		return errors.New("a credit needs a payee")
+	}
 	return pool.Do(ctx, "account:"+payee, func(ctx context.Context) error {
 		if err := store.Claim(ctx, tx); err != nil { // before any read of the payee's data
 			return err
