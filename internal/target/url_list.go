@@ -37,7 +37,7 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 	}
 	first := map[identity]int{}
 	for i, entry := range entries {
-		n, err := ParseURL(entry)
+		n, err := parseEntry(entry, len(entries) == 1)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name(i), err)
 		}
@@ -63,6 +63,37 @@ func ParseNamedURLs(entries []string, name func(i int) string) (nodes []URL, war
 		nodes = append(nodes, n)
 	}
 	return nodes, warnings, nil
+}
+
+const errSeveral = reason.Text("it has several nodes in one string: split it, and give each node as an entry of its own")
+
+var (
+	secondURL     = regexp.MustCompile(`(?i)\S[,;\s]+["']?(unix|(redis|valkey)s?(\+\w+)?):/`)
+	secondAddress = regexp.MustCompile(`:\d+(/\d*)?["']?[,;\s]+["']?[\w.:\[\]-]+:\d+[^@]*$`)
+)
+
+// parseEntry is ParseURL for an entry that may be a whole list, which its writer has not split.
+func parseEntry(entry string, isOnly bool) (URL, error) {
+	entry = strings.TrimSpace(entry)
+	n, err := ParseURL(entry)
+	switch hasURL := secondURL.MatchString(entry); {
+	case err != nil && (hasURL || secondAddress.MatchString(entry) && !groupURL.MatchString(entry)):
+		return URL{}, errSeveral
+	case err != nil || !hasURL:
+		return n, err
+	}
+
+	// The other URLs have become part of a path or a parameter. If that names the node, it can
+	// never vote, and messages would show their passwords.
+	name := n.Addrs()[0]
+	if n.Sentinel != nil {
+		name = n.Sentinel.MasterName
+	}
+	if strings.Contains(name, ":/") && (isOnly || strings.Contains(name, "@")) {
+		return URL{}, errSeveral
+	}
+	n.doubt = errSeveral
+	return n, nil
 }
 
 // identity is equal for two entries only if they mean the same node.

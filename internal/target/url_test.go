@@ -1,6 +1,7 @@
 package target
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -169,5 +170,37 @@ func TestAWrongListIsRefused(t *testing.T) {
 	} {
 		_, _, err := ParseURLs(list)
 		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestSeveralNodesInOneEntryAreNamedAsTheCause(t *testing.T) {
+	for _, node := range []string{
+		"a:1", "[::1]:1", "redis://a", "redis://a:1", "redis://a:1/0", "rediss://u:hunter2@a:1",
+		"redis://:hunter2@a:1/0?dial_timeout=1s", "unix:///a.sock", "unix://:hunter2@/a.sock",
+		"redis+cluster://:hunter2@a:1?addr=b:1", "redis+sentinel://:hunter2@a:1?master_name=m",
+	} {
+		for _, separator := range []string{",", ", ", " ", "\n", "\r\n", "\t", ";"} {
+			for _, next := range []string{node, "redis://:hunter2@b:2"} {
+				_, warnings, err := ParseURLs([]string{node + separator + next})
+				if err == nil { // go-redis drops a parameter that has a semicolon
+					require.Equal(t, ";", separator)
+					err = errors.Join(warnings...)
+				}
+				require.ErrorContains(t, err, "several nodes", "%q", node+separator+next)
+				require.NotContains(t, err.Error(), "hunter2")
+			}
+		}
+	}
+}
+
+func TestAListThatCanLockIsOnlyWarnedOfSeveralNodesInOneEntry(t *testing.T) {
+	for _, list := range [][]string{
+		{"redis://a:1?client_name=x,redis://b:2"},
+		{"unix:///a.sock,unix:///b.sock", "c:1", "d:1"},
+	} {
+		_, warnings, err := ParseURLs(list)
+		require.NoError(t, err)
+		require.Len(t, warnings, 1)
+		require.ErrorContains(t, warnings[0], "several nodes")
 	}
 }
