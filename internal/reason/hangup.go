@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
+	"slices"
 )
 
 // HungUp is the reason of a node whose new connection was closed from the other end.
@@ -17,6 +19,10 @@ func IsHangUp(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return (op.Op == "read" || op.Op == "write") && !op.Timeout()
+	}
+	var call *os.SyscallError // go-redis takes the OpError off an error of its login
+	if errors.As(err, &call) {
+		return slices.Contains([]string{"read", "write", "wsarecv", "wsasend"}, call.Syscall) && !call.Timeout()
 	}
 	return errors.As(err, new(HungUp)) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe)

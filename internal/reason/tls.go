@@ -1,0 +1,79 @@
+package reason
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"strings"
+)
+
+// Advice about TLS names the command's flag, and what a Go program sets instead.
+const (
+	// NoTLS is for a server that does not answer a handshake.
+	NoTLS = "if its port has no TLS, use redis:// and no TLSConfig"
+
+	giveCert = "give --cert and --key, or set TLSConfig.Certificates"
+)
+
+// The alerts with which a server refuses a client (RFC 8446, section 6).
+const (
+	handshakeFailure       tls.AlertError = 40 // TLS 1.2 has no certificateRequired
+	badCertificate         tls.AlertError = 42
+	unsupportedCertificate tls.AlertError = 43
+	certificateRevoked     tls.AlertError = 44
+	certificateExpired     tls.AlertError = 45
+	certificateUnknown     tls.AlertError = 46
+	unknownCA              tls.AlertError = 48
+	decryptError           tls.AlertError = 51 // the CA has the right name, but another key
+	certificateRequired    tls.AlertError = 116
+)
+
+// WithTLSAdvice adds advice to the error of a connection on which the server has not replied yet,
+// if TLS may be the cause. A hang-up remains one.
+func WithTLSAdvice(err error, overTLS bool) error {
+	if explained := ExplainTLS(err); explained != nil {
+		return explained
+	}
+	if !IsHangUp(err) || errors.As(err, new(HungUp)) {
+		return err
+	}
+	advice := "if it wants TLS, use rediss:// or a TLSConfig"
+	if overTLS { // with TLS 1.3, a write may fail before the alert is read
+		advice = "if it wants a client certificate, " + giveCert
+	}
+	return HungUp(Format("it hung up without a reply (%v): %s", err, advice))
+}
+
+// ExplainTLS returns the error of a failed handshake with what to do; nil for any other error.
+func ExplainTLS(err error) error {
+	var advice string
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		advice = NoTLS
+	case errors.As(err, new(x509.HostnameError)):
+		advice = "use a host name that its certificate has, or set TLSConfig.ServerName"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		advice = "renew its certificate, or correct this machine's clock"
+	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.UnknownAuthorityError)):
+		advice = "give --cacert the PEM file of its CA, or set TLSConfig.RootCAs"
+	case isAlert(err, certificateRequired):
+		advice = "it wants a client certificate, so " + giveCert
+	case isAlert(err, handshakeFailure):
+		advice = "if it wants a client certificate, " + giveCert
+	case isAlert(err, badCertificate, unsupportedCertificate, certificateRevoked, certificateExpired,
+		certificateUnknown, unknownCA, decryptError):
+		advice = "it wants a valid client certificate from a CA that it trusts, so " + giveCert
+	default:
+		return nil
+	}
+	return Format("%v: %s", err, advice)
+}
+
+// isAlert goes by the text, because crypto/tls returns an AlertError only over QUIC.
+func isAlert(err error, alerts ...tls.AlertError) bool {
+	return err != nil && slices.ContainsFunc(alerts, func(a tls.AlertError) bool {
+		return strings.HasSuffix(err.Error(), a.Error())
+	})
+}
