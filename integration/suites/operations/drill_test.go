@@ -141,3 +141,23 @@ func TestADrillFollowsTheMastersOfAClusterAndOfSentinels(t *testing.T) {
 	d.passes(d.start(mixed, "failover", "--ttl", "1500ms", "--failover", "500ms", "--failover-cmd", promote))
 	require.NotSame(t, old, c.Master(0))
 }
+
+func TestADrillNamesThePatternThatTheRuleForAnotherPrefixLacks(t *testing.T) {
+	r, d := NewRig(t, Processes), newDriller(t)
+	urls := r.LeastUser(LeastCommands)
+	r.Do(All, "ACL", "SETUSER", "redlock", "resetkeys", "~quorum:*")
+	if r.HasChannelRights() {
+		r.Do(All, "ACL", "SETUSER", "redlock", "resetchannels", "&quorum:redlock:turn:*")
+	}
+	for scenario, want := range map[string]int{"": cli.ExitFailed, "flush": cli.ExitIncomplete} {
+		code, out := d.start(urls, strings.Fields(scenario)...)()
+		require.Equal(t, want, code, out)
+		require.Contains(timing.Sensitive(t), out, "~lock:drill:*")
+		require.NotContains(t, out, "doctor")
+	}
+	if !testing.Short() {
+		r.Do(All, "ACL", "SETUSER", "redlock", "~lock:drill:*")
+		d.passes(d.start(urls))
+	}
+	r.Do(All, "FLUSHALL")
+}

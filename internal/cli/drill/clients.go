@@ -118,6 +118,9 @@ func (s *scenarioRun) waitReady(clients ...*client) error {
 	if err := s.checkReachable(s.ctx); err != nil {
 		return err
 	}
+	if err := s.checkAccess(); err != nil {
+		return err
+	}
 	var why string
 	ok := s.waitFor("all nodes to vote", s.patience()+5*time.Second, func() bool {
 		for _, c := range clients {

@@ -77,6 +77,7 @@ only its own connections. It stops and starts nodes only through --stop-cmd and
 --start-cmd, and unless it is killed, it starts what it has stopped. It stops no
 server of a cluster or under Sentinels. It skips what it cannot do, and says so.
 It ignores REDLOCK_NODES, so that it cannot reach production by accident.
+An ACL must allow its keys: ~lock:drill:*, or ~{*}lock:drill:* in a cluster.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/reason"
 	"github.com/redlock/redlock/redlocktest"
 )
 
@@ -55,7 +57,8 @@ func (s *scenarioRun) checkReachable(ctx context.Context) error {
 			continue
 		}
 		if err := o.ping(ctx, i); err != nil && ctx.Err() == nil {
-			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(err.Error()))
+			why := cli.Reason(reason.WithTLSAdvice(err, o.Targets[i].Options.TLSConfig != nil))
+			return fmt.Errorf("node %d (%s) does not answer, but the drill has not stopped it: %s", i+1, o.Addr(i), o.Redact(why))
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // drillPrefix begins all keys of drills. Drills have short restart guards, and the user's locks must not get these.
@@ -35,3 +36,26 @@ func (k keyspace) options() []redlock.Option {
 
 // voteDelay returns how long a node has no vote after it has lost its data.
 func (k keyspace) voteDelay() time.Duration { return k.Guard + k.Failover }
+
+// checkAccess returns what to grant if an ACL refuses the drill's keys. The library's error would
+// point to redlock doctor, which checks the user's own prefix. A drill needs no channels.
+func (s *scenarioRun) checkAccess() error {
+	o, real := s.nodes.(*userNodes)
+	if !real {
+		return nil
+	}
+	defer s.timeline.await("the nodes to answer", 0)()
+	for i := range o.Len() {
+		_, err := o.hasKey(s.ctx, i, s.keyspace.keys().State())
+		if !reason.DeniesAccess(err) {
+			continue
+		}
+		pattern := drillPrefix + "*"
+		if o.Targets[i].Slot.InCluster() {
+			pattern = "{*}" + pattern
+		}
+		return fmt.Errorf("NOPERM: the user of node %d may not use the drill's keys: add ~%s to its ACL rule on each server",
+			i+1, pattern)
+	}
+	return nil
+}

@@ -28,6 +28,11 @@ type tourSteps func(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock
 
 // begin does not call waitReady: the tour shows how the lock itself waits for the nodes, and why it fails without them.
 func (play tourSteps) begin(s *scenarioRun) error {
+	if err := s.checkAccess(); err != nil {
+		s.timeline.event(time.Now(), red, "not acquired", "%v", err)
+		s.promise("acquire", "a free lock is acquired", false)
+		return errEnded
+	}
 	a, err := s.newClient("client A", false, redlock.WithLabel("client A")) // client B's refusal quotes the label
 	if err != nil {
 		return err
