@@ -57,7 +57,7 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	t.Advice = cmp.Or(lacking(forWaiting, channelsRule(c.Keys, onChannels), "waiting calls poll, and RLock may fail"), absent(forWaiting))
 	// A server that takes no writes refuses the queue, too.
 	if cmp.Or(t.Advice, t.Forbidden, refusedWrite(onKeys)) == nil && run.Err() == nil && script.Answer(1, run.Val()).NoQueues {
-		t.Advice = reason.Text(reason.UndeclaredKeys + ", so RLock and an ExtendFor that shortens a lease fail, and waiting calls poll: " +
+		t.Advice = reason.Text(reason.UndeclaredKeys + ", so RLock and an ExtendFor that shortens a lock fail, and waiting calls poll: " +
 			"allow that on the server")
 	}
 	return t

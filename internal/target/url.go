@@ -56,7 +56,7 @@ const (
 	errParameter = reason.Text("its URL has a query parameter that go-redis does not know or cannot read")
 	errNoHost    = reason.Text("its URL has no host (is a variable unset?)")
 	errHost      = reason.Text("its host has a character that no host name has; give each node as an entry of its own, without quotes")
-	errSetting   = reason.Text("it sets a password, which belongs into each node's URL, as in redis://:password@host:port")
+	errSetting   = reason.Text("it sets a password, which belongs in each node's URL, as in redis://:password@host:port")
 	errPort      = reason.Text("its port is not between 1 and 65535")
 )
 

@@ -66,7 +66,7 @@ func parseSentinel(u *url.URL) (URL, error) {
 	case o.MasterName == "":
 		return URL{}, reason.Text("its URL must name the master, as in redis+sentinel://host:26379?master_name=mymaster")
 	case strings.Contains(o.MasterName, "password="): // messages show the name
-		return URL{}, reason.Text("its master_name runs into the password: join parameters with &")
+		return URL{}, reason.Text("its master_name seems to include the password: join parameters with &")
 	case o.ReplicaOnly || o.RouteByLatency || o.RouteRandomly:
 		return URL{}, reason.Text("only a master can grant locks: leave replica_only, route_by_latency and route_randomly out of its URL")
 	}

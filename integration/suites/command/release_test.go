@@ -25,7 +25,7 @@ func TestReleaseFreesALongKeyWithinTheGuard(t *testing.T) {
 		says  string
 	}{
 		"hold":     {3, "hold is free in at most 30s"},
-		"leftover": {1, "what host-7 has left is gone in at most 30s"},
+		"leftover": {1, "the leftover keys of host-7 expire in at most 30s"},
 	} {
 		value := token.New(time.Now(), "host-7")
 		for _, n := range ns.All()[:c.nodes] {

@@ -157,7 +157,7 @@ func (r *doctorRun) conclude(h *redlock.Health) error {
 			votes, len(h.Nodes)))
 		return &cli.ExitError{Code: cli.ExitFailed}
 	case votes >= h.Need && slices.ContainsFunc(h.Nodes, func(n *redlock.NodeHealth) bool { return n.Contended }):
-		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and locks work, but two servers contend for one seat: give all clients the same list of nodes",
+		r.wrapped(fmt.Sprintf("%d of %d nodes vote, and locks work, but clients use two different servers as the same node: give all clients the same list of nodes",
 			votes, len(h.Nodes)))
 		return &cli.ExitError{Code: cli.ExitFailed}
 	case votes >= h.Need:

@@ -116,14 +116,14 @@ func (r *listRun) printJSON(row row) {
 // describe returns what there is to say about a resource. guard is that of the nodes' clients; 0 if they have none.
 func describe(h *redlock.Holding, nodes int, guard time.Duration) (lines []string) {
 	answered := nodes - len(h.Silent)
-	straggles := "on too few nodes to keep anybody out: "
+	straggles := "on too few nodes to block other clients: "
 	switch {
 	case len(h.Holders) > 0:
 	case isSemaphore(h):
 		lines = append(lines, printable(h.Resource)+" has no holder")
 	case blockTogether(h.Stragglers, nodes):
 		straggles = "on a minority: "
-		lines = append(lines, printable(h.Resource)+" has no holder, but these entries together keep it locked until they expire; redlock release shortens a hold")
+		lines = append(lines, printable(h.Resource)+" has no holder, but these entries together keep it locked until they expire; redlock release shortens a minimum hold")
 	default:
 		lines = append(lines, printable(h.Resource)+" is free")
 	}

@@ -76,15 +76,15 @@ func (r *initRun) run(ctx context.Context) error {
 	r.wrapped(r.keyspace())
 	first := "the first client connects"
 	if voters.Unguarded(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix) {
-		r.wrapped("best-effort clients have locked here last, so a client that names no guard is refused. To turn the guard on, stop them " +
+		r.wrapped("best-effort clients have locked here last, so a client without --guard or WithRestartGuard is refused. To turn the restart guard on, stop them " +
 			"and run redlock ready --guard 30s with your services' settings")
-		first = "a client names its guard"
+		first = "a client connects with --guard or WithRestartGuard"
 	}
 	for i := range r.nodes.Len() {
 		state := "grants locks as soon as " + first
 		switch {
 		case used != nil && used.Waits[i]:
-			state = "not changed: it restarted or may have lost locks, so it waits; redlock ready --wait 2m returns when it votes, if given your services' settings"
+			state = "not changed: it restarted or may have lost locks, so it has no vote during the restart delay; redlock ready --wait 2m returns when it votes, if given your services' settings"
 		case used != nil:
 			state = "not changed: it is initialised already"
 		}

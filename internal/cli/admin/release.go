@@ -56,7 +56,7 @@ few nodes answered, 125 for wrong arguments.`,
 		},
 	}
 	r.register(cmd)
-	cmd.Flags().StringVar(&r.id, "id", "", "the lock's ID, so that no later lock is hit")
+	cmd.Flags().StringVar(&r.id, "id", "", "the lock's ID, so that a later holder's lock is not revoked")
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
 	return cmd
 }
@@ -107,7 +107,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 	}
 	done, left := r.revoke(ctx, h, h.Holders[i], left)
 	if done <= count/2 {
-		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is no majority, so its holder may keep it: run this again when more nodes answer",
+		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of %d nodes, which is less than a majority, so its holder may keep it: run this again when more nodes answer",
 			done, count)
 	}
 	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: %s is free in at most %s", done, count, lockName(h, h.Holders[i]), age(left)))
@@ -117,7 +117,7 @@ func (r *releaseRun) run(ctx context.Context, pool *redlock.Pool, key string) er
 // clearLeftover revokes a long key on a minority, which has missed its release or got it back with old data. It costs those nodes' votes.
 func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who *redlock.Holder) error {
 	if !r.yes {
-		if err := r.confirm(ctx, fmt.Sprintf("Revoke what %s has left?", holderName(who)), "look at the holder above, and give --yes"); err != nil {
+		if err := r.confirm(ctx, fmt.Sprintf("Revoke the leftover keys of %s?", holderName(who)), "look at the holder above, and give --yes"); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (r *releaseRun) clearLeftover(ctx context.Context, h *redlock.Holding, who 
 	if done < who.Nodes {
 		return cli.Exitf(cli.ExitIncomplete, "revoked on %d of the %d nodes that had it: if redlock inspect still shows it, run this again", done, who.Nodes)
 	}
-	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: what %s has left is gone in at most %s", done, r.nodes.Len(), holderName(who), age(left)))
+	r.wrapped(fmt.Sprintf("revoked on %d of %d nodes: the leftover keys of %s expire in at most %s", done, r.nodes.Len(), holderName(who), age(left)))
 	return nil
 }
 

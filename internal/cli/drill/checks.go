@@ -60,7 +60,7 @@ func (s *scenarioRun) checkFast(c *client, limit time.Duration, why string) {
 	ok := len(took) == rounds
 	if ok {
 		half, worst := took[rounds/2], took[rounds-1]
-		s.timeline.event(time.Now(), plain, "another lock", "acquired and released %d times: half of them within %.1f ms, all within %.1f ms", rounds,
+		s.timeline.event(time.Now(), plain, "another lock", "acquired and released %d times: median %.1f ms, maximum %.1f ms", rounds,
 			milliseconds(half), milliseconds(worst))
 		ok = half < limit
 	}
@@ -185,7 +185,7 @@ func (s *scenarioRun) checkHistory(h *redlocktest.History) error {
 		s.promise(name, text, err == nil)
 	}
 	check("exclusive", "two clients never had the lock at the same time", h.CheckExclusive())
-	check("fences", "each new owner had a higher fence", h.CheckFences())
+	check("fences", "each new owner had a higher fencing token", h.CheckFences())
 	slack := max(driftAllowance(s.ttl), h.Summary().MaxDelay) // a machine that is late with timers is late with reports
 	check("honest", "each loss was reported before another client could have the lock, and had a cause", h.CheckHonest(slack))
 	if h.Summary().Wrote > 0 {

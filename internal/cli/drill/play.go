@@ -175,7 +175,7 @@ func (s *scenarioRun) printIntro(sc scenario) {
 	if t := sc.estimate(s.nodes.Len(), s.ttl, s.settle) + s.keyspace.Failover; t > 0 {
 		about = fmt.Sprintf("; takes about %d s", int(t.Seconds()))
 	}
-	nodes := fmt.Sprintf("%d nodes, %d of them decide", s.nodes.Len(), s.majority())
+	nodes := fmt.Sprintf("%d nodes, a quorum of %d", s.nodes.Len(), s.majority())
 	if s.nodes.Len() == 1 {
 		nodes = "one node"
 	}

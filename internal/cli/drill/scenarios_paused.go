@@ -83,7 +83,7 @@ func pausedHolder(s *scenarioRun) error {
 		return err
 	}
 	s.timeline.event(time.Now(), plain, "late write", "with fence %d: refused: %v", held.Fence, refused)
-	s.promise("fenced", "a store that checks the fence refuses the late write", wrote && refused && lock.Fence() > held.Fence && store.Value(s.resource) == 1)
+	s.promise("fenced", "a store that checks the fencing token refuses the late write", wrote && refused && lock.Fence() > held.Fence && store.Value(s.resource) == 1)
 	_, told := s.lossOf(held.Token)
 	s.promise("lost", "the holder is told of the loss", told)
 	s.promise("undisturbed", "the next client still has the lock", lock.Check())

@@ -99,8 +99,8 @@ func tourMinority(s *scenarioRun, a *client, lock *redlocktest.RecordedLock) err
 		left                     int
 		what, says, name, prefix string
 	}{
-		{4, "node 5 is stopped", "4 of 5 left", "one-away", "with one of five nodes away"},
-		{3, "node 4 is stopped too", "3 of 5 left: a bare majority", "two-away", "with two of five nodes away"},
+		{4, "node 5 is stopped", "4 of 5 left", "one-away", "with one of five nodes down"},
+		{3, "node 4 is stopped too", "3 of 5 left: a bare majority", "two-away", "with two of five nodes down"},
 	} {
 		s.timeline.step(step.what, "%s", step.says)
 		if err := s.stopNode(step.left); err != nil {
@@ -141,7 +141,7 @@ func tourMajority(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) 
 	deadline, held := lock.ValidUntil(), lock.Valid()
 
 	// 2. Nobody else gets the lock.
-	s.timeline.step("client B tries", "with the majority away")
+	s.timeline.step("client B tries", "with the majority down")
 	s.promise("blocked", "without a majority, nobody gets the lock", isRefused(s, b, redlock.ErrNoQuorum))
 
 	// 3. The lock ends at its deadline.

@@ -43,7 +43,7 @@ func (o *drillOptions) runTour(ctx context.Context, w io.Writer, list cli.NodeLi
 
 // printTourIntro prints the settings, the nodes and the columns' names.
 func (s *scenarioRun) printTourIntro() {
-	s.timeline.text(bold, "redlock drill: one lock on %d nodes, TTL %v; %d of them decide", s.nodes.Len(), s.ttl, s.majority())
+	s.timeline.text(bold, "redlock drill: one lock on %d nodes, TTL %v; a quorum of %d", s.nodes.Len(), s.ttl, s.majority())
 	for i, addr := range addresses(s.nodes) {
 		s.timeline.text(dim, "  node %d = %s", i+1, addr)
 	}
