@@ -18,7 +18,7 @@ var errTooMany = reason.Format("too many nodes: give at most %d; three or five a
 // the password as an address.
 var nodeInLogin = regexp.MustCompile(`^[^/]*//([\w.-]+[,;]|([^/?]*@)?[\w.-]+(:\d+)?[,;][^/?]*:)[^/?]*@`)
 
-const errNodeInLogin = reason.Text("the user name or password seems to include another node, so the list may be a node short: begin each with redis://; " +
+const errNodeInLogin = reason.Text("a login seems to include another node, so the list may be a node short: begin each with redis://; " +
 	"in a password write ; as %3B and , as %2C")
 
 // ParseURLs reads a list with one node in each entry. Errors and warnings name the entry, as "node 2 of 3".
