@@ -25,22 +25,25 @@ type Certificate struct {
 }
 
 // NewCertificate returns a certificate whose files last as long as the test.
-func NewCertificate(t testing.TB) Certificate {
+func NewCertificate(t testing.TB) Certificate { return NewCertificateFor(t, 24*time.Hour) }
+
+// NewCertificateFor is NewCertificate with the time until it expires, which may be negative.
+func NewCertificateFor(t testing.TB, validity time.Duration) Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	return selfSign(t, key)
+	return selfSign(t, key, validity)
 }
 
 // NewRSACertificate is NewCertificate with an RSA key, which makes handshakes costly for a server.
 func NewRSACertificate(t testing.TB, bits int) Certificate {
 	key, err := rsa.GenerateKey(rand.Reader, bits)
 	require.NoError(t, err)
-	return selfSign(t, key)
+	return selfSign(t, key, 24*time.Hour)
 }
 
-func selfSign(t testing.TB, key crypto.Signer) Certificate {
+func selfSign(t testing.TB, key crypto.Signer, validity time.Duration) Certificate {
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "cluster"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true}
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(validity), IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	require.NoError(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)

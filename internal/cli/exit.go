@@ -50,16 +50,9 @@ func Reason(err error) string {
 	return NameFlags(strings.TrimPrefix(err.Error(), "redlock: "))
 }
 
-// Explain returns why the nodes did not grant the lock, and what to do if it is about certificates.
+// Explain returns why the nodes did not grant the lock.
 func Explain(err error) string {
-	text := strings.Replace(Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
-	switch {
-	case strings.Contains(text, "unknown authority"):
-		text += ": give --cacert the PEM file of the nodes' authority"
-	case strings.Contains(text, "certificate required"):
-		text += ": the nodes want your certificate, so give --cert and --key"
-	}
-	return text
+	return strings.Replace(Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
 }
 
 // Interruptible returns a context that INT, TERM or HUP ends.

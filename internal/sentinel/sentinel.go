@@ -184,7 +184,8 @@ func (g *group) explain(v view) string {
 	case strings.HasPrefix(text, "ERR unknown command"):
 		return "it is not a Sentinel; give the Sentinels' addresses, usually with port 26379"
 	}
-	return reason.WithoutSecrets(reason.Of(v.err), g.SentinelPassword).Error()
+	why := reason.WithTLSAdvice(v.err, g.TLSConfig != nil)
+	return reason.WithoutSecrets(reason.Of(why), g.SentinelPassword).Error()
 }
 
 // dial connects to a Sentinel or the master. Unlike go-redis' dialer, it heeds ctx during the TLS handshake.

@@ -117,6 +117,7 @@ func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, 
 	inspection := cfg.inspectionCommands(i, alreadyKnown{})
 	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
+		err = reason.WithTLSAdvice(err, client.Options().TLSConfig != nil)
 		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
 	got := cfg.parseInspection(i, inspection)

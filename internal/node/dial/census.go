@@ -24,11 +24,12 @@ type censusTransport struct {
 	timeout time.Duration
 	clock   clock.Clock
 
-	idle     idleConns
-	hangsUp  sync.Map // the addresses that have hung up on their last dial
-	hung     hungCalls
-	dials    atomic.Uint64 // that may have reached a server
-	slowness atomic.Int64  // how long credentials took last
+	idle      idleConns
+	hangsUp   sync.Map // the addresses that have hung up on their last dial
+	hung      hungCalls
+	plainPort plainPortWatch
+	dials     atomic.Uint64 // that may have reached a server
+	slowness  atomic.Int64  // how long credentials took last
 }
 
 // Send uses the connection that was kept. If that fails in any way it makes a new one: a firewall may have dropped the old one, or its
@@ -176,7 +177,7 @@ func (t *censusTransport) dial(ctx context.Context, opts *redis.Options) (*Conn,
 	done := make(chan Result, 1)
 	r := &race{
 		ctx: ctx, clock: t.clock, running: make(semaphore, 1), deliver: func(made Result) { done <- made },
-		every: t.timeout, forConnect: t.timeout, forCallback: clock.Forever,
+		every: t.timeout, forConnect: t.timeout, forCallback: clock.Forever, plainPort: &t.plainPort,
 		connect: func(one *try) (made Result) {
 			defer wire.Recover(&made.Err)
 			nc, err := one.dial(one.ctx, opts)

@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/dialtrace"
 	"github.com/redlock/redlock/internal/node/wire"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // race makes one connection, at the cost of one handshake.
@@ -27,6 +29,7 @@ type race struct {
 	ctx         context.Context // read-only, like the others of this group
 	clock       clock.Clock
 	hurry       *Hurry
+	plainPort   *plainPortWatch
 	every       time.Duration // the least time between further tries
 	forConnect  time.Duration // after so long a try that waits for DNS or TCP is stuck
 	forCallback time.Duration // and one that has not called its dialer
@@ -115,7 +118,7 @@ func (r *race) newTry() *try {
 func (t *try) isPatient() bool { return t == t.race.patient }
 
 // dial calls the user's dialer. Only the try that is chosen gets a connection. ctx must end with t's.
-func (t *try) dial(ctx context.Context, opts *redis.Options) (net.Conn, error) {
+func (t *try) dial(ctx context.Context, opts *redis.Options) (_ net.Conn, err error) {
 	// After a callback has hung, nothing says that a trace will show how far the dialer gets.
 	r := t.race
 	if t.isPatient() && !r.callbackHangs.Stop() || !t.isPatient() && !r.isDialing.Load() {
@@ -125,12 +128,16 @@ func (t *try) dial(ctx context.Context, opts *redis.Options) (net.Conn, error) {
 	if t.ctx.Err() != nil { // the dialer may not look
 		return nil, t.ctx.Err()
 	}
+	if opts.TLSConfig != nil {
+		end := r.plainPort.begin(ctx, &t.trace)
+		defer func() { end(err) }()
+	}
 	nc, err := wire.ShieldDialer(opts.Dialer)(t.trace.Attach(ctx), opts.Network, opts.Addr)
 	if err == nil && !t.choose() {
 		_ = nc.Close()
 		return nil, context.Canceled
 	}
-	return nc, err
+	return nc, cmp.Or(reason.ExplainTLS(err), err)
 }
 
 // choose makes t the try whose result counts, and cancels the other. It returns false, and cancels
