@@ -51,6 +51,16 @@ func TestTheNodeTimeoutIsThatOfTheFlag(t *testing.T) {
 	}
 }
 
+// With TLS, a connection takes as long at half this round-trip time.
+func TestDoctorAndRunAgreeOnADistantServer(t *testing.T) {
+	t.Parallel()
+	ns := redlocktest.Start(t, 1)
+	ns.Node(0).Delay(600 * time.Millisecond)
+	doctor := clitest.Launch(t, ns, []string{"doctor", "--best-effort"})
+	clitest.Launch(t, ns, clitest.RunTrue("--best-effort k")).RequireExit(0)
+	doctor.RequireExit(0)
+}
+
 func TestQuietLeavesOnlyErrors(t *testing.T) {
 	ns := redlocktest.Start(t, 1)
 	clitest.Launch(t, ns, shellJob("lead k", "true")).RequireExit(0, "warning: a pool of one node")

@@ -60,7 +60,12 @@ lock, 125 for wrong arguments, 130 if it was interrupted.`,
 }
 
 func (r *doctorRun) run(ctx context.Context) error {
-	pool, err := r.newPool(r.serviceOptions(ctx)...)
+	// It has the dial timeout of run and of services, or it would fail distant nodes that they use.
+	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration { return given })
+	if err != nil {
+		return err
+	}
+	pool, err := r.newPool(targets, r.serviceOptions(ctx)...)
 	if err != nil {
 		return err
 	}

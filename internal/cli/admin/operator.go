@@ -83,7 +83,7 @@ func (o *operator) awaitNodes() { o.Log.BeginWait(cli.Wait{For: "the nodes to an
 // withPool is withNodes with a pool. It refuses a part of a group.
 func (o *operator) withPool(run func(context.Context, *redlock.Pool) error) error {
 	return o.withNodes(func(ctx context.Context) error {
-		pool, err := o.newPool()
+		pool, err := o.newPool(o.nodes.Targets)
 		if err != nil {
 			return err
 		}
@@ -107,12 +107,12 @@ func (o *operator) warnOfClusterServer(ctx context.Context) {
 }
 
 // newPool makes a pool that takes no part in locks. People wait longer for an answer than locks.
-func (o *operator) newPool(opts ...redlock.Option) (*redlock.Pool, error) {
+func (o *operator) newPool(targets []target.Target, opts ...redlock.Option) (*redlock.Pool, error) {
 	base := []redlock.Option{redlock.WithLogger(nil), redlock.WithNodeTimeout(2 * time.Second)}
 	if o.bestEffort {
 		base = append(base, redlock.WithBestEffort())
 	}
-	return o.nodes.NewPool(o.nodes.Targets, append(base, opts...)...)
+	return o.nodes.NewPool(targets, append(base, opts...)...)
 }
 
 // checkGroup returns an error if the user has not named all nodes of a group: the others could hold another lock.
