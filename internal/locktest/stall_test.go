@@ -184,6 +184,7 @@ func TestAStallCostsNoConnectionAndOneDialAtMost(t *testing.T) {
 		ps := NewPeers(t, s.nodes)
 		p := warmPool(t, ps, s.option, WithFailover(0))
 		afterLookups(ps)
+		ps.delay(time.Millisecond) // or a replacement's handshake could end at the instant of the answer
 		before := dials(ps[:1])
 		for range 3 {
 			ps[:s.faulty].stall(2 * time.Second)
