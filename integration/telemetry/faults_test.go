@@ -64,7 +64,7 @@ var faults = map[string]fault{
 		s.leadTo(proxy.Addr())
 	}},
 	"a password": {says: "NOAUTH", begin: func(s *site) { s.leadTo(s.another(servers.WithPassword("secret")).Addr()) }},
-	"TLS": {says: "rediss|reset", begin: func(s *site) {
+	"TLS": {says: "rediss://", begin: func(s *site) {
 		_, addr := servers.StartTLS(s.t, servers.NewCertificate(s.t))
 		s.leadTo(addr)
 	}},
@@ -94,7 +94,7 @@ var faults = map[string]fault{
 	"a cluster node": {says: "cluster node", begin: func(s *site) {
 		s.leadTo(s.another(servers.WithArgs("--cluster-enabled", "yes")).Addr())
 	}},
-	"a web server": {says: "not a Redis reply|hung up", begin: func(s *site) {
+	"a web server": {says: "not a Redis reply", begin: func(s *site) {
 		web := httptest.NewServer(http.NotFoundHandler())
 		s.t.Cleanup(web.Close)
 		s.leadTo(web.Listener.Addr().String())

@@ -190,3 +190,11 @@ func TestStatsBlameOurOwnClockForALongerRestartDelay(t *testing.T) {
 		require.True(t, p.Stats().Nodes[0].Votes)
 	})
 }
+
+func TestAnotherKindOfServerGetsTheWordsOfTheRunbook(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		ps[0].Raw["hello"] = "HTTP/1.1 400 Bad Request\r\n\r\n"
+		err := unlocked(poolOf(t, ClientOptions(ps)).TryLock(bg, "a"))
+		require.ErrorContains(t, err, `it sent "HTTP/1.1", which is not a Redis reply`)
+	})
+}
