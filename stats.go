@@ -2,15 +2,14 @@ package redlock
 
 import (
 	"cmp"
-	"slices"
 	"time"
 )
 
 // Stats returns the pool's counters. It never waits for a node.
 //
 // A pool that has not been used for a minute disconnects, and sees no new fault until its next use.
-// But a call of Stats that shows a faulty node counts as a use, so monitoring follows a known fault
-// until it is repaired.
+// But a call of Stats that shows a dead or unsuitable server counts as a use, so monitoring follows
+// that fault until it is repaired.
 func (p *Pool) Stats() Stats {
 	c := &p.report.counters
 	s := Stats{
@@ -33,9 +32,7 @@ func (p *Pool) Stats() Stats {
 		n.Steady = n.Votes
 		s.Nodes = append(s.Nodes, n)
 	}
-	if slices.ContainsFunc(s.Nodes, func(n NodeStats) bool { return n.Down != "" || n.NoVote != "" }) {
-		p.nodes.StayConnected()
-	}
+	p.nodes.FollowFaults()
 	return s
 }
 

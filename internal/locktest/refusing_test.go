@@ -178,3 +178,17 @@ func TestStatsOfAnIdlePoolFollowAFaultUntilItIsRepaired(t *testing.T) {
 		require.Zero(t, connections(ps))
 	})
 }
+
+// It would claim any server that comes back empty.
+func TestStatsKeepNoPoolWithWrongSettingsConnected(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		require.NoError(t, warmPool(t, ps).Close())
+		p := poolOf(t, ClientOptions(ps), WithQuorum(All))
+		require.ErrorIs(t, unlocked(p.TryLock(bg, "a")), ErrSettings)
+		for range 4 {
+			require.NotEmpty(t, p.Stats().Nodes[0].NoVote)
+			time.Sleep(restAfter / 2)
+		}
+		require.Zero(t, connections(ps))
+	})
+}

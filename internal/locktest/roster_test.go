@@ -206,9 +206,12 @@ func TestAnEvictedServerNeedsAllWitnessesToReturn(t *testing.T) {
 
 func TestAnIdlePoolStopsToContend(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
-		warmPool(t, ps)
+		idle := warmPool(t, ps)
 		p := busy(t, testPool(t, replaced(t, ps)))
-		time.Sleep(restAfter + 2*wait)
+		for range 10 {
+			idle.Stats() // it is monitored
+			time.Sleep((restAfter + 2*wait) / 10)
+		}
 		require.True(t, allVote(p))
 	})
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -124,8 +125,13 @@ const restAfter = time.Minute
 // Use notes that a lock is asked for or given back.
 func (s *Set) Use(now clock.Mono) { s.lastUse.Store(now) }
 
-// StayConnected is a Use without a request. It also connects nodes that were idle.
-func (s *Set) StayConnected() {
+// FollowFaults is a Use without a request, if a node is down or unfit. It also connects idle nodes.
+// A pool with another list or other settings must come to rest, or it would hinder the right ones.
+func (s *Set) FollowFaults() {
+	isFaulty := func(n *Node) bool { return !n.IsUp() || s.Voters.Unfit(n.index) != nil }
+	if !slices.ContainsFunc(s.All, isFaulty) || s.Voters.Conflict() != nil {
+		return
+	}
 	wasUnused := s.IsUnused()
 	s.Use(s.clock.Mono())
 	if wasUnused {
