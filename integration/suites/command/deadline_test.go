@@ -91,7 +91,7 @@ func TestAnEarlierLossKillsAtOnce(t *testing.T) {
 	limit := time.Now().Add(2 * time.Second) // the grace would begin after 3 s
 	requireEndedBy(t, limit, leader)
 	requireEndedBy(t, limit, member)
-	r.RequireExit(cli.ExitLost, "KILL to the command: lock on \"k\" lost", "not ours")
+	r.RequireExit(cli.ExitLost, "KILL to the command: lock on \"k\" lost", "another owner has the key")
 	require.NotContains(t, r.Stderr.String(), "TERM to the command")
 }
 

@@ -130,6 +130,8 @@ func TestAStopSignalEndsTheWaitForLeftovers(t *testing.T) {
 		{"run", syscall.SIGTERM, 0},
 		{"run --single-child", syscall.SIGINT, 0},
 		{"run --wait-children", syscall.SIGINT, 130},
+		{"run --wait-children --single-child", syscall.SIGHUP, 129},
+		{"run --wait-children --quiet", syscall.SIGQUIT, 131},
 		{"lead --wait-children --single-child", syscall.SIGTERM, 143},
 	} {
 		t.Run(c.args, func(t *testing.T) {
@@ -137,6 +139,7 @@ func TestAStopSignalEndsTheWaitForLeftovers(t *testing.T) {
 			screen, console := clitest.OnConsole(t)
 			_, ws, r := launchProbed(t, 3, shellJob(c.args+" k --grace 15s", leaveOne), console)
 			left, _ := exitOnConsole(t, ws, screen)
+			r.Signal(syscall.SIGUSR1) // it is for the command, and would kill most of its children
 			r.Signal(c.signal)
 			require.Equal(t, "terminated", clitest.Await(t, "TERM", left.said))
 			screen.Shows("told to stop")
@@ -145,6 +148,22 @@ func TestAStopSignalEndsTheWaitForLeftovers(t *testing.T) {
 			r.RequireExit(c.code)
 		})
 	}
+}
+
+func TestACleanStopThatCutsAwaitedChildrenIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	_, ws, r := launchProbed(t, 3, shellJob("run k --wait-children --single-child", `trap "exit 0" TERM; $P left & wait`))
+	ws.next()
+	r.Signal(syscall.SIGTERM)
+	r.RequireExit(cli.ExitSignal+int(syscall.SIGTERM), "told to stop")
+}
+
+func TestEnvWithAnArgumentInTheShebangTakesNoLock(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "unused", "")
+	clitest.WriteScript(t, filepath.Join(s.dir, "job"), "#!/usr/bin/env sh -e\n")
+	s.host("redlock run --once 23h k -- job").RequireExit(cli.ExitNotFound, `interpreter "sh -e"`)
+	require.Zero(t, holdingLong(s.ns, "k"))
 }
 
 // A shell's background processes ignore Ctrl-C.

@@ -117,7 +117,7 @@ func (c *campaign) term(lock *redlock.Lock) error {
 	byLock := lost != nil || s.endedByUs
 	c.states.ended(whyEnded(s, lost))
 	switch {
-	case !byLock, s.toldToStop, s.stage != jobEnded: // the last: KILL has not ended it, so no second one must run beside it
+	case !byLock, s.stopSignal != nil, s.stage != jobEnded: // the last: KILL has not ended it, so no second one must run beside it
 		c.end(nil)
 	case lost == nil:
 		return errTermEnded

@@ -10,8 +10,8 @@ import (
 )
 
 const leadHelp = `Lead runs COMMAND on one of the hosts that give this NAME, while the others
-stand by. With --permits N, up to N hosts lead. When the command exits, lead
-exits with its code, and another host takes over.
+stand by. With --permits N, up to N hosts lead. When the job has ended, lead
+exits with the command's code, and another host takes over.
 
 If the lock is lost, lead ends the command as run does, and becomes a standby.
 Each term has a higher REDLOCK_FENCE. Changes of state are logged to stderr.

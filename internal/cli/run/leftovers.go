@@ -42,11 +42,13 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 	case ending:
 		s.noteCutByLock()
 		s.terminateLeftovers("the lock is ending: " + s.reason(s.lock))
-	case s.toldToStop, s.isStop(s.status.Signal): // Ctrl-C reaches the command, but not us
+	case s.stopSignal != nil, s.isStop(s.status.Signal): // Ctrl-C reaches the command, but not us
+		s.noteCutBySignal(s.stopSignal)
 		s.terminateLeftovers("the job was told to stop")
 	case !s.waitChildren && time.Since(s.leftovers.since) >= s.grace:
 		s.terminateLeftovers(fmt.Sprintf(
-			"they have not ended within the --grace of %v. To wait for them, give --wait-children", s.grace))
+			"they have not ended within the --grace of %v. To wait for them, give --wait-children",
+			s.grace.Round(time.Millisecond)))
 	}
 }
 
@@ -66,6 +68,11 @@ func (s *supervisor) terminateLeftovers(why string) {
 // awaitsLeftovers returns whether the command has exited, and the rest of the job may finish.
 func (s *supervisor) awaitsLeftovers() bool {
 	return s.stage == commandExited && s.leftovers.killAt.IsZero()
+}
+
+// stopsLeftovers returns whether a signal ends the wait for them, though a command might survive it.
+func (s *supervisor) stopsLeftovers(sig os.Signal) bool {
+	return sig == syscall.SIGQUIT || sig == syscall.SIGHUP && !s.routing.reloads
 }
 
 // noteCutBySignal records that a signal ends awaited children, so that the job is no success.

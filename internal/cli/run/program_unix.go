@@ -130,6 +130,9 @@ func checkInterpreter(words []string) error {
 	if len(words) == 0 {
 		return errors.New("its #! line names no interpreter")
 	}
+	if runtime.GOOS == "linux" && len(words) > 2 { // it passes the rest of the line as one argument
+		words = []string{words[0], strings.Join(words[1:], " ")}
+	}
 	name, last := words[0], words[len(words)-1]
 	err := checkExecutable(name)
 	if err == nil && filepath.Base(name) == "env" && len(words) == 2 && isSoughtInPath(last) {

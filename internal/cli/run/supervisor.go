@@ -3,6 +3,7 @@ package run
 import (
 	"errors"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -34,7 +35,7 @@ type supervisor struct {
 	stage       stage
 	leftovers   leftovers
 	status      status
-	toldToStop  bool      // it was sent TERM or INT from outside, or its terminal has hung up
+	stopSignal  os.Signal // that has told the job to stop; nil if none has
 	endedByUs   bool      // we ended it, because its lock had expired or was about to
 	termSent    bool      // we have sent TERM because of the lock
 	lostAt      time.Time // when we learned of a loss that leaves a grace
@@ -298,12 +299,13 @@ func (s *supervisor) forward(sig os.Signal) {
 	if sig == syscall.SIGTERM {
 		s.stalls.noteTerm()
 	}
-	if s.isStop(sig) {
-		s.toldToStop = true
+	if s.isStop(sig) || s.awaitsLeftovers() && s.stopsLeftovers(sig) {
+		s.stopSignal = sig
 		if s.awaitsLeftovers() {
-			s.noteCutBySignal(sig)
 			return // enforce sends them TERM, which must not come twice
 		}
+	} else if s.stage == commandExited && slices.Contains(reloadSignals, sig) {
+		return // it is for the command, and would kill leftovers unnoticed
 	}
 	s.reportSignalError(s.send(sig))
 	if isSuspend(sig) && s.stage == commandExited {
