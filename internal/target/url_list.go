@@ -79,6 +79,8 @@ func parseEntry(entry string, isOnly bool) (URL, error) {
 	switch hasURL := secondURL.MatchString(entry); {
 	case err != nil && (hasURL || secondAddress.MatchString(entry) && !groupURL.MatchString(entry)):
 		return URL{}, errSeveral
+	case err == nil && isOnly && n.Server != nil && n.Server.Network != "unix" && strings.ContainsAny(n.Server.Addr, ",;"):
+		return URL{}, errSeveral
 	case err != nil || !hasURL:
 		return n, err
 	}

@@ -204,3 +204,10 @@ func TestAListThatCanLockIsOnlyWarnedOfSeveralNodesInOneEntry(t *testing.T) {
 		require.ErrorContains(t, warnings[0], "several nodes")
 	}
 }
+
+func TestSeveralAddressesInOneURLAreRefusedIfTheyAreTheOnlyEntry(t *testing.T) {
+	_, _, err := ParseURLs([]string{"redis://127.0.0.1:1,127.0.0.1:2"})
+	require.ErrorContains(t, err, "several nodes")
+	_, _, err = ParseURLs([]string{"redis://a:1?client_name=b:2,c:3"})
+	require.NoError(t, err)
+}

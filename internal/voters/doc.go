@@ -55,8 +55,8 @@
 //
 //   - "it is a slave, not a master", "it would evict locks", "its INFO shows no run_id" and the like: this kind of server never votes
 //     (serverinfo.Parse). An operator has to act, unless the node's name comes to lead to a master.
-//   - "may not call INFO", "the library's state cannot be read" or "written", "its stored list of nodes cannot be written", "its fence counters cannot be read": it
-//     refuses a command (config.parseInspection, Voter.markUnfit).
+//   - "may not call INFO", "the library's state cannot be read" or "written", "its stored list of nodes cannot be written",
+//     "its fence counters cannot be read": it refuses a command (config.parseInspection, Voter.markUnfit).
 //   - "it is the same server as": two names lead to one server (duplicates.go). The node redials until its name leads elsewhere.
 //   - "one may have been promoted", "it takes no writes": it may be a replaced master (Voter.probeReplicas, Voter.DoubtServer,
 //     config.parseInspection). The node redials until its replicas confirm it, or its name leads to the successor.

@@ -28,7 +28,7 @@ type failbackDetector struct {
 type serverSighting struct {
 	run       protocol.Run
 	fit       bool // it has no fault
-	marked    bool // its data has the format this run
+	marked    bool // its marker is of this run
 	votes     bool // by that marker
 	sharded   bool // it is one of several masters of a cluster
 	confirmed bool // so many of the others have named it that no earlier master can count

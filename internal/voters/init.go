@@ -117,7 +117,11 @@ func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, 
 	inspection := cfg.inspectionCommands(i, alreadyKnown{})
 	sendInTurn(ctx, client, inspection)
 	if err := inspection[0].Err(); err != nil {
-		err = reason.WithTLSAdvice(err, client.Options().TLSConfig != nil)
+		overTLS := client.Options().TLSConfig != nil
+		err = reason.WithTLSAdvice(err, overTLS)
+		if overTLS && errors.Is(err, context.DeadlineExceeded) {
+			err = reason.Text("no connection in time: " + reason.NoTLS)
+		}
 		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}
 	got := cfg.parseInspection(i, inspection)

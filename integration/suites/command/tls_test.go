@@ -35,3 +35,8 @@ func TestCommandsNameWhatARealServersTLSNeeds(t *testing.T) {
 		}
 	}
 }
+
+func TestInitNamesAPortWithoutTLS(t *testing.T) {
+	addr := servers.Start(t, 1, servers.WithProvider(servers.NeedsProcesses(t))).Server(0).Addr()
+	clitest.Launch(t, nil, []string{"init", "--yes", "--nodes", "rediss://" + addr}).RequireExit(cli.ExitIncomplete, "use redis://")
+}
