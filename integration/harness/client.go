@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -39,7 +40,8 @@ func (w *World) newClient(name string, conns []redis.UniversalClient, open func(
 		redlock.WithLabel(name), redlock.WithObserver(rec.Observer()), redlock.WithLogger(nil)))
 	require.NoError(w.T, err)
 	c := &Client{rec, pool, sync.OnceFunc(func() {
-		if err := rec.Close(pool); err != nil {
+		err := rec.Close(pool)
+		if err != nil || slices.ContainsFunc(pool.Stats().Nodes, func(n redlock.NodeStats) bool { return n.UndoPending > 0 }) {
 			rec.Add(redlocktest.Record{Kind: redlocktest.NodeEvent, Text: judge.ClosedUnconfirmed})
 		}
 		for _, conn := range conns {

@@ -24,7 +24,7 @@ const KeysFile = "keys.log"
 // UndoAfter is how long a key may stay after it was given back, beyond a node timeout.
 const UndoAfter = 3 * time.Second
 
-// ClosedUnconfirmed is the Text of a NodeEvent record: the client's Close has reported releases that a node had not confirmed. Nobody is left
+// ClosedUnconfirmed is the Text of a NodeEvent record: the client's Close has left releases that a node had not confirmed. Nobody is left
 // to repeat them, so those keys expire like those of a killed client.
 const ClosedUnconfirmed = "closed with unconfirmed releases"
 
