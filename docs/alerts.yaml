@@ -12,7 +12,12 @@ groups:
           action: Its log has a line "lost" with each server's reason. Check what was done before you repeat the work.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-lock-was-lost
       - alert: RedlockNoQuorum
-        expr: increase(redlock_no_quorum_total[2m]) > 0
+        # The counter leaves out callers who give up early. They count only if no call gets an answer in time.
+        expr: >-
+          increase(redlock_no_quorum_total[2m]) > 0 or (
+          sum without (redlock_outcome, outcome, redlock_class, error_type) (increase(redlock_acquire_duration_seconds_count{redlock_outcome="no_quorum"}[2m])) > 0
+          unless
+          sum without (redlock_outcome, outcome, redlock_class) (increase(redlock_acquire_duration_seconds_count{redlock_outcome=~"acquired|held"}[2m])) > 0)
         for: 3m
         labels: {severity: page}
         annotations:
@@ -30,11 +35,12 @@ groups:
           action: Repair these servers now, and restart no other.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-node-has-no-vote
       - alert: RedlockServerWithoutVote
-        expr: redlock_node_votes == 0
+        # A server at its memory limit refuses locks on and off.
+        expr: redlock_node_votes == 0 or (redlock_node_votes and changes(redlock_node_votes[15m]) > 5)
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.redlock_node }} has no vote for {{ $labels.instance }}"
+          summary: "{{ $labels.redlock_node }} has no vote for {{ $labels.instance }}, or keeps losing it"
           action: The log line "vote_lost" or "node_lost" says why.
           runbook_url: https://github.com/redlock/redlock/blob/main/docs/operations.md#a-node-has-no-vote
       - alert: RedlockClockStepped

@@ -253,5 +253,4 @@ func TestAlertsFireForFaultsAndOnlyForThem(t *testing.T) {
 	for _, outcome := range []string{"acquired", "held", "cancelled"} {
 		assert.NotEmpty(t, query(t, `redlock_acquire_duration_seconds_count{site="healthy", redlock_outcome=%q} > 100`, outcome), outcome)
 	}
-	t.Log("DBG", query(t, `avg_over_time((redlock_degraded{site="healthy"} > bool 0)[6m:15s])`), query(t, `avg_over_time(redlock_degraded{site="healthy"}[6m])/avg_over_time(redlock_held[6m])`), query(t, `redlock_no_quorum_total>0`), query(t, `avg_over_time(redlock_node_votes{site="slow"}[6m])`))
 }

@@ -83,6 +83,23 @@ tests:
     promql_expr_test:
       - {expr: 'count by (instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{instance="b"}', value: 1}]}
 
+  - name: a server at its memory limit refuses locks on and off
+    interval: 30s
+    input_series:
+      - {series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '0 0 1 0 1 1 0 1 0 0 1 0 1 0 0 1 0 1'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{labels: '{alertname="RedlockServerWithoutVote"}', value: 1}]}
+
+  - name: the servers are slower than all deadlines of one process, and some of another
+    interval: 30s
+    input_series:
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="no_quorum",outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="a",redlock_outcome="acquired",outcome="acquired"}', values: '7x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="no_quorum",outcome="no_quorum",error_type="no_quorum"}', values: '0+9x40'}
+      - {series: 'redlock_acquire_duration_seconds_count{instance="b",redlock_outcome="acquired",outcome="acquired"}', values: '0+9x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{alertname="RedlockNoQuorum",instance="a"}', value: 1}]}
+
   - name: the only server has no vote
     interval: 30s
     input_series: [{series: 'redlock_node_votes{instance="a",redlock_node="1"}', values: '1x10 0x40'}]
