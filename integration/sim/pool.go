@@ -160,7 +160,8 @@ func (p *pool) end(grace time.Duration) {
 	}
 	w.logf("%s has closed its pool: %v", p.c.name, err)
 	p.closed.in(0)
-	p.unconfirmed.Store(err != nil)
+	isOwed := func(n redlock.NodeStats) bool { return n.UndoPending > 0 }
+	p.unconfirmed.Store(err != nil || slices.ContainsFunc(p.Stats().Nodes, isOwed))
 	if took := p.closes.ago(); w.plan.steady() && took > 2*w.plan.NodeTimeout {
 		w.check.report(ruleClose, "%s took %v to close", p.c.name, took)
 	}
