@@ -25,7 +25,7 @@ type pool struct {
 	refuses     moment      // Close or Shutdown is called
 	closes      moment      // from then on it may end its locks
 	closed      moment      // that call has returned
-	unconfirmed atomic.Bool // ... with an error: keys may stay until they expire
+	unconfirmed atomic.Bool // ... with releases unconfirmed: keys may stay until they expire
 	sawClock    moment      // it has last reported a wrong clock
 }
 

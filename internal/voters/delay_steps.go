@@ -53,7 +53,7 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 	seatedAt, unseated := v.seat.seatedAt(&v.delays, stage)
 	over = max(over, may.until, seatedAt)
 	blamedUntil := v.clocks.blamedUntil()
-	prolonged := blamedUntil > max(now, over) && may.action != awaitOthers && (stage == hasNonce || seatedAt > 0)
+	prolonged := blamedUntil > over && may.action != awaitOthers && (stage == hasNonce || seatedAt > 0)
 	if prolonged {
 		over = blamedUntil
 	}
