@@ -39,14 +39,14 @@ func TestWhichServersMustNotVote(t *testing.T) {
 		extent             readExtent
 		redial             bool
 	}{
-		"grant its user +info":  {infoErr: errors.New("NOPERM"), extent: readNothing},
-		"INFO failed":           {infoErr: errors.New("BUSY"), extent: readNothing},
+		"grant its user +info": {infoErr: errors.New("NOPERM"), extent: readNothing},
+		"INFO failed":          {infoErr: errors.New("BUSY"), extent: readNothing},
 		"state cannot be read": {markerErr: errors.New("WRONGTYPE"), extent: readServer},
-		"a cluster node":        {info: "cluster_enabled:1", markerErr: errors.New("CLUSTERDOWN"), extent: readServer},
-		"no run_id":             {info: "run_id:", extent: readAll},
-		"would evict":           {info: "maxmemory:1\nmaxmemory_policy:allkeys-lru", extent: readAll},
-		"not a master":          {info: "role:slave", extent: readAll, redial: true},
-		"silent for 2s":         {info: silent, extent: readAll, redial: true},
+		"a cluster node":       {info: "cluster_enabled:1", markerErr: errors.New("CLUSTERDOWN"), extent: readServer},
+		"no run_id":            {info: "run_id:", extent: readAll},
+		"would evict":          {info: "maxmemory:1\nmaxmemory_policy:allkeys-lru", extent: readAll},
+		"not a master":         {info: "role:slave", extent: readAll, redial: true},
+		"silent for 2s":        {info: silent, extent: readAll, redial: true},
 	} {
 		inspection := replies(row.info, "", row.infoErr, row.markerErr)
 		got := guarded.parseInspection(0, inspection)
