@@ -74,10 +74,10 @@ var rootMutants = []mutant{
 	// Fences.
 	{"TIME may have any number of microseconds",
 		one("internal/node/wire/resp.go", " || micros >= perSecond", ""),
-		check{locktest, "TestAMalformedTimeIsRefusedBeforeAnyWrite", "An error is expected"}},
+		check{locktest, "TestAMalformedTimeIsRefusedBeforeAnyWrite", "its TIME is malformed"}},
 	{"a fence that is years ahead counts",
 		one("internal/node/settle.go", "s.verifier.checkFence(&a.Answer, heard.Mono)", ""),
-		check{locktest, "TestANodeThatRefusesLocksIsReportedUntilItTakesThemAgain", "a_counter_years_ahead"}},
+		check{locktest, "TestANodeThatRefusesLocksIsReportedUntilItTakesThemAgain", "require.False(t, n.Votes)"}},
 	{"different answers are not raised",
 		one("internal/lease/fence.go", "if r.verdict != Won {", "if true {"),
 		check{locktest, "TestAnswersThatDifferAreRaisedToTheHighestCounted", "ahead+1, l.Fence()"}},

@@ -33,7 +33,7 @@ var releaseMutants = []mutant{
 		check{locktest, "TestPendingReleasesStayWithAServerThatItsNodeHasLeft", onLeftServer}},
 	{"release: what a server is owed is not counted",
 		one(ledger, "pending += a.owed.len()", ""),
-		check{locktest, "TestStatsAndCloseCountWhatAMisnamedServerIsOwed", "undoPending(p)"}},
+		check{locktest, "TestStatsAndCloseCountWhatAMisnamedServerIsOwed", "Nodes[0].UndoPending"}},
 }
 
 var simulatedReleaseMutants = []mutant{
