@@ -209,6 +209,7 @@ func TestARefusedCallIsNotOvertakenByALaterRequest(t *testing.T) {
 		next := d.callFor(protocol.Acquire, "t1", "next")
 		d.pass(time.Second)
 		require.Equal(t, protocol.Granted, next.Kind, "it has passed the release of its key")
+		require.Equal(t, 3, d.server.Count("acquire"), "it has passed that release, and was sent again")
 		require.Equal(t, 2*roundTrip, releases[0].took)
 		require.Equal(t, 2*roundTrip, releases[1].took)
 		require.Equal(t, loads+1, d.server.Count("script load"))
