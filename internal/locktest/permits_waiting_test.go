@@ -11,6 +11,7 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -354,5 +355,19 @@ func TestACallThatGivesUpSaysThatAllPermitsAreTakenOnlyIfItKnows(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		_, err = lockBriefly(t, p)
 		require.ErrorIs(t, err, ErrNoQuorum, "the permits have expired")
+	})
+}
+
+// Three processes have joined the queues just as the permit became free, each first on another node.
+func TestSplitOffersOfAPermitGoToTheEarliestWaiter(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		ps.setFor("lock:"+permit.Name("a", 0), "another's", time.Minute)
+		later := uint64(time.Now().Add(time.Second).UnixMicro())
+		for i, rival := range []protocol.Waiter{"@ann", "@bob"} {
+			ps[i:i+1].setFor("lock:"+permit.Name("a", 1), string(protocol.NewPlace(later, rival)), protocol.OfferLasts)
+		}
+		_, err := p.Lock(timeout(t, protocol.OfferLasts/2), "a", WithPermits(2))
+		require.NoError(t, err, "it waits until the offers lapse")
 	})
 }

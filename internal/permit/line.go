@@ -73,8 +73,11 @@ func (l *line) Offered(node int, m protocol.WakeUp) {
 	case m.Probe:
 		l.join(node, []*queue{q})
 	default:
-		if q.offered(node, m.From == m.To, l.ls.K, now); q.due == clock.Never {
-			l.scanAt = min(l.scanAt, now.Add(protocol.OfferLasts+scanSoonest)) // the nodes may have split their offers among processes
+		q.offered(node, m.From == m.To, l.ls.K, now)
+		if q.mayBeSplit() {
+			l.scanAt = min(l.scanAt, now.Add(scanSoonest))
+		} else if q.due == clock.Never { // after a split vote, the rivals' offers may lapse as well
+			l.scanAt = min(l.scanAt, now.Add(protocol.OfferLasts+scanSoonest))
 		}
 		l.advance()
 	}

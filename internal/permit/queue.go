@@ -28,6 +28,10 @@ func (q *queue) reset() { *q = queue{permit: q.permit, due: clock.Never, used: q
 // isAwaited returns whether the line is in the queues, and has no round.
 func (q *queue) isAwaited() bool { return q.place != protocol.NoPlace && !q.asked }
 
+// mayBeSplit returns whether too few nodes have offered the permit when the line joined their
+// queues. The others have a holder, or have offered it to processes that joined at the same time.
+func (q *queue) mayBeSplit() bool { return len(q.offers) > 0 && !q.echoes && q.due == clock.Never }
+
 // begin notes that a round begins. Nodes that deny it queue its place.
 func (q *queue) begin(place protocol.Place) {
 	q.place, q.due, q.offers = place, clock.Never, q.offers[:0]

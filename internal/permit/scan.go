@@ -134,10 +134,17 @@ func (s *Semaphore) askNodes() view {
 
 // takenFor returns how long each permit is taken on a node. One that is offered to a waiter of this process which has left counts as free:
 // the node has missed the leaving, and an acquire removes that offer.
+// So does one whose offers may be split, as the acquire of the earliest waiter takes them all. Any
+// other offer will be taken, and is no reason to scan again soon.
 func (s *Semaphore) takenFor(a protocol.Answer) []time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for permit, place := range a.Offers {
-		if s.pool.lines.HasLeft(place, s.keys()[permit]) {
+		switch l := s.line; {
+		case s.pool.lines.HasLeft(place, s.keys()[permit]), l != nil && l.queues[permit].mayBeSplit():
 			a.TTLs[permit] = 0
+		case l == nil || place.Waiter() != l.name:
+			a.TTLs[permit] = scanEvery
 		}
 	}
 	return a.TTLs
