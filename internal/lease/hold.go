@@ -110,8 +110,10 @@ func (a *Acquisition) beginHold(now clock.Instant) bool {
 }
 
 // mayForgetHold returns whether all that is left of the lock is a stored minimum hold that nobody has to renew.
+// One that ends before the waiters' next poll is kept, so that its release wakes them.
 func (a *Acquisition) mayForgetHold() bool {
-	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock()
+	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock() &&
+		a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
 }
 
 // hasAbandonedHold returns whether a minimum hold has begun and is not over, although no majority has stored it. WithOnce did so in advance.
