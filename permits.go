@@ -225,7 +225,7 @@ func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	s.pool.noteFailure(&s.lockCall, failed)
 	s.reportDenied(failed)
 	if s.holder = failed.Holder; failed.isTaken() {
-		return permit.Result{Outcome: permit.Taken, Why: failed}
+		return permit.Result{Outcome: permit.Taken, Why: failed, Left: failed.findings().Expiry}
 	}
 	return permit.Result{Outcome: permit.Failed, Why: failed, Pause: s.pause(failed)}
 }

@@ -128,7 +128,7 @@ func (r *Round) NeedsQueue() bool {
 func (votes ballots) expiryOf(nodes int) time.Duration {
 	var left []time.Duration
 	for _, b := range votes {
-		if b.Cast && b.Kind == protocol.Denied && b.Refusal().Left >= 0 {
+		if b.Cast && b.Kind == protocol.Denied && b.Refusal().MayExpire() {
 			left = append(left, b.Refusal().Left)
 		}
 	}

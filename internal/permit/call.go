@@ -41,6 +41,7 @@ type Result struct {
 	Outcome
 	Why   any           // for Last: the error, or the lock
 	Pause time.Duration // Failed: before the next round of any call
+	Left  time.Duration // Taken: until the permit expires; 0: unknown
 }
 
 // Follow is Enter for a call that need not search, because others already wait in vain. It returns false if none does, or too many.
@@ -89,6 +90,9 @@ func (c *Call) Report(r Result) {
 	case Failed:
 		l.retry(q, r.Pause)
 	case Taken: // the nodes have queued its place
+		if r.Left > 0 {
+			l.scanAt = min(l.scanAt, l.ls.Clock.Mono().Add(r.Left))
+		}
 	}
 	l.advance()
 }

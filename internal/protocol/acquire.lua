@@ -9,7 +9,8 @@
 --   GRANTED     with the proposed fence
 --   f           granted with fence f: one more than the highest counter
 --   {i, ms, v}  denied: key i holds v for another ms milliseconds (-1: without expiry). A waiter's place is now in that key's queue, or
---               a fourth element says why the server refuses queues
+--               a fourth element says why the server refuses queues. ms is GAVE_WAY if this
+--               request has found the key free, and has offered it to the earlier place v
 --   NO_VOTE     the server lacks the expected marker
 --   DAMAGED     a counter is damaged, or used up
 --

@@ -11,6 +11,7 @@ type Answer struct {
 	Revoked  bool            // Denied, of a renewal, or Absent: an operator has revoked the lock
 	Absent   bool            // Granted, of Unlock: the node votes, and a key did not hold the token
 	NoQueues bool            // the server refuses queues or messages for waiting calls
+	GaveWay  bool            // Denied: the key was free, and is now offered to an earlier waiter
 	Try      Try             // Denied, of Adopt
 	Seat     Seat            // that the server has or claims
 	Why      error           // why it is no grant, unless it is Denied
@@ -22,6 +23,13 @@ type Answer struct {
 	TTLs     []time.Duration // Granted, of Peek: how long each key will last
 	Offers   map[int]Place   // Granted, of Peek: to whom keys are offered, by index
 	Server   ServerID        // who has answered
+}
+
+// MayExpire returns whether a waiter that got this denial has to expect the key's expiry. An offer
+// is nearly always taken, so only the waiter that has caused it by giving way does: the queue has
+// stalled then. If all did, the waiters of a busy key would meet the next offer, and ask in a loop.
+func (a Answer) MayExpire() bool {
+	return a.Left >= 0 && (a.GaveWay || a.Left > OfferLasts || !IsOffer(a.Owner))
 }
 
 // ServerID tells server processes apart, whatever their names. It has no meaning outside this process.

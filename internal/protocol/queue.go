@@ -147,6 +147,10 @@ func (p Place) withoutStanding() string {
 // OfferLasts is how long a node keeps a released key for the first waiter. Meanwhile the key's value is that waiter's place: an offer.
 const OfferLasts = 200 * time.Millisecond
 
+// PollEvery is the longest time between two looks of a waiter at the expiry of its key. An expiry
+// that is cut to less may pass unnoticed.
+const PollEvery = time.Second
+
 // IsOffer returns whether a key's value is an offer, and not a lock.
 func IsOffer(value string) bool {
 	rest := strings.TrimLeft(value, "0123456789")
@@ -199,12 +203,13 @@ func (a Action) Deferred() Action {
 // String returns the action as the script reads it.
 func (a Action) String() string { return a.text }
 
-// WakeUp is a node's message to a waiter: the key is offered to it, or it may join the key's readers.
+// WakeUp is a node's message to a waiter: the key is offered to it or about to expire, or it may
+// join the key's readers.
 type WakeUp struct {
 	To    Waiter
 	From  Waiter // who released the key; empty if that one had no place
 	Key   string
-	Probe bool // nothing is offered: readers have the key, and the node asks whether To still waits to write
+	Probe bool // nothing is offered: the node asks whether To still waits
 }
 
 // ProbeMark begins a message that is a probe. To, From and Key follow, with a space between them.

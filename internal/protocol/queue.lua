@@ -67,14 +67,14 @@ function wakeNext(key, ourPlace, retake)
 end
 
 -- giveWay takes a place out of the queues of the keys that it could have. If one has an earlier waiter, it offers the key to that one, and
--- returns this obstacle as survey does.
+-- returns this obstacle as survey does, with GAVE_WAY for its PTTL.
 function giveWay(first, last, replaced, place)
   for i = first, last do
     if replaced[i] and (replaced[i] ~= '' or waiterAt(KEYS[i], '0')) then
       dequeue(KEYS[i], waiterOf(place))
       local offer = wakeNext(KEYS[i], place, true)
       if offer then
-        return i, offer, OFFER_MS
+        return i, offer, GAVE_WAY
       end
     end
   end
@@ -105,6 +105,15 @@ function wakeReaders(key, ourPlace)
     elseif err or dequeue(key, waiter) then
       return nil
     end
+  end
+end
+
+-- announceExpiry is for a key that was cut to so many milliseconds, and may end without a release.
+-- If the polls could miss that, it wakes the first waiter, whose denial then shows the new expiry.
+function announceExpiry(key, left)
+  local waiter = left < POLL_MS and waiterAt(key, '0')
+  if waiter then
+    publish(key, waiter, '', '')
   end
 end
 

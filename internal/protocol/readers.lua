@@ -88,6 +88,7 @@ function removeReader(key, token)
   local left = after[2] and redis.call('PTTL', key) + after[2] - before[2] or 0
   if left > 0 and after[2] ~= before[2] then
     redis.pcall('PEXPIRE', key, decimal(left))
+    announceExpiry(key, left)
   end
   return left <= 0
 end

@@ -35,6 +35,11 @@ function renew(op, at, first, last, micros, votes, refusal)
       refusal, refilled = extend(first, last, token, ttl, votes)
     end
   end
+  if op == HOLD and not refusal then
+    for i = first, last do
+      announceExpiry(KEYS[i], redis.call('PTTL', KEYS[i]))
+    end
+  end
   local vote = refilled and REFILLED or GRANTED
   return refusal or (votes and vote or NO_VOTE_OURS), not refusal and fence
 end

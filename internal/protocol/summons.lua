@@ -6,13 +6,22 @@
 -- The queue's name followed by the waiter's is the key of a note. Every answer deletes it.
 --
 --   SUMMONED     a summons is unanswered. Its age is what the note's TTL lacks of QUEUE_TTL
+--   PROBED       the same for a probe of a roll call
 --   SUBSCRIBING  the waiter cannot listen yet, and will ask when it can
+--
+-- A machine that vanishes seems to listen on, and may have many places. To summon them in turn
+-- would block the key for the patience of each. So an overdue summons starts a roll call: the other
+-- waiters get a probe, and their patience runs out together. Each is still judged by its own note.
+-- One note for a process would not do, because older clients would not delete it, and a live
+-- process leaves some offers unanswered.
 --
 -- The waiters of older clients have no patience, and do not answer. They leave the queue when they are woken.
 
+local rollCalled -- the key of this call's last roll call: many woken readers may be overdue at once
+
 -- summon sends a waiter a message. It returns whether that one still waits, whether it will answer, and the error of a server that refuses.
 function summon(key, waiter, us, mark)
-  local listeners = redis.pcall('PUBLISH', own .. CHANNEL .. string.match(waiter, PROCESS_PATTERN), mark .. waiter .. ' ' .. us .. ' ' .. key)
+  local listeners = publish(key, waiter, us, mark)
   if type(listeners) == 'table' then
     return false, false, listeners.err
   elseif not patienceOf(waiter) then
@@ -21,9 +30,36 @@ function summon(key, waiter, us, mark)
   local noted = listeners > 0 and redis.pcall('SET', noteOf(key, waiter), SUMMONED, 'NX', 'PX', QUEUE_TTL)
   if noted then
     return true, not noted.err
+  elseif listeners > 0 and isExpected(key, waiter) then
+    return true, true
   end
-  local waits = listeners > 0 and isExpected(key, waiter) or redis.pcall('GETRANGE', noteOf(key, waiter), '0', VALUE_END) == SUBSCRIBING
-  return waits, waits
+  local note = redis.pcall('GETRANGE', noteOf(key, waiter), '0', VALUE_END)
+  if note == SUMMONED and listeners > 0 and rollCalled ~= key then
+    rollCall(key, processOf(waiter), us)
+  end
+  return note == SUBSCRIBING, note == SUBSCRIBING
+end
+
+-- rollCall probes the waiters that have no note. Those of the silent process have had their
+-- patience, and get only the time of an offer. A probe that is overdue starts no further roll call.
+-- Readers are woken instead, because wakeReaders takes their note to mean that they will ask.
+function rollCall(key, silent, us)
+  rollCalled = key
+  for rank, waiter in ipairs(redis.call('ZRANGE', own .. QUEUE .. key, '0', '-1')) do
+    local patience, suspect = patienceOf(waiter), processOf(waiter) == silent
+    if patience and waiter ~= us and (suspect or rank <= MAX_WAKE_UPS) then
+      local ttl = suspect and decimal(QUEUE_TTL - patience + OFFER_MS) or QUEUE_TTL
+      if redis.pcall('SET', noteOf(key, waiter), PROBED, 'NX', 'PX', ttl) then
+        publish(key, waiter, us, isReading(waiter) and '' or PROBE_MARK)
+      end
+    end
+  end
+end
+
+-- publish returns how many listen, or the failure.
+function publish(key, waiter, us, mark)
+  local message = mark .. waiter .. ' ' .. us .. ' ' .. key
+  return redis.pcall('PUBLISH', own .. CHANNEL .. processOf(waiter), message)
 end
 
 -- isExpected returns whether a waiter has a summons that it may still answer.
@@ -46,6 +82,10 @@ end
 -- patienceOf returns milliseconds, or nil.
 function patienceOf(waiter)
   return tonumber(string.match(waiter, PATIENCE_PATTERN) or '')
+end
+
+function processOf(waiter)
+  return string.match(waiter, PROCESS_PATTERN)
 end
 
 function noteOf(key, waiter)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/protocol"
 )
 
 // Wake-ups are not enough. A holder that dies releases nothing, and its keys expire without a message. Messages get lost, and nodes that
@@ -17,7 +18,7 @@ import (
 // It only reads, and one request covers many keys. If each line tried to acquire instead, 10 000 of them would take a fifth of a core.
 
 const (
-	pollEvery  = time.Second // less a random part of up to pollJitter, so that processes do not poll at the same time
+	pollEvery  = protocol.PollEvery // less a random part of up to pollJitter, so that processes do not poll at the same time
 	pollJitter = pollEvery / 5
 	pollKeys   = 256       // the most keys in one request
 	pollBytes  = 256 << 10 // and roughly the most bytes of them
