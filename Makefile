@@ -10,7 +10,7 @@ OTEL_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.11.1 golang.org/x/sys@v0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 .PHONY: help check test test-build test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
-	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-release fuzz image drill \
+	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-fleet bench-release fuzz image drill \
 	ordinary fleet acceptance rolling replace switching failover cluster soak payments sim mutants
 
 help: ## list the targets
@@ -130,8 +130,11 @@ model: test-model ## walk through the protocols' models; make model STATES=10000
 vuln: ## govulncheck for every module; says so where its database cannot be reached
 	@.ci/vuln $(MODULES)
 
-bench: ## the figures of docs/performance.md and docs/internals/benchmarks.md, on redis-server processes, and the plot; a quarter of an hour
-	cd integration && REDLOCK_BENCH_PLOT=$(CURDIR)/docs/latency.svg go test -run '^$$' -bench . -benchtime 1x -timeout 1h ./bench
+bench: ## the figures for one process in docs/performance.md and docs/internals/benchmarks.md, on redis-server processes, and the plot; a quarter of an hour
+	cd integration && REDLOCK_BENCH_PLOT=$(CURDIR)/docs/latency.svg go test -run '^$$' -bench . -skip Fleet -benchtime 1x -timeout 1h ./bench
+
+bench-fleet: ## the figures for up to 1 000 pools in docs/performance.md, beside redsync; eight minutes. CASE=Hot/pools=200 for one
+	cd integration && go test -run '^$$' -bench 'Fleet$(CASE)' -benchtime 1x -timeout 30m ./bench
 
 TURNS := 10
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -91,25 +90,13 @@ func measureMasters(b testing.TB, cluster *servers.Cluster, l locker, callers in
 	masters := cluster.All()
 	before := make([]float64, len(masters))
 	for i, m := range masters {
-		before[i] = cpuMicros(b, m)
+		before[i] = workOf(b, m.Server).micros
 	}
 	s = measure(l, callers, time.Duration(roundsOr(b, 3))*250*time.Millisecond)
 	require.Positive(b, s.pairs, "all %d calls failed", s.failed)
 	for i, m := range masters {
-		each := (cpuMicros(b, m) - before[i]) / float64(s.pairs)
+		each := (workOf(b, m.Server).micros - before[i]) / float64(s.pairs)
 		busiest, all = max(busiest, each), all+each
 	}
 	return s, busiest, all
-}
-
-// cpuMicros returns the processor time that a server has used.
-func cpuMicros(b testing.TB, m *servers.Member) (sum float64) {
-	info := m.Client().InfoMap(context.Background(), "cpu")
-	require.NoError(b, info.Err())
-	for _, field := range []string{"used_cpu_sys", "used_cpu_user"} {
-		seconds, err := strconv.ParseFloat(info.Item("CPU", field), 64)
-		require.NoError(b, err, field)
-		sum += seconds * 1e6
-	}
-	return sum
 }

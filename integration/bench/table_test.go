@@ -14,6 +14,20 @@ type table struct {
 // times is a ratio.
 type times float64
 
+// versus returns a ratio for a table, or nil if the peer has no figure.
+func versus[T figure](own, peer T) any {
+	if peer == 0 {
+		return nil
+	}
+	return times(float64(own) / float64(peer))
+}
+
+// decimal is a number that is shown with two decimals.
+type decimal float64
+
+// micros is a time in microseconds.
+type micros float64
+
 func newTable(header ...string) *table { return &table{rows: [][]string{header}} }
 
 // add appends a row. A duration is shown in milliseconds, a float64 without decimals, and nil as a dash.
@@ -31,6 +45,10 @@ func format(cell any) string {
 		return "-"
 	case times:
 		return fmt.Sprintf("%.2f x", v)
+	case decimal:
+		return fmt.Sprintf("%.2f", v)
+	case micros:
+		return fmt.Sprintf("%.0f µs", v)
 	case float64:
 		return fmt.Sprintf("%.0f", v)
 	case time.Duration:

@@ -1,0 +1,143 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	hotWork   = 5 * time.Millisecond  // under the lock
+	hotPause  = 20 * time.Millisecond // without it, redsync's last owner would win every time
+	hotLeadIn = 3 * time.Second       // not measured: the pools join during its first half
+	hotWindow = 12 * time.Second
+)
+
+// BenchmarkFleetHot measures pools that all want one resource on three servers, with one caller
+// each. It fails if two of them hold the lock together.
+func BenchmarkFleetHot(b *testing.B) {
+	t := newTable("pools", "library", "locks/s", "vs redsync", "p99 wait", "vs redsync",
+		"pools without a lock", "acquires/lock", "commands/lock",
+		"servers' cores", "clients' cores")
+	defer t.print()
+	for _, pools := range []int{10, 200, 1000} {
+		b.Run(fmt.Sprint("pools=", pools), func(b *testing.B) {
+			results := forEachLibrary(b, func(b *testing.B, library string) hotResult {
+				s := setUp{nodes: 3}.start(b)
+				f := s.open(b, library, pools)
+				f.connect(b, time.Second)
+				return measureHot(b, s, f)
+			})
+			for _, library := range slices.Sorted(maps.Keys(results)) {
+				r, peer := results[library], results[redsyncName]
+				t.add(pools, library, r.perSec, versus(r.perSec, peer.perSec),
+					r.p99, versus(r.p99, peer.p99), r.starved, decimal(r.acquires), r.commands,
+					decimal(r.serverCores), decimal(r.clientCores))
+			}
+		})
+	}
+}
+
+type hotResult struct {
+	perSec                   float64
+	p99                      time.Duration
+	starved                  int     // pools that got no lock
+	acquires, commands       float64 // for each lock and server
+	serverCores, clientCores float64 // of all servers, and of this process
+}
+
+func measureHot(b *testing.B, s site, f fleet) (r hotResult) {
+	// 1. Let the queue form.
+	ctx, cancel := context.WithCancel(b.Context())
+	var hot hotResource
+	locks, waits := make([]int, len(f)), make([][]time.Duration, len(f))
+	var callers sync.WaitGroup
+	stop := func() { cancel(); callers.Wait() }
+	defer stop()
+	for i, m := range f {
+		callers.Go(func() {
+			time.Sleep(f.share(i, hotLeadIn/2))
+			locks[i], waits[i] = hot.contend(ctx, m.wait)
+		})
+	}
+	time.Sleep(hotLeadIn)
+
+	// 2. Measure.
+	before, acquiresBefore, began := workOf(b, s.masters...), f.acquires(), time.Now()
+	hot.measuring.Store(true)
+	r.clientCores = cores(hotWindow)
+	after, acquiresAfter := workOf(b, s.masters...), f.acquires()
+	seconds := time.Since(began).Seconds()
+	stop()
+	require.Zero(b, hot.overlaps.Load(), "times that the lock had two owners")
+	b.ReportMetric(float64(hot.failed.Load()), "failed_calls")
+
+	// 3. Divide by the locks.
+	var total float64
+	for _, n := range locks {
+		total += float64(n)
+		if n == 0 {
+			r.starved++
+		}
+	}
+	perLock := after.each(before, total)
+	r.perSec, r.p99 = total/seconds, quantile(slices.Concat(waits...), 0.99)
+	r.acquires, r.commands = (acquiresAfter-acquiresBefore)/total, perLock.commands
+	if f[0].pool == nil {
+		r.acquires = perLock.sets
+	}
+	r.serverCores = after.each(before, seconds).micros / 1e6 * float64(s.nodes)
+	return r
+}
+
+// hotResource is what the callers share.
+type hotResource struct {
+	measuring                atomic.Bool
+	owners, overlaps, failed atomic.Int64
+}
+
+// contend is one caller. Its waits include the one that ctx cuts short, or else a library would
+// gain by starving callers. A failed call does not end a wait.
+func (h *hotResource) contend(ctx context.Context, l locker) (locks int, waits []time.Duration) {
+	for since := time.Now(); ; time.Sleep(hotPause) {
+		unlock, err := l.lock(ctx, "hot")
+		if ctx.Err() != nil {
+			return locks, append(waits, time.Since(since))
+		}
+		if err != nil {
+			h.failed.Add(1)
+			continue
+		}
+		if h.measuring.Load() {
+			locks, waits = locks+1, append(waits, time.Since(since))
+		}
+		if h.owners.Add(1) > 1 {
+			h.overlaps.Add(1)
+		}
+		time.Sleep(hotWork)
+		h.owners.Add(-1)
+		err = unlock()
+		if err != nil && ctx.Err() == nil {
+			h.failed.Add(1)
+		}
+		since = time.Now().Add(hotPause)
+	}
+}
+
+// acquires returns how many rounds of acquires redlock's pools have ended.
+func (f fleet) acquires() (n float64) {
+	for _, m := range f {
+		if m.pool != nil {
+			s := m.pool.Stats()
+			n += float64(s.Acquired + s.Denied + s.NoQuorum)
+		}
+	}
+	return n
+}
