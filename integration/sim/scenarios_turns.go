@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -139,7 +141,8 @@ func manyReaders(s *stage) {
 	calls.Wait()
 }
 
-// writerCutOff partitions a writer that waits behind a reader. It gives up, but the nodes see neither that nor the end of its connections.
+// writerCutOff partitions a process whose writers wait behind a reader. They give up, but the nodes
+// see neither that nor the end of its connections.
 func writerCutOff(s *stage) {
 	read := exclusive()
 	read.reads = true
@@ -150,7 +153,13 @@ func writerCutOff(s *stage) {
 				l.close(&l.back, s.plan.Time)
 			}
 		})
+		ctx, giveUp := context.WithCancel(s.ctx)
+		for i := range 10 { // each has a place of its own
+			transfer := call{method: byLock, names: []string{shared[0], fmt.Sprint("payee", i)}}
+			s.callers.Go(func() { _ = s.rival.with(ctx, transfer, func(*hold) {}) })
+		}
 		s.challenge(s.rival)
+		giveUp()
 		s.holdWithin(s.check.longest()+s.third.blur(), s.third, read, func(*hold) {})
 	})
 }

@@ -203,7 +203,7 @@ type Refusal struct {
 	Key       int           // index of that key
 	Outvoted  bool          // they have it on so few nodes that the silent ones have decided the round
 	Behind    bool          // it has no holder, but is offered to an earlier waiter
-	Left      time.Duration // until it has expired on enough nodes; 0: unknown
+	Left      time.Duration // until it has expired on enough nodes; 0: unknown, or not to be expected
 	HeldSince time.Time     // tells one holder from the next; zero: unknown
 
 	NeedsQueue bool // a call that stands aside may never find the key free

@@ -36,6 +36,7 @@
 // # No waiting call is forgotten
 //
 //   - A node offers a key only to a process that is subscribed or about to be, and drops one that does not answer.
+//     It then probes the other waiters at once, in case they have vanished together.
 //   - A process that does not want an offer passes it on.
 //   - If a wake-up is lost or the holder dies, the poll finds within about a second that the keys are gone.
 //   - A call that backs off for lack of a quorum asks again when the poll finds one.

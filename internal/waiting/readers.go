@@ -36,7 +36,7 @@ func (l *line) admitReaders(winnersGroup, lock any) {
 //
 // New readers wait behind a writer in the queue, or else they could starve it. If that writer has died, they would wait for as long as the
 // present readers keep the key, since only an offer would show that it is gone. So the node sends it a wake-up that offers nothing, and
-// drops it from the queue unless it answers.
+// drops it from the queue unless it answers. A roll call does the same (protocol/summons.lua).
 type writerProbe struct {
 	node int
 	key  string
