@@ -131,13 +131,15 @@ func (h *hotResource) contend(ctx context.Context, l locker) (locks int, waits [
 	}
 }
 
-// acquires returns how many rounds of acquires redlock's pools have ended.
-func (f fleet) acquires() (n float64) {
-	for _, m := range f {
+// acquires returns how many rounds of acquires redlock's pools have ended. It asks all at once:
+// in a saturated process, each call may have to wait for the scheduler.
+func (f fleet) acquires() float64 {
+	var n atomic.Uint64
+	f.atOnce(func(_ int, m member) {
 		if m.pool != nil {
 			s := m.pool.Stats()
-			n += float64(s.Acquired + s.Denied + s.NoQuorum)
+			n.Add(s.Acquired + s.Denied + s.NoQuorum)
 		}
-	}
-	return n
+	})
+	return float64(n.Load())
 }
