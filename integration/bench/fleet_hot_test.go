@@ -54,53 +54,45 @@ type hotResult struct {
 }
 
 func measureHot(b *testing.B, s site, f fleet) (r hotResult) {
-	// 1. Let the queue form.
-	ctx, cancel := context.WithCancel(b.Context())
-	var hot hotResource
+	// 1. The callers keep the time themselves: a saturated process may not run us for a minute.
+	hot := hotResource{from: time.Now().Add(hotLeadIn)}
+	ctx, cancel := context.WithDeadline(b.Context(), hot.from.Add(hotWindow))
+	defer cancel()
 	locks, waits := make([]int, len(f)), make([][]time.Duration, len(f))
-	var callers sync.WaitGroup
-	stop := func() { cancel(); callers.Wait() }
-	defer stop()
+	var callers sync.WaitGroup // ends with ctx
 	for i, m := range f {
 		callers.Go(func() {
 			time.Sleep(f.share(i, hotLeadIn/2))
 			locks[i], waits[i] = hot.contend(ctx, m.wait)
 		})
 	}
-	time.Sleep(hotLeadIn)
 
-	// 2. Measure.
-	before, acquiresBefore, began := workOf(b, s.masters...), f.acquires(), time.Now()
-	hot.measuring.Store(true)
-	r.clientCores = cores(hotWindow)
-	after, acquiresAfter := workOf(b, s.masters...), f.acquires()
-	seconds := time.Since(began).Seconds()
-	stop()
+	// 2. Read the counters after all callers have joined the queue, and before they leave it.
+	time.Sleep(time.Until(hot.from))
+	before := hot.read(b, s, f)
+	time.Sleep(time.Until(hot.from.Add(hotWindow - time.Second)))
+	after := hot.read(b, s, f)
+	callers.Wait()
 	require.Zero(b, hot.overlaps.Load(), "times that the lock had two owners")
 	b.ReportMetric(float64(hot.failed.Load()), "failed_calls")
 
-	// 3. Divide by the locks.
-	var total float64
-	for _, n := range locks {
-		total += float64(n)
-		if n == 0 {
-			r.starved++
-		}
-	}
-	perLock := after.each(before, total)
-	r.perSec, r.p99 = total/seconds, quantile(slices.Concat(waits...), 0.99)
-	r.acquires, r.commands = (acquiresAfter-acquiresBefore)/total, perLock.commands
-	if f[0].pool == nil {
-		r.acquires = perLock.sets
-	}
-	r.serverCores = after.each(before, seconds).micros / 1e6 * float64(s.nodes)
+	// 3. Divide.
+	r.perSec = float64(hot.locks.Load()) / hotWindow.Seconds()
+	r.p99 = quantile(slices.Concat(waits...), 0.99)
+	r.starved = len(slices.DeleteFunc(locks, func(n int) bool { return n > 0 }))
+	between, seconds := float64(after.locks-before.locks), after.at.Sub(before.at).Seconds()
+	r.acquires = (after.acquires - before.acquires) / between
+	r.commands = after.server.each(before.server, between).commands
+	r.serverCores = after.server.each(before.server, seconds).micros / 1e6 * float64(s.nodes)
+	r.clientCores = (after.client - before.client).Seconds() / seconds
 	return r
 }
 
 // hotResource is what the callers share.
 type hotResource struct {
-	measuring                atomic.Bool
-	owners, overlaps, failed atomic.Int64
+	from time.Time // when locks begin to count; read-only
+
+	locks, owners, overlaps, failed atomic.Int64
 }
 
 // contend is one caller. Its waits include the one that ctx cuts short, or else a library would
@@ -115,7 +107,8 @@ func (h *hotResource) contend(ctx context.Context, l locker) (locks int, waits [
 			h.failed.Add(1)
 			continue
 		}
-		if h.measuring.Load() {
+		if time.Now().After(h.from) {
+			h.locks.Add(1)
 			locks, waits = locks+1, append(waits, time.Since(since))
 		}
 		if h.owners.Add(1) > 1 {
@@ -129,6 +122,23 @@ func (h *hotResource) contend(ctx context.Context, l locker) (locks int, waits [
 		}
 		since = time.Now().Add(hotPause)
 	}
+}
+
+// hotReading is the counters at one moment.
+type hotReading struct {
+	at       time.Time
+	client   time.Duration // processor time
+	server   serverWork
+	locks    int64
+	acquires float64
+}
+
+func (h *hotResource) read(b testing.TB, s site, f fleet) hotReading {
+	r := hotReading{time.Now(), cpu(), workOf(b, s.masters...), h.locks.Load(), f.acquires()}
+	if f[0].pool == nil {
+		r.acquires = r.server.sets
+	}
+	return r
 }
 
 // acquires returns how many rounds of acquires redlock's pools have ended. It asks all at once:
