@@ -2,8 +2,8 @@
 // so the variants take turns in short rounds on the same servers, and the results are ratios within one run. They are printed as Markdown
 // tables.
 //
-// `make bench` runs all benchmarks. Their figures are in docs/performance.md and docs/internals/benchmarks.md. A row of a table is a
-// sub-benchmark:
+// `make bench-fleet` runs the benchmarks of many pools, and `make bench` all others. Their figures
+// are in docs/performance.md and docs/internals/benchmarks.md. A row of a table is a sub-benchmark:
 //
 //	go test -run '^$' -benchtime 1x -bench 'OpenLoop/^2ms,plain' ./bench
 //
