@@ -146,7 +146,7 @@ func TestALiveProcessKeepsItsPlacesWhenOneCallIsOverdue(t *testing.T) {
 		far := poolAt(t, ps, 240*time.Millisecond)
 		l := mustLock(t, near)
 		calls := arrivals{t: t, gap: 2 * time.Second, hold: time.Second}
-		calls.add(withPayee(busy, 1), far.Lock, near.Lock, busy.RLock, withPayee(near, 2), busy.Lock)
+		calls.add(withPayee(busy, 1), near.Lock, far.Lock, busy.RLock, withPayee(near, 2), busy.Lock)
 		ps.locked(func(x *peer.Faulty) {
 			q := x.Keys[queue]
 			overdue := peer.Member{Name: q.Set[0].Name + "00", Score: 1}

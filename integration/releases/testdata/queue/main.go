@@ -21,12 +21,16 @@ func main() {
 	}
 	defer pool.Close()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		go pool.MultiDo(context.Background(), strings.Fields(lines.Text()), work, redlock.WithFair())
+		go transfer(pool, strings.Fields(lines.Text()))
 	}
 }
 
-func work(context.Context) error {
+func transfer(pool *redlock.Pool, resources []string) {
+	l, err := pool.MultiLock(context.Background(), resources, redlock.WithFair())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Unlock(context.Background())
 	fmt.Println(time.Now().UnixMilli())
 	time.Sleep(300 * time.Millisecond)
-	return nil
 }
