@@ -39,6 +39,7 @@ func TestALiveProcessOfAReleaseKeepsItsPlacesInARollCall(t *testing.T) {
 		calls := []*process{ours, older, ours, older, ours, older, ours}
 		for _, p := range calls {
 			k.enqueue(p)
+			time.Sleep(100 * time.Millisecond) // calls that arrive together have no order
 		}
 		for _, c := range k.Clients() { // a further call of the older process is overdue
 			overdue := c.ZRange(t.Context(), queueKey, 1, 1).Val()[0] + "00"
