@@ -115,6 +115,26 @@ func TestBestEffortCallsOutlastAnOutage(t *testing.T) {
 	})
 }
 
+func TestBestEffortRetriesForLongerWithTheDefaultNodeTimeout(t *testing.T) {
+	type row struct {
+		option Option
+		want   time.Duration
+	}
+	inBubbles(t, map[string]row{
+		"default":         {nil, 1500 * time.Millisecond},
+		"WithNodeTimeout": {WithNodeTimeout(defaultNodeTimeout), time.Second},
+	}, func(t *testing.T, _ string, r row) {
+		ps := blankPeers(t, 1)
+		p := foundingPool(t, ps, append(bestEffort(t), r.option)...)
+		warm(t, p)
+		ps[0].Refuse()
+		time.Sleep(2 * time.Second)
+		began := time.Now()
+		requireNoQuorum(t, p, "a")
+		require.Equal(t, r.want, time.Since(began))
+	})
+}
+
 func TestBestEffortDoesNotRepeatATryThatAServerRefusesForGood(t *testing.T) {
 	onBlankPeers(t, 1, func(t *testing.T, ps Peers) {
 		p := bestEffortPool(t, ps)

@@ -112,7 +112,7 @@ func TestABestEffortSlotMayStall(t *testing.T) {
 }
 
 func TestOnlyTheWaitForANeededNodesAnswerIsLonger(t *testing.T) {
-	const retries = 4*defaultNodeTimeout + 100*time.Millisecond
+	const retries = 6*defaultNodeTimeout + 100*time.Millisecond
 	type row struct {
 		nodes       int
 		option      Option
