@@ -15,6 +15,7 @@ type Request struct {
 	latest           int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
 	Resent           bool  // a first copy was cut off or refused
 	firstHadNoEffect bool  // that copy never left, or the server lacked the script
+	wasCutOff        bool  // and not refused since: its new connection may still lack the script
 	ownDenials       uint8 // see sender.askAgain
 }
 

@@ -110,6 +110,10 @@ type Handshake struct {
 	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
 }
 
+// trivialScript is loaded only to see whether a server takes scripts. One that is still loading its
+// data, or a proxy, may answer TIME and INFO.
+var trivialScript = &protocol.Script{Source: "return 0", Digest: protocol.SHA1Hex("return 0")}
+
 // check fails with the server's own words where it cannot serve us: NOAUTH, LOADING and the like.
 func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
 	defer wire.Recover(&err)
@@ -124,7 +128,8 @@ func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() cl
 	if err != nil && (!wire.IsServerError(err) || errors.Is(c.Time.Err(), wire.ErrUnanswered)) {
 		return Handshake{}, err
 	}
-	found := Handshake{Clock: voters.ClockSample{Asked: asked, Heard: now()}, Inspection: inspection, HasScript: script != nil}
+	found := Handshake{Clock: voters.ClockSample{Asked: asked, Heard: now()}, Inspection: inspection}
+	found.HasScript = script != nil && script != trivialScript
 	if c.Time.Err() == errMalformedTime {
 		return Handshake{}, errMalformedTime
 	}

@@ -34,6 +34,9 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 		return Result{Err: err, Began: began, Free: !asked && t.wasFree(err)}
 	}
 	d.hung.succeeded()
+	if made.HasScript && a.purpose == ForRequests {
+		d.hasUploaded.Store(true)
+	}
 	made.Began, made.Conn.login, made.Location = began, pass.login, d.witnessed(t.ctx, at, made.Inspection)
 	return made
 }
