@@ -1,10 +1,13 @@
 package voters
 
 import (
+	"context"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/voters/serverinfo"
 )
@@ -20,6 +23,15 @@ const (
 	// After a replica has left, its master's name is looked up this often, and for this long.
 	promotionPause = 250 * time.Millisecond
 	promotionTime  = 10 * time.Second
+
+	// A server with more connections than this is crowded: each may be a pool's, and all pools see
+	// the replica leave.
+	crowdedAbove = 100
+
+	// crowdedPause is the longest time from a planned failover of a crowded server to the start of a
+	// lookup. A pool has to follow within 3 s, which leaves 0.5 s for the dial. It must not grow
+	// with the crowd, because a lock can get two owners meanwhile.
+	crowdedPause = 2500 * time.Millisecond
 )
 
 // permanentErrors begin the replies that only an operator can end.
@@ -34,34 +46,83 @@ func (o *Options) IsOutage(why error) bool {
 // promotionWatch is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
 // meanwhile grants the locks that other clients take on the new one.
 type promotionWatch struct {
-	until clock.Mono // when the suspicion ends; 0 if there is none
+	counted clock.Mono // when the replicas were last counted
+	until   clock.Mono // when the suspicion ends; 0 if there is none
+	crowded bool       // the server was, when the replica left
+
+	// The lookups of a crowded server. Both are random, so that pools do not dial together.
+	first clock.Mono
+	pause time.Duration
 }
 
 // note compares two successive inspections. Fewer replicas raise the suspicion, and another run ends it: the node has found a new server.
 func (p *promotionWatch) note(before, after serverinfo.Server, now clock.Mono) {
+	p.counted = now
 	switch {
 	case after.Run != before.Run:
 		p.until = 0
 	case after.Replicas.Connected < before.Replicas.Connected:
-		p.until = now.Add(promotionTime)
+		if p.until == 0 || now > p.until.Add(crowdedPause) { // or else it could postpone a lookup
+			p.first = now.Add(rand.N(crowdedPause - shortInterval)) // the count has taken the rest
+			p.pause = crowdedPause - rand.N(crowdedPause/10)
+		}
+		p.until, p.crowded = now.Add(promotionTime), after.Clients > crowdedAbove
 	}
 }
 
-// nextInspection returns when to count a server's replicas again: very soon under a suspicion, soon if it has any that could leave, and
-// never if it does not show them.
-func (p *promotionWatch) nextInspection(s serverinfo.Server, now clock.Mono) clock.Mono {
-	switch {
-	case now < p.until:
-		return now.Add(promotionPause)
-	case s.Replicas.Connected > 0:
-		return now.Add(shortInterval)
-	case s.Replicas.Connected == serverinfo.Unreadable:
+// isHurried returns whether there is a suspicion, on a server that can afford frequent dials.
+func (p *promotionWatch) isHurried(now clock.Mono) bool {
+	return p.until > 0 && now < p.until && !p.crowded
+}
+
+// WantsLookup returns whether the name of an uncrowded server, which was last looked up so long ago,
+// may lead to a promoted replica by now. It needs no timer: each count of replicas wakes the node.
+func (v *Voter) WantsLookup(age time.Duration) bool {
+	return v.promotion.until > 0 && age >= promotionPause && v.promotion.isHurried(v.cfg.Clock.Mono())
+}
+
+// NextLookup returns when to look for the successor of a crowded server, given the times of the last
+// dial. The last lookup begins after the suspicion, so that it finds a name that has moved at its end.
+func (v *Voter) NextLookup(began, ended clock.Mono) clock.Mono {
+	p := &v.promotion
+	if !p.crowded || began >= p.until {
 		return clock.Never
 	}
-	return now.Add(longInterval)
+	if began < p.first {
+		return p.first
+	}
+	return max(began.Add(p.pause), ended.Add(promotionPause))
 }
 
-// WantsLookup returns whether the node's name, which was last looked up so long ago, may lead to a promoted replica by now.
-func (v *Voter) WantsLookup(age time.Duration) bool {
-	return v.promotion.until > 0 && age >= promotionPause && v.cfg.Clock.Mono() < v.promotion.until
+// nextCount returns when to count the server's replicas again: very soon in a hurry, soon if it has
+// any that could leave, and never if it does not show them. A slot follows its census instead.
+func (v *Voter) nextCount() clock.Mono {
+	switch p, replicas := &v.promotion, v.server.Replicas.Connected; {
+	case v.cfg.Guard > 0, v.cfg.Slot(v.node).InCluster():
+		return clock.Never
+	case p.isHurried(p.counted):
+		return p.counted.Add(promotionPause)
+	case replicas > 0, p.counted < p.until:
+		return p.counted.Add(shortInterval)
+	case replicas == serverinfo.Unreadable:
+		return clock.Never
+	default:
+		return p.counted.Add(longInterval)
+	}
+}
+
+// countReplicas reads one section of INFO, a tenth of the whole, and asks for an inspection if that
+// has changed or is refused. It returns false if the connection broke.
+func (v *Voter) countReplicas(c Conn) bool {
+	v.promotion.counted = v.cfg.Clock.Mono()
+	info := redis.NewStringCmd(context.Background(), "info", "replication")
+	if !c.Exchange(info) {
+		return false
+	}
+	s, known := serverinfo.ParseReplication(info.Val()), &v.server
+	if s.Replicas.Connected != known.Replicas.Connected || s.NotMaster != known.NotMaster ||
+		s.Promoted != known.Promoted {
+		v.schedule.inspectSoon()
+	}
+	return true
 }

@@ -15,11 +15,11 @@ func (v *Voter) takeInspection(inspection []redis.Cmder, asked clock.Instant) {
 	got := v.cfg.parseInspection(v.node, inspection)
 	v.fault, v.redial, v.undecided = got.fault, got.redial, true
 
-	// 1. Plan for a node that votes; decide brings the next inspection forward if this one does not. Without a guard, the plan depends on
-	// whether a replica may be taking over.
+	// 1. Plan for a node that votes; decide brings the next inspection forward if this one does not. Without a guard, it is enough to
+	// count the replicas, one of which may be taking over.
 	if v.schedule.inspectAt(v.cfg.Clock.Mono().Add(longInterval)); v.cfg.Guard == 0 {
 		v.promotion.note(v.server, got.server, asked.Mono)
-		v.schedule.inspectAt(v.promotion.nextInspection(got.server, asked.Mono))
+		v.schedule.inspectAt(clock.Never)
 	}
 
 	// 2. The server. INFO forgets an old promotion, so if the marker could not be read, the last known one has to tell.

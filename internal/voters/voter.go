@@ -109,7 +109,7 @@ func (v *Voter) ReportRefusal(why error) {
 }
 
 // NextStep returns when to call Step: at once if there is news, from this server or from another node, and otherwise when the next
-// inspection or replica probe is due.
+// inspection, replica probe or count of replicas is due.
 func (v *Voter) NextStep() clock.Mono {
 	if v.undecided || v.tableVersion != v.table.version.Load() {
 		return 0
@@ -118,7 +118,7 @@ func (v *Voter) NextStep() clock.Mono {
 	if v.cfg.needsReplicaProbes(v.server) {
 		nextProbe = v.prober.nextAt
 	}
-	return min(v.schedule.next(v.cfg, v.fault), nextProbe)
+	return min(v.schedule.next(v.cfg, v.fault), nextProbe, v.nextCount())
 }
 
 // Step does what is due for the node, and brings it nearer to its vote if it has none. It returns early if the connection breaks. The table
@@ -130,7 +130,11 @@ func (v *Voter) Step(c Conn) {
 	defer v.gate.update(v.node, func(n *nodeEntry) { n.step.running, n.step.version = false, v.tableVersion })
 
 	// 1. Inspect the server if it is time, or if another node has shown best-effort clients that this one may show by now, too. If the
-	// node's name may lead to another server, connect again instead.
+	// node's name may lead to another server, connect again instead. A count of its replicas that shows
+	// a change makes the inspection due.
+	if now >= v.nextCount() && !v.countReplicas(c) {
+		return
+	}
 	if finds, outdated := v.settings.needsReinspection(v.node); outdated && !v.redial || now >= v.schedule.next(v.cfg, v.fault) {
 		v.schedule.begin(now)
 		// If it is too soon for that, the inspection shows what a new connection to the same server

@@ -23,8 +23,9 @@ type Server struct {
 	Replicated bool   // it has replicas, was one, should have some, or does not say
 	Replicas   Replicas
 	Resyncs    protocol.Resyncs
-	Sharded    bool // it is one of several masters of a cluster. INFO does not tell, so the caller sets it
-	major      int  // of its Redis version; 0 if INFO does not say
+	Clients    int64 // open connections, or Unreadable
+	Sharded    bool  // it is one of several masters of a cluster. INFO does not tell, so the caller sets it
+	major      int   // of its Redis version; 0 if INFO does not say
 }
 
 // NoPromotion is the master_replid2 of a server that was never promoted.
@@ -35,6 +36,7 @@ func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	f := scan(text)
 	process, promoted := strings.Clone(f.runID), strings.Clone(f.replID2) // or else they keep all of the text
 	s := Server{Process: process, Promoted: promoted, NotMaster: f.role != "master"}
+	s.Clients = parseCount(f.clients)
 	if process != "" {
 		s.Run, s.Process = protocol.NewRun(process, promoted), process+slot.Tag
 	}
