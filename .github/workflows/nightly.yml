@@ -18,6 +18,7 @@ jobs:
         target: # each night has other seeds; the job's name shows them
           - acceptance
           - bench
+          - bench-fleet
           - cluster FAULTS=1000 SEED=${{ github.run_number }}
           - compat
           - failover

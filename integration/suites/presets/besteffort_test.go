@@ -29,8 +29,10 @@ func TestSwitchingBestEffortOnOneServer(t *testing.T) {
 	for name, roundTrip := range map[string]time.Duration{"near": 0, "20 ms away": 20 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if roundTrip > 0 {
+			var dialPause time.Duration
+			if roundTrip > 0 { // a proxy adds it
 				rig.SkipIfShort(t)
+				dialPause = longestDialPause
 			}
 			managed := servers.WithArgs("--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru")
 			site := harness.Standalone{Nodes: 1, Fresh: true, RoundTrip: roundTrip, Provider: servers.NeedsProcesses(t), Options: []servers.Option{managed}}.Start(t)
@@ -43,7 +45,7 @@ func TestSwitchingBestEffortOnOneServer(t *testing.T) {
 			if testing.Short() {
 				return
 			}
-			c.through("restart of 3 s", func() { s.Kill(); time.Sleep(3 * time.Second); s.Restart() })
+			c.throughOutage("restart of 3 s", dialPause, func() { s.Kill(); time.Sleep(3 * time.Second); s.Restart() })
 			c.through("INFO and CONFIG denied", func() {
 				require.NoError(t, s.Client().Do(t.Context(), "acl", "setuser", "default", "-info", "-config").Err())
 				require.NoError(t, s.Client().Do(t.Context(), "client", "kill", "type", "normal").Err())
@@ -78,7 +80,7 @@ func TestSwitchingBestEffortUnderSentinels(t *testing.T) {
 				assert.Equal(timing.Sensitive(t), l.Token(), g.Server().Client().Get(t.Context(), "lock:moved").Val(), "still on the old master")
 				require.NoError(t, l.Unlock(t.Context()))
 			})
-			c.through("crash", func() { old := g.Server(); old.Kill(); require.NoError(t, g.Replace(old)) })
+			c.throughOutage("crash", longestDialPause, func() { old := g.Server(); old.Kill(); require.NoError(t, g.Replace(old)) })
 		})
 	}
 }
@@ -205,7 +207,14 @@ func newComparison(t *testing.T, ours, theirs func() redis.UniversalClient) *com
 }
 
 // through makes calls from before an event until after it, and compares their failures.
-func (c *comparison) through(name string, event func()) {
+func (c *comparison) through(name string, event func()) { c.throughOutage(name, 0, event) }
+
+// longestDialPause is how much later a pool may find a server that is back, if its dials reach a
+// proxy or Sentinels meanwhile. Quick ones from a whole fleet would overload those.
+const longestDialPause = 2 * time.Second
+
+// throughOutage is through for an event after which our calls may fail for so much longer.
+func (c *comparison) throughOutage(name string, longer time.Duration, event func()) {
 	const margin = 400 * time.Millisecond
 	kinds := []*comparedCall{
 		{name: "TryLock", every: 25 * time.Millisecond, limit: time.Minute},
@@ -224,6 +233,7 @@ func (c *comparison) through(name string, event func()) {
 	}
 	time.Sleep(margin)
 	event()
+	time.Sleep(longer)
 	first := &comparedCall{name: "TryLock of an idle pool", limit: time.Minute}
 	c.begin(&calls, c.idle, first)
 	time.Sleep(margin)
@@ -233,7 +243,11 @@ func (c *comparison) through(name string, event func()) {
 	var results []string
 	for _, k := range append(kinds, first) {
 		results = append(results, fmt.Sprintf("%s %d : %d of %d", k.name, k.ours.Load(), k.theirs.Load(), k.calls.Load()))
-		assert.LessOrEqual(timing.Sensitive(c.t), k.ours.Load(), k.theirs.Load()+1, "%s: %s", name, k.name)
+		allowed := k.theirs.Load() + 1
+		if k.every > 0 && k.theirs.Load() > 0 {
+			allowed += int64(longer / k.every)
+		}
+		assert.LessOrEqual(timing.Sensitive(c.t), k.ours.Load(), allowed, "%s: %s", name, k.name)
 	}
 	assert.LessOrEqual(timing.Sensitive(c.t), first.ours.Load(), first.theirs.Load(), "%s: %s", name, first.name)
 	c.t.Logf("RESULT: %s, failed calls (ours : redsync): %s.", name, strings.Join(results, "; "))
