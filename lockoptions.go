@@ -122,7 +122,8 @@ func WithGrace(d time.Duration) LockOption {
 //
 // The hold outlives the process: the last Unlock, or Pool.Close, makes the rest of d the expiry of the keys. While the pool is open, it renews
 // them like a held lock, and so gives them back to nodes that lose them. It does not under a lease that is not renewed, and a best-effort
-// pool of one node forgets the hold once it is stored. Otherwise the hold ends early if a quorum of servers loses the keys, as in restarts
+// pool of one node forgets the hold once it is stored, unless it ends within a second.
+// Otherwise the hold ends early if a quorum of servers loses the keys, as in restarts
 // without persistence.
 //
 // If the job fails or reaches WithMaxHold, no other host runs it within d. If the lock is lost in another way, or the process crashes before

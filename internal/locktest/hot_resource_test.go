@@ -9,6 +9,8 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/permit"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -92,5 +94,32 @@ func TestNoKindOfWaiterAsksWhenItMeetsAnothersOffer(t *testing.T) {
 		c := measureContention(t, NewPeers(t, 3), 200, k.lock, k.opts...)
 		require.LessOrEqual(t, c.acquires, 2.2, "waiters ask out of turn")
 		require.LessOrEqual(t, c.polls, 2.0, "waiters watch the offers of others")
+	})
+}
+
+// The pools that ask next form a new queue, and the key is never free for the others' polls.
+func TestWaitersReturnToABusyQueueThatHasLostThem(t *testing.T) {
+	kinds := map[string][]LockOption{"lock": nil, "permit": {WithPermits(2)}}
+	inBubbles(t, kinds, func(t *testing.T, _ string, opts []LockOption) {
+		ps := NewPeers(t, 1)
+		key := "lock:a"
+		if opts != nil {
+			ps.setFor("lock:"+permit.Name("a", 0), "another's", time.Minute)
+			key = "lock:" + permit.Name("a", 1)
+		}
+		ps.setFor(key, "another's", time.Minute)
+		p := bestEffortPool(t, ps)
+		go func() { _, _ = p.Lock(t.Context(), "a", opts...) }()
+		time.Sleep(time.Second / 2)
+		before := places(ps)
+
+		ps.del("lock:redlock:queue:" + key)
+		require.Less(t, places(ps), before)
+		for range 11 {
+			later := protocol.NewPlace(uint64(time.Now().UnixMicro()), "@later")
+			ps.setFor(key, string(later), protocol.OfferLasts)
+			time.Sleep(onePoll / 10)
+		}
+		require.Equal(t, before, places(ps), "it is passed until its place is a minute old")
 	})
 }

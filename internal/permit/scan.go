@@ -120,6 +120,7 @@ func (s *Semaphore) askNodes() view {
 		select {
 		case a := <-arriving:
 			if a.TTLs != nil {
+				s.rejoinWherePassed(a)
 				answers = append(answers, s.takenFor(a))
 				v = newView(answers, s.permits, ls.K, ls.N)
 			}
@@ -130,6 +131,16 @@ func (s *Semaphore) askNodes() view {
 		}
 	}
 	return v
+}
+
+// rejoinWherePassed repeats the places that a node has lost: it offers those permits to later ones.
+func (s *Semaphore) rejoinWherePassed(a protocol.Answer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.line; l != nil && len(a.Offers) > 0 {
+		isPassed := func(q *queue) bool { return q.isAwaited() && q.place < a.Offers[q.permit] }
+		l.joinAs(l.calls[0], l.where(isPassed))
+	}
 }
 
 // takenFor returns how long each permit is taken on a node. One that is offered to a waiter of this process which has left counts as free:

@@ -41,6 +41,7 @@
 //   - If a wake-up is lost or the holder dies, the poll finds within about a second that the keys are gone.
 //   - A call that backs off for lack of a quorum asks again when the poll finds one.
 //   - Nodes may forget their queues. So the first call of a line asks again after a minute, which puts it back into them.
+//     It rejoins sooner if a poll finds the key offered to a later place.
 //
 // # Other kinds of calls
 //

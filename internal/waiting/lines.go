@@ -27,7 +27,7 @@ type Nodes interface {
 	// EnoughVote returns whether K nodes vote, or may in a moment.
 	EnoughVote() bool
 	// Poll asks a node how long the keys will last. It calls answered once if an answer comes.
-	Poll(node int, keys []string, answered func(left []time.Duration))
+	Poll(node int, keys []string, answered func(protocol.Answer))
 	// Subscribe calls ready when the node has confirmed the subscription, and message for each message. It returns when the connection
 	// breaks or ctx ends.
 	Subscribe(ctx context.Context, node int, channel string, ready func(), message func(text string)) error

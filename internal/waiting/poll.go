@@ -127,7 +127,7 @@ func (ls *Lines) pollAll(lines []*line, keys []string) {
 		}
 		p := &poll{ls: ls, lines: lines[:n], began: ls.Clock.Mono(), enoughVote: ls.Nodes.EnoughVote()}
 		for node := range ls.N { // to ask only K would not do: a minority may keep a released key until it expires
-			ls.Nodes.Poll(node, keys[:n], p.answered)
+			ls.Nodes.Poll(node, keys[:n], func(a protocol.Answer) { p.answered(node, a) })
 		}
 		lines, keys = lines[n:], keys[n:]
 	}
@@ -135,11 +135,18 @@ func (ls *Lines) pollAll(lines []*line, keys []string) {
 
 // answered takes one node's answer. From the Kth on, we know by when each key will be free on K nodes. A further answer can only make that
 // earlier.
-func (p *poll) answered(left []time.Duration) {
+func (p *poll) answered(node int, a protocol.Answer) {
 	ls := p.ls
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if p.answers = append(p.answers, left); len(p.answers) < ls.K {
+	for i, offer := range a.Offers {
+		a.TTLs[i] = pollEvery // it will be taken, or else the next poll finds the key free
+		if l := p.lines[i]; l.timing.askedAt < p.began && l.isPassedBy(offer) {
+			ls.Nodes.PassOn(node, l.blockingKey(), protocol.Join(l.place))
+		}
+	}
+	p.answers = append(p.answers, a.TTLs)
+	if len(p.answers) < ls.K {
 		return
 	}
 	now, byNode := ls.Clock.Mono(), make([]time.Duration, len(p.answers))
@@ -156,6 +163,13 @@ func (p *poll) answered(left []time.Duration) {
 		slices.Sort(byNode)
 		l.keyIsFreeIn(byNode[ls.K-1], now)
 	}
+}
+
+// isPassedBy returns whether an offer shows that its node has lost the line's place, as in a flush
+// or an eviction. A busy key is never free, so nothing else would show that before askAgain.
+func (l *line) isPassedBy(offer protocol.Place) bool {
+	waits := len(l.calls) > 0 && l.queued && l.waitsForOthers()
+	return waits && l.place < offer && !l.timing.isBackingOff(l.lines.Clock.Mono())
 }
 
 // keyIsFreeIn takes the result of a poll, and plans a round if the blocking key is free, or will be before the next poll.

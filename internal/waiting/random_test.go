@@ -158,13 +158,13 @@ func (p *process) PassOn(node int, _ []string, next protocol.Action) {
 func (*process) BaseTimeout() time.Duration { return time.Second / 4 }
 func (*process) EnoughVote() bool           { return true }
 
-func (p *process) Poll(node int, _ []string, answered func([]time.Duration)) {
+func (p *process) Poll(node int, _ []string, answered func(protocol.Answer)) {
 	p.send(node, func(s *server) {
 		left := time.Duration(0)
 		if s.holds() != "" {
 			left = time.Until(s.until)
 		}
-		time.AfterFunc(latency, func() { answered([]time.Duration{left}) })
+		time.AfterFunc(latency, func() { answered(protocol.Answer{TTLs: []time.Duration{left}}) })
 	})
 }
 

@@ -107,11 +107,11 @@ func (p *pool) PassOn(node int, keys []string, next protocol.Action) {
 func (*pool) BaseTimeout() time.Duration { return time.Second / 4 }
 func (*pool) EnoughVote() bool           { return true }
 
-func (p *pool) Poll(node int, keys []string, answered func([]time.Duration)) {
+func (p *pool) Poll(node int, keys []string, answered func(protocol.Answer)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	left := slices.Repeat([]time.Duration{p.left[node]}, len(keys))
-	go answered(left)
+	go answered(protocol.Answer{TTLs: left})
 }
 
 func (p *pool) Subscribe(ctx context.Context, node int, channel string, ready func(), _ func(string)) error {
