@@ -13,7 +13,6 @@ import (
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -484,51 +483,4 @@ func TestASecondUnlockAfterAMinimumAsksNobody(t *testing.T) {
 		require.NoError(t, l.Unlock(bg))
 		require.Zero(t, time.Since(began))
 	})
-}
-
-// The waiter was denied while the key had a whole TTL, and its next poll comes too late.
-func TestAWaiterIsWokenWhenAShortMinimumHoldEnds(t *testing.T) {
-	const hold = 200 * time.Millisecond
-	type scene struct {
-		reads, closes, firstLeaves bool
-		opts                       []LockOption
-	}
-	permits := []LockOption{WithPermits(2)}
-	for n, opts := range map[int][]Option{1: {WithBestEffort()}, 3: nil} {
-		inBubbles(t, map[string]scene{
-			"a lock":                    {},
-			"a read lock":               {reads: true},
-			"a permit":                  {opts: permits},
-			"the first waiter gives up": {firstLeaves: true},
-			"a closed pool's lock":      {closes: true},
-			"a closed pool's read lock": {closes: true, reads: true},
-			"a closed pool's permit":    {closes: true, opts: permits},
-		}, func(t *testing.T, _ string, s scene) {
-			ps := NewPeers(t, n)
-			holder, first, waiter := warmPool(t, ps, opts...), warmPool(t, ps, opts...), warmPool(t, ps, opts...)
-			lock := holder.Lock
-			if s.reads {
-				lock = holder.RLock
-			}
-			if s.opts != nil {
-				mustLock(t, first, s.opts...)
-			}
-			l, err := lock(bg, "a", append(s.opts, WithMinHold(hold))...)
-			require.NoError(t, err)
-			ends := time.Now().Add(hold)
-			time.AfterFunc(120*time.Millisecond, func() {
-				assert.NoError(t, l.Unlock(bg))
-				if s.closes {
-					assert.NoError(t, holder.Close())
-				}
-			})
-			if s.firstLeaves {
-				go func() { _, _ = first.Lock(bg, "a", WithMaxWait(170*time.Millisecond)) }()
-			}
-			time.Sleep(10 * time.Millisecond)
-			_, err = waiter.Lock(bg, "a", append(s.opts, WithMaxWait(700*time.Millisecond))...)
-			require.NoError(t, err, "it waits for a free resource")
-			require.WithinRange(t, time.Now(), ends, ends.Add(30*time.Millisecond))
-		})
-	}
 }

@@ -13,7 +13,7 @@ import (
 //   - A function that main calls, in a line "a, b = f(x)", is inlined there. It must return only in its last line, and must not use the
 //     locals that libraries declare before their first function.
 //   - Any other function is defined when a call first needs it: f(x) becomes _f(7)(x).
-//   - Constants are replaced by their values. Comments and most spaces are dropped, as every new connection loads the script.
+//   - Constants are replaced by their values. Comments and most spaces are dropped, as every new pool loads the script.
 //
 // It works on text, and panics on Lua for which that is not enough. Names that begin with an underscore are its own.
 func assemble(constants map[string]any, main string, libraries ...string) string {
