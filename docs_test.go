@@ -136,10 +136,13 @@ func TestDocsNameATestForEachFault(t *testing.T) {
 	}
 }
 
-// A hash tells a reader nothing, and a seed replays only until the code changes. The changelog names the commit of each release.
+// A hash tells a reader nothing, and a seed replays only until the code changes.
 func TestDocsNameNoCommitsOrSeeds(t *testing.T) {
 	hash, seed := regexp.MustCompile(`\b(?:[0-9a-f]{7}|[0-9a-f]{40})\b`), regexp.MustCompile(`SEED=\d+`)
-	for file, text := range filesMatching(t, `^(README|docs/.*)\.md$`) {
+	for file, text := range filesMatching(t, `^(README|CHANGELOG|docs/.*)\.md$`) {
+		if file == "docs/upgrading.md" { // the untagged releases have no other name
+			continue
+		}
 		assert.Empty(t, seed.FindAllString(text, -1), file)
 		for _, word := range hash.FindAllString(text, -1) {
 			assert.False(t, strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789"), "%s names the commit %s", file, word)

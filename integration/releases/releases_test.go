@@ -22,7 +22,7 @@ const currentFormat = 2
 type release struct {
 	revision   string   // a commit or tag
 	format     int      // of its markers: redlock/1, ...
-	exceptions []string // what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see CHANGELOG.md
+	exceptions []string // what this checkout does not keep, as TestTheInterfaceOfEveryReleaseIsKept words it; see docs/upgrading.md
 }
 
 func (r release) coexists() bool   { return r.format == currentFormat }

@@ -42,7 +42,7 @@ type Entry uint8
 const (
 	EntryFirst     Entry = iota + 1 // the seat was vacant, or redlock init assigned it: no restart delay applies
 	entrySuccessor                  // it has to outlast the locks of an earlier run, known or not
-	_                               // like entrySuccessor; the fourth release stores this for a new address
+	_                               // like entrySuccessor; the release a034721 stores this for a new address
 	entryContender                  // like entrySuccessor, after another address has evicted it: clients have different lists
 )
 
