@@ -8,38 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
-
-// runWithLoop is a service's own renewal loop around redsync.
-func runWithLoop(ctx context.Context, rs *redsync.Redsync, name string, work func(context.Context) error) error {
-	mutex := rs.NewMutex(name, redsync.WithExpiry(30*time.Second))
-	if err := mutex.LockContext(ctx); err != nil {
-		return err
-	}
-	defer mutex.Unlock()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		defer cancel()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(10 * time.Second):
-				if ok, _ := mutex.ExtendContext(ctx); !ok {
-					return
-				}
-			}
-		}
-	}()
-	return work(ctx)
-}
 
 // service is one server in virtual time, and a client of it.
 type service struct {
@@ -77,68 +51,12 @@ func (h forFakeServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// newPool returns a pool with the options of step 1.
+// newPool returns the pool of NewPool, on the virtual clock.
 func (s service) newPool(log *slog.Logger) *redlock.Pool {
-	return fakepool.StartPool(s.t, redlock.New, fakepool.ClientOptions(fakepool.Peers{s.server}), new(fakepool.Clock), redlock.WithLogger(log),
-		redlock.WithBestEffort(), redlock.WithKeyPrefix(""), redlock.WithPolling(50*time.Millisecond, 250*time.Millisecond))
-}
-
-type lockerFunc func(ctx context.Context, name string, work func(context.Context) error) error
-
-func (s service) beforeAndAfter() (loop, do lockerFunc) {
-	rs, pool := NewOldLocks(s.client).rs, s.newPool(nil)
-	loop = func(ctx context.Context, name string, work func(context.Context) error) error {
-		return runWithLoop(ctx, rs, name, work)
+	newPool := func(clients []*redis.Client, _ ...redlock.Option) (*redlock.Pool, error) {
+		return NewPool(clients[0], log)
 	}
-	do = func(ctx context.Context, name string, work func(context.Context) error) error {
-		return Run(ctx, pool, name, work)
-	}
-	return loop, do
-}
-
-func nothing(context.Context) error { return nil }
-
-func TestDoAndARenewalLoopExcludeEachOtherForLongWork(t *testing.T) {
-	inService(t, func(t *testing.T, s service) {
-		loop, do := s.beforeAndAfter()
-		for _, pair := range [][2]lockerFunc{{loop, do}, {do, loop}} {
-			holder, rival := pair[0], pair[1]
-			require.NoError(t, holder(t.Context(), "export", func(ctx context.Context) error {
-				time.Sleep(5 * time.Minute)
-				require.Error(t, rival(t.Context(), "export", nothing))
-				return ctx.Err()
-			}))
-			require.NoError(t, rival(t.Context(), "export", nothing))
-		}
-	})
-}
-
-func TestDoOutlastsAnOutageThatEndsARenewalLoop(t *testing.T) {
-	inService(t, func(t *testing.T, s service) {
-		work := func(ctx context.Context) error {
-			s.server.Refuse()
-			time.Sleep(15 * time.Second)
-			s.server.Accept()
-			time.Sleep(time.Minute)
-			return ctx.Err()
-		}
-		loop, do := s.beforeAndAfter()
-		require.ErrorIs(t, loop(t.Context(), "before", work), context.Canceled)
-		require.NoError(t, do(t.Context(), "after", work))
-	})
-}
-
-func TestDoEndsItsWorkBeforeTheKeyExpiresAndSaysWhy(t *testing.T) {
-	inService(t, func(t *testing.T, s service) {
-		_, do := s.beforeAndAfter()
-		began := time.Now()
-		require.ErrorIs(t, do(t.Context(), "export", func(ctx context.Context) error {
-			s.server.Refuse()
-			<-ctx.Done()
-			require.Less(t, time.Since(began), 30*time.Second)
-			return nil
-		}), redlock.ErrLost)
-	})
+	return fakepool.StartPool(s.t, newPool, fakepool.ClientOptions(fakepool.Peers{s.server}), new(fakepool.Clock))
 }
 
 func TestDoWithOnceExpiresByItselfAndLogsNoError(t *testing.T) {

@@ -33,30 +33,14 @@ func (l *OldLocks) Do(ctx context.Context, name string, work func(context.Contex
 	return work(ctx)
 }
 
-// Locks replaces OldLocks.
+// Locks replaces OldLocks. In step 1, its pool is that of NewPool.
 type Locks struct{ pool *redlock.Pool }
-
-// NewLocks is step 1. It uses the service's client. Call it once, and Shutdown at the end.
-func NewLocks(client redis.UniversalClient) (*Locks, error) {
-	opts := []redlock.Option{redlock.WithBestEffort()}
-	if _, cluster := client.(*redis.ClusterClient); !cluster { // use redsync's keys and retry delays
-		opts = append(opts, redlock.WithKeyPrefix(""), redlock.WithPolling(50*time.Millisecond, 250*time.Millisecond))
-	}
-	pool, err := redlock.NewUniversal([]redis.UniversalClient{client}, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return &Locks{pool}, nil
-}
 
 // Do runs work under a lease of five minutes. ctx limits only the wait; that of work ends if the lock is lost.
 func (l *Locks) Do(ctx context.Context, name string, work func(context.Context) error) error {
 	return l.pool.Do(ctx, name, work,
 		redlock.WithLease(5*time.Minute), redlock.WithMaxWait(5*time.Second), redlock.WithRunToCompletion())
 }
-
-// Shutdown lets running work finish, until ctx ends. It closes the pool's connections, but not the client.
-func (l *Locks) Shutdown(ctx context.Context) error { return l.pool.Shutdown(ctx) }
 
 // NewLocksBesideRing is step 1 for a service whose redsync uses a Ring. url may name one of its shards.
 func NewLocksBesideRing(url string) (*Locks, error) {

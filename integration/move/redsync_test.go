@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,11 +25,8 @@ func TestAPayoutRunsUnderItsLock(t *testing.T) {
 	mr := minitest.Run(t)
 	client := redis.NewClient(&redis.Options{Addr: mr.Addr()})
 	defer client.Close()
-	locks, err := NewLocks(client)
-	require.NoError(t, err)
-	defer locks.Shutdown(t.Context())
 
-	err = locks.Do(t.Context(), "payout:42", func(ctx context.Context) error {
+	err := newLocks(t, client).Do(t.Context(), "payout:42", func(ctx context.Context) error {
 		return client.SetNX(ctx, "paid:42", "yes", 0).Err()
 	})
 	require.NoError(t, err)
@@ -74,7 +72,7 @@ func TestStep1KeepsExclusionOnARingInTwoDeploys(t *testing.T) {
 	shards := servers.Start(t, 2, servers.WithProvider(servers.Processes))
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": shards.Server(0).Addr(), "b": shards.Server(1).Addr()}})
 	defer ring.Close()
-	_, err := NewLocks(ring)
+	_, err := NewPool(ring, nil)
 	require.ErrorContains(t, err, "deploy twice")
 
 	old := NewOldLocks(ring)
@@ -180,7 +178,7 @@ func TestStep3TurnsTheGuardOnWithOneWait(t *testing.T) {
 	client := server.Client()
 	old := newLocks(t, client)
 	require.NoError(t, b.pay(old, "account:1"))
-	require.NoError(t, old.Shutdown(t.Context()))
+	require.NoError(t, old.pool.Shutdown(t.Context()))
 	require.NoError(t, client.ConfigSet(t.Context(), "maxmemory-policy", "noeviction").Err())
 	typeCommands(t, "--guard", server.Addr())
 
@@ -231,13 +229,13 @@ func startShared(t *testing.T) *servers.Server {
 	return s
 }
 
-// commands returns the guide's shell block that contains a text. This checkout stands in for what it downloads.
+// commands returns the guide's shell block that contains a text.
 func commands(t *testing.T, containing string) string {
 	guide, err := os.ReadFile("../../docs/migration.md")
 	require.NoError(t, err)
 	block := regexp.MustCompile("```sh\n([^`]*" + containing + "[^`]*)```").FindSubmatch(guide)
 	require.NotNil(t, block, containing)
-	return regexp.MustCompile(`(?m)^go .*`).ReplaceAllString(string(block[1]), "")
+	return string(block[1])
 }
 
 // typeCommands runs such a block, with addrs in place of its addresses.
@@ -257,10 +255,10 @@ func shell(t *testing.T, script string) string {
 }
 
 func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
-	l, err := NewLocks(client)
+	pool, err := NewPool(client, slog.Default())
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.pool.Close() })
-	return l
+	t.Cleanup(func() { _ = pool.Close() })
+	return &Locks{pool}
 }
 
 func newQuorumLocks(t *testing.T, urls []string) *Locks {

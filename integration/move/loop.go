@@ -1,0 +1,48 @@
+package move
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
+)
+
+// This file has the code of docs/migration.md that replaces a service's own renewal loop.
+
+// NewPool returns the one pool of a process. It uses the service's client.
+func NewPool(client redis.UniversalClient, log *slog.Logger) (*redlock.Pool, error) {
+	opts := []redlock.Option{redlock.WithBestEffort(), redlock.WithLogger(log)}
+	if _, cluster := client.(*redis.ClusterClient); !cluster { // use the old keys and retry delays
+		opts = append(opts, redlock.WithKeyPrefix(""), redlock.WithPolling(50*time.Millisecond, 250*time.Millisecond))
+	}
+	return redlock.NewUniversal([]redis.UniversalClient{client}, opts...)
+}
+
+// JobLocks has nothing to close, so a process may build any number of them.
+type JobLocks struct{ Pool *redlock.Pool }
+
+// Handle is a held lock.
+type Handle struct {
+	Ctx  context.Context // for the job: it ends with the caller's context or the lock
+	lock *redlock.Lock
+	stop func() bool
+}
+
+// Acquire takes a lock that is renewed until Release, for an hour at most. The end of ctx stops
+// the job but not the renewals, because the job may still be running.
+func (l JobLocks) Acquire(ctx context.Context, key string) (*Handle, error) {
+	lock, err := l.Pool.Lock(ctx, key, redlock.WithMaxWait(5*time.Second), redlock.WithMaxHold(time.Hour))
+	if err != nil {
+		return nil, err // ErrHeld if somebody else has it
+	}
+	job, cancel := context.WithCancel(lock.Context())
+	return &Handle{job, lock, context.AfterFunc(ctx, cancel)}, nil
+}
+
+// Release frees the lock, even if ctx has ended.
+func (h *Handle) Release(ctx context.Context) error {
+	h.stop()
+	return h.lock.Unlock(ctx) // ErrLost if the lock did not last
+}
