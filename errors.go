@@ -21,9 +21,14 @@ var (
 	ErrHeld = errors.New("redlock: held by another")
 	// ErrNoQuorum says that too few nodes answered or agreed, so nobody can know who holds the resource. The error is a *QuorumError.
 	ErrNoQuorum = errors.New("redlock: no quorum")
-	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum, WithRestartGuard or WithFailover, or that only
-	// one side has WithBestEffort. The pool gets no lock until an operator acts. The error is a *QuorumError that names the settings that
+	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum,
+	// WithRestartGuard or WithFailover, or that only one side has WithBestEffort. The pool gets no
+	// lock until an operator acts. The error is a *QuorumError that names the settings that
 	// differ, and also matches ErrNoQuorum.
+	//
+	// TryLock and Ready return it without waiting. Lock, Do and the other waiting calls log the
+	// cause and keep waiting: they return it only when ctx or WithMaxWait ends the wait. To fail
+	// at startup instead, call Pool.Ready.
 	ErrSettings = errors.New("redlock: other clients of these nodes have other settings")
 	// ErrWithin says that the ctx of the call already has a lock of the same pool on this resource, or on some of these: the call would wait for
 	// itself. It also matches ErrHeld, but is no *QuorumError.
