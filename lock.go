@@ -76,8 +76,12 @@ func (l *Lock) Fence() uint64 {
 	return l.acquisition().Fence()
 }
 
-// Context returns a ctx with the values of the ctx that Lock got, but not its cancellation. It ends when the lock is lost or unlocked.
-// context.Cause says which, as Err does. With WithGrace it ends before the deadline, while Err is still nil. FromContext finds the lock in it.
+// Context returns a context that ends when the lock is lost or unlocked. Pass it to the work that
+// the lock protects. context.Cause says why it has ended, as [Lock.Err] does.
+//
+// It has the values of the ctx that [Pool.Lock] got, but not its deadline or cancellation.
+// [FromContext] finds the lock in it. With [WithGrace] it ends before the lock does, while Err is
+// still nil.
 func (l *Lock) Context() context.Context {
 	if l.isZero() {
 		ctx, cancel := context.WithCancelCause(context.Background())

@@ -89,8 +89,12 @@ func WithLease(d time.Duration) LockOption {
 	})
 }
 
-// WithMaxHold ends the lock d after the acquire began, with LossMaxHold as the reason. Extend cannot prolong it further. It limits the work
-// alone: a longer WithMinHold or WithOnce still keeps others out. Default off.
+// WithMaxHold limits how long a lock is held, so that work which hangs cannot block the resource
+// for ever. The time counts from the start of the successful attempt, so it excludes the wait.
+// After d, the lock is lost with the reason [LossMaxHold], and its context ends. Default off.
+//
+// [Lock.Extend] cannot pass this limit. A longer [WithMinHold] or [WithOnce] still keeps others
+// out.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d <= 0 || d > longest {
@@ -154,12 +158,15 @@ func WithOnce(d time.Duration) LockOption {
 	})
 }
 
-// WithMaxWait limits how long Lock, RLock, MultiLock, Do and MultiDo wait for their lock. Unlike a deadline of ctx, it takes no time from the
-// work: fn keeps the caller's ctx. Once d is over, the call returns an error that matches ErrHeld or ErrNoQuorum, and no error of a ctx.
+// WithMaxWait limits how long Lock, RLock, MultiLock, Do and MultiDo wait for their lock. After d,
+// the call returns [ErrHeld] or [ErrNoQuorum], and not a context error. Unlike a deadline on ctx,
+// it does not limit the work. Default: no limit. Lead ignores the option.
 //
-// The first attempt is always finished, connecting included, so a free lock is taken however short d is. With 0 the call makes that attempt
-// alone, as TryLock does. A node that does not answer gets its whole node timeout (see WithNodeTimeout), and only ctx ends the call sooner.
-// Default: no limit. Lead ignores the option.
+// The call always finishes its first attempt, so it gets a free lock however short d is. With 0 it
+// behaves like [Pool.TryLock]. If nodes do not answer, it can therefore take seconds longer than
+// d; only ctx sets a strict limit in these [rare cases].
+//
+// [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#trylock-and-withmaxwait
 func WithMaxWait(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) {
 		if d < 0 || d > longest {

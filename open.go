@@ -22,7 +22,9 @@ import (
 	"github.com/redlock/redlock/internal/waiting"
 )
 
-// Open makes a pool from URLs, one for each node. It sends nothing.
+// Open creates a pool from addresses or URLs, one for each node. List three or five independent
+// servers, or one server with [WithBestEffort]. Share the pool within the process, and close it at
+// the end. Open does not connect; to check the nodes at startup, call [Pool.Ready].
 //
 //	host:port
 //	redis://user:password@host:port/db
@@ -30,8 +32,9 @@ import (
 //	redis+cluster://user:password@host:port?addr=host2:port&votes=3
 //	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
 //
-// rediss means TLS, and valkey and valkeys may replace redis and rediss. votes is WithClusterVotes. Other query parameters are those of
-// go-redis. A password is percent-encoded. No error or log shows it.
+// For TLS, write rediss instead of redis. The schemes valkey and valkeys are synonyms for the two.
+// The parameter votes sets [WithClusterVotes], and the others are those of go-redis.
+// Percent-encode passwords. They appear in no error or log.
 func Open(urls []string, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
@@ -41,10 +44,13 @@ func Open(urls []string, opts ...Option) (*Pool, error) {
 	return newPool(nodes, err, o)
 }
 
-// New makes a pool from clients that the caller still owns. The pool makes its own connections, in the same way as the client: with its
-// dialer, TLS, credentials or their provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter, retries
-// and other timeouts; the manual lists [every option]. New sends nothing: if something is wrong with a node, each acquire returns an
-// error that names it.
+// New creates a pool from go-redis clients, one for each node. You still own the clients, and
+// [Pool.Close] leaves them open. New does not connect: if something is wrong with a node, the
+// error of a failed lock call names it.
+//
+// The pool opens its own connections, with each client's dialer, TLS, credentials or their
+// provider, database, OnConnect and DialTimeout. Locks do not use the client's hooks, limiter,
+// retries or other timeouts. The manual lists [every option].
 //
 // [every option]: https://github.com/redlock/redlock/blob/main/docs/internals/clients.md#options
 func New(clients []*redis.Client, opts ...Option) (*Pool, error) {

@@ -69,29 +69,32 @@ type Pool struct {
 	resign     context.CancelFunc
 }
 
-// Lock waits until the resource is free, and locks it. The pool renews the lock in the background until you call Unlock. ctx and
-// WithMaxWait limit only the wait. Calls of one pool are served in the order in which they came; for the order between processes see
-// WithFair. WithPolling gives up both orders.
+// Lock waits until the resource is free, and locks it. The pool renews the lock in the background
+// until you call [Lock.Unlock]. Give your work [Lock.Context], which ends if the lock is lost.
 //
-// If ctx ends first, Lock returns a *QuorumError. It matches ctx's error, and says who holds the resource, or why that is unknown. Other
-// errors are ErrTooManyWaiters, ErrClosed, errors about the arguments, and those of a ctx that already has the lock (see WithNested).
+// ctx and [WithMaxWait] limit only the wait. Set a limit, because Lock also keeps waiting while
+// the nodes are unreachable or have other settings ([ErrSettings]). When the limit is reached,
+// Lock returns a [*QuorumError] that says who holds the resource ([ErrHeld]), or why that is
+// unknown ([ErrNoQuorum]). If ctx has ended, the error matches ctx's error.
+//
+// Lock also fails with [ErrTooManyWaiters] or [ErrClosed], for invalid arguments, and if ctx
+// already has the lock (see [WithNested]).
+//
+// A pool serves its calls in order of arrival, unless it has [WithPolling]. For the order between
+// processes, see [WithFair].
 func (p *Pool) Lock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, blocking, opts)
 }
 
-// TryLock takes the resource if it is free, and returns ErrHeld if it is not. That usually takes one round trip. Its other errors are those
-// of Lock.
+// TryLock locks the resource if it is free, and returns [ErrHeld] if it is not. [ErrNoQuorum]
+// means that it could not find out, so do not assume that somebody else is doing the work. The
+// lock and the other errors are those of [Pool.Lock]. To keep later calls out after a short job,
+// use [WithMinHold].
 //
-// It waits until the earlier calls of this process have been sent, and then for about a node timeout. The first call also waits until enough
-// nodes are connected. If they do not answer, that takes as long as the clients' DialTimeout (5 s by default). ctx ends all of that.
+// TryLock usually takes one round trip. It never waits for a holder, but it does wait for nodes to
+// connect and to answer, which in [rare cases] takes seconds. ctx limits that time.
 //
-// If simultaneous calls split the vote, they ask again until one has won: usually for some round trips, at most for four node timeouts
-// or, on distant nodes, 60 round trips. If ctx ends before that, the call whose turn it was returns ErrNoQuorum, and the others ErrHeld. To
-// keep later calls out after a short job, use WithMinHold.
-//
-// A server that stalls may apply an attempt after it has timed out. The pool never takes such a key of its own for a holder. Other processes
-// cannot tell it from one until the pool has released it, which it does as soon as the server answers again. They may all have been
-// refused, so the call that has timed out returns ErrNoQuorum, and not ErrHeld, if its retry finds only waiters in its way.
+// [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#trylock-and-withmaxwait
 func (p *Pool) TryLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, nonBlocking, opts)
 }
@@ -344,21 +347,20 @@ func (l *Lock) discardIfLost() bool {
 	return lost
 }
 
-// Unlock releases the lock, and returns nil once a quorum of nodes is free of it. That usually takes one round trip, and works even if ctx has
-// ended. If nodes are silent, Unlock waits for a few node timeouts, and for longer only behind thousands of other calls of this process.
+// Unlock releases the lock, and returns nil once a quorum of nodes has confirmed that. It usually
+// takes one round trip, works even if ctx has ended, and is safe to call again.
 //
-// Unlock says that the work is over, also if a function of Do still runs. Call it after a loss, too: a lost lock keeps the keys that it
-// still has until Unlock or its deadline, so that the work can stop before others begin. It has two errors:
+// Call it only when the work has stopped, even inside a function of Do. Call it after a loss, too,
+// or others may have to wait until the lock's remaining keys expire. There are two errors:
 //
-//   - ErrLost: the lock was lost before this call. The answers to the release may be the first to show that. Then only Unlock tells, and
-//     Err stays ErrUnlocked.
-//   - ErrNotReleased: the lock was held until this call, but too few nodes have confirmed the release. It goes on in the background.
+//   - [ErrLost]: the lock was lost before this call, so the work may have overlapped with another
+//     owner's. Unlock may be the only call that reports this.
+//   - [ErrNotReleased]: the lock was held until this call, but too few nodes have confirmed the
+//     release. The pool keeps trying in the background.
 //
-// A second Unlock returns the same, but asks again after ErrNotReleased.
-//
-// If the lock has other handles (see WithNested and RLock), Unlock ends only this one and returns at once. If its WithMinHold is not over,
-// Unlock stores the rest of the hold on the nodes in place of the release, with the same results. If that can no longer be done,
-// ErrNotReleased stays until the hold would have ended.
+// A lock with several handles ([WithNested], [Pool.RLock]) stays until the last one is unlocked,
+// and one with [WithMinHold] until that time is over. See also the [rare cases].
+// [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#unlock
 func (l *Lock) Unlock(context.Context) error {
 	if l.isZero() {
 		return nil

@@ -11,24 +11,26 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Do waits for the resource, runs fn under its lock, and returns fn's error. It unlocks when fn returns or panics.
+// Do waits for the resource as [Pool.Lock] does, runs fn under the lock, and returns fn's error.
+// It unlocks when fn returns or panics.
 //
-// fn's ctx ends when the lock is lost, and by default also when the caller's ctx ends. A write that is cancelled may still land, and then
-// does so after the unlock. So for work that moves money, use WithRunToCompletion, or package fencesql; best both. WithMaxWait limits the
-// wait alone.
+// fn's ctx ends when the lock is lost or the pool is closed, and by default also when the caller's
+// ctx ends. A cancelled write may still reach the database after the unlock. So for work that
+// moves money, use [WithRunToCompletion] or package fencesql, and preferably both.
 //
-// Shutdown lets fn finish. Close ends fn's ctx and the renewals: others stay out until the lock's deadline, and it is a loss if fn returns
-// later. If fn goes on for a TTL after its ctx has ended, the pool sends a warning.
+// The error says whether fn ran:
 //
-// If the error matches ErrHeld, ErrNoQuorum, ErrTooManyWaiters or ErrClosed, or is a *QuorumError, fn did not run. The same is true of
-// errors about the arguments. Any other error is fn's own. It is joined with a *LostError if the lock was lost before fn returned.
+//   - After [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters], [ErrClosed], a [*QuorumError] or an
+//     invalid argument, it did not. If fn itself returns one of the named errors, Do hides that
+//     match from errors.Is and errors.As.
+//   - After [ErrLost], it may have run, and the lock did not last. Check what was done before you
+//     retry. An error from fn is joined with the [*LostError].
+//   - Any other error is fn's own.
 //
-// fn may itself return one of those errors, from a call for another lock. Do then hides that match from errors.Is and errors.As, because fn
-// did run; the text and all other matches stay. A release that too few nodes have confirmed is not an error: it goes on in the background,
-// and the event "released" reports it.
+// In [rare cases], such as under a reentrant lock, Do misses a loss since the last renewal. Only a
+// fencing token ([Lock.Fence]) rules out a late write.
 //
-// A *LostError may also come before fn has run, for example if ctx has a lost lock on the resource. While the lock has other handles,
-// Do sends no release, and so misses a loss since the last renewal unless fn ends with Lock.Extend.
+// [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#do
 func (p *Pool) Do(ctx context.Context, resource string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	l, err := p.Lock(ctx, resource, opts...)
 	if err != nil {
@@ -49,20 +51,22 @@ func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx cont
 // firstPause is how long Lead waits at most before it campaigns again for the first time.
 const firstPause = time.Second
 
-// Lead elects a leader: of all processes that call it with this name, one at a time runs fn. It waits for the lock on name, and runs fn
-// under it as Do does. Each such run is a term. fn should work until its ctx ends. If fn returns while the lock is held, even with an
-// error, Lead releases the lock and returns fn's result. To campaign again, call Lead again.
+// Lead runs a leader election: of all processes that call it with this name, one at a time runs
+// fn. It waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same errors.
+// fn should work until its ctx ends. If it returns earlier, even with an error, Lead releases the
+// lock and returns fn's result. Lead also ends fn's ctx, and then returns its result, when the
+// caller's ctx ends or [Pool.Shutdown] is called.
 //
-// If the lock cannot be renewed, or reaches WithMaxHold, fn's ctx ends a grace before the deadline, so that fn can stop before another process
-// leads. By default that is a third of the TTL or of WithMaxHold, and 5 s at most; a lease has none. See WithGrace.
+// If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
+// lock does, so that fn can stop before another process leads. The default of [WithGrace] is here
+// a third of the TTL or of WithMaxHold, and at most 5 s; a lease has none. After that, or any
+// other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
 //
-// After such a term, or if the lock was lost before fn returned, Lead campaigns again after a pause, and calls fn once more. The pause is about
-// a second. It doubles after each short term, up to a TTL. Lead never calls fn twice at once. If the caller's ctx has ended, it returns fn's
-// result, joined with a *LostError if the lock was lost. Shutdown ends fn's ctx in the same way. Lead ignores WithMaxWait and
-// WithRunToCompletion.
+// Each run of fn has a higher fencing token, FromContext(ctx).Fence(). Send it with each write.
 //
-// Each term has a higher number than those before: FromContext(ctx).Fence(). Send it with each write, see Lock.Fence. Lead returns the same
-// errors as Do.
+// Lead ignores WithMaxWait and WithRunToCompletion. See the [rare cases] for repeated losses.
+//
+// [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#lead
 func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
 	if ctx == nil {
 		return errNilContext
