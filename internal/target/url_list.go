@@ -70,6 +70,7 @@ const errSeveral = reason.Text("it has several nodes in one string: split it, an
 var (
 	secondURL     = regexp.MustCompile(`(?i)\S[,;\s]+["']?(unix|(redis|valkey)s?(\+\w+)?):/`)
 	secondAddress = regexp.MustCompile(`:\d+(/\d*)?["']?[,;\s]+["']?[\w.:\[\]-]+:\d+[^@]*$`)
+	secondLogin   = regexp.MustCompile(`[,;\s][^/]*:.*@`)
 )
 
 // parseEntry is ParseURL for an entry that may be a whole list, which its writer has not split.
@@ -81,21 +82,28 @@ func parseEntry(entry string, isOnly bool) (URL, error) {
 		return URL{}, errSeveral
 	case err == nil && isOnly && n.Server != nil && n.Server.Network != "unix" && strings.ContainsAny(n.Server.Addr, ",;"):
 		return URL{}, errSeveral
+	case err == nil && secondLogin.MatchString(n.shownName()): // messages would show the password
+		return URL{}, errSeveral
 	case err != nil || !hasURL:
 		return n, err
 	}
 
 	// The other URLs have become part of a path or a parameter. If that names the node, it can
 	// never vote, and messages would show their passwords.
-	name := n.Addrs()[0]
-	if n.Sentinel != nil {
-		name = n.Sentinel.MasterName
-	}
+	name := n.shownName()
 	if strings.Contains(name, ":/") && (isOnly || strings.Contains(name, "@")) {
 		return URL{}, errSeveral
 	}
 	n.doubt = errSeveral
 	return n, nil
+}
+
+// shownName returns the part of the URL by which messages name the node.
+func (n URL) shownName() string {
+	if n.Sentinel != nil {
+		return n.Sentinel.MasterName
+	}
+	return n.Addrs()[0]
 }
 
 // identity is equal for two entries only if they mean the same node.

@@ -193,6 +193,24 @@ func TestSeveralNodesInOneEntryAreNamedAsTheCause(t *testing.T) {
 	}
 }
 
+func TestThePasswordOfAnUnsplitListGetsIntoNoName(t *testing.T) {
+	for _, node := range []string{
+		"unix:///a.sock", "redis+sentinel://a:1?master_name=m", "redis+cluster://a:1?addr=b:1",
+	} {
+		for _, rest := range []string{
+			",:hunter2@host:1", ", u:hunter2@host", " :hunter2%2F@host:1", ",b:1/0,:hunter2@host:1",
+		} {
+			for _, list := range [][]string{{node + rest}, {node + rest, "c:1", "d:1"}} {
+				_, _, err := ParseURLs(list)
+				require.Error(t, err, "%q", list)
+				require.NotContains(t, err.Error(), "hunter2")
+			}
+		}
+	}
+	_, _, err := ParseURLs([]string{"unix://u:p@/run/a,b/redis@1.sock", "unix:///a:1/redis@2.sock"})
+	require.NoError(t, err)
+}
+
 func TestAListThatCanLockIsOnlyWarnedOfSeveralNodesInOneEntry(t *testing.T) {
 	for _, list := range [][]string{
 		{"redis://a:1?client_name=x,redis://b:2"},
