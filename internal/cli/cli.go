@@ -78,11 +78,12 @@ func newRoot() *cobra.Command {
 if a majority of the nodes grants it.
 
   export REDLOCK_NODES=10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379
-  redlock run KEY -- COMMAND ...    run a command under a lock
-  redlock list                      show who holds which locks
-  redlock doctor                    check whether each node votes
-  redlock drill                     watch a lock while nodes fail, without Redis
-  redlock completion SHELL          for bash, zsh, fish or powershell`,
+  redlock doctor
+  redlock run nightly-report -- ./report.sh
+  redlock list
+
+To try it without Redis, run "redlock drill". For tab completion in bash, zsh,
+fish or powershell, see "redlock completion --help".`,
 		Version: version(),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -5,10 +5,35 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // Manual is the address of the page that has the details which the help leaves out.
 const Manual = "https://github.com/redlock/redlock/blob/main/docs/command.md"
+
+// FlagGroup is a heading in a command's help, and the flags under it.
+type FlagGroup struct {
+	Heading string
+	Names   string // separated by spaces
+}
+
+// GroupFlags makes the help of cmd list its flags in these groups, which must name all of them.
+// Names that cmd lacks are skipped, so that commands can share their groups.
+func GroupFlags(cmd *cobra.Command, groups []FlagGroup) {
+	cmd.SetHelpFunc(func(*cobra.Command, []string) {
+		var flags strings.Builder
+		for _, group := range groups {
+			set := &pflag.FlagSet{SortFlags: false}
+			for name := range strings.FieldsSeq(group.Names) {
+				if f := cmd.Flag(name); f != nil {
+					set.AddFlag(f)
+				}
+			}
+			fmt.Fprintf(&flags, "\n%s:\n%s", group.Heading, flagUsages(set))
+		}
+		printHelp(cmd, flags.String())
+	})
+}
 
 // putExamplesFirst has the help of each command begin with its examples. cobra would print them after the description.
 func putExamplesFirst(root *cobra.Command) {
@@ -18,7 +43,16 @@ func putExamplesFirst(root *cobra.Command) {
 			standard(cmd, args)
 			return
 		}
-		flags := strings.ReplaceAll(cmd.Flags().FlagUsages(), " (default )", "") // older versions of pflag print the default that acceptSeconds empties
-		fmt.Fprintf(cmd.OutOrStdout(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\n\nFlags:\n%s", cmd.UseLine(), cmd.Example, cmd.Long, flags)
+		printHelp(cmd, "\nFlags:\n"+flagUsages(cmd.Flags()))
 	})
+}
+
+func printHelp(cmd *cobra.Command, flags string) {
+	fmt.Fprintf(cmd.OutOrStdout(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\n%s",
+		cmd.UseLine(), cmd.Example, cmd.Long, flags)
+}
+
+func flagUsages(set *pflag.FlagSet) string {
+	// Older versions of pflag print the default that acceptSeconds empties.
+	return strings.ReplaceAll(set.FlagUsages(), " (default )", "")
 }

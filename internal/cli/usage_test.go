@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/cli/drill"
 	"github.com/redlock/redlock/internal/cli/run"
 	"github.com/redlock/redlock/internal/testkit/clitest"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -68,6 +70,35 @@ func TestHelpBeginsWithExamplesAndIsShort(t *testing.T) {
 			rows += (len(line) + 78) / 80
 		}
 		assert.LessOrEqual(t, rows, 80, "rows of %s --help on a terminal with 80 columns", cmd.Name())
+	}
+}
+
+func TestHelpShowsEachFlagOnce(t *testing.T) {
+	s, flagLine := cli.Streams{}, regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([\w-]+)`)
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		if cmd.Hidden {
+			continue
+		}
+		var visible, shown []string
+		cmd.InitDefaultHelpFlag()
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				visible = append(visible, f.Name)
+			}
+		})
+		help, _ := clitest.Execute(t, cli.ExitOK, cmd.Name(), "--help")
+		for _, match := range flagLine.FindAllStringSubmatch(help, -1) {
+			shown = append(shown, match[1])
+		}
+		assert.ElementsMatch(t, visible, shown, cmd.Name())
+	}
+}
+
+// Interactive zsh passes a comment on as arguments, and refuses a pattern that matches no file.
+func TestExamplesCanBePastedIntoZsh(t *testing.T) {
+	s, quoted := cli.Streams{}, regexp.MustCompile(`'[^']*'|"[^"]*"`)
+	for _, cmd := range slices.Concat(run.Commands(s), admin.Commands(s), drill.Commands(s)) {
+		assert.NotRegexp(t, `[#?*\[]`, quoted.ReplaceAllString(cmd.Example, ""), cmd.Name())
 	}
 }
 

@@ -24,8 +24,9 @@ const searchInterval = 500 * time.Millisecond
 
 const readyHelp = `Ready checks that all nodes vote, or the one that --node names. A new or
 restarted node has no vote during the restart delay, which is --guard plus
---failover. Use ready to pace a rolling restart, and as a readiness probe. Never
-use it as a liveness probe: each restart begins the restart delay again.
+--failover. To pace a rolling restart, run ready with --wait before and after
+each restart. With --node it is a readiness probe. Never use it as a liveness
+probe: each restart begins the restart delay again.
 
 Unlike doctor, ready acts as a client: it starts a node's restart delay, and
 gives the node its vote afterwards. So give it all nodes, and the settings of
@@ -60,8 +61,8 @@ func newReady(s cli.Streams) *cobra.Command {
 		SuggestFor: []string{"wait", "probe"},
 		Short:      "Check that all nodes vote, or one of them",
 		Long:       readyHelp,
-		Example: `  redlock ready --wait 2m              # before and after each restart
-  redlock ready --node 10.0.0.1:6379   # a readiness probe`,
+		Example: `  redlock ready --wait 2m
+  redlock ready --node 10.0.0.1:6379`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return cli.Usagef("ready takes no arguments: name one node with --node, and write --nodes without blanks")

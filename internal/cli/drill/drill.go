@@ -81,8 +81,8 @@ An ACL must allow its keys: ~lock:drill:*, or ~{*}lock:drill:* in a cluster.
 
 Exit codes: 0 if all promises were kept, 1 if not, 2 if the drill could not be
 finished, 125 for wrong arguments, 130 if it was interrupted.`,
-		Example: `  redlock drill                              # a short tour; needs no Redis
-  redlock drill all --nodes-file nodes.txt   # stops no server
+		Example: `  redlock drill
+  redlock drill all --nodes-file nodes.txt
   redlock drill one-node rolling --nodes-file nodes.txt \
     --stop-cmd 'ssh {host} sudo systemctl stop redis' \
     --start-cmd 'ssh {host} sudo systemctl start redis'`,

@@ -45,8 +45,17 @@ type flags struct {
 	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool // which flags were given
 }
 
+// flagGroups orders the help of run and lead, with the everyday flags first.
+var flagGroups = []cli.FlagGroup{
+	{Heading: "Common flags", Names: "nodes nodes-file best-effort wait nonblock conflict-exit-code quiet help"},
+	{Heading: "Lock and job flags", Names: "max-hold once min-hold shared permits ttl label grace wait-children single-child"},
+	{Heading: "Flags to set as in your services", Names: "prefix guard failover quorum node-timeout eviction-allowed"},
+	{Heading: "TLS flags", Names: "cacert cert key"},
+}
+
 // register adds the flags that run and lead share.
 func (f *flags) register(cmd *cobra.Command) {
+	cli.GroupFlags(cmd, flagGroups)
 	set := cmd.Flags()
 	set.SortFlags = false
 	f.sources.UseEnv = true

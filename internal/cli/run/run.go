@@ -15,8 +15,8 @@ func newRun(log *cli.Logger, opts []redlock.Option) *cobra.Command {
 		Short: "Run a command under the lock of all KEYs",
 		Long:  runHelp,
 		Example: `  redlock run nightly-report -- ./report.sh
-  redlock run -n db:orders db:ledger -- ./backup.sh      # give up if it is held
-  redlock run --permits 2 reboot -- ./reboot.sh          # two hosts at a time
+  redlock run --nonblock db:orders db:ledger -- ./backup.sh
+  redlock run --permits 2 reboot -- ./reboot.sh
   redlock run -E 0 --once 20h --max-hold 1h --wait-children bill -- ./bill`,
 		Args:                  func(cmd *cobra.Command, args []string) error { return r.checkArgs(cmd.ArgsLenAtDash(), args) },
 		DisableFlagsInUseLine: true,
