@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -88,5 +89,20 @@ func TestDocsHaveExamplesThatRun(t *testing.T) {
 			runs := example.Output != "" || example.EmptyOutput
 			assert.True(t, runs || slices.Contains(nameOtherHosts, example.Name), "%s: Example%s has no output comment", name, example.Name)
 		}
+	}
+}
+
+// By default, an interactive zsh takes a comment for arguments, and refuses a pattern that matches
+// no file.
+func TestDocsHaveCommandsThatCanBePastedIntoZsh(t *testing.T) {
+	const program = `(?:redlock|go|make|cd|export|curl|git|redis-cli) `
+	quoted, special := regexp.MustCompile(`'[^']*'|"[^"]*"`), regexp.MustCompile(`(^|\s)#|[*?\[]`)
+	for _, command := range slices.Concat(
+		mentions(t, pages, "(?s)```sh\n(.*?)```"),
+		mentions(t, pages, `(?m)^\$ (.*)`),
+		mentions(t, pages, `(?m)^    (`+program+`.*)`),
+		mentions(t, pages, "`("+program+"[^`\n]*)`"),
+	) {
+		assert.False(t, special.MatchString(quoted.ReplaceAllString(command.text, "''")), "%s: %s", command.file, command.text)
 	}
 }
