@@ -360,6 +360,7 @@ func (l *Lock) discardIfLost() bool {
 //
 // A lock with several handles ([WithNested], [Pool.RLock]) stays until the last one is unlocked,
 // and one with [WithMinHold] until that time is over. See also the [rare cases].
+//
 // [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#unlock
 func (l *Lock) Unlock(context.Context) error {
 	if l.isZero() {
