@@ -150,7 +150,7 @@ func DescribeVotes(nodes []redlock.NodeStats) string {
 	case votes == len(nodes):
 		return ""
 	case guard > progressInterval: // or else it waits for the other nodes
-		other = "restart guard ends in " + WholeSeconds(guard).String()
+		other = "restart delay ends in " + WholeSeconds(guard).String()
 	}
 	return fmt.Sprintf("%d/%d vote, %s", votes, len(nodes), other)
 }

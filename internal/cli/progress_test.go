@@ -18,5 +18,5 @@ func TestAWaitFitsOneLineOfTheTerminal(t *testing.T) {
 func TestTheLineOfARestartGuardFitsEightyColumns(t *testing.T) {
 	nodes := []redlock.NodeStats{{VotesIn: 45 * time.Second}, {VotesIn: 45 * time.Second}, {Votes: true}}
 	w := Wait{For: "the lock", Limit: 10 * time.Minute, Detail: func() string { return DescribeVotes(nodes) }}
-	require.Contains(t, fit(w.line(72*time.Second), 80), "waiting 1m12s of 10m0s for the lock: 1/3 vote, restart guard ends in 45s")
+	require.Contains(t, fit(w.line(72*time.Second), 80), "waiting 1m12s of 10m0s for the lock: 1/3 vote, restart delay ends in 45s")
 }

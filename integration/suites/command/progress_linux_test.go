@@ -29,7 +29,7 @@ func TestATerminalShowsTheWaitForARestartGuard(t *testing.T) {
 	t.Parallel()
 	c, console := clitest.OnConsole(t)
 	r := clitest.Launch(t, clitest.EmptyNodes(t, 3), asLeader("k", "args"), console)
-	c.Shows("s for the lock: 0/3 vote, restart guard ends in ")
+	c.Shows("s for the lock: 0/3 vote, restart delay ends in ")
 	c.Types("\x03")
 	r.RequireExit(cli.ExitInterrupted)
 	c.Shows("redlock: not acquired")
@@ -80,7 +80,7 @@ func TestReadyShowsItsWaitOnATerminal(t *testing.T) {
 	t.Parallel()
 	c, on := clitest.OnConsole(t)
 	r := clitest.Launch(t, clitest.EmptyNodes(t, 3), []string{"ready", "--wait", "2m"}, on)
-	c.Shows("s of 2m0s for votes: 0/3 vote, restart guard ends in ")
+	c.Shows("s of 2m0s for votes: 0/3 vote, restart delay ends in ")
 	c.Types("\x03")
 	r.RequireExit(cli.ExitInterrupted)
 }

@@ -38,7 +38,7 @@ func (s *scenarioRun) isEverywhere(lock *redlocktest.RecordedLock) bool {
 
 // rejoins returns whether node i gets its vote back for both clients, and the lock.
 func (s *scenarioRun) rejoins(i int, a, b *client, lock *redlocktest.RecordedLock) bool {
-	return s.waitFor("the node's restart guard", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && s.isEverywhere(lock) })
+	return s.waitFor("the node's restart delay", s.patience(), func() bool { return a.hasVote(i) && b.hasVote(i) && s.isEverywhere(lock) })
 }
 
 // checkFast takes and releases another lock some times, and checks that half of the rounds take less than limit.

@@ -57,7 +57,7 @@ func failOverOnly(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, 
 	if err != nil {
 		return err
 	}
-	s.waitFor("the new master's restart guard", s.patience(), func() bool {
+	s.waitFor("the new master's restart delay", s.patience(), func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
 		}

@@ -61,7 +61,7 @@ func forgetLock(s *scenarioRun, a, b *client) error {
 		return fmt.Errorf("the lock expired before the nodes were started: give a longer --ttl than %v", s.ttl)
 	}
 	s.timeline.event(time.Now(), plain, "now", "%d of %d nodes are empty, and client A has its lock for another %s", len(back), n, ms(time.Until(deadline)))
-	s.waitFor("the restart guard", s.patience()+s.ttl, func() bool {
+	s.waitFor("the restart delay", s.patience()+s.ttl, func() bool {
 		if lock.Valid() {
 			deadline = lock.ValidUntil()
 		}
