@@ -5,8 +5,8 @@ FLOORS := go@1.25.0 github.com/redis/go-redis/v9@v9.21.0 github.com/alicebob/min
 	github.com/spf13/cobra@v1.7.0 github.com/spf13/pflag@v1.0.5 github.com/yuin/gopher-lua@v1.1.1 golang.org/x/sync@v0.1.0
 ROOT_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.8.0 golang.org/x/sys@v0.30.0
 # OpenTelemetry itself requires this testify and x/sys.
-OTEL_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.11.1 golang.org/x/sys@v0.42.0 \
-	$(foreach m,otel otel/metric otel/sdk otel/sdk/metric otel/trace,go.opentelemetry.io/$(m)@v1.43.0)
+OTEL_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.11.1 golang.org/x/sys@v0.47.0 \
+	$(foreach m,otel otel/metric otel/sdk otel/sdk/metric otel/trace,go.opentelemetry.io/$(m)@v1.45.0)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 .PHONY: help check test test-build test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
