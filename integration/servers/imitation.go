@@ -32,6 +32,8 @@ const (
 	DeclaredKeysUnlessFlagged
 	// NilGetRange answers GETRANGE of a missing key with nil instead of an empty string, as Kvrocks does.
 	NilGetRange
+	// Serverless is HashSlots and NoTimeInScripts, as users have reported of ElastiCache Serverless.
+	Serverless
 )
 
 const crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
@@ -96,7 +98,7 @@ func (im *imitation) rewrite(args []string) []string {
 	case name == "getrange" && im.quirk == NilGetRange:
 		return append([]string{"eval", im.wrap("return redis.call('GETRANGE', KEYS[1], ARGV[1], ARGV[2])"), "1"}, args[1:]...)
 	case name != "eval" && name != "evalsha":
-	case im.quirk == HashSlots && spansSlots(args):
+	case (im.quirk == HashSlots || im.quirk == Serverless) && spansSlots(args):
 		return []string{"eval", "return {err = ARGV[1]}", "0", crossSlot}
 	case name == "eval":
 		args[1] = im.wrap(args[1])
@@ -150,14 +152,19 @@ local redis = {call = call, pcall = pcall, sha1hex = real.sha1hex}
 
 // intercepts has the Lua that returns a quirk's reply in the place of the server's.
 var intercepts = map[Quirk]string{
-	HashSlots: `local function tag(key) return string.match(key, '^[^{]*{([^}]+)}') or key end
-  if hasKey and tag(key) ~= tag(KEYS[1]) then return {err = 'ERR Script attempted to access a non local key in a cluster node'} end`,
-	NoTimeInScripts:           `if name == 'TIME' then return {err = 'ERR This Redis command is not allowed from script'} end`,
+	HashSlots:                 refuseOtherSlots,
+	NoTimeInScripts:           refuseTime,
 	ZeroTimeInScripts:         `if name == 'TIME' then return {0, 0} end`,
 	DeclaredKeys:              refuseUndeclared,
 	DeclaredKeysUnlessFlagged: refuseUndeclared,
 	NilGetRange:               `if name == 'GETRANGE' and real.call('EXISTS', key) == 0 then return false end`,
+	Serverless:                refuseOtherSlots + "\n" + refuseTime,
 }
+
+const refuseOtherSlots = `local function tag(key) return string.match(key, '^[^{]*{([^}]+)}') or key end
+  if hasKey and tag(key) ~= tag(KEYS[1]) then return {err = 'ERR Script attempted to access a non local key in a cluster node'} end`
+
+const refuseTime = `if name == 'TIME' then return {err = 'ERR This Redis command is not allowed from script'} end`
 
 const refuseUndeclared = `local declared = not hasKey
   for _, each in ipairs(KEYS) do declared = declared or each == key end

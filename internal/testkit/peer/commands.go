@@ -132,6 +132,9 @@ func (s *Server) fromScript(args []string) resp.Value {
 	if text := s.Errs[name]; text != "" {
 		return failure(text)
 	}
+	if name == "time" && s.NoScriptTime {
+		return failure("ERR This Redis command is not allowed from script")
+	}
 	if s.member != nil {
 		if reply, ok := s.member.fromScript(name, args[1:]); ok {
 			return reply

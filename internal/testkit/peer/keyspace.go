@@ -128,13 +128,16 @@ func (e entry) set(args []string) resp.Value {
 			applies = e.exists == (option == "XX")
 		case option == "KEEPTTL":
 			v.Expires = e.Expires
-		case option == "PX" && i+1 < len(args):
+		case (option == "PX" || option == "PXAT") && i+1 < len(args):
 			i++
 			ms, err := strconv.ParseInt(args[i], 10, 64)
 			if err != nil || ms <= 0 {
 				return failure("ERR invalid expire time in 'set' command")
 			}
 			v.Expires = e.s.now.Add(time.Duration(ms) * time.Millisecond)
+			if option == "PXAT" {
+				v.Expires = time.UnixMilli(ms)
+			}
 		default:
 			return badSyntax
 		}

@@ -45,6 +45,8 @@ type Server struct {
 	Mute        bool                         // messages are lost
 	replicas    []*Server                    // they pass on its messages
 
+	NoScriptTime bool // only clients may call TIME
+
 	Errs      map[string]string // error replies, by command (also within scripts), script or operation; "queue": for commands on queues
 	Raw       map[string]string // raw replies to clients, by command, script or operation
 	Forbidden string            // a key that our user may not use: a call with it is refused as a whole
