@@ -52,3 +52,24 @@ func TestAMalformedTimeIsRefusedOnAnOpenConnection(t *testing.T) {
 		require.ErrorContains(t, unlocked(p.TryLock(bg, "a")), "its TIME is malformed")
 	})
 }
+
+func TestWithoutTimeInScriptsACallAndCheckNameTheFault(t *testing.T) {
+	type fault struct {
+		opts      []Option
+		set, says string // the error of SET, and a piece of ours
+	}
+	bestEffort := []Option{WithBestEffort()}
+	inBubbles(t, map[string]fault{
+		"a restart guard": {says: "TIME: use WithBestEffort"},
+		"a full disk":     {bestEffort, "MISCONF Errors writing to the AOF file", "MISCONF"},
+		"declared keys":   {bestEffort, "ERR script tried accessing undeclared key", "undeclared keys"},
+	}, func(t *testing.T, _ string, f fault) {
+		ps := NewPeers(t, 1)
+		p := warmPool(t, ps, f.opts...)
+		ps[0].Do(func() { ps[0].NoScriptTime, ps[0].Errs["set"] = true, f.set })
+		require.ErrorContains(t, unlocked(p.TryLock(bg, "a")), f.says, "the call hides the fault")
+		h, err := p.Check(bg)
+		require.NoError(t, err)
+		require.Contains(t, h.Nodes[0].Problem, f.says, "Check hides the fault")
+	})
+}

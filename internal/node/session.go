@@ -24,6 +24,7 @@ type Session struct {
 	Location   cluster.Location  // of a slot's master
 	Keys       protocol.Keyspace // as the server has them
 	Forbidden  error             // see dial.Handshake
+	Guarded    bool              // the pool has a restart guard
 
 	conn    *dial.Conn
 	timeout time.Duration
@@ -43,7 +44,8 @@ func (n *Node) Connect(ctx context.Context) (*Session, error) {
 		}
 		runID, _ := n.voters.Identify(n.index, made.Inspection)
 		return &Session{Inspection: made.Inspection, Clock: made.Clock, Forbidden: made.Forbidden, Server: protocol.ServerIDOf(runID),
-			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout}, nil
+			Slot: n.voters.Slot(n.index), Location: made.Location, Keys: n.voters.KeysOf(n.index), conn: made.Conn, timeout: n.voters.ReplyTimeout,
+			Guarded: n.voters.Guard > 0}, nil
 	case <-late.Done():
 		return nil, n.dialer.WhyLate(attempt)
 	case <-ctx.Done():

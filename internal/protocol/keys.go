@@ -10,6 +10,7 @@ const (
 	ReadersPart = "readers:"
 	TryPart     = "adopting:"
 	CutPart     = "shortened:"
+	ClockPart   = "clock"
 	PermitPart  = "permit:"
 	ChannelPart = "turn:"
 )

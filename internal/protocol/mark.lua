@@ -10,6 +10,7 @@
 -- Replies
 --   REPLACED
 --   text      the marker that is there now: it or the roster is another one, and nothing was written; or the new one with its salt
+--   NO_TIME   as an error, if there is no time for the salt. Nothing was written
 --
 -- A flush makes the marker missing again, so a copy of a request that expects none could be applied twice. If it wrote the same nonce, no
 -- client would see the flush. So the last digits of such a nonce are replaced by a salt, which depends on the server's time.
@@ -17,6 +18,10 @@
 local marker = redis.call('HGET', KEYS[1], MARKER_FIELD) or ''
 if marker ~= ARGV[1] then
   return marker
+end
+local time = marker == '' and string.find(ARGV[2], NEW_PATTERN) and redis.pcall('TIME')
+if time and tonumber(time[1] or 0) == 0 then
+  return {err = NO_TIME .. (time.err or 'it is 0')}
 end
 local first = 3
 if ARGV[3] == ROSTER_FIELD then
@@ -35,8 +40,7 @@ for i = first, #ARGV, 2 do
     redis.call('HSET', KEYS[1], ARGV[i], ARGV[i + 1])
   end
 end
-if marker == '' and string.find(ARGV[2], NEW_PATTERN) then
-  local time = redis.call('TIME')
+if time then
   local salt = string.sub(redis.sha1hex(ARGV[2] .. time[1] .. ' ' .. time[2]), 1, SALT_LEN)
   marker = string.sub(ARGV[2], 1, #ARGV[2] - SALT_LEN) .. salt
   redis.call('HSET', KEYS[1], MARKER_FIELD, marker)

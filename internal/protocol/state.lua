@@ -7,16 +7,21 @@
 --
 -- Every acquire and renewal of the call may be refused with
 --   LATE     the last second has passed
---   NO_TIME  and why TIME has failed: some services do not allow it in scripts
+--   NO_TIME  and why TIME has failed: some services forbid it in scripts. Best effort does without
 --   text     the marker, where none was expected, unless it is tentative: see guard.go
 --
 -- Fences and counters are decimals of FENCE_DIGITS, and are compared as text.
 
--- readState returns the time, whether the server votes, the refusal if there is one, and the counters by stripe. Last comes
--- whether the client has a restart guard, unless the marker says so already.
+-- readState returns the time, whether the server votes, the refusals of renewals and acquires if
+-- there are any, and the counters by stripe. Last comes whether the client has a restart guard,
+-- unless the marker says so already.
 function readState(lastStripe, expected, lastSecond)
   local time = redis.pcall('TIME')
   local micros = (time[1] or 0) * 1000000 + (time[2] or 0)
+  local writeError
+  if micros == 0 and expected == '' then
+    micros, writeError = timeByExpiry((lastSecond + 1) * 1000)
+  end
   local fields = redis.pcall('HMGET', KEYS[#KEYS], MARKER_FIELD, unpack(ARGV, 2, lastStripe))
   local marker, refusal = fields[1], fields.err
   local counters = {[ARGV[2]] = fields[2] or ''} -- cheaper than growing an empty table
@@ -24,7 +29,7 @@ function readState(lastStripe, expected, lastSecond)
     counters[ARGV[i]] = fields[i] or ''
   end
   if micros == 0 then
-    refusal = NO_TIME .. (time.err or 'it is 0')
+    refusal = writeError or NO_TIME .. (time.err or 'it is 0')
   elseif micros >= (lastSecond + 1) * 1000000 then
     refusal = LATE
   elseif expected == '' and marker and string.sub(marker, 1, #CLEARED) ~= CLEARED then
@@ -34,7 +39,35 @@ function readState(lastStripe, expected, lastSecond)
       refusal = marker
     end
   end
-  return micros, expected == '' or marker == expected, refusal, counters, marker ~= expected and (expected == '' and GUARD_OFF or GUARD_ON)
+  local guard = marker ~= expected and (expected == '' and GUARD_OFF or GUARD_ON)
+  return micros, expected == '' or marker == expected, refusal, refusal or writeError, counters, guard
+end
+
+-- timeByExpiry reads the clock without TIME: it sets a key that expires at the call's deadline, in
+-- milliseconds since 1970, and reads what it has left. A late call reads its deadline. The result
+-- has whole milliseconds. Only best effort uses it, because that compares no clocks.
+--
+-- It returns microseconds, or 0; and the error of a server that refuses the key. A full server
+-- gives both, so that it renews locks and grants none, as it would with TIME.
+function timeByExpiry(deadline)
+  local key = own .. CLOCK
+  if deadline <= 0 then -- late by any clock, like the call of Check, which must write nothing
+    local err = errorOf(redis.pcall('SET', key, '', 'XX', 'PXAT', '1'))
+    return err and 0 or 1, err
+  end
+  local err = redis.pcall('SET', key, '', 'PXAT', decimal(deadline)).err
+  if err then
+    redis.pcall('DEL', key) -- a script that has written may go on writing on a full server
+    if redis.pcall('SET', key, '', 'PXAT', decimal(deadline)).err then
+      return 0, err
+    end
+  end
+  local left = redis.pcall('PTTL', key)
+  redis.pcall('DEL', key)
+  if errorOf(left) then
+    return 0, left.err
+  end
+  return (deadline - math.max(left, 0)) * 1000, err
 end
 
 -- nextFence returns a fence above all counters of a request: the proposed one, if that is. There is none if a counter is damaged, or used up.

@@ -28,7 +28,7 @@ func InDetail(why error) string {
 	return why.Error()
 }
 
-// NoTime begins the lock script's reply if it cannot read the server's clock. The server's own error follows.
+// NoTime begins a script's reply if it cannot read the clock. The server's own error follows.
 const NoTime = "ERR TIME has failed in a script: "
 
 // UndeclaredKeys is the fault of a server that lets a script use only the keys in KEYS.
@@ -50,7 +50,7 @@ func Explain(why error) error {
 				`is one server of a cluster. Locks with different prefixes do not exclude each other, so leaving keys that are in use takes ` +
 				`two deploys: see docs/operations.md#moving-without-stopping`, Cause: why}
 	case strings.HasPrefix(text, NoTime):
-		const what = "ERR its scripts cannot read the clock with TIME, which every lock needs: use another server"
+		const what = "ERR its scripts cannot read the clock with TIME: use WithBestEffort, or another server"
 		return Explained{Text: what, Detail: what + " (" + Short(strings.TrimPrefix(text, NoTime)) + ")", Cause: why}
 	case isReply(why) && strings.Contains(text, "undeclared key"):
 		return Explained{Text: "ERR " + UndeclaredKeys + ", which this call needs: allow that on the server", Cause: why}

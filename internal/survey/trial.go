@@ -31,6 +31,9 @@ const noScript = "0000000000000000000000000000000000000000"
 // that the node's vote needs besides.
 func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	key, channel, script := c.Keys.Own(trialName), c.Keys.Channel(trialName), trialCall(c.Keys)
+	if c.Guarded { // a call that expects no marker is best effort, and does without TIME
+		script.Marker = protocol.Unmatched
+	}
 	publish, subscribe := c.Slot.Messaging()
 	run := redis.NewCmd(s.ctx, script.AppendArgs([]any{"evalsha", c.Slot.LockScript().Digest})...)
 	onServer := s.commands([]any{"time"}, []any{"script", "load", protocol.GuardScript().Source}) // any script will do, and this one is short

@@ -12,14 +12,33 @@ local function _f(_n)
 
 local rollCalled
 local own=string.sub(KEYS[#KEYS],1,-#"node" - 1)
-local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
+local _defined={nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,}
 _f=function(_n)
 local _g=_defined[_n]
 if not _g then
-if _n<26 then if _n<13 then if _n<7 then if _n<4 then if _n<2 then _g=function(command,key)
+if _n<26 then if _n<13 then if _n<7 then if _n<4 then if _n<2 then _g=function(deadline)
+local key=own .. "clock"
+if deadline<=0 then
+local err=_f(50)(redis.pcall('SET',key,'','XX','PXAT','1'))
+return err and 0 or 1,err
+end
+local err=redis.pcall('SET',key,'','PXAT',_f(49)(deadline)).err
+if err then
+redis.pcall('DEL',key)
+if redis.pcall('SET',key,'','PXAT',_f(49)(deadline)).err then
+return 0,err
+end
+end
+local left=redis.pcall('PTTL',key)
+redis.pcall('DEL',key)
+if _f(50)(left) then
+return 0,left.err
+end
+return (deadline - math.max(left,0)) * 1000,err
+end else if _n<3 then _g=function(command,key)
 local known,allowed=pcall(redis.acl_check_cmd,command,key)
 return known and allowed
-end else if _n<3 then _g=function(at,served)
+end else _g=function(at,served)
 local ARGV,last=ARGV,#ARGV
 if ARGV[at]=="unlocks" then
 for i=served+1,#KEYS - 1 do
@@ -38,52 +57,52 @@ last=last+5
 end
 from=space+1
 end
-end else _g=function(micros,count)
+end end end else if _n<5 then _g=function(micros,count)
 local replies={micros or 0}
 for i=2,count+1 do
 replies[i]=micros and 1 or 0
 end
 return replies
-end end end else if _n<5 then _g=function(first,last,token,ttl,place,standing)
-local replaced,obstacle,value,left=_f(44)(first,last,token,place)
+end else if _n<6 then _g=function(first,last,token,ttl,place,standing)
+local replaced,obstacle,value,left=_f(45)(first,last,token,place)
 if standing and replaced then
-obstacle,value,left=_f(26)(first,last,replaced,place)
+obstacle,value,left=_f(27)(first,last,replaced,place)
 end
 if obstacle then
-local holder=value=="&readers" and _f(21)(KEYS[obstacle]) or value
-return value.err or {obstacle - first+1,left,holder,_f(5)(obstacle,first,last,place,standing)}
+local holder=value=="&readers" and _f(22)(KEYS[obstacle]) or value
+return value.err or {obstacle - first+1,left,holder,_f(6)(obstacle,first,last,place,standing)}
 end
 for i=first,last do
 local err
 if replaced and replaced[i] then
-err=_f(31)(KEYS[i],replaced[i],token,ttl,place)
+err=_f(32)(KEYS[i],replaced[i],token,ttl,place)
 else
-err=_f(46)(KEYS[i],ttl)
+err=_f(47)(KEYS[i],ttl)
 end
 if err then
 return err
 end
 end
-end else if _n<6 then _g=function(obstacle,first,last,place,standing)
+end else _g=function(obstacle,first,last,place,standing)
 for i=first,last do
 if i~=obstacle and standing==113 then
-_f(24)(KEYS[i],_f(34)(place))
+_f(25)(KEYS[i],_f(35)(place))
 elseif i~=obstacle and standing then
-_f(22)(KEYS[i],place,standing)
+_f(23)(KEYS[i],place,standing)
 end
 end
-return _f(22)(KEYS[obstacle],place,standing)
-end else _g=function(token,serial,micros)
+return _f(23)(KEYS[obstacle],place,standing)
+end end end end else if _n<10 then if _n<8 then _g=function(token,serial,micros)
 local note,lastSecond=own .. "shortened:" .. serial .. ':' .. token,ARGV[3+ARGV[1]]
-local lasts=_f(48)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
+local lasts=_f(49)((lastSecond+1 - math.floor(micros / 1000000)) * 1000)
 if redis.pcall('PEXPIRE',note,lasts)==1 then
 return "lengthen"
 end
 return "hold",redis.pcall('SET',note,'1','PX',lasts).err
-end end end end else if _n<10 then if _n<8 then _g=function(first,last,token,ttl,votes)
-local replaced,obstacle,value=_f(44)(first,last,token,"0")
+end else if _n<9 then _g=function(first,last,token,ttl,votes)
+local replaced,obstacle,value=_f(45)(first,last,token,"0")
 if obstacle then
-return _f(9)(value,token,votes)
+return _f(10)(value,token,votes)
 end
 for i=first,last do
 local offered=replaced and replaced[i] and replaced[i]~=''
@@ -96,67 +115,67 @@ if not replaced then
 return nil,false
 end
 for i=first,last do
-local err=replaced[i] and _f(31)(KEYS[i],replaced[i],token,ttl,"0")
+local err=replaced[i] and _f(32)(KEYS[i],replaced[i],token,ttl,"0")
 if err then
 return err
 end
 end
 return nil,true
-end else if _n<9 then _g=function(key,micros)
+end else _g=function(key,micros)
 local ends=redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1','WITHSCORES')[2]
 local left=ends and ends - math.floor(micros / 1000)+1
 if left and left<redis.call('PTTL',key) then
-redis.pcall('PEXPIRE',key,_f(48)(left))
+redis.pcall('PEXPIRE',key,_f(49)(left))
 end
-end else _g=function(value,token,votes)
-if value.err and not _f(50)(value.err) then
+end end end else if _n<11 then _g=function(value,token,votes)
+if value.err and not _f(51)(value.err) then
 return value.err
 end
-local loss=value.err and 0 or _f(45)(token,value)
+local loss=value.err and 0 or _f(46)(token,value)
 return (votes or loss==4) and loss or (-2)
-end end end else if _n<11 then _g=function(key,value,ours,token,verb,place)
+end else if _n<12 then _g=function(key,value,ours,token,verb,place)
 if value.err then
-return _f(50)(value.err) and 0 or value.err,0
+return _f(51)(value.err) and 0 or value.err,0
 end
 local offered,refused,later
 if verb=="*" then
-if _f(32)(value,place) then
+if _f(33)(value,place) then
 redis.pcall('PEXPIRE',key,"200")
 else
 redis.pcall('SET',key,place,'NX','PX',"200")
 end
 return 0
 elseif verb=="+" then
-_f(22)(key,place)
+_f(23)(key,place)
 elseif verb=="-" then
-refused=_f(24)(key,_f(34)(place))
+refused=_f(25)(key,_f(35)(place))
 end
 local loss
 if value=="&readers" then
 local err
-ours,loss,err=_f(20)(key,token)
+ours,loss,err=_f(21)(key,token)
 if err then
 return err
 end
 if verb=="-" and not ours then
-_f(27)(key,place)
+_f(28)(key,place)
 end
 elseif value~=token then
-loss=_f(45)(token,value)
-_f(15)(key,token)
+loss=_f(46)(token,value)
+_f(16)(key,token)
 end
 local missing=value=='' and redis.call('PTTL',key)==(-2)
 if verb=="<" then
-local reply=not ours and 0 or _f(14)(key,place)
+local reply=not ours and 0 or _f(15)(key,place)
 if reply then
 return reply,loss
 end
 place=""
-elseif not (ours or missing or _f(32)(value,place)) then
+elseif not (ours or missing or _f(33)(value,place)) then
 return 0,loss
 end
 if not refused then
-offered,refused,later=_f(25)(key,place,verb==">")
+offered,refused,later=_f(26)(key,place,verb==">")
 end
 if later then
 offered=not redis.pcall('SET',key,place,'PX',"200").err
@@ -168,18 +187,18 @@ return deleted.err
 end
 end
 return refused and (-1) or 0,loss
-end else if _n<12 then _g=function(op,first,last,token,ttl,from)
-local replaced,obstacle,value,left=_f(44)(first,last,token,"",from)
+end else _g=function(op,first,last,token,ttl,from)
+local replaced,obstacle,value,left=_f(45)(first,last,token,"",from)
 if obstacle then
 local key=KEYS[obstacle]
-return value.err or {obstacle - first+1,left,value=="&readers" and _f(21)(key) or value,op=="adopt" and _f(16)(key,from) or nil}
+return value.err or {obstacle - first+1,left,value=="&readers" and _f(22)(key) or value,op=="adopt" and _f(17)(key,from) or nil}
 end
 for i=first,last do
 local err
 if not (replaced and replaced[i]) then
-err=_f(46)(KEYS[i],ttl)
+err=_f(47)(KEYS[i],ttl)
 elseif op=="adopt" then
-err=_f(13)(KEYS[i],token,ttl,from)
+err=_f(14)(KEYS[i],token,ttl,from)
 else
 err=redis.pcall('SET',KEYS[i],token,'PX',ttl).err
 end
@@ -187,29 +206,29 @@ if err then
 return err
 end
 end
-end else _g=function(first,last,token,ttl,votes)
+end end end end end else if _n<19 then if _n<16 then if _n<14 then _g=function(first,last,token,ttl,votes)
 if not votes then
 return (-2)
 end
-local _,obstacle,value=_f(44)(first,last,token,"",token)
+local _,obstacle,value=_f(45)(first,last,token,"",token)
 if obstacle then
-return _f(9)(value,token,votes)
+return _f(10)(value,token,votes)
 end
 for i=first,last do
-local err=_f(49)(redis.pcall('PEXPIRE',KEYS[i],_f(47)(ttl,redis.call('PTTL',KEYS[i]))))
+local err=_f(50)(redis.pcall('PEXPIRE',KEYS[i],_f(48)(ttl,redis.call('PTTL',KEYS[i]))))
 if err then
 return err
 end
 end
-end end end end end else if _n<19 then if _n<16 then if _n<14 then _g=function(key,token,ttl,from)
+end else if _n<15 then _g=function(key,token,ttl,from)
 local left=redis.call('PTTL',key)
-local err=redis.pcall('SET',key,token,'PX',_f(47)(ttl,left)).err
+local err=redis.pcall('SET',key,token,'PX',_f(48)(ttl,left)).err
 if left>0 and not err then
-redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(48)(left))
+redis.pcall('SET',own .. "adopting:" .. key,"<" .. from,'PX',_f(49)(left))
 end
 return err
-end else if _n<15 then _g=function(key,from)
-local try=_f(16)(key,from)
+end else _g=function(key,from)
+local try=_f(17)(key,from)
 if not try then
 return redis.pcall('SET',key,from,'KEEPTTL').err or 0
 end
@@ -218,56 +237,56 @@ if left<=0 then
 return nil
 end
 redis.pcall('DEL',own .. "adopting:" .. key)
-return redis.pcall('SET',key,from,'PX',_f(48)(left)).err or 0
-end else _g=function(key,from)
-if from~='' and _f(16)(key,from)==1 then
+return redis.pcall('SET',key,from,'PX',_f(49)(left)).err or 0
+end end end else if _n<17 then _g=function(key,from)
+if from~='' and _f(17)(key,from)==1 then
 redis.pcall('DEL',own .. "adopting:" .. key)
 end
-end end end else if _n<17 then _g=function(key,from)
+end else if _n<18 then _g=function(key,from)
 local record=redis.pcall('GETRANGE',own .. "adopting:" .. key,'0',"102") or ''
 if not record.err then
 return record=="<" .. from and 1 or 0
 end
-end else if _n<18 then _g=function(at,token,ttl,place,standing,micros)
+end else _g=function(at,token,ttl,place,standing,micros)
 local key,lasts,claimant=KEYS[at],ttl,place
 local value=redis.pcall('GETRANGE',key,'0',"101") or ''
 local joins=value=="&readers"
-if joins or value~='' and not value.err and _f(33)(value) and _f(30)(value,"0") and not _f(32)(value,place) then
-local writer=_f(27)(key,place)
+if joins or value~='' and not value.err and _f(34)(value) and _f(31)(value,"0") and not _f(33)(value,place) then
+local writer=_f(28)(key,place)
 if writer and place~="0" and (place=="" or writer<place) then
-return {1,redis.call('PTTL',key),writer,_f(22)(key,place,standing)}
+return {1,redis.call('PTTL',key),writer,_f(23)(key,place,standing)}
 elseif writer and standing then
-_f(24)(key,_f(34)(place))
+_f(25)(key,_f(35)(place))
 end
 claimant,standing="0",nil
 end
 if joins then
-lasts=_f(47)(ttl,redis.call('PTTL',key))
+lasts=_f(48)(ttl,redis.call('PTTL',key))
 end
-return _f(4)(at,at,"&readers",lasts,claimant,standing) or _f(19)(micros,key,joins,lasts,token,ttl,place)
-end else _g=function(at,token,ttl,votes,micros,onlyLater)
+return _f(5)(at,at,"&readers",lasts,claimant,standing) or _f(20)(micros,key,joins,lasts,token,ttl,place)
+end end end end else if _n<22 then if _n<20 then _g=function(at,token,ttl,votes,micros,onlyLater)
 local key,lasts=KEYS[at],ttl
 local joins=redis.pcall('GETRANGE',key,'0',"101")=="&readers"
 if joins then
-_f(27)(key,"")
-lasts=_f(47)(ttl,redis.call('PTTL',key))
+_f(28)(key,"")
+lasts=_f(48)(ttl,redis.call('PTTL',key))
 end
-local refusal=_f(7)(at,at,"&readers",lasts,votes)
+local refusal=_f(8)(at,at,"&readers",lasts,votes)
 if refusal then
 return refusal
 end
-return _f(19)(micros,key,joins,lasts,token,ttl,onlyLater and "")
-end end end end else if _n<22 then if _n<20 then _g=function(micros,key,joins,lasts,token,ttl,place)
+return _f(20)(micros,key,joins,lasts,token,ttl,onlyLater and "")
+end else if _n<21 then _g=function(micros,key,joins,lasts,token,ttl,place)
 local readers,now=own .. "readers:" .. key,math.floor(micros / 1000)
 if not joins then
 redis.pcall('DEL',readers)
-_f(27)(key,place or "")
+_f(28)(key,place or "")
 end
 local earliest=redis.pcall('ZRANGE',readers,'0','0','WITHSCORES')
 if earliest[2] and tonumber(earliest[2])<now then
 redis.pcall('ZREM',readers,earliest[1])
 end
-local ends,added=_f(48)(now+ttl),nil
+local ends,added=_f(49)(now+ttl),nil
 if earliest.err then
 added=earliest
 elseif place then
@@ -284,9 +303,9 @@ redis.call('DEL',key)
 end
 return added.err
 end
-redis.pcall('PEXPIRE',readers,_f(48)(lasts+1000))
+redis.pcall('PEXPIRE',readers,_f(49)(lasts+1000))
 return nil,added>0
-end else if _n<21 then _g=function(key,token)
+end else _g=function(key,token)
 local readers=own .. "readers:" .. key
 local before=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local removed=before.err or before[2] and redis.pcall('ZREM',readers,token) or 0
@@ -298,152 +317,152 @@ end
 local after=redis.pcall('ZRANGE',readers,'-1','-1','WITHSCORES')
 local left=after[2] and redis.call('PTTL',key)+after[2] - before[2] or 0
 if left>0 and after[2]~=before[2] then
-redis.pcall('PEXPIRE',key,_f(48)(left))
-_f(28)(key,left)
+redis.pcall('PEXPIRE',key,_f(49)(left))
+_f(29)(key,left)
 end
 return left<=0
-end else _g=function(key)
+end end end else if _n<24 then if _n<23 then _g=function(key)
 return redis.pcall('ZRANGE',own .. "readers:" .. key,'-1','-1')[1]
-end end end else if _n<24 then if _n<23 then _g=function(key,place,standing)
+end else _g=function(key,place,standing)
 if place=="" or place=="0" then
 return nil
 elseif standing==115 then
-_f(40)(key,_f(34)(place))
+_f(41)(key,_f(35)(place))
 else
-_f(39)(key,_f(34)(place))
+_f(40)(key,_f(35)(place))
 end
-return _f(23)(key,place)
-end else _g=function(key,place)
+return _f(24)(key,place)
+end end else if _n<25 then _g=function(key,place)
 local queue=own .. "queue:" .. key
-local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(34)(place))
+local added=redis.pcall('ZADD',queue,string.sub(place,1,16),_f(35)(place))
 redis.pcall('PEXPIRE',queue,"600000")
-return _f(49)(added)
-end end else if _n<25 then _g=function(key,waiter)
-_f(39)(key,waiter)
-return _f(49)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
-end else _g=function(key,ourPlace,retake)
+return _f(50)(added)
+end else _g=function(key,waiter)
+_f(40)(key,waiter)
+return _f(50)(redis.pcall('ZREM',own .. "queue:" .. key,waiter))
+end end end end end end else if _n<39 then if _n<32 then if _n<29 then if _n<27 then _g=function(key,ourPlace,retake)
 for _=1,1000 do
-local waiter,place,err=_f(29)(key,'0')
+local waiter,place,err=_f(30)(key,'0')
 if not waiter or retake and ourPlace<place then
 return false,err,waiter
 end
-local us,waits,answers=_f(34)(ourPlace),false,false
+local us,waits,answers=_f(35)(ourPlace),false,false
 if not (retake and waiter==us) then
-waits,answers,err=_f(35)(key,waiter,us,'')
+waits,answers,err=_f(36)(key,waiter,us,'')
 end
 if not (answers or err) then
-err=_f(24)(key,waiter)
+err=_f(25)(key,waiter)
 end
 if waits or err then
 err=err or redis.pcall('SET',key,place,'PX',"200").err
 return not err and place,err
 end
 end
-end end end end end end else if _n<38 then if _n<32 then if _n<29 then if _n<27 then _g=function(first,last,replaced,place)
+end else if _n<28 then _g=function(first,last,replaced,place)
 for i=first,last do
-if replaced[i] and (replaced[i]~='' or _f(29)(KEYS[i],'0')) then
-_f(24)(KEYS[i],_f(34)(place))
-local offer=_f(25)(KEYS[i],place,true)
+if replaced[i] and (replaced[i]~='' or _f(30)(KEYS[i],'0')) then
+_f(25)(KEYS[i],_f(35)(place))
+local offer=_f(26)(KEYS[i],place,true)
 if offer then
 return i,offer,(-3)
 end
 end
 end
-end else if _n<28 then _g=function(key,ourPlace)
+end else _g=function(key,ourPlace)
 local expected,rank=0,'0'
 for _=1,1000 do
-local waiter,place=_f(29)(key,rank)
+local waiter,place=_f(30)(key,rank)
 if not waiter then
 return nil
 end
-local us,writes=_f(34)(ourPlace),not _f(33)(waiter)
+local us,writes=_f(35)(ourPlace),not _f(34)(waiter)
 local waits,answers,err
 if waiter~=us then
-answers=not writes and _f(38)(key,waiter)
+answers=not writes and _f(39)(key,waiter)
 if not answers then
-waits,answers,err=_f(35)(key,waiter,us,writes and "?" or '')
+waits,answers,err=_f(36)(key,waiter,us,writes and "?" or '')
 end
 end
 if waits and writes then
 return place
 elseif answers and expected<32 then
 expected=expected+1
-rank=_f(48)(expected)
-elseif err or _f(24)(key,waiter) then
+rank=_f(49)(expected)
+elseif err or _f(25)(key,waiter) then
 return nil
 end
 end
-end else _g=function(key,left)
-local waiter=left<1000 and _f(29)(key,'0')
+end end end else if _n<30 then _g=function(key,left)
+local waiter=left<1000 and _f(30)(key,'0')
 if waiter then
-_f(37)(key,waiter,'','')
+_f(38)(key,waiter,'','')
 end
-end end end else if _n<30 then _g=function(key,rank)
+end else if _n<31 then _g=function(key,rank)
 local found=redis.pcall('ZRANGE',own .. "queue:" .. key,rank,rank,'WITHSCORES')
 return found[1],found[1] and string.format("%016.0f",tonumber(found[2])) .. found[1],found.err
-end else if _n<31 then _g=function(value,place)
-return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(32)(value,place))
-end else _g=function(key,value,token,ttl,place)
+end else _g=function(value,place)
+return place~="" and string.find(value,"^%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d%d@") and (place<value or _f(33)(value,place))
+end end end end else if _n<35 then if _n<33 then _g=function(key,value,token,ttl,place)
 local err=redis.pcall('SET',key,token,'PX',ttl).err
-if not err and value~='' and not _f(32)(value,place) then
-_f(23)(key,value)
+if not err and value~='' and not _f(33)(value,place) then
+_f(24)(key,value)
 end
 return err
-end end end end else if _n<35 then if _n<33 then _g=function(value,place)
-return #place>16 and _f(34)(value)==_f(34)(place)
-end else if _n<34 then _g=function(name)
+end else if _n<34 then _g=function(value,place)
+return #place>16 and _f(35)(value)==_f(35)(place)
+end else _g=function(name)
 return string.byte(name,-1)==38
-end else _g=function(place)
+end end end else if _n<37 then if _n<36 then _g=function(place)
 return string.sub(place,16+1)
-end end end else if _n<36 then _g=function(key,waiter,us,mark)
-local listeners=_f(37)(key,waiter,us,mark)
+end else _g=function(key,waiter,us,mark)
+local listeners=_f(38)(key,waiter,us,mark)
 if type(listeners)=='table' then
 return false,false,listeners.err
-elseif not _f(41)(waiter) then
+elseif not _f(42)(waiter) then
 return listeners>0,false
 end
-local noted=listeners>0 and redis.pcall('SET',_f(43)(key,waiter),"summoned",'NX','PX',"600000")
+local noted=listeners>0 and redis.pcall('SET',_f(44)(key,waiter),"summoned",'NX','PX',"600000")
 if noted then
 return true,not noted.err
-elseif listeners>0 and _f(38)(key,waiter) then
+elseif listeners>0 and _f(39)(key,waiter) then
 return true,true
 end
-local note=redis.pcall('GETRANGE',_f(43)(key,waiter),'0',"101")
+local note=redis.pcall('GETRANGE',_f(44)(key,waiter),'0',"101")
 if note=="summoned" and listeners>0 and rollCalled~=key then
-_f(36)(key,_f(42)(waiter),us)
+_f(37)(key,_f(43)(waiter),us)
 end
 return note=="subscribing",note=="subscribing"
-end else if _n<37 then _g=function(key,silent,us)
+end end else if _n<38 then _g=function(key,silent,us)
 rollCalled=key
 for rank,waiter in ipairs(redis.call('ZRANGE',own .. "queue:" .. key,'0','-1')) do
-local patience,suspect=_f(41)(waiter),_f(42)(waiter)==silent
+local patience,suspect=_f(42)(waiter),_f(43)(waiter)==silent
 if patience and waiter~=us and (suspect or rank<=1000) then
-local ttl=suspect and _f(48)("600000" - patience+200) or "600000"
-if redis.pcall('SET',_f(43)(key,waiter),"probed",'NX','PX',ttl) then
-_f(37)(key,waiter,us,_f(33)(waiter) and '' or "?")
+local ttl=suspect and _f(49)("600000" - patience+200) or "600000"
+if redis.pcall('SET',_f(44)(key,waiter),"probed",'NX','PX',ttl) then
+_f(38)(key,waiter,us,_f(34)(waiter) and '' or "?")
 end
 end
 end
 end else _g=function(key,waiter,us,mark)
 local message=mark .. waiter .. ' ' .. us .. ' ' .. key
-return redis.pcall('PUBLISH',own .. "turn:" .. _f(42)(waiter),message)
-end end end end end else if _n<44 then if _n<41 then if _n<39 then _g=function(key,waiter)
-local patience=_f(41)(waiter)
-local left=patience and redis.pcall('PTTL',_f(43)(key,waiter))
+return redis.pcall('PUBLISH',own .. "turn:" .. _f(43)(waiter),message)
+end end end end end else if _n<45 then if _n<42 then if _n<40 then _g=function(key,waiter)
+local patience=_f(42)(waiter)
+local left=patience and redis.pcall('PTTL',_f(44)(key,waiter))
 return type(left)=='number' and "600000" - left<=patience
-end else if _n<40 then _g=function(key,waiter)
-if _f(41)(waiter) then
-redis.pcall('DEL',_f(43)(key,waiter))
+end else if _n<41 then _g=function(key,waiter)
+if _f(42)(waiter) then
+redis.pcall('DEL',_f(44)(key,waiter))
 end
 end else _g=function(key,waiter)
-redis.pcall('SET',_f(43)(key,waiter),"subscribing",'PX',_f(48)(5 * _f(41)(waiter)))
-end end end else if _n<42 then _g=function(waiter)
+redis.pcall('SET',_f(44)(key,waiter),"subscribing",'PX',_f(49)(5 * _f(42)(waiter)))
+end end end else if _n<43 then _g=function(waiter)
 return tonumber(string.match(waiter,"^[^.~]*~(%d+)") or '')
-end else if _n<43 then _g=function(waiter)
+end else if _n<44 then _g=function(waiter)
 return string.match(waiter,"^[^/&]*")
 end else _g=function(key,waiter)
 return own .. "queue:" .. key .. waiter
-end end end end else if _n<47 then if _n<45 then _g=function(first,last,token,place,from)
+end end end end else if _n<48 then if _n<46 then _g=function(first,last,token,place,from)
 local replaced
 for i=first,last do
 local value=redis.pcall('GETRANGE',KEYS[i],'0',"101") or ''
@@ -451,7 +470,7 @@ if value~=token then
 local left=redis.call('PTTL',KEYS[i])
 local yields=value==from
 if not (from or value.err) then
-yields=left==(-2) or left>=0 and left<=200 and _f(30)(value,place)
+yields=left==(-2) or left>=0 and left<=200 and _f(31)(value,place)
 end
 if not yields then
 return nil,i,value,left
@@ -461,19 +480,19 @@ replaced[i]=value
 end
 end
 return replaced
-end else if _n<46 then _g=function(token,value)
+end else if _n<47 then _g=function(token,value)
 local revoked=string.byte(value)==33
 and (string.byte(token)==38 or string.sub(value,22+1)==string.sub(token,22+1))
 return revoked and 4 or 0
 end else _g=function(key,ttl)
 if redis.call('PTTL',key)<tonumber(ttl) then
-return _f(49)(redis.pcall('PEXPIRE',key,ttl))
+return _f(50)(redis.pcall('PEXPIRE',key,ttl))
 end
-end end end else if _n<49 then if _n<48 then _g=function(ttl,left)
-return left>tonumber(ttl) and _f(48)(left) or ttl
+end end end else if _n<50 then if _n<49 then _g=function(ttl,left)
+return left>tonumber(ttl) and _f(49)(left) or ttl
 end else _g=function(number)
 return string.format('%.0f',number)
-end end else if _n<50 then _g=function(result)
+end end else if _n<51 then _g=function(result)
 return type(result)=='table' and result.err or nil
 end else _g=function(err)
 return string.find(err,'WRONGTYPE',1,true)
@@ -485,15 +504,19 @@ end
 return _f(_n)
 end
 local redis,string,KEYS,ARGV=redis,string,KEYS,ARGV
-local micros,votes,refusal,counters,guard,raised
+local micros,votes,refusal,acquireRefusal,counters,guard,raised
 local own
 local replies,length
 local at,stripe,first=2,2,1
 if ARGV[1]~='0' then
 at=4+ARGV[1]
-do local __micros,__votes,__refusal,__counters,__guard do local lastStripe,expected,lastSecond=at - 3,ARGV[at - 2],ARGV[at - 1]
+do local __micros,__votes,__refusal,__acquireRefusal,__counters,__guard do local lastStripe,expected,lastSecond=at - 3,ARGV[at - 2],ARGV[at - 1]
 local time=redis.pcall('TIME')
 local micros=(time[1] or 0) * 1000000+(time[2] or 0)
+local writeError
+if micros==0 and expected=='' then
+micros,writeError=_f(1)((lastSecond+1) * 1000)
+end
 local fields=redis.pcall('HMGET',KEYS[#KEYS],"marker",unpack(ARGV,2,lastStripe))
 local marker,refusal=fields[1],fields.err
 local counters={[ARGV[2]]=fields[2] or ''}
@@ -501,7 +524,7 @@ for i=3,lastStripe do
 counters[ARGV[i]]=fields[i] or ''
 end
 if micros==0 then
-refusal="ERR TIME has failed in a script: " .. (time.err or 'it is 0')
+refusal=writeError or "ERR TIME has failed in a script: " .. (time.err or 'it is 0')
 elseif micros>=(lastSecond+1) * 1000000 then
 refusal=(-1)
 elseif expected=='' and marker and string.sub(marker,1,#"redlock/2 cleared")~="redlock/2 cleared" then
@@ -511,12 +534,13 @@ else
 refusal=marker
 end
 end
-__micros,__votes,__refusal,__counters,__guard=micros,expected=='' or marker==expected,refusal,counters,marker~=expected and (expected=='' and "off" or "on")
-end micros,votes,refusal,counters,guard=__micros,__votes,__refusal,__counters,__guard end
+local guard=marker~=expected and (expected=='' and "off" or "on")
+__micros,__votes,__refusal,__acquireRefusal,__counters,__guard=micros,expected=='' or marker==expected,refusal,refusal or writeError,counters,guard
+end micros,votes,refusal,acquireRefusal,counters,guard=__micros,__votes,__refusal,__acquireRefusal,__counters,__guard end
 end
 local served
 if ARGV[at]=="acquires" then
-do local __served,__raised do local at,votes,refusal,counters=at,votes,refusal,counters
+do local __served,__raised do local at,votes,refusal,counters=at,votes,acquireRefusal,counters
 local call,ttl,served,raised=redis.pcall,ARGV[at+1],0,{}
 for i=1,votes and not refusal and #KEYS - 1 or 0 do
 local stripe,token,fence=ARGV[i+1],ARGV[at+2 * i+1],ARGV[at+2 * i+2]
@@ -532,7 +556,7 @@ elseif ARGV[at]=="unlocks" then
 do local __served do local at=at
 local call,queue,served=redis.pcall,string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:",0
 local values,noQueues={},false
-if _f(1)('MGET',KEYS[1]) and _f(1)('EXISTS',queue .. KEYS[1]) then
+if _f(2)('MGET',KEYS[1]) and _f(2)('EXISTS',queue .. KEYS[1]) then
 local queues={}
 for i=1,#KEYS - 1 do
 queues[i]=queue .. KEYS[i]
@@ -552,8 +576,8 @@ end
 if served then
 local rest=#ARGV+1
 if served<#KEYS - 1 then
-_f(2)(at,served)
-length,replies=served+1,_f(3)(micros,served)
+_f(3)(at,served)
+length,replies=served+1,_f(4)(micros,served)
 end
 at,stripe,first=rest,stripe+served,first+served
 end
@@ -580,7 +604,7 @@ fence=string.format("%016.0f",1)
 end
 __fence=fence
 end fence=__fence end
-do local __reply,__fence do local op,at,first,last,micros,votes,refusal,fence=op,at,first,last,micros,votes,refusal,fence
+do local __reply,__fence do local op,at,first,last,micros,votes,refusal,fence=op,at,first,last,micros,votes,acquireRefusal,fence
 local token,ttl,proposal,place=ARGV[at+1],ARGV[at+2],ARGV[at+3],ARGV[at+4]
 local standing=string.byte(place)
 if standing and standing>57 then
@@ -593,16 +617,16 @@ refusal=refusal or (-2)
 elseif not fence then
 refusal=(-3)
 elseif op~="acquire" then
-refusal=_f(11)(op,first,last,token,ttl,ARGV[at+4])
+refusal=_f(12)(op,first,last,token,ttl,ARGV[at+4])
 elseif string.byte(token)==38 then
-refusal=_f(17)(first,token,ttl,place,standing,micros)
+refusal=_f(18)(first,token,ttl,place,standing,micros)
 else
 local hasQueue=standing and redis.pcall('PTTL',string.sub(KEYS[#KEYS],1,-#"node" - 1) .. "queue:" .. KEYS[first])~=(-2)
 local set=first==last and not hasQueue and redis.pcall('SET',KEYS[first],token,'NX','PX',ttl)
 if set then
 refusal=set.err
 else
-refusal=_f(4)(first,last,token,ttl,place,standing)
+refusal=_f(5)(first,last,token,ttl,place,standing)
 end
 end
 __reply,__fence=refusal or (fence==proposal and 1 or tonumber(fence)),not refusal and fence
@@ -623,10 +647,10 @@ local ours=value==token and token~='' and token~="&readers"
 local queue=ours and not verb and redis.pcall('ZRANGE',own .. "queue:" .. key,'0','0')
 if queue and not (queue[1] or queue.err) then
 local deleted=redis.pcall('DEL',key)
-outcome=deleted~=1 and _f(49)(deleted) or 0
+outcome=deleted~=1 and _f(50)(deleted) or 0
 else
 local lost
-outcome,lost=_f(10)(key,value,ours,token,verb,place)
+outcome,lost=_f(11)(key,value,ours,token,verb,place)
 if lost and loss~=4 then
 loss=lost
 end
@@ -648,26 +672,26 @@ elseif op=="renew" or op=="prolong" or op=="lengthen" or op=="hold" or op=="shor
 do local __reply,__fence do local op,at,first,last,micros,votes,refusal=op,at,first,last,micros,votes,refusal
 local token,ttl,fence,refilled=ARGV[at+1],ARGV[at+2],ARGV[at+3],false
 if op=="shorten" and not refusal then
-op,refusal=_f(6)(token,ARGV[at+4],micros)
+op,refusal=_f(7)(token,ARGV[at+4],micros)
 end
 if not refusal then
 if op=="prolong" then
-refusal=_f(12)(first,last,token,ttl,votes)
+refusal=_f(13)(first,last,token,ttl,votes)
 elseif string.byte(token)==38 then
-refusal,refilled=_f(18)(first,token,ttl,votes,micros,op=="lengthen")
+refusal,refilled=_f(19)(first,token,ttl,votes,micros,op=="lengthen")
 if op=="hold" and not refusal then
-_f(8)(KEYS[first],micros)
+_f(9)(KEYS[first],micros)
 end
 else
 if op=="lengthen" then
-ttl=_f(47)(ttl,redis.call('PTTL',KEYS[first]))
+ttl=_f(48)(ttl,redis.call('PTTL',KEYS[first]))
 end
-refusal,refilled=_f(7)(first,last,token,ttl,votes)
+refusal,refilled=_f(8)(first,last,token,ttl,votes)
 end
 end
 if op=="hold" and not refusal then
 for i=first,last do
-_f(28)(KEYS[i],redis.call('PTTL',KEYS[i]))
+_f(29)(KEYS[i],redis.call('PTTL',KEYS[i]))
 end
 end
 local vote=refilled and 2 or 1
@@ -724,7 +748,7 @@ raised[n+2]=guard
 end
 local done=redis.pcall('HSET',KEYS[#KEYS],unpack(raised))
 if type(done)=='table' then
-replies=replies or _f(3)(micros,count)
+replies=replies or _f(4)(micros,count)
 for i=2,#replies do
 if type(replies[i])=='number' and replies[i]>=1 then
 replies[i]=done.err

@@ -3,6 +3,10 @@ local marker=redis.call('HGET',KEYS[1],"marker") or ''
 if marker~=ARGV[1] then
 return marker
 end
+local time=marker=='' and string.find(ARGV[2]," new=%x+$") and redis.pcall('TIME')
+if time and tonumber(time[1] or 0)==0 then
+return {err="ERR TIME has failed in a script: " .. (time.err or 'it is 0')}
+end
 local first=3
 if ARGV[3]=="roster" then
 if (redis.call('HGET',KEYS[1],"roster") or '')~=ARGV[4] then
@@ -20,8 +24,7 @@ if not counter or #counter~=16 or counter<ARGV[i+1] then
 redis.call('HSET',KEYS[1],ARGV[i],ARGV[i+1])
 end
 end
-if marker=='' and string.find(ARGV[2]," new=%x+$") then
-local time=redis.call('TIME')
+if time then
 local salt=string.sub(redis.sha1hex(ARGV[2] .. time[1] .. ' ' .. time[2]),1,16)
 marker=string.sub(ARGV[2],1,#ARGV[2] - 16) .. salt
 redis.call('HSET',KEYS[1],"marker",marker)
