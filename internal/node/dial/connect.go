@@ -74,6 +74,12 @@ func (d *Dialer) prepare(a *Attempt, t *try) (pass ticket, at cluster.Location, 
 
 // dialAndCheck makes a connection that is ready for requests, before ctx ends.
 func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *redis.Options) (r Result) {
+	var nc net.Conn
+	defer func() {
+		if r.Err != nil && nc != nil {
+			_ = nc.Close() // after a panic, nobody else has
+		}
+	}()
 	defer wire.Recover(&r.Err)
 	// The dialer gets a deadline, as from go-redis: it may have no other limit.
 	limited, cancel := context.WithTimeout(ctx, d.opts.DialTimeout)
