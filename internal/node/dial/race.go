@@ -133,11 +133,14 @@ func (t *try) dial(ctx context.Context, opts *redis.Options) (_ net.Conn, err er
 		defer func() { end(err) }()
 	}
 	nc, err := wire.ShieldDialer(opts.Dialer)(t.trace.Attach(ctx), opts.Network, opts.Addr)
-	if err == nil && !t.choose() {
+	if err != nil {
+		return nil, cmp.Or(reason.ExplainTLS(err), err)
+	}
+	if !t.choose() {
 		_ = nc.Close()
 		return nil, context.Canceled
 	}
-	return nc, cmp.Or(reason.ExplainTLS(err), err)
+	return wire.WithSendBuffer(nc), nil
 }
 
 // choose makes t the try whose result counts, and cancels the other. It returns false, and cancels
