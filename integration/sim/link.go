@@ -163,6 +163,9 @@ type socket struct {
 	closed chan struct{}
 }
 
+// LocalAddr makes a pool treat the socket as it treats TCP, and add no send buffer.
+func (*socket) LocalAddr() net.Addr { return &net.TCPAddr{} }
+
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	s.m.thaw()

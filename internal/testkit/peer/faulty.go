@@ -165,8 +165,13 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		delete(p.conns, server)
 		p.Mu.Unlock()
 	}()
-	return client, nil
+	return socket{client}, nil
 }
+
+// socket is a pipe whose far end has buffers. Its address makes a pool treat it as it treats TCP.
+type socket struct{ net.Conn }
+
+func (socket) LocalAddr() net.Addr { return &net.TCPAddr{} }
 
 // ready waits until a command may be executed. arrived is when it arrived, and number is that of its connection. ready returns false if the
 // command will never be executed.

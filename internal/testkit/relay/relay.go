@@ -58,9 +58,14 @@ func Distant(dial Dialer, oneWay Latency) Dialer {
 		}
 		near, far := net.Pipe()
 		go join(far, server, oneWay)
-		return near, nil
+		return socket{near}, nil
 	}
 }
+
+// socket is a pipe whose far end has buffers. Its address makes a pool treat it as it treats TCP.
+type socket struct{ net.Conn }
+
+func (socket) LocalAddr() net.Addr { return &net.TCPAddr{} }
 
 // join carries requests and replies until the server closes. Then it closes both connections.
 func join(client, server net.Conn, oneWay Latency) {
