@@ -67,7 +67,15 @@
 //
 // # Virtual time
 //
-// Histories, recorders and checks work inside testing/synctest, with a clock from [WithClock]. Nodes do not, because they use sockets.
+// [Start], [HeldLock] and [InitMiniredis] work inside a bubble of testing/synctest. Keys and faults
+// then follow its clock. Create both the nodes and the pool in the bubble, and close the pool
+// before the bubble ends.
+//
+// Nodes accept no sockets there, so give [Nodes.Clients] to redlock.New. A client of your own needs
+// the Dialer from the options of [Node.Client]. Asking for a URL, or for the client of a node from
+// outside the bubble, fails the test; with nodes of [New], it panics.
+//
+// A history needs a clock from [WithClock].
 //
 // # Limits
 //

@@ -57,12 +57,9 @@ func startEngine(n *Node, password string, group replication) (*engine, error) {
 		mini: miniredis.NewMiniRedis(), sessions: map[*server.Peer]*session{},
 	}
 	e.wake = sync.NewCond(&e.run)
-	// The first Dial starts the embedded server without a listener.
-	conn, err := e.mini.Dial()
-	if err != nil {
+	if err := startInMemory(e.mini); err != nil {
 		return nil, err
 	}
-	_ = conn.Close()
 	e.srv = e.mini.Server()
 	addShardChannels(e.srv)
 	e.srv.SetPreHook(e.hook)

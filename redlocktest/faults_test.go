@@ -17,7 +17,8 @@ import (
 // bubble runs f in virtual time with a node and a way to connect to it.
 func bubble(t *testing.T, f func(t *testing.T, n *Node, dial func() *wire)) {
 	synctest.Test(t, func(t *testing.T) {
-		n, client := pipeNode(t, "10.0.0.1:6379")
+		n := Start(t, 1).Node(0)
+		client := n.Client()
 		f(t, n, func() *wire {
 			conn, err := client.Options().Dialer(t.Context(), "", "")
 			require.NoError(t, err)

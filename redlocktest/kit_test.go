@@ -15,7 +15,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 )
@@ -163,32 +162,3 @@ func requireNoGoroutines(t testing.TB) {
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }
-
-// pipeNode returns a server without a network, for virtual time.
-func pipeNode(t *testing.T, name string) (*Node, *redis.Client) {
-	n := &Node{faults: newFaults(), proxy: &Proxy{settings: linkSettings{changed: make(chan struct{})}, links: map[*link]struct{}{}}}
-	e, err := startEngine(n, "", replication{})
-	require.NoError(t, err)
-	e.markedKeyspaces = map[string]bool{}
-	n.engine.Store(e)
-	client := redis.NewClient(&redis.Options{Addr: name, MaintNotificationsConfig: goredis.NoNotifications(), Dialer: func(context.Context, string, string) (net.Conn, error) {
-		near, far := net.Pipe()
-		l := newLink(n.proxy, far)
-		n.proxy.mu.Lock()
-		n.proxy.links[l] = struct{}{}
-		n.proxy.mu.Unlock()
-		n.proxy.running.Go(l.receive)
-		n.proxy.running.Go(l.deliver)
-		e.serve(l)
-		return near, nil
-	}})
-	t.Cleanup(func() {
-		_ = client.Close()
-		for _, l := range n.proxy.currentLinks() {
-			l.kill()
-		}
-		e.close()
-		n.proxy.running.Wait()
-	})
-	return n, client
-}

@@ -2,6 +2,8 @@ package redlocktest
 
 import (
 	"bufio"
+	"cmp"
+	"fmt"
 	"io"
 
 	"github.com/alicebob/miniredis/v2"
@@ -9,7 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// InitMiniredis lets a running miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
+// InitMiniredis lets a miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
 // under test needs no other options than in production. There is no restart guard: after FlushAll, too, locks are granted at once.
 //
 // It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. SetError and Restart
@@ -20,9 +22,25 @@ import (
 //   - After FlushAll, a lock that is still held can be granted a second time.
 //   - Avoid SetTime, because pools distrust a clock that stands still or jumps.
 //   - A pool with several cluster votes warns that its slots share a master. Ignore that warning.
+//
+// Under testing/synctest, keys expire in virtual time. Pass a server from miniredis.NewMiniRedis,
+// do not start it, and call its Dial in the client's Dialer. InitMiniredis panics there if the
+// server listens on a port, because the test would hang. Give each client an IP address and a port
+// of its own as Addr: go-redis looks up a name, even its default, and that can crash a bubble.
+// Close the pool before the server, which each Dial would start again.
 func InitMiniredis(m *miniredis.Miniredis) {
+	if m.Server() == nil {
+		if err := startInMemory(m); err != nil {
+			panic("redlocktest: " + err.Error())
+		}
+	}
+	if m.Addr() != "" && inBubble() {
+		panic("redlocktest: under testing/synctest, use miniredis.NewMiniRedis and its Dial")
+	}
+
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.
-	process := protocol.SHA1Hex(m.Addr())
+	// Servers without a listener have none, and must still differ.
+	process := protocol.SHA1Hex(cmp.Or(m.Addr(), fmt.Sprintf("%p", m)))
 	info := "redis_version:" + redisVersion + "\r\nrun_id:" + process + "\r\nmaxmemory:0\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid2:" + noID + "\r\n"
 	cleared := protocol.Cleared(protocol.NewRun(process, noID))
 
@@ -39,6 +57,15 @@ func InitMiniredis(m *miniredis.Miniredis) {
 		}
 		return false
 	})
+}
+
+// startInMemory starts m without a listener, as its first Dial does.
+func startInMemory(m *miniredis.Miniredis) error {
+	conn, err := m.Dial()
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 // dispatchUnseen runs a command in the name of a connection, and drops the reply.

@@ -1,7 +1,6 @@
 package redlocktest_test
 
 import (
-	"bytes"
 	"context"
 	"net"
 	"sync/atomic"
@@ -162,7 +161,7 @@ func TestMiniredisMayCloseUnderABestEffortPool(t *testing.T) {
 			}
 			return false
 		})
-		dial := func(context.Context, string, string) (net.Conn, error) { return withSendBuffer(t, conn), nil }
+		dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 		client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial})
 		defer client.Close()
 		pool := newPool(t, client, redlock.WithBestEffort(), redlock.WithLogger(nil))
@@ -177,31 +176,4 @@ func TestMiniredisMayCloseUnderABestEffortPool(t *testing.T) {
 		close(resume) // the test binary would die of a panic in the server's goroutine
 		synctest.Wait()
 	})
-}
-
-// withSendBuffer lets writes to a net.Pipe return at once, as those to a socket do. Otherwise a long pipeline and its first reply would wait
-// for each other.
-func withSendBuffer(t *testing.T, pipe net.Conn) net.Conn {
-	c := bufferedConn{pipe, make(chan []byte, 100)}
-	go func() {
-		for {
-			select {
-			case data := <-c.pending:
-				_, _ = pipe.Write(data) // the reader notices a failure
-			case <-t.Context().Done():
-				return
-			}
-		}
-	}()
-	return c
-}
-
-type bufferedConn struct {
-	net.Conn
-	pending chan []byte
-}
-
-func (c bufferedConn) Write(data []byte) (int, error) {
-	c.pending <- bytes.Clone(data)
-	return len(data), nil
 }

@@ -16,8 +16,9 @@ import (
 // A mock of Pool.Do should call lock.Do, which puts the lock into the ctx of its function, where package fencesql finds it.
 func HeldLock(t testing.TB, resource string) (lock *redlock.Lock, lose func()) {
 	t.Helper()
-	node := Start(t, 1).Node(0)
-	pool, err := redlock.Open([]string{node.URL()}, redlock.WithNodeTimeout(7*time.Second), redlock.WithLogger(nil))
+	nodes := Start(t, 1)
+	node := nodes.Node(0)
+	pool, err := redlock.New(nodes.Clients(), redlock.WithNodeTimeout(7*time.Second), redlock.WithLogger(nil))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 type Node struct {
 	proxy  *Proxy // this group is set by startNode, then read-only
 	client *redis.Client
+	fatal  func(...any) // reports a misuse, and does not return
 	faults *faults
 	clock  clock
 	engine atomic.Pointer[engine] // nil while stopped
@@ -34,8 +35,8 @@ type Node struct {
 var errClosed = errors.New("redlocktest: the node is closed")
 
 // startNode starts a node. The caller closes it.
-func startNode() (*Node, error) {
-	n := &Node{faults: newFaults()}
+func startNode(fatal func(...any)) (*Node, error) {
+	n := &Node{fatal: fatal, faults: newFaults()}
 	var err error
 	n.proxy, err = newProxy(func(l *link) {
 		if e := n.engine.Load(); e == nil || !e.serve(l) {
@@ -45,7 +46,11 @@ func startNode() (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.client = redis.NewClient(&redis.Options{Addr: n.proxy.Addr()})
+	opts := &redis.Options{Addr: n.proxy.Addr()}
+	if n.proxy.inMemory {
+		opts.Dialer = n.proxy.dialInMemory
+	}
+	n.client = redis.NewClient(opts)
 	if err := n.Restart(); err != nil {
 		return nil, errors.Join(err, n.close())
 	}
@@ -58,7 +63,11 @@ func startNode() (*Node, error) {
 func (n *Node) Addr() string { return n.proxy.Addr() }
 
 // URL returns redis://127.0.0.1:port. If the node requires a password at the time of the call, the URL contains it.
+// Under testing/synctest, it fails the test: use [Node.Client].
 func (n *Node) URL() string {
+	if inBubble() {
+		n.fatal("redlocktest: no URLs under testing/synctest: use redlock.New(nodes.Clients())")
+	}
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
 	u := url.URL{Scheme: "redis", Host: n.Addr()}
@@ -69,7 +78,12 @@ func (n *Node) URL() string {
 }
 
 // Client returns the node's client, with go-redis's default settings. It is always the same one, and is closed with the node.
-func (n *Node) Client() *redis.Client { return n.client }
+func (n *Node) Client() *redis.Client {
+	if !n.proxy.inMemory && inBubble() {
+		n.fatal("redlocktest: under testing/synctest, call Start inside the bubble")
+	}
+	return n.client
+}
 
 // RunID returns the present run id, or "" while the node is stopped.
 func (n *Node) RunID() string {

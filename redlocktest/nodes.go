@@ -14,10 +14,11 @@ type Nodes struct {
 	all []*Node // set by New, then read-only
 }
 
-// Start starts n nodes for a test, and closes them when it ends.
+// Start starts n nodes for a test, and closes them when it ends. It also works inside a bubble of
+// testing/synctest, where the nodes are reached through [Nodes.Clients].
 func Start(t testing.TB, n int) *Nodes {
 	t.Helper()
-	nodes, err := New(n)
+	nodes, err := startNodes(n, t.Fatal)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,12 +32,16 @@ func Start(t testing.TB, n int) *Nodes {
 
 // New starts n nodes on free ports of 127.0.0.1. The caller closes them.
 func New(n int) (*Nodes, error) {
+	return startNodes(n, func(message ...any) { panic(fmt.Sprint(message...)) })
+}
+
+func startNodes(n int, fatal func(...any)) (*Nodes, error) {
 	if n < 1 {
 		return nil, fmt.Errorf("redlocktest: cannot start %d nodes: ask for at least one", n)
 	}
 	nodes := &Nodes{}
 	for range n {
-		node, err := startNode()
+		node, err := startNode(fatal)
 		if err != nil {
 			return nil, errors.Join(err, nodes.Close())
 		}

@@ -19,10 +19,11 @@ const maxConnections = 1024
 //
 // Any number of goroutines may use it. Several faults can be on at the same time. Each stays until it is switched off.
 type Proxy struct {
-	addr    string // this group is set by newProxy, then read-only
-	release func() // releases the port
-	attach  func(*link)
-	running sync.WaitGroup // all goroutines of the proxy
+	addr     string // this group is set by newProxy, then read-only
+	release  func() // releases the port
+	attach   func(*link)
+	inMemory bool           // it was made under testing/synctest
+	running  sync.WaitGroup // all goroutines of the proxy
 
 	mu         sync.Mutex // guards the fields below, and link.lostBytes and link.halfOpen
 	settings   linkSettings
@@ -48,7 +49,12 @@ type linkSettings struct {
 // NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port, or the path of a unix socket. It may be
 // empty if only [Proxy.Intercept] is used. The proxy does not change the bytes, so any version of the protocol works. TLS works if the
 // certificate is valid for 127.0.0.1. The caller closes the proxy.
+//
+// Under testing/synctest, target must be empty.
 func NewProxy(target string) (*Proxy, error) {
+	if target != "" && inBubble() {
+		return nil, errors.New("redlocktest: under testing/synctest, use Start instead of NewProxy")
+	}
 	network := "tcp"
 	if strings.HasPrefix(target, "/") {
 		network = "unix"
@@ -77,7 +83,7 @@ func newProxy(attach func(*link)) (*Proxy, error) {
 		return nil, err
 	}
 	return &Proxy{
-		addr: addr, release: release, attach: attach,
+		addr: addr, release: release, attach: attach, inMemory: inBubble(),
 		settings: linkSettings{changed: make(chan struct{})},
 		links:    map[*link]struct{}{},
 	}, nil
@@ -160,7 +166,7 @@ func (p *Proxy) Refuse(on bool) error {
 	if p.listener != nil {
 		return nil
 	}
-	ln, err := net.Listen("tcp", p.addr)
+	ln, err := p.listen()
 	if err != nil {
 		return fmt.Errorf("redlocktest: listening: %w", err)
 	}

@@ -39,10 +39,8 @@ func record(t *testing.T, test func(t *testing.T, h *recording)) {
 		start := time.Now()
 		h := &recording{t: t, History: NewHistory(WithClock(func() time.Duration { return time.Since(start) }))}
 		h.a = h.Client("a")
-		for i := range 3 {
-			n, client := pipeNode(t, "10.0.0."+itoa(i+1)+":6379")
-			h.nodes, h.clients = append(h.nodes, n), append(h.clients, client)
-		}
+		nodes := Start(t, 3)
+		h.nodes, h.clients = nodes.All(), nodes.Clients()
 		time.Sleep(time.Second)
 		test(t, h)
 	})

@@ -99,7 +99,7 @@ func TestARestartWithDataLosesNothingThatWasAnswered(t *testing.T) {
 // A TTL of 0 would mean that the key never expires.
 func TestAKeyThatExpiresAtTheRestartIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := pipeNode(t, "10.0.0.1:6379")
+		n := Start(t, 1).Node(0)
 		n.Set("k", "v", time.Minute)
 		s, err := n.Snapshot()
 		require.NoError(t, err)
@@ -133,7 +133,8 @@ func TestAStoppedNodeHasNoDataToKeep(t *testing.T) {
 
 func TestAClockRunsAtItsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, client := pipeNode(t, "10.0.0.1:6379")
+		n := Start(t, 1).Node(0)
+		client := n.Client()
 		begin := time.Now()
 		n.StepClock(time.Hour)
 		n.ClockRate(0.25)
