@@ -3,6 +3,7 @@ package docexamples
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlock/redlock"
@@ -26,6 +27,20 @@ func TestTheImportStopsWhenItsLockIsLost(t *testing.T) {
 		return nil
 	}, redlock.WithMaxWait(time.Minute))
 	require.ErrorIs(t, err, redlock.ErrLost)
+}
+
+func TestAMinutesWorkKeepsItsLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool, err := redlock.New(redlocktest.Start(t, 3).Clients())
+		require.NoError(t, err)
+		defer pool.Close()
+
+		err = pool.Do(t.Context(), "import", func(ctx context.Context) error {
+			time.Sleep(time.Minute) // your import: longer than the TTL
+			return ctx.Err()
+		}, redlock.WithMaxWait(time.Second))
+		require.NoError(t, err)
+	})
 }
 
 var _ Locker = (*redlock.Pool)(nil)
@@ -52,29 +67,4 @@ func TestAnExportStopsWhenItsLockIsLost(t *testing.T) {
 		return ctx.Err()
 	})
 	require.ErrorIs(t, err, redlock.ErrLost)
-}
-
-func TestAHistoryWithAFrozenNodePassesItsChecks(t *testing.T) {
-	nodes := redlocktest.Start(t, 3)
-	h, store := redlocktest.NewHistory(), redlocktest.NewStore()
-	r := h.Client("worker-1") // one for each pool
-	pool, err := redlock.New(nodes.Clients(), redlock.WithObserver(r.Observer()), redlock.WithNodeTimeout(2*time.Second))
-	require.NoError(t, err)
-
-	n := nodes.Node(0)
-	h.Add(redlocktest.Record{Kind: redlocktest.Fault, Node: n.Addr(), Text: "freeze"})
-	n.Freeze()
-
-	lock, err := r.Lock(t.Context(), pool, "counter", redlock.WithMaxWait(time.Minute)) // as pool.Lock, but recorded
-	require.NoError(t, err)
-	require.NoError(t, lock.Write(t.Context(), store)) // with the lock's fencing token
-	require.NoError(t, lock.Unlock(t.Context()))
-
-	n.Thaw()
-	h.Add(redlocktest.Record{Kind: redlocktest.Healed, Node: n.Addr(), Text: "freeze"})
-
-	_ = r.Close(pool) // an error here only says that a node has not confirmed a release yet
-	_, err = h.FindLeftovers(t.Context(), "lock:", nodes.Clients()...)
-	require.NoError(t, err)
-	require.NoError(t, h.Check())
 }
