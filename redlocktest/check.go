@@ -113,12 +113,12 @@ type checkOptions struct {
 // WithSlack sets how late a loss may be reported without a measured reason. The default is 50 ms. In virtual time, use 0.
 func WithSlack(d time.Duration) CheckOption { return func(o *checkOptions) { o.slack = d } }
 
-// WithCauseWindow sets how long after its end a fault may still cost a lock. This is the TTL plus the restart guard. The default is two and
-// a half times the longest validity that the lock had, which is enough for a guard of one TTL.
+// WithCauseWindow sets how long after its end a fault may still cost a lock. This is the TTL plus the restart delay. The default is two and
+// a half times the longest validity that the lock had, which is enough for a delay of one TTL.
 func WithCauseWindow(d time.Duration) CheckOption { return func(o *checkOptions) { o.window = d } }
 
 // WithNodes sets the number of nodes. Then a fault of nodes explains a loss only if it left no majority at some moment. A fault with Node
-// and Client is one of their connection, and counts as that node. A node that came back empty has no vote until its restart guard is over,
+// and Client is one of their connection, and counts as that node. A node that came back empty has no vote until its restart delay is over,
 // so record [Healed] then. By default, a fault of any node explains a loss.
 func WithNodes(n int) CheckOption { return func(o *checkOptions) { o.nodes = n } }
 

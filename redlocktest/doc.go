@@ -71,9 +71,9 @@
 // then follow its clock. Create both the nodes and the pool in the bubble, and close the pool
 // before the bubble ends.
 //
-// Nodes accept no sockets there, so give [Nodes.Clients] to redlock.New. A client of your own needs
-// the Dialer from the options of [Node.Client]. Asking for a URL, or for the client of a node from
-// outside the bubble, fails the test; with nodes of [New], it panics.
+// Sockets stop virtual time, so nodes listen in memory there: give [Nodes.Clients] to redlock.New.
+// A client of your own needs the Dialer from the options of [Node.Client]. URLs, proxies and nodes
+// from outside the bubble use sockets. They log a warning, and the test hangs once it sleeps.
 //
 // A history needs a clock from [WithClock].
 //

@@ -24,8 +24,8 @@ import (
 //   - A pool with several cluster votes warns that its slots share a master. Ignore that warning.
 //
 // Under testing/synctest, keys expire in virtual time. Pass a server from miniredis.NewMiniRedis,
-// do not start it, and call its Dial in the client's Dialer. InitMiniredis panics there if the
-// server listens on a port, because the test would hang. Give each client an IP address and a port
+// do not start it, and call its Dial in the client's Dialer. A server that listens on a port
+// stops virtual time, and causes a warning. Give each client an IP address and a port
 // of its own as Addr: go-redis looks up a name, even its default, and that can crash a bubble.
 // Close the pool before the server, which each Dial would start again.
 func InitMiniredis(m *miniredis.Miniredis) {
@@ -35,7 +35,7 @@ func InitMiniredis(m *miniredis.Miniredis) {
 		}
 	}
 	if m.Addr() != "" && inBubble() {
-		panic("redlocktest: under testing/synctest, use miniredis.NewMiniRedis and its Dial")
+		warnOfSockets("use miniredis.NewMiniRedis and its Dial")
 	}
 
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.

@@ -18,12 +18,12 @@ import (
 // Any number of goroutines may use it. Several faults can be on at the same time. Each stays until it is switched off, even over a restart.
 // Only a freeze ends with a restart.
 type Node struct {
-	proxy  *Proxy // this group is set by startNode, then read-only
-	client *redis.Client
-	fatal  func(...any) // reports a misuse, and does not return
-	faults *faults
-	clock  clock
-	engine atomic.Pointer[engine] // nil while stopped
+	proxy    *Proxy // this group is set by startNode, then read-only
+	client   *redis.Client
+	inBubble bool // it was started under testing/synctest
+	faults   *faults
+	clock    clock
+	engine   atomic.Pointer[engine] // nil while stopped
 
 	lifecycle sync.Mutex // held while the node stops, starts, freezes or thaws; guards the fields below
 	password  string
@@ -35,8 +35,8 @@ type Node struct {
 var errClosed = errors.New("redlocktest: the node is closed")
 
 // startNode starts a node. The caller closes it.
-func startNode(fatal func(...any)) (*Node, error) {
-	n := &Node{fatal: fatal, faults: newFaults()}
+func startNode() (*Node, error) {
+	n := &Node{inBubble: inBubble(), faults: newFaults()}
 	var err error
 	n.proxy, err = newProxy(func(l *link) {
 		if e := n.engine.Load(); e == nil || !e.serve(l) {
@@ -47,8 +47,8 @@ func startNode(fatal func(...any)) (*Node, error) {
 		return nil, err
 	}
 	opts := &redis.Options{Addr: n.proxy.Addr()}
-	if n.proxy.inMemory {
-		opts.Dialer = n.proxy.dialInMemory
+	if n.inBubble {
+		n.proxy.inMemory, opts.Dialer = true, n.proxy.dial
 	}
 	n.client = redis.NewClient(opts)
 	if err := n.Restart(); err != nil {
@@ -63,10 +63,11 @@ func startNode(fatal func(...any)) (*Node, error) {
 func (n *Node) Addr() string { return n.proxy.Addr() }
 
 // URL returns redis://127.0.0.1:port. If the node requires a password at the time of the call, the URL contains it.
-// Under testing/synctest, it fails the test: use [Node.Client].
+// Under testing/synctest, it opens a socket, which stops virtual time: use [Node.Client].
 func (n *Node) URL() string {
 	if inBubble() {
-		n.fatal("redlocktest: no URLs under testing/synctest: use redlock.New(nodes.Clients())")
+		warnOfSockets("use redlock.New(nodes.Clients()) instead of URLs")
+		n.proxy.openSocket()
 	}
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -79,8 +80,8 @@ func (n *Node) URL() string {
 
 // Client returns the node's client, with go-redis's default settings. It is always the same one, and is closed with the node.
 func (n *Node) Client() *redis.Client {
-	if !n.proxy.inMemory && inBubble() {
-		n.fatal("redlocktest: under testing/synctest, call Start inside the bubble")
+	if !n.inBubble && inBubble() {
+		warnOfSockets("call Start inside the bubble")
 	}
 	return n.client
 }

@@ -18,7 +18,7 @@ type Nodes struct {
 // testing/synctest, where the nodes are reached through [Nodes.Clients].
 func Start(t testing.TB, n int) *Nodes {
 	t.Helper()
-	nodes, err := startNodes(n, t.Fatal)
+	nodes, err := New(n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,16 +32,12 @@ func Start(t testing.TB, n int) *Nodes {
 
 // New starts n nodes on free ports of 127.0.0.1. The caller closes them.
 func New(n int) (*Nodes, error) {
-	return startNodes(n, func(message ...any) { panic(fmt.Sprint(message...)) })
-}
-
-func startNodes(n int, fatal func(...any)) (*Nodes, error) {
 	if n < 1 {
 		return nil, fmt.Errorf("redlocktest: cannot start %d nodes: ask for at least one", n)
 	}
 	nodes := &Nodes{}
 	for range n {
-		node, err := startNode(fatal)
+		node, err := startNode()
 		if err != nil {
 			return nil, errors.Join(err, nodes.Close())
 		}

@@ -19,11 +19,10 @@ const maxConnections = 1024
 //
 // Any number of goroutines may use it. Several faults can be on at the same time. Each stays until it is switched off.
 type Proxy struct {
-	addr     string // this group is set by newProxy, then read-only
-	release  func() // releases the port
-	attach   func(*link)
-	inMemory bool           // it was made under testing/synctest
-	running  sync.WaitGroup // all goroutines of the proxy
+	addr    string // this group is set by newProxy, then read-only
+	release func() // releases the port
+	attach  func(*link)
+	running sync.WaitGroup // all goroutines of the proxy
 
 	mu         sync.Mutex // guards the fields below, and link.lostBytes and link.halfOpen
 	settings   linkSettings
@@ -35,6 +34,7 @@ type Proxy struct {
 	listener   net.Listener // nil while connections are refused
 	links      map[*link]struct{}
 	closed     bool
+	inMemory   bool // the listener is no socket
 }
 
 // linkSettings are the faults that links wait for. Each change makes a new value, and closes the channel of the old one.
@@ -49,11 +49,9 @@ type linkSettings struct {
 // NewProxy starts a proxy on a free port of 127.0.0.1. target is the address of a Redis: host:port, or the path of a unix socket. It may be
 // empty if only [Proxy.Intercept] is used. The proxy does not change the bytes, so any version of the protocol works. TLS works if the
 // certificate is valid for 127.0.0.1. The caller closes the proxy.
-//
-// Under testing/synctest, target must be empty.
 func NewProxy(target string) (*Proxy, error) {
-	if target != "" && inBubble() {
-		return nil, errors.New("redlocktest: under testing/synctest, use Start instead of NewProxy")
+	if inBubble() {
+		warnOfSockets("use Start instead of NewProxy")
 	}
 	network := "tcp"
 	if strings.HasPrefix(target, "/") {
@@ -83,7 +81,7 @@ func newProxy(attach func(*link)) (*Proxy, error) {
 		return nil, err
 	}
 	return &Proxy{
-		addr: addr, release: release, attach: attach, inMemory: inBubble(),
+		addr: addr, release: release, attach: attach,
 		settings: linkSettings{changed: make(chan struct{})},
 		links:    map[*link]struct{}{},
 	}, nil
@@ -166,9 +164,19 @@ func (p *Proxy) Refuse(on bool) error {
 	if p.listener != nil {
 		return nil
 	}
-	ln, err := p.listen()
-	if err != nil {
+	return p.listenLocked()
+}
+
+// listenLocked replaces the listener, if there is one. p.mu must be held.
+func (p *Proxy) listenLocked() (err error) {
+	var ln net.Listener
+	if p.inMemory {
+		ln = newPipeListener()
+	} else if ln, err = net.Listen("tcp", p.addr); err != nil {
 		return fmt.Errorf("redlocktest: listening: %w", err)
+	}
+	if p.listener != nil {
+		_ = p.listener.Close()
 	}
 	p.listener = ln
 	// accept runs one goroutine; it ends when its listener is closed, and Close waits for it.

@@ -3,13 +3,14 @@ package redlocktest
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"net"
 	"runtime"
 	"syscall"
 )
 
 // Virtual time stands still while a goroutine waits for a socket. So in a bubble of
-// testing/synctest, a proxy listens in memory. It still reserves its port, so that its address is
+// testing/synctest, a node listens in memory. It still reserves its port, so that its address is
 // unique and leads to no other server.
 
 // inBubble returns whether the caller runs under testing/synctest. No API tells that, but a stack
@@ -20,18 +21,31 @@ func inBubble() bool {
 	return bytes.Contains(header, []byte(", synctest "))
 }
 
-func (p *Proxy) listen() (net.Listener, error) {
-	if p.inMemory {
-		return &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}, nil
-	}
-	return net.Listen("tcp", p.addr)
+// warnOfSockets explains why a test may hang. It does not fail the test, because one in which no
+// time has to pass works with sockets, too.
+func warnOfSockets(advice string) {
+	slog.Warn("redlocktest: sockets stop the clock of testing/synctest, so this test may hang: " + advice)
 }
 
-// dialInMemory is the Dialer for a proxy that listens in memory.
-func (p *Proxy) dialInMemory(context.Context, string, string) (net.Conn, error) {
+// openSocket makes a proxy that listens in memory listen on its port instead.
+func (p *Proxy) openSocket() {
 	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inMemory = false
+	if _, listening := p.listener.(*pipeListener); listening {
+		_ = p.listenLocked() // if it fails, clients report a refused connection
+	}
+}
+
+// dial is the Dialer for a proxy that may listen in memory.
+func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	p.mu.Lock()
+	inMemory := p.inMemory
 	ln, listening := p.listener.(*pipeListener)
 	p.mu.Unlock()
+	if !inMemory {
+		return new(net.Dialer).DialContext(ctx, network, p.addr)
+	}
 	if listening {
 		client, ours := net.Pipe()
 		select {
@@ -43,10 +57,14 @@ func (p *Proxy) dialInMemory(context.Context, string, string) (net.Conn, error) 
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 }
 
-// pipeListener accepts the connections of dialInMemory. Close it only once.
+// pipeListener accepts the connections of Proxy.dial. Close it only once.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
+}
+
+func newPipeListener() *pipeListener {
+	return &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 func (l *pipeListener) Accept() (net.Conn, error) {

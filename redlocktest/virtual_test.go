@@ -3,8 +3,8 @@ package redlocktest_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -172,43 +172,30 @@ func TestInVirtualTimeAFaultLosesTheLockAndHeals(t *testing.T) {
 	}
 }
 
-func TestInVirtualTimeSocketsAreRefused(t *testing.T) {
-	const advice = "testing/synctest"
-	listening, spy := miniredis.RunT(t), &fatalSpy{TB: t}
-	outside := redlocktest.Start(spy, 1)
+func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
+	var logged strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+	listening, outside := miniredis.RunT(t), redlocktest.Start(t, 1)
 	synctest.Test(t, func(t *testing.T) {
-		assert.Contains(t, spy.failure(func() { outside.URLs() }), advice)
-		assert.Contains(t, spy.failure(func() { outside.Clients() }), advice)
-		assert.Contains(t, spy.failure(func() { redlocktest.InitMiniredis(listening) }), advice)
+		nodes := redlocktest.Start(t, 1)
+		client := nodes.Node(0).Client()
+		require.NotContains(t, logged.String(), "synctest")
 
-		spy := &fatalSpy{TB: t}
-		assert.Contains(t, spy.failure(func() { redlocktest.Start(spy, 1).URLs() }), advice)
-		_, err := redlocktest.NewProxy(listening.Addr())
-		assert.ErrorContains(t, err, advice)
+		pool, err := redlock.Open(nodes.URLs(), redlock.WithLogger(nil))
+		require.NoError(t, err)
+		defer pool.Close()
+		_, err = pool.TryLock(t.Context(), "k")
+		require.NoError(t, err)
+		require.NoError(t, client.Get(t.Context(), "lock:k").Err())
+
+		outside.Clients()
+		redlocktest.InitMiniredis(listening)
+		proxy, err := redlocktest.NewProxy(listening.Addr())
+		require.NoError(t, err)
+		require.NoError(t, proxy.Close())
 	})
-}
-
-// fatalSpy keeps the message of Fatal, and does not fail the test.
-type fatalSpy struct {
-	testing.TB
-	message string
-}
-
-func (s *fatalSpy) Fatal(args ...any) {
-	s.message = fmt.Sprint(args...)
-	runtime.Goexit()
-}
-
-// failure returns the message with which f panics or calls Fatal.
-func (s *fatalSpy) failure(f func()) string {
-	s.message = ""
-	var panicked any
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer func() { panicked = recover() }()
-		f()
-	}()
-	<-done
-	return fmt.Sprint(s.message, panicked)
+	for _, advice := range []string{"nodes.Clients()", "inside the bubble", "NewMiniRedis", "NewProxy"} {
+		assert.Contains(t, logged.String(), advice)
+	}
 }
