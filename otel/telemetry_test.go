@@ -88,7 +88,7 @@ func (r *rig) durations(t *testing.T, name string, n uint64) metricdata.Histogra
 func attributesOf(span sdktrace.ReadOnlySpan) map[string]string {
 	all := map[string]string{}
 	for _, a := range span.Attributes() {
-		all[string(a.Key)] = a.Value.Emit()
+		all[string(a.Key)] = a.Value.String()
 	}
 	return all
 }
