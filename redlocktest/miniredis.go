@@ -14,7 +14,7 @@ import (
 // InitMiniredis lets a miniredis grant locks at once, to pools with any key prefix and with a plain or a cluster client. The code
 // under test needs no other options than in production. There is no restart guard: after FlushAll, too, locks are granted at once.
 //
-// It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. SetError and Restart
+// It makes keys expire in real time (ClockTTL), because waiting calls rely on that, and it sets the server's pre-hook. Start, SetError and Restart
 // remove the hook: call InitMiniredis again after them. For tests of faults, use [Start].
 //
 //   - Since keys expire in real time, compare the result of miniredis's TTL with a tolerance.

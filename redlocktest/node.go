@@ -59,7 +59,8 @@ func startNode() (*Node, error) {
 	return n, nil
 }
 
-// Addr returns the node's address, 127.0.0.1:port. It never changes.
+// Addr returns the node's address, 127.0.0.1:port. It never changes. Under testing/synctest,
+// connect through [Node.Client] instead.
 func (n *Node) Addr() string { return n.proxy.Addr() }
 
 // URL returns redis://127.0.0.1:port. If the node requires a password at the time of the call, the URL contains it.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -25,6 +26,9 @@ func Start(t testing.TB, n int) *Nodes {
 	t.Cleanup(func() {
 		if err := nodes.Close(); err != nil {
 			t.Error(err)
+		}
+		if inBubble() { // after failed dials, a goroutine of go-redis outlives its client by a second
+			time.Sleep(time.Second)
 		}
 	})
 	return nodes

@@ -172,6 +172,16 @@ func TestInVirtualTimeAFaultLosesTheLockAndHeals(t *testing.T) {
 	}
 }
 
+func TestInVirtualTimeAClientThatHasGivenUpLeavesNoGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := redlocktest.Start(t, 1).Node(0)
+		node.Stop()
+		for range node.Client().Options().PoolSize {
+			require.Error(t, node.Client().Ping(t.Context()).Err())
+		}
+	})
+}
+
 func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
 	var logged strings.Builder
 	defer slog.SetDefault(slog.Default())
