@@ -91,7 +91,7 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 			_, err = markDirectly(ctx, client, mark)
 		}
 		if err != nil {
-			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], err, i, len(clients))
+			return fmt.Errorf("redlock: node %s: %w; %d of %d nodes are marked", names[i], reason.Explain(err), i, len(clients))
 		}
 	}
 	return nil

@@ -25,6 +25,8 @@ func TestBestEffortCommandsWorkWithoutTimeInScripts(t *testing.T) {
 		out, _ := clitest.Execute(t, cli.ExitOK, withFlags(args...)...)
 		return out
 	}
+	_, refusal := clitest.Execute(t, cli.ExitIncomplete, "init", "--yes", "--nodes", url, "--prefix", "{lock}:")
+	require.Contains(t, refusal, "use --best-effort")
 	require.NotContains(t, output("doctor"), "advice")
 	output("ready")
 	clitest.Launch(t, nil, append(withFlags("run", "a"), "--", "true")).RequireExit(cli.ExitOK)
