@@ -25,7 +25,7 @@ type JobLocks struct{ Pool *redlock.Pool }
 
 // Handle is a held lock.
 type Handle struct {
-	Ctx  context.Context // for the job: it ends with the caller's context or the lock
+	Ctx  context.Context // for the job: it ends with the caller's context or the lock, and context.Cause says why
 	lock *redlock.Lock
 	stop func() bool
 }
@@ -37,8 +37,8 @@ func (l JobLocks) Acquire(ctx context.Context, key string) (*Handle, error) {
 	if err != nil {
 		return nil, err // ErrHeld if somebody else has it
 	}
-	job, cancel := context.WithCancel(lock.Context())
-	return &Handle{job, lock, context.AfterFunc(ctx, cancel)}, nil
+	job, cancel := context.WithCancelCause(lock.Context())
+	return &Handle{job, lock, context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })}, nil
 }
 
 // Release frees the lock, even if ctx has ended.

@@ -104,13 +104,13 @@ func TestAJobThatHangsLosesItsLockAndTheServicesLogSaysSo(t *testing.T) {
 		var logged strings.Builder
 		pool := s.newPool(slog.New(slog.NewTextHandler(&logged, nil)))
 		rival := withLoop(NewOldLocks(s.client).rs)
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
 		h, err := JobLocks{pool}.Acquire(ctx, "export")
-		cancel()
 		require.NoError(t, err)
 
 		time.Sleep(59 * time.Minute)
-		require.Error(t, h.Ctx.Err(), "the job was not told to stop")
+		require.ErrorIs(t, context.Cause(h.Ctx), context.DeadlineExceeded, "the job was not told to stop")
 		require.Error(t, rival(t.Context(), "export", nothing), "the job still runs")
 		time.Sleep(2 * time.Minute)
 		require.NoError(t, rival(t.Context(), "export", nothing), "the lock is held for ever")

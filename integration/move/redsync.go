@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
@@ -84,8 +85,8 @@ func Transact(ctx context.Context, locks Locker, store *fencesql.Store, name str
 }
 
 // NewQuorumLocks is step 3.
-func NewQuorumLocks(urls []string) (*Locks, error) {
-	pool, err := redlock.Open(urls, redlock.WithKeyPrefix("quorum:"))
+func NewQuorumLocks(urls []string, log *slog.Logger) (*Locks, error) {
+	pool, err := redlock.Open(urls, redlock.WithKeyPrefix("quorum:"), redlock.WithLogger(log))
 	if err != nil {
 		return nil, err
 	}

@@ -262,7 +262,7 @@ func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
 }
 
 func newQuorumLocks(t *testing.T, urls []string) *Locks {
-	l, err := NewQuorumLocks(urls)
+	l, err := NewQuorumLocks(urls, slog.Default())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.pool.Close() })
 	return l
