@@ -34,6 +34,7 @@ func TestServerErrorsDoNoMoreWithAGuard(t *testing.T) {
 	rows["WRONGTYPE of our hash"] = foreignState
 	rows["NOPERM of hset"] = denial(deniedInAScript, "-hset", "+@all")
 	rows["NOPERM of info"] = denial("", "-info", "+@all")
+	rows["NOPERM of time"] = denial("", "-time", "+@all")                                                                               // without a guard, the script needs no TIME
 	rows["READONLY"] = trouble{"READONLY|it is a slave, not a master|it takes no writes", rows["READONLY"].begin, rows["READONLY"].end} // INFO tells too
 	for name, trouble := range rows {
 		t.Run(name, func(t *testing.T) {

@@ -55,15 +55,14 @@ var (
 	oom      = setting("OOM", "maxmemory", "1", "0")
 	misconf  = trouble{"MISCONF", breakDisk, repairDisk}
 	troubles = map[string]trouble{
-		"OOM":            oom,
-		"MISCONF":        misconf,
-		"NOREPLICAS":     setting("NOREPLICAS", "min-replicas-to-write", "1", "0"),
-		"READONLY":       command("READONLY", []any{"REPLICAOF", "127.0.0.1", "1"}, []any{"REPLICAOF", "NO", "ONE"}),
-		"NOPERM":         denial("NOPERM", "-evalsha", "+@all"),
-		"NOPERM of time": denial("", "-time", "+@all"),
-		"NOPERM within":  denial(deniedInAScript, "-set", "+@all"),
-		"NOPERM of key":  denial("NOPERM", "resetkeys", "allkeys"),
-		"BUSY":           {"BUSY", makeBusy, endBusy},
+		"OOM":           oom,
+		"MISCONF":       misconf,
+		"NOREPLICAS":    setting("NOREPLICAS", "min-replicas-to-write", "1", "0"),
+		"READONLY":      command("READONLY", []any{"REPLICAOF", "127.0.0.1", "1"}, []any{"REPLICAOF", "NO", "ONE"}),
+		"NOPERM":        denial("NOPERM", "-evalsha", "+@all"),
+		"NOPERM within": denial(deniedInAScript, "-set", "+@all"),
+		"NOPERM of key": denial("NOPERM", "resetkeys", "allkeys"),
+		"BUSY":          {"BUSY", makeBusy, endBusy},
 	}
 )
 
