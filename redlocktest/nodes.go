@@ -12,7 +12,8 @@ import (
 
 // Nodes are several independent nodes.
 type Nodes struct {
-	all []*Node // set by New, then read-only
+	all     []*Node // both are set by New, then read-only
+	started time.Time
 }
 
 // Start starts n nodes for a test, and closes them when it ends. It also works inside a bubble of
@@ -27,9 +28,6 @@ func Start(t testing.TB, n int) *Nodes {
 		if err := nodes.Close(); err != nil {
 			t.Error(err)
 		}
-		if inBubble() { // after failed dials, a goroutine of go-redis outlives its client by a second
-			time.Sleep(time.Second)
-		}
 	})
 	return nodes
 }
@@ -39,7 +37,7 @@ func New(n int) (*Nodes, error) {
 	if n < 1 {
 		return nil, fmt.Errorf("redlocktest: cannot start %d nodes: ask for at least one", n)
 	}
-	nodes := &Nodes{}
+	nodes := &Nodes{started: time.Now()}
 	for range n {
 		node, err := startNode()
 		if err != nil {
@@ -55,6 +53,11 @@ func (ns *Nodes) Close() error {
 	var errs []error
 	for _, n := range ns.all {
 		errs = append(errs, n.close())
+	}
+	// After failed dials, a goroutine of go-redis outlives its client by a second. Those dials take
+	// time. If none has passed, a socket may have stopped the clock, and a sleep would never end.
+	if inBubble() && time.Since(ns.started) > 0 {
+		time.Sleep(time.Second)
 	}
 	return errors.Join(errs...)
 }

@@ -174,7 +174,10 @@ func TestInVirtualTimeAFaultLosesTheLockAndHeals(t *testing.T) {
 
 func TestInVirtualTimeAClientThatHasGivenUpLeavesNoGoroutine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := redlocktest.Start(t, 1).Node(0)
+		nodes, err := redlocktest.New(1)
+		require.NoError(t, err)
+		defer nodes.Close()
+		node := nodes.Node(0)
 		node.Stop()
 		for range node.Client().Options().PoolSize {
 			require.Error(t, node.Client().Ping(t.Context()).Err())
@@ -198,6 +201,8 @@ func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
 		_, err = pool.TryLock(t.Context(), "k")
 		require.NoError(t, err)
 		require.NoError(t, client.Get(t.Context(), "lock:k").Err())
+
+		require.NoError(t, redlocktest.Start(t, 1).Close()) // must not sleep beside the socket
 
 		outside.Clients()
 		redlocktest.InitMiniredis(listening)
