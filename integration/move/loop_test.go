@@ -127,6 +127,7 @@ func TestLockersOfOnePoolExcludeEachOtherUntilACancelledJobReleases(t *testing.T
 		h, err := JobLocks{pool}.Acquire(ctx, "export")
 		cancel()
 		require.NoError(t, err)
+		require.Same(t, h.lock, redlock.FromContext(h.Ctx), "fencesql would find no lock")
 		require.ErrorIs(t, withAdapter(pool)(t.Context(), "export", nothing), redlock.ErrHeld)
 		require.NoError(t, h.Release(ctx))
 		require.NoError(t, withAdapter(pool)(t.Context(), "export", nothing))
