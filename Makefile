@@ -58,10 +58,11 @@ test-large: test-build
 test-packages: test-build
 	$(quick-race) $$(go list ./... | grep -vxF "$$(go list $(with-large) $(sequential))")
 
+# Go's test cache does not see the files outside their module that doccheck and mutants read.
 test-modules:
 	cd otel && $(quick-race) ./...
 	cd examples/payments && $(quick) ./...
-	cd integration && $(quick) ./mutants
+	cd integration && $(quick) -count=1 ./doccheck ./mutants
 
 test-race: ## the race detector on the large tests too, and on the example service
 	$(quick) $(race) $(with-large)

@@ -1,4 +1,4 @@
-package redlock_test
+package doccheck
 
 import (
 	"io/fs"
@@ -53,7 +53,7 @@ func mentions(t *testing.T, files, pattern string) (all []mention) {
 const pages = `\.md$`
 
 func TestDocsNamePathsThatExist(t *testing.T) {
-	inPages := mentions(t, pages, "`((?:cmd|docs|integration|internal|otel|redlocktest|\\.ci|\\.github)/[a-z_/*-]*(?:\\.[a-z]+)?)`")
+	inPages := mentions(t, pages, "`((?:cmd|docs|examples|integration|internal|otel|redlocktest|\\.ci|\\.github)/[a-z_/*-]*(?:\\.[a-z]+)?)`")
 	for _, m := range inPages {
 		found, err := fs.Glob(os.DirFS("."), path.Clean(m.text))
 		require.NoError(t, err)
