@@ -1,20 +1,31 @@
 # The modules of this repository: what users get, and what only its tests need.
 MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
-# The oldest versions that users may have: go get raises a service's own to these. vet refuses an API that is newer than the go line of go.mod.
-FLOORS := go@1.25.0 github.com/redis/go-redis/v9@v9.21.0 github.com/alicebob/miniredis/v2@v2.40.0 \
-	github.com/spf13/cobra@v1.7.0 github.com/spf13/pflag@v1.0.5 github.com/yuin/gopher-lua@v1.1.1 golang.org/x/sync@v0.1.0
-ROOT_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.8.0 golang.org/x/sys@v0.30.0
-# OpenTelemetry itself requires this testify and x/sys.
-OTEL_FLOORS := $(FLOORS) github.com/stretchr/testify@v1.11.1 golang.org/x/sys@v0.47.0 \
-	$(foreach m,otel otel/metric otel/sdk otel/sdk/metric otel/trace,go.opentelemetry.io/$(m)@v1.45.0)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help check test test-build test-api test-large test-packages test-modules test-race test-servers test-containers test-sim test-model test-newest test-oldest \
-	builds-if-changed servers-if-changed verify compat releases install-check cross-build lint vuln model bench bench-fleet bench-release fuzz image drill \
-	ordinary fleet acceptance rolling replace switching failover cluster soak payments sim mutants
+# The defaults of the long runs.
+CASE :=
+DURATION := 2m
+FAILOVERS := 20
+FAULTS := 100
+LOCK := redlock
+OUT := $(CURDIR)/soak-$(shell date +%Y%m%d-%H%M%S)
+PROVIDER := processes
+SEED := 1
+STATES := 3000000
+TRANSFERS := 10000
+TURNS := 10
+VOTES := 1 3
 
-help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
+.PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' Makefile)
+
+describe = awk -F ':.*\#\# ' '/^($(1)):/ && NF > 1 { printf "%-17s%s\n", $$1, $$2 }' Makefile
+
+help:
+	@$(call describe,check|test|cover|lint|drill)
+	@echo "make help-all adds the tests on real servers, the long runs and the benchmarks."
+
+help-all:
+	@$(call describe,[a-z-]+)
 
 side-by-side := --no-print-directory -j4 --keep-going $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 quick-tests := test-large test-api test-packages test-modules
@@ -22,7 +33,7 @@ quick-tests := test-large test-api test-packages test-modules
 # The commit that make check compares with. On main itself, without a remote, that leaves the uncommitted changes.
 base = $(or $(BASE),$(firstword $(shell git for-each-ref --format='%(refname:short)' --sort=-refname refs/remotes/origin/main refs/heads/main) HEAD))
 
-check: ## what a change usually needs: lint, the quick tests, and the mutants of the files that differ from main, or from BASE=commit
+check: ## before a commit: lint, the quick tests, and the mutants of changed files
 	@$(MAKE) $(side-by-side) lint $(quick-tests) mutants BASE=$(base)
 
 # The race detector. To instrument the fake server's Lua interpreter, which runs under the server's mutex, would nearly double the time.
@@ -40,7 +51,7 @@ sequential := ./redlocktest/report
 quick = GOGC=400 GORACE=atexit_sleep_ms=0 go test -short -vet=off -timeout 30m $(if $(CI),-count=1)
 quick-race = $(quick) $(if $(RACE),$(race))
 
-test: ## the quick tests: they need only Go, and no quiet machine. RACE=1 adds the race detector for all but the large ones
+test: ## the quick tests: they need only Go. RACE=1 adds the race detector
 	@$(MAKE) $(side-by-side) $(quick-tests)
 
 # Otherwise the three targets below would each compile the library at the same time.
@@ -64,12 +75,19 @@ test-modules:
 	cd examples/payments && $(quick) ./...
 	cd integration && $(quick) -count=1 ./doccheck ./mutants
 
+# Most tests of the library are in internal/locktest, so each package's tests count for all packages.
+cover: ## the root module's coverage by its quick tests; the lines are in bin/cover.html
+	@mkdir -p bin
+	$(quick) -count=1 -coverpkg=./... -coverprofile=bin/all.out ./... >bin/cover.log || { cat bin/cover.log; exit 1; }
+	@grep -v /internal/testkit/ bin/all.out >bin/cover.out && go tool cover -html=bin/cover.out -o bin/cover.html
+	@go tool cover -func=bin/cover.out | awk 'END { print $$3, "of the statements are covered: see bin/cover.html" }'
+
 test-race: ## the race detector on the large tests too, and on the example service
 	$(quick) $(race) $(with-large)
 	cd examples/payments && $(quick) $(race) ./...
 	@echo "RESULT: The race detector finds nothing in the tests of the API, the large ones included, and of the example service."
 
-test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers, processes or embedded for one kind
+test-servers: ## the tests in real time, on real servers; SHORT=1 for CI's share, SERVERS=containers or processes for one kind
 	REDLOCK_TEST_PROVIDER=$(or $(SERVERS),$(REDLOCK_TEST_PROVIDER)) integration/test.sh $(if $(SHORT),-short)
 
 test-containers: ## what can differ in containers: the servers' set-up, scripts, failovers and a cut network
@@ -82,14 +100,7 @@ test-newest: ## the quick tests of clients with the newest go-redis; make test h
 test-oldest: ## some tests of clients on real servers with the oldest go-redis; test-servers has the newest
 	.ci/versions oldest
 
-# The steps of .ci/run that few changes can affect. The first group only computes, and the second runs in real time.
-builds-if-changed: ## install-check, cross-build, test-newest and test-model, each unless it has passed here with the same inputs
-	@for step in install-check cross-build test-newest test-model; do .ci/if-changed $$step || exit 1; done
-
-servers-if-changed: ## the same for CI's share of releases and compat, and for test-oldest
-	@for step in 'releases SHORT=1' test-oldest 'compat SHORT=1'; do .ci/if-changed $$step || exit 1; done
-
-VERIFY := 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
+VERIFY := install-check cross-build test-newest test-oldest 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
 	ordinary fleet 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
 
 verify: ## before a release: all long runs, and the results table of docs/internals/verification.md; it resumes. VERIFY='model fuzz' for some
@@ -101,17 +112,12 @@ compat: ## what can differ on Debian's versions of Redis and Valkey, and the tab
 releases: ## test against builds of earlier releases: API, flags, stored state; SHORT=1 for CI's share
 	integration/test.sh $(if $(SHORT),-short) ./releases
 
-install-check: ## go get and go install the last commit outside the checkout, from a git URL and from module zips
+install-check: ## install and test the last commit outside the checkout, from a git URL and from module zips
 	.ci/install-check
-
-# $(call at-floors,directory,module@version...) fails unless that module is built with exactly those versions.
-at-floors = for floor in $(2); do test "$$(go -C $(1) list -m -f '{{.Path}}@{{.Version}}' $${floor%@*})" = $$floor || \
-	{ echo "$(1)/go.mod must require $$floor: take an older version of what has raised it"; exit 1; }; done
 
 lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module
 	@! grep -nE '^(replace|exclude)' go.mod || { echo "go install .../cmd/redlock@latest refuses a module with these lines"; exit 1; }
-	@$(call at-floors,.,$(ROOT_FLOORS))
-	@$(call at-floors,otel,$(OTEL_FLOORS))
+	@.ci/floors
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo "run gofmt -w on these"; exit 1; }
 	@for m in $(MODULES); do echo "lint $$m"; \
 		(cd $$m && go vet ./... && go run $(STATICCHECK) ./... && go mod tidy -diff) || exit 1; done
@@ -119,8 +125,7 @@ lint: ## gofmt, vet, staticcheck and go mod tidy -diff, for every module
 cross-build: ## build what users get for macOS and Windows
 	@for target in darwin/arm64 windows/amd64; do for m in . otel; do echo "build $$m for $$target"; \
 		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l -dwarf=false' ./...) || exit 1; done; done
-
-STATES := 3000000
+	@echo "RESULT: The modules build for macOS and Windows."
 
 test-model:
 	cd integration && go test -vet=off -count=1 -timeout 30m ./model
@@ -128,7 +133,7 @@ test-model:
 model: test-model ## walk through the protocols' models; make model STATES=100000000 to go as far as memory allows (20 bytes a state)
 	cd integration && go run ./model -states $(STATES)
 
-vuln: ## govulncheck for every module; says so where its database cannot be reached
+vuln: ## govulncheck for every module; it also lists, without failing, what is known against the versions in .ci/floors
 	@.ci/vuln $(MODULES)
 
 bench: ## the figures for one process in docs/performance.md and docs/internals/benchmarks.md, on redis-server processes, and the plot; a quarter of an hour
@@ -137,73 +142,52 @@ bench: ## the figures for one process in docs/performance.md and docs/internals/
 bench-fleet: ## the figures for up to 1 000 pools in docs/performance.md, beside redsync; eight minutes. CASE=Hot/pools=200 for one
 	cd integration && go test -run '^$$' -bench 'Fleet$(CASE)' -benchtime 1x -timeout 30m ./bench
 
-TURNS := 10
-
 bench-release: ## throughput as ratios to a release, on five servers and on one, 20 s a turn; make bench-release RELEASE=675668d TURNS=10
 	cd integration && RELEASE=$(RELEASE) go test -run '^$$' -bench AgainstRelease -benchtime $(TURNS)x ./releases
 
 # The limit is a count: when a duration ends, Go's fuzzer now and then reports its own deadline as a failure.
 # Minimising has a limit too. By default it may take a minute for each input that reaches new code, and nothing else is tried meanwhile.
 fuzz: ## each fuzz test with half a million inputs; make fuzz INPUTS=10000000
+	@! chrt -p $$$$ 2>/dev/null | grep -q SCHED_IDLE || { echo "do not fuzz at idle priority: Go fails a worker that gets no CPU for 10 s"; exit 1; }
 	@grep -ro --include='*_test.go' 'func Fuzz[A-Za-z]*' . | sed -E 's|(.*)/.*:func (.*)|\1 \2|' | while read -r package test; do \
 		go test -run '^$$' -fuzz "^$$test$$" -fuzztime $${INPUTS:-500000}x -fuzzminimizetime 100x $$package || exit 1; done
 	@echo "RESULT: No fuzz test fails on $${INPUTS:-500000} inputs."
 
-image: ## build the container image for tests from this machine's redis-server; integration/image.sh has others
-	integration/image.sh
-
 drill: ## take nodes away under a lock and watch
 	go run ./cmd/redlock drill
 
-ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; seven minutes
-	cd integration && REDLOCK_TEST_PROVIDER=processes ORDINARY=1 go test -count=1 -timeout 20m -v ./suites/presets -run '^TestAnOrdinaryDay'
+presets := go -C integration test -count=1 -v ./suites/presets
+on-processes := REDLOCK_TEST_PROVIDER=processes
 
-CASE :=
+ordinary: ## backups, stalls, leap seconds and dead nodes on real servers with default settings, beside redsync; seven minutes
+	$(on-processes) ORDINARY=1 $(presets) -timeout 20m -run '^TestAnOrdinaryDay'
 
 fleet: ## hundreds of pools over TLS through stalls, restarts and failovers, beside redsync; twelve minutes. CASE=sentinel/redlock/stall-2s for one
-	cd integration && REDLOCK_TEST_PROVIDER=processes FLEET=1 go test -count=1 -timeout 1h -v ./suites/presets -run '^TestFleetsRecover$$/$(CASE)'
+	$(on-processes) FLEET=1 $(presets) -timeout 1h -run '^TestFleetsRecover$$/$(CASE)'
 
 acceptance: ## scheduled jobs after a restart of all servers, and split votes, with default settings; three minutes
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 go test -count=1 -timeout 1h -v ./suites/presets \
-		-run 'ScheduledRuns|FromThreeZones'
+	$(on-processes) REDLOCK_TEST_DEFAULTS=1 $(presets) -timeout 1h -run 'ScheduledRuns|FromThreeZones'
 
 rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 20m -v ./suites/presets \
-		-run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames'
+	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) $(presets) -timeout 20m -run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames'
 
 replace: ## replace an address by a rolling deploy under 100 held locks, and roll back, with default settings; six minutes. RTT=70ms for distant nodes
-	cd integration && REDLOCK_TEST_PROVIDER=processes REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) go test -count=1 -timeout 30m -v ./suites/presets \
-		-run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'
+	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) $(presets) -timeout 30m -run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'
 
 switching: ## best effort, mixed fleets and semaphores beside redsync, a throttled process, and the migration guide; ten minutes
-	cd integration && REDLOCK_TEST_PROVIDER=processes go test -p 1 -count=1 -timeout 1h -v ./suites/presets ./move -run '^TestSwitching|^TestStep|^TestAllSteps'
-
-FAILOVERS := 20
+	$(on-processes) $(presets) ./move -p 1 -timeout 1h -run '^TestSwitching|^TestStep|^TestAllSteps'
 
 failover: ## fail replicated servers over under locks, one node and three; make failover FAILOVERS=20 PROVIDER=processes
-	cd integration && REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) go test ./suites/presets -run '^TestManyFailovers$$' -count=1 -timeout 1h -v
-
-FAULTS := 100
-VOTES := 1 3
+	REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) $(presets) -timeout 1h -run '^TestManyFailovers$$'
 
 cluster: ## break real clusters under locks, five minutes; make cluster FAULTS=100 VOTES="1 3" SEED=1 KIND=regexp
-	cd integration && FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) go test ./suites/presets -run '^TestManyClusterFaults$$' -count=1 -timeout 2h -v
-
-DURATION := 2m
-SEED := 1
-PROVIDER := processes
-LOCK := redlock
-OUT := $(CURDIR)/soak-$(shell date +%Y%m%d-%H%M%S)
+	FAULTS=$(FAULTS) VOTES="$(VOTES)" SEED=$(SEED) $(presets) -timeout 2h -run '^TestManyClusterFaults$$'
 
 soak: ## break real servers under contending processes and check everything; make soak DURATION=1h SEED=1 PROVIDER=processes LOCK=redlock
-	cd integration && go test ./suites/presets -run '^TestSoak$$' -count=1 -timeout 0 -v \
-		-duration $(DURATION) -seed $(SEED) -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
-
-TRANSFERS := 10000
+	$(presets) -timeout 0 -run '^TestSoak$$' -duration $(DURATION) -seed $(SEED) -provider $(PROVIDER) -lock $(LOCK) -out $(abspath $(OUT))
 
 payments: ## audit the example service's books under faults, with default timings; make payments TRANSFERS=10000 SEED=1
-	cd integration && REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) \
-		go test ./suites/presets -run '^TestTheBooks' -count=1 -timeout 1h -v
+	REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) $(presets) -timeout 1h -run '^TestTheBooks'
 
 # A build of the simulator in which nothing is left to chance; where this Go is not known to it, an ordinary one.
 EXACT = $$(go run ./sim/exact $(CURDIR)/bin/_exact)
@@ -212,8 +196,8 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 	cd integration && SEED=$(or $(SEED),1) SCHEDULES=$(or $(SCHEDULES),400) DURATION=$(if $(findstring command,$(origin DURATION)),$(DURATION)) TRACE=$(TRACE) \
 		go test -overlay "$(EXACT)" -run '^TestSimulation$$' -count=1 -timeout 0 -v ./sim
 
-test-sim: ## the simulator's scenarios, the seeds that found a bug, and 40 random schedules
-	cd integration && SCHEDULES=40 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
+test-sim: ## the simulator's scenarios, and 102 random schedules
+	cd integration && SCHEDULES=102 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
 
 mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, BASE=commit for changed files, SHORT=1 for those with quick tests, COUNT=100 to repeat
 	cd integration && MUTANT="$${MUTANT:-.}" BASE=$(BASE) go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants

@@ -7,11 +7,12 @@
 #   export TESTCONTAINERS_RYUK_DISABLED=true        # its helper image cannot be pulled either
 #   export TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1   # only where the tests themselves run inside a container
 #
-# REDLOCK_REDIS_SERVER names another binary to pack. `integration/image.sh trixie valkey-server` packs that package of that Debian release, as
+# REDLOCK_REDIS_SERVER names another binary to pack, and IMAGE another tag.
+# `integration/image.sh trixie valkey-server` packs that package of that Debian release, as
 # redlock-test-redis:trixie-valkey-server.
 set -euo pipefail
 
-image=redlock-test-redis:local
+image=${IMAGE:-redlock-test-redis:local}
 fetched= # where the files of another release are
 
 # 1. Find redis-server, or install it.

@@ -19,13 +19,16 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: # together these are the steps of .ci/run
+        target:
+          # The steps of .ci/run.
           - test RACE=1
           - test-servers SHORT=1
           - test-sim
           - lint vuln
-          - builds-if-changed
-          - servers-if-changed
+          - releases SHORT=1
+          # What few changes can affect.
+          - install-check cross-build test-newest test-model
+          - test-oldest compat SHORT=1
     steps:
       - uses: actions/checkout@v5
         with:
@@ -36,9 +39,13 @@ jobs:
           target: ${{ matrix.target }}
           cache: ci-${{ strategy.job-index }}
 
-  oldest-go: # the jobs above use the Go of integration/go.mod
+  other-go: # the jobs above use the Go of integration/go.mod
     runs-on: ubuntu-latest
     timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        go: ["1.25", "1.27"]
     env:
       GOTOOLCHAIN: local
     steps:
@@ -47,5 +54,5 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.25"
-      - run: go test -short -timeout 25m ./... && go -C otel test -short ./...
+          go-version: ${{ matrix.go }}
+      - run: go test -short -count=1 -timeout 25m ./... && go -C otel test -short -count=1 ./...

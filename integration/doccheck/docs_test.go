@@ -139,10 +139,12 @@ func TestDocsNameATestForEachFault(t *testing.T) {
 // A hash tells a reader nothing, and a seed replays only until the code changes.
 func TestDocsNameNoCommitsOrSeeds(t *testing.T) {
 	hash, seed := regexp.MustCompile(`\b(?:[0-9a-f]{7}|[0-9a-f]{40})\b`), regexp.MustCompile(`SEED=\d+`)
+	verified := regexp.MustCompile("(?m)^\\| `make [^`]+` \\| [0-9a-f]+ \\|") // a row of make verify
 	for file, text := range filesMatching(t, `^(README|CHANGELOG|docs/.*)\.md$`) {
 		if file == "docs/upgrading.md" { // the untagged releases have no other name
 			continue
 		}
+		text = verified.ReplaceAllString(text, "")
 		assert.Empty(t, seed.FindAllString(text, -1), file)
 		for _, word := range hash.FindAllString(text, -1) {
 			assert.False(t, strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789"), "%s names the commit %s", file, word)
