@@ -21,18 +21,8 @@ runs:
         path: ~/.cache/redlock-ci
         key: ${{ inputs.cache }}-${{ hashFiles('**/go.sum') }}-${{ steps.week.outputs.week }}
         restore-keys: ${{ inputs.cache }}-
-    # The records of .ci/if-changed are small, and each run saves them.
-    - if: contains(inputs.target, 'if-changed')
-      uses: actions/cache@v5
-      with:
-        path: ~/.cache/redlock-ci/redlock-passed
-        key: passed-${{ inputs.cache }}-${{ github.sha }}
-        restore-keys: passed-${{ inputs.cache }}-
     - shell: bash
       run: .ci/debian $TARGET
       env:
         TARGET: ${{ inputs.target }}
         VULNDB_REQUIRED: "true"
-    # The container has written the cache as root.
-    - shell: bash
-      run: sudo chown -R "$(id -u)" ~/.cache/redlock-ci
