@@ -5,6 +5,7 @@
 # ./runner says which failures get a second try.
 #
 # A server that cannot be fetched is reported as not tested. That fails the full run, and a short one that has tested no server at all.
+# Debian 11 is past its end of life, so it is only skipped if the mirror answers that it is gone.
 set -euo pipefail
 cd "$(dirname "$0")"
 servers=("bullseye redis-server" "bookworm redis-server" "trixie redis-server" "trixie valkey-server" "forky valkey-server")
@@ -13,7 +14,7 @@ mode='-alone 1' # the presets come first, and keep two cores busy
 
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
-for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" & done
+for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" || echo $? >"$bin/$server.exit" & done
 go build -o "$bin/" ./runner
 go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,scripts,topologies,presets}
 wait
@@ -42,16 +43,22 @@ tests() { awk -F'\t' "/$1/ { print \$2 }" "$bin/results" | sort -u; }
 table='| server | Debian | tests passed | what differs, or was not tested |\n|---|---|---|---|\n'
 differs='this server differs: '
 failed=
+tested=0
 untested=0
 for server in "${servers[@]}"; do
 	binary=$(cat "$bin/$server")
-	if [ -z "$binary" ]; then
+	if [[ -z $binary && $server = bullseye* && $(<"$bin/$server.exit") = 3 ]]; then
+		echo "${GITHUB_ACTIONS:+::warning title=Skipped::}RESULT: The Redis of Debian 11 was skipped, because its packages are gone."
+		table+="| ${server#* } | ${server% *} | none | **skipped:** its packages are gone |\n"
+		continue
+	elif [ -z "$binary" ]; then
 		untested=$((untested + 1))
 		table+="| ${server#* } | ${server% *} | none | **not tested:** it could not be fetched |\n"
 		continue
 	fi
 
 	# 1. Run.
+	tested=$((tested + 1))
 	version=$("$binary" --version | sed -E 's/ server v=([^ ]*).*/ \1/')
 	echo "RESULT: $version:"
 	: >"$bin/results"
@@ -71,7 +78,7 @@ printf '\n%b' "$table"
 
 if [ $untested -gt 0 ]; then
 	echo "NOT TESTED: $untested of ${#servers[@]} servers could not be fetched"
-	if [ -z "${SHORT:-}" ] || [ $untested -eq ${#servers[@]} ]; then exit 1; fi
+	if [ -z "${SHORT:-}" ] || [ $tested -eq 0 ]; then exit 1; fi
 fi
 
 # 3. The table, between its two marks.

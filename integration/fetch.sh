@@ -4,7 +4,7 @@
 #   REDLOCK_TEST_PROVIDER=processes REDLOCK_REDIS_SERVER=$(./fetch.sh trixie valkey-server) go test ./suites/scripts
 #
 # It needs apt, and changes nothing in the system. The mirror is this machine's own, or DEBIAN_MIRROR. What was fetched stays in bin/; delete it
-# there to get a newer one.
+# there to get a newer one. The exit code is 3 if the mirror no longer has that release or its packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 suite=$1 package=$2
@@ -34,8 +34,12 @@ APT { Sandbox::User "root"; Install-Recommends "0"; };
 Acquire { Languages "none"; IndexTargets::deb::DEP-11::DefaultEnabled "0"; };
 END
 export APT_CONFIG=$work/apt.conf
-apt-get update -qq >&2
-apt-get install -qq --download-only "$package" >&2
+export LC_ALL=C
+if ! { apt-get update -q && apt-get install -qq --download-only "$package"; } >"$work/log" 2>&1; then
+    cat "$work/log" >&2
+    if grep -qE '  (404|410)  ' "$work/log"; then exit 3; fi
+    exit 1
+fi
 for archive in "$work"/archives/*.deb; do dpkg-deb -x "$archive" "$work/all"; done
 
 # 2. Keep the binary, its libraries and their loader. The binary's name decides what it does.
