@@ -1,5 +1,5 @@
 // Package docexamples has the code that the README and the pages under docs/ show, where a godoc example cannot: it needs a SQL driver, or is
-// a test. go test -run Docs, in the root, fails if a page differs from its source.
+// a test. integration/doccheck fails if a page differs from its source.
 package docexamples
 
 import (
