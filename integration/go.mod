@@ -18,6 +18,7 @@ require (
 	github.com/redis/rueidis v1.0.80
 	github.com/redis/rueidis/rueidiscompat v1.0.79
 	github.com/redlock/redlock v0.0.0
+	github.com/redlock/redlock/examples v0.0.0
 	github.com/redlock/redlock/examples/payments v0.0.0
 	github.com/redlock/redlock/otel v0.0.0
 	github.com/spf13/pflag v1.0.9
@@ -30,7 +31,7 @@ require (
 	go.opentelemetry.io/otel/exporters/prometheus v0.70.0
 	go.opentelemetry.io/otel/sdk v1.48.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
-	go.uber.org/zap v1.27.0
+	go.uber.org/zap v1.28.0
 	go.yaml.in/yaml/v3 v3.0.6
 	golang.org/x/sys v0.50.0
 	gorm.io/driver/mysql v1.6.0
@@ -134,13 +135,14 @@ require (
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260803160001-6ac0973c030d // indirect
 	google.golang.org/grpc v1.83.2 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
-	modernc.org/libc v1.80.1 // indirect
+	modernc.org/libc v1.80.2 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.12.1 // indirect
 )
 
 replace (
 	github.com/redlock/redlock => ../
+	github.com/redlock/redlock/examples => ../examples
 	github.com/redlock/redlock/examples/payments => ../examples/payments
 	github.com/redlock/redlock/otel => ../otel
 )

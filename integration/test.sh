@@ -7,27 +7,33 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 elsewhere=(./bench ./model ./mutants ./releases ./sim)
-modules=(./recipes ./kubernetes)
 # The drills have short timeouts. So with -short they begin beside suites that use little CPU, and are over before those begin that start many processes.
 first=(./suites/presets ./suites/drill ./suites/locking ./suites/operations ./suites/voting ./suites/command)
 
-# tested PATTERN... lists the directories of the packages that have tests.
-tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' "$@" | sed "s|^$PWD|.|"; }
-all() { echo "${first[@]}" $(tested ./... | grep -vxFf <(tested "${elsewhere[@]}" "${first[@]}")) "${modules[@]}"; }
+# tested lists the directories of the packages that have tests.
+tested() {
+	for module in . ../examples ./kubernetes; do
+		go -C "$module" list -f '{{if or .TestGoFiles .XTestGoFiles}}'"$module"'{{slice .Dir (len .Module.Dir)}}{{end}}' ./... || return
+	done
+}
+all() { echo "${first[@]}" && tested | grep -vxFf <(printf '%s\n' "${elsewhere[@]}" "${first[@]}"); }
 
 short=
 case "${1:-}" in
 -list) all && exit ;;
 -short) short=$1 && shift ;;
 esac
-[ $# -gt 0 ] || set -- $(all)
+if [ $# -eq 0 ]; then
+	dirs=$(all) # unlike an argument, an assignment fails if a module cannot be listed
+	set -- $dirs
+fi
 
 # 1. Build. Only the full set has the race detector, and not for the presets and the releases, which start their own clients.
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 raced=() plain=()
 for dir in "${@%%:*}"; do
-	if [ -e "$dir/go.mod" ]; then
+	if [[ -e $dir/go.mod || $dir = ../examples/* ]]; then
 		go -C "$dir" test -vet=off -ldflags=-w -c -o "$bin/"
 	elif [[ -n $short || $dir = */presets || $dir = */releases ]]; then
 		plain+=("$dir")

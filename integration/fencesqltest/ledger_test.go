@@ -6,32 +6,15 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/examples/ledger"
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/integration/fencesqltest/ledger"
 	"github.com/stretchr/testify/require"
 )
-
-func TestDocsShowTheWholeLedger(t *testing.T) {
-	page, err := os.ReadFile("../../docs/fencing.md")
-	require.NoError(t, err)
-	code, err := os.ReadFile("ledger/ledger.go")
-	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## A ledger\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	var blocks []string
-	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, block[1])
-	}
-	require.Equal(t, string(code), strings.Join(blocks, "\n"))
-}
 
 // onLedger runs a test with the accounts a0 to a11, of 100 cents each.
 func onLedger(t *testing.T, backends []backend, test func(t *testing.T, s *site)) {

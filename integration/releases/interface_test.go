@@ -68,6 +68,8 @@ func publicPackages(t *testing.T, r release) (dirs []string) {
 			return err
 		case entry.IsDir() && slices.Contains([]string{"cmd", "integration", "internal", "testdata"}, entry.Name()):
 			return fs.SkipDir
+		case entry.IsDir() && path.Dir(name) == "examples" && entry.Name() != "payments":
+			return fs.SkipDir // users copy these
 		case path.Ext(name) == ".go" && !slices.Contains(dirs, path.Dir(name)):
 			dirs = append(dirs, path.Dir(name))
 		}

@@ -59,7 +59,7 @@ func TestTheTutorialWorksAsTyped(t *testing.T) {
 var fromCheckout = strings.NewReplacer("@latest", "", "\ngo get ", `
 cp "$CHECKOUT"/integration/go.{mod,sum} .
 go mod edit -module pay
-for m in "" /otel /examples/payments; do go mod edit -replace "github.com/redlock/redlock$m=$CHECKOUT$m"; done
+for m in "" /otel /examples /examples/payments; do go mod edit -replace "github.com/redlock/redlock$m=$CHECKOUT$m"; done
 go list `)
 
 func port(t *testing.T) string { return strconv.Itoa(servers.ReservePort(t)) }

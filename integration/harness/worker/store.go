@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/integration/fenced"
+	"github.com/redlock/redlock/examples/fenced"
 	"github.com/redlock/redlock/integration/harness/judge"
 	"github.com/redlock/redlock/redlocktest"
 )

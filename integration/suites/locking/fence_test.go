@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/integration/fenced"
+	"github.com/redlock/redlock/examples/fenced"
 	. "github.com/redlock/redlock/integration/rig"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
-	"github.com/redlock/redlock/integration/fenced"
+	"github.com/redlock/redlock/examples/fenced"
 	"github.com/redlock/redlock/redlocktest"
 )
 

@@ -1,4 +1,4 @@
-package move
+package movetest
 
 import (
 	"bytes"
@@ -16,10 +16,9 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/examples/fenced"
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/integration/fenced"
 	"github.com/redlock/redlock/integration/servers"
-	"github.com/redlock/redlock/internal/fence"
 	"github.com/stretchr/testify/require"
 )
 
@@ -108,7 +107,7 @@ func TestTheMiddleStepRefusesClocksThatAreFarApart(t *testing.T) {
 func TestTheScriptTakesItsNodesAndArgumentsAsRunDoes(t *testing.T) {
 	s := newSite(t, plan{from: []int{0}, to: []int{0}})
 	run := func(args ...string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), "./both.sh", args...)
+		cmd := exec.CommandContext(t.Context(), bothScript, args...)
 		cmd.Env = append(os.Environ(), "REDLOCK_NODES="+s.old.URL(), "FROM=--prefix lock:", "TO=--prefix lock2:", "FLAGS=--min-hold 1h")
 		out, err := cmd.CombinedOutput()
 		return string(out), err
@@ -122,13 +121,6 @@ func TestTheScriptTakesItsNodesAndArgumentsAsRunDoes(t *testing.T) {
 	require.NoError(t, err, out)
 	require.Contains(t, out, "REDLOCK_FENCE=")
 	require.NotContains(t, out, s.old.URL(), "the job gets the nodes' passwords")
-}
-
-func TestTheScriptsProbeSharesTheCounterOfItsKey(t *testing.T) {
-	for i := range 10 * fence.Stripes {
-		stripes := fence.StripesOf([]string{fmt.Sprint(i), fmt.Sprintf("%d%0256d", i, 0)})
-		require.Equal(t, stripes[0], stripes[1])
-	}
 }
 
 // bin is the directory of the redlock command, and first in PATH.

@@ -1,4 +1,4 @@
-package fenced_test
+package fencedtest
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redlock/redlock/integration/fenced"
+	"github.com/redlock/redlock/examples/fenced"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )

@@ -1,4 +1,4 @@
-package move
+package movetest
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/examples/move"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/protocol"
@@ -36,7 +37,7 @@ func TestAPayoutRunsUnderItsLock(t *testing.T) {
 func TestStep1NeedsNoSetUpForAClusterClientOnMiniredis(t *testing.T) {
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{minitest.Run(t).Addr()}})
 	defer client.Close()
-	requireExclusion(t, BothLocks{newLocks(t, client), NewOldLocks(client)}, newLocks(t, client))
+	requireExclusion(t, move.BothLocks{Outer: newLocks(t, client), Inner: move.NewOldLocks(client)}, newLocks(t, client))
 }
 
 func TestStep1ExcludesRedsyncAndNeverWaitsForTheServer(t *testing.T) {
@@ -44,10 +45,10 @@ func TestStep1ExcludesRedsyncAndNeverWaitsForTheServer(t *testing.T) {
 	server := startShared(t)
 	require.Contains(t, typeCommands(t, "--best-effort", server.Addr()), `key prefix ""`)
 	locks := newLocks(t, server.Client())
-	requireExclusion(t, locks, NewOldLocks(server.Client()))
+	requireExclusion(t, locks, move.NewOldLocks(server.Client()))
 	server.Kill()
 	server.Restart()
-	requireExclusion(t, locks, NewOldLocks(server.Client()))
+	requireExclusion(t, locks, move.NewOldLocks(server.Client()))
 }
 
 // A service on go-redis v8 or redigo has no client to give.
@@ -61,7 +62,7 @@ func TestStep1ExcludesRedsyncByAURLWithTheGuidesACLRule(t *testing.T) {
 	pool, err := redlock.Open([]string{"redis://app:secret@" + server.Addr() + "/3"}, redlock.WithBestEffort(), redlock.WithKeyPrefix(""))
 	require.NoError(t, err)
 	defer pool.Close()
-	requireExclusion(t, &Locks{pool}, NewOldLocks(client))
+	requireExclusion(t, &move.Locks{Pool: pool}, move.NewOldLocks(client))
 	refused, err := server.Client().Do(t.Context(), "acl", "log").Slice()
 	require.NoError(t, err)
 	require.Empty(t, refused)
@@ -72,23 +73,23 @@ func TestStep1KeepsExclusionOnARingInTwoDeploys(t *testing.T) {
 	shards := servers.Start(t, 2, servers.WithProvider(servers.Processes))
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": shards.Server(0).Addr(), "b": shards.Server(1).Addr()}})
 	defer ring.Close()
-	_, err := NewPool(ring, nil)
+	_, err := move.NewPool(ring, nil)
 	require.ErrorContains(t, err, "deploy twice")
 
-	old := NewOldLocks(ring)
+	old := move.NewOldLocks(ring)
 	for _, url := range shards.URLs() { // so the Ring has the name once on the pool's server, and once on the other
-		deploy := func() *Locks {
-			l, err := NewLocksBesideRing(url)
+		deploy := func() *move.Locks {
+			l, err := move.NewLocksBesideRing(url)
 			require.NoError(t, err)
-			t.Cleanup(func() { _ = l.pool.Close() })
+			t.Cleanup(func() { _ = l.Pool.Close() })
 			return l
 		}
-		requireOnlyNeighboursExclude(t, oneName{old}, oneName{BothLocks{deploy(), old}}, oneName{deploy()})
+		requireOnlyNeighboursExclude(t, oneName{old}, oneName{move.BothLocks{Outer: deploy(), Inner: old}}, oneName{deploy()})
 	}
 }
 
 // oneName locks the same name, whichever it is asked for.
-type oneName struct{ Locker }
+type oneName struct{ move.Locker }
 
 func (l oneName) Do(ctx context.Context, _ string, work func(context.Context) error) error {
 	return l.Locker.Do(ctx, "payout:42", work)
@@ -111,7 +112,7 @@ func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
 func TestStep2ReportsACommitAlsoIfTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	client, b := startShared(t).Client(), newBooks(t)
-	require.NoError(t, Transact(t.Context(), newLocks(t, client), b.store, "account:1", func(ctx context.Context, tx *sql.Tx) error {
+	require.NoError(t, move.Transact(t.Context(), newLocks(t, client), b.store, "account:1", func(ctx context.Context, tx *sql.Tx) error {
 		require.NoError(t, client.FlushAll(ctx).Err())
 		return addPayment(ctx, tx)
 	}), "the caller would pay again")
@@ -124,7 +125,7 @@ func TestStep3ReportsAnInnerLockThatIsHeld(t *testing.T) {
 	}
 	t.Parallel()
 	client := startShared(t).Client()
-	both := BothLocks{newLocks(t, startShared(t).Client()), newLocks(t, client)}
+	both := move.BothLocks{Outer: newLocks(t, startShared(t).Client()), Inner: newLocks(t, client)}
 	require.NoError(t, client.Set(t.Context(), "account:1", "another owner", time.Hour).Err())
 	require.ErrorIs(t, both.Do(t.Context(), "account:1", func(context.Context) error { return nil }), redlock.ErrHeld)
 }
@@ -133,7 +134,7 @@ func TestStep3GoesOnBesideATokenThatIsFarAhead(t *testing.T) {
 	t.Parallel()
 	set, b := servers.Start(t, 1, servers.WithProvider(servers.Processes)), newBooks(t)
 	shell(t, "redlock init --prefix quorum: --yes --nodes "+set.URLs()[0])
-	both := BothLocks{newLocks(t, startShared(t).Client()), newQuorumLocks(t, set.URLs())}
+	both := move.BothLocks{Outer: newLocks(t, startShared(t).Client()), Inner: newQuorumLocks(t, set.URLs())}
 	require.NoError(t, b.pay(both, "ahead"))
 	_, err := b.db.Exec("UPDATE redlock_fence SET fence = fence + ?", time.Hour.Microseconds())
 	require.NoError(t, err)
@@ -159,9 +160,9 @@ func TestStep3MovesToServersWhoseClocksAreBehind(t *testing.T) {
 	require.ErrorIs(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"), fencesql.ErrStale)
 	require.NoError(t, b.pay(newQuorumLocks(t, set.URLs()), "dormant"))
 
-	both, final := BothLocks{old, newQuorumLocks(t, set.URLs())}, newQuorumLocks(t, set.URLs())
+	both, final := move.BothLocks{Outer: old, Inner: newQuorumLocks(t, set.URLs())}, newQuorumLocks(t, set.URLs())
 	requireOnlyNeighboursExclude(t, old, both, final)
-	for _, locks := range []Locker{old, both, old, both, final, both} {
+	for _, locks := range []move.Locker{old, both, old, both, final, both} {
 		require.NoError(t, b.pay(locks, "account:1"))
 	}
 	set.Server(0).Kill()
@@ -178,14 +179,14 @@ func TestStep3TurnsTheGuardOnWithOneWait(t *testing.T) {
 	client := server.Client()
 	old := newLocks(t, client)
 	require.NoError(t, b.pay(old, "account:1"))
-	require.NoError(t, old.pool.Shutdown(t.Context()))
+	require.NoError(t, old.Pool.Shutdown(t.Context()))
 	require.NoError(t, client.ConfigSet(t.Context(), "maxmemory-policy", "noeviction").Err())
 	typeCommands(t, "--guard", server.Addr())
 
 	pool, err := redlock.New([]*redis.Client{client}, redlock.WithKeyPrefix(""), redlock.WithRestartGuard(30*time.Second))
 	require.NoError(t, err)
 	defer pool.Close()
-	require.NoError(t, b.pay(&Locks{pool}, "account:1"))
+	require.NoError(t, b.pay(&move.Locks{Pool: pool}, "account:1"))
 	require.ErrorIs(t, b.pay(newLocks(t, client), "account:1"), redlock.ErrSettings)
 	b.requirePayments(2)
 }
@@ -197,14 +198,14 @@ func TestAllStepsOnACluster(t *testing.T) {
 	t.Parallel()
 	cluster, b := servers.StartCluster(t, servers.ClusterSpec{Shards: 3, Replicas: 1, NodeTimeout: 2 * time.Second}), newBooks(t)
 	client, urls := cluster.NewClient(), []string{cluster.URL(3)}
-	old, first := NewOldLocks(client), newLocks(t, client)
+	old, first := move.NewOldLocks(client), newLocks(t, client)
 	shell(t, "redlock doctor --best-effort --nodes '"+cluster.URL(1)+"'")
-	requireOnlyNeighboursExclude(t, old, BothLocks{newLocks(t, client), old}, first)
+	requireOnlyNeighboursExclude(t, old, move.BothLocks{Outer: newLocks(t, client), Inner: old}, first)
 
 	shell(t, regexp.MustCompile(`=.*`).ReplaceAllLiteralString(commands(t, "redlock init"), "='"+urls[0]+"'"))
-	both, final := BothLocks{first, newQuorumLocks(t, urls)}, newQuorumLocks(t, urls)
+	both, final := move.BothLocks{Outer: first, Inner: newQuorumLocks(t, urls)}, newQuorumLocks(t, urls)
 	requireOnlyNeighboursExclude(t, first, both, final)
-	for _, locks := range []Locker{first, both, final} {
+	for _, locks := range []move.Locker{first, both, final} {
 		require.NoError(t, b.pay(locks, "account:1"))
 	}
 
@@ -215,7 +216,7 @@ func TestAllStepsOnACluster(t *testing.T) {
 		master := cluster.Master(slot)
 		master.Kill()
 		cluster.AwaitMaster(slot, master)
-		_, err := rival.pool.TryLock(t.Context(), "payout:42")
+		_, err := rival.Pool.TryLock(t.Context(), "payout:42")
 		require.Error(t, err, "two owners")
 		require.Eventually(t, func() bool { return lock.Extend(ctx) == nil }, 20*time.Second, 100*time.Millisecond)
 		return ctx.Err()
@@ -254,17 +255,17 @@ func shell(t *testing.T, script string) string {
 	return string(out)
 }
 
-func newLocks(t *testing.T, client redis.UniversalClient) *Locks {
-	pool, err := NewPool(client, slog.Default())
+func newLocks(t *testing.T, client redis.UniversalClient) *move.Locks {
+	pool, err := move.NewPool(client, slog.Default())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = pool.Close() })
-	return &Locks{pool}
+	return &move.Locks{Pool: pool}
 }
 
-func newQuorumLocks(t *testing.T, urls []string) *Locks {
-	l, err := NewQuorumLocks(urls, slog.Default())
+func newQuorumLocks(t *testing.T, urls []string) *move.Locks {
+	l, err := move.NewQuorumLocks(urls, slog.Default())
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.pool.Close() })
+	t.Cleanup(func() { _ = l.Pool.Close() })
 	return l
 }
 
@@ -275,7 +276,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 }
 
 // overlap returns whether second gets a name that first holds. Afterwards second must get it.
-func overlap(t *testing.T, first, second Locker, patience time.Duration) (both bool) {
+func overlap(t *testing.T, first, second move.Locker, patience time.Duration) (both bool) {
 	t.Helper()
 	name := "payout:" + rand.Text()
 	require.NoError(t, first.Do(within(t, time.Minute), name, func(context.Context) error {
@@ -286,13 +287,13 @@ func overlap(t *testing.T, first, second Locker, patience time.Duration) (both b
 	return both
 }
 
-func requireExclusion(t *testing.T, a, b Locker) {
+func requireExclusion(t *testing.T, a, b move.Locker) {
 	t.Helper()
 	require.False(t, overlap(t, a, b, 200*time.Millisecond), "%T beside %T", b, a)
 	require.False(t, overlap(t, b, a, 200*time.Millisecond), "%T beside %T", a, b)
 }
 
-func requireOnlyNeighboursExclude(t *testing.T, before, middle, after Locker) {
+func requireOnlyNeighboursExclude(t *testing.T, before, middle, after move.Locker) {
 	t.Helper()
 	requireExclusion(t, middle, before)
 	requireExclusion(t, middle, after)
@@ -323,8 +324,8 @@ func addPayment(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-func (b books) pay(locks Locker, name string) error {
-	return Transact(b.t.Context(), locks, b.store, name, addPayment)
+func (b books) pay(locks move.Locker, name string) error {
+	return move.Transact(b.t.Context(), locks, b.store, name, addPayment)
 }
 
 func (b books) requirePayments(want int) {

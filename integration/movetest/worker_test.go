@@ -1,4 +1,4 @@
-package move
+package movetest
 
 import (
 	"context"
@@ -15,8 +15,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/examples/fenced"
+	"github.com/redlock/redlock/examples/move"
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/integration/fenced"
 	_ "modernc.org/sqlite"
 )
 
@@ -25,6 +26,8 @@ const (
 	envWorker = "MOVE_TEST_WORKER" // a worker as JSON: the test binary is that process
 	patience  = 2 * time.Minute
 )
+
+const bothScript = "../../examples/move/both.sh"
 
 type keyspace struct {
 	Nodes  []string
@@ -104,11 +107,11 @@ func (w worker) turn(ctx context.Context, from, to *redlock.Pool, store fenced.R
 	case w.SQLite != "":
 		return from.Do(ctx, resource, func(ctx context.Context) error { return to.Do(ctx, resource, plain) })
 	case w.Script:
-		cmd := exec.CommandContext(ctx, "./both.sh", resource, "--", os.Args[0])
+		cmd := exec.CommandContext(ctx, bothScript, resource, "--", os.Args[0])
 		cmd.Env, cmd.Stderr = append(os.Environ(), "FROM="+w.From.flags(), "TO="+w.To.flags()), os.Stderr
 		return cmd.Run()
 	}
-	return Both(ctx, from, to, resource, func(ctx context.Context, fence uint64) error { return increment(ctx, store, fence) })
+	return move.Both(ctx, from, to, resource, func(ctx context.Context, fence uint64) error { return increment(ctx, store, fence) })
 }
 
 // incrementRow is increment with fencesql. It reads and writes in two transactions, so that a second owner could come between them.

@@ -1,4 +1,4 @@
-module github.com/redlock/redlock/integration/recipes
+module github.com/redlock/redlock/examples
 
 go 1.26.0
 
@@ -6,6 +6,7 @@ require (
 	github.com/caddyserver/certmagic v0.25.6
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/go-redis/redismock/v9 v9.2.0
+	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/golang-migrate/migrate/v4 v4.20.1
 	github.com/google/uuid v1.6.0
 	github.com/hibiken/asynq v0.26.0
@@ -52,4 +53,4 @@ require (
 	modernc.org/memory v1.12.1 // indirect
 )
 
-replace github.com/redlock/redlock => ../..
+replace github.com/redlock/redlock => ..

@@ -1,0 +1,2 @@
+// Package fencedtest tests examples/fenced on a real server.
+package fencedtest
