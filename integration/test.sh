@@ -43,7 +43,7 @@ for dir in "${@%%:*}"; do
 done
 go build -o "$bin/" ./runner
 [ ${#plain[@]} -eq 0 ] || go test -vet=off -ldflags=-w -c -o "$bin/" "${plain[@]}"
-# With an instrumented Lua interpreter, embedded nodes on a busy machine miss the node timeout.
+# With an instrumented Lua interpreter, redlocktest's nodes miss the node timeout on a busy machine.
 [ ${#raced[@]} -eq 0 ] || go test -vet=off -race -gcflags='github.com/yuin/gopher-lua/...=-race=false' -c -o "$bin/" "${raced[@]}"
 # Tests build these programs again. Only the linker is left for them, or compilers would take the processors from their neighbours.
 go -C .. build -ldflags=-s -o "$bin/" ./cmd/redlock
@@ -51,7 +51,8 @@ go -C ../examples/payments build -ldflags=-s -o "$bin/"
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 
 # 2. Run. The full set has tests that measure time closely, and several of its packages keep two cores busy by themselves. Embedded nodes and
-# proxies work in the tests' own processes: they would take each other's time, and miss their timeouts while a neighbour starts containers.
+# proxies work in the tests' own processes: they would miss their
+# timeouts while a neighbour starts containers.
 limits=(-width 1 -timeout 1h)
 provider=${REDLOCK_TEST_PROVIDER:-$(! command -v "${REDLOCK_REDIS_SERVER:-redis-server}" >/dev/null || echo processes)}
 if [ -n "$short" ] && [ "$provider" = processes ]; then limits=(-width 4); fi

@@ -27,9 +27,11 @@ type Sentinel struct {
 	Provider  servers.Provider // "": the first that is available
 }
 
-// Start skips the test without real servers.
+// Start fails the test without real servers.
 func (s Sentinel) Start(t testing.TB) *Site {
-	s.Provider = realServers(t, s.Provider)
+	if s.Provider == "" {
+		s.Provider = servers.Preferred(t)
+	}
 	opts := []servers.Option{servers.WithProvider(s.Provider), servers.WithPeers(&servers.PeerNetwork{})}
 	sentinels := startSentinels(t, opts)
 	site := &Site{Name: fmt.Sprintf("%d nodes (%s) with Sentinel", s.Nodes, s.Provider), Timing: s.Timing, Faults: sentinelFaults()}

@@ -80,9 +80,11 @@ func Replicated(t Timing) Standalone {
 	return s
 }
 
-// Start skips the test without real servers.
+// Start fails the test without real servers.
 func (s Standalone) Start(t testing.TB) *Site {
-	s.Provider = realServers(t, s.Provider)
+	if s.Provider == "" {
+		s.Provider = servers.Preferred(t)
+	}
 	site := &Site{
 		Name: fmt.Sprintf("%d nodes (%s), %d of them replicated", s.Nodes, s.Provider, s.Replicated), Timing: s.Timing,
 		Nodes: make([]Node, s.Nodes), URLs: make([]string, s.Nodes), Fresh: s.Fresh, Faults: ServerFaults,
@@ -101,17 +103,6 @@ func (s Standalone) Start(t testing.TB) *Site {
 		redlocktest.Init(t, masters...)
 	}
 	return site
-}
-
-// realServers returns p, or else the first provider that is available. It skips the test if that has no real servers.
-func realServers(t testing.TB, p servers.Provider) servers.Provider {
-	if p == "" {
-		p = servers.Providers(t)[0]
-	}
-	if p == servers.Embedded {
-		t.Skip("needs redis-server processes or containers")
-	}
-	return p
 }
 
 func (s Standalone) startNode(t testing.TB, i int) (node Node, addr string) {

@@ -53,9 +53,6 @@ func newKeyspaceOf(t *testing.T, n int, opts []servers.Option, clients ...releas
 		r.command(t)
 	}
 	k := &keyspace{Set: servers.Start(t, n, opts...), t: t, ttl: 5 * time.Second, guard: 5 * time.Second}
-	if k.Provider() == servers.Embedded {
-		t.Skip("needs real servers: install redis-server")
-	}
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
 		k.ttl, k.guard, k.failover = 30*time.Second, 30*time.Second, 15*time.Second
 	}

@@ -114,8 +114,9 @@ func strays(before map[string]string) (found error) {
 	return found
 }
 
-// ofServers matches the goroutines that outlive the check: they watch a process, talk to a Docker engine, or are an embedded node.
-var ofServers = regexp.MustCompile(`integration/servers\.|net/http\.|redlock/redlocktest\.|miniredis/`)
+// ofServers matches the goroutines that outlive the check: they watch a process, or talk to a
+// Docker engine.
+var ofServers = regexp.MustCompile(`integration/servers\.|net/http\.`)
 
 // goroutines returns the stacks of all other goroutines by their IDs.
 func goroutines() map[string]string {

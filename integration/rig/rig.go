@@ -43,12 +43,9 @@ const (
 	Slow Trait = iota
 	// Timed tests are about timeouts or speed. Their pools have the default node timeout, and go test -short skips them.
 	Timed
-	// Real tests cannot run on embedded nodes.
-	Real
-	// Processes is for claims about the server program alone: another way to run it shows nothing more.
+	// Processes is for claims about the server program alone, which a container would only repeat
+	// or obscure.
 	Processes
-	// NoContainers is for tests that need a restarted server's own error. A container resets connections for a while.
-	NoContainers
 	// Clocks gives each server a clock that the test can set.
 	Clocks
 	// ContainersInCI makes the test run on containers under go test -short with CI=true.
@@ -89,8 +86,7 @@ func provider(t *testing.T, traits []Trait) servers.Provider {
 		return servers.Containers
 	}
 	p := servers.Preferred(t)
-	if has(Processes) && p != servers.Processes || has(Real) && p == servers.Embedded ||
-		(has(NoContainers) || has(Clocks)) && p == servers.Containers {
+	if (has(Processes) || has(Clocks)) && p != servers.Processes {
 		t.Skipf("not for the provider %s", p)
 	}
 	return p

@@ -13,18 +13,11 @@ import (
 	"time"
 )
 
-// Clocks that a test can set. An embedded node always has one. A process gets a library that replaces the C library's
+// Clocks that a test can set. A process gets a library that replaces the C library's
 // clock; a file tells that library which time to show. The redis-server in a container cannot get one.
 
 //go:embed clockshim.c
 var clockShim []byte
-
-// clockNode is a node whose wall clock can be set.
-type clockNode interface {
-	node
-	stepClock(d time.Duration) error
-	clockRate(share float64) error
-}
 
 // clockMissing returns nil if processes can have their own clocks here, and otherwise an error that says why not.
 func clockMissing() error {
@@ -39,11 +32,8 @@ func clockMissing() error {
 
 // requireClock skips the test if the servers cannot have their own clocks. With CI=true it fails the test instead:
 // there, everything must be tested.
-func requireClock(t testing.TB, p Provider) {
+func requireClock(t testing.TB) {
 	t.Helper()
-	if p != Processes {
-		return
-	}
 	switch err := clockMissing(); {
 	case err == nil:
 	case os.Getenv("CI") == "true":
@@ -115,29 +105,4 @@ func (c *processClock) write() error {
 		_, err = file.WriteAt(rest, 8)
 	}
 	return errors.Join(err, version(), file.Close())
-}
-
-var errNoClock = errors.New("its clock is the machine's; start it with WithClock")
-
-func (p *process) stepClock(d time.Duration) error {
-	if p.clock == nil {
-		return errNoClock
-	}
-	return p.clock.step(d)
-}
-
-func (p *process) clockRate(share float64) error {
-	if p.clock == nil {
-		return errNoClock
-	}
-	return p.clock.rate(share)
-}
-
-func (e embeddedNode) stepClock(d time.Duration) error {
-	e.StepClock(d)
-	return nil
-}
-
-func (e embeddedNode) clockRate(float64) error {
-	return errors.New("an embedded node's clock runs at the machine's rate; take a process")
 }

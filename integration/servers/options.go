@@ -18,12 +18,12 @@ type config struct {
 }
 
 // persistence is what a server keeps on disk.
-type persistence string
+type persistence int
 
 const (
-	inMemory persistence = ""
-	aof      persistence = "WithAOF"
-	rdb      persistence = "WithRDB"
+	inMemory persistence = iota
+	aof
+	rdb
 )
 
 // WithProvider asks for one kind of server, whatever REDLOCK_TEST_PROVIDER says. Tests use it mostly to run on each
@@ -101,16 +101,6 @@ func (c config) unmet(p Provider) error {
 		what = "a unix socket (WithUnixSocket)"
 	case c.clock && p == Containers:
 		what = "clocks of their own (WithClock)"
-	case p != Embedded:
-		return nil
-	case c.sentinel:
-		what = "Sentinels (WithSentinel)"
-	case c.peers != nil:
-		what = "a network among servers (WithPeers)"
-	case c.persist != inMemory:
-		what = fmt.Sprintf("data on disk (%s)", c.persist)
-	case len(c.args) > 0:
-		what = "arguments for redis-server (WithArgs)"
 	default:
 		return nil
 	}

@@ -75,9 +75,6 @@ func TestOnlyRejoinEndsACutOff(t *testing.T) {
 
 func TestSentinelsFindReplicasAtTheirPeerAddress(t *testing.T) {
 	for _, p := range providers(t) {
-		if p == Embedded {
-			continue
-		}
 		t.Run(string(p), func(t *testing.T) {
 			peers := &PeerNetwork{}
 			set := Start(t, 2, WithProvider(p), WithPeers(peers), WithArgs("--repl-diskless-sync-delay", "0"))

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -12,11 +13,10 @@ type Provider string
 
 // The kinds of server, by their names in REDLOCK_TEST_PROVIDER. If that is not set, Start uses processes if there is a
 // redis-server binary (in PATH, or REDLOCK_REDIS_SERVER). Otherwise it uses containers if a Docker engine answers, and
-// otherwise embedded nodes.
+// otherwise it fails the test.
 const (
 	Processes  Provider = "processes"
 	Containers Provider = "containers"
-	Embedded   Provider = "embedded"
 )
 
 const providerEnv = "REDLOCK_TEST_PROVIDER"
@@ -39,7 +39,6 @@ func kinds() []kind {
 		{Processes, processesMissing, startProcesses, ""},
 		{Containers, containersMissing, startContainers, " (set TESTCONTAINERS_HOST_OVERRIDE to the host where the " +
 			"engine publishes ports, for example 127.0.0.1)"},
-		{Embedded, embeddedMissing, startEmbedded, ""},
 	}
 }
 
@@ -52,30 +51,14 @@ func kinds() []kind {
 //	}
 func Providers(t testing.TB) []Provider {
 	t.Helper()
-	if forced := os.Getenv(providerEnv); forced != "" {
-		k, err := find(Provider(forced))
-		if err == nil {
-			err = k.missing()
-		}
-		if err != nil {
-			t.Fatalf("servers: %v", err)
-		}
-		return []Provider{k.provider}
+	p := Preferred(t)
+	if p == Processes && os.Getenv(providerEnv) == "" && imageIsLocal() {
+		return []Provider{Processes, Containers}
 	}
-	var found []Provider
-	for _, k := range kinds() {
-		if k.missing() != nil {
-			continue
-		}
-		if k.provider == Containers && slices.Contains(found, Processes) && !imageIsLocal() {
-			continue
-		}
-		found = append(found, k.provider)
-	}
-	return found
+	return []Provider{p}
 }
 
-// Preferred returns the kind that Start chooses by itself.
+// Preferred returns the kind that Start chooses by itself. It fails the test if there is none.
 func Preferred(t testing.TB) Provider {
 	t.Helper()
 	k, err := choose(config{})
@@ -114,16 +97,28 @@ func choose(cfg config) (kind, error) {
 		}
 		return k, cfg.unmet(k.provider)
 	}
-	all := kinds()
-	i := slices.IndexFunc(all, func(k kind) bool { return k.missing() == nil }) // the last kind is always available
-	return all[i], cfg.unmet(all[i].provider)
+	k, err := firstAvailable(kinds())
+	if err != nil {
+		return kind{}, err
+	}
+	return k, cfg.unmet(k.provider)
+}
+
+func firstAvailable(all []kind) (kind, error) {
+	for _, k := range all {
+		if k.missing() == nil {
+			return k, nil
+		}
+	}
+	return kind{}, errors.New("this test needs real servers: install redis-server " +
+		"(apt-get install redis-server, brew install redis), or install and start Docker")
 }
 
 func find(p Provider) (kind, error) {
 	all := kinds()
 	i := slices.IndexFunc(all, func(k kind) bool { return k.provider == p })
 	if i < 0 {
-		return kind{}, fmt.Errorf("%s is %q; it must be containers, processes or embedded", providerEnv, p)
+		return kind{}, fmt.Errorf("%s is %q; it must be containers or processes", providerEnv, p)
 	}
 	return all[i], nil
 }

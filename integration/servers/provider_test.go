@@ -67,7 +67,7 @@ func TestForcedProviderIsTheOnlyOne(t *testing.T) {
 func TestUnknownProviderIsRefused(t *testing.T) {
 	t.Setenv(providerEnv, "cloud")
 	_, err := choose(config{})
-	require.ErrorContains(t, err, "it must be containers, processes or embedded")
+	require.ErrorContains(t, err, "it must be containers or processes")
 }
 
 func TestForcedProviderThatIsMissingSaysWhatToInstall(t *testing.T) {
@@ -77,6 +77,12 @@ func TestForcedProviderThatIsMissingSaysWhatToInstall(t *testing.T) {
 	require.ErrorContains(t, err, "apt-get install redis-server")
 }
 
+func TestWithoutAnyProviderTheErrorSaysWhatToInstall(t *testing.T) {
+	_, err := firstAvailable([]kind{{missing: func() error { return syscall.ENOENT }}})
+	require.ErrorContains(t, err, "apt-get install redis-server")
+	require.ErrorContains(t, err, "Docker")
+}
+
 func TestOptionsThatAKindCannotHaveAreRefused(t *testing.T) {
 	for _, row := range []struct {
 		provider Provider
@@ -84,11 +90,7 @@ func TestOptionsThatAKindCannotHaveAreRefused(t *testing.T) {
 		word     string
 	}{
 		{Containers, WithUnixSocket(), "WithUnixSocket"},
-		{Embedded, WithUnixSocket(), "WithUnixSocket"},
 		{Containers, WithClock(), "WithClock"},
-		{Embedded, WithAOF(), "WithAOF"},
-		{Embedded, WithRDB(), "WithRDB"},
-		{Embedded, WithArgs("--maxmemory", "2mb"), "WithArgs"},
 	} {
 		var cfg config
 		row.option(&cfg)

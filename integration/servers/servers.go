@@ -1,7 +1,7 @@
 // Package servers gives tests and benchmarks real Redis servers that are independent of each other. It can also make
 // them fail: they hang, die, come back empty or with old data, and lose their network.
 //
-// A server is a container, a process or an embedded node. A test need not care which, unless it needs something that
+// A server is a container or a process. A test need not care which, unless it needs something that
 // only one kind can do. REDLOCK_TEST_PROVIDER forces the kind, see [Provider].
 package servers
 
@@ -42,7 +42,7 @@ func Start(t testing.TB, n int, opts ...Option) *Set {
 	}
 
 	if cfg.clock {
-		requireClock(t, kind.provider)
+		requireClock(t)
 	}
 
 	// 1. Start all at once. If some do not start, the test's clean-up still ends the others.
@@ -294,28 +294,27 @@ func (s *Server) Reconnect() {
 	})
 }
 
-// StepClock moves the server's wall clock by d, as if somebody had set it. It needs [WithClock], except on embedded
-// nodes.
+// StepClock moves the server's wall clock by d, as if somebody had set it. It needs [WithClock].
 func (s *Server) StepClock(d time.Duration) {
 	s.t.Helper()
-	s.setClock("step the clock of", func(n clockNode) error { return n.stepClock(d) })
+	s.setClock("step the clock of", func(c *processClock) error { return c.step(d) })
 }
 
 // ClockRate makes the server's wall clock run faster by share, starting from the time that it shows now: 0.08 is 8 %
-// fast, 0 is the right rate. It needs [WithClock] and does not work on embedded nodes.
+// fast, 0 is the right rate. It needs [WithClock].
 func (s *Server) ClockRate(share float64) {
 	s.t.Helper()
-	s.setClock("set the rate of", func(n clockNode) error { return n.clockRate(share) })
+	s.setClock("set the rate of", func(c *processClock) error { return c.rate(share) })
 }
 
-func (s *Server) setClock(what string, set func(n clockNode) error) {
+func (s *Server) setClock(what string, set func(c *processClock) error) {
 	s.t.Helper()
 	s.inflict(what, func(context.Context) error {
-		n, ok := s.node.(clockNode)
-		if !ok {
-			return errNoClock
+		p, ok := s.node.(*process)
+		if !ok || p.clock == nil {
+			return errors.New("its clock is the machine's; start it with WithClock")
 		}
-		return set(n)
+		return set(p.clock)
 	})
 }
 

@@ -38,6 +38,7 @@ func newTeam(t *testing.T) *team {
 		if os.Getenv("CI") == "true" {
 			t.Fatal(err)
 		}
+		servers.Preferred(t) // fails the test unless there are other real servers
 		t.Skip(err)
 	}
 	g := &team{t: t, dir: t.TempDir()}

@@ -122,7 +122,7 @@ func counter(r *Rig, i int) uint64 {
 // processes propose are useless. Only the counters keep the order, whichever server forgets them. There is no guard, so
 // a server that forgot votes at once, without the counters of the others.
 func TestFencesRiseOverHandoversAndForgetfulServers(t *testing.T) {
-	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Real, Slow)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Slow)
 	const ttl, between = 5 * time.Second, 60 // so many owners follow each fault
 	list := r.Another()
 	require.NoError(t, list.Client().Set(bg, contest, 1, 10*time.Minute).Err())

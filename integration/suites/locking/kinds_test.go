@@ -12,7 +12,6 @@ import (
 
 	"github.com/redlock/redlock"
 	. "github.com/redlock/redlock/integration/rig"
-	"github.com/redlock/redlock/integration/servers"
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,10 +21,7 @@ func TestOverlappingMultiLocksAllFinish(t *testing.T) {
 	r := NewRig(t, Slow)
 	retry := redlock.WithRetry(2*time.Millisecond, 50*time.Millisecond)
 	pools := []*redlock.Pool{r.Pool(retry), r.Pool(retry), r.Pool(retry)}
-	rounds := 4
-	if r.Provider() == servers.Embedded {
-		rounds = 1 // its scripts are slow
-	}
+	const rounds = 4
 	random := func(int) [][]string {
 		sets := make([][]string, rounds)
 		for i := range sets {

@@ -70,7 +70,7 @@ func load(t *testing.T, p *redlock.Pool, callers int) (p99 time.Duration, gorout
 }
 
 func TestEachNodeSaysWhyItFailed(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	c := r.Server(4).Client()
 	require.NoError(t, c.Do(bg, "ACL", "SETUSER", "guarded", "on", ">right", "~*", "+@all").Err())
 	dead := r.Another()

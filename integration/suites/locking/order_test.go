@@ -150,7 +150,7 @@ func TestWaitingInOrderGoesByTheNodesClocks(t *testing.T) {
 
 // Five processes with many callers each ask hardly more than if each lock were free, and nobody starves.
 func TestWaitingCostsHardlyMoreThanNotWaiting(t *testing.T) {
-	r := NewRig(t, Timed, Real)
+	r := NewRig(t, Timed)
 	const callers, each = 200, 3
 	var pools []*redlock.Pool
 	for range 5 {

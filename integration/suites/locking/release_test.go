@@ -14,7 +14,7 @@ import (
 )
 
 func TestUnlockFindsALossOnServersThatHaveSwappedNames(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	var swapped atomic.Bool
 	p := r.PoolOn(r.NewClients(func(i int) redis.Options {
 		return redis.Options{Addr: r.Server(i).Addr(), Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {

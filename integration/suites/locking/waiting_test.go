@@ -59,17 +59,14 @@ func TestWaitingEndsWithTheReleaseElsewhere(t *testing.T) {
 
 // cuts are ways to end all subscriptions.
 func cuts(r *Rig, tapes []*tape) map[string]func() {
-	ways := map[string]func(){"by the network": func() {
-		for _, tp := range tapes {
-			tp.deafen()
-		}
-	}}
-	if r.Provider() != servers.Embedded {
-		ways["by the server"] = func() {
-			r.Do(All, "CLIENT", "KILL", "TYPE", "pubsub")
-		}
+	return map[string]func(){
+		"by the network": func() {
+			for _, tp := range tapes {
+				tp.deafen()
+			}
+		},
+		"by the server": func() { r.Do(All, "CLIENT", "KILL", "TYPE", "pubsub") },
 	}
-	return ways
 }
 
 func TestWaitingOutlivesACutSubscription(t *testing.T) {
@@ -126,7 +123,7 @@ func TestWaitingBehindAProcessThatIsGone(t *testing.T) {
 }
 
 func TestWaitingFallsBackToPollingWithoutChannels(t *testing.T) {
-	r := NewRig(t, Timed, Real)
+	r := NewRig(t, Timed)
 	if !r.HasChannelRights() {
 		servers.Differs(t, "ACLs have no channel permissions")
 	}

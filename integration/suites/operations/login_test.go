@@ -132,7 +132,7 @@ func (a *accounts) switchTo(user string) {
 }
 
 func TestALockOutlivesTheTokenItWasTakenWith(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	for _, user := range []string{"earlier", "later"} {
 		r.Do(All, "ACL", "SETUSER", user, "on", ">"+user, "~*", "+@all")
 	}

@@ -22,7 +22,7 @@ func TestServerErrorsAreThatNodesReasonAndNoStorm(t *testing.T) {
 	opts := breakable(t)
 	for name, trouble := range troubles {
 		t.Run(name, func(t *testing.T) {
-			r := NewRigWith(t, opts, Real)
+			r := NewRigWith(t, opts)
 			trouble.survive(t, r, r.WarmPool(redlock.WithRestartGuard(0)), name, 100*time.Millisecond)
 		})
 	}
@@ -82,7 +82,7 @@ func (tr trouble) survive(t *testing.T, r *Rig, p *redlock.Pool, name string, in
 }
 
 func TestLocksAreKeptAndReleasedByServersOutOfMemory(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	p, other := r.WarmPool(redlock.WithTTL(Guard)), r.WarmPool()
 	writer := MustLock(t, p)
 	reader, err := p.RLock(bg, "r")
@@ -108,7 +108,7 @@ func TestLocksAreKeptAndReleasedByServersOutOfMemory(t *testing.T) {
 }
 
 func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
-	r := NewRigWith(t, breakable(t), Real, Timed)
+	r := NewRigWith(t, breakable(t), Timed)
 	p := r.Pool(redlock.WithTTL(1500 * time.Millisecond))
 	l := MustLock(t, p)
 	r.AwaitOwners(l, 5)
@@ -122,7 +122,7 @@ func TestALockRunsOutOnServersThatTakeNoWrites(t *testing.T) {
 
 // Without a guard only the replies to requests tell. TestALoadingServerSaysSoAndIsKeptOutForAGuard has one.
 func TestALoadingServerSaysSo(t *testing.T) {
-	r := NewRig(t, Timed, Real) // with a longer node timeout, a call outlasts the loading
+	r := NewRig(t, Timed)       // with a longer node timeout, a call outlasts the loading
 	s := slowLoader(t, r, 3000) // a call waits a second for its node, and one must end while the server loads
 	require.NoError(t, s.Client().Save(bg).Err())
 
@@ -147,7 +147,7 @@ func TestALoadingServerSaysSo(t *testing.T) {
 
 // Without a guard only the replies to requests tell. TestAClusterNodeAndOneThatAsksForAPasswordHaveNoVote has one.
 func TestAClusterNodeSaysSo(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	cluster := r.Another(servers.WithArgs("--cluster-enabled", "yes"))
 	p := r.PoolOf([]string{r.Server(0).URL(), r.Server(1).URL(), cluster.URL()}, redlock.WithQuorum(redlock.All), redlock.WithRestartGuard(0))
 	err := RequireNoQuorum(t, p, "a")
@@ -200,7 +200,7 @@ func TestForgottenScriptsAreLoadedAgain(t *testing.T) { // NOSCRIPT
 }
 
 func TestKilledConnectionsRefuseNobody(t *testing.T) {
-	r := NewRig(t, Real)
+	r := NewRig(t)
 	p := r.WarmPool()
 	held := MustAcquire(t, p, "held")
 	for range 50 {
@@ -346,7 +346,7 @@ func TestALoadingServerSaysSoAndIsKeptOutForAGuard(t *testing.T) {
 func TestAServerThatRefusesLocksIsReportedUntilItTakesThemAgain(t *testing.T) {
 	for _, name := range []string{"OOM", "MISCONF", "NOPERM", "NOPERM within"} {
 		t.Run(name, func(t *testing.T) {
-			r := NewRigWith(t, breakable(t), Real)
+			r := NewRigWith(t, breakable(t))
 			var events scenario.Recorder
 			p, tr := r.WarmPool(redlock.WithObserver(events.Observer())), troubles[name]
 			AwaitVotes(t, p, All...)

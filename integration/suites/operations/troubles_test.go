@@ -78,7 +78,7 @@ var foreignState = trouble{"WRONGTYPE",
 
 // breakable returns the options of servers on which breakDisk works.
 func breakable(t *testing.T) []servers.Option {
-	if probe := servers.Start(t, 1); probe.Provider() == servers.Embedded || probe.Server(0).RedisVersion() < 700 { // these protect nothing
+	if servers.Start(t, 1).Server(0).RedisVersion() < 700 { // these protect nothing
 		return nil
 	}
 	return []servers.Option{servers.WithArgs("--enable-protected-configs", "yes")}

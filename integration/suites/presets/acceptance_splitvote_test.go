@@ -43,9 +43,6 @@ func poolInZone(t *testing.T, set *servers.Set, near int, observer redlock.Obser
 
 func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
 	t.Parallel()
-	if servers.Providers(t)[0] == servers.Embedded {
-		t.Skip("needs real servers: install redis-server")
-	}
 	ticks := 30
 	if os.Getenv("REDLOCK_TEST_DEFAULTS") != "" {
 		ticks = 1000

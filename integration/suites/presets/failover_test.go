@@ -40,9 +40,6 @@ func withTTL(t harness.Timing, ttl time.Duration) harness.Timing {
 func TestFailoverNeverMakesTwoOwners(t *testing.T) {
 	t.Parallel()
 	provider := servers.Providers(t)[0]
-	if provider == servers.Embedded {
-		t.Skip("needs a real Redis")
-	}
 	servers.Start(t, 1, servers.WithProvider(provider)).Server(0).NeedsMinReplicas(t)
 	all := slices.Concat(harness.SentinelFailovers, harness.ManualFailovers)
 	on := func(timing harness.Timing, nodes int, names ...string) drill {

@@ -32,9 +32,6 @@ type semaphoreRig struct {
 
 func newSemaphoreRig(t *testing.T, distance time.Duration) semaphoreRig {
 	long(t)
-	if servers.Providers(t)[0] == servers.Embedded {
-		t.Skip("needs real servers: install redis-server")
-	}
 	set := servers.Start(t, 5)
 	redlocktest.Init(t, set.Clients()...)
 	return semaphoreRig{t, set, distance}

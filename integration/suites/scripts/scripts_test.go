@@ -46,8 +46,8 @@ type shell struct {
 }
 
 // inShell runs a claim with calls of each form.
-func inShell(t *testing.T, claim func(*testing.T, shell), opts ...servers.Option) {
-	server := servers.Start(t, 1, opts...).Server(0)
+func inShell(t *testing.T, claim func(*testing.T, shell)) {
+	server := servers.Start(t, 1).Server(0)
 	for _, form := range transcript.Forms {
 		t.Run(string(form), func(t *testing.T) {
 			s := shell{transcript.NewSession(t, server.Client()), t, server, server.Client()}
@@ -56,11 +56,6 @@ func inShell(t *testing.T, claim func(*testing.T, shell), opts ...servers.Option
 			claim(t, s)
 		})
 	}
-}
-
-// inRealShell is inShell for claims about permissions and settings, which embedded nodes lack.
-func inRealShell(t *testing.T, claim func(*testing.T, shell)) {
-	inShell(t, claim, servers.WithProvider(servers.NeedsProcesses(t)))
 }
 
 // expect sends a request, matches its whole reply against a regular expression, and returns the changes, each on a line.
@@ -141,7 +136,7 @@ func TestScriptTakesAsManyStripesAsThereMayBe(t *testing.T) {
 }
 
 func TestScriptRefillsAKeyOnAFullServer(t *testing.T) {
-	inRealShell(t, func(t *testing.T, s shell) {
+	inShell(t, func(t *testing.T, s shell) {
 		s.expect("acquire b mine", "1 granted")
 		require.NoError(t, s.c.ConfigSet(bg, "maxmemory", "1").Err())
 		defer s.c.ConfigSet(bg, "maxmemory", "0")
@@ -150,7 +145,7 @@ func TestScriptRefillsAKeyOnAFullServer(t *testing.T) {
 }
 
 func TestScriptStoresARosterOnAFullServer(t *testing.T) {
-	inRealShell(t, func(t *testing.T, s shell) {
+	inShell(t, func(t *testing.T, s shell) {
 		s.expect(`mark redlock:node "" m roster "" r1`, "1")
 		require.NoError(t, s.c.ConfigSet(bg, "maxmemory", "1").Err())
 		defer s.c.ConfigSet(bg, "maxmemory", "0")
@@ -166,7 +161,7 @@ func TestScriptNeedsNoQueues(t *testing.T) {
 			denial = `\[1 \S+s mine ".+"\]`
 		}
 		t.Run(refused, func(t *testing.T) {
-			inRealShell(t, func(t *testing.T, s shell) {
+			inShell(t, func(t *testing.T, s shell) {
 				s.restrict("~* " + refused)
 				s.Subscribe("redlock:turn:@bob")
 				for _, action := range queueActions {
@@ -185,7 +180,7 @@ func TestScriptNeedsNoQueues(t *testing.T) {
 }
 
 func TestScriptGivesAKeyBackWhereTheACLAllowsNoRecordOfTries(t *testing.T) {
-	inRealShell(t, func(t *testing.T, s shell) {
+	inShell(t, func(t *testing.T, s shell) {
 		s.restrict("~a ~nothing ~" + stateName)
 		require.NoError(t, s.c.Set(bg, "a", "kept", time.Minute).Err())
 		require.Contains(t, s.expect("adopt a mine from=kept", "1 granted"), "a = mine")

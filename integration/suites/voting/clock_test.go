@@ -32,9 +32,6 @@ func TestAWrongClockCostsAVoteForAGuardAndNoLock(t *testing.T) {
 func costsAVote(t *testing.T, name string, wrong func(s *servers.Server)) {
 	r, busy := NewRig(t, Clocks, Timed), timing.Sensitive(t)
 	isRate := strings.Contains(name, "%")
-	if isRate && r.Provider() == servers.Embedded {
-		t.Skip("its clock runs at the machine's rate")
-	}
 	var seen scenario.Recorder // of every pool, for any of them may be the first to notice
 	observe := redlock.WithObserver(seen.Observer())
 	ps := []*redlock.Pool{r.SteadyPool(observe), r.SteadyPool(observe)}
@@ -194,10 +191,7 @@ func TestStatsShowHowAClockIsOffAndHowFastItRuns(t *testing.T) {
 	const off, share = 10 * time.Second, 0.005
 	r := NewRig(t, Timed, Clocks)
 	r.Step(off, 3)
-	fast := r.Provider() == servers.Processes
-	if fast {
-		r.Server(3).ClockRate(share)
-	}
+	r.Server(3).ClockRate(share)
 	p := r.SteadyPool()
 	Eventually(t, "the rates are known", func() error {
 		for i, n := range p.Stats().Nodes {
@@ -210,10 +204,7 @@ func TestStatsShowHowAClockIsOffAndHowFastItRuns(t *testing.T) {
 	for i, n := range p.Stats().Nodes {
 		at, rate := time.Duration(0), 0.0
 		if i == 3 {
-			at = off
-		}
-		if i == 3 && fast {
-			rate = share
+			at, rate = off, share
 		}
 		c := n.Clock
 		require.InDelta(t, rate, c.Rate, c.RateBound+0.0005, "server %d: %+v", i, c)

@@ -21,7 +21,7 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 		"flush":   flush(t),
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := NewRig(t, NoContainers)
+			r := NewRig(t, Processes) // a restarted container resets connections for a while
 			p, rival := r.SteadyPool(), r.SteadyPool()
 			r.Do(Minority, "SET", "lock:a", "another's")
 			// A lease is topped up once and never again, so the lock stays on the same servers.
@@ -138,7 +138,7 @@ func TestAServerKilledWhileItIsHealedWaitsAgain(t *testing.T) {
 }
 
 func TestScriptFlushDoesNotDisturbAWatch(t *testing.T) {
-	r := NewRig(t, Slow, NoContainers)
+	r := NewRig(t, Slow, Processes) // a restarted container resets connections for a while
 	p := r.SteadyPool()
 	forgets(t, r, 0, func(s *servers.Server) {
 		require.NoError(t, s.Client().FlushAll(bg).Err())
@@ -177,7 +177,7 @@ func TestAKeyspaceIsClearedOnlyWhereNothingSpeaksAgainstIt(t *testing.T) {
 }
 
 func TestWaitingOutlivesRestarts(t *testing.T) {
-	r := NewRig(t, Real, Slow)
+	r := NewRig(t, Slow)
 	p, other := r.SteadyPool(), r.SteadyPool()
 	Warm(t, p)
 	Warm(t, other)

@@ -39,7 +39,7 @@ func TestAPauseIsNoticedAlthoughTheOnlyServerHasRestarted(t *testing.T) {
 func TestFencesRiseOverARunWithASlowClockAndALossOfData(t *testing.T) {
 	SkipIfShort(t)
 	const guard = 10 * time.Second
-	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Real, Clocks)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Clocks)
 	s, last := r.Server(0), uint64(0)
 	visit := func() {
 		p := r.PoolOf(r.URLs()[:1], redlock.WithRestartGuard(guard), redlock.WithTTL(guard))
