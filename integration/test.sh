@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The tests in real time: integration/test.sh [-short] [DIR[:PATTERN]...]. They take the servers that REDLOCK_TEST_PROVIDER names, or else those
-# that are to be had here. Without a DIR it runs every package that has no make target of its own. With -list it only prints those.
+# that are to be had here. Without a DIR it runs every package that has no make target of its own.
 #
 # Most of these tests wait, for a deadline or a guard, so with -short several packages run side by side. ./runner says which failures get a second try.
 set -euo pipefail
@@ -19,10 +19,7 @@ tested() {
 all() { echo "${first[@]}" && tested | grep -vxFf <(printf '%s\n' "${elsewhere[@]}" "${first[@]}"); }
 
 short=
-case "${1:-}" in
--list) all && exit ;;
--short) short=$1 && shift ;;
-esac
+if [ "${1:-}" = -short ]; then short=$1 && shift; fi
 if [ $# -eq 0 ]; then
 	dirs=$(all) # unlike an argument, an assignment fails if a module cannot be listed
 	set -- $dirs
