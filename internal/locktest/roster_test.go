@@ -45,7 +45,13 @@ func allVote(p *Pool) bool {
 // requireWholeWait checks that the last node of a busy pool votes after a wait from now, and no sooner.
 func requireWholeWait(t *testing.T, p *Pool) {
 	t.Helper()
-	time.Sleep(guard + failover)
+	requireWholeWaitSince(t, p, time.Now())
+}
+
+// requireWholeWaitSince is requireWholeWait for a wait that is already under way.
+func requireWholeWaitSince(t *testing.T, p *Pool, began time.Time) {
+	t.Helper()
+	time.Sleep(time.Until(began.Add(guard + failover)))
 	require.False(t, lastVotes(p), "it votes before its wait is over")
 	time.Sleep(time.Second)
 	require.True(t, allVote(p), "no vote after the wait: %+v", p.Stats().Nodes)
@@ -200,7 +206,8 @@ func TestAnEvictedServerNeedsAllWitnessesToReturn(t *testing.T) {
 		_, err := lockWithin(p, 2*wait)
 		require.ErrorContains(t, err, "two servers contend", "it has returned behind the back of a witness")
 		z.point(1, ps[1].Dial)
-		requireWholeWait(t, busy(t, p))
+		returned := time.Now() // the wait begins while busy still pauses between its attempts
+		requireWholeWaitSince(t, busy(t, p), returned)
 	})
 }
 
