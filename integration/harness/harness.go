@@ -67,7 +67,7 @@ func Record(t testing.TB, topology Topology, faults Schedule, workload Workload,
 		w.AwaitCalm()
 		w.note(func(n *judge.Notes) { n.Began = w.History.Now() })
 		faults.Play(ctx, w)
-		w.awaitBack()
+		w.awaitBack(Sleep)
 		return nil
 	})
 

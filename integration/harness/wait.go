@@ -7,13 +7,35 @@ import (
 	"time"
 )
 
-// Poll calls done until it returns nil. After limit it returns done's last error.
-func Poll(limit time.Duration, done func() error) error {
-	for end := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
-		over := time.Now().After(end)
+const pollEvery = 20 * time.Millisecond
+
+// Poll calls done until it returns nil. After limit it returns done's last error. Time in which
+// this process stands still does not count, because its proxies and clients stand still, too.
+func Poll(limit time.Duration, done func() error) error { return poll(Sleep, limit, done) }
+
+// sleepFunc is [Sleep], or a test's version that simulates stalls.
+type sleepFunc func(context.Context, time.Duration) bool
+
+func poll(sleep sleepFunc, limit time.Duration, done func() error) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	var countdown sync.WaitGroup // ends with ctx
+	defer countdown.Wait()
+	defer cancel()
+
+	// The limit runs out in steps, so a stall of any length uses up only one. They have their own
+	// goroutine, because the time in which done blocks must count.
+	countdown.Go(func() {
+		defer cancel()
+		for left := limit; left > 0 && ctx.Err() == nil; left -= pollEvery {
+			sleep(ctx, min(left, pollEvery))
+		}
+	})
+	for {
+		over := ctx.Err() != nil
 		if err := done(); err == nil || over {
 			return err
 		}
+		sleep(ctx, pollEvery)
 	}
 }
 

@@ -147,12 +147,12 @@ func (w *World) note(change func(*judge.Notes)) {
 }
 
 // awaitBack notes it if the workload is not served soon. Under -short it allows for a busy machine.
-func (w *World) awaitBack() {
+func (w *World) awaitBack(sleep sleepFunc) {
 	since, limit := w.History.Now(), max(3*time.Second, w.TTL)
 	if testing.Short() {
 		limit += time.Minute
 	}
-	if err := Poll(limit, func() error { return w.Workload.Ready(since) }); err != nil {
+	if err := poll(sleep, limit, func() error { return w.Workload.Ready(since) }); err != nil {
 		w.note(func(n *judge.Notes) { n.NotBack = fmt.Sprintf("after %v: %v", limit, err) })
 	}
 }
