@@ -20,21 +20,6 @@ import (
 
 // An attempt that has timed out may still be applied. These tests are about what its keys mean to the calls that follow.
 
-// stall freezes the servers for d, from now on.
-func (ps Peers) stall(d time.Duration) {
-	ps.freeze()
-	time.AfterFunc(d, ps.thaw)
-}
-
-// tryCalls are the ways to ask for "a" without waiting for a holder.
-var tryCalls = map[string]func(*Pool) (*Lock, error){
-	"TryLock":      func(p *Pool) (*Lock, error) { return p.TryLock(bg, "a") },
-	"TryMultiLock": func(p *Pool) (*Lock, error) { return p.TryMultiLock(bg, []string{"a", "b"}) },
-	"WithMaxWait":  func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond)) },
-	"WithFair":     func(p *Pool) (*Lock, error) { return p.Lock(bg, "a", WithMaxWait(time.Millisecond), WithFair()) },
-	"WithOnce":     func(p *Pool) (*Lock, error) { return p.TryLock(bg, "a", WithOnce(time.Hour)) },
-}
-
 func TestAStallNeverMakesAFreeResourceLookHeld(t *testing.T) {
 	setups := map[string]struct {
 		nodes int

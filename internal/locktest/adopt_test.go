@@ -37,13 +37,6 @@ func cutOffInItsTry(t *testing.T, ps Peers, text string) (reconnect func()) {
 	}
 }
 
-func mustHandOff(t *testing.T, l *Lock, limit time.Duration) string {
-	t.Helper()
-	text, err := l.Handoff(bg, limit)
-	require.NoError(t, err)
-	return text
-}
-
 func TestAStringIsNotSpentWhileATryIsOpen(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)

@@ -18,17 +18,6 @@ import (
 // promptly is how soon after its server's return a best-effort call has its lock.
 const promptly = 200 * time.Millisecond
 
-// bestEffort returns the options of a pool that fails the test if it gives advice.
-func bestEffort(t *testing.T) []Option {
-	return []Option{WithBestEffort(), WithLogger(nil), WithObserver(Observer{Warning: func(e Event) {
-		if e.Node != "" || e.Nodes > 0 { // tests make several pools for one keyspace
-			t.Errorf("advice: %v", e.Err)
-		}
-	}})}
-}
-
-func bestEffortPool(t *testing.T, ps Peers) *Pool { return foundingPool(t, ps, bestEffort(t)...) }
-
 func TestBestEffortRefusesOptionsThatContradictIt(t *testing.T) {
 	const server, cluster = "127.0.0.1:1", "redis+cluster://127.0.0.1:1"
 	for name, c := range map[string]struct {

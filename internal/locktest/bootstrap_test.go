@@ -10,43 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// blankPeers are servers that have no marker.
-func blankPeers(t *testing.T, n int) Peers {
-	ps := NewPeers(t, n)
-	ps.flush()
-	return ps
-}
-
-func onBlankPeers(t *testing.T, n int, f func(*testing.T, Peers)) {
-	t.Helper()
-	bubble(t, func(t *testing.T) { f(t, blankPeers(t, n)) })
-}
-
-// initPeers leaves on the servers what redlock init does.
-func initPeers(ps Peers) {
-	for _, p := range ps {
-		p.Clear()
-		p.Do(func() { p.Fields["note"] = fmt.Sprintf("nodes=%d quarantine=0 for %s", len(ps), p.Fields["marker"]) })
-	}
-}
-
-// markPeers gives the servers the marker of clients with n nodes and this guard.
-func markPeers(ps Peers, n int, guard time.Duration, state string) {
-	for _, p := range ps {
-		p.Do(func() {
-			p.Fields["marker"] = fmt.Sprintf("redlock/2 n=%d k=%d guard=%d failover=0 stripes=1024 run=%s-%s %s",
-				n, n/2+1, guard.Milliseconds(), p.Run, p.Promoted, state)
-		})
-	}
-}
-
-func markersOf(ps Peers) (all []string) {
-	for _, p := range ps {
-		all = append(all, p.Marker())
-	}
-	return all
-}
-
 func TestAListThatGrewIsRefusedAndWritesNothing(t *testing.T) {
 	for name, row := range map[string]struct {
 		old, all    int

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,31 +13,6 @@ import (
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
-
-// bridgedWait is longer than any wait for a vote with the default settings.
-const bridgedWait = 50 * time.Second
-
-// bounce restarts the peers empty, each so long after the one before, and returns when all are up.
-func (ps Peers) bounce(downtime, apart time.Duration) {
-	var wg sync.WaitGroup
-	for i, x := range ps {
-		wg.Go(func() {
-			time.Sleep(time.Duration(i) * apart)
-			x.Refuse()
-			time.Sleep(downtime)
-			x.Reboot(false)
-			x.Accept()
-		})
-	}
-	wg.Wait()
-}
-
-// startWaiting restarts the peers empty, and gives pools the time to notice.
-func (ps Peers) startWaiting() {
-	synctest.Wait()
-	ps.bounce(0, 0)
-	time.Sleep(3 * time.Second)
-}
 
 func TestUnpacedRestartsLoseNoLock(t *testing.T) {
 	plans := map[string]time.Duration{"all at once": 0, "overlapping": time.Second, "back to back": 3 * time.Second, "15 s apart": 15 * time.Second}

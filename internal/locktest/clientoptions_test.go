@@ -1,29 +1,20 @@
 package locktest
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"maps"
-	"net"
 	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/resp"
-	targets "github.com/redlock/redlock/internal/target"
-	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -54,82 +45,6 @@ func TestDocsListEveryOptionOfAClient(t *testing.T) {
 		"decide what a pool does with each new field of go-redis, and add it to docs/internals/clients.md")
 }
 
-const sentinelAddr, masterName = "10.9.0.1:26379", "locks"
-
-// clientKind is a way to describe a server to a pool.
-type clientKind struct {
-	options   func(addr string) any // a pointer to them
-	inCluster bool
-	replaced  bool // each connection gets another client, in a wrapper
-	client    func(t *testing.T, options any) redis.UniversalClient
-}
-
-func (k clientKind) pool(t *testing.T, options any, opts ...Option) (*Pool, error) {
-	if !k.replaced {
-		return NewUniversal([]redis.UniversalClient{k.client(t, options)}, opts...)
-	}
-	return NewFunc([]ClientFunc{func(context.Context) (redis.UniversalClient, error) {
-		fresh := reflect.New(reflect.TypeOf(options).Elem()) // a ClusterClient keeps the pointer, and writes to it
-		fresh.Elem().Set(reflect.ValueOf(options).Elem())
-		return struct{ redis.UniversalClient }{k.client(t, fresh.Interface())}, nil
-	}}, opts...)
-}
-
-func failoverOptions(string) any {
-	return &redis.FailoverOptions{MasterName: masterName, SentinelAddrs: []string{sentinelAddr}}
-}
-
-func closedAtTheEnd(t *testing.T, c redis.UniversalClient) redis.UniversalClient {
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-// newFailoverClient calls redis.NewFailoverClient outside of virtual time: v9.21 looks a name up, which package net cannot do there.
-var newFailoverClient = func() func(*redis.FailoverOptions) *redis.Client {
-	options, clients := make(chan *redis.FailoverOptions), make(chan *redis.Client)
-	go func() { // ends with the process
-		for o := range options {
-			clients <- redis.NewFailoverClient(o)
-		}
-	}()
-	return func(o *redis.FailoverOptions) *redis.Client {
-		options <- o
-		return <-clients
-	}
-}()
-
-func clusterClient(t *testing.T, o any) redis.UniversalClient {
-	return closedAtTheEnd(t, redis.NewClusterClient(o.(*redis.ClusterOptions)))
-}
-
-var clientKinds = map[string]clientKind{
-	"plain": {
-		options: func(addr string) any {
-			return &redis.Options{Addr: addr, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}}
-		},
-		client: func(t *testing.T, o any) redis.UniversalClient {
-			return closedAtTheEnd(t, redis.NewClient(o.(*redis.Options)))
-		},
-	},
-	"failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		return closedAtTheEnd(t, newFailoverClient(o.(*redis.FailoverOptions)))
-	}},
-	"our failover": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		return closedAtTheEnd(t, NewFailoverClient(o.(*redis.FailoverOptions)))
-	}},
-	"Sentinel URL": {options: failoverOptions, client: func(t *testing.T, o any) redis.UniversalClient {
-		nodes, err := targets.FromURLs([]targets.URL{{Sentinel: o.(*redis.FailoverOptions)}}, "lock:", 0)
-		require.NoError(t, err)
-		return targets.AsClients(nodes)[0]
-	}},
-	"cluster": {options: func(addr string) any { return &redis.ClusterOptions{Addrs: []string{addr}} }, inCluster: true, client: clusterClient},
-	"ClusterSlots": {client: clusterClient, options: func(addr string) any {
-		return &redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
-			return []redis.ClusterSlot{{End: peer.Slots - 1, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil
-		}}
-	}},
-}
-
 // replaceableKinds are the clientKinds that are clients.
 var replaceableKinds = []string{"plain", "failover", "our failover", "cluster", "ClusterSlots"}
 
@@ -139,113 +54,6 @@ func init() {
 		k.replaced = true
 		clientKinds["replaced "+name] = k
 	}
-}
-
-type fields map[string]any
-
-// set sets those of the fields that options has.
-func (fs fields) set(options any) {
-	for name, value := range fs {
-		if f := reflect.ValueOf(options).Elem().FieldByName(name); f.IsValid() {
-			f.Set(reflect.ValueOf(value))
-		}
-	}
-}
-
-// serveSentinel names a master to all who ask.
-func serveSentinel(c net.Conn, master string) {
-	defer c.Close()
-	host, port, _ := net.SplitHostPort(master)
-	for in := bufio.NewReader(c); ; {
-		args, err := resp.ReadCommand(in)
-		if err != nil {
-			return
-		}
-		reply := "+OK\r\n"
-		switch {
-		case slices.Contains(args, "get-master-addr-by-name") && slices.Contains(args, masterName):
-			reply = string(resp.AppendCommand(nil, host, port))
-		case args[0] == "sentinel":
-			reply = "*0\r\n"
-		case args[0] == "hello", args[0] == "client" && args[1] == "setinfo":
-			reply = "-ERR unknown command\r\n"
-		case args[0] == "subscribe":
-			continue
-		}
-		_, _ = io.WriteString(c, reply)
-	}
-}
-
-// traffic is what a pool has done to connect.
-type traffic struct {
-	mu                   sync.Mutex // guards the fields below
-	toMaster, toSentinel []string   // for each connection: the dialer's arguments, and what was sent
-}
-
-type recorded struct {
-	net.Conn
-	note func(string)
-}
-
-func (c recorded) Write(p []byte) (int, error) {
-	c.note(string(p))
-	return c.Conn.Write(p)
-}
-
-// connect lets a pool connect by options with these fields. It returns what the master's connection for requests and the Sentinel have got.
-func (k clientKind) connect(t *testing.T, fs fields) (toMaster, toSentinel string) {
-	x := NewPeer(t, 0)
-	addr, dial, servers := x.Name, x.Dial, Peers{x}
-	if k.inCluster {
-		c := peer.NewCluster(1, 3, 0)
-		t.Cleanup(c.Stop)
-		addr, dial, servers = c.Addrs()[0], c.Dial, nil
-		for _, m := range c.Members {
-			servers = append(servers, m.Faulty)
-		}
-	}
-	for _, s := range servers {
-		s.Do(func() { s.Raw["select"], s.Raw["client"] = "+OK\r\n", "+OK\r\n" })
-	}
-	var seen traffic
-	options := k.options(addr)
-	fs.set(options)
-	fields{"Dialer": func(ctx context.Context, network, to string) (nc net.Conn, err error) {
-		log := &seen.toMaster
-		if to == sentinelAddr {
-			var far net.Conn
-			nc, far = net.Pipe()
-			log = &seen.toSentinel
-			go serveSentinel(far, addr)
-		} else if !k.inCluster && to != addr {
-			return nil, errors.New("no route to " + to)
-		} else if nc, err = dial(ctx, network, to); err != nil {
-			return nil, err
-		}
-		deadline, _ := ctx.Deadline()
-		seen.mu.Lock()
-		defer seen.mu.Unlock()
-		i := len(*log)
-		*log = append(*log, "by "+network+" within "+time.Until(deadline).Round(time.Second).String()+"\n")
-		return recorded{nc, func(text string) {
-			seen.mu.Lock()
-			defer seen.mu.Unlock()
-			(*log)[i] += text
-		}}, nil
-	}}.set(options)
-
-	p, err := k.pool(t, options, WithLogger(nil))
-	require.NoError(t, err)
-	defer p.Close()
-	_, err = lockWithin(p, 2*time.Minute)
-	require.NoError(t, err)
-	require.Zero(t, p.Stats().Nodes[0].Reconnects)
-	synctest.Wait()
-	seen.mu.Lock()
-	defer seen.mu.Unlock()
-	i := slices.IndexFunc(seen.toMaster, func(sent string) bool { return strings.Contains(sent, "evalsha") })
-	toMaster, _, _ = strings.Cut(seen.toMaster[i], "$6\r\nscript\r\n")
-	return toMaster, strings.Join(seen.toSentinel, "")
 }
 
 func TestEveryHonouredOptionShowsOnTheWire(t *testing.T) {

@@ -3,20 +3,11 @@ package locktest
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
-
-// moveClocks steps the peers' clocks at once. To a pool, that looks like a pause of its own machine.
-func moveClocks(ps Peers, d time.Duration) {
-	synctest.Wait()
-	for _, x := range ps {
-		x.Step(d)
-	}
-}
 
 func TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects(t *testing.T) {
 	for _, row := range []struct {

@@ -114,20 +114,6 @@ func TestARateOnceKnownStaysKnown(t *testing.T) {
 	}
 }
 
-// ourPause has all nodes' clocks go on at one moment: a reading between two of them would show a step of the nodes'.
-func ourPause(ps Peers, d time.Duration) {
-	all := func() {
-		for _, x := range ps {
-			x.Clock += d
-		}
-	}
-	for _, x := range ps {
-		inner := all
-		all = func() { x.Do(inner) }
-	}
-	all()
-}
-
 // Our machine was paused for 20 s, and our clocks with it: all nodes seem to have stepped alike.
 func TestOurOwnPauseMarksNobodyAndShortensOurLocks(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {

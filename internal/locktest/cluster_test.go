@@ -28,17 +28,6 @@ var shardFaults = map[string]func(shards){
 	},
 }
 
-// longestPause locks and unlocks for a while, and returns the longest time without a lock.
-func longestPause(p *Pool, d time.Duration) (longest time.Duration) {
-	began, last := time.Now(), time.Now()
-	for ; time.Since(began) < d; time.Sleep(250 * time.Millisecond) {
-		if unlocked(p.TryLock(bg, "another")) == nil {
-			longest, last = max(longest, time.Since(last)), time.Now()
-		}
-	}
-	return max(longest, time.Since(last))
-}
-
 func TestEachVoteHasItsKeysInItsOwnSlot(t *testing.T) {
 	withEachVotes(t, func(t *testing.T, c shards) {
 		l, err := c.pool().MultiLock(bg, []string{"a", "{b}c"})

@@ -14,18 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// lasts is work that takes d, unless its ctx ends first.
-func lasts(d time.Duration) workFunc {
-	return func(ctx context.Context) error {
-		select {
-		case <-time.After(d):
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
 // As with an SQL driver, a commit that is cancelled returns at once, and lands all the same.
 func TestACallerWhoHangsUpDuringACommitDoesNotOverdraw(t *testing.T) {
 	for want, opts := range map[int64][]LockOption{-100: nil, 0: {WithRunToCompletion()}} {

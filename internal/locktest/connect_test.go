@@ -13,41 +13,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/testkit/fakepool"
 	"github.com/redlock/redlock/internal/testkit/peer"
-	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
-
-// dialedBy has a pool's clients dial in their own way.
-func dialedBy(t *testing.T, ps Peers, opts func(i int) redis.Options, more ...Option) *Pool {
-	t.Helper()
-	var nodes []*redis.Options
-	for i, x := range ps {
-		o := opts(i)
-		o.Addr = x.Name
-		if o.Dialer == nil {
-			o.Dialer = x.Dial
-		}
-		nodes = append(nodes, &o)
-	}
-	p, err := New(fakepool.NewClients(t, nodes), more...)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = p.Close() })
-	return p
-}
-
-// slowDialer takes its time, as TCP, TLS and name servers do at a distance.
-func slowDialer(x *peer.Faulty, d time.Duration) relay.Dialer {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		select {
-		case <-time.After(d):
-			return x.Dial(ctx, network, addr)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
 
 func TestTheFirstTryLockWaitsForConnectionsThatTakeTheirTime(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -268,14 +236,6 @@ func TestADialThatHangsDoesNotKeepADistantNodeAway(t *testing.T) {
 			require.True(t, p.Stats().Nodes[0].Connected, "it waits for the first dial")
 		})
 	}
-}
-
-// waitFor has a call of p wait for "a" until the test ends, so that p subscribes.
-func waitFor(t *testing.T, p *Pool) {
-	ctx, cancel := context.WithCancel(bg)
-	var call sync.WaitGroup
-	call.Go(func() { _, _ = p.Lock(ctx, "a") })
-	t.Cleanup(func() { cancel(); call.Wait() })
 }
 
 // duringOutage lets dials that begin during an outage hang, as after a lost SYN. Later ones work.

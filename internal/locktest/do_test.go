@@ -12,8 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-type workFunc = func(context.Context) error
-
 // waysToWork run fn under a lock on "a".
 var waysToWork = map[string]func(p *Pool, fn workFunc) error{
 	"Do":           func(p *Pool, fn workFunc) error { return p.Do(bg, "a", fn) },
@@ -47,25 +45,6 @@ var waysToWork = map[string]func(p *Pool, fn workFunc) error{
 		return l.Do(fn)
 	},
 }
-
-// stopsAfter is work that goes on for d after its ctx has ended.
-func stopsAfter(d time.Duration) workFunc {
-	return func(ctx context.Context) error {
-		<-ctx.Done()
-		time.Sleep(d)
-		return nil
-	}
-}
-
-// resultOf runs f in the background. The test waits for it at its end.
-func resultOf(t *testing.T, f func() error) <-chan error {
-	result := make(chan error, 1)
-	go func() { result <- f(); close(result) }()
-	t.Cleanup(func() { <-result })
-	return result
-}
-
-var waysToLose = map[LossReason]func(Peers, *Lock, string){LossRevoked: revokeOn, LossTaken: deleteOn}
 
 func TestCloseReleasesNothingUnderRunningWork(t *testing.T) {
 	inBubbles(t, waysToWork, func(t *testing.T, _ string, work func(*Pool, workFunc) error) {

@@ -1,5 +1,21 @@
 // Package locktest tests package redlock through its public API, on fake servers and in virtual time: a file for each feature.
 //
+// # Helpers
+//
+// A helper of one feature is in that feature's files. Those that features share are in
+// helpers_<topic>_test.go:
+//
+//	setup       the documented timings, and the ways to run a test in virtual time
+//	peers       fake servers, their faults, and counts of their keys and requests
+//	pools       pools and their options
+//	calls       single calls, their options, and work to do under a lock
+//	callers     callers that wait, compete or lock in a loop
+//	votes       markers, fence counters, and which nodes vote
+//	network     dialers, name resolution and network faults
+//	clients     kinds of go-redis clients, and Sentinels
+//	topologies  masters with replicas, and clusters
+//	costs       measurements of a pool's memory and log
+//
 // # Index of faults
 //
 // Each entry has a fault, what the caller sees of it, and one test, whose neighbours cover the variants. Tests that need real servers, a

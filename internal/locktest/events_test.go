@@ -11,20 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// acquiring are the calls that end in acquired or gave_up. The lock is given back at once.
-var acquiring = map[string]func(ctx context.Context, p *Pool) error{
-	"Lock":         func(ctx context.Context, p *Pool) error { return unlocked(p.Lock(ctx, "a")) },
-	"TryLock":      func(ctx context.Context, p *Pool) error { return unlocked(p.TryLock(ctx, "a")) },
-	"MultiLock":    func(ctx context.Context, p *Pool) error { return unlocked(p.MultiLock(ctx, []string{"a", "b"})) },
-	"TryMultiLock": func(ctx context.Context, p *Pool) error { return unlocked(p.TryMultiLock(ctx, []string{"a", "b"})) },
-	"RLock":        func(ctx context.Context, p *Pool) error { return unlocked(p.RLock(ctx, "a")) },
-	"TryRLock":     func(ctx context.Context, p *Pool) error { return unlocked(p.TryRLock(ctx, "a")) },
-	"Do":           func(ctx context.Context, p *Pool) error { return p.Do(ctx, "a", nothing) },
-	"Lead":         func(ctx context.Context, p *Pool) error { return p.Lead(ctx, "a", nothing) },
-}
-
-func nothing(context.Context) error { return nil }
-
 // ending returns the one event in which a call ended since the last look.
 func ending(t *testing.T, r *scenario.Recorder) Event {
 	t.Helper()

@@ -1,93 +1,16 @@
 package locktest
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
-
-const (
-	failover = 15 * time.Second // the default
-	wait     = guard + failover + (guard+failover)/100 + 10*time.Millisecond
-)
-
-// group is a master and its replicas behind one name.
-type group struct {
-	t    *testing.T
-	name string
-
-	mu     sync.Mutex // guards the field below
-	master *peer.Faulty
-}
-
-func newGroups(t *testing.T, n int) []*group {
-	var gs []*group
-	for i, p := range NewPeers(t, n) {
-		p.Info = map[string]string{"connected_slaves": "2", "min_slaves_good_slaves": "2"}
-		gs = append(gs, &group{t: t, name: fmt.Sprintf("10.0.1.%d:6379", i+1), master: p})
-	}
-	return gs
-}
-
-func onGroups(t *testing.T, n int, f func(*testing.T, []*group)) {
-	t.Helper()
-	bubble(t, func(t *testing.T) { f(t, newGroups(t, n)) })
-}
-
-func (g *group) now() *peer.Faulty {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.master
-}
-
-func (g *group) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	return g.now().Dial(ctx, network, addr)
-}
-
-// promote has the name lead to a replica that got all but what is done by lost. The old master goes on for those who are
-// connected to it.
-func (g *group) promote(lost func(old *peer.Faulty)) (old *peer.Faulty) {
-	old = g.now()
-	replica := NewPeer(g.t, 100)
-	replica.Info = old.Info
-	keys, fields := old.Snapshot()
-	lost(old)
-	replica.Promote(keys, fields)
-	g.mu.Lock()
-	g.master = replica
-	g.mu.Unlock()
-	return old
-}
-
-// demote makes an old master a replica of the new one, as a Sentinel does: it says so, and takes no writes.
-func demote(p *peer.Faulty) {
-	const refusal = "READONLY You can't write against a read only replica."
-	p.Do(func() {
-		p.Info = map[string]string{"role": "slave"}
-		for _, script := range []string{"acquire", "renew", "release", "mark"} {
-			p.Errs[script] = refusal
-		}
-	})
-}
-
-func groupPool(t *testing.T, gs []*group, opts ...Option) *Pool {
-	t.Helper()
-	var all []*redis.Options
-	for _, g := range gs {
-		all = append(all, &redis.Options{Addr: g.name, Dialer: g.dial})
-	}
-	return poolOf(t, all, opts...)
-}
 
 // The lock is taken after the last that the replicas get, and then all masters die. A rival tries at once.
 func TestPromotedReplicasThatDoNotKnowALockGiveItToNobody(t *testing.T) {

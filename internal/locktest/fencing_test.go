@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"context"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,18 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// counters is what a peer's counter for a resource says; 0 if it never gave a fence.
-func counter(p *peer.Faulty, resource string) uint64 {
-	var text string
-	p.Do(func() { text = p.Fields[fence.StripesOf([]string{resource})[0]] })
-	f, _ := strconv.ParseUint(text, 10, 64)
-	return f
-}
-
-func setCounter(p *peer.Faulty, resource string, f uint64) {
-	p.Do(func() { p.Fields[fence.StripesOf([]string{resource})[0]] = fence.Text(f) })
-}
 
 func TestFencesRiseFromOwnerToOwner(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
@@ -47,18 +46,6 @@ func (s *tlsServer) handshakes() []time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.hellos)
-}
-
-// fleetOf returns pools that have connected together.
-func fleetOf(t *testing.T, size int, dial target) (pools []*Pool) {
-	var ready sync.WaitGroup
-	for range size {
-		p := poolOf(t, []*redis.Options{{Addr: virtualIP, Dialer: dial}}, WithBestEffort(), WithLogger(nil))
-		ready.Go(func() { _ = p.Ready(timeout(t, dialTimeout)) })
-		pools = append(pools, p)
-	}
-	ready.Wait()
-	return pools
 }
 
 func TestAFleetLetsAStalledServerRecover(t *testing.T) {

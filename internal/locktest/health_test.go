@@ -13,36 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const defaultSettings = "redlock/2 n=3 k=2 guard=30000 failover=15000 stripes=1024"
-
-// storedStates are markers and their notes, as a pool of three nodes with the default settings sees them. RUN is the server's run.
-var storedStates = map[string]struct{ marker, note string }{
-	"none":           {},
-	"vote":           {marker: defaultSettings + " run=RUN votes"},
-	"old vote":       {marker: defaultSettings + " run=a-b votes"},
-	"nonce":          {marker: defaultSettings + " run=RUN nonce=1"},
-	"quarantine":     {defaultSettings + " run=RUN nonce=1", "nodes=0 quarantine=60000"},
-	"init":           {"redlock/2 cleared run=RUN", "nodes=3 quarantine=0"},
-	"init of 2":      {"redlock/2 cleared run=RUN", "nodes=2 quarantine=0"},
-	"init of 5":      {"redlock/2 cleared run=RUN", "nodes=5 quarantine=0"},
-	"old init":       {marker: "redlock/2 cleared run=a-b"},
-	"half an init":   {marker: "redlock/2 cleared run=RUN new=1"},
-	"foreign vote":   {marker: "redlock/2 n=3 k=2 guard=1000 failover=0 stripes=1024 run=RUN votes"},
-	"foreign nonce":  {marker: "redlock/2 n=3 k=2 guard=1000 failover=0 stripes=1024 run=RUN new=1"},
-	"foreign quorum": {marker: "redlock/2 n=1 k=1 guard=1000 failover=0 stripes=1024 run=RUN votes"},
-	"legacy":         {marker: "redlock/1 n=3 k=2 guard=30000 stripes=1024 run=a steady"},
-	"later format":   {marker: "redlock/3"},
-	"damaged":        {marker: "x"},
-}
-
-func storeState(x *peer.Faulty, name string) {
-	clear(x.Fields)
-	if s := storedStates[name]; s.marker != "" {
-		x.Fields["marker"] = strings.Replace(s.marker, "RUN", x.Run+"-"+x.Promoted, 1)
-		x.Fields["note"] = s.note + " for " + x.Fields["marker"]
-	}
-}
-
 // The first node has each kind of server with each marker. The other two are healthy.
 func TestCheckAgreesWithAPool(t *testing.T) {
 	servers := map[string]func(x, other *peer.Faulty){

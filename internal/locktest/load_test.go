@@ -16,16 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// farPeers are 20 ms away, and work for a while at each request.
-func farPeers(t *testing.T, work time.Duration) Peers {
-	t.Cleanup(func() { time.Sleep(5 * time.Second) }) // they still work at what a closed pool has sent
-	ps := NewPeers(t, 3)
-	for _, x := range ps {
-		x.Do(func() { x.Delay, x.Work = 20*time.Millisecond, work })
-	}
-	return ps
-}
-
 func TestTwentyThousandCallersAtOnceAllGetTheirLocks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := testPool(t, farPeers(t, 20*time.Microsecond))

@@ -19,39 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// lineLog notes how many lines were written in each second, and the longest.
-type lineLog struct {
-	mu      sync.Mutex // guards the fields below
-	seconds map[int64]int
-	longest int
-	text    strings.Builder
-}
-
-func (l *lineLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.seconds == nil {
-		l.seconds = map[int64]int{}
-	}
-	l.seconds[time.Now().Unix()]++
-	l.longest = max(l.longest, len(line))
-	return l.text.Write(line)
-}
-
-// told is how many events of a kind the log tells of.
-func (l *lineLog) told(kind string) (n int) {
-	for line := range strings.Lines(l.text.String()) {
-		_, rest, found := strings.Cut(line, `msg="redlock: `+kind+`"`)
-		if _, more, several := strings.Cut(rest, " omitted="); several {
-			k, _ := strconv.Atoi(strings.TrimSpace(more))
-			n += k
-		} else if found {
-			n++
-		}
-	}
-	return n
-}
-
 func TestTenThousandLocksWithoutAMajorityAreAFewLinesASecond(t *testing.T) {
 	onPeers(t, 1, func(t *testing.T, ps Peers) {
 		log := &lineLog{}

@@ -1,7 +1,6 @@
 package locktest
 
 import (
-	"context"
 	"runtime"
 	"strconv"
 	"testing"
@@ -14,8 +13,6 @@ import (
 )
 
 // A lone node is the only one of a best-effort pool.
-
-func doNothing(context.Context) error { return nil }
 
 func TestALoneNodesFinishedHoldsCostNothing(t *testing.T) {
 	const n = 200

@@ -12,17 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// limits end before a new pool has connected to nodes that are 100 ms away, in its first round, or after it.
-var limits = []time.Duration{0, 1, 200 * time.Millisecond, 350 * time.Millisecond, 450 * time.Millisecond, 550 * time.Millisecond}
-
-// assertGaveUp checks the error of a call that has reached WithMaxWait.
-func assertGaveUp(t *testing.T, err, verdict error) {
-	t.Helper()
-	assert.ErrorIs(t, err, verdict)
-	assert.NotErrorIs(t, err, context.DeadlineExceeded)
-	assert.NotErrorIs(t, err, context.Canceled)
-}
-
 func TestAFreeLockIsTakenHoweverShortTheWait(t *testing.T) {
 	for _, limit := range limits {
 		t.Run(limit.String(), func(t *testing.T) {

@@ -89,38 +89,6 @@ func TestALockThatIsHeldForLongerThanItsMinimumIsReleasedAtOnce(t *testing.T) {
 	})
 }
 
-const dailyHold = 23 * time.Hour
-
-// takers lock "a" in each way.
-var takers = map[string]func(*Pool, ...LockOption) (*Lock, error){
-	"writer":   func(p *Pool, opts ...LockOption) (*Lock, error) { return p.Lock(bg, "a", opts...) },
-	"reader":   func(p *Pool, opts ...LockOption) (*Lock, error) { return p.RLock(bg, "a", opts...) },
-	"two keys": func(p *Pool, opts ...LockOption) (*Lock, error) { return p.MultiLock(bg, []string{"0", "a"}, opts...) },
-}
-
-// forEachTaker runs a test on three peers for each of the takers.
-func forEachTaker(t *testing.T, f func(t *testing.T, ps Peers, take func(*Pool, ...LockOption) *Lock)) {
-	for name, take := range takers {
-		runOnPeers(t, name, 3, func(t *testing.T, ps Peers) {
-			f(t, ps, func(p *Pool, opts ...LockOption) *Lock {
-				l, err := take(p, opts...)
-				require.NoError(t, err)
-				return l
-			})
-		})
-	}
-}
-
-// requireExpiry checks when "a" expires on each of the peers.
-func requireExpiry(t *testing.T, ps Peers, want time.Time) {
-	t.Helper()
-	synctest.Wait()
-	for _, x := range ps {
-		keys, _ := x.Snapshot()
-		require.WithinDuration(t, want, keys["lock:a"].Expires, 100*time.Millisecond, "the expiry on %s", x.Name)
-	}
-}
-
 func TestAMinimumHoldOutlivesItsPool(t *testing.T) {
 	for name, end := range map[string]func(Peers, *Pool, *Lock) error{
 		"Unlock and a crash": func(ps Peers, p *Pool, l *Lock) error { defer crashPool(ps, p); return l.Unlock(bg) },
@@ -144,14 +112,6 @@ func TestAMinimumHoldOutlivesItsPool(t *testing.T) {
 			})
 		}
 	}
-}
-
-// crashPool ends a pool without a word to the peers, after what is under way has arrived.
-func crashPool(ps Peers, p *Pool) {
-	time.Sleep(100 * time.Millisecond)
-	ps.refuse()
-	_ = p.Close()
-	ps.accept()
 }
 
 func TestAMinimumHoldIsStoredOnlyWhenAllWorkIsOver(t *testing.T) {

@@ -6,12 +6,10 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
@@ -20,109 +18,11 @@ import (
 // lookedUp is how long a pool may take to notice that a name leads elsewhere, while the old connection works.
 const lookedUp = failover
 
-// target is where a name leads.
-type target func(ctx context.Context, network, addr string) (net.Conn, error)
-
-// zone resolves the host names of a pool's nodes.
-type zone struct {
-	peers Peers
-
-	mu      sync.Mutex
-	targets [][]target // by node; several take turns
-	conns   [][]net.Conn
-}
-
-// newZone returns a zone in which each name leads to its peer.
-func newZone(ps Peers) *zone {
-	z := &zone{peers: ps, conns: make([][]net.Conn, len(ps))}
-	for _, x := range ps {
-		z.targets = append(z.targets, []target{x.Dial})
-	}
-	return z
-}
-
-func (z *zone) pool(t *testing.T, opts ...Option) *Pool {
-	opts = append(opts, WithLogger(nil))
-	markFounded(t, z.peers, opts)
-	var nodes []*redis.Options
-	for i := range z.peers {
-		nodes = append(nodes, &redis.Options{Addr: fmt.Sprintf("redis-%d.test:6379", i), Dialer: z.dialer(i)})
-	}
-	return poolOf(t, nodes, opts...)
-}
-
-func (z *zone) dialer(i int) target {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		z.mu.Lock()
-		dial := z.targets[i][0]
-		z.targets[i] = append(z.targets[i][1:], dial)
-		z.mu.Unlock()
-		c, err := dial(ctx, network, addr)
-		if err == nil {
-			z.mu.Lock()
-			defer z.mu.Unlock()
-			z.conns[i] = append(z.conns[i], c)
-		}
-		return c, err
-	}
-}
-
-// point changes where name i leads. Its connections stay.
-func (z *zone) point(i int, to ...target) {
-	synctest.Wait()
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	z.targets[i] = to
-}
-
-// move is point, but cuts the name's connections.
-func (z *zone) move(i int, to ...target) {
-	z.point(i, to...)
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	for _, c := range z.conns[i] {
-		_ = c.Close()
-	}
-}
-
-func noSuchHost(_ context.Context, _, addr string) (net.Conn, error) {
-	return nil, &net.DNSError{Err: "no such host", Name: addr, IsNotFound: true}
-}
-
-func hanging(ctx context.Context, _, _ string) (net.Conn, error) {
-	<-ctx.Done()
-	return nil, ctx.Err()
-}
-
 func webServer(context.Context, string, string) (net.Conn, error) {
 	client, server := net.Pipe()
 	go func() { _, _ = io.Copy(io.Discard, server) }()
 	go func() { _, _ = io.WriteString(server, "HTTP/1.1 400 Bad Request\r\n\r\n") }()
 	return client, nil
-}
-
-// belated makes a name lose every race for a server.
-func belated(dial target) target { return delayed(time.Millisecond, dial) }
-
-func delayed(d time.Duration, dial target) target {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		select {
-		case <-time.After(d):
-			return dial(ctx, network, addr)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// keepLocking takes a free lock twice a second. No call may fail, or wait for a faulty node.
-func keepLocking(t *testing.T, p *Pool, d time.Duration) {
-	t.Helper()
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second / 2) {
-		began := time.Now()
-		require.NoError(t, unlocked(p.TryLock(bg, fmt.Sprint("free", began.UnixNano()))), "one name has cost two votes")
-		require.Less(t, time.Since(began), defaultNodeTimeout/2)
-	}
 }
 
 // Of three nodes, the other two are needed for every call.

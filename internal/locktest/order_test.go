@@ -4,76 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/testkit/fakepool"
-	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// arrivals starts fair calls one after the other, and records the order in which they get their locks.
-type arrivals struct {
-	t     *testing.T
-	gap   time.Duration // after each arrival
-	hold  time.Duration
-	came  int
-	calls sync.WaitGroup
-
-	mu     sync.Mutex
-	served []int
-}
-
-type lockFunc func(context.Context, string, ...LockOption) (*Lock, error)
-
-// add starts a call for "a" with each function.
-func (a *arrivals) add(locks ...lockFunc) {
-	for _, lock := range locks {
-		number, ctx := a.came, timeout(a.t, 3*time.Minute)
-		a.came++
-		a.calls.Go(func() {
-			l, err := lock(ctx, "a", WithFair())
-			if !assert.NoError(a.t, err, "call %d", number) {
-				return
-			}
-			a.mu.Lock()
-			a.served = append(a.served, number)
-			a.mu.Unlock()
-			time.Sleep(a.hold)
-			assert.NoError(a.t, l.Unlock(bg))
-		})
-		time.Sleep(a.gap)
-	}
-}
-
-func (a *arrivals) requireInOrder() {
-	a.t.Helper()
-	a.calls.Wait()
-	require.True(a.t, slices.IsSorted(a.served), "served out of order: %v", a.served)
-}
-
-// poolAt returns a connected pool with this round-trip time to every node. It has not waited yet, so it has no subscriptions.
-func poolAt(t *testing.T, ps Peers, roundTrip time.Duration, opts ...Option) *Pool {
-	p := newPoolAway(t, ps, roundTrip, new(Clock), opts...)
-	lockAndUnlock(t, p, "warm-up")
-	time.Sleep(roundTrip)
-	return p
-}
-
-// newPoolAway is poolAt before the pool has connected.
-func newPoolAway(t *testing.T, ps Peers, roundTrip time.Duration, c *Clock, opts ...Option) *Pool {
-	markFounded(t, ps, opts)
-	nodes := ClientOptions(ps)
-	for _, o := range nodes {
-		o.Dialer = relay.Distant(o.Dialer, relay.Fixed(roundTrip/2))
-	}
-	t.Cleanup(func() { time.Sleep(time.Second + roundTrip) }) // for the relays to drain
-	return fakepool.StartPool(t, New, nodes, c, opts...)
-}
 
 // Later callers are nearer, so they would win a race. The last ones arrive around the moment of the expiry.
 func TestFairOrderHoldsWhenAKeyExpires(t *testing.T) {

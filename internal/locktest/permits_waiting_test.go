@@ -17,13 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// occupyPermits gives permits of "a" to a holder that sends nothing.
-func occupyPermits(ps Peers, from, to int, ttl time.Duration) {
-	for i := from; i < to; i++ {
-		ps.setFor("lock:"+permit.Name("a", i), "theirs", ttl)
-	}
-}
-
 func TestPermitsStayBusyBesideAFrozenNode(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		var takers []scenario.TakePermit

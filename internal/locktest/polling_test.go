@@ -2,41 +2,12 @@ package locktest
 
 import (
 	"context"
-	"sync"
 	"testing"
 	"time"
 
 	. "github.com/redlock/redlock"
 	"github.com/stretchr/testify/require"
 )
-
-const shortestPoll, longestPoll = 50 * time.Millisecond, 250 * time.Millisecond
-
-var polling = WithPolling(shortestPoll, longestPoll)
-
-// keepBusy runs n callers that repeat a step, until stop is called.
-func keepBusy(n int, step func(ctx context.Context, caller int)) (stop func()) {
-	ctx, cancel := context.WithCancel(bg)
-	var callers sync.WaitGroup
-	for i := range n {
-		callers.Go(func() {
-			for ctx.Err() == nil {
-				step(ctx, i)
-			}
-		})
-	}
-	return func() { cancel(); callers.Wait() }
-}
-
-// useFor returns a function that holds the lock of a call for d, if it has got one.
-func useFor(d time.Duration) func(*Lock, error) {
-	return func(l *Lock, err error) {
-		if err == nil {
-			time.Sleep(d)
-			_ = l.Unlock(bg)
-		}
-	}
-}
 
 func TestAPollingCallAsksAfterEachPauseAndJoinsNoQueue(t *testing.T) {
 	for name, call := range map[string]func(*Pool) error{

@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"fmt"
-	"maps"
 	"testing"
 	"time"
 
@@ -11,12 +10,6 @@ import (
 	"github.com/redlock/redlock/internal/testkit/scenario"
 	"github.com/stretchr/testify/require"
 )
-
-// hashesOf returns a copy of each server's state hash.
-func hashesOf(ps Peers) (all []map[string]string) {
-	ps.locked(func(x *peer.Faulty) { all = append(all, maps.Clone(x.Fields)) })
-	return all
-}
 
 // The right clients list only the first server.
 func TestAFounderWithoutAQuorumChangesNothing(t *testing.T) {

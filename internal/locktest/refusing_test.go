@@ -42,17 +42,6 @@ var refusalsOfLocks = map[string]serverFault{
 	"a counter years ahead": counterAt("8000000000000000"),
 }
 
-// useLock takes a lock, renews it and releases it.
-func useLock(t *testing.T, p *Pool, resources ...string) {
-	l, err := p.MultiLock(bg, resources)
-	require.NoError(t, err)
-	synctest.Wait()
-	require.NoError(t, l.Extend(bg))
-	synctest.Wait()
-	require.NoError(t, l.Unlock(bg))
-	synctest.Wait()
-}
-
 func TestANodeThatRefusesLocksIsReportedUntilItTakesThemAgain(t *testing.T) {
 	for mode, option := range map[string]Option{"guarded": WithRestartGuard(30 * time.Second), "best effort": WithBestEffort()} {
 		for name, r := range refusalsOfLocks {

@@ -14,21 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// guardOver is when a node whose nonce is written now has its vote again: the nonce was watched for long enough, and
-// nodes that became steady at the same time have told each other their counters.
-const guardOver = guard + guard/100 + time.Second
-
-// steadies counts the peers whose marker says steady, in their present run.
-func steadies(ps Peers) int {
-	n := 0
-	for _, p := range ps {
-		if m := p.Marker(); strings.Contains(m, " run="+p.Run+"-") && strings.HasSuffix(m, " votes") {
-			n++
-		}
-	}
-	return n
-}
-
 func TestAClearedKeyspaceNeedsNoWait(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := foundingPool(t, ps)

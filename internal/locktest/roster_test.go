@@ -3,44 +3,16 @@ package locktest
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
-	"github.com/redlock/redlock/internal/voters"
 	"github.com/stretchr/testify/require"
 )
-
-// replaced returns the list in which an empty server takes the place of the last one.
-func replaced(t *testing.T, ps Peers) Peers {
-	x := NewPeer(t, 50)
-	x.Flush()
-	return append(slices.Clone(ps[:len(ps)-1]), x)
-}
-
-// busy keeps a pool connected, by a lock that must last until the test ends.
-func busy(t *testing.T, p *Pool) *Pool {
-	l := mustAcquire(t, p, fmt.Sprintf("%p", p))
-	t.Cleanup(func() { require.NoError(t, l.Err(), "a held lock is lost") })
-	synctest.Wait()
-	return p
-}
-
-func lastVotes(p *Pool) bool {
-	nodes := p.Stats().Nodes
-	return nodes[len(nodes)-1].Votes
-}
-
-func allVote(p *Pool) bool {
-	return !slices.ContainsFunc(p.Stats().Nodes, func(n NodeStats) bool { return !n.Votes })
-}
 
 // requireWholeWait checks that the last node of a busy pool votes after a wait from now, and no sooner.
 func requireWholeWait(t *testing.T, p *Pool) {
@@ -55,23 +27,6 @@ func requireWholeWaitSince(t *testing.T, p *Pool, began time.Time) {
 	require.False(t, lastVotes(p), "it votes before its wait is over")
 	time.Sleep(time.Second)
 	require.True(t, allVote(p), "no vote after the wait: %+v", p.Stats().Nodes)
-}
-
-func runInit(t *testing.T, ps Peers) {
-	var clients []*redis.Client
-	for _, x := range ps {
-		x.Do(func() { x.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" })
-		c := redis.NewClient(&redis.Options{Addr: x.Name, Dialer: x.Dial, Protocol: 2})
-		defer c.Close()
-		clients = append(clients, c)
-	}
-	require.NoError(t, voters.Init(bg, clients, "lock:"))
-}
-
-// voteAsOlderClient gives x the vote that like has, without a seat.
-func voteAsOlderClient(x, like *peer.Faulty) {
-	settings, _, _ := strings.Cut(like.Marker(), " run=")
-	x.Do(func() { x.Fields["marker"] = settings + " run=" + x.Run + "-" + x.Promoted + " votes" })
 }
 
 func TestTwoServersOfOneSeatNeverBothVote(t *testing.T) {

@@ -3,57 +3,15 @@ package locktest
 import (
 	"context"
 	"fmt"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/redlock/redlock/internal/token"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// zonedPools returns n connected pools. Each node is 2 ms nearer to some of them, so that simultaneous calls split the vote.
-func zonedPools(t *testing.T, ps Peers, n int, oneWay time.Duration, opts ...Option) (pools []*Pool) {
-	markFounded(t, ps, opts)
-	t.Cleanup(func() { time.Sleep(time.Second) }) // for the bytes under way
-	zones := min(n, len(ps))
-	for i := range n {
-		nodes := ClientOptions(ps)
-		for j, o := range nodes {
-			latency := oneWay
-			if i%zones != j%zones {
-				latency += 2 * time.Millisecond
-			}
-			o.Dialer = relay.Distant(o.Dialer, relay.Fixed(latency))
-		}
-		pools = append(pools, poolOf(t, nodes, opts...))
-		lockAndUnlock(t, pools[i], fmt.Sprint("warm", i))
-	}
-	time.Sleep(100 * time.Millisecond)
-	return pools
-}
-
-// winnersOf lets all pools try at one instant, and counts those that succeed. The others must get ErrHeld.
-func winnersOf(t *testing.T, pools []*Pool, try func(i int, p *Pool) error) (winners int) {
-	t.Helper()
-	errs := make([]error, len(pools))
-	var calls sync.WaitGroup
-	for i, p := range pools {
-		calls.Go(func() { errs[i] = try(i, p) })
-	}
-	calls.Wait()
-	for _, err := range errs {
-		if err == nil {
-			winners++
-		} else {
-			require.ErrorIs(t, err, ErrHeld)
-		}
-	}
-	return winners
-}
 
 func tryAndKeep(ctx context.Context, resource string) func(int, *Pool) error {
 	return func(_ int, p *Pool) error {

@@ -13,20 +13,6 @@ import (
 
 // These tests are about servers that answer late, with the default node timeouts.
 
-// setUp is a pool's servers and options, and how many of the servers fail.
-type setUp struct {
-	nodes, faulty int
-	option        Option
-}
-
-// withoutQuorum are set-ups whose quorum needs a faulty server.
-var withoutQuorum = map[string]setUp{
-	"best effort":    {1, 1, WithBestEffort()},
-	"one of one":     {1, 1, nil},
-	"two of three":   {3, 2, nil},
-	"three of three": {3, 3, nil},
-}
-
 func TestAStallOfNeededNodesFailsNoCall(t *testing.T) {
 	for name, s := range withoutQuorum {
 		t.Run(name, func(t *testing.T) { stallEachCall(t, s) })
@@ -194,14 +180,6 @@ func TestAStallCostsNoConnectionAndOneDialAtMost(t *testing.T) {
 		require.Zero(t, p.Stats().Nodes[0].Reconnects, "a late answer has cost a connection")
 		require.LessOrEqual(t, dials(ps[:1])-before, 1, "replacements that are in vain are repeated")
 	})
-}
-
-// afterLookups returns when the first server has just got a lookup, so that none comes for a while.
-func afterLookups(ps Peers) {
-	before, end := dials(ps[:1]), time.Now().Add(restAfter)
-	for dials(ps[:1]) == before && time.Now().Before(end) {
-		time.Sleep(100 * time.Millisecond)
-	}
 }
 
 func TestAStallIsNoReasonToDialUnlessARequestNeedsTheNode(t *testing.T) {

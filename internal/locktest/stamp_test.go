@@ -19,12 +19,6 @@ func restartedPeers(t *testing.T, n int) Peers {
 	return ps
 }
 
-// oneShot is a process that tries once, and ends.
-func oneShot(p *Pool) error {
-	defer p.Close()
-	return unlocked(p.TryLock(bg, "a"))
-}
-
 // refusedRuns starts a oneShot every minute, and returns how many are refused before one gets the lock; 5 at most.
 func refusedRuns(newPool func() *Pool) (refused int) {
 	for ; refused < 5 && oneShot(newPool()) != nil; refused++ {

@@ -8,25 +8,8 @@ import (
 	"time"
 
 	. "github.com/redlock/redlock"
-	"github.com/redlock/redlock/internal/testkit/relay"
 	"github.com/stretchr/testify/require"
 )
-
-// loop locks and unlocks a resource until ctx ends, and says how often, and how long the longest wait was.
-func loop(t *testing.T, ctx context.Context, p *Pool, hold time.Duration, opts ...LockOption) (n int, longest time.Duration) {
-	for ctx.Err() == nil {
-		began := time.Now()
-		l, err := p.Lock(ctx, "a", opts...)
-		if err != nil {
-			break
-		}
-		longest = max(longest, time.Since(began))
-		n++
-		time.Sleep(hold)
-		require.NoError(t, l.Unlock(bg))
-	}
-	return n, longest
-}
 
 // 4 callers of one process hand a lock to each other, a fifth is in another.
 func TestABusyProcessLetsOthersGoFirst(t *testing.T) {
@@ -174,15 +157,6 @@ func TestAProcessThatIsFartherAwayHasItsTurn(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Greater(t, 2*mine, others, "%d and %d", mine, others)
 	})
-}
-
-// farPool is a pool whose every byte needs so long each way.
-func farPool(t *testing.T, ps Peers, way time.Duration) *Pool {
-	all := ClientOptions(ps)
-	for _, s := range all {
-		s.Dialer = relay.Distant(s.Dialer, relay.Fixed(way))
-	}
-	return poolOf(t, all)
 }
 
 // A process whose calls hand a lock to each other leaves no moment in which it is free, unless it is told that others wait.

@@ -7,31 +7,10 @@ import (
 
 	. "github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
-	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
 
-// commandPool names no guard, like a command without --guard.
-func commandPool(t *testing.T, ps Peers) *Pool { return foundingPool(t, ps, WithFailover(0)) }
-
 func unguardedPool(t *testing.T, ps Peers) *Pool { return guarded(t, ps, WithRestartGuard(0)) }
-
-// hdel deletes fields of the state hashes. Without "guard", they are as earlier releases leave them.
-func hdel(ps Peers, fields ...string) {
-	synctest.Wait()
-	for _, field := range fields {
-		ps.locked(func(x *peer.Faulty) { delete(x.Fields, field) })
-	}
-}
-
-// useAndClose lets a pool lock on all its nodes.
-func useAndClose(t *testing.T, p *Pool) {
-	t.Helper()
-	require.NoError(t, p.Ready(timeout(t, 2*guardOver)))
-	time.Sleep(time.Second)
-	warm(t, p)
-	require.NoError(t, p.Close())
-}
 
 func TestACommandLeavesServicesWithoutAGuardAlone(t *testing.T) {
 	type history struct {

@@ -2,7 +2,6 @@ package locktest
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -52,13 +51,6 @@ func (c machineConn) Close() error {
 		<-c.test.Done()
 	}
 	return c.Conn.Close()
-}
-
-// withPayee locks a resource together with another one.
-func withPayee(p *Pool, payee int) lockFunc {
-	return func(ctx context.Context, payer string, opts ...LockOption) (*Lock, error) {
-		return p.MultiLock(ctx, []string{payer, fmt.Sprint("payee", payee)}, opts...)
-	}
 }
 
 func TestAVanishedMachineDelaysAQueueOnce(t *testing.T) {

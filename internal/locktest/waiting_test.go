@@ -13,66 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const onePoll = time.Second // the longest time between two polls of the nodes
-
-// never is a WithRetry that leaves waking to others.
-var never = WithRetry(longest, longest)
-
-// waitsFor has other wait for what l holds, unlocks l after a second, and says how long it then took other.
-func waitsFor(t *testing.T, l *Lock, other *Pool, opts ...LockOption) time.Duration {
-	t.Helper()
-	later(t, l, time.Second)
-	start := time.Now()
-	next := mustLock(t, other, opts...)
-	took := time.Since(start) - time.Second
-	require.NoError(t, next.Unlock(bg))
-	return took
-}
-
-// acquiredAt waits for a lock in the background, reports when it got it, and unlocks it.
-func acquiredAt(t *testing.T, p *Pool, resource string, opts ...LockOption) <-chan time.Time {
-	got := make(chan time.Time)
-	go func() {
-		l := mustAcquire(t, p, resource, opts...)
-		got <- time.Now()
-		require.NoError(t, l.Unlock(bg))
-	}()
-	return got
-}
-
-// later unlocks a lock after a while.
-func later(t *testing.T, l *Lock, d time.Duration) {
-	time.AfterFunc(d, func() { require.NoError(t, l.Unlock(bg)) })
-}
-
-// inLine waits until so many calls of a pool wait.
-func inLine(t *testing.T, p *Pool, n int) {
-	t.Helper()
-	synctest.Wait()
-	require.Equal(t, n, p.Stats().Waiting)
-}
-
-// slowly gives the peers a round trip, so that loops take time.
-func slowly(ps Peers) {
-	ps.delay(100 * time.Microsecond)
-}
-
-func onSlowPeers(t *testing.T, n int, f func(*testing.T, Peers)) {
-	t.Helper()
-	onPeers(t, n, func(t *testing.T, ps Peers) {
-		slowly(ps)
-		f(t, ps)
-	})
-}
-
-// slowPools returns the pools of two processes on five nodes with a round trip.
-func slowPools(t *testing.T) (ps Peers, p, other *Pool) {
-	t.Helper()
-	ps = NewPeers(t, 5)
-	slowly(ps)
-	return ps, testPool(t, ps), testPool(t, ps)
-}
-
 func TestWaitersOfAProcessAreServedInTheirOrderAndOnlyTheFirstAsks(t *testing.T) {
 	onPeers(t, 5, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
