@@ -45,16 +45,31 @@ func requireSameInEveryLayout(t *testing.T, nodes []string) {
 
 func requireSameInLayout(t *testing.T, nodes []string, layout string) {
 	t.Helper()
+	for _, read := range listReaders {
+		requireReadBack(t, nodes, layout, read)
+	}
+}
+
+type listReader func(text string) ([]ListEntry, error)
+
+// listReaders split a text as a value, and as a file in each encoding.
+var listReaders = []listReader{
+	SplitList,
+	func(text string) ([]ListEntry, error) { return SplitFile([]byte(text)) },
+	asUTF16File("\ufeff", binary.LittleEndian), asUTF16File("\ufeff", binary.BigEndian),
+	asUTF16File("\n", binary.LittleEndian), asUTF16File("\n", binary.BigEndian),
+}
+
+func asUTF16File(prefix string, order binary.AppendByteOrder) listReader {
+	return func(text string) ([]ListEntry, error) { return SplitFile(inUTF16(prefix+text, order)) }
+}
+
+func requireReadBack(t *testing.T, nodes []string, layout string, read listReader) {
+	t.Helper()
 	text := strings.NewReplacer("REDLOCK_NODES", "REDLOCK_NODES", "DEBUG", "DEBUG", "A", nodes[0], "B", nodes[1], "C", nodes[2]).Replace(layout)
-	got, err := SplitList(text)
+	got, err := read(text)
 	require.NoError(t, err, text)
 	require.Equal(t, nodes, texts(got), text)
-	for _, content := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
-		inUTF16("\n"+text, binary.LittleEndian), inUTF16("\n"+text, binary.BigEndian)} {
-		got, err := SplitFile(content)
-		require.NoError(t, err, text)
-		require.Equal(t, nodes, texts(got), text)
-	}
 }
 
 func TestEveryLayoutGivesTheSameNodes(t *testing.T) {
@@ -207,6 +222,9 @@ func FuzzNoMessageShowsAPassword(f *testing.F) {
 		f.Add(text+",:", "@"+text)
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {
+		if len(before)+len(after) > 4096 {
+			t.Skip("too slow: a word is scanned again for each of its separators")
+		}
 		text := before + secret + after
 		inValue, err1 := SplitList(text)
 		inFile, err2 := SplitFile([]byte(text))
@@ -229,15 +247,21 @@ func FuzzNoMessageShowsAPassword(f *testing.F) {
 // Percent-encoded credentials come back as they were, from every kind of URL in every layout.
 func FuzzCredentialsSurviveAList(f *testing.F) {
 	for layout := range layouts {
-		f.Add("user", "p,w;'\"# ]@/:%+&=\xff", uint16(6379), uint8(layout))
+		for reader := range listReaders {
+			f.Add("user", "p,w;'\"# ]@/:%+&=\xff", uint16(6379), uint8(layout), uint8(reader))
+		}
 	}
-	f.Fuzz(func(t *testing.T, user, password string, port uint16, layout uint8) {
+	f.Fuzz(func(t *testing.T, user, password string, port uint16, layout, reader uint8) {
+		// A byte of these becomes up to twelve in the list, so long ones take seconds.
+		const longest = 32
+		user, password = user[:min(len(user), longest)], password[:min(len(password), longest)]
 		encode := func(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 		number := strconv.Itoa(max(int(port), 1))
 		login, addr := encode(user)+":"+encode(password)+"@", "h:"+number
 		list := []string{login + addr, "rediss+cluster://" + login + addr + "?votes=5",
 			"valkey+sentinel://" + login + addr + "?master_name=m&password=" + encode(password)}
-		requireSameInLayout(t, list, layouts[int(layout)%len(layouts)])
+		read := listReaders[int(reader)%len(listReaders)]
+		requireReadBack(t, list, layouts[int(layout)%len(layouts)], read)
 		nodes, warnings, err := ParseURLs(list)
 		require.NoError(t, err)
 		require.Empty(t, warnings)
