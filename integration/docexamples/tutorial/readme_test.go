@@ -36,9 +36,16 @@ func TestTheREADMEsQuorumLocksAtOnceAfterInit(t *testing.T) {
 	printed, err := runProgram(t, imports+"func main() {\n"+onServers(t, quorum, set)+"}\n")
 	require.NoError(timing.Sensitive(t), err, printed)
 	require.Regexp(t, `(?m)^[\d/]+ [\d:]+ locked, with the fencing token [1-9]\d*$`, printed)
-	left, err := set.Server(0).Client().Exists(t.Context(), "lock:report").Result()
-	require.NoError(t, err)
-	require.Zero(timing.Sensitive(t), left, "it has not unlocked")
+
+	// A held lock is on at least two servers. Unlock waits for two, so the program may end before
+	// a slow third one has released it.
+	var left int64
+	for _, s := range set.All() {
+		n, err := s.Client().Exists(t.Context(), "lock:report").Result()
+		require.NoError(t, err)
+		left += n
+	}
+	require.Less(t, left, int64(2), "it has not unlocked")
 }
 
 // readmeCode returns the README's first two Go blocks: a program, and another body for its main.
