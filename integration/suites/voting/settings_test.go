@@ -131,6 +131,7 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 
 	// 2. All clients are stopped and the markers deleted. No server has a vote for the length of the new guard, and
 	// the fences continue.
+	began := time.Now() // p is connected, and may begin a wait as soon as a marker is gone
 	var counters int64
 	for i := range r.Len() {
 		c := r.Server(i).Client()
@@ -138,7 +139,6 @@ func TestSettingsAreChangedByDeletingTheMarkers(t *testing.T) {
 		counters += c.HLen(bg, StateKey).Val()
 	}
 	require.NotZero(t, counters)
-	began := time.Now()
 	l = MustLock(t, p)
 	require.GreaterOrEqual(t, time.Since(began), longer)
 	require.Greater(t, l.Fence(), before)
