@@ -2,8 +2,10 @@ package lease
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/redlock/redlock/internal/agenda"
 	"github.com/redlock/redlock/internal/clock"
 	"github.com/stretchr/testify/require"
 )
@@ -96,4 +98,23 @@ func TestAShorterTTLAdvancesTheNextRenewal(t *testing.T) {
 	l.Attend(p.Now(), 0)
 	resizeTo(t, h, 6*sec)
 	require.Equal(t, clock.Mono(3*sec), l.NextDue().At)
+}
+
+// Two goroutines may schedule a lock at once, and reach the agenda in either order.
+func TestAnOutdatedDueTimeDoesNotReplaceANewerOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, locks := newPool(), agenda.New[*Acquisition](clock.New())
+		h, l := p.lock(t, usual(), "+++")
+		locks.Add(l)
+		p.now = sec
+		l.Attend(p.Now(), 0)
+		outdated := l.NextDue()
+		resizeTo(t, h, 6*sec)
+		locks.Set(l, l.NextDue())
+		locks.Set(l, outdated)
+
+		time.Sleep(3 * sec)
+		due, _ := locks.TakeDue(nil)
+		require.Len(t, due, 1, "the lock is not due at its newer time")
+	})
 }
