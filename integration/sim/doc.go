@@ -65,5 +65,6 @@
 // make sim builds with an overlay (see ./exact) that removes the Go runtime's randomness; the first build takes a minute or two. A seed
 // then replays exactly, whatever the load and the schedules before it, until the library's timing changes. Under plain go test, or a Go
 // version that the overlay does not know, the faults repeat but the interleaving may differ. So mutants are killed by scenarios, not by
-// random schedules. CI runs make test-sim: every scenario, a few random schedules, and the seeds that found a bug (testdata/seeds.txt).
+// random schedules. CI runs make test-sim: every scenario, and about a hundred random schedules.
+// A seed that finds a bug is no regression test either: give the fix a direct test.
 package sim
