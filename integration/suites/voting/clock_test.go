@@ -117,7 +117,7 @@ func TestClocksThatStepAlikeMeanThatOursIsWrong(t *testing.T) {
 
 			r.Step(jump, All...)
 			Soon(t, ttl/3+NodeTimeout+2*Slack, "it is noticed", func() error { return Is(len(seen.Of("clock_stepped")) > 0) })
-			noticed := time.Now()
+			noticed := seen.Of("clock_stepped")[0].Time
 			require.Empty(t, seen.Of("clock_stepped")[0].Node, "ours, and nobody else's")
 			earlier := until.Sub(Deadline(leased, time.Time{}))
 			require.GreaterOrEqual(t, earlier, max(0, jump)-10*time.Millisecond, "%v: its deadline is earlier", jump)
