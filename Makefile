@@ -1,5 +1,5 @@
 # The modules of this repository: what users get, and what only its tests need.
-MODULES := . otel examples/payments integration integration/recipes integration/kubernetes
+MODULES := . otel examples examples/payments integration integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The defaults of the long runs.
@@ -72,6 +72,7 @@ test-packages: test-build
 # Go's test cache does not see the files outside their module that doccheck and mutants read.
 test-modules:
 	cd otel && $(quick-race) ./...
+	cd examples && $(quick-race) ./ledger ./move
 	cd examples/payments && $(quick) ./...
 	cd integration && $(quick) -count=1 ./doccheck ./mutants
 
@@ -175,7 +176,7 @@ replace: ## replace an address by a rolling deploy under 100 held locks, and rol
 	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) $(presets) -timeout 30m -run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'
 
 switching: ## best effort, mixed fleets and semaphores beside redsync, a throttled process, and the migration guide; ten minutes
-	$(on-processes) $(presets) ./move -p 1 -timeout 1h -run '^TestSwitching|^TestStep|^TestAllSteps'
+	$(on-processes) $(presets) ./movetest -p 1 -timeout 1h -run '^TestSwitching|^TestStep|^TestAllSteps'
 
 failover: ## fail replicated servers over under locks, one node and three; make failover FAILOVERS=20 PROVIDER=processes
 	REDLOCK_TEST_PROVIDER=$(PROVIDER) FAILOVERS=$(FAILOVERS) $(presets) -timeout 1h -run '^TestManyFailovers$$'
@@ -196,8 +197,9 @@ sim: ## random schedules in virtual time; make sim SCHEDULES=1000 SEED=1, make s
 	cd integration && SEED=$(or $(SEED),1) SCHEDULES=$(or $(SCHEDULES),400) DURATION=$(if $(findstring command,$(origin DURATION)),$(DURATION)) TRACE=$(TRACE) \
 		go test -overlay "$(EXACT)" -run '^TestSimulation$$' -count=1 -timeout 0 -v ./sim
 
+# From this seed on, the ten further schedules on clusters include storms and isolation.
 test-sim: ## the simulator's scenarios, and 102 random schedules
-	cd integration && SCHEDULES=102 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
+	cd integration && SEED=133 SCHEDULES=102 go test -vet=off -overlay "$(EXACT)" -count=1 -timeout 30m ./sim
 
 mutants: ## remove safety rules one by one: the assertion that each names must fail. MUTANT=regexp, BASE=commit for changed files, SHORT=1 for those with quick tests, COUNT=100 to repeat
 	cd integration && MUTANT="$${MUTANT:-.}" BASE=$(BASE) go test $(if $(SHORT),-short) -run '^TestEveryMutantIsKilled$$' -count=$(or $(COUNT),1) -timeout 2h -v ./mutants

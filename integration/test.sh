@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-elsewhere=(./bench ./doccheck ./model ./mutants ./releases ./sim)
+elsewhere=(./bench ./doccheck ./model ./mutants ./releases ./sim ../examples/ledger ../examples/move)
 # The drills have short timeouts. So with -short they begin beside suites that use little CPU, and are over before those begin that start many processes.
 first=(./suites/presets ./suites/drill ./suites/locking ./suites/operations ./suites/voting ./suites/command)
 
@@ -48,8 +48,7 @@ go -C ../examples/payments build -ldflags=-s -o "$bin/"
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}" # or each process takes a second to exit
 
 # 2. Run. The full set has tests that measure time closely, and several of its packages keep two cores busy by themselves. Embedded nodes and
-# proxies work in the tests' own processes: they would miss their
-# timeouts while a neighbour starts containers.
+# proxies work in the tests' own processes: they would miss their timeouts while a neighbour starts containers.
 limits=(-width 1 -timeout 1h)
 provider=${REDLOCK_TEST_PROVIDER:-$(! command -v "${REDLOCK_REDIS_SERVER:-redis-server}" >/dev/null || echo processes)}
 if [ -n "$short" ] && [ "$provider" = processes ]; then limits=(-width 4); fi

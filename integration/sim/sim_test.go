@@ -100,6 +100,7 @@ func TestSimulation(t *testing.T) {
 	fmt.Print(stats.Report(time.Since(began), found))
 	require.Empty(t, found)
 	require.Positive(t, stats.Schedules, "no seed in the range has that class")
+	require.Positive(t, stats.Acquired, "without a lock, nothing was checked")
 	fmt.Println("RESULT:", stats.Result())
 }
 
