@@ -1,4 +1,4 @@
-# The modules of this repository: what users get, and what only its tests need.
+# The modules of this repository: what users get or copy, and what only its tests need.
 MODULES := . otel examples examples/payments integration integration/kubernetes
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
@@ -72,7 +72,7 @@ test-packages: test-build
 # Go's test cache does not see the files outside their module that doccheck and mutants read.
 test-modules:
 	cd otel && $(quick-race) ./...
-	cd examples && $(quick-race) ./ledger ./move
+	cd examples && $(quick-race) ./move
 	cd examples/payments && $(quick) ./...
 	cd integration && $(quick) -count=1 ./doccheck ./mutants
 
@@ -128,13 +128,13 @@ cross-build: ## build what users get for macOS and Windows
 		(cd $$m && GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l -dwarf=false' ./...) || exit 1; done; done
 	@echo "RESULT: The modules build for macOS and Windows."
 
-test-model:
+test-model: ## CI's share of the models
 	cd integration && go test -vet=off -count=1 -timeout 30m ./model
 
 model: test-model ## walk through the protocols' models; make model STATES=100000000 to go as far as memory allows (20 bytes a state)
 	cd integration && go run ./model -states $(STATES)
 
-vuln: ## govulncheck for every module; it also lists, without failing, what is known against the versions in .ci/floors
+vuln: ## govulncheck for every module; it also lists, without failing, what is known against the modules that we require of users
 	@.ci/vuln $(MODULES)
 
 bench: ## the figures for one process in docs/performance.md and docs/internals/benchmarks.md, on redis-server processes, and the plot; a quarter of an hour

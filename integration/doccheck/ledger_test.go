@@ -1,4 +1,4 @@
-package ledger
+package doccheck
 
 import (
 	"os"
@@ -10,9 +10,9 @@ import (
 )
 
 func TestDocsShowTheWholeLedger(t *testing.T) {
-	page, err := os.ReadFile("../../docs/fencing.md")
+	page, err := os.ReadFile("docs/fencing.md")
 	require.NoError(t, err)
-	code, err := os.ReadFile("ledger.go")
+	code, err := os.ReadFile("examples/ledger/ledger.go")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## A ledger\n")
 	section, _, _ = strings.Cut(section, "\n## ")
