@@ -70,9 +70,6 @@ func FuzzScannerAgreesWithRead(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if len(text) > 4096 {
-			t.Skip("too slow: the text is scanned 200 times")
-		}
 		r := reader(text)
 		v, err := Read(r)
 		if rest, _ := io.ReadAll(r); err == nil {

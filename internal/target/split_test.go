@@ -222,9 +222,6 @@ func FuzzNoMessageShowsAPassword(f *testing.F) {
 		f.Add(text+",:", "@"+text)
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {
-		if len(before)+len(after) > 4096 {
-			t.Skip("too slow: a word is scanned again for each of its separators")
-		}
 		text := before + secret + after
 		inValue, err1 := SplitList(text)
 		inFile, err2 := SplitFile([]byte(text))
