@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,7 +46,7 @@ func (r *runner) run(selections []string) error {
 	_ = running.Wait()
 
 	// 2. The tests that were only late, alone. A process that failed gets no second try: a crash may belong to any of its tests.
-	var retried []selection
+	var retried []string
 	for _, o := range slices.Clone(r.outcomes) {
 		for _, test := range o.tests(late) {
 			if o.err != nil {
@@ -53,7 +54,7 @@ func (r *runner) run(selections []string) error {
 				continue
 			}
 			fmt.Fprintln(r.out, "once more, alone:", test)
-			retried = append(retried, o.only(test))
+			retried = append(retried, test)
 			r.record(func() outcome { return r.secondTry(o.selection, test) })
 		}
 	}
@@ -84,10 +85,7 @@ func (r *runner) record(try func() outcome) {
 	fmt.Fprintf(r.out, "%-4s %4.0f s %4.0f s of CPU  %.130s\n", word, time.Since(began).Seconds(), o.cpu.Seconds(), o.selection)
 }
 
-func (r *runner) summarize(retried []selection) error {
-	for _, s := range retried {
-		fmt.Fprintln(r.out, "tried again:", s)
-	}
+func (r *runner) summarize(retried []string) error {
 	count, failures := map[verdict]int{}, 0
 	for _, o := range r.outcomes {
 		for _, v := range o.verdicts {
@@ -98,7 +96,12 @@ func (r *runner) summarize(retried []selection) error {
 			fmt.Fprintf(r.out, "failed: %.130s: %v %v\n", o.selection, o.err, o.tests(failed))
 		}
 	}
-	fmt.Fprintf(r.out, "RESULT: %d passed, %d skipped, %d failed; %d tried again for timing.\n", count[passed], count[skipped], count[failed], len(retried))
+	var names string
+	if len(retried) > 0 {
+		names = " (`" + strings.Join(retried, "`, `") + "`)"
+	}
+	fmt.Fprintf(r.out, "RESULT: %d passed, %d skipped, %d failed; %d tried again for timing%s.\n",
+		count[passed], count[skipped], count[failed], len(retried), names)
 	if failures > 0 {
 		return fmt.Errorf("%d of %d test processes failed", failures, len(r.outcomes))
 	}
