@@ -2,8 +2,9 @@ package bench
 
 import (
 	"fmt"
-	"strings"
 	"time"
+
+	"github.com/redlock/redlock/integration/markdown"
 )
 
 // table collects results, and prints them as Markdown.
@@ -66,27 +67,7 @@ func format(cell any) string {
 
 // print prints the table, unless it has no rows.
 func (t *table) print() {
-	if len(t.rows) == 1 {
-		return
+	if len(t.rows) > 1 {
+		fmt.Println(markdown.Table(t.rows))
 	}
-	widths := make([]int, len(t.rows[0]))
-	for _, row := range t.rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], len(cell))
-		}
-	}
-	fmt.Println()
-	for n, row := range t.rows {
-		for i, cell := range row {
-			fmt.Printf("| %-*s ", widths[i], cell)
-		}
-		fmt.Println("|")
-		if n == 0 {
-			for _, width := range widths {
-				fmt.Print("|", strings.Repeat("-", width+2))
-			}
-			fmt.Println("|")
-		}
-	}
-	fmt.Println()
 }

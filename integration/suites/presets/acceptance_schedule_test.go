@@ -106,6 +106,6 @@ func TestScheduledRunsOutlastARestartOfAllServers(t *testing.T) {
 	}
 	cases.Wait()
 	if !t.Failed() {
-		t.Log("RESULT: acceptance: a restart of all servers refuses one run of a job that runs every minute.")
+		t.Log("RESULT: A restart of all servers refuses one run of a job that runs every minute.")
 	}
 }

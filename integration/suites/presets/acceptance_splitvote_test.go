@@ -74,7 +74,7 @@ func TestEveryTickFromThreeZonesHasOneWinner(t *testing.T) {
 		require.NoError(t, winners[0].Unlock(t.Context()))
 	}
 	slices.Sort(took)
-	t.Logf("RESULT: acceptance: %d simultaneous tries from three zones had one winner each; %d split the vote. One took %v (median), %v at most.",
+	t.Logf("RESULT: %d contests between three zones had one winner each; %d split the vote. One took %v (median), %v at most.",
 		len(took), splits.Load(), took[len(took)/2].Round(time.Millisecond), slices.Max(took).Round(time.Millisecond))
 	require.Positive(t, splits.Load(), "no vote was split")
 }

@@ -106,7 +106,7 @@ func (all *costs) String() string {
 // result returns the figures as the beginning of a sentence.
 func (all *costs) result(t *testing.T) string {
 	require.NotZero(t, all.faults, "not one fault was done")
-	verdict, lost, pause := "no violation", 0, time.Duration(0)
+	verdict, lost, pause := "No violation", 0, time.Duration(0)
 	if t.Failed() {
 		verdict = "A FAILED RUN"
 	}

@@ -4,12 +4,12 @@ package presets
 
 import (
 	"fmt"
-	"strings"
-	"text/tabwriter"
+	"slices"
 	"time"
 
 	"github.com/redlock/redlock/integration/harness/fleet"
 	"github.com/redlock/redlock/integration/harness/worker"
+	"github.com/redlock/redlock/integration/markdown"
 )
 
 // fleetResult is what one event has cost one library.
@@ -17,24 +17,35 @@ type fleetResult struct {
 	fleet.Result
 	setup, event string
 	library      worker.Library
-	pools        int
 }
 
+// fleetTable has a row for each event, with the libraries side by side.
 func fleetTable(results []fleetResult) string {
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprint(table, "\nset-up\tpools\tlibrary\tevent\trecovery\tdials per pool\tfailed calls")
+	rows := [][]string{{"set-up", "event", "time to recover", "dials per pool", "failed calls",
+		"redsync: time", "dials", "failed calls"}}
+	firstColumn := map[worker.Library]int{worker.Redlock: 2, worker.Redsync: 5}
 	for _, r := range results {
-		recovery := fmt.Sprintf("%.1f s", r.Recovery.Seconds())
-		if r.Err != nil {
-			recovery = "NONE"
+		i := slices.IndexFunc(rows, func(row []string) bool {
+			return row[0] == r.setup && row[1] == r.event
+		})
+		if i < 0 {
+			i, rows = len(rows), append(rows, []string{r.setup, r.event, "", "", "", "", "", ""})
 		}
-		fmt.Fprintf(table, "\n%s\t%d\t%s\t%s\t%s\t%.1f in %.0f s\t%d of %d",
-			r.setup, r.pools, r.library, r.event, recovery,
-			r.Dials, r.Watched.Seconds(), r.Calls.Failed, r.Calls.Made)
+		copy(rows[i][firstColumn[r.library]:], r.cells())
 	}
-	_ = table.Flush()
-	return text.String()
+	return markdown.Table(rows)
+}
+
+func (r fleetResult) cells() []string {
+	recovery := seconds(r.Recovery)
+	if r.Err != nil {
+		recovery = "NONE"
+	}
+	return []string{
+		recovery,
+		fmt.Sprintf("%.1f in %.0f s", r.Dials, r.Watched.Seconds()),
+		fmt.Sprintf("%d of %d", r.Calls.Failed, r.Calls.Made),
+	}
 }
 
 // fleetSentence gives the failovers no part in its figures: they measure the restart delay.

@@ -66,7 +66,7 @@ func TestFleetsRecover(t *testing.T) {
 	require.NotEmpty(t, results, "no event was played: CASE is set-up/library/event")
 	t.Log(fleetTable(results))
 	if !t.Failed() {
-		t.Logf("RESULT: fleet: %s. %s.",
+		t.Logf("RESULT: %s. %s.",
 			fleetSentence(results, worker.Redlock), fleetSentence(results, worker.Redsync))
 	}
 }
@@ -77,7 +77,7 @@ func (s fleetSetup) play(t *testing.T, library worker.Library, report func(fleet
 	for _, e := range s.events {
 		t.Run(e.Name, func(t *testing.T) {
 			r := f.Play(t, e)
-			report(fleetResult{r, s.name, e.Name, library, s.mix.Pools()})
+			report(fleetResult{r, s.name, e.Name, library})
 			if r.Calls.Failed > 0 {
 				t.Log("one of the failed calls:", r.Calls.Example)
 			}

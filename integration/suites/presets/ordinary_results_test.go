@@ -4,10 +4,10 @@ package presets
 
 import (
 	"fmt"
-	"strings"
-	"text/tabwriter"
+	"strconv"
 
 	"github.com/redlock/redlock/integration/harness/judge"
+	"github.com/redlock/redlock/integration/markdown"
 )
 
 // ordinaryResult is what an ordinary day has cost both libraries on one site.
@@ -18,18 +18,20 @@ type ordinaryResult struct {
 }
 
 func ordinaryTable(results []ordinaryResult) string {
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprint(table, "\nsite\tlibrary\tcalls\tfailed\tof these, outside an outage\tfalse refusals\theld locks lost\tnodes that waited")
-	row := func(site, library string, c judge.Cost) {
-		fmt.Fprintf(table, "\n%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d", site, library, c.Calls, c.Failed, c.Needless, c.FalseRefusals, c.Lost, c.Waited)
+	rows := [][]string{{"set-up", "library", "calls", "failed", "of these, outside an outage",
+		"false refusals", "held locks lost"}}
+	add := func(site, library string, c judge.Cost) {
+		row := []string{site, library}
+		for _, n := range []int{c.Calls, c.Failed, c.Needless, c.FalseRefusals, c.Lost} {
+			row = append(row, strconv.Itoa(n))
+		}
+		rows = append(rows, row)
 	}
 	for _, r := range results {
-		row(r.site, "redlock", r.ours)
-		row("", "redsync", r.redsync)
+		add(r.site, "redlock", r.ours)
+		add("", "redsync", r.redsync)
 	}
-	_ = table.Flush()
-	return text.String()
+	return markdown.Table(rows)
 }
 
 func ordinarySentence(results []ordinaryResult, failed bool) string {
@@ -42,10 +44,11 @@ func ordinarySentence(results []ordinaryResult, failed bool) string {
 		return fmt.Sprintf("%d held locks were lost, %d refusals were false, and %d of %d calls failed, %d of them outside an outage",
 			c.Lost, c.FalseRefusals, c.Failed, c.Calls, c.Needless)
 	}
-	verdict := "no violation"
+	verdict := "No violation"
 	if failed {
 		verdict = "A FAILED RUN"
 	}
-	return fmt.Sprintf("%s in %d events on %d sites: %d nodes waited, %s. With redsync, %s",
+	return fmt.Sprintf("%s in %d events on %d set-ups: "+
+		"%d nodes had a restart delay without a failover, %s. With redsync, %s",
 		verdict, events, len(results), ours.Waited, describe(ours), describe(redsync))
 }

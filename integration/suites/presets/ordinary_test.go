@@ -105,7 +105,7 @@ func TestAnOrdinaryDayCostsNoLock(t *testing.T) {
 	results = slices.DeleteFunc(results, func(r ordinaryResult) bool { return r.site == "" })
 	t.Log(ordinaryTable(results))
 	if whole && len(results) == len(sites) {
-		t.Logf("RESULT: ordinary: %s.", ordinarySentence(results, t.Failed()))
+		t.Logf("RESULT: %s.", ordinarySentence(results, t.Failed()))
 	}
 }
 

@@ -101,7 +101,7 @@ func (r *replacement) run(script harness.Script) {
 	assert.Empty(r.t, lost[:min(5, len(lost))], "%d locks were lost", len(lost))
 	assert.Empty(r.t, failed[:min(5, len(failed))], "%d calls have failed", len(failed))
 	assert.Empty(timing.Sensitive(r.t), timedOut[:min(5, len(timedOut))], "%d calls of TryLock have missed a node timeout", len(timedOut))
-	r.t.Logf("RESULT: one of %d addresses replaced: %s; %d calls failed beside %d held locks; all nodes voted %v after the last old process.",
+	r.t.Logf("RESULT: One of %d addresses replaced: %s; %d calls failed beside %d held locks; all nodes voted %v after the last old process.",
 		len(r.before), summary.Result(), len(failed)+len(timedOut), r.service.Clients*r.service.Held, r.healed.Round(100*time.Millisecond))
 }
 

@@ -32,7 +32,7 @@ func TestARollingRestartPacedByTheProbeFailsNoCall(t *testing.T) {
 		}
 	}), s, judge.All())
 	assert.Empty(t, s.failures[:min(5, len(s.failures))], "%d calls have failed", len(s.failures))
-	t.Logf("RESULT: paced rolling restart: %s; %s.", summary.Result(), s.result())
+	t.Logf("RESULT: Paced by the readiness probe: %s; %s.", summary.Result(), s.result())
 }
 
 func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAnUnpacedRollingRestartLosesNoLock(t *testing.T) {
 		k.awaitReady(len(k.Nodes)-1, started)
 		time.Sleep(k.TTL) // the deadlines now rest on voting nodes again
 	}), s, judge.All())
-	t.Logf("RESULT: unpaced rolling restart: %s; %s.", summary.Result(), s.result())
+	t.Logf("RESULT: Without the probe: %s; %s.", summary.Result(), s.result())
 }
 
 // replace kills a node's server, and starts it empty after the downtime. It returns when that was.

@@ -74,7 +74,7 @@ func TestSoak(t *testing.T) {
 	t.Log("the output is in", *soak.out)
 	summary := harness.Run(t, topology, attended(faults, locks), locks, judge.Complete(),
 		harness.WithOutput(*soak.out), harness.WithSeed(cmp.Or(*soak.seed, uint64(time.Now().UnixNano()))))
-	t.Logf("RESULT: soak: %s, with %d fenced writes and %d failovers. Running processes reported losses at most %v after the deadline.",
+	t.Logf("RESULT: There was %s, with %d fenced writes and %d failovers. Running processes reported losses at most %v after the deadline.",
 		summary.Result(), summary.Writes, summary.Failovers, summary.MaxLate.Round(time.Millisecond))
 }
 
