@@ -104,8 +104,8 @@ test-oldest: ## some tests of clients on real servers with the oldest go-redis; 
 VERIFY := install-check cross-build test-newest test-oldest 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
 	ordinary fleet 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
 
-verify: ## before a release: all long runs, and the results table of docs/internals/verification.md; it resumes. VERIFY='model fuzz' for some
-	@.ci/verify $(VERIFY)
+verify: ## before a release: all long runs, and their tables in the manual; it resumes. VERIFY='model fuzz' only prints the results of these
+	@.ci/verify $(if $(filter file,$(origin VERIFY)),--write docs/internals/verification.md) $(VERIFY)
 
 compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/setup.md; SHORT=1 for CI's share
 	integration/compat.sh
