@@ -14,6 +14,7 @@ SEED := 1
 STATES := 3000000
 TRANSFERS := 10000
 TURNS := 10
+VERIFY :=
 VOTES := 1 3
 
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' Makefile)
@@ -101,11 +102,8 @@ test-newest: ## the quick tests of clients with the newest go-redis; make test h
 test-oldest: ## some tests of clients on real servers with the oldest go-redis; test-servers has the newest
 	.ci/versions oldest
 
-VERIFY := install-check cross-build test-newest test-oldest 'sim SCHEDULES=3000' mutants model test-race fuzz test-servers test-containers releases \
-	ordinary fleet 'soak DURATION=10m' failover cluster payments acceptance 'rolling RTT=70ms' replace compat
-
-verify: ## before a release: all long runs, and their tables in the manual; it resumes. VERIFY='model fuzz' only prints the results of these
-	@.ci/verify $(if $(filter file,$(origin VERIFY)),--write docs/internals/verification.md) $(VERIFY)
+verify: ## before a release: all long runs, and their tables in the manual; it resumes. VERIFY='model fuzz' for some
+	@.ci/verify $(VERIFY)
 
 compat: ## what can differ on Debian's versions of Redis and Valkey, and the table of docs/setup.md; SHORT=1 for CI's share
 	integration/compat.sh
