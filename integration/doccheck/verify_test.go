@@ -86,6 +86,16 @@ func TestVerifyKeepsOtherResultsOnlyForTheirVersion(t *testing.T) {
 	require.NotContains(t, page, "| a |")
 }
 
+func TestVerifyDoesNotMixKindsOfMachine(t *testing.T) {
+	verifying(t, oldResults)
+	page := verify(t, 0, "count")
+	require.NoError(t, os.WriteFile("bin/server", []byte("echo Redis server v=8.0.2"), 0o755))
+	require.Equal(t, page, verify(t, 1), "the logs are from the other machine")
+	require.NoError(t, os.RemoveAll("bin/verify"))
+	require.Equal(t, page, verify(t, 1, "table"), "so are the other rows")
+	require.Regexp(t, `(?s)Redis 8\.0\.2.* 2 runs`, verify(t, 1))
+}
+
 func TestVerifyRefusesAnUnknownStep(t *testing.T) {
 	verifying(t, oldResults)
 	require.Equal(t, oldResults, verify(t, 1, "count", "tabel"))

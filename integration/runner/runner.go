@@ -98,7 +98,7 @@ func (r *runner) summarize(retried []string) error {
 	}
 	var names string
 	if len(retried) > 0 {
-		names = " (`" + strings.Join(retried, "`, `") + "`)"
+		names = " (" + strings.Join(retried, ", ") + ")"
 	}
 	fmt.Fprintf(r.out, "RESULT: %d passed, %d skipped, %d failed; %d tried again for timing%s.\n",
 		count[passed], count[skipped], count[failed], len(retried), names)

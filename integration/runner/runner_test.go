@@ -52,7 +52,7 @@ func TestOnlyMarkedFailuresAreTriedAgain(t *testing.T) {
 			require.Contains(t, out.String(), want.says)
 			if pattern == "Passes|LateOnce" {
 				require.NotContains(t, out.String(), "all is well")
-				require.Contains(t, out.String(), "1 tried again for timing (`TestLateOnce`).")
+				require.Contains(t, out.String(), "1 tried again for timing (TestLateOnce).")
 				require.Contains(t, string(r.results()), "PASS\tTestLateOnce\t")
 				require.NotContains(t, string(r.results()), "too slow")
 			}

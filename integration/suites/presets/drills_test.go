@@ -115,7 +115,7 @@ func (all *costs) result(t *testing.T) string {
 			lost, pause = lost+w.lost, max(pause, w.pause, w.firstPause)
 		}
 	}
-	return fmt.Sprintf("%s in %d faults and %d locks. With three votes, the faults of one lost %d held locks, and paused new ones for at most %s",
+	return fmt.Sprintf("%s in %d faults and %d locks. With three votes, the faults of one node lost %d held locks, and paused new ones for at most %s",
 		verdict, all.faults, all.locks, lost, seconds(pause))
 }
 

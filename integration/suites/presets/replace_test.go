@@ -29,7 +29,7 @@ func TestARollingDeployReplacesAnAddressAndIsRolledBack(t *testing.T) {
 				long(t)
 			}
 			r := newReplacement(t, nodes)
-			r.run(func(_ context.Context, w *harness.World) {
+			r.run("One server", func(_ context.Context, w *harness.World) {
 				r.deploy(w, r.after)
 				if !testing.Short() {
 					r.deploy(w, r.before)
@@ -43,7 +43,7 @@ func TestARollingDeployReplacesTheAddressOfADeadServer(t *testing.T) {
 	t.Parallel()
 	long(t)
 	r := newReplacement(t, 3)
-	r.run(func(_ context.Context, w *harness.World) {
+	r.run("One dead server", func(_ context.Context, w *harness.World) {
 		restart, err := w.Begin(harness.Step{Fault: harness.Find("kill"), Nodes: []int{r.replaced}})
 		require.NoError(t, err)
 		r.deploy(w, r.after)
@@ -82,7 +82,7 @@ func (f *deployment) detour(node int) string {
 }
 
 // run plays a script under four processes that begin with the old list. Beyond the usual checks, they may lose no lock and fail no call.
-func (r *replacement) run(script harness.Script) {
+func (r *replacement) run(subject string, script harness.Script) {
 	r.service = &harness.Locks{Clients: 4, Workers: 2, Resources: 4, Held: 25, URLs: r.before}
 	evidence := harness.Record(r.t, r, script, r.service)
 	summary := harness.Judge(r.t, evidence, judge.Complete())
@@ -101,8 +101,8 @@ func (r *replacement) run(script harness.Script) {
 	assert.Empty(r.t, lost[:min(5, len(lost))], "%d locks were lost", len(lost))
 	assert.Empty(r.t, failed[:min(5, len(failed))], "%d calls have failed", len(failed))
 	assert.Empty(timing.Sensitive(r.t), timedOut[:min(5, len(timedOut))], "%d calls of TryLock have missed a node timeout", len(timedOut))
-	r.t.Logf("RESULT: One of %d addresses replaced: %s; %d calls failed beside %d held locks; all nodes voted %v after the last old process.",
-		len(r.before), summary.Result(), len(failed)+len(timedOut), r.service.Clients*r.service.Held, r.healed.Round(100*time.Millisecond))
+	r.t.Logf("RESULT: %s of %d: %s; %d calls failed beside %d held locks; all nodes voted %v after the last old process.",
+		subject, len(r.before), summary.Result(), len(failed)+len(timedOut), r.service.Clients*r.service.Held, r.healed.Round(100*time.Millisecond))
 }
 
 // listsDiffer marks a deploy in the history. It may cost the vote of one node.
