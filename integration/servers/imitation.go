@@ -103,9 +103,11 @@ func (im *imitation) rewrite(args []string) []string {
 	case name == "eval":
 		args[1] = im.wrap(args[1])
 	default:
-		if digest, ok := im.digests.Load(args[1]); ok {
-			args[1] = digest.(string)
+		digest, ok := im.digests.Load(args[1])
+		if !ok { // the server may have the script, but without the quirk
+			digest = strings.Repeat("0", len(args[1]))
 		}
+		args[1] = digest.(string)
 	}
 	return args
 }
