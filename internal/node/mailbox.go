@@ -309,7 +309,7 @@ func (m *mailbox) settleUndos(tries []undoTry, second int64, asked clock.Mono) {
 func (m *mailbox) extendUndos(jump time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.undos.list.extend(jump)
+	m.undos.extend(jump)
 }
 
 // exportUndos copies the undo list to that of a server which leaves the node. Unless keep is set, the node forgets it.

@@ -103,6 +103,12 @@ func (u *undoer) add(r *Request, now clock.Mono, retryIn time.Duration) {
 	}))
 }
 
+// extend keeps a forward jump of our clock from expiring entries, even those that are yet to be added.
+func (u *undoer) extend(jump time.Duration) {
+	u.list.extend(jump)
+	u.server.asked, u.writesUntil = u.server.asked.Add(jump), u.writesUntil.Add(jump)
+}
+
 // adopt empties another list into this one. Its entries are due now.
 func (u *undoer) adopt(from *undoList, now clock.Mono) {
 	u.list.addDoubts(from)

@@ -93,3 +93,22 @@ func TestAReleaseStaysListedWhileAnAbandonedRequestCanCreateItsKeys(t *testing.T
 	u.list.dropExpired(clock.Mono(keepLate + r.TTL))
 	require.Equal(t, 1, u.list.len(), "its own key would pass for a holder")
 }
+
+// The correction may be mistaken, and then the server still accepts the request.
+func TestAReleaseStaysListedAfterOurClockWasPutForward(t *testing.T) {
+	const ttl, jump = 500 * ms, time.Hour
+	r := &Request{Question: &protocol.Question{Token: "t", TTL: ttl, Timeout: ttl / 4}, latest: 102}
+	for name, fail := range map[string]func(*undoer){
+		"abandoned": func(u *undoer) { u.abandon(r, 0) },
+		"in doubt":  func(u *undoer) { u.doubt(r) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			var m mailbox
+			m.noteClock(clockReading{micros: 100e6})
+			fail(&m.undos)
+			m.extendUndos(jump)
+			m.undos.add(r, clock.Mono(jump), 0)
+			require.Len(t, m.takeUndos(clock.Mono(jump+maxLateness+ttl)), 1)
+		})
+	}
+}
