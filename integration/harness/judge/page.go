@@ -55,7 +55,11 @@ func (s *Summary) Result() string {
 	if !s.Kept {
 		verdict = "A VIOLATION"
 	}
-	return fmt.Sprintf("%s in %d locks (%d lost) and %d faults of %d kinds", verdict, s.Acquired, s.Losses, s.Faults, len(s.Kinds))
+	result := fmt.Sprintf("%s in %d locks (%d lost)", verdict, s.Acquired, s.Losses)
+	if len(s.Kinds) > 1 {
+		result += fmt.Sprintf(" and %d faults of %d kinds", s.Faults, len(s.Kinds))
+	}
+	return result
 }
 
 // String returns the figures and the verdicts, for a terminal.
