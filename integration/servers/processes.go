@@ -150,7 +150,7 @@ func (p *process) run(ctx context.Context, keepData bool) error {
 		return err
 	}
 	p.runs++
-	log, err := os.Create(filepath.Join(p.dir, fmt.Sprintf("redis-%d.log", p.runs)))
+	log, err := os.Create(p.logPath(p.runs))
 	if err != nil {
 		return err
 	}
@@ -274,12 +274,29 @@ func (p *process) close(ctx context.Context) error {
 	if p.exited != nil {
 		errs = append(errs, p.kill(ctx))
 	}
-	errs = append(errs, p.closePeers())
+	errs = append(errs, p.closePeers(), p.crash())
 	releasePort(p.port)
 	if p.socketPath != "" {
 		errs = append(errs, os.RemoveAll(filepath.Dir(p.socketPath)))
 	}
 	return errors.Join(errs...)
+}
+
+func (p *process) logPath(run int) string {
+	return filepath.Join(p.dir, fmt.Sprintf("redis-%d.log", run))
+}
+
+// crash returns the report of the server's first crash, or nil. The test itself sees only refused
+// connections, or nothing if a quorum is left, and the logs are removed with it.
+func (p *process) crash() error {
+	for run := 1; run <= p.runs; run++ {
+		text, _ := os.ReadFile(p.logPath(run))
+		if bytes.Contains(text, []byte("BUG REPORT START")) {
+			untilStack, _, _ := bytes.Cut(text, []byte("------ INFO OUTPUT"))
+			return fmt.Errorf("%s has crashed:\n%s", p.addr(), tail(untilStack, 150))
+		}
+	}
+	return nil
 }
 
 // touch makes an empty file unless there is one.

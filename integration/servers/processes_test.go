@@ -54,6 +54,19 @@ func TestServerThatDoesNotStartShowsItsLog(t *testing.T) {
 	require.Contains(t, err.Error(), "no-such-setting")
 }
 
+func TestACrashIsReportedEvenAfterARestart(t *testing.T) {
+	NeedsProcesses(t)
+	nodes, err := startProcesses(t, 1, config{})
+	require.NoError(t, err)
+	p := nodes[0].(*process)
+
+	require.NoError(t, p.signal(p.pid, syscall.SIGSEGV))
+	<-p.exited
+	require.NoError(t, p.up(t.Context(), false))
+
+	require.ErrorContains(t, p.close(t.Context()), "crashed by signal: 11")
+}
+
 func TestTailIsTheEnd(t *testing.T) {
 	require.Equal(t, "b\nc", tail([]byte("a\nb\nc\n"), 2))
 	require.Equal(t, "a", tail([]byte("a\n"), 2))
