@@ -111,9 +111,15 @@ func (g *Migration) Finish() {
 }
 
 // Abandon leaves the slot with the source. Keys that were moved stay on the target, out of reach.
+//
+// On Valkey 9 they are deleted instead. With them, the target would crash in a later atomic
+// migration, or after a TAKEOVER by its replica.
 func (g *Migration) Abandon() {
 	g.from.t.Helper()
 	g.from.do("CLUSTER", "SETSLOT", g.slot, "STABLE")
+	if g.to.has("cluster|migrateslots") {
+		g.to.dropImported(g.slot)
+	}
 	g.to.do("CLUSTER", "SETSLOT", g.slot, "STABLE")
 }
 
@@ -126,7 +132,6 @@ func (c *Cluster) CanMigrateAtomically() bool {
 func (c *Cluster) MigrateAtomically(slot int, to *Member) {
 	c.t.Helper()
 	from := c.Master(slot)
-	to.dropOrphans(slot, from)
 	if from.has("cluster|migrateslots") {
 		from.do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", to.id)
 	} else {
@@ -135,11 +140,9 @@ func (c *Cluster) MigrateAtomically(slot int, to *Member) {
 	c.AwaitMaster(slot, from)
 }
 
-// dropOrphans deletes the keys that an abandoned migration has left on m. With them, Valkey 9.1 crashes in an atomic migration.
-func (m *Member) dropOrphans(slot int, owner *Member) {
+// dropImported deletes the keys of a slot that m is importing.
+func (m *Member) dropImported(slot int) {
 	m.t.Helper()
-	m.do("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id)
-	defer m.do("CLUSTER", "SETSLOT", slot, "STABLE")
 	pipe := m.client.Pipeline()
 	for _, key := range m.do("CLUSTER", "GETKEYSINSLOT", slot, 1<<20).([]any) {
 		pipe.Do(context.Background(), "ASKING")

@@ -8,6 +8,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// A TAKEOVER that deletes keys is itself replicated by Valkey 9.1, and crashes the old master.
+func TestAClusterSurvivesATakeoverAfterAnAbandonedMigration(t *testing.T) {
+	t.Parallel()
+	const key, slot = "{a}", 15495
+	c := StartCluster(t, ClusterSpec{Shards: 3, Replicas: 1})
+	target := c.Master(0)
+	replica := target.Replicas()[0]
+
+	c.Master(slot).do("SET", key, "orphan")
+	migration := c.BeginMigration(slot, target)
+	migration.Move(key)
+	migration.Abandon()
+	require.EqualValues(t, 1, target.do("WAIT", 1, 2000))
+
+	replica.Failover(Takeover)
+	c.AwaitWhole()
+	require.Equal(t, []*Member{target}, replica.Replicas())
+}
+
 func TestACutOffMemberServesClientsAndHearsNothing(t *testing.T) {
 	t.Parallel()
 	const key, slot = "{a}", 15495
