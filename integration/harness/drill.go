@@ -20,6 +20,10 @@ type Drill struct {
 	Longest  time.Duration // for which a fault lasts, if it has a duration
 	MaxPause time.Duration // of new locks, while a minority fails
 
+	// SwallowedDial is how long a proxy before the servers may leave a new connection unanswered.
+	// That adds to the downtime which held locks have to survive: see docs/setup.md#defaults.
+	SwallowedDial time.Duration
+
 	Costs []Cost // set by Play
 	w     *World
 }
@@ -152,7 +156,7 @@ func (d *Drill) checkResumed(c Cost, stalled time.Duration) error {
 	if limit := max(found, c.Followed+stalled) + d.w.Recovery() + silence; c.Voted > limit {
 		return fmt.Errorf("the new master granted its first lock after %v; at most %v were promised", c.Voted, limit)
 	}
-	found = max(found, c.Found+d.w.contest.holderLag()+stalled)
+	found = max(found, c.Found+d.w.contest.holderLag()+stalled) + d.SwallowedDial
 	if len(c.Lost) > 0 && 2*d.w.TTL > 3*(d.w.Failover+found) {
 		return fmt.Errorf("a lock was lost although its TTL is more than 1.5 x (%v + %v): %w", d.w.Failover, found, c.Lost[0])
 	}

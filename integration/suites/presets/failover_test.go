@@ -24,11 +24,21 @@ func failovers(timing harness.Timing, nodes int, provider servers.Provider, faul
 		maxLag, downAfter = 10*time.Second, 5*time.Second
 	}
 	d := drill{Drill: harness.Drill{Faults: faults, MaxPause: time.Second}, slack: 250 * time.Millisecond}
+	d.SwallowedDial = swallowedDial(provider)
 	d.topology = harness.Standalone{Timing: timing, Nodes: nodes, Replicated: nodes, MaxLag: maxLag, Provider: provider}
 	if slices.Contains(harness.SentinelFailovers, faults[0]) {
 		d.topology = harness.Sentinel{Timing: timing, Nodes: nodes, MaxLag: maxLag, DownAfter: downAfter, Provider: provider}
 	}
 	return d
+}
+
+// swallowedDial returns go-redis's DialTimeout for containers. While one starts, Docker's proxy
+// accepts connections that it cannot forward.
+func swallowedDial(provider servers.Provider) time.Duration {
+	if provider == servers.Containers {
+		return 5 * time.Second
+	}
+	return 0
 }
 
 // withTTL sets a TTL that is long enough for the holder to keep its locks through a failover of the only node.
@@ -51,7 +61,8 @@ func TestFailoverNeverMakesTwoOwners(t *testing.T) {
 			drills = append(drills, on(quickFailover, 1, name))
 		}
 		quicker := withTTL(quickFailover, 4*time.Second)
-		drills = append(drills, on(withTTL(quickFailover, 14*time.Second), 1, "killed"),
+		surviving := withTTL(quickFailover, 14*time.Second+swallowedDial(provider)*3/2)
+		drills = append(drills, on(surviving, 1, "killed"),
 			on(quicker, 3, "cut off"), on(quicker, 3, "planned", "killed"), on(quicker, 3, "frozen", "lock unknown to the replicas"),
 			on(quicker, 3, "replicas behind, replaced at once", "promoted by hand"), on(quicker, 3, "there and back"))
 	}
