@@ -101,15 +101,16 @@ func TestManyFailovers(t *testing.T) {
 		t.Skip("takes minutes: run make failover")
 	}
 	plan := cycle(slices.Concat(harness.SentinelFailovers, harness.ManualFailovers), n)
+	provider := servers.Providers(t)[0]
 	var drills []drill
 	for _, nodes := range []int{1, 3} {
 		for _, kinds := range [][]*harness.Fault{harness.SentinelFailovers, harness.ManualFailovers} {
 			for some := range slices.Chunk(slices.DeleteFunc(slices.Clone(plan), func(f *harness.Fault) bool { return !slices.Contains(kinds, f) }), 4) {
 				timing := harness.Defaults
 				if nodes == 1 && len(drills)%2 == 1 {
-					timing = withTTL(timing, 45*time.Second)
+					timing = withTTL(timing, 45*time.Second+swallowedDial(provider)*3/2)
 				}
-				drills = append(drills, failovers(timing, nodes, servers.Providers(t)[0], some...))
+				drills = append(drills, failovers(timing, nodes, provider, some...))
 			}
 		}
 	}
