@@ -16,7 +16,7 @@ bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 for server in "${servers[@]}"; do ./fetch.sh $server >"$bin/$server" || echo $? >"$bin/$server.exit" & done
 go build -o "$bin/" ./runner
-go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,scripts,topologies,presets}
+go test -vet=off -ldflags=-w -c -o "$bin/" ./suites/{locking,operations,scripts,topologies,presets} ./servers
 wait
 
 # selections SERVER prints the runner's arguments. In the short run each test has its own, so that one that was renamed is missed.
@@ -24,6 +24,7 @@ selections() {
 	local waking='suites/locking:^TestWaitingEndsWithTheReleaseElsewhere$'
 	if [ -z "${SHORT:-}" ]; then
 		echo 'suites/presets:Failover|OldMaster|Cluster' suites/{scripts,topologies} "$waking" \
+			'servers:AfterAnAbandonedMigration$' \
 			"suites/operations:^($(sed -nE 's/^func (Test[[:alnum:]]+).*/\1/p' suites/operations/{acl,login,server_errors}_test.go | paste -sd '|' -))\$"
 		return
 	fi
