@@ -151,6 +151,8 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 		if !e.master || a.to.mayRunTwice() {           // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
+	case a.Kind == protocol.NoVote && e.outdated: // no sign of a restart: the vote may just have returned
+		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), error(reasonOutdated))
 	case a.Kind == protocol.NoVote,
 		a.Kind == protocol.NoVoteOurs && e.master && (!e.unread || op == protocol.Hold): // it may bridge a lock; a hold needs no seat
 		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), v.voters.PresumedReason())

@@ -53,7 +53,7 @@ func (vs *Voters) Examine(i int, c Exchanger, inspection []redis.Cmder, at clust
 	}
 
 	// 2. Ask its witnesses: the other masters of its cluster, or its replicas.
-	f.fault = cmp.Or(f.fault, vs.cfg.tooFewWitnessesIn(f.inspectionResult, at, vs.Clock.Now()))
+	f.fault = cmp.Or(f.fault, vs.cfg.tooFewWitnessesIn(f.inspectionResult, at, vs.cfg.Failover))
 	if vs.cfg.needsReplicaProbes(f.server) {
 		f.examineReplicas(c, replicaProber{cfg: vs.cfg, node: i}, vs.Failover)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
@@ -152,10 +153,11 @@ func (cfg *config) tooFewWitnesses(ci clusterInfo, have int, stage markerStage) 
 	return reason.Text(lacks)
 }
 
-// tooFewWitnessesIn is tooFewWitnesses for a caller that has only one inspection and one census. Witnesses that were asked F or more before
-// now do not count.
-func (cfg *config) tooFewWitnessesIn(got inspectionResult, at cluster.Location, now clock.Instant) error {
-	recent := slices.DeleteFunc(got.cluster.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= cfg.Failover })
+// tooFewWitnessesIn is tooFewWitnesses for a caller that has only one inspection and one census.
+// Witnesses that were asked maxAge ago or earlier do not count.
+func (cfg *config) tooFewWitnessesIn(got inspectionResult, at cluster.Location, maxAge time.Duration) error {
+	now := cfg.Clock.Now()
+	recent := slices.DeleteFunc(got.cluster.witnesses(at), func(asked clock.Instant) bool { return clock.Elapsed(asked, now) >= maxAge })
 	return cfg.tooFewWitnesses(got.cluster, len(recent), cfg.stageOf(got.stored.Marker, got.server.Run))
 }
 

@@ -156,8 +156,13 @@ func (vs *Voters) Identify(i int, inspection []redis.Cmder) (runID string, fit b
 	return got.server.Process, got.fault == nil && !got.server.NotMaster
 }
 
-// IsWitnessed returns whether, in the census at, enough other masters of the cluster have named the server that has answered node i's
-// Inspection. It is true for a server that needs no such witnesses.
-func (vs *Voters) IsWitnessed(i int, inspection []redis.Cmder, at cluster.Location) bool {
-	return vs.cfg.tooFewWitnessesIn(vs.cfg.parseInspection(i, inspection), at, vs.Clock.Now()) == nil
+// WantsCensus returns whether the server that has answered node i's Inspection needs a better
+// census than at, and which. It may have too few witnesses. Or the dial was so slow that they are
+// due to be asked again, and their word might run out during the first requests.
+func (vs *Voters) WantsCensus(i int, inspection []redis.Cmder, at cluster.Location) (cluster.Query, bool) {
+	got := vs.cfg.parseInspection(i, inspection)
+	if vs.cfg.tooFewWitnessesIn(got, at, vs.cfg.Failover) != nil {
+		return cluster.Query{All: true}, true
+	}
+	return cluster.Query{}, vs.cfg.tooFewWitnessesIn(got, at, vs.cfg.censusInterval()) != nil
 }

@@ -26,9 +26,11 @@ func newServer(t *testing.T) *peer.Faulty {
 
 type noInspection struct{}
 
-func (noInspection) Now() clock.Instant                                    { return clock.Instant{} }
-func (noInspection) Inspection(int) []redis.Cmder                          { return nil }
-func (noInspection) IsWitnessed(int, []redis.Cmder, cluster.Location) bool { return true }
+func (noInspection) Now() clock.Instant           { return clock.Instant{} }
+func (noInspection) Inspection(int) []redis.Cmder { return nil }
+func (noInspection) WantsCensus(int, []redis.Cmder, cluster.Location) (cluster.Query, bool) {
+	return cluster.Query{}, false
+}
 
 func TestAFaultOfAUsersDialerCostsOneTry(t *testing.T) {
 	const timeout = 250 * time.Millisecond
