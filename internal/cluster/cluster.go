@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/overtime"
 )
 
 // Description is what the user says about a cluster.
@@ -109,7 +110,8 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 	l.census.forget(began - memory)
 	l.directories.forget(began - memory)
 	l.mu.Unlock()
-	since, seedsDue, giveUp := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever, clock.Forever
+	since, seedsDue := began-min(max(q.MaxAge, minAge), memory/2), clock.Forever
+	giveUp, isLimited := context.Background(), false
 	for {
 		// 1. Ask those whose reports are too old.
 		l.mu.Lock()
@@ -127,10 +129,12 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 			seedsDue = min(seedsDue, now+l.forSeeds)
 		}
 		settled := l.census.inUse || lead > 0 || lead == 0 && impatient || now >= seedsDue
-		if at.ID != "" && settled {
-			giveUp = min(giveUp, now+(now-began)+patiences*l.patience)
+		if at.ID != "" && settled && !isLimited {
+			limited, cancel := overtime.WithTimeout(giveUp, now-began+patiences*l.patience, overtime.ForAnswer)
+			defer cancel()
+			giveUp, isLimited = limited, true
 		}
-		if enough && settled && !q.All || !pending || now >= giveUp {
+		if enough && settled && !q.All || !pending || giveUp.Err() != nil {
 			l.census.inUse = l.census.inUse || err == nil
 			at.Witnesses = l.census.witnesses(-clock.Forever, slot, at.ID)
 			l.mu.Unlock()
@@ -139,10 +143,11 @@ func (l *Locator) Locate(ctx context.Context, slot int, q Query) (Location, erro
 		l.mu.Unlock()
 
 		// 3. Wait for the next answer.
-		timer := time.NewTimer(min(l.patience, giveUp-now))
+		timer := time.NewTimer(l.patience)
 		select {
 		case <-changed:
 		case <-timer.C:
+		case <-giveUp.Done():
 		case <-ctx.Done():
 		}
 		if timer.Stop(); ctx.Err() != nil {

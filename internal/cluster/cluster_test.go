@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/clock"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/stretchr/testify/require"
 )
 
@@ -105,4 +107,24 @@ func TestAServerThatLeavesAndReturnsIsNotAskedWhileItsAnswerIsOutstanding(t *tes
 		require.GreaterOrEqual(t, s.questions()["a:2"], 3)
 		require.Equal(t, 1, s.questions()["a:4"])
 	})
+}
+
+// The owner's report is read at once, and those of the witnesses wait for a processor.
+func TestABusyProcessWaitsLongerForWitnessesButNotForGood(t *testing.T) {
+	overtime.Yield = func() { time.Sleep(time.Second) }
+	defer func() { overtime.Yield = runtime.Gosched }()
+	for delay, isHeard := range map[time.Duration]bool{2500 * time.Millisecond: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(time.Second) // for a goroutine that still yields
+			s := &sketch{masters: func() int { return 3 }, host: "a", delay: func(addr string) time.Duration {
+				if addr == "a:1" {
+					return time.Millisecond
+				}
+				return delay
+			}}
+			at, err := s.locator(t, "a:1").Locate(t.Context(), 0, Query{})
+			require.NoError(t, err)
+			require.Equal(t, isHeard, len(at.Witnesses) > 0, "after %v", delay)
+		})
+	}
 }
