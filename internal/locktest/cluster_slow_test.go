@@ -3,13 +3,16 @@ package locktest
 import (
 	"context"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/overtime"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -27,23 +30,37 @@ func readingLate(dial dialFunc, delay time.Duration) dialFunc {
 	}
 }
 
-// The census and the connection take one dial each, and together about the failover time.
+// In a busy process, the census and the connection together take about the failover time.
 func TestWitnessesThatAgeDuringASlowDialFailNoCall(t *testing.T) {
-	const short = 3 * time.Second
-	for took := short / 4; took < short*2/3; took += 50 * time.Millisecond {
-		t.Run(took.String(), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Second) }) // for readers that still stand
-				c := newShards(t, 3, 1)
-				c.awaitVotes(c.pool(WithFailover(short)))
-				dial := readingLate(c.slowly(func(string) time.Duration { return took }), 100*time.Millisecond)
-				p := c.poolVia(dial, c.Addrs(), WithFailover(short))
-				for range 10 {
-					require.NoError(t, unlocked(p.TryLock(timeout(t, time.Minute), "a")))
-				}
-			})
+	const short = 8 * time.Second
+	overtime.Yield = func() { time.Sleep(time.Second) }
+	defer func() { overtime.Yield = runtime.Gosched }()
+	for took := 3500 * time.Millisecond; took <= short/2; took += 50 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			t.Cleanup(func() { time.Sleep(time.Minute) }) // for goroutines that still stand
+			c := newShards(t, 3, 1)
+			c.awaitVotes(c.pool(WithFailover(short)))
+			dial := readingLate(c.slowly(func(string) time.Duration { return took }), 100*time.Millisecond)
+			p := c.poolVia(dial, c.Addrs(), WithFailover(short))
+			for range 10 {
+				require.NoError(t, unlocked(p.TryLock(timeout(t, time.Minute), "a")), "dials of %v", took)
+			}
 		})
 	}
+}
+
+// Another census may be slow, and could make it exceed the dial timeout.
+func TestADialThatIsInTimeWaitsForNoSecondCensus(t *testing.T) {
+	const short, took = 8 * time.Second, 1800 * time.Millisecond
+	bubble(t, func(t *testing.T) {
+		c := newShards(t, 3, 1)
+		c.awaitVotes(c.pool(WithFailover(short)))
+		p := c.poolVia(c.slowly(func(string) time.Duration { return took }), c.Addrs(), WithFailover(short))
+		time.AfterFunc(took*3/2, func() { c.bystander(1).Freeze(); c.bystander(2).Freeze() })
+		began := time.Now()
+		require.NoError(t, unlocked(p.TryLock(bg, "a")))
+		require.Less(t, time.Since(began), 2*took+defaultNodeTimeout)
+	})
 }
 
 // Requests that have left while the node had no vote are answered after it has one again.

@@ -37,7 +37,8 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 	if made.HasScript && a.purpose == ForRequests {
 		d.hasUploaded.Store(true)
 	}
-	made.Began, made.Conn.login, made.Location = began, pass.login, d.witnessed(t.ctx, at, made.Inspection)
+	made.Began, made.Conn.login = began, pass.login
+	made.Location = d.witnessed(t.ctx, a.purpose, at, made)
 	return made
 }
 
