@@ -14,16 +14,16 @@ import (
 
 // storeLongLease gives the keys of a new lock the expiry of its whole lease. If that fails, the lock is still good for a TTL, and the watchdog
 // tries again soon.
-func (p *Pool) storeLongLease(ctx context.Context, a *lease.Acquisition) {
-	if err := p.awaitRenewal(ctx, p.ask(a.Renewal(lease.ToKeep)), p.life.Stopping()); err != nil {
+func (p *Pool) storeLongLease(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) {
+	if err := p.awaitRenewal(ctx, p.ask(a.Renewal(lease.ToKeep)), stop); err != nil {
 		p.carryOut(a, a.PlanRetry())
 	}
 }
 
 // storeOnce gives the keys of an acquire that was won the expiry of the whole hold. It returns that round, and the result of its await.
-func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition) (*lease.Round, error) {
+func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) (*lease.Round, error) {
 	r := p.ask(a.StoreOnce())
-	gaveUp := p.await(ctx, r, p.life.Stopping())
+	gaveUp := p.await(ctx, r, stop)
 	if r.Verdict() == lease.Won && a.Terms().TTL <= defaultTTL {
 		p.recordDone(a, r.TTL)
 	}

@@ -19,28 +19,39 @@ func isClosed(c <-chan struct{}) bool {
 func TestEveryStopRefusesNewCallsAndWaitsForTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, returned := newLifecycle(), make(chan bool, 2)
-		require.True(t, s.BeginCall())
+		stop, end, err := s.BeginCall(nil)
+		require.NoError(t, err)
 		for range 2 {
-			go func() { s.Stop(func() {}); returned <- true }()
+			go func() { s.Stop(); returned <- true }()
 		}
 		synctest.Wait()
-		require.True(t, isClosed(s.Stopping()))
-		require.False(t, s.BeginCall())
+		require.True(t, isClosed(stop))
+		_, _, err = s.BeginCall(nil)
+		require.ErrorIs(t, err, ErrClosed)
 		require.Empty(t, returned)
 		require.False(t, s.InUse.IsZero(), "the call may still get a lock")
-		s.EndCall()
+		end()
 		synctest.Wait()
 		require.Len(t, returned, 2)
 		require.True(t, s.InUse.IsZero())
 	})
 }
 
-func TestOnlyTheFirstStopInterrupts(t *testing.T) {
-	s, interrupts := newLifecycle(), 0
-	for range 2 {
-		s.Stop(func() { interrupts++ })
-	}
-	require.Equal(t, 1, interrupts)
+func TestAPromisedCallKeepsThePoolInUseUntilItHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, work := newLifecycle(), &promise{returned: make(chan struct{})}
+		s.Drain()
+		stop, end, err := s.BeginCall(work)
+		require.NoError(t, err)
+		synctest.Wait()
+		require.False(t, isClosed(stop))
+		close(work.returned)
+		synctest.Wait()
+		require.True(t, isClosed(stop))
+		require.False(t, s.InUse.IsZero(), "the call may still get a lock")
+		end()
+		require.True(t, s.InUse.IsZero())
+	})
 }
 
 func TestAPoolIsIdleOnceItIsStoppedAndUnused(t *testing.T) {
@@ -49,7 +60,7 @@ func TestAPoolIsIdleOnceItIsStoppedAndUnused(t *testing.T) {
 	s.InUse.Done()
 	require.False(t, isClosed(s.InUse.Idle()), "it is open")
 	s.InUse.Add()
-	s.Stop(func() {})
+	s.Drain()
 	require.False(t, isClosed(s.InUse.Idle()), "it is in use")
 	s.InUse.Done()
 	require.True(t, isClosed(s.InUse.Idle()))

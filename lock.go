@@ -17,8 +17,8 @@ import (
 // The zero Lock and the nil handle of a failed call hold nothing, and behave like a lock that was
 // unlocked. A mock gets a held one from redlocktest.HeldLock.
 type Lock struct {
-	pool   *Pool           // read-only, like ctx
-	ctx    context.Context // that the acquiring call got
+	pool   *Pool           // read-only once the caller has the handle, like ctx
+	ctx    context.Context // that the acquiring call got; Do may add a promise
 	handle lease.Handle
 }
 

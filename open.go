@@ -164,7 +164,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
 		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, BaseTimeout: o.baseTimeout,
 		ReplyTimeout: o.nodeTimeout, Drift: o.drift, Clock: c, Pool: votersPool{p}})
-	p.nodes = node.NewSet(nodes, p.voters, events, p.life.Stopping())
+	p.nodes = node.NewSet(nodes, p.voters, events)
 	p.explain = explainer{nodes: p.nodes, voters: p.voters, need: need, clock: c}
 	p.env = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, BaseTimeout: o.baseTimeout,
 		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),

@@ -96,7 +96,7 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 	defer s.sem.Close()
 
 	// 1. Line up behind the calls of this process that wait. If there are none, look for a free permit first.
-	inLine := &permit.Call{Since: w.since, Fair: w.Fair}
+	inLine := &permit.Call{Since: w.since, Fair: w.Fair, Stop: w.stop}
 	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
 		if ctx.Err() != nil {
@@ -137,7 +137,7 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 		failed, ok := err.(*QuorumError)
 		return ok && failed.isTaken()
 	}
-	s.mayBeFree = !s.sem.Search(ctx, effort, try)
+	s.mayBeFree = !s.sem.Search(ctx, s.stop, effort, try)
 
 	// A scan does not show whose a token is. One that this pool has given up looks taken, and only an acquire frees it.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
@@ -173,7 +173,7 @@ func (s *permitCall) searchError(ctx context.Context, err error) error {
 		return err
 	}
 	select {
-	case <-s.pool.life.Stopping():
+	case <-s.stop:
 		return ErrClosed
 	default:
 	}
@@ -204,7 +204,7 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 			return s.giveUp(ctx, inLine)
 		}
 		s.aimAt(turn.Permit, lease.Ticket{Place: turn.Place})
-		a, _, err := s.pool.acquire(limited, &s.Spec)
+		a, _, err := s.pool.acquire(limited, &s.Spec, s.stop)
 		switch failed, ok := err.(*QuorumError); {
 		case err == nil:
 			a.ForgetPlace()

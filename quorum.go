@@ -51,13 +51,14 @@ func (q Quorum) of(n int) (int, error) {
 
 // acquire makes one attempt: it asks all nodes at once, and decides by their answers. If the attempt fails, everything that a node may have
 // granted is released in the background. acquire also returns the attempt's first round, which is nil if no node could be asked.
-func (p *Pool) acquire(ctx context.Context, spec *lease.Spec) (*lease.Acquisition, *lease.Round, error) {
-	p.nodes.Connect(ctx)
+// If stop is closed first, the attempt fails with ErrClosed.
+func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct{}) (*lease.Acquisition, *lease.Round, error) {
+	p.nodes.Connect(ctx, stop)
 	if err := p.checkMayAcquire(spec); err != nil {
 		return nil, nil, err
 	}
 	r := p.ask(p.newAcquire(spec))
-	a, err := p.decide(ctx, r)
+	a, err := p.decide(ctx, r, stop)
 	return a, r, err
 }
 
@@ -100,12 +101,9 @@ func (p *Pool) newAcquire(spec *lease.Spec) *lease.Round {
 //
 // A lock needs the grants of K nodes, which is a majority at least (rule 1 of the safety page). So the nodes of two owners would overlap, and
 // a node grants a key to only one. Fewer grants are worth nothing, and would keep others from their quorum, so they are given back.
-func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, error) {
-	// 1. Wait until K nodes have granted, or no longer can. Shutdown ends that wait, except for a handoff, which belongs to a held lock.
-	a, predecessor, stop := r.Acquisition, r.From, p.life.Stopping()
-	if a.Mode == lease.InTransit {
-		stop = p.life.Closing()
-	}
+func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{}) (*lease.Acquisition, error) {
+	// 1. Wait until K nodes have granted, or no longer can.
+	a, predecessor := r.Acquisition, r.From
 	gaveUp := p.await(ctx, r, stop)
 
 	// 2. Agree on a fencing token. That takes another round if too few of them have answered the same one.
@@ -118,7 +116,7 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round) (*lease.Acquisition, 
 	// 3. Store the hold of WithOnce. Without that, such a lock must not be taken, even if its vote was won.
 	holdIsMissing := a.Once
 	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
-		r, gaveUp = p.storeOnce(ctx, a)
+		r, gaveUp = p.storeOnce(ctx, a, stop)
 		holdIsMissing = false
 	}
 	if gaveUp == ErrClosed {

@@ -37,13 +37,14 @@ func TestAnExtendThatClosingThePoolEndsIsOfABegunLock(t *testing.T) {
 		for _, x := range ps {
 			x.Do(func() { x.Delay = 100 * time.Millisecond })
 		}
-		require.True(t, p.life.BeginCall()) // a call that Close waits for, so that the lock is still held
+		_, endCall, err := p.life.BeginCall(nil) // Close waits for it, so the lock is still held
+		require.NoError(t, err)
 		extended, closed := make(chan error), make(chan error)
 		go func() { extended <- l.Extend(bg) }()
 		synctest.Wait()
 		go func() { closed <- p.Close() }()
 		err = <-extended
-		p.life.EndCall()
+		endCall()
 		require.NoError(t, <-closed)
 		require.ErrorIs(t, err, ErrNotExtended)
 		for _, e := range notBegun {
@@ -88,7 +89,7 @@ func TestAPauseShortensALockThatIsBeingHandedOut(t *testing.T) {
 		require.NoError(t, p.Do(bg, "b", func(context.Context) error { return nil }))
 		terms, _, err := p.opts.settings(nil)
 		require.NoError(t, err)
-		a, _, err := p.acquire(bg, &lease.Spec{Settings: &terms, Names: lease.Names{"a", "lock:a"}})
+		a, _, err := p.acquire(bg, &lease.Spec{Settings: &terms, Names: lease.Names{"a", "lock:a"}}, nil)
 		require.NoError(t, err)
 		votersPool{p}.ClockMissed(31 * time.Second) // all nodes' replies say so
 		l := p.newHandle(bg, a, &lockCall{Spec: lease.Spec{Settings: &terms}})

@@ -33,12 +33,13 @@ const (
 // tiebreak is what one call that does not wait remembers of its split votes.
 type tiebreak struct {
 	pool    *Pool
-	giveUp  clock.Mono    // a vote that is split from then on is not repeated; 0 before the first
-	splitAt clock.Mono    // step 0 of the present timetable
-	step    time.Duration // 0: no vote was split
-	last    lease.Contest // who had which nodes in the last round
-	changes int           // how often the lock has changed hands among others between our rounds
-	behind  *QuorumError  // the last refusal, if it was a rival's turn after that
+	stop    <-chan struct{} // the call's
+	giveUp  clock.Mono      // a vote that is split from then on is not repeated; 0 before the first
+	splitAt clock.Mono      // step 0 of the present timetable
+	step    time.Duration   // 0: no vote was split
+	last    lease.Contest   // who had which nodes in the last round
+	changes int             // how often the lock has changed hands among others between our rounds
+	behind  *QuorumError    // the last refusal, if it was a rival's turn after that
 }
 
 // awaitTurn returns nil when it is time to repeat a failed round, or else the error of the call. It returns at once if the lock is simply held.
@@ -79,7 +80,7 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 		return failed.withContext(ctx.Err())
 	}
 	select {
-	case <-t.pool.life.Stopping():
+	case <-t.stop:
 		return ErrClosed
 	default:
 	}
@@ -118,7 +119,7 @@ func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	case <-time.After(t.splitAt.Add(d).Sub(t.pool.clock.Mono())):
 		return ctx.Err() == nil
 	case <-ctx.Done():
-	case <-t.pool.life.Stopping():
+	case <-t.stop:
 	}
 	return false
 }

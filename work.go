@@ -108,7 +108,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		case <-ctx.Done():
 			return result
-		case <-p.life.Stopping():
+		case <-p.life.Draining():
 			return result
 		}
 		pause = min(2*pause, longest)
@@ -129,7 +129,8 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 // runUnder runs the function of Do or MultiDo, and unlocks.
 func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
 	if p.opts.runsToCompletion(opts) {
-		return l.runToCompletion(ctx, fn)
+		l.ctx, fn = p.withPromise(ctx, fn) // so that Lock.Context has the promise, too
+		return l.runToCompletion(l.ctx, fn)
 	}
 	return l.runForCaller(ctx, fn)
 }

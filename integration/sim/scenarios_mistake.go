@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,6 +20,7 @@ var mistakeScenarios = []*scenario{
 	{"founder-without-quorum", calm, func(p *plan, _ *rand.Rand) { p.Nodes, p.Unused = 1, 2 }, founderWithoutQuorum},
 	{"assumed-guard", calm, anySize, assumedGuard},
 	{"hasty-shutdown", calm, anySize, hastyShutdown},
+	{"shutdown-during-a-job", calm, anySize, shutdownDuringAJob},
 }
 
 // founderWithoutQuorum lets the first client after "redlock init" for one node list three. Each further name leads to the same server, or
@@ -76,6 +78,42 @@ func hastyShutdown(s *stage) {
 	p.end(between(s.r, time.Millisecond, s.plan.TTL))
 	if _, refusal := rival.TryLock(s.ctx, "outlasting"); err != nil || refusal == nil {
 		s.check.report(ruleOwners, "a rival has got in while the work of a pool that was shut down goes on: %v", err)
+	}
+}
+
+// shutdownDuringAJob shuts a pool down while a job under WithRunToCompletion takes further locks,
+// for each of which it has to wait.
+func shutdownDuringAJob(s *stage) {
+	s.visit(s.holder)
+	guard := redlock.WithRestartGuard(s.plan.config().guard)
+	p, rival := s.uncheckedPool(guard), s.uncheckedPool(guard)
+	defer rival.end(0)
+	var background sync.WaitGroup
+	defer background.Wait()
+	err := p.Do(s.ctx, "job", func(ctx context.Context) error {
+		delay := between(s.r, 0, time.Second)
+		background.Go(func() { sleep(s.ctx, delay); p.end(s.plan.TTL) })
+		for range 5 {
+			held, err := rival.Lock(s.ctx, "account")
+			if err != nil {
+				return err
+			}
+			busyFor := between(s.r, time.Second/4, time.Second)
+			background.Go(func() { sleep(s.ctx, busyFor); _ = held.Unlock(s.ctx) })
+			err = p.Do(ctx, "account", func(context.Context) error {
+				if held.Valid() {
+					s.check.report(ruleOwners, "a job has got a lock that its rival holds")
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}, redlock.WithRunToCompletion())
+	if err != nil {
+		s.check.report(ruleCut, "a job that runs to completion, during Shutdown: %v", err)
 	}
 }
 

@@ -26,15 +26,14 @@ type Set struct {
 	clock       clock.Clock
 	ledger      *ledger
 	hurry       *dial.Hurry
-	stopping    <-chan struct{}
 
 	lastUse  clock.AtomicMono // when a lock was last asked for or given back
 	queueing sync.Mutex       // held while an acquire joins the nodes' queues, so that all have the same order
 }
 
-// NewSet makes a node for each target. The caller runs them. The set's waits end once stopping is closed.
-func NewSet(targets []target.Target, vs *voters.Voters, events Events, stopping <-chan struct{}) *Set {
-	s := &Set{Voters: vs, need: vs.Need, timeout: vs.BaseTimeout, clock: vs.Clock, stopping: stopping}
+// NewSet makes a node for each target. The caller runs them.
+func NewSet(targets []target.Target, vs *voters.Voters, events Events) *Set {
+	s := &Set{Voters: vs, need: vs.Need, timeout: vs.BaseTimeout, clock: vs.Clock}
 	shared := newGroup(vs, events)
 	s.ledger, s.hurry, s.Fences = &shared.ledger, &shared.hurry, &shared.fences
 	for _, t := range targets {
@@ -60,22 +59,22 @@ func (s *Set) Hurry() {
 	s.Wake()
 }
 
-// Connect connects the nodes if necessary, and waits for that.
-func (s *Set) Connect(ctx context.Context) {
+// Connect connects the nodes if necessary, and waits for that until ctx ends or stop is closed.
+func (s *Set) Connect(ctx context.Context, stop <-chan struct{}) {
 	now := s.clock.Now()
 	s.Use(now.Mono)
 	if s.areSilent(now.Boot) {
 		s.Voters.ExpectReconnect(func(i int) bool { return s.All[i].IsSilent(now.Boot) })
 	}
 	if !s.Voters.Gate.IsOpen() && s.Voters.OwnClockPause() <= 0 {
-		s.connect(ctx)
+		s.connect(ctx, stop)
 	}
 }
 
 // connect connects the nodes. It waits until enough of them can vote, or until no more will soon. That may take as long as the dial timeout
 // of the clients. But it takes at most a node timeout if the nodes that are still connecting cannot make up a quorum, and none is
 // recovering.
-func (s *Set) connect(ctx context.Context) {
+func (s *Set) connect(ctx context.Context, stop <-chan struct{}) {
 	s.Voters.Gate.Start()
 	s.Wake()
 	opened := s.Voters.Gate.Opened()
@@ -92,7 +91,7 @@ func (s *Set) connect(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			return
-		case <-s.stopping:
+		case <-stop:
 			return
 		case <-late.Done():
 		}

@@ -45,7 +45,7 @@ func withSet(t *testing.T, test func(t *testing.T, s *Set, servers []*peer.Fault
 			servers = append(servers, server)
 		}
 		earlier, stop := start(servers)
-		earlier.Connect(t.Context())
+		earlier.Connect(t.Context(), nil)
 		synctest.Wait() // it writes the roster
 		stop()
 
@@ -65,7 +65,7 @@ func start(servers []*peer.Faulty) (s *Set, stop func()) {
 	vs := voters.New(voters.Options{Nodes: target.Names(targets), Keys: "lock:", Need: 2, Guard: guard, Failover: failover,
 		BaseTimeout: timeout, Drift: clock.Drift{Factor: 0.01}, Pool: p,
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
-	s = NewSet(targets, vs, p, nil)
+	s = NewSet(targets, vs, p)
 	p.Set = s
 	var running sync.WaitGroup
 	for _, n := range s.All {
@@ -87,7 +87,7 @@ func TestConnectDoesNotWaitForAFrozenMinority(t *testing.T) {
 	withSet(t, func(t *testing.T, s *Set, servers []*peer.Faulty) {
 		servers[0].Freeze()
 		require.False(t, s.IsReady())
-		require.Zero(t, timeOf(func() { s.Connect(t.Context()) }))
+		require.Zero(t, timeOf(func() { s.Connect(t.Context(), nil) }))
 		require.True(t, s.IsReady())
 		require.Zero(t, s.MajorityVotesIn())
 	})
@@ -99,7 +99,7 @@ func TestConnectEndsWithItsContext(t *testing.T) {
 		servers[1].Freeze()
 		ctx, cancel := context.WithTimeout(t.Context(), timeout/2)
 		defer cancel()
-		require.Equal(t, timeout/2, timeOf(func() { s.Connect(ctx) }))
+		require.Equal(t, timeout/2, timeOf(func() { s.Connect(ctx, nil) }))
 		require.False(t, s.IsReady())
 		require.Equal(t, clock.Forever, s.MajorityVotesIn())
 	})
@@ -109,7 +109,7 @@ func TestAMajorityOfEmptyServersVotesAfterItsWait(t *testing.T) {
 	withSet(t, func(t *testing.T, s *Set, servers []*peer.Faulty) {
 		servers[0].Reboot(false)
 		servers[1].Reboot(false)
-		s.Connect(t.Context())
+		s.Connect(t.Context(), nil)
 		synctest.Wait()
 		votesIn := s.MajorityVotesIn()
 		require.GreaterOrEqual(t, votesIn, guard+failover)
@@ -138,7 +138,7 @@ func TestTheNodesTimeIsTheMedianOfTheirClocks(t *testing.T) {
 				micros, _ := s.Micros(s.clock.Mono())
 				require.Zero(t, micros, "before any clock is known")
 
-				s.Connect(t.Context())
+				s.Connect(t.Context(), nil)
 				synctest.Wait()
 				micros, clocks := s.Micros(s.clock.Mono())
 				require.Equal(t, time.Now().Add(c.ahead).UnixMicro(), micros)
@@ -154,27 +154,27 @@ func TestTheRoundTripIsThatOfTheFastestQuorum(t *testing.T) {
 			servers[i].Do(func() { servers[i].Lag = lag })
 		}
 		require.Zero(t, s.RoundTrip())
-		s.Connect(t.Context())
+		s.Connect(t.Context(), nil)
 		time.Sleep(time.Second) // the farthest node connects
-		s.TestVotes(t.Context(), len(servers))
+		s.TestVotes(t.Context(), nil, len(servers))
 		require.Equal(t, 5*time.Millisecond, s.RoundTrip())
 	})
 }
 
 func TestVotesAreCountedWithoutWaitingForTheRest(t *testing.T) {
 	withSet(t, func(t *testing.T, s *Set, servers []*peer.Faulty) {
-		s.Connect(t.Context())
+		s.Connect(t.Context(), nil)
 		synctest.Wait()
 		servers[1].Freeze()
 		var answers []protocol.Answer
-		require.Zero(t, timeOf(func() { answers = s.TestVotes(t.Context(), 2) }))
+		require.Zero(t, timeOf(func() { answers = s.TestVotes(t.Context(), nil, 2) }))
 		require.Equal(t, []bool{true, false, true}, []bool{IsVote(answers[0]), IsVote(answers[1]), IsVote(answers[2])})
 	})
 }
 
 func TestCloseGivesUpInTimeAndCountsUnconfirmedReleases(t *testing.T) {
 	withSet(t, func(t *testing.T, s *Set, servers []*peer.Faulty) {
-		s.Connect(t.Context())
+		s.Connect(t.Context(), nil)
 		synctest.Wait()
 		for _, server := range servers {
 			server.Do(func() { server.Keys["lock:a"] = peer.Value{S: "token"} })

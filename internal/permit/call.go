@@ -12,8 +12,9 @@ import (
 
 // Call is one waiting call. Use Enter or Follow first, then Turn and Report in a loop, and at last Leave.
 type Call struct {
-	Since clock.Mono // when it began
-	Fair  bool       // it never uses the place of an earlier call of its process
+	Since clock.Mono      // when it began
+	Fair  bool            // it never uses the place of an earlier call of its process
+	Stop  <-chan struct{} // closed when the pool ends the call
 
 	line  *line
 	turns chan Turn
@@ -64,14 +65,14 @@ func (s *Semaphore) Enter(c *Call, permit int, r Result) bool {
 	return s.line.add(c)
 }
 
-// Turn waits until the call has to ask for a permit. If ctx or the pool ends first, it returns ctx's error or waiting.ErrClosed.
+// Turn waits until the call has to ask for a permit. If ctx ends or Stop is closed first, it returns ctx's error or waiting.ErrClosed.
 func (c *Call) Turn(ctx context.Context) (Turn, error) {
 	select {
 	case t := <-c.turns:
 		return t, ctx.Err()
 	case <-ctx.Done():
 		return Turn{}, ctx.Err()
-	case <-c.line.sem.pool.stopping:
+	case <-c.Stop:
 		return Turn{}, waiting.ErrClosed
 	}
 }

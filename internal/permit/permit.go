@@ -45,7 +45,7 @@ type id struct {
 	permits int
 }
 
-// New returns the semaphores of a pool. Closing stopping ends all calls and scans.
+// New returns the semaphores of a pool. Closing stopping ends all scans.
 func New(nodes Nodes, lines *waiting.Lines, stopping <-chan struct{}) *Semaphores {
 	return &Semaphores{nodes: nodes, lines: lines, stopping: stopping, open: map[id]*Semaphore{}}
 }

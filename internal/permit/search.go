@@ -25,8 +25,8 @@ const (
 
 // Search calls try for one permit after another, at least once, for as long as that reports it taken. It returns true if the result of the last
 // try stands for the whole semaphore. It returns false if a permit may still be free: the effort is used up, too few nodes have answered a scan,
-// or ctx or the pool has ended.
-func (s *Semaphore) Search(ctx context.Context, effort Effort, try func(permit int) (taken bool)) (settled bool) {
+// or ctx has ended or stop is closed.
+func (s *Semaphore) Search(ctx context.Context, stop <-chan struct{}, effort Effort, try func(permit int) (taken bool)) (settled bool) {
 	isTaken := func(permit int) bool {
 		defer s.tried(permit)
 		return try(permit)
@@ -41,7 +41,7 @@ func (s *Semaphore) Search(ctx context.Context, effort Effort, try func(permit i
 	}
 	empty := 0
 	for range effort {
-		v := s.awaitScan(ctx)
+		v := s.awaitScan(ctx, stop)
 		if v == nil {
 			return false
 		}
@@ -76,8 +76,8 @@ func (s *Semaphore) guess() int {
 	return permit
 }
 
-// awaitScan returns the result of a new scan; nil if ctx or the pool ends first.
-func (s *Semaphore) awaitScan(ctx context.Context) *view {
+// awaitScan returns the result of a new scan; nil if ctx ends or stop is closed first.
+func (s *Semaphore) awaitScan(ctx context.Context, stop <-chan struct{}) *view {
 	s.mu.Lock()
 	sc := s.wantScan()
 	s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Semaphore) awaitScan(ctx context.Context) *view {
 	case <-sc.done:
 		return &sc.view
 	case <-ctx.Done():
-	case <-s.pool.stopping:
+	case <-stop:
 	}
 	return nil
 }

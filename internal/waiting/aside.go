@@ -22,18 +22,14 @@ func (c *Call) standAside(want Want) {
 
 // awaitTurnAside is AwaitTurn for a call that stands aside. It only sleeps through the pause since its last round, if any.
 func (c *Call) awaitTurnAside(ctx context.Context) error {
-	ls := c.lines
-	if pause := c.line.timing.due.Sub(ls.Clock.Mono()); pause > 0 {
+	if pause := c.line.timing.due.Sub(c.lines.Clock.Mono()); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-		case <-ls.ctx.Done():
+		case <-c.stop:
 		}
 	}
-	if ls.ctx.Err() != nil {
-		return ErrClosed
-	}
-	return ctx.Err()
+	return c.ended(ctx)
 }
 
 // refusedAside is Refused for a call that stands aside. The call pauses, unless it may never find its keys free without a place: those in its

@@ -25,6 +25,7 @@ type Call struct {
 	fair     bool
 	expires  bool
 	maxPause time.Duration
+	stop     <-chan struct{}
 	aside    *Want // the whole of it, for as long as the call stands aside; see aside.go
 
 	// Its position in the nodes' queues, see place.go.
@@ -58,11 +59,12 @@ type Caller interface {
 // Want is what a call waits for.
 type Want struct {
 	Keys     []string
-	Fair     bool          // the call has a place of its own, see WithFair
-	Reads    bool          // it shares its key with other readers
-	Expires  bool          // its lock may end by the expiry of its keys, and not by a release
-	Since    clock.Mono    // when it began
-	MaxPause time.Duration // its longest pause between rounds, which also limits those of the calls before it; 0: no limit
+	Fair     bool            // the call has a place of its own, see WithFair
+	Reads    bool            // it shares its key with other readers
+	Expires  bool            // its lock may end by the expiry of its keys, and not by a release
+	Since    clock.Mono      // when it began
+	MaxPause time.Duration   // its longest pause between rounds, which also limits those of the calls before it; 0: no limit
+	Stop     <-chan struct{} // closed when the pool ends the call
 }
 
 // Enter puts a call at the end of its line, and returns -1. If too many calls wait for one of its keys, it returns the index of that key
@@ -74,6 +76,7 @@ func (ls *Lines) Enter(c *Call, caller Caller, want Want) (full int) {
 		return i
 	}
 	c.lines, c.caller, c.fair, c.expires, c.arrival = ls, caller, want.Fair, want.Expires, ls.arrivalAt(want.Since)
+	c.stop = want.Stop
 	if ls.Polls {
 		c.standAside(want)
 	} else {
@@ -112,12 +115,11 @@ func (c *Call) lineUp(want Want) {
 // AwaitTurn waits until the call is the first of its line and a round is due, and returns the place with which it has to ask. If the call
 // had to sleep, Caller.AskAhead may have sent that acquire already. A reader also returns once Caller.Share has given it a lock.
 //
-// If ctx or the pool ends first, AwaitTurn returns ctx's error or ErrClosed, and the call must Leave.
+// If ctx ends or Want.Stop is closed first, AwaitTurn returns ctx's error or ErrClosed, and the call must Leave.
 func (c *Call) AwaitTurn(ctx context.Context) (protocol.Place, error) {
 	if c.aside != nil {
 		return protocol.NoPlace, c.awaitTurnAside(ctx)
 	}
-	ls := c.lines
 	for {
 		if hasTurn, err := c.takeTurn(ctx); hasTurn || err != nil {
 			return c.asksWith, err
@@ -125,7 +127,7 @@ func (c *Call) AwaitTurn(ctx context.Context) (protocol.Place, error) {
 		select {
 		case <-c.wake:
 		case <-ctx.Done():
-		case <-ls.ctx.Done():
+		case <-c.stop:
 		}
 	}
 }
@@ -136,10 +138,7 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	c.awaitsTurn = true
-	l, ended, now := c.line, ctx.Err(), ls.Clock.Mono()
-	if ls.ctx.Err() != nil {
-		ended = ErrClosed
-	}
+	l, ended, now := c.line, c.ended(ctx), ls.Clock.Mono()
 	switch {
 	case c.asking || c.shares: // even if ctx has ended: the caller has to release what that round is granted
 		return true, nil
@@ -155,6 +154,16 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	}
 	ls.startListening()
 	return false, nil
+}
+
+// ended returns why the call has to give up; nil if it may go on waiting.
+func (c *Call) ended(ctx context.Context) error {
+	select {
+	case <-c.stop:
+		return ErrClosed
+	default:
+		return ctx.Err()
+	}
 }
 
 // wakeUp makes a call in AwaitTurn look at its state again. ls.mu must be held.

@@ -81,10 +81,10 @@ func New(o Options) *Lines {
 	return ls
 }
 
-// ErrClosed is returned to waiting calls when the pool closes.
+// ErrClosed is returned to a waiting call whose Want.Stop is closed.
 var ErrClosed = errors.New("closed")
 
-// Close ends all waiting, and returns when the goroutines have ended.
+// Close ends the goroutines, and waits for them. Call it after the calls have been stopped.
 func (ls *Lines) Close() {
 	ls.mu.Lock() // so that startListening adds no goroutine after the wait has begun
 	ls.cancel()

@@ -208,7 +208,7 @@ func (c *caller) ask(place protocol.Place) {
 func (p *pool) enter(name string, fair bool, keys ...string) *caller {
 	c := &caller{p: p, name: name, turn: make(chan error, 1)}
 	c.ctx, c.cancel = context.WithCancel(p.t.Context())
-	require.Equal(p.t, -1, p.Enter(&c.Call, c, Want{Keys: keys, Fair: fair, Since: p.Clock.Mono()}))
+	require.Equal(p.t, -1, p.Enter(&c.Call, c, Want{Keys: keys, Fair: fair, Since: p.Clock.Mono(), Stop: p.ctx.Done()}))
 	c.wait()
 	return c
 }

@@ -253,7 +253,7 @@ func TestOnlySoManyMayWaitForAKey(t *testing.T) {
 	})
 }
 
-func TestCloseEndsAllWaiting(t *testing.T) {
+func TestStopEndsWaitingAndNewCalls(t *testing.T) {
 	inPool(t, 0, func(t *testing.T, p *pool) { // and a goroutine that is left fails it
 		a, b := p.queued("a", false), p.enter("b", false, "a")
 		p.Close()
@@ -262,7 +262,7 @@ func TestCloseEndsAllWaiting(t *testing.T) {
 			c.Leave()
 		}
 		c := &caller{p: p}
-		p.Enter(&c.Call, c, Want{Keys: []string{"a"}})
+		p.Enter(&c.Call, c, Want{Keys: []string{"a"}, Stop: p.ctx.Done()})
 		require.ErrorIs(t, c.awaitTurn(t.Context()), ErrClosed)
 		c.Leave()
 	})
