@@ -39,6 +39,7 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	if _, err := checkResources([]string{resource}); err != nil {
 		return nil, err
 	}
+	resource = strings.Clone(resource) // the result keeps it, and the caller may reuse its bytes
 	s, err := p.openSurvey(ctx, p.nodes.BaseTimeout())
 	if err != nil {
 		return nil, err
@@ -55,6 +56,7 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 //
 // With WithKeyPrefix(""), it leaves out keys that do not look like locks of this library.
 func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding, error] {
+	pattern = strings.Clone(pattern)
 	return func(yield func(*Holding, error) bool) {
 		s, err := p.openSurvey(ctx, p.nodes.BaseTimeout())
 		if err != nil {

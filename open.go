@@ -106,6 +106,10 @@ func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
 
 // parseURLs returns the nodes of Open, and adds the warnings about them to o.
 func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
+	urls = slices.Clone(urls)
+	for i, u := range urls { // addresses and passwords outlive the call, and the caller may reuse the bytes
+		urls[i] = strings.Clone(u)
+	}
 	nodes, warnings, err := target.ParseURLs(urls)
 	if err != nil {
 		return nil, err

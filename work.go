@@ -64,7 +64,9 @@ const firstPause = time.Second
 //
 // Each run of fn has a higher fencing token, FromContext(ctx).Fence(). Send it with each write.
 //
-// Lead ignores WithMaxWait and WithRunToCompletion. See the [rare cases] for repeated losses.
+// Lead ignores WithMaxWait and WithRunToCompletion. The pool's other defaults apply, so a
+// WithMaxHold among them ends every term, with one warning. See the [rare cases] for repeated
+// losses.
 //
 // [rare cases]: https://github.com/redlock/redlock/blob/main/docs/internals/rare-cases.md#lead
 func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Context) error, opts ...LockOption) error {
@@ -97,6 +99,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 			return unlessLed(err)
 		}
 		result, hasLed = err, true
+		l.warnOfDefaultMaxHold(opts)
 		if s := l.state(); s.Lost == nil && s.Grace == nil || ctx.Err() != nil {
 			return result
 		}
@@ -128,6 +131,7 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 
 // runUnder runs the function of Do or MultiDo, and unlocks.
 func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
+	defer l.warnOfDefaultMaxHold(opts)
 	if p.opts.runsToCompletion(opts) {
 		l.ctx, fn = p.withPromise(ctx, fn) // so that Lock.Context has the promise, too
 		return l.runToCompletion(l.ctx, fn)
@@ -231,6 +235,27 @@ func (l *Lock) warnOfCut() {
 	l.pool.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
 		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
 		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
+}
+
+// warnOfDefaultMaxHold warns if a WithMaxHold of the pool has ended the work of a call with these
+// options. Such a default is often meant for payments, and then also cuts leaders and long jobs
+// short. It warns once for Lead and once for Do, so that a slow payment does not hide a leader.
+func (l *Lock) warnOfDefaultMaxHold(opts []LockOption) {
+	limit := l.pool.opts.lock.maxHold
+	if limit == 0 {
+		return
+	}
+	s := l.handle.State()
+	lost, _ := cmp.Or(s.Lost, s.Grace).(*LostError)
+	if lost == nil || lost.Reason != LossMaxHold || optionsOfCall(opts).maxHold > 0 {
+		return
+	}
+	what := "the work under the lock on"
+	if l.acquisition().Leads {
+		what = "a term as the leader of"
+	}
+	l.pool.report.events.warnOnce(what, l.warning(usageError("the pool's WithMaxHold(%v) has ended %s %s: "+
+		"if that limit is meant for other work, give it to the calls that need it instead", limit, what, reason.Names(l.Resources()))))
 }
 
 func (l *Lock) warning(err error) Event {

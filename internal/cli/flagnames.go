@@ -29,8 +29,8 @@ var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)
 
 // goOnly removes from the library's messages what only a Go program has.
 var goOnly = strings.NewReplacer("WithClusterVotes, or ", "", "WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
-	", or in the client's options", "", ", or a client from redis.NewFailoverClient", "", " or a ClusterClient", "", ", or a plain client", "",
-	"leave the option out", "leave the flag out", " or a TLSConfig", "", " and no TLSConfig", "",
+	", or in the client's options", "", ", or a client from redlock.NewFailoverClient", "", " or a ClusterClient", "", ", or a plain client", "",
+	", also of the pool's options", "", "leave the option out", "leave the flag out", " or a TLSConfig", "", " and no TLSConfig", "",
 	", or set TLSConfig.RootCAs", "", ", or set TLSConfig.Certificates", "", ", or set TLSConfig.ServerName", "")
 
 // NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes --guard 0. Keys and labels are in

@@ -22,7 +22,14 @@ const MaxPermits = 1024
 type Keyspace string
 
 // Lock returns the key of a resource's lock. Its value is a token, an offer or SharedValue.
-func (k Keyspace) Lock(resource string) string { return string(k) + resource }
+//
+// The key never shares its bytes with resource, which servers such as fasthttp reuse after a call.
+func (k Keyspace) Lock(resource string) string {
+	if k == "" {
+		return strings.Clone(resource)
+	}
+	return string(k) + resource
+}
 
 // Own returns a name that no lock can have.
 func (k Keyspace) Own(name string) string { return string(k) + Reserved + name }

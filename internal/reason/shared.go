@@ -2,7 +2,7 @@ package reason
 
 // Reasons that more than one package gives, or looks for with errors.Is.
 const (
-	Sentinel = Text("it is a Sentinel, not a master: give redis+sentinel://host:port?master_name=NAME, or a client from redis.NewFailoverClient")
+	Sentinel = Text("it is a Sentinel, not a master: give redis+sentinel://host:port?master_name=NAME, or a client from redlock.NewFailoverClient")
 
 	NoWakeUps = Text("it cannot tell waiting calls when it is their turn, so they poll")
 
