@@ -10,6 +10,7 @@ FAULTS := 100
 LOCK := redlock
 OUT := $(CURDIR)/soak-$(shell date +%Y%m%d-%H%M%S)
 PROVIDER := processes
+RUNS := 20
 SEED := 1
 STATES := 3000000
 TRANSFERS := 10000
@@ -187,6 +188,10 @@ soak: ## break real servers under contending processes and check everything; mak
 
 payments: ## audit the example service's books under faults, with default timings; make payments TRANSFERS=10000 SEED=1
 	REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) $(presets) -timeout 1h -run '^TestTheBooks'
+
+service: ## run the manual's snippets in one service, through deploys and the move to a quorum; half a minute each. make service RUNS=20
+	$(on-processes) go -C integration test -count=$(RUNS) -failfast -timeout 1h -v -run '^TestAServiceThat' ./docexamples/service
+	@echo "RESULT: The manual's service passes its audit in $(RUNS) runs in a row."
 
 # A build of the simulator in which nothing is left to chance; where this Go is not known to it, an ordinary one.
 EXACT = $$(go run ./sim/exact $(CURDIR)/bin/_exact)

@@ -32,6 +32,7 @@ jobs:
           - releases
           - replace
           - rolling RTT=70ms
+          - service
           - sim DURATION=1h SEED=${{ github.run_number }}000000
           - soak DURATION=1h SEED=${{ github.run_number }}
           - test-containers
