@@ -74,6 +74,7 @@ test-packages: test-build
 # Go's test cache does not see the files outside their module that doccheck and mutants read.
 test-modules:
 	cd otel && $(quick-race) ./...
+	cd integration && $(quick-race) ./telemetry/sdktest
 	cd examples && $(quick-race) ./move
 	cd examples/payments && $(quick) ./...
 	cd integration && $(quick) -count=1 ./doccheck ./mutants

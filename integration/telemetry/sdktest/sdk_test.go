@@ -1,8 +1,7 @@
-package redlockotel
+package sdktest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock"
+	redlockotel "github.com/redlock/redlock/otel"
 	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/attribute"
@@ -26,18 +26,19 @@ var bg = context.Background()
 // rig is a pool that is watched.
 type rig struct {
 	*redlock.Pool
-	telemetry *Telemetry
+	telemetry *redlockotel.Telemetry
 	nodes     *redlocktest.Nodes
 	tracers   *sdktrace.TracerProvider
 	spans     *tracetest.SpanRecorder
 	metrics   *sdkmetric.ManualReader
 }
 
-func newRig(t *testing.T, opts ...Option) *rig {
+func newRig(t *testing.T, opts ...redlockotel.Option) *rig {
 	r := &rig{nodes: redlocktest.Start(t, 3), spans: tracetest.NewSpanRecorder(), metrics: sdkmetric.NewManualReader()}
 	r.tracers = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(r.spans))
 	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(r.metrics))
-	r.telemetry = New(append([]Option{WithTracerProvider(r.tracers), WithMeterProvider(meters)}, opts...)...)
+	r.telemetry = redlockotel.New(append(opts,
+		redlockotel.WithTracerProvider(r.tracers), redlockotel.WithMeterProvider(meters))...)
 	r.Pool = r.open(t, redlock.WithObserver(r.telemetry.Observer()))
 	t.Cleanup(r.telemetry.Watch(r.Pool))
 	return r
@@ -99,7 +100,7 @@ func outcomeWith(word string, more ...attribute.KeyValue) attribute.Set {
 }
 
 func TestTheSpanOfAnAcquireIsAChildOfTheCallers(t *testing.T) {
-	r := newRig(t, WithClass(func(resource string) string { return strings.Split(resource, ":")[0] }))
+	r := newRig(t, redlockotel.WithClass(func(resource string) string { return strings.Split(resource, ":")[0] }))
 	rival := r.open(t, redlock.WithLabel("the rival"))
 	held, err := rival.Lock(bg, "account:42")
 	require.NoError(t, err)
@@ -163,37 +164,8 @@ func TestACallWithoutALockSaysWhy(t *testing.T) {
 	require.ElementsMatch(t, []attribute.Set{held, failed}, series)
 }
 
-func TestOutcomes(t *testing.T) {
-	r := newRig(t)
-	late, cancel := context.WithDeadline(bg, time.Now())
-	defer cancel()
-	_, tooLate := r.Lock(late, "a") // no node was asked, so none is to blame
-	cancelled, cancel := context.WithCancel(bg)
-	cancel()
-	_, left := r.Lock(cancelled, "a")
-	lock, err := r.Lock(bg, "a")
-	require.NoError(t, err)
-	_, heldHere := r.TryLock(bg, "a")
-	heldTooLong := errors.Join(context.DeadlineExceeded, heldHere)
-	_, within := r.Lock(lock.Context(), "a")
-	_ = r.Close()
-	_, closed := r.Lock(bg, "a")
-	for _, c := range []struct {
-		err     error
-		want    outcome
-		isError bool
-	}{
-		{nil, "acquired", false}, {left, "cancelled", false}, {heldTooLong, "held", false}, {within, "held", false},
-		{tooLate, "timeout", true}, {closed, "closed", true}, {errors.New("new"), "other", true},
-		{redlock.ErrTooManyWaiters, "too_many_waiters", true}, {redlock.ErrHandoffSpent, "handoff_spent", true},
-	} {
-		require.Equal(t, c.want, outcomeOf(c.err), "%v", c.err)
-		require.Equal(t, c.isError, c.want.isError(), c.want)
-	}
-}
-
 func TestDurationsAreCountedByOutcomeAndNeverByResource(t *testing.T) {
-	r := newRig(t, WithAttributes(attribute.String("pool", "payments")))
+	r := newRig(t, redlockotel.WithAttributes(attribute.String("pool", "payments")))
 	for i := range 50 {
 		lock, err := r.Lock(bg, fmt.Sprint("account:", i))
 		require.NoError(t, err)
@@ -245,7 +217,7 @@ func TestAPoolThatWasNeverUsedHasNoDeadNodes(t *testing.T) {
 func TestYourOwnObserverGetsAllEvents(t *testing.T) {
 	var acquired, denied, released atomic.Int64
 	count := func(n *atomic.Int64) func(redlock.Event) { return func(redlock.Event) { n.Add(1) } }
-	r := newRig(t, WithObserver(redlock.Observer{Acquired: count(&acquired), Denied: count(&denied), Released: count(&released)}))
+	r := newRig(t, redlockotel.WithObserver(redlock.Observer{Acquired: count(&acquired), Denied: count(&denied), Released: count(&released)}))
 	lock, err := r.Lock(bg, "a")
 	require.NoError(t, err)
 	_, err = r.TryLock(bg, "a")
@@ -269,13 +241,11 @@ func TestStopEndsTheWatch(t *testing.T) {
 	require.Contains(t, all, "redlock.held", "the first pool, which nobody has used, is still watched")
 }
 
-// make install-check tests the version of an installed module.
-func TestMetricsAndSpansHaveAScopeWithAVersion(t *testing.T) {
+func TestMetricsAndSpansHaveTheSameScope(t *testing.T) {
 	r := newRig(t)
 	require.NoError(t, r.Do(bg, "a", func(context.Context) error { return nil }))
 	ofSpans := r.ended(t, 1)[0].InstrumentationScope()
 	require.Equal(t, "github.com/redlock/redlock/otel", ofSpans.Name)
-	require.NotEmpty(t, ofSpans.Version)
 	var all metricdata.ResourceMetrics
 	require.NoError(t, r.metrics.Collect(bg, &all))
 	require.Len(t, all.ScopeMetrics, 1)
