@@ -7,6 +7,7 @@
 //	defer pool.Close()
 //	defer telemetry.Watch(pool)()
 //
+// The instrumentation scope has the path and version of this module. The module requires no SDK.
 // The manual has the [list of the metrics], a dashboard and alerts.
 //
 // [list of the metrics]: https://github.com/redlock/redlock/blob/main/docs/telemetry.md#metrics
