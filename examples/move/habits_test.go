@@ -63,17 +63,91 @@ func TestDoWithOnceExpiresByItselfAndLogsNoError(t *testing.T) {
 	inService(t, func(t *testing.T, s service) {
 		var logged strings.Builder
 		pool := s.newPool(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError})))
-		require.NoError(t, AtMostHourly(t.Context(), pool, "reminder:42", nothing))
+		require.NoError(t, AtMostHourly(t.Context(), pool, "reminders", nothing))
 		time.Sleep(59 * time.Minute)
-		require.ErrorIs(t, AtMostHourly(t.Context(), pool, "reminder:42", nothing), redlock.ErrHeld)
-		require.ErrorContains(t, NewOldLocks(s.client).Do(t.Context(), "reminder:42", nothing), "taken")
+		require.ErrorIs(t, AtMostHourly(t.Context(), pool, "reminders", nothing), redlock.ErrHeld)
+		require.ErrorContains(t, NewOldLocks(s.client).Do(t.Context(), "reminders", nothing), "taken")
 		time.Sleep(2 * time.Minute)
-		require.NoError(t, AtMostHourly(t.Context(), pool, "reminder:42", nothing))
+		require.NoError(t, AtMostHourly(t.Context(), pool, "reminders", nothing))
 
 		require.NoError(t, pool.Close())
-		require.ErrorIs(t, AtMostHourly(t.Context(), s.newPool(nil), "reminder:42", nothing), redlock.ErrHeld, "after a deploy")
+		require.ErrorIs(t, AtMostHourly(t.Context(), s.newPool(nil), "reminders", nothing), redlock.ErrHeld, "after a deploy")
 		require.Empty(t, logged.String())
 	})
+}
+
+func TestAnHourlyJobOutlastsItsCallerButNotItsHour(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		ctx, cancel := context.WithCancel(t.Context())
+		began := time.Now()
+		err := AtMostHourly(ctx, s.newPool(nil), "billing", func(ctx context.Context) error {
+			cancel()
+			select {
+			case <-ctx.Done():
+			case <-time.After(2 * time.Hour):
+			}
+			return nil
+		})
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.Equal(t, time.Hour, time.Since(began).Round(time.Minute))
+	})
+}
+
+func TestLockUnlessDownWaitsForAHolder(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		pool, holder := s.newPool(nil), NewOldLocks(s.client).rs.NewMutex("export")
+		require.NoError(t, holder.Lock())
+		_, err := LockUnlessDown(t.Context(), pool, "export", redlock.WithMaxWait(time.Second))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+
+		time.AfterFunc(3*time.Second, func() { _, _ = holder.Unlock() })
+		lock, err := LockUnlessDown(t.Context(), pool, "export", redlock.WithMaxWait(5*time.Second))
+		require.NoError(t, err)
+		require.NoError(t, lock.Unlock(t.Context()))
+	})
+}
+
+func TestLockUnlessDownDoesNotWaitOutAnOutageAsLockDoes(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		pool, wait := s.newPool(nil), redlock.WithMaxWait(time.Minute)
+		require.NoError(t, pool.Ready(t.Context()))
+		s.server.Refuse()
+		began := time.Now()
+		_, err := LockUnlessDown(t.Context(), pool, "export", wait)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.Less(t, time.Since(began), 2*time.Second)
+
+		_, err = pool.Lock(t.Context(), "export", wait)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.GreaterOrEqual(t, time.Since(began), time.Minute)
+	})
+}
+
+func TestBothLocksFinishACallOnlyIfTheOuterPoolShutsDownFirst(t *testing.T) {
+	for outerFirst, want := range map[bool]error{true: nil, false: redlock.ErrClosed} {
+		inService(t, func(t *testing.T, s service) {
+			ctx, nodes := t.Context(), fakepool.ClientOptions(fakepool.NewPeers(t, 3))
+			newQuorum := func() *redlock.Pool {
+				return fakepool.StartPool(t, redlock.New, nodes, new(fakepool.Clock),
+					redlock.WithKeyPrefix("quorum:"), redlock.WithLogger(nil))
+			}
+			outer, inner := s.newPool(nil), newQuorum()
+			rival, err := newQuorum().Lock(ctx, "account:1", redlock.WithMaxWait(time.Hour))
+			require.NoError(t, err)
+			time.AfterFunc(2*time.Second, func() { _ = rival.Unlock(ctx) })
+			result := make(chan error)
+			go func() { result <- BothLocks{&Locks{outer}, &Locks{inner}}.Do(ctx, "account:1", nothing) }()
+			time.Sleep(time.Second) // the call has the outer lock, and waits for the inner one
+
+			first, second := inner, outer
+			if outerFirst {
+				first, second = outer, inner
+			}
+			require.NoError(t, first.Shutdown(ctx))
+			require.NoError(t, second.Shutdown(ctx))
+			require.ErrorIs(t, <-result, want)
+		})
+	}
 }
 
 func TestInspectTellsWhetherEitherLibraryHasALock(t *testing.T) {

@@ -134,6 +134,81 @@ func TestLockersOfOnePoolExcludeEachOtherUntilACancelledJobReleases(t *testing.T
 	})
 }
 
+func TestAJobHasTheDeadlineOfItsCallerAndEndsWithItsError(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		tooSlow, deadline := errors.New("too slow"), time.Now().Add(time.Minute)
+		ctx, cancel := context.WithDeadlineCause(t.Context(), deadline, tooSlow)
+		defer cancel()
+		h, err := JobLocks{s.newPool(nil)}.Acquire(ctx, "export")
+		require.NoError(t, err)
+		query, cancel := context.WithCancel(h.Ctx)
+		defer cancel()
+
+		for _, ctx := range []context.Context{h.Ctx, query} {
+			got, _ := ctx.Deadline()
+			require.Equal(t, deadline, got)
+			<-ctx.Done()
+			require.Equal(t, deadline, time.Now())
+			require.Equal(t, context.DeadlineExceeded, ctx.Err())
+			require.Equal(t, tooSlow, context.Cause(ctx))
+		}
+		require.NoError(t, h.Release(ctx))
+	})
+}
+
+func TestAJobsContextSaysWhyItHasEnded(t *testing.T) {
+	hungUp := errors.New("the caller has hung up")
+	for _, cause := range []error{hungUp, redlock.ErrLost, redlock.ErrUnlocked} {
+		inService(t, func(t *testing.T, s service) {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
+			h, err := JobLocks{s.newPool(nil)}.Acquire(ctx, "export")
+			require.NoError(t, err)
+			switch cause {
+			case hungUp:
+				cancel(hungUp)
+			case redlock.ErrLost:
+				s.server.Refuse()
+			case redlock.ErrUnlocked:
+				require.NoError(t, h.Release(ctx))
+			}
+			<-h.Ctx.Done()
+			require.Equal(t, context.Canceled, h.Ctx.Err())
+			require.ErrorIs(t, context.Cause(h.Ctx), cause)
+		})
+	}
+}
+
+func TestAJobHasTheValuesOfItsCallerAndAllItsLocks(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		type key struct{}
+		locks, headers := JobLocks{s.newPool(nil)}, map[string]string{"trace": "1"}
+		outer, err := locks.Acquire(context.WithValue(t.Context(), key{}, headers), "export")
+		require.NoError(t, err)
+		inner, err := locks.Acquire(outer.Ctx, "account:1")
+		require.NoError(t, err)
+		require.Equal(t, headers, inner.Ctx.Value(key{}))
+		require.Equal(t, []*redlock.Lock{inner.lock, outer.lock}, redlock.AllFromContext(inner.Ctx))
+		_, err = locks.Acquire(inner.Ctx, "export")
+		require.ErrorIs(t, err, redlock.ErrWithin)
+	})
+}
+
+func TestAShortExpiryAsTheTTLKeepsTheTakeoverAfterACrashShort(t *testing.T) {
+	inService(t, func(t *testing.T, s service) {
+		const expiry = 5 * time.Second
+		lock, err := s.newPool(nil).Lock(t.Context(), "export", redlock.WithTTL(expiry))
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.True(t, lock.Valid(), "the TTL has limited the job")
+
+		s.server.Refuse() // to the server, a holder that is cut off is one that has crashed
+		time.Sleep(expiry)
+		s.server.Accept()
+		require.NoError(t, NewOldLocks(s.client).rs.NewMutex("export").TryLock())
+	})
+}
+
 func TestTheAdapterTakesStep3WithOneHandleInsideAnother(t *testing.T) {
 	inService(t, func(t *testing.T, s service) {
 		nodes := fakepool.ClientOptions(fakepool.NewPeers(t, 3))

@@ -57,7 +57,8 @@ type Locker interface {
 	Do(ctx context.Context, name string, work func(context.Context) error) error
 }
 
-// BothLocks is the deploy between two Lockers that do not exclude each other.
+// BothLocks is the deploy between two Lockers that do not exclude each other. Shut the pool of
+// Outer down first: a call that has the outer lock still needs the inner one.
 type BothLocks struct{ Outer, Inner Locker }
 
 // Do takes the old lock second, so that work's ctx ends before redsync's key expires.

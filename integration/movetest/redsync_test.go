@@ -109,6 +109,17 @@ func TestStep2RefusesTheEarlierOfTwoOwners(t *testing.T) {
 	b.requirePayments(1)
 }
 
+func TestStep2FencesTheJobOfTheAdapter(t *testing.T) {
+	t.Parallel()
+	locks, b := move.JobLocks{Pool: newLocks(t, startShared(t).Client()).Pool}, newBooks(t)
+	h, err := locks.Acquire(within(t, time.Minute), "account:1")
+	require.NoError(t, err)
+	require.NoError(t, b.store.Tx(h.Ctx, addPayment))
+	require.NoError(t, h.Release(t.Context()))
+	require.Error(t, b.store.Tx(h.Ctx, addPayment))
+	b.requirePayments(1)
+}
+
 func TestStep2ReportsACommitAlsoIfTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	client, b := startShared(t).Client(), newBooks(t)
