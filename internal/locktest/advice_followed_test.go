@@ -82,7 +82,7 @@ func TestALockOfTheCtxIsSharedAsAdvised(t *testing.T) {
 		require.ErrorContains(t, p.Do(permit.Context(), "a", nothing), "the same WithPermits and WithNested, or lock another name")
 		require.NoError(t, p.Do(permit.Context(), "a", nothing, WithPermits(2), WithNested()))
 		require.NoError(t, p.Do(permit.Context(), "b", nothing))
-		require.ErrorContains(t, p.Do(permit.Context(), "a", nothing, WithPermits(2)), "Outside(ctx) to take another")
+		require.ErrorContains(t, p.Do(permit.Context(), "a", nothing, WithPermits(2)), "Outside(ctx) for another")
 		require.NoError(t, p.Do(Outside(permit.Context()), "a", nothing, WithPermits(2)))
 
 		l := mustAcquire(t, p, "b")

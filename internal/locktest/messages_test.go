@@ -77,7 +77,7 @@ func TestCommonErrorsAreShortAndNameTheCause(t *testing.T) {
 			func(t *testing.T, ps Peers) error { warm(t, bestEffortPool(t, ps)); return try(byDefault(t, ps)) }},
 		"a long TTL": {`a TTL of 1m0s is more than the restart guard: set WithTTL(30s) or less. That does not limit the work, as a held lock is renewed`,
 			func(t *testing.T, ps Peers) error { return try(byDefault(t, ps), WithTTL(time.Minute)) }},
-		"a child of a permit's holder": {`the call would wait for itself: its ctx already holds a permit of "a"; use Outside(ctx) to take another, or Outside(context.WithoutCancel(ctx)) in background work`,
+		"a child of a permit's holder": {`the call would wait for itself: its ctx already holds a permit of "a"; use Outside(ctx) for another, or Outside(context.WithoutCancel(ctx)) in background work`,
 			func(t *testing.T, ps Peers) error {
 				p := inUse(t, ps)
 				return unlocked(p.TryLock(mustLock(t, p, WithPermits(3)).Context(), "a", WithPermits(3)))
