@@ -142,7 +142,8 @@ func (s *Store) raise(ctx context.Context, c *claim, query queryRow) error {
 	// and late enough to know of every earlier one.
 	for _, l := range c.locks {
 		if err := l.Err(); errors.Is(err, redlock.ErrUnlocked) {
-			return c.failed(ctx, fmt.Errorf("%w; to leave an old lock behind, take the new one with redlock.Outside(ctx)", err))
+			return c.failed(ctx, fmt.Errorf("%w; to leave an old lock behind, take the new one with "+
+				"redlock.Outside(context.WithoutCancel(ctx))", err))
 		} else if err != nil {
 			return c.failed(ctx, err)
 		}

@@ -63,7 +63,8 @@ func (s *Store) explain(err error) error {
 	case s.dialect.lacksTable(err):
 		return fmt.Errorf("table %s is missing; call Store.CreateTable, or add Store.CreateTableSQL to your migrations: %w", s.table, err)
 	case s.dialect.lacksPermission(err):
-		return fmt.Errorf("grant SELECT, INSERT and UPDATE on table %s, DELETE for Prune, and on PostgreSQL USAGE on its schema: %w", s.table, err)
+		return fmt.Errorf("grant SELECT, INSERT and UPDATE on table %s, DELETE for Prune, and on PostgreSQL USAGE on its schema; "+
+			"if the table is missing, first add Store.CreateTableSQL to your migrations: %w", s.table, err)
 	}
 	return withoutDSN(err)
 }

@@ -120,7 +120,7 @@ func (t *transaction) explainIdle(err, last error) error {
 		return err
 	}
 	return fmt.Errorf("%w (the database ends a transaction that is idle for %v, its idle limit: make slow calls outside of Tx, "+
-		"or raise the lock's TTL or WithIdleLimit)", err, t.idleLimit)
+		"or raise the limit with WithIdleLimit)", err, t.idleLimit)
 }
 
 // endedEarly returns whether an error of our last statements says that the transaction was over before them.

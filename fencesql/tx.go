@@ -30,8 +30,11 @@ import (
 // fn must return the errors of its statements, and must not end the transaction. DDL ends it on MySQL, and SQLite rolls back by itself after a
 // full disk or a cancelled write. Later statements could then be committed without a claim, so Tx returns ErrCommitUnknown.
 //
-// Goroutines that share a lock may each call Tx: their transactions run one after another. So do all transactions under the ctx of Pool.Lead,
-// because each claims the leader's lock. Start work that does not depend on the leadership with redlock.Outside(ctx).
+// Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
+// transactions run one after another, because each claims the shared lock, and each occupies a
+// connection while it waits. If a worker's own lock protects all that it writes, take that lock
+// with redlock.Outside(ctx), which still ends with the shared lock. Work that must outlive the
+// shared lock needs redlock.Outside(context.WithoutCancel(ctx)).
 //
 // A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see WithStrict.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {

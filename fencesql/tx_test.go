@@ -307,3 +307,19 @@ func TestTheEndOfATransactionHasItsOwnTimeout(t *testing.T) {
 		})
 	}
 }
+
+func TestTheAdviceForWorkThatOutlivesALockWorks(t *testing.T) {
+	_, s := newFake(t, Postgres)
+	pool := newPool(t)
+	followUp := func(ctx context.Context) error {
+		return pool.Do(ctx, "b", func(ctx context.Context) error { return s.Tx(ctx, nothing) })
+	}
+	old, err := pool.Lock(t.Context(), "a")
+	require.NoError(t, err)
+	ctx := old.Context()
+	require.NoError(t, old.Unlock(t.Context()))
+
+	require.ErrorContains(t, followUp(context.WithoutCancel(ctx)), "redlock.Outside(context.WithoutCancel(ctx))")
+	require.NoError(t, followUp(redlock.Outside(context.WithoutCancel(ctx))))
+	require.ErrorIs(t, followUp(redlock.Outside(ctx)), context.Canceled)
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -90,5 +91,16 @@ func TestAnIdleTransactionGetsAnErrorThatNamesTheLimit(t *testing.T) {
 			require.ErrorContains(t, store.Tx(s.own(resource), fn), "idle for 1s, its idle limit", name)
 			require.EqualValues(t, 100, s.balance())
 		}
+	})
+}
+
+// A longer TTL is no cure: the default restart guard refuses it, and WithIdleLimit overrides it.
+func TestTheAdviceForAnIdleTransactionWorks(t *testing.T) {
+	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
+		slow := then(add(1), func() { time.Sleep(2 * time.Second) }) // a call to another system
+		err := s.newStore(s.db, fencesql.WithIdleLimit(time.Second)).Tx(s.own(resource), slow)
+		require.ErrorContains(t, err, "outside of Tx, or raise the limit with WithIdleLimit)", timing.Sensitive(t))
+		require.NoError(t, s.newStore(s.db, fencesql.WithIdleLimit(time.Minute)).Tx(s.own(resource), slow))
+		require.EqualValues(t, 101, s.balance(), timing.Sensitive(t))
 	})
 }

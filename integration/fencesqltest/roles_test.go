@@ -89,3 +89,18 @@ func TestAMissingPermissionSaysWhatToGrant(t *testing.T) {
 		require.ErrorContains(t, err, "DELETE for Prune")
 	})
 }
+
+// MariaDB does not tell a user without permissions that the table is missing, and refuses to grant
+// them on a missing table.
+func TestTheAdviceForAMissingTableWithoutPermissionsWorks(t *testing.T) {
+	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
+		role, db := s.newRole()
+		store := s.newStore(db, fencesql.WithTable("other"))
+		require.ErrorContains(t, store.CreateTable(t.Context()), "add Store.CreateTableSQL to your migrations")
+		s.exec("%s", store.CreateTableSQL())
+		require.ErrorContains(t, store.CreateTable(t.Context()), "grant SELECT, INSERT and UPDATE")
+		s.exec("GRANT SELECT, INSERT, UPDATE ON other TO %s", role)
+		require.NoError(t, store.CreateTable(t.Context()))
+		require.NoError(t, store.Tx(s.own(resource), add(1)))
+	})
+}
