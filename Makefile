@@ -170,7 +170,7 @@ acceptance: ## scheduled jobs after a restart of all servers, and split votes, w
 	$(on-processes) REDLOCK_TEST_DEFAULTS=1 $(presets) -timeout 1h -run 'ScheduledRuns|FromThreeZones'
 
 rolling: ## restart five real servers under 100 held locks, and run docs/deploy, with default settings; five minutes. RTT=70ms for distant ones
-	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) $(presets) -timeout 20m -run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames'
+	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) REDLOCK_TEST_SYSTEMD=1 $(presets) -timeout 20m -run 'RollingRestart|ProbesAlone|Compose|Dockerfile|DropIn|TwoNames|UnderSystemd'
 
 replace: ## replace an address by a rolling deploy under 100 held locks, and roll back, with default settings; six minutes. RTT=70ms for distant nodes
 	$(on-processes) REDLOCK_TEST_DEFAULTS=1 REDLOCK_TEST_RTT=$(RTT) $(presets) -timeout 30m -run 'RollingDeploy|ListsThatDiffer|InitOnANewServer'

@@ -189,6 +189,16 @@ func TestTheRecipeForADeploymentRollsOutAndCutsNoTask(t *testing.T) {
 	require.True(t, passes("pod-1", c.Liveness))
 }
 
+// make rolling runs the unit under systemd.
+func TestTheRecipeForSystemdRestartsSlowlyCanBeEnabledAndHasNoPassword(t *testing.T) {
+	unit := recipe(t, "systemd", "ini")
+	require.Contains(t, unit, "\nRestart=always\nRestartSec=5\n", "systemd gives up after five starts in 10 s")
+	require.Contains(t, unit, "\n[Install]\nWantedBy=multi-user.target")
+	require.Contains(t, unit, "\nEnvironmentFile=/")
+	require.NotContains(t, unit, "REDLOCK_NODES")
+	require.NotContains(t, unit, "--nodes ")
+}
+
 func TestTheRecipeForALeaderSurvivesItsHost(t *testing.T) {
 	t.Parallel()
 	unit := recipe(t, "systemd", "ini")
