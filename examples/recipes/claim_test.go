@@ -118,18 +118,18 @@ func TestAJobRunsOnceThoughAllNodesHaveRestarted(t *testing.T) {
 
 func TestARunThatWasCutOffIsNotRepeated(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
-		lock, err := claimRun(t.Context(), f.newHost(), "billing", time.Hour)
+		lock, err := NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "billing")
 		require.NoError(t, err)
 		for _, n := range f.nodes {
 			n.Refuse()
 		}
-		<-lock.Lost()
+		<-lock.(gocronLock).lock.Lost()
 		require.ErrorIs(t, lock.Unlock(t.Context()), redlock.ErrLost)
 		time.Sleep(time.Minute)
 		for _, n := range f.nodes {
 			n.Accept()
 		}
-		_, err = claimRun(t.Context(), f.newHost(), "billing", time.Hour)
+		_, err = NewGocronLocker(f.newHost(), time.Hour).Lock(t.Context(), "billing")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 	})
 }
@@ -189,12 +189,12 @@ func TestGocronRunsQueuedJobsOnce(t *testing.T) {
 func TestARunIsSkippedWithoutNodesOrInterval(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		pool := f.newHost()
-		_, err := claimRun(t.Context(), pool, "report", 0)
+		_, err := NewGocronLocker(pool, 0).Lock(t.Context(), "report")
 		require.ErrorContains(t, err, "give the time between two runs")
 		for _, n := range f.nodes {
 			n.Refuse()
 		}
-		_, err = claimRun(t.Context(), pool, "report", time.Minute)
+		_, err = NewGocronLocker(pool, time.Minute).Lock(t.Context(), "report")
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		require.Less(t, time.Since(f.began), time.Minute/10)
 	})

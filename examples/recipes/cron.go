@@ -10,23 +10,25 @@ import (
 	"github.com/redlock/redlock"
 )
 
-// OnOneHost makes a job that one host of several runs, though all of them start it. run's ctx ends if the lock is lost. interval is the
-// shortest time between two runs.
+// OnOneHost makes a job that one host of several runs, though all of them start it. interval is the
+// shortest time between two runs. run's ctx ends if the lock is lost. Take further locks with that
+// ctx, so that Pool.Shutdown lets the job finish.
 func OnOneHost(pool *redlock.Pool, name string, interval time.Duration, run func(ctx context.Context) error) cron.FuncJob {
 	return func() {
-		ctx := context.Background()
-		lock, err := claimRun(ctx, pool, name, interval)
-		if errors.Is(err, redlock.ErrHeld) {
-			return // claimRun has logged it
+		ctx, began := context.Background(), false
+		job := func(ctx context.Context) error {
+			began = true
+			return run(ctx)
 		}
-		if err == nil {
-			defer lock.Unlock(ctx) // if run panics
-			err = lock.Do(run)
-			if lost := lock.Unlock(ctx); errors.Is(lost, redlock.ErrLost) && !errors.Is(err, lost) {
-				err = errors.Join(err, lost) // since the last renewal
+		err := claimRun(ctx, name, interval, func(once redlock.LockOption) error {
+			err := pool.Do(ctx, name, job, once, redlock.WithMaxWait(0), redlock.WithRunToCompletion())
+			if began && err != nil {
+				slog.Error("cron job failed", "job", name, "error", err)
+				return nil // claimRun must not take the error of an inner lock for a refusal
 			}
-		}
-		if err != nil {
+			return err
+		})
+		if err != nil && !errors.Is(err, redlock.ErrHeld) { // claimRun has logged ErrHeld
 			slog.Error("cron job failed", "job", name, "error", err)
 		}
 	}

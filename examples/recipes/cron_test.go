@@ -58,3 +58,31 @@ func TestAJobStopsWhenItsLockIsLost(t *testing.T) {
 		require.ErrorIs(t, <-causes, redlock.ErrLost)
 	})
 }
+
+func TestShutdownLetsACronJobMakeAllItsPayments(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		pool := f.newHost()
+		go OnOneHost(pool, "billing", time.Hour, func(ctx context.Context) error {
+			for range 40 {
+				if err := pool.Do(ctx, "account:a", f.job("payment")); err != nil {
+					return err
+				}
+			}
+			return nil
+		}).Run()
+		time.Sleep(10 * time.Second)
+		require.NoError(t, pool.Shutdown(t.Context()))
+		require.Len(t, f.runsOf("payment"), 40)
+	})
+}
+
+func TestTheRefusalOfAnInnerLockFailsACronJobOnce(t *testing.T) {
+	for _, refusal := range []error{redlock.ErrHeld, redlock.ErrNoQuorum} {
+		inFleet(t, func(t *testing.T, f *fleet) {
+			logged := logMessages(t)
+			OnOneHost(f.newHost(), "billing", time.Hour, func(context.Context) error { return refusal }).Run()
+			require.Len(t, logged, 1)
+			require.Contains(t, <-logged, "cron job failed")
+		})
+	}
+}

@@ -22,7 +22,12 @@ func NewGocronLocker(pool *redlock.Pool, interval time.Duration) gocron.Locker {
 }
 
 func (l gocronLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	lock, err := claimRun(ctx, l.pool, "gocron:"+job, l.interval)
+	var lock *redlock.Lock
+	name := "gocron:" + job
+	err := claimRun(ctx, name, l.interval, func(once redlock.LockOption) (err error) {
+		lock, err = l.pool.TryLock(ctx, name, once)
+		return err
+	})
 	if err == nil {
 		return gocronLock{lock, job}, nil
 	}
