@@ -35,7 +35,8 @@ func InitMiniredis(m *miniredis.Miniredis) {
 		}
 	}
 	if m.Addr() != "" && inBubble() {
-		warnOfSockets("use miniredis.NewMiniRedis and its Dial")
+		warnOfSockets("use miniredis.NewMiniRedis without starting it, and a client that has its Dial as Dialer " +
+			`and "127.0.0.1:1" as Addr`)
 	}
 
 	// The run is the address, so that it stays the same when InitMiniredis is repeated.

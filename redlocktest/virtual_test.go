@@ -185,6 +185,8 @@ func TestInVirtualTimeAClientThatHasGivenUpLeavesNoGoroutine(t *testing.T) {
 	})
 }
 
+// The other tests follow the warnings. inMemory has the Addr without which go-redis would look up
+// its default name, and so crash the next bubble.
 func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
 	var logged strings.Builder
 	defer slog.SetDefault(slog.Default())
@@ -210,7 +212,7 @@ func TestInVirtualTimeSocketsWorkWithAWarning(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, proxy.Close())
 	})
-	for _, advice := range []string{"nodes.Clients()", "inside the bubble", "NewMiniRedis", "NewProxy"} {
+	for _, advice := range []string{"nodes.Clients()", "inside the bubble", "NewMiniRedis", "127.0.0.1:1", "NewProxy"} {
 		assert.Contains(t, logged.String(), advice)
 	}
 }
