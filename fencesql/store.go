@@ -17,7 +17,9 @@
 // [Dialect] lists the supported versions. The tests use PostgreSQL 15 (also behind PgBouncer in transaction mode), MariaDB 10.11 and
 // modernc.org/sqlite. On PostgreSQL, prefer pgx: lib/pq and bun's pgdriver can block on a silent server after their ctx was cancelled.
 //
-// MySQL itself, poolers for MySQL, clusters with several writers and compatible databases are not tested. Two are known to differ:
+// A single trial on three Galera writers (MariaDB 10.11) lost no update among overlapping owners,
+// but many transactions failed with a conflict. Otherwise MySQL itself, poolers for MySQL, clusters
+// with several writers and compatible databases are not tested. Two are known to differ:
 //
 //   - TiDB takes its snapshot at BEGIN, before the claim, and so loses updates. To prevent that, use its pessimistic mode together with
 //     WithIsolation(sql.LevelReadCommitted).
