@@ -14,6 +14,8 @@ function legend(y) {
 	printf "<path class=\"life\" d=\"M148 %dv-18l30 8v-8l30 8v10z\"/>\n", y + 5
 	printf "<path class=\"renewal\" d=\"M178 %dv-18\"/>\n", y + 5
 	say("said", 218, y, "The height of the dark blue is the validity that the lock has left. Each renewal restores it.")
+	printf "<rect class=\"partly\" x=\"830\" y=\"%d\" width=\"30\" height=\"14\"/>\n", y - 11
+	say("said", 870, y, "Only some clients find the node away.")
 }
 # Not every viewer of SVG knows CSS variables, so the light colours are filled in.
 /<style>:root/ {
