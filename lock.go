@@ -187,9 +187,12 @@ func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 // not change. You need it only to move to other servers: a process that locks a resource on both the old and the new ones reserves the
 // higher of its two tokens on both, as in the manual's [moving without stopping].
 //
-// If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease. It refuses an f
-// that is more than half the restart guard ahead of the nodes' clocks, because only these keep fences rising after a loss of data.
-// Without a guard there is no such promise, and the limit is half a year.
+// If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease.
+//
+// A fencing token is a time, in microseconds since 1970. After a loss of data, only the nodes'
+// clocks keep tokens rising. So ReserveFence refuses an f that is ahead of those clocks by more
+// than half the restart guard, which is 15 s by default. Without a restart guard there is no such
+// promise, and the limit is half a year.
 //
 // [moving without stopping]: https://github.com/redlock/redlock/blob/main/docs/operations.md#moving-without-stopping
 func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
