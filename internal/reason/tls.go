@@ -10,9 +10,11 @@ import (
 
 // Advice about TLS names the command's flag, and what a Go program sets instead.
 const (
-	// NoTLS is for a server that does not answer a handshake.
-	NoTLS = "if its port has no TLS, use redis:// and no TLSConfig"
+	// NoHandshake is for a handshake that times out. A port without TLS, a frozen server and a path
+	// that drops the handshake's large packets all look like that.
+	NoHandshake = "check the server, and whether the network drops large packets (MTU); only " + noTLS
 
+	noTLS    = "if its port has no TLS, use redis:// and no TLSConfig"
 	giveCert = "give --cert and --key, or set TLSConfig.Certificates"
 )
 
@@ -51,7 +53,7 @@ func ExplainTLS(err error) error {
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
-		advice = NoTLS
+		advice = noTLS
 	case errors.As(err, new(x509.HostnameError)):
 		advice = "use a host name that its certificate has, or set TLSConfig.ServerName"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:

@@ -120,7 +120,7 @@ func (cfg *config) inspectForInit(ctx context.Context, client *redis.Client, i, 
 		overTLS := client.Options().TLSConfig != nil
 		err = reason.WithTLSAdvice(err, overTLS)
 		if overTLS && errors.Is(err, context.DeadlineExceeded) {
-			err = reason.Text("no connection in time: " + reason.NoTLS)
+			err = reason.Text("no connection in time: " + reason.NoHandshake)
 		}
 		return inspectionResult{}, reason.WithoutSecrets(err, client.Options().Username, client.Options().Password)
 	}

@@ -2,6 +2,7 @@ package operations
 
 import (
 	"crypto/tls"
+	"net"
 	"testing"
 	"time"
 
@@ -50,6 +51,16 @@ func TestTLSOnAPlainPortGetsItsAdvice(t *testing.T) {
 		t.Parallel()
 		requireAdvice(t, p, "use redis://")
 	})
+}
+
+// The path lets the connection through, and loses the handshake's first message, which is large.
+func TestTLSBehindAPathThatDropsLargePacketsNamesThatCause(t *testing.T) {
+	t.Parallel()
+	path, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, and nobody reads them
+	require.NoError(t, err)
+	defer path.Close()
+	p := bestEffort(t, "rediss://"+path.Addr().String()+"?dial_timeout=1s")
+	requireAdvice(t, p, "drops large packets.*only if its port has no TLS")
 }
 
 func TestAFrozenServerThatHasSpokenTLSIsNotSuspected(t *testing.T) {

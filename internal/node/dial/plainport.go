@@ -41,5 +41,5 @@ func (w *plainPortWatch) advise(why error) error {
 	if w.hasAnswered || w.unanswered == nil || !w.unanswered.HasConnected() {
 		return why
 	}
-	return reason.Text(why.Error() + ": " + reason.NoTLS)
+	return reason.Text(why.Error() + ": " + reason.NoHandshake)
 }
