@@ -207,7 +207,8 @@ func (e *QuorumError) explainForecast(f voters.QuorumForecast) {
 // explainClockPause adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
 func (e *QuorumError) explainClockPause(clockPause time.Duration) {
 	clockPause = voters.Readable(clockPause)
-	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: "our own clock was wrong: no new lock for another " + clockPause.String()})
+	text := "our own clock was wrong: no new lock for another " + clockPause.String() + voters.ClockStopsAdvice
+	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: text})
 }
 
 // isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.

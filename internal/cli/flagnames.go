@@ -3,6 +3,8 @@ package cli
 import (
 	"regexp"
 	"strings"
+
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // flagOf has what the command's user writes for an option of the library.
@@ -31,7 +33,8 @@ var option = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(With[A-Z]\w+)(?:\(([^()]*)
 var goOnly = strings.NewReplacer("WithClusterVotes, or ", "", "WithLease or ", "", "WithQuorum: AtLeast(", "WithQuorum(", ", or into the client's options", "",
 	", or in the client's options", "", ", or a client from redlock.NewFailoverClient", "", " or a ClusterClient", "", ", or a plain client", "",
 	", also of the pool's options", "", "leave the option out", "leave the flag out", " or a TLSConfig", "", " and no TLSConfig", "",
-	", or set TLSConfig.RootCAs", "", ", or set TLSConfig.Certificates", "", ", or set TLSConfig.ServerName", "")
+	", or set TLSConfig.RootCAs", "", ", or set TLSConfig.Certificates", "", ", or set TLSConfig.ServerName", "",
+	voters.ClockStopsAdvice, "")
 
 // NameFlags rewrites a message of the library for the command's user: WithRestartGuard(0) becomes --guard 0. Keys and labels are in
 // quotes, and stay as they are.

@@ -33,6 +33,49 @@ func TestAResumedVMPausesForSecondsOnlyIfThreeClocksAgreeAndNoneObjects(t *testi
 	}
 }
 
+// Some hosts of functions stop a process's clocks between requests, so the nodes' clocks seem to jump.
+func TestTheAdviceWorksOnAHostThatStopsTheClockBetweenRequests(t *testing.T) {
+	const advice = "use a pool for each request, or WithBestEffort and another WithKeyPrefix"
+	for _, n := range []int{1, 3} {
+		for _, stop := range []time.Duration{time.Second, 10 * time.Minute} {
+			runOnPeers(t, fmt.Sprint(n, " nodes, ", stop), n, func(t *testing.T, ps Peers) {
+				ps.delay(time.Millisecond)
+				requests := func(handle func()) {
+					for range 10 {
+						moveClocks(ps, stop)
+						handle()
+						time.Sleep(20 * time.Millisecond) // the rest of the request
+					}
+				}
+
+				events, observe := stepEvents()
+				shared := warmPool(t, ps, observe)
+				var err error
+				requests(func() {
+					err = unlocked(shared.TryLock(bg, "a"))
+					require.ErrorIs(t, err, ErrNoQuorum)
+				})
+				require.ErrorContains(t, (<-events).Err, advice)
+				require.ErrorContains(t, err, advice)
+				require.NoError(t, shared.Close())
+
+				requests(func() {
+					p := foundingPool(t, ps)
+					require.NoError(t, unlocked(p.TryLock(bg, "b")), "with a pool for each request")
+					require.NoError(t, p.Close())
+				})
+
+				require.ErrorIs(t, unlocked(bestEffortPool(t, ps).TryLock(bg, "c")), ErrSettings)
+				ps.flush() // a fake server has only one keyspace
+				shared = foundingPool(t, ps, WithBestEffort(), WithKeyPrefix("other:"))
+				requests(func() {
+					require.NoError(t, unlocked(shared.TryLock(bg, "c")), "with best effort")
+				})
+			})
+		}
+	}
+}
+
 func TestOurOwnWrongRateCostsTheWholeWait(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)

@@ -182,13 +182,13 @@ func (judge *clockJudge) tryClose(check *crossCheck) {
 		// If the servers' clocks went ahead, ours has missed that time, and must catch up. If ours went ahead, that has only shortened our
 		// locks.
 		by := check.ourError()
-		how, missed := "stood still for", by
+		how, missed, advice := "stood still for", by, ClockStopsAdvice
 		if check.jump.direction == behind {
-			how, missed = "went ahead by", 0
+			how, missed, advice = "went ahead by", 0, ""
 		}
 		judge.blameOurClockLocked(check, now, missed)
 		judge.table.mu.Unlock()
-		why := reason.Format("our own clock %s %v, by most of the nodes' clocks", how, by.Round(time.Millisecond))
+		why := reason.Format("our own clock %s %v, by most of the nodes' clocks%s", how, by.Round(time.Millisecond), advice)
 		judge.cfg.Pool.ClockMissed(missed)
 		judge.cfg.Pool.Report(Event{Kind: ClockWrong, Why: why})
 	} else {

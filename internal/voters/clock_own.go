@@ -15,6 +15,12 @@ import (
 // If three servers have moved alike and none objects, the fault is ours beyond reasonable doubt, and a brief pause is enough. It lasts until
 // a connected holder would have noticed a step. A new pool, which has no earlier readings, would not wait either.
 
+// ClockStopsAdvice ends the messages about a pause. A host that stops the clock between requests
+// begins a new pause with each request. A new pool has no earlier readings to compare, and a pool
+// with best effort compares none, but is refused under the key prefix of pools with a guard.
+const ClockStopsAdvice = "; if this host stops the clock between requests, use a pool for each request, " +
+	"or WithBestEffort and another WithKeyPrefix"
+
 // ownClockFault is a cross-check's conclusion that our own clock was wrong.
 type ownClockFault struct {
 	// Set by blameOurClockLocked, then read-only.
