@@ -79,7 +79,8 @@ type keyspace struct {
 // initializing makes the tests of one process take turns. Those of other processes show as markers that change.
 var initializing sync.Mutex
 
-// initUnlessInUse writes only through voters.InitSlots, which refuses a keyspace in which a lock may be held.
+// initUnlessInUse writes only through package voters, which refuses a keyspace in which a lock may
+// be held.
 func (k keyspace) initUnlessInUse() error {
 	initializing.Lock()
 	defer initializing.Unlock()
@@ -95,7 +96,7 @@ func (k keyspace) initUnlessInUse() error {
 		case err != nil && (slices.Equal(now, before) || ctx.Err() != nil):
 			return err
 		}
-		if before, err = now, voters.InitSlots(ctx, k.clients, k.slots, k.prefix); err == nil {
+		if before, err = now, voters.InitAfterBestEffort(ctx, k.clients, k.slots, k.prefix); err == nil {
 			return nil
 		}
 		time.Sleep(rand.N(50 * time.Millisecond))
@@ -106,7 +107,7 @@ func (k keyspace) initUnlessInUse() error {
 func (k keyspace) forgetBestEffort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), setUpTimeout)
 	defer cancel()
-	if !voters.Unguarded(ctx, k.clients, k.slots, k.prefix) {
+	if voters.FindBestEffort(ctx, k.clients, k.slots, k.prefix) == nil {
 		return nil
 	}
 	for i, client := range k.clients {

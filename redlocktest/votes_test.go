@@ -72,15 +72,19 @@ func TestInitEndsTheWaitOfNewServers(t *testing.T) {
 }
 
 func TestInitLetsAGuardedPoolFollowABestEffortOne(t *testing.T) {
-	n := Start(t, 1).Node(0)
-	n.FlushAll()
-	c := bare(t, n.Addr())
-	p, err := redlock.New([]*redis.Client{c}, redlock.WithBestEffort())
-	require.NoError(t, err)
-	require.NoError(t, p.Do(t.Context(), "a", func(context.Context) error { return nil }))
-	require.NoError(t, p.Close())
-	Init(t, c)
-	require.True(t, locks(t, []*redis.Client{c}))
+	for _, size := range []int{1, 3} {
+		var clients []*redis.Client
+		for _, n := range Start(t, size).All() {
+			n.FlushAll()
+			clients = append(clients, bare(t, n.Addr()))
+		}
+		p, err := redlock.New(clients[:1], redlock.WithBestEffort())
+		require.NoError(t, err)
+		require.NoError(t, p.Do(t.Context(), "a", func(context.Context) error { return nil }))
+		require.NoError(t, p.Close())
+		Init(t, clients...)
+		require.True(t, locks(t, clients), "with %d nodes", size)
+	}
 }
 
 // fatal is a testing.TB that keeps the message of Fatal.

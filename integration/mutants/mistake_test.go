@@ -27,7 +27,7 @@ var mistakeMutants = []mutant{
 		one(gate, "author.kind == clearedForUs &&", "false && author.kind == clearedForUs &&"),
 		check{"internal/voters", "TestAQuorumWaitsForOurVoteOnANodeThatInitHasCleared", "may get that node first"}},
 	{"mistake: a command turns the guard on",
-		one(permission, "case sc.authors.areUnguarded():", "case false:"),
+		one(permission, "sc.authors[i], sc.authors.bestEffortUse()", "sc.authors[i], (*BestEffortUse)(nil)"),
 		check{locktest, leavesAlone + "new servers", "the command has changed the servers"}},
 	{"mistake: counters alone show no client",
 		lua("guard", "if counters[i] then", "if false then"),

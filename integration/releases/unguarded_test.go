@@ -22,6 +22,33 @@ func TestNoCommandTurnsTheGuardOnForServicesOfARelease(t *testing.T) {
 	})
 }
 
+func TestNoCommandGrowsTheBestEffortKeyspaceOfARelease(t *testing.T) {
+	forReleases(t, release.coexists, func(t *testing.T, old release) {
+		k := newKeyspaceOf(t, 3, nil, old, checkout)
+		service := []string{"--guard", "0", "--nodes", k.URLs()[2]}
+		k.lockOnce(old, service...)
+		for _, command := range []struct {
+			args []string
+			code int
+		}{
+			{[]string{"init", "--yes"}, exitIncomplete},
+			{[]string{"doctor"}, exitIncomplete},
+			{[]string{"ready"}, exitNotReady},
+			{[]string{"run", "--wait", "0", resource, "--", "true"}, exitUsage},
+		} {
+			before := k.state()
+			refusal := k.redlock(checkout, command.args...).finish()
+			require.Equal(t, before, k.state())
+			refusal.requireCode(t, command.code)
+			require.Contains(t, refusal.stderr, k.Server(2).Addr()+": best-effort clients")
+		}
+
+		k.redlock(old, "init", "--yes").finish() // some releases mark all three servers
+		require.Contains(t, k.redlock(checkout, "ready").finish().stderr, "best-effort clients")
+		k.lockOnce(old, service...)
+	})
+}
+
 func TestReadyBeginsTheWaitWhereTheMarkersOfAReleaseWereDeleted(t *testing.T) {
 	forReleases(t, release.isLatest, func(t *testing.T, old release) {
 		k := newKeyspace(t, old, checkout)

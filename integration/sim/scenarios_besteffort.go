@@ -70,7 +70,9 @@ func forgottenOption(s *stage) {
 	}
 }
 
-// strayBestEffort leaves the fence counter of a best-effort lock on a minority of new servers. A pool that names no guard has to take them.
+// strayBestEffort leaves the fence counter of a best-effort lock on a minority of new servers. That
+// may be a service that has got more servers, so a pool that names no guard is refused. Once another
+// server shows a client with a guard, the lock was a stray's, and the pool has to take all servers.
 func strayBestEffort(s *stage) {
 	flushAll(s)
 	for _, n := range s.nodes[:1+s.r.IntN(len(s.nodes)/2)] {
@@ -78,6 +80,15 @@ func strayBestEffort(s *stage) {
 	}
 	p := s.uncheckedPool(cli.GuardOption(s.plan.config().guard, false))
 	defer p.end(0)
+	_, _ = p.TryLock(s.ctx, "grown")
+	s.pass(s.plan.wait(), 2*s.plan.wait())
+	if _, err := p.TryLock(s.ctx, "grown"); !errors.Is(err, redlock.ErrSettings) {
+		s.check.report(ruleStranger, "a pool that names no guard has grown a best-effort keyspace: %v", err)
+	}
+
+	last := s.nodes[len(s.nodes)-1]
+	last.Do(func() { last.Fields["guard"] = "on" })
+	s.pass(2*time.Second, 3*time.Second) // until the pool's next inspection
 	ctx, cancel := context.WithTimeout(s.ctx, 2*s.plan.wait()+10*time.Second)
 	defer cancel()
 	if err := p.Ready(ctx); err != nil {

@@ -84,7 +84,9 @@ func allVote(p *Pool) bool {
 	return !slices.ContainsFunc(p.Stats().Nodes, func(n NodeStats) bool { return !n.Votes })
 }
 
-func runInit(t *testing.T, ps Peers) {
+func runInit(t *testing.T, ps Peers) { require.NoError(t, tryInit(ps)) }
+
+func tryInit(ps Peers) error {
 	var clients []*redis.Client
 	for _, x := range ps {
 		x.Do(func() { x.Raw["scan"] = "*2\r\n$1\r\n0\r\n*0\r\n" })
@@ -92,7 +94,7 @@ func runInit(t *testing.T, ps Peers) {
 		defer c.Close()
 		clients = append(clients, c)
 	}
-	require.NoError(t, voters.Init(bg, clients, "lock:"))
+	return voters.Init(bg, clients, "lock:")
 }
 
 // voteAsOlderClient gives x the vote that like has, without a seat.

@@ -97,10 +97,6 @@ func TestACommandHealsAKeyspaceThatHadAGuard(t *testing.T) {
 			useAndClose(t, unguardedPool(t, ps[:1]))
 			return nil
 		},
-		"a stray client on one empty server": func(t *testing.T, ps Peers) *Pool {
-			useAndClose(t, unguardedPool(t, ps[:1]))
-			return nil
-		},
 		"a stray client beside a running command": func(t *testing.T, ps Peers) *Pool {
 			initPeers(ps)
 			p := commandPool(t, ps)
@@ -156,7 +152,9 @@ func TestAStrayClientThatGoesOnNeitherStopsAServiceNorLowersItsTokens(t *testing
 	inBubbles(t, map[string]bool{"a new service": false, "a running service": true}, func(t *testing.T, _ string, running bool) {
 		ps := blankPeers(t, 3)
 		service := commandPool(t, ps)
-		if running {
+		if !running {
+			markPeers(ps[1:2], 3, guard, "votes")
+		} else {
 			initPeers(ps)
 			warm(t, service)
 			ps[0].Reboot(false)
@@ -222,6 +220,7 @@ func TestAWaitingPoolYieldsToTheFirstBestEffortLockOnAllNodes(t *testing.T) {
 func TestShortLivedClientsTakeAMinorityBack(t *testing.T) {
 	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		useAndClose(t, unguardedPool(t, ps[:1]))
+		markPeers(ps[1:], 3, guard, "votes")
 		ps[1].Refuse()
 		once := func() error {
 			p := commandPool(t, ps)

@@ -65,7 +65,8 @@
 //   - "its marker is damaged", "its clients have another version" (config.whyNotOurs). An operator has to act.
 //   - Its marker, or another node's while none votes for us, has other settings (settings_permission.go). The pool takes a node over once
 //     its own majority votes, or a foreign nonce is abandoned. Otherwise an operator has to act.
-//   - "best-effort clients use this key prefix": the user has named no guard, and has to choose (settings_unguarded.go).
+//   - "best-effort clients use this key prefix", on this node or another: the user has named no
+//     guard, and has to choose (settings_unguarded.go).
 //
 // A node is waiting until all of these are over (Voter.advanceToVote):
 //

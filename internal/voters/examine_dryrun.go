@@ -63,7 +63,7 @@ func (dry *dryRun) firstStep(i int, f *Finding) {
 	case f.fault != nil, author.kind == damaged:
 		dry.table.nodes[i].state = unfit
 	case author.kind == noAuthor:
-		*author = markerAuthor{kind: ownNonce}
+		*author = markerAuthor{kind: ownNonce, guard: author.guard}
 	}
 	if dry.cfg.Guard > 0 { // a pool without a guard does not look at markers, and so has no quarantine
 		dry.settings.outlastForeignLocksLocked(i)

@@ -26,6 +26,9 @@ import (
 // one of the nodes does not answer, must not vote, was used before, or has the key of a lock. After Init, the first client gives each node
 // its vote without a restart delay. A client with fewer nodes than Init was given is refused.
 //
+// Init also refuses a keyspace that belongs to best-effort clients (settings_unguarded.go). They
+// ignore its markers, and would go on taking locks.
+//
 // A repeated call changes nothing. It returns a *UsedError once a client has taken the markers over, or a server has restarted with one.
 func Init(ctx context.Context, clients []*redis.Client, prefix string) error {
 	return InitSlots(ctx, clients, nil, prefix)
@@ -42,10 +45,22 @@ func (*UsedError) Error() string {
 
 // InitSlots is Init for nodes that may be hash slots. Each client leads to the master of its slot. slots may be nil.
 func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
-	// 1. Inspect all nodes, as the most lenient pool would that reads markers.
-	cfg := newConfig(Options{Slots: slots, Keys: protocol.Keyspace(prefix), Guard: clock.Forever, EvictionAllowed: true})
+	return initNodes(ctx, clients, Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, true)
+}
+
+// InitAfterBestEffort is InitSlots for a caller who knows that any best-effort clients have ended.
+func InitAfterBestEffort(ctx context.Context, clients []*redis.Client, slots []protocol.Slot, prefix string) error {
+	return initNodes(ctx, clients, Options{Slots: slots, Keys: protocol.Keyspace(prefix)}, false)
+}
+
+// initNodes is InitSlots for the slots and the keys of o.
+func initNodes(ctx context.Context, clients []*redis.Client, o Options, yieldToBestEffort bool) error {
+	// 1. Inspect all nodes, as the most lenient pool would that reads markers and names no guard.
+	o.Guard, o.GuardAssumed, o.EvictionAllowed = clock.Forever, true, true
+	cfg := newConfig(o)
 	var names []string
 	var found []inspectionResult
+	var authors markerAuthors
 	refusal := func(i int, why error) error {
 		return fmt.Errorf("redlock: node %s: %w; no node was changed", names[i], why)
 	}
@@ -55,23 +70,28 @@ func InitSlots(ctx context.Context, clients []*redis.Client, slots []protocol.Sl
 		if err = cmp.Or(err, duplicateError(names, i, func(j int) string { return found[j].server.Process })); err != nil {
 			return refusal(i, err)
 		}
+		authors = append(authors, cfg.authorOf(got.stored, got.server, 0))
 	}
 	cfg.Nodes = names
 
-	// 2. Leave a keyspace alone that exists, or may have locks.
+	// 2. Leave a keyspace alone that exists, or may have locks. A deploy script may repeat Init for
+	// best-effort clients that list all these nodes. That grows nothing, and so is no mistake.
+	wasUsed, isCleared := slices.ContainsFunc(found, inspectionResult.wasUsed), cfg.areClearedTogether(found)
+	bestEffort := authors.bestEffortUse()
 	switch {
-	case slices.ContainsFunc(found, inspectionResult.wasUsed):
+	case yieldToBestEffort && bestEffort != nil && !(bestEffort.OnMost && (wasUsed || isCleared)):
+		return refusal(bestEffort.Node, UsedByBestEffort)
+	case wasUsed:
 		used := new(UsedError)
 		for _, got := range found {
 			used.Waits = append(used.Waits, got.lacksVote())
 		}
 		return used
-	case cfg.areClearedTogether(found): // a repeated call; clients without a guard leave the markers so
+	case isCleared: // a repeated call; clients without a guard leave the markers so
 		return nil
 	}
 	for i, client := range clients {
-		found[i].stored.Guard = cfg.askGuardUse(ctx, client, i) // for Mark, which keeps it
-		if err := searchLocks(ctx, client, cfg.KeysOf(i), prefix == ""); err != nil {
+		if err := searchLocks(ctx, client, cfg.KeysOf(i), o.Keys == ""); err != nil {
 			return refusal(i, err)
 		}
 	}

@@ -56,7 +56,7 @@ func (v *Voter) writeNonce(c Conn, n protocol.Note) {
 	}
 	nonce := v.cfg.agreement.Nonce(v.server.Run, v.marker.stored.Marker).With(n)
 	// If the guard is only our default, and the server is empty, it may be meant for best-effort clients. They may remove a tentative nonce.
-	if v.settings.isTentative(v.node) {
+	if v.settings.isTentative() {
 		nonce.Guard = protocol.GuardTentative
 	}
 	v.replaceMarker(c, nonce, counters)

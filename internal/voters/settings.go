@@ -38,14 +38,10 @@ type settingsCheck struct {
 	authors          markerAuthors // of the last marker that each node has shown, also if it is away by now
 	noFirstVoteUntil clock.Mono    // a bootstrapping pool gives no vote before this time, because it has seen a foreign marker
 	quarantineFloor  clock.Mono    // the part of quarantineUntil that no stamp can shorten
-
-	// Guarded by table.mu, too; see settings_unguarded.go.
-	unguardedFinds    int   // how often a node has begun to show clients without a guard
-	findsAtInspection []int // by node: unguardedFinds when its last inspection left
 }
 
 func newSettingsCheck(cfg *config, t *nodeTable) *settingsCheck {
-	return &settingsCheck{cfg: cfg, table: t, authors: make(markerAuthors, len(cfg.Nodes)), findsAtInspection: make([]int, len(cfg.Nodes))}
+	return &settingsCheck{cfg: cfg, table: t, authors: make(markerAuthors, len(cfg.Nodes))}
 }
 
 // authorsLocked returns the author of each node's marker. The caller must not change them.
@@ -57,9 +53,6 @@ func (sc *settingsCheck) setAuthor(i int, author markerAuthor) {
 	sc.table.mu.Lock()
 	if sc.authors[i].guard == protocol.GuardOn { // a server that loses its data keeps its clients
 		author.guard = protocol.GuardOn
-	}
-	if author.guard == protocol.GuardOff && sc.authors[i].guard != protocol.GuardOff {
-		sc.unguardedFinds++
 	}
 	changed := sc.authors[i] != author
 
@@ -103,8 +96,8 @@ type Conflict struct {
 func (sc *settingsCheck) conflict() *Conflict {
 	sc.table.mu.Lock()
 	defer sc.table.mu.Unlock()
-	if sc.authors.areUnguarded() {
-		return &Conflict{Why: reasonUnguarded, Final: true}
+	if use := sc.authors.bestEffortUse(); use != nil {
+		return &Conflict{Why: reason.Format("node %s: %v", sc.cfg.Nodes[use.Node], use.reason()), Final: true}
 	}
 	if i := sc.authors.firstBlocker(); i >= 0 {
 		return &Conflict{Why: reason.Format("node %s: %v", sc.cfg.Nodes[i], sc.cfg.whyNotOurs(i, sc.authors[i])), Final: true}

@@ -46,18 +46,18 @@ const (
 // permission decides what may be done with node i's marker, which is not our vote for the server's present run. It asks three
 // questions in turn:
 //
-//  1. Do best-effort clients use most nodes, or this one and perhaps others by now? Then nothing is written (settings_unguarded.go).
+//  1. Does the keyspace belong to best-effort clients? Then nothing is written (settings_unguarded.go).
 //  2. Is the marker foreign or damaged? Then it is taken over, or the reason says whether and when it will be.
 //  3. Otherwise the marker is ours, Init's or missing. Do the other nodes stand in the way?
 func (sc *settingsCheck) permission(i int) writePermission {
 	sc.table.mu.Lock()
 	defer sc.table.mu.Unlock()
-	author := sc.authors[i]
+	author, bestEffort := sc.authors[i], sc.authors.bestEffortUse()
 	switch why := sc.cfg.whyNotOurs(i, author); {
-	case sc.authors.areUnguarded():
-		return writePermission{action: keepOut, why: reasonUnguarded}
-	case author.guard == protocol.GuardOff && sc.awaitsReinspectionsLocked():
-		return writePermission{action: awaitOthers, why: reasonUnheard}
+	case bestEffort != nil && author.guard == protocol.GuardOff:
+		return writePermission{action: keepOut, why: bestEffort.reason()}
+	case bestEffort != nil:
+		return writePermission{action: keepOut, why: sc.blockedBy(bestEffort.Node)}
 	case why != nil && sc.mayTakeOverLocked(i):
 		return writePermission{action: takeOver, why: why, note: protocol.Note{Quarantine: max(sc.foreignLockTimeLocked(i), sc.quarantine())}}
 	case author.kind == foreignNonce && sc.cfg.Clock.Mono() >= sc.abandonedAtLocked() && sc.bootstrapLacksQuorumLocked(i):
@@ -205,6 +205,9 @@ func (sc *settingsCheck) stampUse(i int, stage markerStage) stampUse {
 		return leaveStamp
 	case sc.authors.isBootstrapping() && !sc.table.allHeardLocked(i), kind == foreignNonce && sc.authors.firstBlocker() >= 0:
 		// The pool may write nothing: it is bootstrapping and has not heard all nodes, or it is refused for good.
+		return leaveStamp
+	case sc.authors.bestEffortUse() != nil:
+		// The pool is refused, too, though the server has a nonce that was written earlier.
 		return leaveStamp
 	case kind == ownNonce && sc.authors.isBootstrapping() && slices.ContainsFunc(sc.authors, markerAuthor.isForeign):
 		// A bootstrapping pool's delay begins only when the foreign marker is gone. The next process may not see that marker, and must get

@@ -129,13 +129,12 @@ func (v *Voter) Step(c Conn) {
 	v.gate.update(v.node, func(n *nodeEntry) { n.step.running = true })
 	defer v.gate.update(v.node, func(n *nodeEntry) { n.step.running, n.step.version = false, v.tableVersion })
 
-	// 1. Inspect the server if it is time, or if another node has shown best-effort clients that this one may show by now, too. If the
-	// node's name may lead to another server, connect again instead. A count of its replicas that shows
-	// a change makes the inspection due.
+	// 1. Inspect the server if it is time. If the node's name may lead to another server, connect
+	// again instead. A count of its replicas that shows a change makes the inspection due.
 	if now >= v.nextCount() && !v.countReplicas(c) {
 		return
 	}
-	if finds, outdated := v.settings.needsReinspection(v.node); outdated && !v.redial || now >= v.schedule.next(v.cfg, v.fault) {
+	if now >= v.schedule.next(v.cfg, v.fault) {
 		v.schedule.begin(now)
 		// If it is too soon for that, the inspection shows what a new connection to the same server
 		// would. But a slot waits: its old master may not know what the census has shown.
@@ -149,7 +148,6 @@ func (v *Voter) Step(c Conn) {
 		if v.takeInspection(inspection, asked); v.fault != nil || v.server.Run != run {
 			v.chooseMarker() // at once, for requests go on during the rest of this step
 		}
-		v.settings.noteInspection(v.node, finds)
 	}
 
 	// 2. Read the server's clock if some clock is in doubt. Read it again if the answer took too long to tell anything.

@@ -122,8 +122,9 @@ func TestARepeatedInitChangesNothingWhileALockIsHeld(t *testing.T) {
 		look(t, ns, nil, cli.ExitOK, "init", "--yes")
 		l := holdEverywhere(t, ns, redlock.WithRestartGuard(guard))
 		before := votingState(t, ns)
-		out, _ := look(t, ns, l, cli.ExitOK, "init", "--yes")
+		out, errs := look(t, ns, l, cli.ExitOK, "init", "--yes")
 		require.NotContains(t, out, "restarted")
+		require.Equal(t, guard == 0, strings.Contains(errs, "best-effort clients"), errs)
 		require.Equal(t, before, votingState(t, ns))
 		require.NoError(t, l.Extend(t.Context()))
 	}

@@ -22,8 +22,8 @@ func TestOnlyTheGuardFlagTurnsTheGuardOn(t *testing.T) {
 	}
 	_, errs = look(t, ns, nil, cli.ExitOK, "doctor")
 	require.Contains(t, errs, "a check with --guard 0")
-	out, _ := look(t, ns, nil, cli.ExitOK, "init", "--yes")
-	require.Contains(t, out, "best-effort clients have locked here last")
+	_, errs = look(t, ns, nil, cli.ExitIncomplete, "init", "--yes")
+	require.Contains(t, errs, "best-effort clients use this key prefix")
 	look(t, ns, nil, cli.ExitFailed, "ready")
 	look(t, ns, nil, cli.ExitOK, "ready", "--guard", "0", "--wait", "30")
 

@@ -10,7 +10,6 @@ import (
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
 	"github.com/redlock/redlock/internal/protocol"
-	"github.com/redlock/redlock/internal/target"
 	"github.com/redlock/redlock/internal/voters"
 	"github.com/spf13/cobra"
 )
@@ -109,9 +108,9 @@ func (r *doctorRun) findMasters(ctx context.Context) (all []chan string) {
 
 // serviceOptions returns the options of the services that use the nodes: as the flags say, or else as the nodes do.
 func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
-	unguarded := make(chan bool, 1)
+	found := make(chan *voters.BestEffortUse, 1)
 	go func() { // beside checkGroup, so that a node that hangs is waited for once
-		unguarded <- !r.guardGiven && voters.Unguarded(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix)
+		found <- r.findBestEffort(ctx)
 	}()
 	strangers := r.checkGroup(ctx)
 	agreed := r.group
@@ -121,7 +120,11 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	if agreed.Legacy {
 		agreed.Failover = cli.DefaultFailover
 	}
-	if <-unguarded {
+	bestEffort := <-found
+	if bestEffort != nil && (!r.guardGiven || r.guard > 0) {
+		r.warnOfBestEffort(bestEffort)
+	}
+	if bestEffort != nil && bestEffort.OnMost && !r.guardGiven {
 		agreed.Guard = 0
 		r.Log.Printf("the nodes' last clients had no restart guard, so this is a check with --guard 0: " +
 			"a restart, a failover or an eviction can give a lock two owners")
@@ -132,7 +135,9 @@ func (r *doctorRun) serviceOptions(ctx context.Context) []redlock.Option {
 	if !r.failoverGiven {
 		r.failover = agreed.Failover
 	}
-	opts := []redlock.Option{redlock.WithRestartGuard(r.guard), redlock.WithFailover(r.failover)}
+	// Beside best-effort clients, a service that names no guard is refused, and so is this check.
+	guard := cli.GuardOption(r.guard, r.guardGiven || bestEffort == nil || bestEffort.OnMost)
+	opts := []redlock.Option{guard, redlock.WithFailover(r.failover)}
 	if r.evictionAllowed {
 		opts = append(opts, redlock.WithEvictionAllowed())
 	}

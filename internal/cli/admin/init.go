@@ -32,7 +32,9 @@ has lost its data. Give init all nodes. To let the restart delay pass instead,
 run redlock ready --wait 1m.
 
 Use init only if nobody can hold a lock there: the nodes are new, or all their
-clients are stopped. It refuses a new node that has a key under --prefix.
+clients are stopped. It refuses a new node that has a key under --prefix, and
+a prefix that best-effort clients have used.
+
 Repeating init on initialised nodes changes nothing, but servers that have all
 lost their data look new.
 
@@ -75,9 +77,8 @@ func (r *initRun) run(ctx context.Context) error {
 	// 3. Say what has become of each.
 	r.wrapped(r.keyspace())
 	first := "the first client connects"
-	if voters.Unguarded(ctx, r.nodes.Clients, target.Slots(r.nodes.Targets), r.prefix) {
-		r.wrapped("best-effort clients have locked here last, so a client without --guard or WithRestartGuard is refused. To turn the restart guard on, stop them " +
-			"and run redlock ready --guard 30s with your services' settings")
+	if use := r.findBestEffort(ctx); use != nil { // init was repeated, and has changed nothing
+		r.warnOfBestEffort(use)
 		first = "a client connects with --guard or WithRestartGuard"
 	}
 	for i := range r.nodes.Len() {

@@ -134,13 +134,23 @@ func (o *operator) keyspace() string { return fmt.Sprintf("key prefix %q", o.pre
 // hint says what the user may have meant if there is no lock.
 func (o *operator) hint(ctx context.Context, key string) {
 	switch {
-	case !o.used && !o.hasMarker(ctx) && !voters.Unguarded(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix):
+	case !o.used && !o.hasMarker(ctx) && o.findBestEffort(ctx) == nil:
 		o.Log.Printf("nothing shows that a service has ever taken a lock with the %s on these nodes: are they the right ones?", o.keyspace())
 	case strings.ContainsAny(key, "*?["):
 		o.Log.Printf("this is the lock of exactly %q: for patterns use redlock list", cli.Excerpt(key))
 	case o.prefix != "" && strings.HasPrefix(key, o.prefix):
 		o.Log.Printf("leave out %q: it is added to every key", o.prefix)
 	}
+}
+
+// findBestEffort returns nil unless the keyspace belongs to best-effort clients.
+func (o *operator) findBestEffort(ctx context.Context) *voters.BestEffortUse {
+	return voters.FindBestEffort(ctx, o.nodes.Clients, target.Slots(o.nodes.Targets), o.prefix)
+}
+
+// warnOfBestEffort names a node of best-effort clients, and the ways to a restart guard.
+func (o *operator) warnOfBestEffort(use *voters.BestEffortUse) {
+	o.Log.Printf("warning: node %s: %s", o.nodes.Addr(use.Node), cli.Reason(voters.UsedByBestEffort))
 }
 
 // hasMarker returns whether a node has a marker of the keyspace. That of redlock init has no agreement.
