@@ -168,10 +168,13 @@ func TestWithoutAPrefixOtherDataIsNoLock(t *testing.T) {
 	ns := clitest.EmptyNodes(t, 1)
 	ns.Node(0).Set("session:1", "a secret", time.Minute)
 	require.NoError(t, ns.Node(0).Client().HSet(t.Context(), "user:1", "name", "x").Err())
-	l := holdEverywhere(t, ns, redlock.WithKeyPrefix(""), redlock.WithRestartGuard(0))
+	l := holdEverywhere(t, ns, redlock.WithKeyPrefix(""), redlock.WithRestartGuard(0), redlock.WithTTL(time.Hour))
 	out, _ := look(t, ns, l, cli.ExitOK, "list", "--prefix=")
 	require.Contains(t, out, "held")
 	require.NotRegexp(t, "session|user:", out)
+
+	// Only the lock itself is left to keep init out, and no trace of its best-effort client.
+	require.NoError(t, ns.Node(0).Client().Del(t.Context(), "redlock:node").Err())
 	_, errs := look(t, ns, l, cli.ExitIncomplete, "init", "--yes", "--prefix=")
 	require.Contains(t, errs, `the key "held"`)
 
