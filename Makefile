@@ -190,7 +190,7 @@ soak: ## break real servers under contending processes and check everything; mak
 payments: ## audit the example service's books under faults, with default timings; make payments TRANSFERS=10000 SEED=1
 	REDLOCK_TEST_DEFAULTS=1 REDLOCK_PAYMENTS_TRANSFERS=$(TRANSFERS) REDLOCK_PAYMENTS_SEED=$(SEED) $(presets) -timeout 1h -run '^TestTheBooks'
 
-service: ## run the manual's snippets in one service, through deploys and the move to a quorum; half a minute each. make service RUNS=20
+service: ## run the manual's snippets in one service, through deploys and the move to a quorum; five minutes. make service RUNS=20
 	$(on-processes) go -C integration test -count=$(RUNS) -failfast -timeout 1h -v -run '^TestAServiceThat' ./docexamples/service
 	@echo "RESULT: The manual's service passes its audit in $(RUNS) runs in a row."
 
