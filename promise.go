@@ -23,10 +23,18 @@ func (p *Pool) promiseIn(ctx context.Context) *promise {
 	return found
 }
 
-// withPromise returns ctx with a new promise, and fn, which now closes that promise as it returns.
-func (p *Pool) withPromise(ctx context.Context, fn func(context.Context) error) (context.Context, func(context.Context) error) {
-	made := &promise{outer: p.promiseIn(ctx), returned: make(chan struct{})}
-	return context.WithValue(ctx, promiseKey{p}, made), func(ctx context.Context) error {
+// promise puts a new promise into the ctx of a handle that nobody else has yet. It returns fn,
+// which now keeps the pool in use while it runs, and closes the promise as it returns.
+func (l *Lock) promise(fn func(context.Context) error) func(context.Context) error {
+	p := l.pool
+	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
+	if p.life.IsDraining() && !made.outer.isOpen() && l.isReentrant() {
+		return fn // Shutdown admits any number of such calls, so a loop of them would never end
+	}
+	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
+	return func(ctx context.Context) error {
+		p.life.InUse.Add() // fn may go on after a handoff
+		defer p.life.InUse.Done()
 		defer close(made.returned)
 		return fn(ctx)
 	}

@@ -133,7 +133,7 @@ func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Context) error, opts []LockOption) error {
 	defer l.warnOfDefaultMaxHold(opts)
 	if p.opts.runsToCompletion(opts) {
-		l.ctx, fn = p.withPromise(ctx, fn) // so that Lock.Context has the promise, too
+		fn = l.promise(fn)
 		return l.runToCompletion(l.ctx, fn)
 	}
 	return l.runForCaller(ctx, fn)

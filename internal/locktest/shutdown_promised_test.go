@@ -255,3 +255,31 @@ func TestShutdownEndsACampaignEvenInPromisedWork(t *testing.T) {
 		require.ErrorContains(t, <-job, ErrClosed.Error())
 	})
 }
+
+// Each reentrant call would otherwise renew the promise, and the loop would never get ErrClosed.
+func TestAReentrantCallDuringShutdownIsPromisedNothing(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := testPool(t, ps)
+		require.NoError(t, p.Do(bg, "job", func(ctx context.Context) error {
+			beginShutdown(bg, t, p)
+			return p.Do(ctx, "job", func(ctx context.Context) error {
+				require.ErrorIs(t, p.Do(ctx, "a", nothing), ErrClosed)
+				return nil
+			}, WithNested(), WithRunToCompletion())
+		}))
+	})
+}
+
+func TestShutdownWaitsForPromisedWorkThatHasHandedItsLockOver(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := testPool(t, ps)
+		var shutdown <-chan error
+		require.NoError(t, promised(p, func(ctx context.Context) error {
+			shutdown = beginShutdown(bg, t, p)
+			mustHandOff(t, FromContext(ctx), time.Hour)
+			time.Sleep(time.Minute)
+			return p.Do(Outside(context.WithoutCancel(ctx)), "a", nothing)
+		}))
+		require.NoError(t, <-shutdown)
+	})
+}
