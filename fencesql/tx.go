@@ -33,8 +33,9 @@ import (
 // Goroutines that share a lock, such as that of a job or of Pool.Lead, may each call Tx. Their
 // transactions run one after another, because each claims the shared lock, and each occupies a
 // connection while it waits. If a worker's own lock protects all that it writes, take that lock
-// with redlock.Outside(ctx), which still ends with the shared lock. Work that must outlive the
-// shared lock needs redlock.Outside(context.WithoutCancel(ctx)).
+// with redlock.Outside(ctx), which still ends with the shared lock. A worker that is already running
+// under WithRunToCompletion then finishes, and its writes are accepted. Work that must begin after
+// the shared lock has ended needs redlock.Outside(context.WithoutCancel(ctx)).
 //
 // A write lock that fn takes is not part of the transaction until fn passes its ctx to Claim: see WithStrict.
 func (s *Store) Tx(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
