@@ -70,7 +70,7 @@ func TestPromisedWorkMakesEveryKindOfCallDuringShutdown(t *testing.T) {
 		p := testPool(t, ps)
 		var shutdown <-chan error
 		require.NoError(t, promised(p, func(ctx context.Context) error {
-			shutdown = beginShutdown(bg, t, p)
+			shutdown = beginShutdown(t.Context(), t, p)
 			require.ErrorIs(t, call(bg, p), ErrClosed, "a call from elsewhere")
 			return call(ctx, p)
 		}))
@@ -97,7 +97,7 @@ func TestEveryCtxOfPromisedWorkGoesOnDuringShutdown(t *testing.T) {
 	}, func(t *testing.T, _ string, derive through) {
 		p := testPool(t, NewPeers(t, 3))
 		require.NoError(t, promised(p, func(ctx context.Context) error {
-			beginShutdown(bg, t, p)
+			beginShutdown(t.Context(), t, p)
 			return derive(ctx, p, func(ctx context.Context) error { return p.Do(ctx, "a", nothing) })
 		}))
 	})
@@ -136,7 +136,7 @@ func TestShutdownEndsOnlyTheWaitsOfOtherCalls(t *testing.T) {
 		time.Sleep(time.Second)
 		job := resultOf(t, func() error { return promised(p, pay) })
 		time.Sleep(time.Second)
-		shutdown := beginShutdown(bg, t, p)
+		shutdown := beginShutdown(t.Context(), t, p)
 		require.ErrorIs(t, <-ahead, ErrClosed)
 
 		time.Sleep(5 * time.Minute)
@@ -178,7 +178,7 @@ func TestAWaitEndsWithItsPromisedWorkOnlyDuringShutdown(t *testing.T) {
 func TestCloseAndTheCtxOfShutdownEndPromisedCalls(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *Pool){
 		"Close": func(t *testing.T, p *Pool) {
-			beginShutdown(bg, t, p)
+			beginShutdown(t.Context(), t, p)
 			require.NoError(t, p.Close())
 		},
 		"ctx": func(t *testing.T, p *Pool) {
@@ -212,7 +212,7 @@ func TestShutdownWaitsForALockThatOutlivesItsPromisedWork(t *testing.T) {
 		var shutdown <-chan error
 		var l *Lock
 		require.NoError(t, promised(p, func(ctx context.Context) (err error) {
-			shutdown = beginShutdown(bg, t, p)
+			shutdown = beginShutdown(t.Context(), t, p)
 			l, err = p.Lock(Outside(ctx), "a")
 			return err
 		}))
@@ -237,7 +237,7 @@ func TestOtherWorkGetsNoLockDuringShutdown(t *testing.T) {
 		p := testPool(t, ps)
 		defer mustAcquire(t, p, "keeps the pool open").Unlock(bg)
 		require.NoError(t, run(p, testPool(t, ps), func(ctx context.Context) error {
-			beginShutdown(bg, t, p)
+			beginShutdown(t.Context(), t, p)
 			require.ErrorIs(t, p.Do(context.WithoutCancel(ctx), "a", nothing, WithRunToCompletion()), ErrClosed)
 			return nil
 		}))
@@ -261,7 +261,7 @@ func TestAReentrantCallDuringShutdownIsPromisedNothing(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := testPool(t, ps)
 		require.NoError(t, p.Do(bg, "job", func(ctx context.Context) error {
-			beginShutdown(bg, t, p)
+			beginShutdown(t.Context(), t, p)
 			return p.Do(ctx, "job", func(ctx context.Context) error {
 				require.ErrorIs(t, p.Do(ctx, "a", nothing), ErrClosed)
 				return nil
@@ -275,7 +275,7 @@ func TestShutdownWaitsForPromisedWorkThatHasHandedItsLockOver(t *testing.T) {
 		p := testPool(t, ps)
 		var shutdown <-chan error
 		require.NoError(t, promised(p, func(ctx context.Context) error {
-			shutdown = beginShutdown(bg, t, p)
+			shutdown = beginShutdown(t.Context(), t, p)
 			mustHandOff(t, FromContext(ctx), time.Hour)
 			time.Sleep(time.Minute)
 			return p.Do(Outside(context.WithoutCancel(ctx)), "a", nothing)
