@@ -24,7 +24,7 @@ type waiting struct {
 	detours   int           // the most calls for several resources that have competed with it since then
 	blur      time.Duration // calls that come so much later may overtake it
 	backoff   time.Duration // how much later than usual it may ask, see longest
-	polls     bool          // a dead reader was the last in its way
+	polls     bool          // the last in its way was a dead owner whose expiry only a poll can show
 }
 
 func (w *waiting) String() string {
@@ -98,7 +98,7 @@ func (k *checker) patient() {
 			w.backoff = protocol.OfferLasts / 2
 		}
 		if blocked[w] {
-			w.polls = slices.ContainsFunc(w.resources, k.hasDeadReader)
+			w.polls = slices.ContainsFunc(w.resources, func(r string) bool { return k.hasDeadReader(r) || k.hasUnseenDeadOwner(r, w) })
 		}
 		limit := limit
 		if w.polls || slices.ContainsFunc(w.resources, k.expiresUnannounced) {
@@ -135,6 +135,14 @@ func (k *checker) hasDeadReader(resource string) bool {
 		return strings.HasPrefix(token, protocol.ReaderMark) && k.poolOf(token).c.gone()
 	}
 	return slices.ContainsFunc(k.w.nodes, func(n *node) bool { return slices.ContainsFunc(n.Tokens(keyOf(resource)), isDead) })
+}
+
+// hasUnseenDeadOwner returns whether a killed process took a resource after w began to wait, and
+// less than a poll ago. w was denied for that process's offer, which shows no expiry, so a TTL below
+// a second can end before w has heard of it. k.mu must be held.
+func (k *checker) hasUnseenDeadOwner(resource string, w *waiting) bool {
+	h := k.last[resource]
+	return h != nil && h.c.gone() && h.got > w.began && k.w.now()-h.got < time.Second
 }
 
 // detourTrips is how many round trips a call for several resources may add to a wait. It may be offered a resource first, and takes up to four
