@@ -174,6 +174,9 @@ func connections(ps Peers) int { return ps.sum((*peer.Faulty).Connections) }
 // dials counts all connections that were tried.
 func dials(ps Peers) int { return ps.sum(func(x *peer.Faulty) int { return x.Dials }) }
 
+// uploads counts how often the peers were sent the lock script.
+func uploads(ps Peers) int { return ps.sum(func(x *peer.Faulty) int { return x.Uploads }) }
+
 func counts(ps Peers, name string) int {
 	return ps.sum(func(x *peer.Faulty) int { return x.Counts[name] })
 }

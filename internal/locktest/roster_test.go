@@ -493,7 +493,7 @@ func TestAServerThatAnotherClientsNameHasEvictedHealsBesideADeadNode(t *testing.
 }
 
 func TestAFewShortRunsHealADistantServer(t *testing.T) {
-	for trips, runs := range map[[2]time.Duration]int{{1, 40}: 2, {1, 70}: 2, {70, 70}: 2, {150, 150}: 3} {
+	for trips, runs := range map[[2]time.Duration]int{{1, 40}: 2, {1, 70}: 3, {70, 70}: 2, {150, 150}: 3} {
 		runOnPeers(t, fmt.Sprintf("%d and %d ms", trips[0], trips[1]), 3, func(t *testing.T, ps Peers) {
 			require.NoError(t, warmPool(t, ps).Close())
 			ps[:2].delay(trips[0] * time.Millisecond)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/redlock/redlock"
+	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -45,4 +47,56 @@ func TestARefusedAcquireIsNotSentAgainBehindItsRelease(t *testing.T) {
 			require.Zero(t, leftovers(ps), "the release has overtaken its acquire")
 			require.Equal(t, releases+1, far[0].Count("release"), "the release was refused, too")
 		})
+}
+
+func TestOnlyAServerThatLacksTheScriptGetsIt(t *testing.T) {
+	uses := map[string]func(*testing.T, Peers){
+		"a new pool":  func(t *testing.T, ps Peers) { warmPool(t, ps) },
+		"an operator": func(t *testing.T, ps Peers) { _, _ = testPool(t, ps).Check(bg) },
+		"a name that moves there": func(t *testing.T, ps Peers) {
+			z := newZone(replaced(t, ps))
+			mustLock(t, z.pool(t, WithRestartGuard(0)), WithLease(time.Hour))
+			z.point(0, ps[0].Dial)
+			time.Sleep(time.Minute)
+		},
+		"a forbidden key": func(t *testing.T, ps Peers) {
+			ps[0].Do(func() { ps[0].Forbidden = "lock:secret" })
+			require.Error(t, unlocked(warmPool(t, ps).TryLock(bg, "secret")))
+		},
+	}
+	inBubbles(t, uses, func(t *testing.T, _ string, use func(*testing.T, Peers)) {
+		ps := NewPeers(t, 1)
+		for range 3 {
+			use(t, ps)
+			require.Equal(t, 1, uploads(ps), "uploads of the script")
+		}
+	})
+}
+
+const outOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
+
+// Valkey 9.2 refuses SCRIPT LOAD while it is full.
+func TestAServerThatLoadsNoMoreScriptsKeepsItsLocks(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		l := mustLock(t, testPool(t, ps))
+		ps.fail("script load", outOfMemory)
+		ps.cut()
+		time.Sleep(2 * defaultTTL)
+		require.NoError(t, l.Err(), "a cut has cost the lock")
+		_, err := testPool(t, ps).Inspect(bg, "a")
+		require.NoError(t, err)
+	})
+}
+
+func TestAFullServerThatLacksAScriptIsNotCalledAProxy(t *testing.T) {
+	lacking := map[string]*protocol.Script{"lock": protocol.LockScript(), "guard": protocol.GuardScript()}
+	inBubbles(t, lacking, func(t *testing.T, _ string, script *protocol.Script) {
+		ps := blankPeers(t, 1)
+		warm(t, bestEffortPool(t, ps))
+		ps[0].Do(func() { delete(ps[0].Scripts, script.Digest) })
+		ps.fail("script load", outOfMemory)
+		_, err := foundingPool(t, ps).TryLock(bg, "a")
+		require.ErrorContains(t, err, "used memory")
+		require.NotContains(t, err.Error(), "proxy")
+	})
 }

@@ -59,9 +59,8 @@
 // does not change it, but still counts for the margin and the deadline of a held lock.
 //
 // Two other failures send a request once more, ahead of the queues. If the connection breaks, the unanswered requests are resent in their
-// order on a new one, and their tokens are in doubt. If the server refuses a whole call (NOSCRIPT, NOPERM), the script is loaded and each
-// request is resent in a call of its own. A new connection to the same server does not load the
-// script again, so NOSCRIPT may follow a broken connection. Even then at most two copies can run.
+// order on a new one, and their tokens are in doubt. If the server refuses a whole call (NOSCRIPT, NOPERM), each request is resent in a
+// call of its own, behind the script if that was missing. No request is sent a third time.
 //
 // # Goroutines and their state
 //

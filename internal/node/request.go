@@ -15,7 +15,6 @@ type Request struct {
 	latest           int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
 	Resent           bool  // a first copy was cut off or refused
 	firstHadNoEffect bool  // that copy never left, or the server lacked the script
-	wasCutOff        bool  // and not refused since: its new connection may still lack the script
 	ownDenials       uint8 // see sender.askAgain
 }
 
@@ -34,8 +33,8 @@ func (r *Request) work() int {
 	return len(r.Keys) + size/bytesPerKey
 }
 
-// mayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.
-func (r *Request) mayRunTwice() bool { return r.Resent && !r.firstHadNoEffect }
+// MayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.
+func (r *Request) MayRunTwice() bool { return r.Resent && !r.firstHadNoEffect }
 
 // keysEnd returns when the keys of a release have expired, if they were last written at the given time.
 func (r *Request) keysEnd(written clock.Mono) clock.Mono {

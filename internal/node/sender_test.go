@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -371,7 +372,7 @@ func TestWhatMayLeaveBehindABatchInFlight(t *testing.T) {
 		"upkeep":            {forUpkeep, nil, true, false},
 		"WAIT":              {forVoterBlocking, nil, false, false},
 		"a wrong clock":     {forCallers, func(s *sender, _ *batch) { s.serverClock.stale = true }, false, true},
-		"a lost script":     {forCallers, (*sender).reloadScript, false, true},
+		"a lost script":     {forCallers, func(s *sender, _ *batch) { s.resendRefused(lackingScript(1), nil) }, false, true},
 		"a refused request": {forCallers, func(s *sender, b *batch) { s.resendRefused(b, []*Request{{}}) }, true, true},
 	} {
 		s, b, st := sender{pacer: newPacer(timeout, 3)}, &batch{purpose: c.inFlight}, status{sendable: true, ready: 1}
@@ -383,11 +384,18 @@ func TestWhatMayLeaveBehindABatchInFlight(t *testing.T) {
 	}
 }
 
+// lackingScript returns a batch that the server has refused with NOSCRIPT.
+func lackingScript(number uint64) *batch {
+	b := &batch{number: number}
+	b.newCall().cmd.SetErr(errors.New("NOSCRIPT No matching script."))
+	return b
+}
+
 func TestTheScriptIsLoadedOnceForAllBatchesThatLeftWithoutIt(t *testing.T) {
 	for refused, want := range map[uint64]bool{2: false, 3: false, 4: true} {
 		var e encoder
-		require.True(t, e.planReload(1, 3))
-		require.Equal(t, want, e.planReload(refused, 5), "batch %d", refused)
+		require.True(t, e.planReload(lackingScript(1), 3))
+		require.Equal(t, want, e.planReload(lackingScript(refused), 5), "batch %d", refused)
 	}
 }
 

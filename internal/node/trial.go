@@ -92,7 +92,7 @@ func (s *sender) settleTrial(calls []*scriptCall) {
 	for _, c := range calls {
 		for i, q := range c.Questions {
 			a, answered := c.finalAnswer(i)
-			if !answered || isNoScript(a.Why) {
+			if !answered || protocol.IsNoScript(a.Why) {
 				return
 			}
 			s.verifier.checkFence(&a, s.clock.Mono())

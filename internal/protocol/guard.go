@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/redis/go-redis/v9"
@@ -26,14 +27,16 @@ func ReadGuardField(key string) *redis.StringCmd { return readField(key, GuardFi
 
 // ReadGuardUse returns the commands that load GuardScript, and call it for the hash with this key.
 func ReadGuardUse(key string) []redis.Cmder {
-	ctx := context.Background()
-	return []redis.Cmder{redis.NewStringCmd(ctx, "script", "load", GuardScript().Source), redis.NewStringCmd(ctx, "evalsha", GuardScript().Digest, 1, key)}
+	return []redis.Cmder{GuardScript().Load(), redis.NewStringCmd(context.Background(), "evalsha", GuardScript().Digest, 1, key)}
 }
 
 // ParseGuardUse finds the answer to ReadGuardUse among the replies. It returns GuardUnknown if there is none.
 func ParseGuardUse(replies []redis.Cmder) (GuardUse, error) {
-	for _, reply := range replies {
+	for i, reply := range replies {
 		if reply.Name() == "evalsha" && reply.Args()[1] == GuardScript().Digest {
+			if IsNoScript(reply.Err()) { // the upload's error says why, such as a full memory
+				return GuardUnknown, cmp.Or(replies[i-1].Err(), reply.Err())
+			}
 			return GuardUse(reply.(*redis.StringCmd).Val()), reply.Err()
 		}
 	}

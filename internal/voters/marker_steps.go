@@ -111,7 +111,7 @@ func (v *Voter) replaceMarker(c Conn, to protocol.State, counters map[string]str
 // sendMark sends a compare-and-set of the marker or the roster. now is what the server stores afterwards, and replaced says whether this
 // call wrote it. ok is false if the connection broke, and err is the server's refusal. The roster in the reply goes to the seat at once.
 func (v *Voter) sendMark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
-	load := redis.NewStringCmd(context.Background(), "script", "load", protocol.MarkScript().Source)
+	load := protocol.MarkScript().Load()
 	cmds, asked := m.Commands(), v.cfg.Now()
 	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
 	// This write would shut best-effort clients out. Ask whether any have used the server, so that the operator can be told.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -14,7 +13,6 @@ import (
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
-	"github.com/redlock/redlock/internal/voters"
 )
 
 // Conn is one checked connection to a node. It belongs to one goroutine; only Close may be called by others.
@@ -51,16 +49,16 @@ func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 // defaultDialTimeout is that of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// newConn speaks to the server behind nc for the first time: it authenticates, loads the script unless that is nil, reads the server's
-// clock and runs the voters' inspection, all before ctx ends. On an error nc is closed.
-func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script *protocol.Script, now func() clock.Instant,
+// newConn speaks to the server behind nc for the first time: it logs in, reads the server's clock,
+// sees to the scripts and runs the voters' inspection, all before ctx ends. On an error nc is closed.
+func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, scripts scriptCheck, now func() clock.Instant,
 	inspection []redis.Cmder) (*Conn, Handshake, error) {
 	c := wrapConn(nc, opts)
 	w := c.Wire
-	found, err := c.check(ctx, script, now, inspection)
+	found, err := c.check(ctx, scripts, now, inspection)
 	if err != nil {
 		c.Close()
-		return nil, Handshake{}, cmp.Or(w.Rejection(), missingPassword(w.Greeting(), opts, err), explainUnsuitable(w.Greeting(), opts, err), err)
+		return nil, Handshake{}, cmp.Or(w.Rejection(), explainUnsuitable(w.Greeting(), opts, err), err)
 	}
 	if found.Forbidden != nil {
 		found.Forbidden = reason.WithoutSecrets(found.Forbidden, opts.Username, opts.Password)
@@ -78,16 +76,6 @@ func wrapConn(nc net.Conn, opts *redis.Options) *Conn {
 	return c
 }
 
-// missingPassword returns NOAUTH if that is why a first exchange ended with err. Before a login, a server hangs up on an argument above
-// 16 KiB, such as our script, and its last replies may be lost. But it has already said NOAUTH to HELLO, which go-redis ignores.
-func missingPassword(helloReply string, opts *redis.Options, err error) error {
-	hungUp := !wire.IsServerError(err) || strings.HasPrefix(err.Error(), "ERR Protocol error")
-	if hungUp && opts.Password == "" && strings.HasPrefix(helloReply, "-NOAUTH") {
-		return reason.Text("NOAUTH Authentication required.")
-	}
-	return nil
-}
-
 // handOver are options whose only connection is the given one.
 func handOver(w *wire.Conn, opts *redis.Options) *redis.Options {
 	o := *opts
@@ -100,55 +88,6 @@ func handOver(w *wire.Conn, opts *redis.Options) *redis.Options {
 		return w, nil
 	}
 	return &o
-}
-
-// Handshake is what a new connection has shown of its server.
-type Handshake struct {
-	Clock      voters.ClockSample
-	Inspection []redis.Cmder // with their replies
-	HasScript  bool          // the lock script was loaded
-	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
-}
-
-// trivialScript is loaded only to see whether a server takes scripts. One that is still loading its
-// data, or a proxy, may answer TIME and INFO.
-var trivialScript = &protocol.Script{Source: "return 0", Digest: protocol.SHA1Hex("return 0")}
-
-// check fails with the server's own words where it cannot serve us: NOAUTH, LOADING and the like.
-func (c *Conn) check(ctx context.Context, script *protocol.Script, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
-	defer wire.Recover(&err)
-	asked := now()
-	cmds, load := []redis.Cmder{c.Time}, new(redis.StringCmd) // has no error unless it is sent
-	if script != nil {
-		load = redis.NewStringCmd(ctx, "script", "load", script.Source)
-		cmds = append(cmds, load)
-	}
-	err = c.send(ctx, append(cmds, inspection...))
-	// Where the connection itself was refused no command has an answer; one that the server refused has its own error.
-	if err != nil && (!wire.IsServerError(err) || errors.Is(c.Time.Err(), wire.ErrUnanswered)) {
-		return Handshake{}, err
-	}
-	found := Handshake{Clock: voters.ClockSample{Asked: asked, Heard: now()}, Inspection: inspection}
-	found.HasScript = script != nil && script != trivialScript
-	if c.Time.Err() == errMalformedTime {
-		return Handshake{}, errMalformedTime
-	}
-	if refusal := cmp.Or(load.Err(), c.Time.Err()); reason.IsDenied(refusal) {
-		found.Forbidden = refusal
-		return found, nil
-	}
-	if sha, err := load.Result(); wire.IsServerError(err) {
-		return Handshake{}, scriptRefused{err}
-	} else if err != nil {
-		return Handshake{}, err
-	} else if script != nil && sha != script.Digest {
-		return Handshake{}, reason.Text("SCRIPT LOAD answered another digest")
-	}
-	var ok bool
-	if found.Clock.Micros, ok = c.Micros(); !ok {
-		return Handshake{}, cmp.Or(c.Time.Err(), error(reason.Text("its clock shows an impossible time")))
-	}
-	return found, nil
 }
 
 // Micros returns the server's time by the TIME of the last exchange, in microseconds since 1970.

@@ -34,9 +34,6 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 		return Result{Err: err, Began: began, Free: !asked && t.wasFree(err)}
 	}
 	d.hung.succeeded()
-	if made.HasScript && a.purpose == ForRequests {
-		d.hasUploaded.Store(true)
-	}
 	made.Began, made.Conn.login = began, pass.login
 	made.Location = d.witnessed(t.ctx, a.purpose, at, made)
 	return made
@@ -96,7 +93,7 @@ func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *red
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	inspector := d.cfg.Inspector
-	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, inspector.Now, inspector.Inspection(d.cfg.Index))
+	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.scripts, inspector.Now, inspector.Inspection(d.cfg.Index))
 	switch {
 	case ctx.Err() != nil:
 		r.close()

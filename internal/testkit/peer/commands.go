@@ -93,6 +93,9 @@ func (s *Server) load(source string) resp.Value {
 		return compileFailure(err)
 	}
 	s.Scripts[code.digest] = code
+	if code.name == "lock" {
+		s.Uploads++
+	}
 	return bulk(code.digest)
 }
 
@@ -111,6 +114,10 @@ func (s *Server) evalsha(sha string, keys, args []string) resp.Value {
 		return noAccess
 	case !loaded:
 		return failure("NOSCRIPT No matching script. Please use EVAL.")
+	}
+	if code.name == "lock" && len(args) == 1 { // a call without requests only asks for the script
+		s.Counts["empty call"]++
+		return s.lua.run(code, keys, args)
 	}
 	if reply, ok := s.intercept(code.name); ok {
 		return reply

@@ -21,6 +21,7 @@ type Server struct {
 	Fields  map[string]string // of the hash with the marker and the counters. It is not in Keys, except in a cluster, which has several
 	state   string            // that hash's key, as it was last used
 	Scripts map[string]script // by digest
+	Uploads int               // of the lock script
 	lua     *interpreter
 
 	member *ClusterNode // nil unless the server is part of a cluster
