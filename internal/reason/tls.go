@@ -51,10 +51,13 @@ func WithTLSAdvice(err error, overTLS bool) error {
 func ExplainTLS(err error) error {
 	var advice string
 	var invalid x509.CertificateInvalidError
+	var host x509.HostnameError
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
 		advice = noTLS
-	case errors.As(err, new(x509.HostnameError)):
+	case errors.As(err, &host) && host.Certificate != nil && len(host.Certificate.DNSNames)+len(host.Certificate.IPAddresses) == 0:
+		advice = "give it a certificate with its host name or IP address as a subjectAltName"
+	case errors.As(err, &host):
 		advice = "use a host name that its certificate has, or set TLSConfig.ServerName"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		advice = "renew its certificate, or correct this machine's clock"
