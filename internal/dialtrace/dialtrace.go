@@ -8,6 +8,7 @@ import (
 	"context"
 	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,11 +19,12 @@ type Trace struct {
 	OnStuck   func() // IsWaiting has been true for Patience
 	OnConnect func() // TCP has connected, other than on a detour; nothing was sent yet
 
-	mu        sync.Mutex // guards the fields below
-	pending   int        // DNS queries and TCP connects
-	open      int        // connections
-	connected bool
-	stuck     *time.Timer // nil unless IsWaiting
+	resolved, connected atomic.Bool
+
+	mu      sync.Mutex  // guards the fields below
+	pending int         // DNS queries and TCP connects
+	open    int         // connections
+	stuck   *time.Timer // nil unless IsWaiting
 }
 
 type traceKey struct{}
@@ -40,11 +42,10 @@ func (t *Trace) IsWaiting() bool {
 }
 
 // HasConnected returns whether the dialer is known to have reached any server, if only on a detour.
-func (t *Trace) HasConnected() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.connected
-}
+func (t *Trace) HasConnected() bool { return t.connected.Load() }
+
+// HasResolved returns whether the dialer is known to have had an address, if only on a detour.
+func (t *Trace) HasResolved() bool { return t.resolved.Load() }
 
 // Detour is for a dialer that asks another server for the way, such as a Sentinel. It returns the
 // ctx with which to dial that one. Call end when that connection is closed, or has failed.
@@ -62,10 +63,14 @@ func (t *Trace) withHooks(ctx context.Context, onConnect func()) context.Context
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		DNSStart:     func(httptrace.DNSStartInfo) { t.update(func() { t.pending++ }) },
 		DNSDone:      func(httptrace.DNSDoneInfo) { t.update(func() { t.pending-- }) },
-		ConnectStart: func(_, _ string) { t.update(func() { t.pending++ }) },
+		ConnectStart: func(_, _ string) {
+			t.resolved.Store(true)
+			t.update(func() { t.pending++ })
+		},
 		ConnectDone: func(_, _ string, err error) {
 			if err == nil {
-				t.update(func() { t.open, t.connected = t.open+1, true })
+				t.connected.Store(true)
+				t.update(func() { t.open++ })
 				onConnect()
 			}
 			t.update(func() { t.pending-- })

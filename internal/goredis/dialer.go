@@ -1,25 +1,42 @@
 package goredis
 
 import (
+	"context"
 	"crypto/tls"
+	"net"
 	"reflect"
-	"runtime"
-	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// HeedContext replaces the default TLS dialer of go-redis by an equal one that uses its ctx. That
-// of v9.21 ignores it, so it can neither be cancelled nor show that a SYN was lost.
-func HeedContext(o *redis.Options) {
-	if o.TLSConfig != nil && isDefaultDialer(o.Dialer) {
-		o.Dialer = (&tls.Dialer{Config: o.TLSConfig}).DialContext
+// Dialer returns a dialer that uses TLS unless config is nil. It differs from that of go-redis in
+// two ways. It heeds its ctx during the TLS handshake, which v9.21 does not. And each call sends its
+// own DNS queries: a shared resolver would make it wait for an earlier call's, which may be lost.
+func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		d := &net.Dialer{Resolver: new(net.Resolver)}
+		if r := net.DefaultResolver; r != nil {
+			d.Resolver = &net.Resolver{PreferGo: r.PreferGo, StrictErrors: r.StrictErrors, Dial: r.Dial}
+		}
+		if config == nil {
+			return d.DialContext(ctx, network, addr)
+		}
+		return (&tls.Dialer{NetDialer: d, Config: config}).DialContext(ctx, network, addr)
 	}
 }
 
-// isDefaultDialer goes by the function's name, because a client's options do not say who has set
-// it. The compiler may have put the name of the caller of NewDialer in between.
-func isDefaultDialer(dialer any) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(dialer).Pointer()).Name()
-	return strings.HasPrefix(name, reflect.TypeFor[redis.Options]().PkgPath()+".") && strings.Contains(name, ".NewDialer.")
+// ReplaceDefaultDialer puts Dialer in the place of go-redis's own, and keeps a user's.
+func ReplaceDefaultDialer(o *redis.Options) {
+	if reflect.ValueOf(o.Dialer).Pointer() == defaultDialer() {
+		o.Dialer = Dialer(o.TLSConfig)
+	}
 }
+
+// defaultDialer returns the address of the code of a new client's dialer. A client's options do not
+// say who has set it.
+var defaultDialer = sync.OnceValue(func() uintptr {
+	c := redis.NewClient(bare())
+	defer c.Close()
+	return reflect.ValueOf(c.Options().Dialer).Pointer()
+})

@@ -4,7 +4,6 @@ package sentinel
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"slices"
@@ -188,13 +187,10 @@ func (g *group) explain(v view) string {
 	return reason.WithoutSecrets(reason.Of(why), g.SentinelPassword).Error()
 }
 
-// dial connects to a Sentinel or the master. Unlike go-redis' dialer, it heeds ctx during the TLS handshake.
+// dial connects to a Sentinel or the master.
 func (g *group) dial(ctx context.Context, addr string) (net.Conn, error) {
-	switch {
-	case g.Dialer != nil:
+	if g.Dialer != nil {
 		return g.Dialer(ctx, "tcp", addr)
-	case g.TLSConfig != nil:
-		return (&tls.Dialer{Config: g.TLSConfig}).DialContext(ctx, "tcp", addr)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	return goredis.Dialer(g.TLSConfig)(ctx, "tcp", addr)
 }

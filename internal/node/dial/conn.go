@@ -30,7 +30,7 @@ type Conn struct {
 // answers have the node timeout. Nothing is retried, and what belongs to a shared client (hooks, limiter, caches) is left out.
 func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 	o := goredis.Connection(user)
-	goredis.HeedContext(o)
+	goredis.ReplaceDefaultDialer(o)
 	o.Protocol = 2 // our replies look the same in both; RESP3 adds frames that nobody asked for
 	o.MaxRetries = -1
 	o.DialerRetries = 1

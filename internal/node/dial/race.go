@@ -75,7 +75,7 @@ func (r *race) tryBeside() {
 				return
 			}
 			result.Began = now
-			backoff.Failed(result, r.every) // it may have asked Sentinels
+			backoff.Failed(result, r.every) // it may have asked Sentinels or a name server
 		}
 		select {
 		case <-next:
@@ -87,14 +87,11 @@ func (r *race) tryBeside() {
 // tryBriefly makes a try that is given up if it gets stuck, too.
 func (r *race) tryBriefly() (_ Result, chosen bool) {
 	t := r.newTry()
-	t.trace.OnStuck = func() {
-		if r.chosen.Load() != t {
-			t.cancel()
-		}
-	}
+	defer t.cancel()
+	t.trace.OnStuck = func() { t.endUnlessChosen() }
 	r.beside.Store(t)
 	result := r.connect(t)
-	return result, t.end()
+	return result, t.endUnlessChosen()
 }
 
 // try is one pass through all steps of a connection.
@@ -148,7 +145,7 @@ func (t *try) dial(ctx context.Context, opts *redis.Options) (_ net.Conn, err er
 func (t *try) choose() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.ended { // its dialer was left behind
+	if t.ended { // it was given up, but its dialer has gone on
 		return false
 	}
 	r := t.race
@@ -162,16 +159,22 @@ func (t *try) choose() bool {
 	return chosen == t
 }
 
-// end returns whether t was chosen. It cannot be afterwards.
-func (t *try) end() (chosen bool) {
+// endUnlessChosen returns whether t was chosen. If not, it cancels t, which then cannot be chosen:
+// in a starved process, a connect may report success after it was given up.
+func (t *try) endUnlessChosen() (chosen bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ended = true
-	t.cancel()
-	return t.race.chosen.Load() == t
+	if t.ended = t.race.chosen.Load() != t; t.ended {
+		t.cancel()
+	}
+	return !t.ended
 }
 
-// wasFree returns whether a try whose dial has failed with err has cost no server a handshake.
+// wasFree returns whether a try whose dial has failed with err has cost no server a handshake, and
+// has left no name server with a query that nobody waits for.
 func (t *try) wasFree(err error) bool {
-	return (t.ctx.Err() != nil || isUnreachable(err)) && !t.trace.HasConnected()
+	if t.ctx.Err() != nil {
+		return t.trace.HasResolved() && !t.trace.HasConnected()
+	}
+	return isUnreachable(err) && !t.trace.HasConnected()
 }
