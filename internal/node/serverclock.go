@@ -21,11 +21,18 @@ type serverClock struct {
 }
 
 // note takes a reading that has arrived at now.
+//
+// The server has read its clock at some moment between the question and the answer. After a slow
+// answer, or a jump of our own clock, the earliest moment could put our estimate far ahead of that
+// clock, and fencing tokens with it. So such a reading moves the estimate only as far as it must.
 func (c *serverClock) note(r clockReading, now clock.Mono) {
 	c.newest = r
-	if now.Sub(r.asked) <= c.timeout { // otherwise our clock was put forward meanwhile
-		c.atEpoch.Store(r.micros - r.asked.SinceEpoch().Microseconds())
+	estimate := r.micros - r.asked.SinceEpoch().Microseconds()
+	if now.Sub(r.asked) > c.timeout {
+		least := r.micros - now.SinceEpoch().Microseconds()
+		estimate = min(max(c.atEpoch.Load(), least), estimate)
 	}
+	c.atEpoch.Store(estimate)
 }
 
 // due returns when the clock has to be read next. A node that is closing reads it only if requests depend on that.

@@ -50,3 +50,19 @@ func TestWhenTheServersClockIsReadAgain(t *testing.T) {
 		require.Equal(t, c.want, s.due(c.closing), name)
 	}
 }
+
+func TestASlowReadingNeverPutsTheEstimateFurtherAhead(t *testing.T) {
+	const serverAt = 100 * time.Second // its time at our epoch
+	for name, c := range map[string]struct{ before, took, want time.Duration }{
+		"a prompt reading":          {before: 0, took: 200 * time.Millisecond, want: serverAt + 100*time.Millisecond},
+		"a slow first one":          {before: 0, took: 2 * time.Second, want: serverAt - time.Second},
+		"it agrees with the last":   {before: serverAt, took: 2 * time.Second, want: serverAt},
+		"the clock has gone ahead":  {before: serverAt - time.Minute, took: 2 * time.Second, want: serverAt - time.Second},
+		"the clock has fallen back": {before: serverAt + time.Minute, took: 2 * time.Second, want: serverAt + time.Second},
+	} {
+		s := serverClock{timeout: 250 * time.Millisecond}
+		s.atEpoch.Store(c.before.Microseconds())
+		s.note(clockReading{micros: (serverAt + c.took/2).Microseconds()}, clock.Mono(c.took))
+		require.Equal(t, c.want.Microseconds(), s.atEpoch.Load(), name)
+	}
+}
