@@ -93,12 +93,12 @@ func (t *nodeTable) expectConnection(i int) {
 	t.nodes[i].reconnecting = true
 }
 
-// expectReconnect marks the chosen ones among the voting nodes as reconnecting, and returns whether there were any.
+// expectReconnect marks the chosen ones among the nodes that vote or are away as reconnecting, and returns whether there were any.
 func (t *nodeTable) expectReconnect(chosen func(i int) bool) (some bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.nodes {
-		if n := &t.nodes[i]; n.state == voting && !n.reconnecting && chosen(i) {
+		if n := &t.nodes[i]; (n.state == voting || n.state == away) && !n.reconnecting && chosen(i) {
 			n.reconnecting, some = true, true
 		}
 	}

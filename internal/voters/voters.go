@@ -135,7 +135,7 @@ func (vs *Voters) MayDisconnect() bool {
 // ExpectConnection says that node i is about to be connected. Until then, nothing is decided as if it were out of reach.
 func (vs *Voters) ExpectConnection(i int) { vs.table.expectConnection(i) }
 
-// ExpectReconnect makes acquires wait for voting nodes whose connections are about to be replaced: those for which is returns true. That
+// ExpectReconnect makes acquires wait for nodes that vote or are away, and are about to connect anew: those for which is returns true. That
 // function is called under a mutex, and must neither block nor call the voters.
 func (vs *Voters) ExpectReconnect(is func(i int) bool) {
 	if vs.table.expectReconnect(is) {
