@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -186,5 +187,20 @@ func TestABlockedWriteIsAwaitedOnlyIfTheQuorumNeedsTheNode(t *testing.T) {
 		clogged[1].Store(true)
 		time.AfterFunc(2*time.Second, func() { clogged[1].Store(false) })
 		mustTryLock(t, p, "b")
+	})
+}
+
+// The link is down for 2 s in every 5 s, and what was sent meanwhile never arrives.
+func TestAFlappingLinkFailsNoCall(t *testing.T) {
+	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
+		warm(t, p)
+		for i := range 12 {
+			next := time.After(5 * time.Second)
+			synctest.Wait()
+			w.setFor(dropsPackets, 2*time.Second)
+			ps.vanish()
+			require.NoError(t, unlocked(p.TryLock(bg, fmt.Sprint(i))), "no replacement is dialled in flap %d", i)
+			<-next
+		}
 	})
 }
