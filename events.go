@@ -189,6 +189,10 @@ func (e *events) NodeLost(name string, why error) { e.emit(evNodeLost, Event{Nod
 
 func (e *events) NodeBack(name string) { e.emit(evNodeBack, Event{Node: name}) }
 
+func (e *events) NoNewConnections(name string, why error) {
+	e.emit(evWarning, Event{Node: name, Err: usageError("node %s works only until its connection ends, as new connections fail: %w", name, why)})
+}
+
 func (e *events) UndoPending(name string, pending int, why error) {
 	e.emit(evUndoPending, Event{Node: name, Pending: pending, Err: why})
 }

@@ -46,12 +46,12 @@ type Observer struct {
 	Lost          func(Event) // ownership can no longer be proved; Err is what Lock.Err returns
 	Released      func(Event) // Unlock or Close gave the lock back; Err matches ErrNotReleased where too few nodes have confirmed it
 	NodeLost      func(Event) // a node no longer answers; it has no vote until it does
-	NodeBack      func(Event) // a node answers again
+	NodeBack      func(Event) // a node answers again, or takes new connections again after a Warning
 	VoteLost      func(Event) // a node has no vote: it restarted, failed over, lost its data, refuses writes, or must not vote at all; Err says which
 	VoteBack      func(Event) // a node has its vote again
 	ClockStepped  func(Event) // a node's clock, or, where Node is empty, our own, went wrong by more than the allowance
 	UndoPending   func(Event) // a node has missed or refused releases, which the pool repeats
-	Warning       func(Event) // a configuration that promises less than it seems, or a call that waits for an operator
+	Warning       func(Event) // a configuration that promises less than it seems, a call that waits for an operator, or new connections that keep failing
 
 	// Deprecated: Use VoteLost. NodeUnsteady gets the same events after it, with the name "node_unsteady".
 	NodeUnsteady func(Event)

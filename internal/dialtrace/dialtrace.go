@@ -61,8 +61,8 @@ func Detour(ctx context.Context) (_ context.Context, end func()) {
 
 func (t *Trace) withHooks(ctx context.Context, onConnect func()) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		DNSStart:     func(httptrace.DNSStartInfo) { t.update(func() { t.pending++ }) },
-		DNSDone:      func(httptrace.DNSDoneInfo) { t.update(func() { t.pending-- }) },
+		DNSStart: func(httptrace.DNSStartInfo) { t.update(func() { t.pending++ }) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { t.update(func() { t.pending-- }) },
 		ConnectStart: func(_, _ string) {
 			t.resolved.Store(true)
 			t.update(func() { t.pending++ })

@@ -57,3 +57,14 @@ func TestALookupCostsOneConnectionInTwoThirdsOfF(t *testing.T) {
 		require.Zero(t, p.Stats().Nodes[0].Reconnects)
 	})
 }
+
+func TestARestartDelayIsNoReasonForMoreLookups(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps, WithLogger(nil))
+		ps.startWaiting()
+		before := dials(ps)
+		time.Sleep(36 * time.Second)
+		require.False(t, allVote(p))
+		require.LessOrEqual(t, dials(ps)-before, 4, "dials during the restart delay")
+	})
+}

@@ -16,7 +16,7 @@ func TestANameIsLookedUpAgainWithinF(t *testing.T) {
 		"2 s are left":    {4 * time.Second, 2 * time.Second},
 		"a tiny F":        {ms, time.Second},
 	} {
-		require.Equal(t, c.want, lookupPause(c.failover), name)
+		require.Equal(t, c.want, lookupPause(c.failover, false), name)
 	}
 }
 

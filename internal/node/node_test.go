@@ -60,6 +60,7 @@ func (nobody) Report(voters.Event)            {}
 func (nobody) NodeLost(string, error)         {}
 func (nobody) NodeBack(string)                {}
 func (nobody) UndoPending(string, int, error) {}
+func (nobody) NoNewConnections(string, error) {}
 func (nobody) NoMessages(string, error)       {}
 
 const timeout = 250 * time.Millisecond

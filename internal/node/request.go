@@ -72,7 +72,8 @@ type Waiters interface {
 // Events is told what an operator should know about a node. Its methods must neither block nor call the node.
 type Events interface {
 	NodeLost(name string, why error)                 // it does not answer any more
-	NodeBack(name string)                            // it answers again
+	NodeBack(name string)                            // it answers again, or takes new connections again
+	NoNewConnections(name string, why error)         // only its present connection works
 	UndoPending(name string, pending int, why error) // it may hold tokens that nobody wants
 	NoMessages(name string, why error)               // it cannot tell waiting calls when it is their turn
 }

@@ -33,6 +33,7 @@ func (pool) Report(voters.Event)            {}
 func (pool) NodeLost(string, error)         {}
 func (pool) NodeBack(string)                {}
 func (pool) UndoPending(string, int, error) {}
+func (pool) NoNewConnections(string, error) {}
 func (pool) NoMessages(string, error)       {}
 
 // withSet runs a test in virtual time, with three servers that an earlier pool has used, and a set that has not connected yet.

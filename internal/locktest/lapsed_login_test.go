@@ -1,0 +1,107 @@
+package locktest
+
+import (
+	"context"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	. "github.com/redlock/redlock"
+	"github.com/stretchr/testify/require"
+)
+
+// dialReports is what an operator is told about new connections.
+type dialReports struct {
+	mu     sync.Mutex // guards events
+	events []Event
+}
+
+func (r *dialReports) options() []Option {
+	note := func(e Event) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if e.Node != "" { // a pool of one node warns of that
+			r.events = append(r.events, e)
+		}
+	}
+	return []Option{WithLogger(nil), WithObserver(Observer{Warning: note, NodeLost: note, NodeBack: note})}
+}
+
+// take returns the events since the last call.
+func (r *dialReports) take() (events []Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	events, r.events = r.events, nil
+	return events
+}
+
+const wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
+
+func TestALapsedPasswordIsReportedOnceWhileItsConnectionLasts(t *testing.T) {
+	setUps := map[string]func(*testing.T) (Peers, redis.UniversalClient){
+		"a server": func(t *testing.T) (Peers, redis.UniversalClient) {
+			ps := blankPeers(t, 1)
+			o := ps[0].Options()
+			o.Password = "secret"
+			return ps, redis.NewClient(o)
+		},
+		"a cluster": func(t *testing.T) (Peers, redis.UniversalClient) {
+			c := newShards(t, 3, 1)
+			return c.peers(), redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs()[:1], Dialer: c.Dial, Password: "secret"})
+		},
+	}
+	inBubbles(t, setUps, func(t *testing.T, _ string, setUp func(*testing.T) (Peers, redis.UniversalClient)) {
+		var reports dialReports
+		ps, client := setUp(t)
+		p, err := NewUniversal([]redis.UniversalClient{client}, append(reports.options(), WithBestEffort())...)
+		require.NoError(t, err)
+		t.Cleanup(func() { _, _ = p.Close(), client.Close() })
+		busy(t, p)
+
+		for range 2 {
+			ps.fail("hello", wrongPassword)
+			ps.fail("auth", wrongPassword)
+			time.Sleep(50 * time.Second)
+			events := reports.take()
+			require.Len(t, events, 1, "nobody is told")
+			require.NotEmpty(t, events[0].Node)
+			require.ErrorContains(t, events[0].Err, "new connections fail: WRONGPASS")
+			require.NotContains(t, events[0].Err.Error(), "secret")
+			time.Sleep(5 * time.Minute)
+			require.Empty(t, reports.take(), "it is repeated")
+
+			ps.fail("hello", "")
+			ps.fail("auth", "")
+			time.Sleep(3 * time.Second)
+			events = reports.take()
+			require.Len(t, events, 1)
+			require.Equal(t, "node_back", events[0].Name)
+		}
+	})
+}
+
+func TestLookupsThatFailForAMomentAreNotReported(t *testing.T) {
+	faults := map[string]target{
+		"no such host": noSuchHost,
+		"no answer":    hanging,
+		"a hang-up": func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			return near, far.Close()
+		},
+	}
+	inBubbles(t, faults, func(t *testing.T, _ string, fault target) {
+		var reports dialReports
+		ps := NewPeers(t, 1)
+		z := newZone(ps)
+		busy(t, z.pool(t, reports.options()...))
+		for range 10 {
+			z.point(0, fault)
+			time.Sleep(11 * time.Second)
+			z.point(0, ps[0].Dial)
+			time.Sleep(8 * time.Second)
+		}
+		require.Empty(t, reports.take())
+	})
+}
