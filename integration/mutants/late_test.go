@@ -63,6 +63,6 @@ var lateMutants = []mutant{
 		one("internal/node/undo.go", "max(lastWrite, u.writesUntil)", "lastWrite"),
 		check{transport, "TestAReleaseStaysListedWhileAnAbandonedRequestCanCreateItsKeys", "pass for a holder"}},
 	{"late: a long wait looks like silence",
-		one("internal/node/link.go", "l.stillInUse(c.Now().Boot)", ""),
+		one("internal/node/node.go", "n.link.stillInUse(instant.Boot)", ""),
 		check{locktest, "TestAStarvedProcessKeepsItsConnection", "a healthy connection"}},
 }

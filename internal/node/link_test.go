@@ -131,7 +131,8 @@ func TestAnExchangeDoesNotHideAPauseOfTheProcess(t *testing.T) {
 		"a pause":             {timeout, maxSilence, true},
 		"a long node timeout": {maxSilence, 2*maxSilence - 1, false},
 	} {
-		l := link{timeout: c.timeout}
+		l := link{timeout: c.timeout, changed: func() {}}
+		l.enter(answering)
 		l.stillInUse(c.each)
 		l.stillInUse(2 * c.each)
 		require.Equal(t, c.silent, l.isSilent(2*c.each), name)

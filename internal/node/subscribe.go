@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/redlock/redlock/internal/node/dial"
@@ -35,7 +34,7 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 	confirmed := false
 	tried := n.dialAndListen(ctx, channel, func() { confirmed = true; ready() }, message)
 	pause := time.Duration(0)
-	if text := tried.Err.Error(); strings.HasPrefix(text, "NOPERM") || strings.HasPrefix(text, "ERR unknown command") {
+	if reason.IsForbidden(tried.Err) {
 		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(tried.Err))
 		pause = refusedPause
 	} else if !confirmed && !tried.Free && ctx.Err() == nil {

@@ -104,18 +104,16 @@ func (c *Conn) Exchange(cmds []redis.Cmder) (err error) {
 	if err != nil && !wire.IsServerError(err) {
 		return err
 	}
-	err = c.send(context.Background(), cmds)
-	var server redis.Error
-	if err == nil || errors.As(err, &server) {
-		// go-redis returns the first command's error; the connection broke if a later one says so.
-		for _, cmd := range cmds {
-			if e := cmd.Err(); e != nil && !wire.IsServerError(e) {
-				return e
-			}
-		}
-		return nil
+	if err = c.send(context.Background(), cmds); err != nil && !wire.IsServerError(err) {
+		return err
 	}
-	return err
+	// go-redis returns the first command's error; the connection broke if a later one says so.
+	for _, cmd := range cmds {
+		if err := cmd.Err(); err != nil && !wire.IsServerError(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *Conn) send(ctx context.Context, cmds []redis.Cmder) error {
