@@ -67,7 +67,7 @@ func TestACensusKeepsItsConnectionsWhileThePoolIsActive(t *testing.T) {
 		time.Sleep(time.Second)
 		dialed, asked := dials(c.peers()), counts(c.peers(), "cluster slots")
 		time.Sleep(time.Minute)
-		require.Equal(t, dialed, dials(c.peers()), "dials")
+		require.LessOrEqual(t, dials(c.peers())-dialed, 3*3, "dials besides a lookup for each vote in 27 to 30 s")
 		require.InDelta(t, 5, counts(c.peers(), "cluster slots")-asked, 1, "one server is asked for the addresses every 10 s")
 
 		require.NoError(t, l.Unlock(bg))
