@@ -15,7 +15,7 @@ var transportMutants = []mutant{
 		one("internal/waiting/poll.go", "ls.pollAll(lines, keys)", "_, _ = lines, keys"),
 		check{locktest, "TestALostMessageCostsOnePollNotATTL", "onePoll"}},
 	{"a resent release proves a loss",
-		one("internal/node/verifier.go", "a.to.MayRunTwice()", "false"),
+		one("internal/node/verifier.go", "a.to.MayRunTwice", "false"),
 		check{locktest, "TestUnlockReportsNoLossWithoutProof", "a loss without proof"}},
 
 	// One server under two names.

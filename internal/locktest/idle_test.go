@@ -140,9 +140,9 @@ func TestLookupsUploadNoScriptUntilANodeMoves(t *testing.T) {
 
 		z.point(2, next.Dial)
 		time.Sleep(time.Minute)
-		require.Equal(t, 1, uploads(Peers{next}), "ahead of the first call")
 		lockAndUnlock(t, p, "b")
 		time.Sleep(time.Second)
+		require.Equal(t, 1, uploads(Peers{next}))
 		require.Equal(t, 1, next.Count("acquire"))
 	})
 }

@@ -55,9 +55,11 @@ func TestOnlyAServerThatLacksTheScriptGetsIt(t *testing.T) {
 		"an operator": func(t *testing.T, ps Peers) { _, _ = testPool(t, ps).Check(bg) },
 		"a name that moves there": func(t *testing.T, ps Peers) {
 			z := newZone(replaced(t, ps))
-			mustLock(t, z.pool(t, WithRestartGuard(0)), WithLease(time.Hour))
+			p := z.pool(t, WithRestartGuard(0))
+			mustLock(t, p, WithLease(time.Hour))
 			z.point(0, ps[0].Dial)
 			time.Sleep(time.Minute)
+			lockAndUnlock(t, p, "b")
 		},
 		"a forbidden key": func(t *testing.T, ps Peers) {
 			ps[0].Do(func() { ps[0].Forbidden = "lock:secret" })

@@ -12,7 +12,8 @@
 //
 // An answer is late after a node timeout, 250 ms by default, from when its batch was written; or
 // after up to two, while the server keeps answering earlier ones. A node is needed if the others
-// that vote and answer in time are no quorum, or if a round under way would fail without it.
+// that vote, and whose last answers came in time, are no quorum; or if a round under way would fail
+// without it.
 //
 // What one pool does about a fault, a thousand do at the same instant. A server that spends its time
 // on handshakes which nobody waits for never recovers. Hence five rules:
@@ -23,14 +24,17 @@
 //     in time. Its connection is closed only when an answer is outstanding for 3 s (link).
 //  3. One replacement is dialled beside a silent connection, which a NAT may have forgotten: after
 //     0.5 to 1 s, sooner for a short TTL, and only if a request wants a needed node. Whichever
-//     answers first is used. Then there is none for 10 s, with the exceptions of rule 4. A lookup
-//     may serve as one (Node.planReplacement).
+//     answers first is used. If that is the old one, there is no other for 10 s, with the exceptions
+//     of rule 4. A lookup may serve as one (Node.planReplacement).
 //  4. A dial that may have reached the server is neither abandoned nor doubled (package dial). After
 //     a failure the pause grows randomly to 2 s, unless the dial has cost no server a handshake. While
 //     a renewal is overdue, no pause is longer than 250 ms (dial.Backoff). Periodic dials are spread
 //     randomly, and only ever come earlier (lookups).
 //  5. A needed node whose connection is cut redials for 250 ms before its requests fail, and any
 //     other for 30 ms (Node.dialFailed).
+//
+// What a node knows of its server is outdated once this process has stood still. Calls then wait for
+// a new connection, also if a needed node was down (Node.replaceSilent).
 //
 // # A request that timed out
 //
@@ -60,7 +64,7 @@
 //
 // Two other failures send a request once more, ahead of the queues. If the connection breaks, the unanswered requests are resent in their
 // order on a new one, and their tokens are in doubt. If the server refuses a whole call (NOSCRIPT, NOPERM), each request is resent in a
-// call of its own, behind the script if that was missing. No request is sent a third time.
+// call of its own, behind the script if that was missing. NOSCRIPT may follow a broken connection. Even then at most two copies can run.
 //
 // # Goroutines and their state
 //
@@ -70,7 +74,7 @@
 //	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, trial, yielder and pacer
 //	late     when to skip a late connection, and when to dial beside it
 //	health   what the operator was told
-//	lookups  when to dial to see whether the address leads to another server; census for a hash slot
+//	lookups  when to dial to see whether that still works, and where it leads; census for a hash slot
 //
 // Other goroutines only read their atomic fields, or close the socket. They reach Run through these:
 //

@@ -11,11 +11,11 @@ import (
 // Request is a Question on its way to one node.
 type Request struct {
 	*protocol.Question
-	Handler          Handler
-	latest           int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
-	Resent           bool  // a first copy was cut off or refused
-	firstHadNoEffect bool  // that copy never left, or the server lacked the script
-	ownDenials       uint8 // see sender.askAgain
+	Handler     Handler
+	latest      int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
+	MayRunTwice bool  // the server may apply an earlier copy, besides the one that was sent last
+	resends     uint8 // after a cut or a refusal of the whole call
+	ownDenials  uint8 // see sender.askAgain
 }
 
 // LastSecond returns the last second of the server's clock in which r may be applied; 0 if it was never sent. It is for Answered.
@@ -32,9 +32,6 @@ func (r *Request) work() int {
 	}
 	return len(r.Keys) + size/bytesPerKey
 }
-
-// MayRunTwice returns whether the server may apply a first copy of r, besides the one that was sent last.
-func (r *Request) MayRunTwice() bool { return r.Resent && !r.firstHadNoEffect }
 
 // keysEnd returns when the keys of a release have expired, if they were last written at the given time.
 func (r *Request) keysEnd(written clock.Mono) clock.Mono {

@@ -148,7 +148,7 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 	switch op := a.to.Op; {
 	case op.Releases():
 		a.Absent = a.Absent && (e.seated || a.Revoked) // a name may have strayed from the server that has the keys
-		if !e.master || a.to.MayRunTwice() {           // its first copy may have removed the token
+		if !e.master || a.to.MayRunTwice {             // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
 	case a.Kind == protocol.NoVote && e.outdated: // no sign of a restart: the vote may just have returned

@@ -27,7 +27,7 @@ func TestAnAnswerCountsAsFarAsTheEvidenceGoes(t *testing.T) {
 	} {
 		acquire := answer{protocol.Answer{Kind: protocol.Granted}, request(protocol.Acquire)}
 		release := answer{protocol.Answer{Kind: protocol.Granted, Absent: true}, request(protocol.Release)}
-		acquire.to.Resent, release.to.Resent = c.resent, c.resent
+		acquire.to.MayRunTwice, release.to.MayRunTwice = c.resent, c.resent
 		require.Equal(t, c.grant, v.verdict(&acquire, c.evidence).Kind == protocol.Granted, name)
 		require.Equal(t, c.absence, v.verdict(&release, c.evidence).Absent, name)
 	}

@@ -50,12 +50,12 @@ func clientOptions(user *redis.Options, timeout time.Duration) *redis.Options {
 const defaultDialTimeout = 5 * time.Second
 
 // newConn speaks to the server behind nc for the first time: it logs in, reads the server's clock,
-// sees to the scripts and runs the voters' inspection, all before ctx ends. On an error nc is closed.
-func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, scripts scriptCheck, now func() clock.Instant,
+// sees to the script and runs the voters' inspection, all before ctx ends. On an error nc is closed.
+func newConn(ctx context.Context, nc net.Conn, opts *redis.Options, script scriptCheck, now func() clock.Instant,
 	inspection []redis.Cmder) (*Conn, Handshake, error) {
 	c := wrapConn(nc, opts)
 	w := c.Wire
-	found, err := c.check(ctx, scripts, now, inspection)
+	found, err := c.check(ctx, script, now, inspection)
 	if err != nil {
 		c.Close()
 		return nil, Handshake{}, cmp.Or(w.Rejection(), explainUnsuitable(w.Greeting(), opts, err), err)

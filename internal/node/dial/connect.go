@@ -93,7 +93,7 @@ func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *red
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	inspector := d.cfg.Inspector
-	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.scripts, inspector.Now, inspector.Inspection(d.cfg.Index))
+	r.Conn, r.Handshake, r.Err = newConn(ctx, nc, opts, a.script, inspector.Now, inspector.Inspection(d.cfg.Index))
 	switch {
 	case ctx.Err() != nil:
 		r.close()

@@ -20,30 +20,24 @@ type Handshake struct {
 	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
 }
 
-// scriptCheck is what a handshake does about scripts. The zero value does nothing.
+// scriptCheck is the script that a handshake uploads if its server lacks it. To find that out, the
+// handshake calls it without a request. The zero value leaves scripts alone.
 type scriptCheck struct {
-	// trivial has trivialScript loaded, to see whether the server takes scripts. A proxy that shards
-	// refuses that, although it may answer TIME, INFO and EVALSHA.
-	trivial bool
-
-	// lock is called without a request, and uploaded if the server lacks it. The call names
-	// stateKey, by which a server with hash slots finds the shard.
-	lock     *protocol.Script
-	stateKey string
+	*protocol.Script
+	stateKey string // the call's key, by which a server with hash slots finds the shard
 }
 
+// trivialScript is loaded to see whether a server takes scripts. A proxy that shards refuses that,
+// although it may answer TIME, INFO and EVALSHA.
 var trivialScript = &protocol.Script{Source: "return 0", Digest: protocol.SHA1Hex("return 0")}
 
 // check fails with the server's own words where it cannot serve us: NOAUTH, LOADING and the like.
-func (c *Conn) check(ctx context.Context, scripts scriptCheck, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
+func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
 	defer wire.Recover(&err)
 	cmds, load, call := []redis.Cmder{c.Time}, trivialScript.Load(), new(redis.Cmd) // they have no error unless they are sent
-	if scripts.trivial {
-		cmds = append(cmds, load)
-	}
-	if scripts.lock != nil {
-		call = redis.NewCmd(ctx, "evalsha", scripts.lock.Digest, 1, scripts.stateKey, 0)
-		cmds = append(cmds, call)
+	if script.Script != nil {
+		call = redis.NewCmd(ctx, "evalsha", script.Digest, 1, script.stateKey, 0)
+		cmds = append(cmds, load, call)
 	}
 	asked := now()
 	err = c.send(ctx, append(cmds, inspection...))
@@ -61,18 +55,16 @@ func (c *Conn) check(ctx context.Context, scripts scriptCheck, now func() clock.
 	}
 	// A full Valkey 9.2 loads no script, but runs those that it has.
 	lacksScript := protocol.IsNoScript(call.Err())
-	if scripts.trivial && (lacksScript || !isFull(load.Err())) {
-		if err := checkLoad(load, trivialScript); err != nil {
-			return Handshake{}, err
-		}
+	if err := checkLoad(load, trivialScript); err != nil && script.Script != nil && (lacksScript || !isFull(err)) {
+		return Handshake{}, err
 	}
 	var ok bool
 	if found.Clock.Micros, ok = c.Micros(); !ok {
 		return Handshake{}, cmp.Or(c.Time.Err(), error(reason.Text("its clock shows an impossible time")))
 	}
 	if lacksScript {
-		load = scripts.lock.Load()
-		return found, cmp.Or(c.Exchange([]redis.Cmder{load}), checkLoad(load, scripts.lock))
+		load = script.Load()
+		return found, cmp.Or(c.Exchange([]redis.Cmder{load}), checkLoad(load, script.Script))
 	}
 	return found, nil
 }
