@@ -9,7 +9,7 @@ var sentinelMutants = []mutant{
 	{"lookup: an IP address is never dialled again", onlyNamesLookedUp,
 		check{locktest, "TestEveryKindOfNodeLeavesAMasterThatWasNotDemoted/plain", "two owners"}},
 	{"lookup: a failure costs a whole pause",
-		one("internal/node/lookup.go", "min(pause, lookUpAfterFailure)", "pause"),
+		one("internal/node/lookup.go", "min(n.lookups.pause, lookUpAfterFailure)", "n.lookups.pause"),
 		check{locktest, "TestAFailedLookupIsRepeatedWithinF", "voted for too long"}},
 	{"lookup: a finder's old master stays until the new one is reached",
 		one("internal/node/dial/finder.go", "d.cfg.MasterMoved()", ""),

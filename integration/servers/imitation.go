@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/redlock/redlock/internal/testkit/relay"
@@ -34,6 +35,8 @@ const (
 	NilGetRange
 	// Serverless is HashSlots and NoTimeInScripts, as users have reported of ElastiCache Serverless.
 	Serverless
+	// NoScriptLoadWhenFull refuses SCRIPT LOAD while the server has no memory left, as Valkey 9.2 does.
+	NoScriptLoadWhenFull
 )
 
 const crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
@@ -90,6 +93,12 @@ func (im *imitation) dial() (net.Conn, error) {
 func (im *imitation) rewrite(args []string) []string {
 	switch name := strings.ToLower(args[0]); {
 	case name == "script" && len(args) == 3 && strings.EqualFold(args[1], "load"):
+		if im.quirk == NoScriptLoadWhenFull {
+			full := im.server.Client().SetXX(context.Background(), "no such key", "", 0).Err()
+			if redis.HasErrorPrefix(full, "OOM") {
+				return []string{"eval", "return {err = ARGV[1]}", "0", full.Error()}
+			}
+		}
 		// The request goes on as it is, so that the client gets the digest that it expects.
 		digest, err := im.server.Client().ScriptLoad(context.Background(), im.wrap(args[2])).Result()
 		if err == nil {
