@@ -18,6 +18,57 @@ func requireSpared(t *testing.T, w *probe) {
 	require.Equal(t, syscall.SIGWINCH.String(), clitest.Await(t, "the signal", w.said), "%s was signalled", w.role)
 }
 
+// threeProcesses is a job of a command, a worker in its group, and a process in another group.
+// timeout makes that group and exits, so it passes no signal on.
+const threeProcesses = `timeout 60 sh -c '"$@" &' sh $P far stubborn; exec $P command stubborn worker`
+
+// The command stands for a shell, which TERM ends while its worker is cleaning up.
+func TestAfterAStopSignalEachProcessGetsOneTerm(t *testing.T) {
+	forRunAndLead(t, func(t *testing.T, verb string) {
+		for _, stop := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+			ns, ws, r := launchProbed(t, 3, shellJob(verb+" k --grace 15s", threeProcesses))
+			all := ws.byRole(3)
+			r.Signal(stop)
+			require.Equal(t, stop.String(), clitest.Await(t, "the signal", all["worker"].said))
+			all["command"].exit(3)
+			require.Equal(t, "terminated", clitest.Await(t, "TERM", all["far"].said))
+			if stop != syscall.SIGTERM {
+				require.Equal(t, "terminated", clitest.Await(t, "TERM", all["worker"].said))
+			}
+			for _, role := range []string{"worker", "far"} {
+				requireSpared(t, all[role])
+				all[role].exit(0)
+			}
+			r.RequireExit(3, "told to stop")
+			requireFree(t, ns, "lock:k")
+		}
+	})
+}
+
+func TestALossAfterTermSendsNoSecondTerm(t *testing.T) {
+	t.Parallel()
+	for args, terms := range map[string]map[string]int{
+		"run":                {"command": 1, "worker": 1, "far": 1},
+		"lead":               {"command": 1, "worker": 1, "far": 1},
+		"run --single-child": {"command": 1, "worker": 0, "far": 0},
+	} {
+		t.Run(args, func(t *testing.T) {
+			t.Parallel()
+			ns, ws, r := launchProbed(t, 3, shellJob(args+" k"+withShortTTL, threeProcesses))
+			all := ws.byRole(3)
+			r.Signal(syscall.SIGTERM)
+			require.Eventually(t, func() bool { return len(all["command"].said) > 0 },
+				clitest.Patience, time.Millisecond)
+			deadline := revokeKey(t, ns)
+			for role, w := range all {
+				requireEndedBy(t, deadline, w)
+				require.Len(t, w.said, terms[role], "TERMs to %s", role)
+			}
+			r.RequireExit(cli.ExitLost, "has had TERM")
+		})
+	}
+}
+
 // The command stands for a worker, which on TERM waits for the task that its child runs.
 func TestWithSingleChildATaskOutlastsTerm(t *testing.T) {
 	forRunAndLead(t, func(t *testing.T, verb string) {

@@ -109,6 +109,9 @@ func (ch *child) terminate() error { return ch.job.signal(unix.SIGTERM) }
 func (ch *child) wake() error      { return ch.job.signal(unix.SIGCONT) }
 func (ch *child) kill() error      { return ch.job.signal(unix.SIGKILL) }
 
+// terminateOthers reaches the processes outside the command's group.
+func (ch *child) terminateOthers() error { return ch.job.signalOthers(unix.SIGTERM) }
+
 func (ch *child) pid() int { return ch.job.group }
 
 // findStopped returns a process of the job that a signal has stopped; 0 if none is known.

@@ -27,6 +27,11 @@ type process struct {
 // signal sends a signal to each process once. The group comes first, because that takes no search.
 func (j *job) signal(s unix.Signal) error {
 	err := j.signalGroup(s)
+	return cmp.Or(err, j.signalOthers(s))
+}
+
+// signalOthers sends a signal to the processes outside the command's group.
+func (j *job) signalOthers(s unix.Signal) (err error) {
 	for _, p := range j.root.descendants() {
 		if group, _ := unix.Getpgid(p.pid); group != j.group || j.groupEnded.Load() {
 			err = cmp.Or(err, p.signal(s))

@@ -52,16 +52,19 @@ func (s *supervisor) superviseLeftovers(ending bool) {
 	}
 }
 
-// terminateLeftovers ends the wait for them. They get no second TERM because of the lock.
+// terminateLeftovers ends the wait for them.
 func (s *supervisor) terminateLeftovers(why string) {
 	s.leftovers.killAt = time.Now().Add(s.grace)
-	if s.jobTermSent {
+	what := "TERM"
+	switch s.termed {
+	case reachJob:
 		return
+	case reachGroup:
+		what = fmt.Sprintf("KILL in %v", s.grace.Round(time.Millisecond))
 	}
-	s.termSent, s.jobTermSent = true, true
-	s.log.Printf("the command has exited and left processes behind: TERM to %s, because %s",
-		nameProcesses(s.child.processNames(), s.child.pid()), why)
-	s.reportSignalError(s.child.terminate())
+	s.log.Printf("the command has exited and left processes behind: %s to %s, because %s",
+		what, nameProcesses(s.child.processNames(), s.child.pid()), why)
+	s.terminateJob()
 	_ = s.child.wake()
 }
 

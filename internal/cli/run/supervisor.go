@@ -32,16 +32,25 @@ type supervisor struct {
 	log          *cli.Logger
 	waitChildren bool // leftovers count as much as the command
 
-	stage       stage
-	leftovers   leftovers
-	status      status
-	stopSignal  os.Signal // that has told the job to stop; nil if none has
-	endedByUs   bool      // we ended it, because its lock had expired or was about to
-	termSent    bool      // we have sent TERM because of the lock
-	lostAt      time.Time // when we learned of a loss that leaves a grace
-	killedAt    time.Time // when KILL was first sent
-	jobTermSent bool      // we have sent TERM to the whole job
+	stage      stage
+	leftovers  leftovers
+	status     status
+	stopSignal os.Signal // that has told the job to stop; nil if none has
+	endedByUs  bool      // we ended it, because its lock had expired or was about to
+	termed     reach     // how much of the job has had TERM, our own or a forwarded one
+	lostAt     time.Time // when we learned of a loss that leaves a grace
+	killedAt   time.Time // when KILL was first sent
 }
+
+// reach is a part of a job. Each reach includes those before it.
+type reach int
+
+const (
+	reachNone reach = iota
+	reachCommand
+	reachGroup // the command's process group
+	reachJob
+)
 
 // watch returns once the whole job has ended. After a loss, it also returns if KILL does not end the job.
 func (s *supervisor) watch() {
@@ -184,29 +193,46 @@ func (s *supervisor) firstKillTime() time.Time {
 
 // terminate sends TERM to the job while the command runs, once.
 func (s *supervisor) terminate(left time.Duration) {
-	if s.termSent {
+	if s.endedByUs {
 		return
 	}
-	s.termSent, s.endedByUs = true, true
-	if lost := s.loss(); lost != nil {
-		s.log.Printf("TERM to the command, and KILL in %v: %s", (left - s.grace/3).Round(time.Millisecond), cli.Reason(lost))
+	s.endedByUs = true
+	untilKill := (left - s.grace/3).Round(time.Millisecond)
+	if s.termed != reachNone {
+		s.log.Printf("KILL in %v to the command, which has had TERM: %s", untilKill, s.reason(s.lock))
+	} else if lost := s.loss(); lost != nil {
+		s.log.Printf("TERM to the command, and KILL in %v: %s", untilKill, cli.Reason(lost))
 	} else {
 		s.log.Printf("TERM to the command, because its lock ends in %v: %s", left.Round(time.Millisecond), s.reason(s.lock))
 	}
-	if s.routing.isDirect(syscall.SIGTERM) {
+	if !s.routing.isDirect(syscall.SIGTERM) {
+		s.terminateJob()
+	} else if s.termed == reachNone {
+		s.termed = reachCommand
 		s.reportSignalError(s.child.terminateCommand())
-	} else {
-		s.jobTermSent = true
-		s.reportSignalError(s.child.terminate())
 	}
 	s.stalls.noteTerm()
 	_ = s.child.wake() // a stopped process does not handle TERM
 }
 
+// terminateJob sends TERM to the processes that have had none, because many programs take a second
+// TERM as an order to skip their clean-up. A process that has joined the command's group since the
+// group's TERM gets none either: it is likely a part of that clean-up.
+//
+// The command must have exited if it alone has had TERM.
+func (s *supervisor) terminateJob() {
+	switch s.termed {
+	case reachNone, reachCommand:
+		s.reportSignalError(s.child.terminate())
+	case reachGroup:
+		s.reportSignalError(s.child.terminateOthers())
+	}
+	s.termed = reachJob
+}
+
 // kill sends KILL to the job. If TERM was not sent yet, it sends that first, so that a process that is quick can still write a message.
 func (s *supervisor) kill() {
-	if !s.termSent {
-		s.termSent = true
+	if s.termed == reachNone {
 		_ = s.send(syscall.SIGTERM) // not to the whole job: a search would delay KILL
 	}
 	if err := s.child.kill(); s.noteKill() {
@@ -319,12 +345,16 @@ func (s *supervisor) isStop(sig os.Signal) bool {
 }
 
 // send sends a signal to the command's group, or to the command alone.
-func (s *supervisor) send(sig os.Signal) error {
+func (s *supervisor) send(sig os.Signal) (err error) {
+	reached := reachCommand
 	switch {
 	case !s.routing.isDirect(sig):
-		return s.child.signal(sig)
+		reached, err = reachGroup, s.child.signal(sig)
 	case s.stage == commandRuns:
-		return s.child.signalCommand(sig)
+		err = s.child.signalCommand(sig)
 	}
-	return nil
+	if sig == syscall.SIGTERM {
+		s.termed = max(s.termed, reached)
+	}
+	return err
 }

@@ -54,6 +54,7 @@ func (ch *child) signalCommand(os.Signal) error { return nil }
 func (ch *child) terminateCommand() error { return ch.process.Kill() }
 func (ch *child) terminate() error        { return ch.process.Kill() }
 func (ch *child) kill() error             { return ch.process.Kill() }
+func (ch *child) terminateOthers() error  { return nil }
 func (ch *child) resume() error           { return nil }
 func (ch *child) wake() error             { return nil }
 
