@@ -186,7 +186,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 		go events.run() // events.close ends it
 	}
 	for _, advice := range o.advice(nodes, need) {
-		events.emit(evWarning, Event{Nodes: len(nodes), Need: need, Err: advice})
+		events.emit(evWarning, Event{Nodes: len(nodes), Need: need, Err: reason.Advice{Err: advice}})
 	}
 	return p
 }

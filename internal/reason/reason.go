@@ -28,6 +28,15 @@ type Symptom string
 // Error is the text.
 func (s Symptom) Error() string { return string(s) }
 
+// Advice is a warning about a pool's nodes and settings, which is the same at every start.
+type Advice struct{ Err error }
+
+// Error is the text of Err.
+func (a Advice) Error() string { return a.Err.Error() }
+
+// Unwrap returns Err.
+func (a Advice) Unwrap() error { return a.Err }
+
 // Format is a Text put together as fmt.Sprintf does.
 func Format(format string, args ...any) Text { return Text(fmt.Sprintf(format, args...)) }
 

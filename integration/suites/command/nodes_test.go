@@ -61,6 +61,12 @@ func TestDoctorAndRunAgreeOnADistantServer(t *testing.T) {
 	doctor.RequireExit(0)
 }
 
+func TestRunGivesNoAdviceThatCronWouldMail(t *testing.T) {
+	r := clitest.Launch(t, redlocktest.Start(t, 1), clitest.RunTrue("k"))
+	r.RequireExit(0)
+	require.NotContains(t, r.Stderr.String(), "a pool of one node")
+}
+
 func TestQuietLeavesOnlyErrors(t *testing.T) {
 	ns := redlocktest.Start(t, 1)
 	clitest.Launch(t, ns, shellJob("lead k", "true")).RequireExit(0, "warning: a pool of one node")

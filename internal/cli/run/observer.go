@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/reason"
 )
 
 // observer turns the pool's events into messages, and remembers why the lock is not renewed.
@@ -40,7 +41,7 @@ func (o *observer) callbacks() redlock.Observer {
 // Advice on the number of nodes and the length of the guard is the same at every start, and cron
 // would mail it each time. So run gives it only on a terminal.
 func (o *observer) warning(ev redlock.Event) {
-	isAdvice := ev.Need > 0 // no other warning about the pool names the quorum
+	isAdvice := errors.As(ev.Err, new(reason.Advice))
 	isRead := o.states != nil || o.log.OnTerminal()
 	if len(ev.Resources) == 0 && (!isAdvice || isRead) {
 		o.log.Warn(ev.Err)
