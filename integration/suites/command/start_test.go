@@ -51,6 +51,56 @@ func TestAJobThatCannotStartGetsTheCauseAndTakesNoLock(t *testing.T) {
 	}
 }
 
+func TestAJobWaitsForTheHolderThatInstallsWhatItNeeds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ verb, job, installed string }{
+		"the interpreter":            {"run", "#!./shell\n", "shell"},
+		"the interpreter behind env": {"run", "#!/usr/bin/env shell\n", "shell"},
+		"the command":                {"run", "", "job"},
+		"the interpreter of lead":    {"lead", "#!./shell\n", "shell"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, "unused", "")
+			if c.job != "" {
+				clitest.WriteScript(t, filepath.Join(s.dir, "job"), c.job)
+			}
+			holder, err := rivalPool(t, s.ns).Lock(t.Context(), "k")
+			require.NoError(t, err)
+			skipped := s.host("redlock run -n -E 0 k -- job")
+			skipped.RequireExit(0)
+			require.Empty(t, skipped.Stderr.String())
+
+			log, _ := toLogFile(t)
+			r := s.host("redlock " + c.verb + " k -- job 2>'" + log.path + "'")
+			log.await("warning: .*not found")
+			require.NoError(t, os.Symlink("/bin/true", filepath.Join(s.dir, c.installed)))
+			require.NoError(t, holder.Unlock(t.Context()))
+			r.RequireExit(0)
+		})
+	}
+}
+
+func TestAJobThatStillCannotStartUnderTheLockGetsTheCause(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "unused", "")
+	clitest.WriteScript(t, filepath.Join(s.dir, "job"), "\ufeff#!/bin/sh\n")
+	for _, args := range []string{"run -q", "lead -q"} {
+		s.host("redlock "+args+" k -- job").RequireExit(cli.ExitCannotExec, "byte order mark")
+		requireFree(t, s.ns, "lock:k")
+	}
+}
+
+func TestAMissingCommandIsRefusedAtOnceByAStandbyAndWithAMinimumHold(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "unused", "")
+	_, err := rivalPool(t, s.ns).Lock(t.Context(), "k")
+	require.NoError(t, err)
+	for _, args := range []string{"lead", "run --min-hold 1h", "run --once 1h"} {
+		s.host("redlock "+args+" k -- job").RequireExit(cli.ExitNotFound, "not found")
+	}
+}
+
 func TestAProgramForAnotherCLibraryTakesNoLock(t *testing.T) {
 	t.Parallel()
 	program := clitest.ReadFile(t, "/bin/sh")

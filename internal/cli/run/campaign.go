@@ -21,7 +21,7 @@ const minLookInterval = time.Second
 type campaign struct {
 	*runner
 	name     string
-	cmd      command
+	args     []string // of the command
 	pool     *redlock.Pool
 	terminal *terminal // on which redlock was started
 	signals  chan os.Signal
@@ -102,7 +102,7 @@ func (c *campaign) term(lock *redlock.Lock) error {
 
 	// 2. Run the command until the whole job has ended.
 	c.states.leading(lock)
-	s, err := c.supervise(lock, c.cmd, c.signals)
+	s, err := c.supervise(lock, c.args, c.signals)
 	if errors.Is(err, errStartedLate) {
 		c.states.ended(err.Error())
 		return errTermEnded

@@ -18,7 +18,7 @@ type command struct {
 	env  []string
 }
 
-// findCommand finds and checks the program before anything is locked.
+// findCommand finds the program, and checks that it can start.
 func findCommand(args []string) (command, error) {
 	path, err := lookPath(args[0])
 	if err == nil {

@@ -44,7 +44,7 @@ func start(c command, killAt func() time.Time) (*child, error) {
 	case started.Late:
 		return nil, errStartedLate
 	}
-	return nil, startError(c.args[0], explainStart(c.path, started.Errno))
+	return nil, startError(c.args[0], explainStart(started.Errno))
 }
 
 // setKillTime moves the time at which the watcher kills the job. It never blocks.

@@ -17,9 +17,8 @@ import (
 	"syscall"
 )
 
-// This file finds a program as execvp does, and says why it cannot start. That is done before the
-// lock is taken, or the minimum hold of --once would keep healthy hosts from running the job. It
-// refuses only what is sure to fail, and leaves the rest to the system.
+// This file finds a program as execvp does, and says why it cannot start. It refuses only what is
+// sure to fail, and leaves the rest to the system.
 
 const (
 	defaultPath = "/bin:/usr/bin" // if PATH is not set
@@ -89,15 +88,9 @@ func checkProgram(path string) error {
 	return nil
 }
 
-// explainStart returns why the system has refused to start a program.
-// The file may have changed during the wait for the lock.
-func explainStart(path string, refusal error) error {
-	if err := checkExecutable(path); err != nil {
-		return err
-	}
-	switch err := checkProgram(path); {
-	case err != nil:
-		return err
+// explainStart returns why the system has refused to start a program that has passed the checks.
+func explainStart(refusal error) error {
+	switch {
 	case isNotFound(refusal):
 		return missingError("an interpreter or dynamic loader that it needs was not found")
 	case errors.Is(refusal, syscall.ENOEXEC):

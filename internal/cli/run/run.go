@@ -70,7 +70,7 @@ func (r *runner) run(keys, args []string) error {
 	if r.permitsGiven && len(keys) > 1 {
 		return cli.Usagef("%d keys before the --: --permits takes one, the name of the semaphore", len(keys))
 	}
-	cmd, pool, err := r.prepare(keys, args)
+	pool, err := r.prepare(keys, args)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *runner) run(keys, args []string) error {
 
 	// 3. Run the command until the whole job has ended.
 	notifyUnlessIgnored(signals, otherSignals)
-	s, err := r.supervise(lock, cmd, signals)
+	s, err := r.supervise(lock, args, signals)
 	if err != nil {
 		return r.abandon(pool, lock, err)
 	}

@@ -43,17 +43,17 @@ type runner struct {
 }
 
 // prepare checks the arguments, and makes the pool. Nothing is locked yet.
-func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
+func (r *runner) prepare(keys, args []string) (*redlock.Pool, error) {
 	if err := r.flags.check(); err != nil {
-		return command{}, nil, err
+		return nil, err
 	}
-	cmd, err := findCommand(args)
-	if err != nil {
-		return command{}, nil, err
+	cmd, unfit := findCommand(args)
+	if unfit != nil && r.refusesEarly(args[0]) {
+		return nil, unfit
 	}
 	nodes, err := r.sources.Read()
 	if err != nil {
-		return command{}, nil, err
+		return nil, err
 	}
 	nodes.Prefix = r.prefix
 	r.log.Detach()
@@ -66,13 +66,13 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 	r.observer = &observer{log: r.log, waits: !r.triesOnce(), states: r.states}
 	pool, err := nodes.OpenRotating(r.log.Warn, slices.Concat(r.opts, r.options(r.observer.callbacks()))...)
 	if err != nil {
-		return command{}, nil, err
+		return nil, err
 	}
 	r.log.BeginWait(cli.Wait{For: "the nodes to answer"})
 	defer r.log.EndWait()
 	if err := checkOuter(pool, keys); err != nil {
 		_ = pool.Close()
-		return command{}, nil, err
+		return nil, err
 	}
 	if r.minHoldGiven && r.wait > 0 {
 		r.log.Notef("warning: with --wait, a host can run the job again when the --min-hold of another ends: leave out --wait")
@@ -81,11 +81,26 @@ func (r *runner) prepare(keys, args []string) (command, *redlock.Pool, error) {
 		r.log.Notef("warning: -n means --nonblock and takes no number, so %q is locked as a key: to let %s commands run at once, give --permits %s",
 			count, count, count)
 	}
+	if unfit != nil && !r.triesOnce() {
+		r.log.Notef("warning: %v; redlock will check again when it has the lock", unfit)
+	}
 	if runsAsAnother(cmd.path) {
 		r.log.Notef("warning: %s runs as another user, so redlock may be unable to end it: use sudo redlock run --nodes-file FILE KEY -- COMMAND",
 			cli.Excerpt(args[0]))
 	}
-	return cmd, pool, nil
+	return pool, nil
+}
+
+// refusesEarly returns whether a program that cannot start now is refused without a wait for the
+// lock. Usually it is not, because the holder may be installing the program or its interpreter.
+// But with a minimum hold, a failed start would keep healthy hosts from running the job. And a
+// standby that lacks its program would look healthy until it has to take over.
+func (r *runner) refusesEarly(program string) bool {
+	if r.states != nil {
+		_, err := lookPath(program)
+		return err != nil
+	}
+	return r.onceGiven || r.minHoldGiven
 }
 
 // strayCount returns the only number among several keys, if it could be a limit on holders, as consul lock takes it after -n.
@@ -101,14 +116,17 @@ func strayCount(keys []string) (count string, ok bool) {
 }
 
 // supervise runs the command. It returns once the whole job has ended.
-func (r *runner) supervise(lock *redlock.Lock, cmd command, signals <-chan os.Signal) (*supervisor, error) {
+func (r *runner) supervise(lock *redlock.Lock, args []string, signals <-chan os.Signal) (*supervisor, error) {
+	cmd, err := findCommand(args)
+	if err != nil {
+		return nil, err
+	}
 	cmd.env = environment(os.Environ(), lock)
 	if err := lock.Err(); err != nil {
 		return nil, cli.Exitf(cli.ExitLost, "%s; the command was not started", cli.Reason(err))
 	}
 	s := &supervisor{lock: lock, term: openTerminal(), signals: signals, routing: r.routing, grace: r.grace, guarded: r.guard > 0,
 		reason: r.reason, log: r.log, waitChildren: r.waitChildren}
-	var err error
 	if s.child, err = start(cmd, s.firstKillTime); err != nil {
 		return nil, err
 	}
