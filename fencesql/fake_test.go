@@ -21,6 +21,9 @@ type fake struct {
 
 	fail func(ctx context.Context, statement string) error // may be nil
 	sent []string                                          // the first word of each statement
+
+	logins  int
+	refusal error // of each login; may be nil
 }
 
 func newFake(t *testing.T, d Dialect, opts ...Option) (*fake, *Store) {
@@ -50,11 +53,15 @@ func (f *fake) send(ctx context.Context, statement string) error {
 	return f.fail(ctx, statement)
 }
 
-func (f *fake) Connect(context.Context) (driver.Conn, error) { return f, nil }
-func (f *fake) Driver() driver.Driver                        { return nil }
-func (f *fake) Close() error                                 { return nil }
-func (f *fake) Commit() error                                { return f.send(context.Background(), "COMMIT") }
-func (f *fake) Rollback() error                              { return f.send(context.Background(), "ROLLBACK") }
+func (f *fake) Connect(context.Context) (driver.Conn, error) {
+	f.logins++
+	return f, f.refusal
+}
+
+func (f *fake) Driver() driver.Driver { return nil }
+func (f *fake) Close() error          { return nil }
+func (f *fake) Commit() error         { return f.send(context.Background(), "COMMIT") }
+func (f *fake) Rollback() error       { return f.send(context.Background(), "ROLLBACK") }
 
 func (f *fake) BeginTx(ctx context.Context, _ driver.TxOptions) (driver.Tx, error) {
 	return f, f.send(ctx, "BEGIN")

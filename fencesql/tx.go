@@ -76,14 +76,17 @@ func (s *Store) run(ctx context.Context, c *claim, tx *sql.Tx, fn func(context.C
 	return nil
 }
 
-const claimAttempts = 100
+const (
+	claimAttempts = 100
+	maxLogins     = 3 // of one attempt, as in database/sql
+)
 
 // begin returns a transaction that has made the claim. Above READ COMMITTED, a claim that has waited for another transaction fails, because its
-// snapshot lacks what that one wrote. Nothing has run yet, so begin tries again. So it does if a pooled connection was dead.
+// snapshot lacks what that one wrote. Nothing has run yet, so begin tries again.
 func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
 	for attempt := 1; ; attempt++ {
-		t, err := s.tryBegin(ctx, c)
-		if again := IsConflict(err) || errors.Is(err, driver.ErrBadConn); !again || attempt == claimAttempts {
+		t, err := s.beginOnLiveConn(ctx, c)
+		if !IsConflict(err) || attempt == claimAttempts {
 			return t, err
 		}
 		select {
@@ -93,11 +96,33 @@ func (s *Store) begin(ctx context.Context, c *claim) (*transaction, error) {
 	}
 }
 
-func (s *Store) tryBegin(ctx context.Context, c *claim) (_ *transaction, err error) {
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return nil, c.failed(ctx, withoutDSN(err))
+// beginOnLiveConn skips dead connections, which fill the pool after a restart of the database. It
+// gives up if new connections are bad, too. database/sql does not say whether a connection is new,
+// but logs in only when none is idle. Other callers may keep refilling the pool, so the pool's size
+// at the start is a second limit.
+func (s *Store) beginOnLiveConn(ctx context.Context, c *claim) (*transaction, error) {
+	pool := s.db.Stats()
+	for tries, logins := pool.OpenConnections+maxLogins, maxLogins; ; pool = s.db.Stats() {
+		conn, err := s.db.Conn(ctx)
+		if err != nil { // database/sql has already repeated a bad login
+			return nil, c.failed(ctx, withoutDSN(err))
+		}
+		t, err := s.beginOn(ctx, conn, c)
+		if !errors.Is(err, driver.ErrBadConn) {
+			return t, err
+		}
+		tries--
+		if pool.Idle == 0 {
+			logins--
+		}
+		if tries == 0 || logins == 0 {
+			return nil, fmt.Errorf("%w (new connections fail, too: the database may be down or read-only)", err)
+		}
 	}
+}
+
+// beginOn makes the claim on conn. If it fails, it gives conn back.
+func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *transaction, err error) {
 	t := newTransaction(ctx, s, conn, c.idleLimit)
 	defer func() {
 		if err != nil {

@@ -272,6 +272,74 @@ func TestTheClaimGivesUpAfterManyConflicts(t *testing.T) {
 	})
 }
 
+// fillPool leaves n idle connections in the pool of s.
+func fillPool(t *testing.T, s *Store, n int) {
+	s.db.SetMaxIdleConns(n)
+	for range n {
+		conn, err := s.db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+	}
+}
+
+func TestTheClaimGivesUpAtOnceIfNewConnectionsAreBad(t *testing.T) {
+	for name, c := range map[string]struct {
+		idle    int
+		refusal error
+	}{
+		"an empty pool":     {},
+		"a full pool":       {idle: 16},
+		"the login is lost": {idle: 16, refusal: driver.ErrBadConn},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s := newFake(t, Postgres)
+			fillPool(t, s, c.idle)
+			f.logins, f.refusal = 0, c.refusal
+			f.failAt("BEGIN", driver.ErrBadConn)
+			began := time.Now()
+			_, err := s.begin(t.Context(), lockless())
+			require.ErrorIs(t, err, driver.ErrBadConn, name)
+			require.Equal(t, 3, f.logins, "logins with %s", name)
+			require.Zero(t, time.Since(began), name)
+		})
+	}
+}
+
+// Reads succeed on a read-only database, so other callers replace the connections that we lose.
+func TestTheClaimGivesUpIfOthersRefillThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, s := newFake(t, Postgres)
+		fillPool(t, s, 2)
+		f.fail = func(context.Context, string) error {
+			require.LessOrEqual(t, len(f.sent), 5, "attempts")
+			fillPool(t, s, 2)
+			return driver.ErrBadConn
+		}
+		_, err := s.begin(t.Context(), lockless())
+		require.ErrorIs(t, err, driver.ErrBadConn)
+	})
+}
+
+func TestDeadPooledConnectionsFailNoClaim(t *testing.T) {
+	for _, dead := range []int{1, 16, 2 * claimAttempts} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s := newFake(t, Postgres)
+			fillPool(t, s, dead)
+			f.fail = func(context.Context, string) error {
+				if f.logins == dead {
+					return driver.ErrBadConn
+				}
+				return nil
+			}
+			began := time.Now()
+			tx, err := s.begin(t.Context(), lockless())
+			require.NoError(t, err, "%d dead connections", dead)
+			require.NoError(t, tx.commit())
+			require.Zero(t, time.Since(began))
+		})
+	}
+}
+
 func TestTheContextInterruptsBegin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, s := newFake(t, Postgres)

@@ -29,6 +29,7 @@ type Set struct {
 
 	postgres, pgBouncer, mariaDB lazy
 	created                      atomic.Int64 // numbers the databases
+	stopped                      atomic.Bool  // by StopPostgres, so databases cannot be dropped
 }
 
 // Start returns a Set with durable commits that ends with the test.
@@ -64,6 +65,13 @@ func (s *Set) MariaDB(t testing.TB) Database {
 	return s.create(t, Database{Driver: MySQL, Addr: addr}, "")
 }
 
+// StopPostgres ends PostgreSQL for good, and leaves PgBouncer running. Use it only on a Set that no
+// other test shares.
+func (s *Set) StopPostgres() error {
+	s.stopped.Store(true)
+	return s.postgres.close()
+}
+
 // Close ends the servers and removes their data.
 func (s *Set) Close() error {
 	return errors.Join(s.pgBouncer.close(), s.postgres.close(), s.mariaDB.close())
@@ -78,7 +86,7 @@ func (s *Set) create(t testing.TB, admin Database, dropOptions string) Database 
 		t.Fatalf("databases: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := admin.exec("DROP DATABASE " + d.Name + dropOptions); err != nil {
+		if err := admin.exec("DROP DATABASE " + d.Name + dropOptions); err != nil && !s.stopped.Load() {
 			t.Errorf("databases: %v", err)
 		}
 	})

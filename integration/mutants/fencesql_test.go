@@ -159,7 +159,7 @@ var databaseMutants = []mutant{
 		one("fencesql/mysql.go", "return errOldSnapshot", "return nil"),
 		check{fencesqltest, "TestClaimRefusesASnapshotThatLacksAnEarlierTransaction", "an update was lost"}},
 	{"fencesql does not retry the claim",
-		one("fencesql/tx.go", "IsConflict(err) || ", ""),
+		one("fencesql/tx.go", "!IsConflict(err) || ", "true || "),
 		check{fencesqltest, "TestATransactionThatWaitedSeesWhatTheOtherWrote", "a conflict of the claim"}},
 	{"fencesql checks the lock before the claim",
 		[]edit{

@@ -1,0 +1,124 @@
+package fencesqltest
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/redlock/redlock/fencesql"
+	"github.com/redlock/redlock/integration/databases"
+	"github.com/stretchr/testify/require"
+)
+
+// loginCounter is a connector that counts its logins.
+type loginCounter struct {
+	inner  driver.Driver
+	dsn    string
+	logins atomic.Int64
+}
+
+func (c *loginCounter) Driver() driver.Driver { return c.inner }
+
+func (c *loginCounter) Connect(context.Context) (driver.Conn, error) {
+	c.logins.Add(1)
+	return c.inner.Open(c.dsn)
+}
+
+const pooled = 16
+
+// fullPool returns a store with used, idle connections, and the count of later logins.
+func (s *site) fullPool(dsn string) (*fencesql.Store, *atomic.Int64) {
+	counter := &loginCounter{inner: s.db.Driver(), dsn: dsn}
+	db := sql.OpenDB(counter)
+	s.t.Cleanup(func() { _ = db.Close() })
+	db.SetMaxIdleConns(pooled)
+	for range pooled {
+		conn, err := db.Conn(s.t.Context())
+		require.NoError(s.t, err)
+		defer conn.Close()
+		require.NoError(s.t, conn.PingContext(s.t.Context()))
+	}
+	counter.logins.Store(0)
+	return s.newStore(db), &counter.logins
+}
+
+// requireFewLogins checks a Tx on a full pool, one on an empty pool, and several at once.
+func (s *site) requireFewLogins(store *fencesql.Store, logins *atomic.Int64) {
+	ctx := s.own(resource)
+	for _, callers := range []int64{1, 1, 8} {
+		var results []func() error
+		for range callers {
+			results = append(results, background(func() error { return store.Tx(ctx, forbidden(s.t)) }))
+		}
+		for _, result := range results {
+			require.Error(s.t, result())
+		}
+		require.LessOrEqual(s.t, logins.Swap(0), 3*callers, "logins of %d callers", callers)
+		require.NoError(s.t, ctx.Err(), "Tx has waited for the database")
+	}
+}
+
+// ownServers is for a test that breaks a whole server.
+func ownServers(t *testing.T) *databases.Set {
+	set := &databases.Set{NoSync: true}
+	t.Cleanup(func() { require.NoError(t, set.Close()) })
+	return set
+}
+
+func TestTxMakesFewLoginsWhilePostgresIsDownBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	set, b := ownServers(t), onPooledPq
+	b.create = set.PgBouncer
+	s := newSite(t, b)
+	store, logins := s.fullPool(s.dsn)
+	require.NoError(t, set.StopPostgres())
+
+	// PgBouncer queues clients until its own login has failed. lib/pq cannot leave that queue.
+	s.database.Driver = databases.PGX
+	probe := s.database.Open(t)
+	require.Eventually(t, func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := probe.ExecContext(ctx, "SELECT 1")
+		return errors.As(err, new(*pgconn.PgError))
+	}, patience, 10*time.Millisecond)
+	s.requireFewLogins(store, logins)
+}
+
+func TestTxMakesFewLoginsOnAReadOnlyMariaDB(t *testing.T) {
+	t.Parallel()
+	b := onMariaDB
+	b.create = ownServers(t).MariaDB
+	s := newSite(t, b)
+	s.exec("CREATE USER service@'127.0.0.1'") // root may write to a read-only server
+	s.exec("GRANT ALL ON %s.* TO service@'127.0.0.1'", s.database.Name)
+	store, logins := s.fullPool(strings.Replace(s.dsn, "root@", "service@", 1) + "&rejectReadOnly=true")
+	s.exec("SET GLOBAL read_only = ON")
+	s.requireFewLogins(store, logins)
+	s.exec("SET GLOBAL read_only = OFF")
+	require.NoError(t, store.Tx(s.own(resource), add(1)))
+}
+
+func TestDeadPooledConnectionsFailNoTx(t *testing.T) {
+	onEach(t, []backend{onPq, onMariaDB}, func(t *testing.T, s *site) {
+		s.db.SetMaxOpenConns(1) // the one that ends the others
+		store, logins := s.fullPool(s.dsn)
+		others := "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+		if s.dialect == fencesql.MySQL {
+			others = "FROM information_schema.processlist WHERE db = database() AND id <> connection_id()"
+			s.exec("BEGIN NOT ATOMIC FOR c IN (SELECT id %s) DO KILL c.id; END FOR; END", others)
+		} else {
+			s.exec("SELECT pg_terminate_backend(pid) %s", others)
+		}
+		require.Eventually(t, func() bool { return s.number("SELECT count(*) "+others) == 0 },
+			patience, 10*time.Millisecond)
+		require.NoError(t, store.Tx(s.own(resource), add(1)))
+		require.EqualValues(t, 1, logins.Load())
+	})
+}
