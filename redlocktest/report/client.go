@@ -59,7 +59,8 @@ func (p *picture) pauses(c *clientStory, y, height float64) {
 
 // laneOf returns the lane of a resource. The last lane has all resources that do not fit.
 func (c *clientStory) laneOf(resource string, lanes int) int {
-	return min(max(0, slices.Index(c.resources, resource)), lanes-1)
+	lane, _ := slices.BinarySearch(c.resources[:lanes-1], resource)
+	return lane
 }
 
 // holds draws the client's locks. Those that are too short to see are drawn as one.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock/redlock/redlocktest"
@@ -28,7 +29,7 @@ type nodeStory struct {
 // clientStory is the row of a client.
 type clientStory struct {
 	name      string
-	resources []string
+	resources []string // sorted, and each once, when the story is finished
 	holds     []*hold
 	tries     []time.Duration // calls that got no lock
 	writes    []moment
@@ -96,7 +97,7 @@ func read(records []redlocktest.Record, names map[string]string) *story {
 		return s
 	}
 	s.from, s.to = records[0].At, records[len(records)-1].At
-	r := &reader{story: s, nodes: map[string]*nodeStory{}, clients: map[string]*clientStory{}, open: map[holdKey]*hold{},
+	r := &reader{story: s, nodes: map[string]*nodeStory{}, clients: map[string]*clientStory{}, open: map[string]map[string]*hold{},
 		faults: map[faultKey][]*band{}, views: map[string]*nodeView{}}
 	for name := range names {
 		r.node(name)
@@ -108,10 +109,7 @@ func read(records []redlocktest.Record, names map[string]string) *story {
 	return s
 }
 
-type (
-	holdKey  struct{ client, hold string }
-	faultKey struct{ node, client, text string }
-)
+type faultKey struct{ node, client, text string }
 
 // nodeView has the clients that do not reach a node, and those for which it has no vote.
 type nodeView struct{ lost, noVote map[string]bool }
@@ -121,7 +119,7 @@ type reader struct {
 	story      *story
 	nodes      map[string]*nodeStory
 	clients    map[string]*clientStory
-	open       map[holdKey]*hold
+	open       map[string]map[string]*hold // by client and token: the locks that have not ended
 	faults     map[faultKey][]*band
 	bands      []placedBand
 	views      map[string]*nodeView
@@ -162,24 +160,24 @@ func (r *reader) add(rec redlocktest.Record) {
 	if rec.Client != "" && rec.Kind != redlocktest.Delayed { // a client that only measures its timers has no row
 		r.client(rec.Client)
 	}
-	key := holdKey{rec.Client, rec.Hold}
+	open := r.open[rec.Client]
 	switch rec.Kind {
 	case redlocktest.Acquired:
-		r.acquired(key, rec)
+		r.acquired(rec)
 	case redlocktest.Extended:
-		if h := r.open[key]; h != nil && h.ending == "" && rec.Deadline != 0 {
+		if h := open[rec.Hold]; h != nil && rec.Deadline != 0 {
 			h.deadlines = append(h.deadlines, step{rec.At, rec.Deadline})
 		}
 	case redlocktest.Releasing, redlocktest.Lost:
-		if h := r.open[key]; h != nil && h.ending == "" {
+		if h := open[rec.Hold]; h != nil {
 			h.ending, h.end, h.reportedAt, h.text = rec.Kind, rec.At, rec.At, rec.Text
+			delete(open, rec.Hold)
 		}
 	case redlocktest.ClientEnded:
-		for k, h := range r.open {
-			if k.client == rec.Client && h.ending == "" {
-				h.ending, h.end = rec.Kind, rec.At
-			}
+		for _, h := range open {
+			h.ending, h.end = rec.Kind, rec.At
 		}
+		delete(r.open, rec.Client)
 	case redlocktest.Failed:
 		c := r.client(rec.Client)
 		c.tries = append(c.tries, rec.At)
@@ -205,20 +203,15 @@ func (r *reader) add(rec redlocktest.Record) {
 	}
 }
 
-func (r *reader) acquired(key holdKey, rec redlocktest.Record) {
-	h := &hold{token: rec.Hold, fence: rec.Fence, deadlines: []step{{rec.At, rec.Deadline}}}
-	for i, name := range rec.Resources {
-		if i > 0 {
-			h.resource += " + "
-		}
-		h.resource += name
-	}
+func (r *reader) acquired(rec redlocktest.Record) {
+	h := &hold{resource: strings.Join(rec.Resources, " + "), token: rec.Hold, fence: rec.Fence,
+		deadlines: []step{{rec.At, rec.Deadline}}}
 	c := r.client(rec.Client)
-	c.holds = append(c.holds, h)
-	if !slices.Contains(c.resources, h.resource) {
-		c.resources = append(c.resources, h.resource)
+	c.holds, c.resources = append(c.holds, h), append(c.resources, h.resource)
+	if r.open[rec.Client] == nil {
+		r.open[rec.Client] = map[string]*hold{}
 	}
-	r.open[key] = h
+	r.open[rec.Client][rec.Hold] = h
 	if rec.Deadline != 0 {
 		r.story.longest = max(r.story.longest, float64(rec.Deadline)-float64(rec.At))
 	}
@@ -238,6 +231,7 @@ func (r *reader) finish(names map[string]string) {
 			h.end = max(h.end, h.deadlines[0].at)
 		}
 		slices.Sort(c.resources)
+		c.resources = slices.Compact(c.resources)
 		lanes += max(1, min(len(c.resources), maxLanes))
 	}
 	if s.lanes = maxLanes; lanes > maxAllLanes {

@@ -21,7 +21,8 @@ func newReport(log *cli.Logger) *cobra.Command {
 		Short: "Draw recorded histories as a web page",
 		Long: `Report draws histories as one web page, which needs no network. A drill writes a
 history with --history, and a test with redlocktest.OpenHistory. Report reads up
-to 2 GiB of histories, and needs about six times their size in memory.
+to 2 GiB of histories. It needs up to about 15 times their size in memory, and
+more if their lines are shorter than those of a drill.
 
 If they show two owners, a decreasing fencing token, a lost update or an
 orphaned key, the page begins with that, and the exit code is 1.`,
