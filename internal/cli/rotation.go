@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/sentinel"
 	"github.com/redlock/redlock/internal/target"
 )
@@ -120,7 +121,7 @@ func (r *rotation) dialer(first *tls.Config) dialFunc {
 		if now := r.certificates(); now != nil {
 			config.RootCAs, config.Certificates = now.RootCAs, now.Certificates
 		}
-		return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
+		return goredis.Dialer(config)(ctx, network, addr)
 	}
 }
 
