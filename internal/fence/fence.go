@@ -122,18 +122,22 @@ func isFromTheFuture(f, nodes uint64) bool {
 // Micros returns the median of the nodes' clocks in microseconds since 1970: a minority that is wrong does not move it. 0 if
 // unknown.
 func (p *Proposer) Micros(mono clock.Mono) uint64 {
-	var buf [16]int64
-	known := buf[:0]
+	known := p.AppendKnown(make([]int64, 0, 16))
+	if len(known) < len(p.Clocks)/2+1 {
+		return 0
+	}
+	return uint64(max(1, known[(len(known)-1)/2]+mono.SinceEpoch().Microseconds()))
+}
+
+// AppendKnown fills an empty slice with the Micros of the clocks that are known, in ascending order.
+func (p *Proposer) AppendKnown(known []int64) []int64 {
 	for _, n := range p.Clocks {
 		if z := n.Micros(); z != 0 {
 			known = append(known, z)
 		}
 	}
-	if len(known) < len(p.Clocks)/2+1 {
-		return 0
-	}
 	slices.Sort(known)
-	return uint64(max(1, known[(len(known)-1)/2]+mono.SinceEpoch().Microseconds()))
+	return known
 }
 
 // Time returns the nodes' time, or ours while too few of their clocks are known.

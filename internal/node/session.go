@@ -65,11 +65,9 @@ func (s *Session) Do(cmds ...redis.Cmder) error {
 	if s.broken != nil {
 		return s.broken
 	}
-	err := s.conn.Exchange(cmds)
-	switch {
-	case err != nil && wire.IsTimeout(err):
+	if err := s.conn.Exchange(cmds); wire.IsTimeout(err) {
 		return reason.Timeout(s.timeout)
-	case err != nil:
+	} else if err != nil {
 		return reason.Of(err)
 	}
 	return nil

@@ -64,7 +64,7 @@ func (s *Set) Connect(ctx context.Context, stop <-chan struct{}) {
 	now := s.clock.Now()
 	s.Use(now.Mono)
 	if s.areSilent(now.Boot) {
-		s.Voters.ExpectReconnect(func(i int) bool { return s.All[i].IsSilent(now.Boot) })
+		s.Voters.ExpectReconnect(func(i int) bool { return s.All[i].link.isSilent(now.Boot) })
 	}
 	if !s.Voters.Gate.IsOpen() && s.Voters.OwnClockPause() <= 0 {
 		s.connect(ctx, stop)
@@ -111,7 +111,7 @@ func (s *Set) IsReady() bool {
 func (s *Set) areSilent(now time.Duration) bool {
 	answering := 0
 	for _, n := range s.All {
-		if !n.IsSilent(now) {
+		if !n.link.isSilent(now) {
 			answering++
 		}
 	}

@@ -16,16 +16,10 @@ func (s *Set) HasMoved(i int, since protocol.Epoch) bool { return s.ledger.HasMo
 
 // Micros returns the nodes' time: the median of their clocks. Unknown ones count as ahead, so that a new pool passes nobody.
 func (s *Set) Micros(at clock.Mono) (micros int64, clocks int) {
-	known := make([]int64, 0, 16)
-	for _, n := range s.All {
-		if atEpoch := n.Micros(); atEpoch != 0 {
-			known = append(known, atEpoch)
-		}
-	}
+	known := s.Fences.AppendKnown(make([]int64, 0, 16))
 	if len(known) < protocol.Majority(len(s.All)) {
 		return 0, len(known)
 	}
-	slices.Sort(known)
 	return max(1, known[(len(s.All)-1)/2]+at.SinceEpoch().Microseconds()), len(known)
 }
 
