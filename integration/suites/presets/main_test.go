@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/integration/harness"
+	"github.com/redlock/redlock/integration/harness/network"
 	"github.com/redlock/redlock/integration/servers"
 	"github.com/stretchr/testify/require"
 )
@@ -24,6 +25,7 @@ var binDir string
 
 func TestMain(m *testing.M) {
 	harness.Main()
+	network.Main()
 	_ = flag.Set("test.parallel", "4") // runs mostly wait; the command line overrides this
 	var err error
 	if binDir, err = os.MkdirTemp("", "redlock-presets"); err != nil {

@@ -1,0 +1,108 @@
+//go:build linux
+
+package network
+
+import (
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/redlocktest"
+	"github.com/stretchr/testify/require"
+)
+
+// Each pool reaches each server at an address of its own, so the firewall can tell them apart:
+//
+//	127 . 64+library . pool . server, from 1
+//
+// The test itself uses 127.0.0.1, which no fault touches.
+const (
+	firstNet   = 64
+	dnsAddress = "127.66.0.53"
+	faultyNets = "127.64.0.0/14" // both libraries' and the DNS server's
+)
+
+// Setup is the servers of a case, and how pools reach them.
+type Setup struct {
+	Servers     int
+	TLS, ByName bool
+}
+
+// Setups returns all combinations, with one server and with three.
+func Setups() (all []Setup) {
+	for _, n := range []int{1, 3} {
+		for _, tls := range []bool{false, true} {
+			all = append(all, Setup{n, tls, false}, Setup{n, tls, true})
+		}
+	}
+	return all
+}
+
+// String returns a name such as 3-tls-name.
+func (s Setup) String() string {
+	transport, spelling := "plain", "address"
+	if s.TLS {
+		transport = "tls"
+	}
+	if s.ByName {
+		spelling = "name"
+	}
+	return fmt.Sprint(s.Servers, "-", transport, "-", spelling)
+}
+
+// site is a set-up that runs in this process's namespace.
+type site struct {
+	Setup
+	ports    []string // by server
+	firewall firewall
+	dns      *dnsServer
+	began    time.Time // of the event
+}
+
+// startSite returns once the servers vote.
+func startSite(t *testing.T, setup Setup) *site {
+	s := &site{Setup: setup, firewall: startFirewall(t), dns: startDNS(t)}
+	cert := servers.NewRSACertificate(t, 2048)
+	var clients []*redis.Client
+	for range setup.Servers {
+		server, addr := servers.StartTLS(t, cert, servers.WithArgs("--bind", "0.0.0.0"))
+		if !setup.TLS {
+			addr = server.Addr()
+		}
+		_, port, err := net.SplitHostPort(addr)
+		require.NoError(t, err)
+		s.ports, clients = append(s.ports, port), append(clients, server.Client())
+	}
+	redlocktest.Init(t, clients...)
+	return s
+}
+
+// urls returns a pool's list of nodes. Its host names are its own too: Go merges the lookups of one
+// name in a process, whereas each pool here stands for a process.
+func (s *site) urls(lib, pool int) (urls []string) {
+	for i, port := range s.ports {
+		host := fmt.Sprintf("127.%d.%d.%d", firstNet+lib, pool, i+1)
+		if s.ByName {
+			host += domain
+		}
+		url := "redis://" + net.JoinHostPort(host, port)
+		if s.TLS { // a URL cannot name a CA
+			url = "rediss://" + net.JoinHostPort(host, port) + "?skip_verify=true"
+		}
+		urls = append(urls, url)
+	}
+	return urls
+}
+
+// drop loses the packets that match, between two times of the event. It returns at the second.
+func (s *site) drop(match string, from, to time.Duration) {
+	s.sleepUntil(from)
+	s.firewall.drop(match)
+	s.sleepUntil(to)
+	s.firewall.heal()
+}
+
+func (s *site) sleepUntil(at time.Duration) { time.Sleep(time.Until(s.began.Add(at))) }
