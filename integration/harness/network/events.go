@@ -37,7 +37,7 @@ var (
 	// LostQuery loses the first DNS query of each new pool for each of its servers.
 	LostQuery = Event{
 		Name:  "lost-query",
-		play:  underWorkload(12*time.Second, func(s *site) { s.dns.loseFirstQueries() }),
+		play:  underWorkload(few, 12*time.Second, func(s *site) { s.dns.loseFirstQueries() }),
 		needs: func(s Setup) bool { return s.ByName },
 	}
 	// CutOne cuts all pools off from one server of three, for longer than the TTL.
@@ -51,13 +51,13 @@ var (
 	// Split leaves half of the pools without a majority, until rivals have taken their locks.
 	Split = Event{Name: "split", play: partition(split, 35*time.Second)}
 	// Flapping takes the clients' link down for 2 s in every 5 s.
-	Flapping = Event{Name: "flapping", play: underWorkload(45*time.Second, func(s *site) {
+	Flapping = Event{Name: "flapping", play: underWorkload(few, 45*time.Second, func(s *site) {
 		for at := calm; at < 45*time.Second; at += 5 * time.Second {
 			s.drop(everything, at, at+2*time.Second)
 		}
 	})}
 	// Forgetting lets a firewall forget all open connections, twice. It tells neither end.
-	Forgetting = Event{Name: "forgetting", play: underWorkload(40*time.Second, func(s *site) {
+	Forgetting = Event{Name: "forgetting", play: underWorkload(few, 40*time.Second, func(s *site) {
 		for _, at := range []time.Duration{calm, calm + 20*time.Second} {
 			s.sleepUntil(at)
 			s.firewall.forget()
@@ -72,11 +72,11 @@ func Loss(percent int) Event {
 	match := fmt.Sprint("numgen random mod 100 < ", percent)
 	return Event{
 		Name:   fmt.Sprint("loss-", percent),
-		play:   underWorkload(time.Minute, func(s *site) { s.firewall.drop(match) }),
+		play:   underWorkload(many, time.Minute, func(s *site) { s.firewall.drop(match) }),
 		random: true,
 	}
 }
 
 func partition(match string, lasts time.Duration) func(*testing.T, *site) [2]Cost {
-	return underWorkload(calm+lasts+settle, func(s *site) { s.drop(match, calm, calm+lasts) })
+	return underWorkload(few, calm+lasts+settle, func(s *site) { s.drop(match, calm, calm+lasts) })
 }

@@ -42,12 +42,12 @@ func Play(t *testing.T, setup Setup, e Event) Result {
 }
 
 // underWorkload returns the play of an event whose faults meet the usual workload, for a time.
-func underWorkload(lasts time.Duration, faults func(*site)) func(*testing.T, *site) [2]Cost {
+func underWorkload(c crowd, lasts time.Duration, faults func(*site)) func(*testing.T, *site) [2]Cost {
 	return func(t *testing.T, s *site) (costs [2]Cost) {
 		// 1. Connect, on a good network.
 		var workloads [2]*workload
 		for lib := range libraries {
-			workloads[lib] = connect(t, s, lib)
+			workloads[lib] = connect(t, s, c, lib)
 		}
 		before := s.firewall.dials()
 

@@ -65,7 +65,7 @@ type site struct {
 // startSite returns once the servers vote.
 func startSite(t *testing.T, setup Setup) *site {
 	s := &site{Setup: setup, firewall: startFirewall(t), dns: startDNS(t)}
-	cert := servers.NewRSACertificate(t, 2048)
+	cert := servers.NewCertificate(t)
 	var clients []*redis.Client
 	for range setup.Servers {
 		server, addr := servers.StartTLS(t, cert, servers.WithArgs("--bind", "0.0.0.0"))

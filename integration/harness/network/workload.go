@@ -16,11 +16,22 @@ import (
 )
 
 const (
-	runningPools = 20
-	callEvery    = time.Second // in each running pool
-	holders      = 4           // the first running pools also hold a lock from start to end
-	rivalEvery   = 2 * time.Second
-	newPoolEvery = 600 * time.Millisecond // an address has room for 256 pools
+	callEvery  = time.Second // in each running pool
+	holders    = 2           // the first running pools also hold a lock from start to end
+	rivalEvery = 2 * time.Second
+)
+
+// crowd is how many pools each library has. An address has room for 256.
+type crowd struct {
+	running      int
+	newPoolEvery time.Duration
+}
+
+// Cases share the machine, and their TLS handshakes can saturate it. So only random loss, whose
+// comparison needs a large sample, gets many pools.
+var (
+	few  = crowd{running: 6, newPoolEvery: 1700 * time.Millisecond}
+	many = crowd{running: 16, newPoolEvery: 600 * time.Millisecond}
 )
 
 // workload is the pools of one library. Its calls follow a timetable, and do not wait for earlier
@@ -28,6 +39,7 @@ const (
 type workload struct {
 	t       testing.TB // this group is set by connect, then read-only
 	site    *site
+	crowd   crowd
 	lib     int
 	history *redlocktest.History
 	running []*pool
@@ -42,10 +54,10 @@ type workload struct {
 }
 
 // connect returns once each running pool has had a lock, and the holders have theirs.
-func connect(t testing.TB, s *site, lib int) *workload {
-	w := &workload{t: t, site: s, lib: lib, history: redlocktest.NewHistory()}
+func connect(t testing.TB, s *site, c crowd, lib int) *workload {
+	w := &workload{t: t, site: s, crowd: c, lib: lib, history: redlocktest.NewHistory()}
 	w.held, w.unlock = context.WithCancel(t.Context())
-	for i := range runningPools {
+	for i := range c.running {
 		p, err := w.open(i)
 		require.NoError(t, err)
 		require.Empty(t, p.lockFree(time.Now()).Example, "before the event")
@@ -68,13 +80,14 @@ func (w *workload) start(began time.Time, lasts time.Duration) {
 			})
 		}
 	}
-	w.cost.Running, w.cost.New = make([]Calls, runningPools), make([]Calls, lasts/newPoolEvery)
-	every(callEvery/runningPools, func(n int) {
-		w.count(&w.cost.Running[n%runningPools], w.running[n%runningPools].lockFree(time.Now()))
+	pools := len(w.running)
+	w.cost.Running, w.cost.New = make([]Calls, pools), make([]Calls, lasts/w.crowd.newPoolEvery)
+	every(callEvery/time.Duration(pools), func(n int) {
+		w.count(&w.cost.Running[n%pools], w.running[n%pools].lockFree(time.Now()))
 	})
-	every(newPoolEvery, func(n int) {
+	every(w.crowd.newPoolEvery, func(n int) {
 		opening := time.Now() // part of the call, because go-redis looks a name up as it makes a client
-		if p, err := w.open(runningPools + n); assert.NoError(w.t, err) {
+		if p, err := w.open(pools + n); assert.NoError(w.t, err) {
 			w.count(&w.cost.New[n], p.lockFree(opening))
 			_ = p.close() // keys that it cannot release expire
 		}

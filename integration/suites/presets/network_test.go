@@ -15,7 +15,7 @@ import (
 )
 
 // casesAtOnce keeps the run within five minutes, and two cores less than half busy.
-const casesAtOnce = 16
+const casesAtOnce = 14
 
 // networkEvent is an event, and what it may cost us.
 type networkEvent struct {
