@@ -27,6 +27,7 @@ jobs:
           - install-check cross-build test-newest test-oldest
           - model STATES=100000000
           - mutants
+          - network
           - ordinary
           - payments SEED=${{ github.run_number }}
           - releases
