@@ -20,7 +20,10 @@ import (
 var libraries = [2]worker.Library{worker.Redlock, worker.Redsync}
 
 // Result is what an event has cost both libraries.
-type Result struct{ Ours, Redsync Cost }
+type Result struct {
+	Ours, Redsync Cost
+	Delay         time.Duration // the most by which a busy machine has delayed a call or a fault
+}
 
 // Cost is what an event has cost one library.
 type Cost struct {
@@ -37,7 +40,7 @@ func Play(t *testing.T, setup Setup, e Event) Result {
 		s := startSite(t, setup)
 		costs := e.play(t, s)
 		require.Positive(t, s.firewall.count(dropped)+s.dns.ignoredQueries(), "the event had no effect")
-		return Result{costs[0], costs[1]}
+		return Result{costs[0], costs[1], s.delay}
 	})
 }
 
@@ -54,7 +57,7 @@ func underWorkload(c crowd, lasts time.Duration, faults func(*site)) func(*testi
 		// 2. Calls and faults.
 		s.began = time.Now()
 		for _, w := range workloads {
-			w.start(s.began, lasts)
+			w.start(lasts)
 		}
 		faults(s)
 		for _, w := range workloads {

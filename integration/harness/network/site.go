@@ -5,6 +5,7 @@ package network
 import (
 	"fmt"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -60,6 +61,9 @@ type site struct {
 	firewall firewall
 	dns      *dnsServer
 	began    time.Time // of the event
+
+	mu    sync.Mutex // guards the field below
+	delay time.Duration
 }
 
 // startSite returns once the servers vote.
@@ -101,8 +105,17 @@ func (s *site) urls(lib, pool int) (urls []string) {
 func (s *site) drop(match string, from, to time.Duration) {
 	s.sleepUntil(from)
 	s.firewall.drop(match)
+	s.noteDelay(from)
 	s.sleepUntil(to)
 	s.firewall.heal()
+	s.noteDelay(to)
 }
 
 func (s *site) sleepUntil(at time.Duration) { time.Sleep(time.Until(s.began.Add(at))) }
+
+// noteDelay records that something has happened now which was planned for a time of the event.
+func (s *site) noteDelay(planned time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.delay = max(s.delay, time.Since(s.began)-planned)
+}

@@ -70,11 +70,13 @@ func connect(t testing.TB, s *site, c crowd, lib int) *workload {
 }
 
 // start plans the calls of an event, and returns at once.
-func (w *workload) start(began time.Time, lasts time.Duration) {
+func (w *workload) start(lasts time.Duration) {
 	every := func(pause time.Duration, call func(n int)) {
 		for n := range int(lasts / pause) {
 			w.calling.Go(func() {
-				if harness.Sleep(w.t.Context(), time.Until(began.Add(time.Duration(n+1)*pause))) {
+				at := time.Duration(n+1) * pause
+				if harness.Sleep(w.t.Context(), time.Until(w.site.began.Add(at))) {
+					w.site.noteDelay(at)
 					call(n)
 				}
 			})

@@ -62,6 +62,7 @@ func (r *networkResult) String() string {
 		}
 		fmt.Fprint(&text, " slowest call ", allCalls(c).Slowest.Round(time.Millisecond))
 	}
+	fmt.Fprint(&text, "the machine has delayed the timetable by up to ", r.Delay.Round(time.Millisecond))
 	line("redlock", r.Ours)
 	line("redsync", r.Redsync)
 	for _, pools := range [][]network.Calls{r.Ours.Running, r.Ours.New} {
