@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +24,8 @@ const (
 	// resultEnv tells the child process of a case where to write its result.
 	resultEnv = "REDLOCK_NETWORK_RESULT"
 	caseLimit = 5 * time.Minute
+	// stagger spreads the starts of cases, or all their pools would reconnect at the same instant.
+	stagger = 5 * time.Second
 )
 
 // Require skips the test unless it can make namespaces with a firewall.
@@ -53,6 +56,7 @@ func inNamespace(t *testing.T, play func() Result) (r Result) {
 		require.NoError(t, os.WriteFile(os.Getenv(resultEnv), text, 0o600))
 		t.SkipNow() // the parent judges the result
 	}
+	time.Sleep(rand.N(stagger))
 	self, err := os.Executable()
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), caseLimit)
