@@ -15,6 +15,7 @@ type Event struct {
 	play   func(*testing.T, *site) [2]Cost
 	needs  func(Setup) bool // nil: any will do
 	random bool             // chance decides which pools it hits
+	outage bool             // it leaves pools without a majority for longer than either library waits
 }
 
 // Fits returns whether the event can happen to a set-up.
@@ -47,9 +48,9 @@ var (
 		needs: func(s Setup) bool { return s.Servers > 1 },
 	}
 	// CutAll cuts all pools off from all servers and from DNS, for 10 s.
-	CutAll = Event{Name: "cut-all", play: partition(everything, 10*time.Second)}
+	CutAll = Event{Name: "cut-all", play: partition(everything, 10*time.Second), outage: true}
 	// Split leaves half of the pools without a majority, until rivals have taken their locks.
-	Split = Event{Name: "split", play: partition(split, 35*time.Second)}
+	Split = Event{Name: "split", play: partition(split, 35*time.Second), outage: true}
 	// Flapping takes the clients' link down for 2 s in every 5 s.
 	Flapping = Event{Name: "flapping", play: underWorkload(few, 45*time.Second, func(s *site) {
 		for at := calm; at < 45*time.Second; at += 5 * time.Second {

@@ -48,7 +48,7 @@ func networkSentence(results []*networkResult) string {
 			"with %d dials", calls.Failed, calls.Made, calls.Refused, c.Lost, c.Dials)
 	}
 	ours, redsync := networkTotals(results)
-	return fmt.Sprintf("No violation in %d cases: %s. With redsync, %s.",
+	return fmt.Sprintf("No violation in %d cases, outages included: %s. With redsync, %s.",
 		len(results), describe(ours), describe(redsync))
 }
 

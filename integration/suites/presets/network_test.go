@@ -76,7 +76,9 @@ func (e networkEvent) judge(t *testing.T, r *networkResult) {
 	t.Log(r)
 	assert.Zero(t, allCalls(r.Ours).Refused, "false refusals")
 	assert.LessOrEqual(t, r.Ours.Lost, r.Redsync.Lost, "lost locks")
-	assert.NoError(t, e.CompareCalls(r.Result))
+	manual, err := os.ReadFile("../../../docs/performance.md")
+	require.NoError(t, err)
+	assert.NoError(t, e.CompareCalls(r.Result, string(manual)))
 	if e.promise != nil {
 		e.promise(t, r.setup, r.Ours)
 	}
