@@ -47,7 +47,7 @@ func Require(t testing.TB) {
 // InChild returns whether this process was started by [Play], for one case.
 func InChild() bool { return os.Getenv(resultEnv) != "" }
 
-// inNamespace runs the test again in an isolated child process, and returns what play returns there.
+// inNamespace runs the test again in an isolated child process, and returns play's result there.
 func inNamespace(t *testing.T, play func() Result) (r Result) {
 	if InChild() {
 		furnishNamespace(t)

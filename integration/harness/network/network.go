@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package network runs pools with default settings on a bad network, beside redsync. Unlike a proxy,
-// its firewall drops single packets, so retransmissions and the resolver's timeouts are real.
+// Package network runs pools with default settings on a bad network, beside redsync. Its firewall
+// drops single packets, so retransmissions and the resolver's timeouts are real.
 //
 // Each case has a network namespace of its own, which contains its servers, its DNS server and its
 // clients. Both libraries use the same servers at the same time, and make the same calls.

@@ -99,7 +99,7 @@ func (p *pool) lock(began time.Time, resource string, work func()) Calls {
 	return c
 }
 
-// lockFree locks and unlocks a resource of this pool's own, if possible one that it has used before.
+// lockFree locks and unlocks a resource of this pool's own, if possible one that it has used.
 // It does not return to a resource after a refusal, so a key that stays behind counts once.
 func (p *pool) lockFree(began time.Time) Calls {
 	resource := fmt.Sprint("free-", rand.Uint64())
