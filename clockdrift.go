@@ -25,7 +25,8 @@ import (
 // run at slightly different rates, and the drift allowance covers that, see WithDrift. What remains is TTL - elapsed - drift, and an acquire
 // fails unless that is positive.
 //
-// A renewal that a majority confirms moves start to when that renewal left. WithMaxHold ends a lock earlier.
+// A renewal that a majority confirms moves start to when that renewal left. WithMaxHold can only
+// end a lock earlier, so it is safe that it counts from the grant.
 //
 // This file computes the validity, once for each call. The lock's lease.Acquisition keeps start, and subtracts the elapsed time.
 

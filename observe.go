@@ -17,7 +17,7 @@ type Event struct {
 	Attempt   int           // acquired, denied: which round of the call, from 1
 	Wait      time.Duration // acquired, denied, gave_up: since the call began
 	Holder    *Holder       // acquired, denied, gave_up: who was in the way last; nil if nobody is known; read-only
-	Hold      time.Duration // released, lost: since the acquire began
+	Hold      time.Duration // released, lost: since the lock was granted
 	Lateness  time.Duration // renewed, renewal_failed: how much later than planned the renewal began
 	Granted   int           // nodes that granted, still held the lock, or are free of it again
 	Need      int           // how many were needed

@@ -14,7 +14,7 @@ var rootMutants = []mutant{
 		one("internal/lease/acquire.go", "Won && left > 0", "Won && (true || left > 0)"),
 		check{locktest, "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"clock read before the last reply",
-		one("internal/lease/acquire.go", "left := a.proof.remaining(now); r.verdict", "left := max(a.proof.remaining(now), a.proof.remaining(r.start)); r.verdict"),
+		one("internal/lease/acquire.go", "a.proof.validityLeft(now)", "a.proof.validityLeft(r.start)"),
 		check{locktest, "TestGrantedAndFrozenPastTheTTLIsNoLock", "ErrorIs(t, err, ErrNoQuorum)"}},
 	{"deadline counted from the reply",
 		one("internal/lease/acquire.go", "a.phase, a.bid.served,", "a.proof.confirmedAt = now\na.phase, a.bid.served,"),

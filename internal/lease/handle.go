@@ -47,7 +47,7 @@ func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 		a.proof.long.keep = Span{a.env.Clock.Now(), a.MinHold}
 	}
 	if a.proof.LongLease > 0 {
-		a.proof.long.lifetime = Span{a.proof.began, a.proof.LongLease}
+		a.proof.long.lifetime = Span{a.proof.confirmedAt, a.proof.LongLease} // like a fixed lease, from the request
 	}
 }
 

@@ -162,7 +162,7 @@ func (r *Round) weigh(v *Reply) {
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
-	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && remaining(p.Validity, p.confirmedAt, now) > 0
+	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && p.validityLeft(now) > 0
 }
 
 // noteLoss records a loss as soon as the evidence shows it, so that no handle is unlocked with nil before the renewal is finished.

@@ -11,8 +11,8 @@ import (
 // proof is what each node has said about one token, and until when that proves ownership. It knows nothing of handles, queues and rounds.
 type proof struct {
 	*Terms                    // read-only; ExtendFor replaces the pointer
-	began       clock.Instant // read before the first request left, so no node counts the TTL from earlier
-	confirmedAt clock.Instant // the deadline is one validity later
+	began       clock.Instant // before the first request left; from Round.Take on, when the lock was granted
+	confirmedAt clock.Instant // read before requests left, so no node counts the TTL from earlier
 	refilledAt  clock.Mono    // when the last renewal began that set a missing key again
 	grants      []grant       // by node
 	long        *longKeys     // nil if its keys simply last for a TTL
@@ -30,7 +30,7 @@ func (p *proof) remaining(now clock.Instant) time.Duration {
 // proven returns for how long the lock still proves ownership: the validity less the time since the last confirmation, unless the end of a
 // long lease or WithMaxHold comes first.
 func (p *proof) proven(now clock.Instant) time.Duration {
-	left := remaining(p.Validity, p.confirmedAt, now)
+	left := p.validityLeft(now)
 	if p.lifetime().isSet() {
 		left = min(left, p.lifetime().left(now))
 	}
@@ -38,6 +38,11 @@ func (p *proof) proven(now clock.Instant) time.Duration {
 		left = min(left, remaining(p.MaxHold, p.began, now))
 	}
 	return left
+}
+
+// validityLeft returns what is left of the last confirmation. Nothing else limits an acquire.
+func (p *proof) validityLeft(now clock.Instant) time.Duration {
+	return remaining(p.Validity, p.confirmedAt, now)
 }
 
 // moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
@@ -67,7 +72,7 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 // the grace begins.
 func (p *proof) expiryReason(now clock.Instant) Reason {
 	switch {
-	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= remaining(p.Validity, p.confirmedAt, now):
+	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= p.validityLeft(now):
 		return MaxHold
 	case p.Fixed, p.lifetime().isSet() && p.lifetime().left(now) <= max(0, p.remaining(now)):
 		return LeaseOver

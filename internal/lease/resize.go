@@ -68,7 +68,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	}
 	p.resized().longest = max(p.resized().longest, t.Life())
 
-	trusted := remaining(p.Validity, p.confirmedAt, now)
+	trusted := p.validityLeft(now)
 	p.long.lifetime = Span{now, min(cmp.Or(p.lifetime().left(now), trusted), t.LongLease)}
 	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
 	// Only the order of these two matters, and that the next confirmation comes after the refill.

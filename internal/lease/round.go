@@ -112,7 +112,7 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 	a := r.Acquisition
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	tooLate := r.begun && a.phase == asking && a.proof.remaining(now) <= 0 // the acquire's validity has run out
+	tooLate := r.begun && a.phase == asking && a.proof.validityLeft(now) <= 0
 	if r.Op.MayCreate() && (a.phase > held || tooLate || r.isSuperseded()) {
 		return false
 	}

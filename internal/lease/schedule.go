@@ -90,7 +90,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 		return e
 	case due > now.Mono.Add(slack):
 	case a.plan.onlyTopUp && p.holding(now, a.env.Voters.Votes) == a.env.N:
-		a.plan.set(nextRenewal(p.Terms, p.began.Mono))
+		a.plan.set(nextRenewal(p.Terms, p.confirmedAt.Mono))
 	case p.Fixed: // it is never renewed, and the verdict of its top-up does not matter
 		a.plan.set(clock.Never)
 		return Effects{Send: newTopUp(a, now)}

@@ -8,7 +8,7 @@ import (
 
 // Snapshot is a lock at one moment, for events and errors.
 type Snapshot struct {
-	Age      time.Duration // since its first request left
+	Age      time.Duration // since it was granted; if it was not, since its first request left
 	Validity time.Duration // what is left of it; 0 after the deadline
 	Holding  int           // voting nodes that have its keys
 	Margin   int           // how many of them may forget the keys, unnoticed, before another client could get K grants
