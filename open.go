@@ -171,7 +171,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.nodes = node.NewSet(nodes, p.voters, events)
 	p.explain = explainer{nodes: p.nodes, voters: p.voters, need: need, clock: c}
 	p.env = &lease.Env{N: len(nodes), K: need, NodeTimeout: o.nodeTimeout, BaseTimeout: o.baseTimeout,
-		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(),
+		Failover: o.failover, Drift: o.drift, Keys: keys, Polls: o.lock.polls(), OnlyBridges: len(nodes) == 1 && o.guard > 0 && o.failover > 0,
 		ForgetsHolds: len(nodes) == 1 && o.guard == 0, Clock: c, Wall: time.Now, Voters: p.voters, Servers: p.nodes, Fences: p.nodes.Fences, Handles: &p.life.InUse, LossError: p.explain.loss}
 	p.lines = waiting.New(waiting.Options{Nodes: p.nodes, N: len(nodes), K: need, Keyspace: keys, MaxWaiters: o.maxWaiters, Clock: c,
 		Label: o.lock.who(), Polls: o.lock.polls()})

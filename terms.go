@@ -64,7 +64,7 @@ func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
 	return o.grace.d, nil
 }
 
-// longestGrace returns the most that WithGrace may be for a lock that is renewed after a third of its TTL. That renewal must have time to succeed
+// longestGrace returns the most that WithGrace may be for a lock that is renewed within a third of its TTL. That renewal must have time to succeed
 // before the grace begins, also if the drift allowance is large.
 func longestGrace(ttl, validity time.Duration) time.Duration {
 	return max(0, min(ttl/2, (validity-ttl/3)/5*4))

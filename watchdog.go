@@ -17,7 +17,8 @@ import (
 // watchdog renews all held locks of a pool on all nodes, with one goroutine. A timer for each lock would stand still while the machine is
 // suspended, and could not send many renewals together.
 //
-// A lock is renewed after a third of its TTL. When a majority has confirmed that, its deadline moves (clockdrift.go). A majority is enough
+// A lock is renewed after a third of its TTL, or sooner on an only node (internal/lease/schedule.go).
+// When a majority has confirmed that, its deadline moves (clockdrift.go). A majority is enough
 // whatever the acquire needed, because every quorum of a rival has one of those nodes (rule 1 of the safety page). A renewal that too few nodes
 // answer is repeated. The lock is reported lost at its deadline, or as soon as so many nodes lack it that no majority can have it.
 //

@@ -13,27 +13,34 @@ import (
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/redlock/redlock"
+	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/redlocktest"
 	"github.com/stretchr/testify/require"
 )
 
 // BenchmarkHeld measures what held locks cost while the watchdog renews them. The bytes include a resource name and the caller's pointer
 // to the lock. For 10 000 locks, it compares the processor time with that of redsync's Extend at the same interval.
 func BenchmarkHeld(b *testing.B) {
-	t := newTable("held locks", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores",
+	t := newTable("held locks", "nodes", "TTL", "bytes each (live)", "bytes each (in use)", "cores", "redsync's cores",
 		"extra goroutines", "lost", "worst lateness")
 	defer t.print()
 	for _, row := range []struct {
+		nodes   int
 		n       int
 		ttl     time.Duration
-		watch   time.Duration // a multiple of the renewal interval, which is a third of the TTL
+		watch   time.Duration // a multiple of the renewal interval
 		redsync bool
 	}{
-		{10_000, shortTTL, shortTTL, true},
-		{100_000, defaultTTL, defaultTTL / 3, false},
-		{1_000_000, 2 * time.Minute, 40 * time.Second, false}, // the default TTL would take 100 000 renewals a second, too many for two cores
+		{nodes, 10_000, shortTTL, shortTTL, true},
+		{nodes, 100_000, defaultTTL, defaultTTL / 3, false},
+		{1, 100_000, defaultTTL, defaultTTL / 3, false},
+		{1, 400_000, defaultTTL, defaultTTL, false},
+		{nodes, 1_000_000, 2 * time.Minute, 40 * time.Second, false}, // the default TTL would take 100 000 renewals a second, too many for two cores
 	} {
-		b.Run(fmt.Sprint("locks=", row.n), func(b *testing.B) {
-			urls := startNodes(b).URLs()
+		b.Run(fmt.Sprintf("locks=%d,nodes=%d", row.n, row.nodes), func(b *testing.B) {
+			set := servers.Start(b, row.nodes)
+			redlocktest.Init(b, set.Clients()...)
+			urls := set.URLs()
 			p := openPool(b, urls, redlock.WithTTL(row.ttl), redlock.WithRestartGuard(max(row.ttl, defaultTTL)))
 			awaitAllNodes(b, p)
 			idle, base := runtime.NumGoroutine(), memory()
@@ -50,7 +57,7 @@ func BenchmarkHeld(b *testing.B) {
 			if row.redsync && selected(b, redsyncName+" rueidis") {
 				theirs = fmt.Sprintf("%.3f", redsyncHeld(b, urls, row.n, row.ttl/3, row.watch))
 			}
-			t.add(row.n, row.ttl.String(), live, inUse, fmt.Sprintf("%.3f", used), theirs, routines, lost, lateness)
+			t.add(row.n, row.nodes, row.ttl.String(), live, inUse, fmt.Sprintf("%.3f", used), theirs, routines, lost, lateness)
 			b.ReportMetric(live, "B/held")
 			b.ReportMetric(float64(lost), "lost")
 		})

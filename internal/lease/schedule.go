@@ -25,14 +25,33 @@ func (p *renewalPlan) set(at clock.Mono) { p.at, p.onlyTopUp = at, false }
 // advance has the next renewal begin by the given time. One that is under way is finished first.
 func (p *renewalPlan) advance(at clock.Mono) { p.at = min(p.at, at) }
 
-// nextRenewal returns when to renew a lock that was confirmed at the given time: a third of the TTL later, less a random part, so that
-// locks taken together spread out.
-func nextRenewal(t *Terms, confirmed clock.Mono) clock.Mono {
-	if t.Fixed {
+// nextRenewal returns when to renew a lock that was confirmed at the given time: an interval later,
+// less a random part, so that locks taken together spread out.
+func (a *Acquisition) nextRenewal(confirmed clock.Mono) clock.Mono {
+	if a.proof.Fixed {
 		return clock.Never
 	}
-	third := t.TTL / 3
-	return confirmed.Add(third - rand.N(third/8+1))
+	interval := a.renewalInterval()
+	return confirmed.Add(interval - rand.N(interval/8+1))
+}
+
+// maxEarlyRenewals is how many renewals a second a pool sends at most to keep confirmations young.
+// They cost the server a tenth of a core. Without a limit, a pool with very many locks would
+// overload a server that carries them at the usual interval.
+const maxEarlyRenewals = 20_000
+
+// renewalInterval returns a third of the TTL, or as little as a tenth where that helps.
+//
+// An only node keeps a lock through its failover only by bridging, which needs more than F of the
+// last confirmation. So the confirmation's age comes off the time that the failover may take: with
+// default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. A minimum
+// hold that has begun needs no bridging.
+func (a *Acquisition) renewalInterval() time.Duration {
+	p, env := &a.proof, a.env
+	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
+		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
+	}
+	return p.TTL / 3
 }
 
 // nextTry returns when to repeat a renewal that has just failed.
@@ -61,7 +80,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 		at = now.Mono
 	}
 	if p.resized() != nil && !p.Fixed { // the renewal was planned under other terms
-		a.plan.advance(now.Mono.Add(p.TTL / 3))
+		a.plan.advance(now.Mono.Add(a.renewalInterval()))
 	}
 	switch {
 	case a.phase != held:
@@ -90,7 +109,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 		return e
 	case due > now.Mono.Add(slack):
 	case a.plan.onlyTopUp && p.holding(now, a.env.Voters.Votes) == a.env.N:
-		a.plan.set(nextRenewal(p.Terms, p.confirmedAt.Mono))
+		a.plan.set(a.nextRenewal(p.confirmedAt.Mono))
 	case p.Fixed: // it is never renewed, and the verdict of its top-up does not matter
 		a.plan.set(clock.Never)
 		return Effects{Send: newTopUp(a, now)}
@@ -104,10 +123,11 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	return Effects{}
 }
 
-// planNext follows a renewal from Attend. The next one is due a third of the TTL after the start of one that succeeded, and soon after one
-// that failed. An earlier time that was planned meanwhile stays, as for a node that has to bridge.
+// planNext follows a renewal from Attend. The next renewal is due an interval after the start of a
+// success, and soon after a failure. An earlier time that was planned meanwhile stays, as for a
+// node that has to bridge.
 func (a *Acquisition) planNext(r *Round, succeeded bool) {
-	next := nextRenewal(a.proof.Terms, r.start.Mono)
+	next := a.nextRenewal(r.start.Mono)
 	if !succeeded {
 		next = nextTry(a.proof.Terms, a.env.Clock.Mono())
 	}

@@ -79,6 +79,30 @@ func TestWhenTheWatchdogIsDueNext(t *testing.T) {
 	}
 }
 
+func TestAnOnlyNodeIsRenewedSoonerWhereThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		others         int64
+		failover, want time.Duration
+		inHold         bool
+	}{
+		"a few locks":           {failover: 15 * sec, want: 3 * sec},
+		"100 000 locks":         {others: 99_999, failover: 15 * sec, want: 5 * sec},
+		"a million locks":       {others: 999_999, failover: 15 * sec, want: 10 * sec},
+		"a TTL below F":         {failover: 30 * sec, want: 10 * sec},
+		"within a minimum hold": {failover: 15 * sec, inHold: true, want: 10 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, l := newPool().lock(t, withMinHold(time.Hour, false), "+++")
+			l.env.OnlyBridges, l.env.Failover = true, c.failover
+			l.env.held.Add(c.others)
+			if c.inHold {
+				unlock(h)
+			}
+			require.Equal(t, c.want, l.renewalInterval())
+		})
+	}
+}
+
 func TestTheWatchdogHasOneRenewalUnderWayAtMost(t *testing.T) {
 	p := newPool()
 	_, l := p.lock(t, usual(), "++-")

@@ -20,11 +20,7 @@ func TestUnpacedRestartsLoseNoLock(t *testing.T) {
 		ps := NewPeers(t, 5)
 		p := warmPool(t, ps)
 		ps.stagger(time.Millisecond, 10*time.Millisecond)
-		var locks []*Lock
-		for i := range 100 { // one in each phase of the renewal cycle
-			locks = append(locks, mustAcquire(t, p, fmt.Sprint(i)))
-			time.Sleep(defaultTTL / 3 / 100)
-		}
+		locks := holdAtAllAges(t, p)
 		ps.bounce(3*time.Second, apart)
 		time.Sleep(bridgedWait)
 		require.Zero(t, p.Stats().Lost)
@@ -32,6 +28,55 @@ func TestUnpacedRestartsLoseNoLock(t *testing.T) {
 			require.Equal(t, 2, l.Margin())
 			require.NoError(t, l.Unlock(bg))
 		}
+	})
+}
+
+// holdAtAllAges takes locks so that one is in each phase of the renewal cycle.
+func holdAtAllAges(t *testing.T, p *Pool) (locks []*Lock) {
+	for i := range 100 {
+		locks = append(locks, mustAcquire(t, p, fmt.Sprint(i)))
+		time.Sleep(defaultTTL / 3 / 100)
+	}
+	return locks
+}
+
+// Sentinels with a down-after-milliseconds of 5000 replace a frozen master in 6 to 8 s.
+func TestAnOnlyNodeKeepsItsLocksThroughAnOrdinaryFailover(t *testing.T) {
+	for _, takes := range []time.Duration{6 * time.Second, 8 * time.Second, 10 * time.Second} {
+		runOnPeers(t, takes.String(), 2, func(t *testing.T, ps Peers) {
+			b := newSplitBrain(ps)
+			p := b.pool(t, "Sentinel URL")
+			holdAtAllAges(t, p)
+			b.old.Freeze()
+			time.Sleep(takes)
+			b.next.Promote(b.old.Snapshot())
+			b.promote(func(*splitBrain) {})
+			time.Sleep(bridgedWait)
+			require.Zero(t, p.Stats().Lost)
+		})
+	}
+}
+
+func TestAnOnlyNodeKeepsItsLocksThroughAShortDowntime(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		holdAtAllAges(t, p)
+		ps.bounce(10*time.Second, 0)
+		time.Sleep(bridgedWait)
+		require.Zero(t, p.Stats().Lost)
+	})
+}
+
+func TestOtherPoolsRenewThreeTimesInATTL(t *testing.T) {
+	inBubbles(t, map[string]func(*testing.T) *Pool{
+		"three nodes": func(t *testing.T) *Pool { return warmPool(t, NewPeers(t, 3)) },
+		"best effort": func(t *testing.T) *Pool { return bestEffortPool(t, blankPeers(t, 1)) },
+		"no replicas": func(t *testing.T) *Pool { return commandPool(t, blankPeers(t, 1)) },
+	}, func(t *testing.T, _ string, open func(*testing.T) *Pool) {
+		p := open(t)
+		mustLock(t, p)
+		time.Sleep(defaultTTL + time.Second)
+		require.EqualValues(t, 3, p.Stats().Renewed)
 	})
 }
 

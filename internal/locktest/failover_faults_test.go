@@ -240,10 +240,7 @@ func TestLocksOutlastANewMasterThatLacksReplicasAtFirst(t *testing.T) {
 			gs := newGroups(t, 1)
 			p := groupPool(t, gs)
 			warm(t, p)
-			for i := range 100 { // one in each phase of the renewal cycle
-				mustAcquire(t, p, fmt.Sprint(i))
-				time.Sleep(defaultTTL / 3 / 100)
-			}
+			holdAtAllAges(t, p)
 
 			old, next := gs[0].promote(func(*peer.Faulty) {}), gs[0].now()
 			Peers{next}.delay(10 * time.Millisecond)

@@ -110,9 +110,12 @@ func TestUpkeepIsBoundedWhateverTheSizeOfTheFleet(t *testing.T) {
 				}
 				showCrowd(ps[0], 10_000, r.replicas)
 				p, sent := meteredPool(t, ps[0], opts...)
-				ctx := timeout(t, seconds*time.Second)
+				ctx, more := timeout(t, seconds*time.Second), more
 				switch role {
 				case "holding":
+					if r.guarded {
+						more *= 4 // an only node is renewed ten times in a TTL, instead of three
+					}
 					mustLock(t, p)
 				case "standby":
 					ps.setFor("lock:a", "another's", time.Hour)

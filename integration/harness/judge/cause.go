@@ -18,7 +18,7 @@ import (
 // not run.
 
 // stillFor returns the shortest stall that may cost a process its lock: a quarter of the TTL, counting all its stalls
-// since then together. Renewals come at a third of the TTL, and again soon after one that failed.
+// since then together. Renewals come within a third of the TTL, and again soon after one that failed.
 func (e *Evidence) stillFor() time.Duration { return e.TTL / 4 }
 
 // trouble is a fault as it happened, including the time to recover from it.
