@@ -236,12 +236,13 @@ func TestAnAcquireThatFailsHalfWayIsFollowedByAPause(t *testing.T) {
 
 // A round that was won too late is no reason to ask again at once: what it gives back is heard as a release.
 func TestARoundThatIsWonTooLateIsFollowedByAPause(t *testing.T) {
-	for _, opts := range [][]LockOption{{WithMaxHold(150 * time.Microsecond)}, {WithMaxHold(150 * time.Microsecond), WithFair()}} {
+	for _, opts := range [][]LockOption{{WithTTL(100 * time.Millisecond)}, {WithTTL(100 * time.Millisecond), WithFair()}} {
 		onSlowPeers(t, 5, func(t *testing.T, ps Peers) {
-			p := warmPool(t, ps)
-			ps.delay(200 * time.Microsecond)
+			p := warmPool(t, ps, WithDrift(0.01, 98*time.Millisecond)) // that leaves a validity of 1 ms
+			ps.delay(2 * time.Millisecond)
 			ctx := timeout(t, 2*time.Second)
 			_, err := p.Lock(ctx, "a", opts...)
+			require.ErrorContains(t, err, "longer than the lock's validity")
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.Less(t, p.Stats().NoQuorum, uint64(30))
 		})
