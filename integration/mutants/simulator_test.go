@@ -25,6 +25,8 @@ var simulatorMutants = []mutant{
 	simulated("a node bridges to the end of its confirmation", "stale-confirmation", simUnvouched),
 	simulated("a node bridges after a denial", "stale-confirmation", simUnvouched),
 	simulated("a new master that lacked replicas bridges no lock", "late-replicas", "loss without a cause"),
+	simulated("an only node is renewed no sooner than others", "ordinary-failover", "loss without a cause"),
+	simulated("a maximum hold counts from the request", "max-hold-in-stall", "work is cut short"),
 	simulated("a wait goes on after a step of the node's clock", "step-in-wait", simEarlyVote),
 	simulated("a server's confirmation under its old name still counts", "moving-name", simUnvouched),
 	simulated("long: a lease is trusted for its whole term", "moving-name", simUnvouched),

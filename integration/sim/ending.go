@@ -111,6 +111,8 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
 	case lost.Reason == redlock.LossLease && !h.leaseMayBeOver():
 		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
+	case lost.Reason == redlock.LossMaxHold && k.w.now()+time.Until(lost.Deadline) < h.root.got+h.root.maxHold-k.tick() && k.since(h) < h.root.began:
+		k.violate(ruleCut, "%v, with a maximum hold of %v", h, h.root.maxHold)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case lost.Reason == redlock.LossSilence && h.outranLongerLease():
 	case p.Class == alone && k.w.nodes[0].votes.said(h.Token()).barred: // the replica did not know yet that the lock had a new owner

@@ -14,7 +14,7 @@ var (
 	suddenRollout  = fault{"all nodes restarted at once", 2, func(x *nemesis) bool { x.bounce(x.w.nodes...); return true }}
 )
 
-// downtime is how long a node of a rollout is down at most. With default settings, locks survive 2/3 TTL - F, less the time to reconnect.
+// downtime is how long a node of a rollout is down at most. With default settings, locks on several nodes survive 2/3 TTL - F, less the time to reconnect.
 const downtime = 3 * time.Second
 
 // roll restarts the nodes one by one, and calls pace after each.

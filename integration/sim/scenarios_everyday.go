@@ -20,6 +20,7 @@ var everydayScenarios = []*scenario{
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
 	{"waiter-leaves-in-stall", everyday, anySetting, waiterLeavesInStall},
 	{"call-outlasts-stall", everyday, anySize, callOutlastsStall},
+	{"max-hold-in-stall", everyday, anySetting, maxHoldInStall},
 	{"late-acquire", everyday, anySetting, lateAcquire},
 	{"split-leftovers", everyday, nearby, splitLeftovers},
 	{"clock-set-back", minority, func(p *plan, _ *rand.Rand) { p.Nodes = 1 }, clockSetBack},
@@ -84,6 +85,16 @@ func callOutlastsStall(s *stage) {
 		if err := s.holder.with(always, k, func(*hold) {}); err != nil {
 			s.check.report(ruleRefused, "%v in a stall of %v: %v", k.names, d, err)
 		}
+	})
+}
+
+// maxHoldInStall works to the end of a maximum hold. The checker requires that the stall in which
+// the lock was asked for does not count towards it.
+func maxHoldInStall(s *stage) {
+	s.eachRecovery(func() {
+		k := call{method: byLock, names: s.callForFree(s.r).names, terms: terms{maxHold: 2 * time.Second}}
+		s.stall(between(s.r, 0, longestStall))
+		s.hold(s.holder, k, func(h *hold) { s.holder.stay(h, 2*k.maxHold) })
 	})
 }
 

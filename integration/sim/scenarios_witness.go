@@ -11,6 +11,7 @@ var witnessScenarios = []*scenario{
 	{"backups", alone, replicated, backups},
 	{"slow-successor", alone, oneServer, slowSuccessor},
 	{"late-replicas", alone, replicated, lateReplicas},
+	{"ordinary-failover", alone, oneServer, ordinaryFailover},
 	{"resumed", amnesia, threeOrFive, resumed},
 	{"restart-in-pause", amnesia, anySize, restartInPause},
 }
@@ -48,6 +49,23 @@ func lateReplicas(s *stage) {
 			s.check.report(ruleCause, "%v, although the new master could bridge it", h)
 		}
 	})
+}
+
+// ordinaryFailover replaces a dead master in the time that Sentinels take. A lock must outlast
+// that, however long ago it was renewed.
+func ordinaryFailover(s *stage) {
+	for range 3 {
+		s.holdWithin(2*s.plan.wait(), s.holder, s.anyKind(), func(h *hold) {
+			s.pass(time.Second, s.plan.TTL/3)
+			keys, fields := s.nodes[0].Snapshot()
+			s.nodes[0].crash()
+			s.pass(6*time.Second, 8*time.Second)
+			s.nodes[0].promote(replica{keys, fields, 0})
+			if !s.holder.stay(h, s.plan.wait()) {
+				s.check.report(ruleCause, "%v, although the new master could bridge it", h)
+			}
+		})
+	}
 }
 
 // failBackSeen lets a master return whose successor the rival has used.
