@@ -14,6 +14,9 @@ import (
 // newcomerPause is how long a new client may wait for its first lock while a minority of the nodes fails, if MaxPause is less.
 const newcomerPause = 3 * time.Second
 
+// dialTimeout is the default of go-redis. A frozen master can hold a client for so long.
+const dialTimeout = 5 * time.Second
+
 // Drill is a schedule of one fault after the other, each on the next node. It needs a [Contest], and measures what each fault costs it.
 type Drill struct {
 	Faults   []*Fault      // it leaves out those that the site does not offer
@@ -90,7 +93,7 @@ func (d *Drill) Checks() []judge.Check {
 			Test: judge.OnlyTiming(d.each(isMinority, d.checkBrief))},
 		judge.Check{Name: "deposed", Claim: "an old master took no write later than the failover time after the promotion",
 			Test: d.each(func(c Cost) bool { return c.FailoverTimes != nil }, d.checkDeposed)},
-		judge.Check{Name: "resumed", Claim: "the only node voted again in the promised time, and locks with a long enough TTL outlived its failover",
+		judge.Check{Name: "resumed", Claim: "the only node voted again in the promised time, and held locks outlived a failover within the short downtime",
 			Test: d.each(func(c Cost) bool { return len(d.w.Nodes) == 1 && c.FailoverTimes != nil }, d.checkResumed)},
 	)
 }
@@ -157,8 +160,11 @@ func (d *Drill) checkResumed(c Cost, stalled time.Duration) error {
 		return fmt.Errorf("the new master granted its first lock after %v; at most %v were promised", c.Voted, limit)
 	}
 	found = max(found, c.Found+d.w.contest.holderLag()+stalled) + d.SwallowedDial
-	if len(c.Lost) > 0 && 2*d.w.TTL > 3*(d.w.Failover+found) {
-		return fmt.Errorf("a lock was lost although its TTL is more than 1.5 x (%v + %v): %w", d.w.Failover, found, c.Lost[0])
+	if c.Froze {
+		found += dialTimeout
+	}
+	if len(c.Lost) > 0 && found < d.w.shortDowntime() {
+		return fmt.Errorf("a lock was lost although the new master could be found after %v: %w", found, c.Lost[0])
 	}
 	return nil
 }

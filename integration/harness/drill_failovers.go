@@ -43,6 +43,7 @@ type FailoverTimes struct {
 	Followed time.Duration // its replicas had copied its data; 0 unless it was promoted by hand
 	Voted    time.Duration // it granted a lock
 	OldWrote time.Duration // the old master took its last write; counted from Promoted
+	Froze    bool          // the old master accepted connections, and did not answer them
 }
 
 // masterChange is one failover while it happens. Its times are on the history's clock.
@@ -56,7 +57,8 @@ type masterChange struct {
 	followed               time.Duration
 	alone                  time.Duration // from then on only the new master can have granted locks
 	lastWrite              atomic.Int64  // that the old master took
-	overslept              bool          // it was frozen for longer than F: no setting stops its writes, so clients must refuse it
+	froze                  bool
+	overslept              bool // it was frozen for longer than F: no setting stops its writes, so clients must refuse it
 }
 
 // writeEvery is the time between two writes to the old master.
@@ -77,7 +79,7 @@ func timed(name string, play func(*masterChange)) *Fault {
 		h.old.Rejoin()
 		time.Sleep(h.alone + w.TTL - w.History.Now()) // rivals try until the locks have expired that the new master may not know
 
-		times := &FailoverTimes{Promoted: h.promoted - struck, Found: h.found - struck, Followed: max(0, h.followed-struck), Voted: h.voted - struck}
+		times := &FailoverTimes{Promoted: h.promoted - struck, Found: h.found - struck, Followed: max(0, h.followed-struck), Voted: h.voted - struck, Froze: h.froze}
 		if h.group.Server() != h.old && !h.overslept {
 			times.OldWrote = max(0, time.Duration(h.lastWrite.Load())-h.promoted)
 		}
@@ -99,6 +101,7 @@ func (h *masterChange) kill() {
 // freeze stops the master until it is replaced. Then it goes on as if nothing had happened, and clients with its address find a master.
 func (h *masterChange) freeze() {
 	h.old.Freeze()
+	h.froze = true
 	h.replace()
 	h.old.Thaw()
 	h.awaitVote()
@@ -178,6 +181,7 @@ func (h *masterChange) freezeThenCutOff() {
 // wakeBesideSuccessor replaces the frozen master, takes a lock on the new one, and thaws the old one. A client that still has the old
 // address asks for the same lock, for as long as the old master may accept writes.
 func (h *masterChange) wakeBesideSuccessor() {
+	h.froze = true
 	h.replace()
 	h.awaitVote()
 

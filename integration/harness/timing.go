@@ -31,6 +31,12 @@ func (t Timing) Wait() time.Duration { return t.Guard + t.Failover }
 // Recovery is Wait, plus the time to notice that it is over.
 func (t Timing) Recovery() time.Duration { return t.Wait() + 2*time.Second }
 
+// shortDowntime returns for how long the only node may be away without the loss of a held lock:
+// nine tenths of the TTL, less the failover time, the drift, and 1.5 s to find the node and renew.
+func (t Timing) shortDowntime() time.Duration {
+	return t.TTL*9/10 - t.Failover - (t.TTL+t.Failover)/100 - 1500*time.Millisecond
+}
+
 // Options returns the options of a pool with this timing. Defaults needs none.
 func (t Timing) Options() []redlock.Option {
 	if t == Defaults {

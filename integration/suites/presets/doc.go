@@ -59,7 +59,7 @@
 //   - brief: such a fault pauses new locks for at most 1 s; 3 s on a cluster or for a new client. A busy machine can fail this check, so
 //     make test-servers tries it once more, alone.
 //   - deposed: the old master's last write comes within F of the promotion.
-//   - resumed: a single node votes again within guard + F + 2 s of being found, and a lock with a long enough TTL survives.
+//   - resumed: a single node votes again within guard + F + 2 s of being found, and held locks survive a short downtime.
 //   - recovered: after the repair, all nodes vote within 3 × (guard + F).
 //
 // Time in which the test's own process stood still is added to these bounds. CI's short forms allow longer pauses, but less than guard + F.

@@ -110,13 +110,17 @@ func (all *costs) result(t *testing.T) string {
 	if t.Failed() {
 		verdict = "A FAILED RUN"
 	}
-	for _, w := range all.worst {
+	var alone worstCost
+	for key, w := range all.worst {
 		if w.minority {
 			lost, pause = lost+w.lost, max(pause, w.pause, w.firstPause)
+		} else if key.votes == 1 {
+			alone.lost, alone.held = alone.lost+w.lost, alone.held+w.held
 		}
 	}
-	return fmt.Sprintf("%s in %d faults and %d locks. With three votes, the faults of one node lost %d held locks, and paused new ones for at most %s",
-		verdict, all.faults, all.locks, lost, seconds(pause))
+	return fmt.Sprintf("%s in %d faults and %d locks. With three votes, the faults of one node lost %d held locks, and paused new ones for at most %s. "+
+		"With one vote, faults of any length lost %d of %d held locks",
+		verdict, all.faults, all.locks, lost, seconds(pause), alone.lost, alone.held)
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }

@@ -3,13 +3,22 @@
 package presets
 
 import (
+	"context"
+	"fmt"
+	"net"
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+	"github.com/redlock/redlock"
 	"github.com/redlock/redlock/integration/harness"
 	"github.com/redlock/redlock/integration/servers"
+	"github.com/redlock/redlock/internal/testkit/timing"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -94,6 +103,80 @@ func TestAFailoverWithoutAGuardMakesTwoOwners(t *testing.T) {
 	require.Error(t, harness.Record(t, d.topology, &d.Drill, new(harness.Contest)).History.CheckExclusive())
 }
 
+func TestAnOnlyNodeKeepsItsLocksWhenItsMasterFreezes(t *testing.T) {
+	t.Parallel()
+	long(t)
+	t.Log(freezeOnlyNodes(t, 4))
+}
+
+// freezeOnlyNodes fails n Sentinel groups over, each as the only node of a pool, and returns the
+// figures as a sentence. The pools have no options, and the servers are set up as docs/setup.md
+// advises.
+func freezeOnlyNodes(t *testing.T, n int) string {
+	const locksEach = 48
+	topology := harness.Sentinel{Nodes: 1, MaxLag: 10 * time.Second, DownAfter: 5 * time.Second, Provider: servers.NeedsProcesses(t)}
+	took, lost := make([]time.Duration, n), make([]uint64, n)
+	var running sync.WaitGroup
+	for i := range n {
+		running.Go(func() {
+			t.Run(fmt.Sprint("frozen master ", i), func(t *testing.T) {
+				took[i], lost[i] = freezeOnlyNode(t, topology.Start(t).Nodes[0].(*harness.Group), locksEach)
+			})
+		})
+	}
+	running.Wait()
+	var sum uint64
+	for _, some := range lost {
+		sum += some
+	}
+	return fmt.Sprintf("Set up as the manual advises, an only node lost %d of %d held locks when Sentinels replaced its frozen master in %s to %s",
+		sum, n*locksEach, seconds(slices.Min(took)), seconds(slices.Max(took)))
+}
+
+// freezeOnlyNode freezes a master for good under locks of all ages. It returns how long the
+// Sentinels took, and how many locks were lost by the time that the new master voted.
+func freezeOnlyNode(t *testing.T, g *harness.Group, locks int) (took time.Duration, lost uint64) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	var dials, ofSentinels atomic.Int64
+	options := g.FailoverOptions()
+	dial := options.Dialer
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if dials.Add(1); slices.Contains(options.SentinelAddrs, addr) {
+			ofSentinels.Add(1)
+		}
+		return dial(ctx, network, addr)
+	}
+	client := redlock.NewFailoverClient(options)
+	defer client.Close()
+	pool, err := redlock.New([]*redis.Client{client}, redlock.WithLogger(nil))
+	require.NoError(t, err)
+	defer pool.Close()
+	for i := range locks {
+		l, err := pool.Lock(ctx, fmt.Sprint("held-", i))
+		require.NoError(t, err)
+		defer l.Unlock(ctx)
+		time.Sleep(harness.Defaults.TTL / 3 / time.Duration(locks))
+	}
+
+	old, began := g.Server(), time.Now()
+	dials.Store(0)
+	ofSentinels.Store(0)
+	old.Freeze()
+	defer old.Thaw()
+	require.NoError(t, g.Replace(old))
+	took = time.Since(began)
+	_, err = pool.Lock(ctx, "new")
+	require.NoError(t, err, "the new master grants no lock")
+	lost = pool.Stats().Lost
+	t.Logf("the failover took %s and lost %d of %d locks; %d dials, %d of them to Sentinels, until the next lock after %s",
+		seconds(took), lost, locks, dials.Load(), ofSentinels.Load(), seconds(time.Since(began)))
+	if took <= 8*time.Second { // it takes far longer if the Sentinels have to repeat their election
+		assert.Zero(timing.Sensitive(t), lost, "held locks were lost")
+	}
+	return took, lost
+}
+
 // TestManyFailovers is run by make failover.
 func TestManyFailovers(t *testing.T) {
 	n := number(t, "FAILOVERS", 0)
@@ -114,10 +197,12 @@ func TestManyFailovers(t *testing.T) {
 			}
 		}
 	}
+	frozen := freezeOnlyNodes(t, 4)
 	all := runDrills(t, 6*runtime.NumCPU(), drills...)
 	var lastWrite time.Duration
 	for _, w := range all.worst {
 		lastWrite = max(lastWrite, w.OldWrote)
 	}
-	t.Logf("RESULT: %s. An old master's last write came at most %s after the promotion, with `min-replicas-max-lag 10`.", all.result(t), seconds(lastWrite))
+	t.Logf("RESULT: %s. An old master's last write came at most %s after the promotion, with `min-replicas-max-lag 10`. %s.",
+		all.result(t), seconds(lastWrite), frozen)
 }
