@@ -59,7 +59,7 @@ var rootMutants = []mutant{
 		one("internal/agenda/agenda.go", "h[i].Entry().at < h[j]", "h[i].Entry().at > h[j]"),
 		check{locktest, "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewed too late",
-		one("internal/lease/schedule.go", "interval := a.renewalInterval()", "interval := 2 * a.proof.TTL"),
+		one("internal/lease/schedule.go", "interval := a.proof.renewalInterval(a.env)", "interval := 2 * a.proof.TTL"),
 		check{locktest, "TestAShortLockIsRenewedBesideALongOne", "short.Err()"}},
 	{"renewal counted after the deadline",
 		one("internal/lease/proof.go", " && p.remaining(now) > 0", ""),

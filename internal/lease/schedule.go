@@ -31,7 +31,7 @@ func (a *Acquisition) nextRenewal(confirmed clock.Mono) clock.Mono {
 	if a.proof.Fixed {
 		return clock.Never
 	}
-	interval := a.renewalInterval()
+	interval := a.proof.renewalInterval(a.env)
 	return confirmed.Add(interval - rand.N(interval/8+1))
 }
 
@@ -46,8 +46,7 @@ const maxEarlyRenewals = 20_000
 // last confirmation. So the confirmation's age comes off the time that the failover may take: with
 // default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. A minimum
 // hold that has begun needs no bridging.
-func (a *Acquisition) renewalInterval() time.Duration {
-	p, env := &a.proof, a.env
+func (p *proof) renewalInterval(env *Env) time.Duration {
 	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
 		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
 	}
@@ -80,7 +79,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 		at = now.Mono
 	}
 	if p.resized() != nil && !p.Fixed { // the renewal was planned under other terms
-		a.plan.advance(now.Mono.Add(a.renewalInterval()))
+		a.plan.advance(now.Mono.Add(p.renewalInterval(a.env)))
 	}
 	switch {
 	case a.phase != held:

@@ -98,7 +98,7 @@ func TestAnOnlyNodeIsRenewedSoonerWhereThatHelps(t *testing.T) {
 			if c.inHold {
 				unlock(h)
 			}
-			require.Equal(t, c.want, l.renewalInterval())
+			require.Equal(t, c.want, l.proof.renewalInterval(l.env))
 		})
 	}
 }
