@@ -111,7 +111,7 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	case !p.gentle(), h.corrected(), h.pool.isClosed(), k.tampered[h.Token()] != untouched:
 	case lost.Reason == redlock.LossLease && !h.leaseMayBeOver():
 		k.violate(ruleLease, "%v, with a lease of %v", h, h.root.lease)
-	case lost.Reason == redlock.LossMaxHold && k.w.now()+time.Until(lost.Deadline) < h.root.got+h.root.maxHold-k.tick() && k.since(h) < h.root.began:
+	case lost.Reason == redlock.LossMaxHold && k.cutsMaxHold(h, lost):
 		k.violate(ruleCut, "%v, with a maximum hold of %v", h, h.root.maxHold)
 	case lost.Reason == redlock.LossMaxHold && h.root.maxHold > 0, lost.Reason == redlock.LossLease && h.root.lease > 0:
 	case lost.Reason == redlock.LossSilence && h.outranLongerLease():
@@ -122,6 +122,13 @@ func (k *checker) caused(h *hold, lost *redlock.LostError) {
 	default:
 		k.violate(ruleCause, "%v: %v", h, lost)
 	}
+}
+
+// cutsMaxHold returns whether a lock ends sooner than its maximum hold after the call returned. That
+// is right only if the process stood still between the grant and the return.
+func (k *checker) cutsMaxHold(h *hold, lost *redlock.LostError) bool {
+	held := k.w.now() + time.Until(lost.Deadline) - h.root.got
+	return held < h.root.maxHold-time.Millisecond && k.since(h) < h.root.began
 }
 
 // hasNoSpareYet returns whether just K nodes have granted a lock, and too little time has passed to replace one of them. The first renewal

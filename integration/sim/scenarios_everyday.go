@@ -20,7 +20,7 @@ var everydayScenarios = []*scenario{
 	{"unlock-in-stall", everyday, anySetting, unlockInStall},
 	{"waiter-leaves-in-stall", everyday, anySetting, waiterLeavesInStall},
 	{"call-outlasts-stall", everyday, anySize, callOutlastsStall},
-	{"max-hold-in-stall", everyday, anySetting, maxHoldInStall},
+	{"max-hold-in-stall", everyday, anySize, maxHoldInStall},
 	{"late-acquire", everyday, anySetting, lateAcquire},
 	{"split-leftovers", everyday, nearby, splitLeftovers},
 	{"clock-set-back", minority, func(p *plan, _ *rand.Rand) { p.Nodes = 1 }, clockSetBack},
