@@ -190,7 +190,7 @@ func TestABlockedWriteIsAwaitedOnlyIfTheQuorumNeedsTheNode(t *testing.T) {
 	})
 }
 
-// The link is down for 2 s in every 5 s, and what was sent meanwhile never arrives.
+// The link is down for 2 s in every 5 s. TCP repeats a request in time only in every third flap.
 func TestAFlappingLinkFailsNoCall(t *testing.T) {
 	onNetwork(t, func(t *testing.T, w *uplink, ps Peers, p *Pool) {
 		warm(t, p)
@@ -198,9 +198,25 @@ func TestAFlappingLinkFailsNoCall(t *testing.T) {
 			next := time.After(5 * time.Second)
 			synctest.Wait()
 			w.setFor(dropsPackets, 2*time.Second)
-			ps.vanish()
+			if i%3 == 0 {
+				ps.stall(2*time.Second - time.Millisecond)
+			} else {
+				ps.vanish()
+			}
 			require.NoError(t, unlocked(p.TryLock(bg, fmt.Sprint(i))), "no replacement is dialled in flap %d", i)
 			<-next
+		}
+	})
+}
+
+func TestAForgottenConnectionIsReplacedSoonAfterTheLastOne(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p := warmPool(t, ps)
+		for i := range 5 {
+			ps.vanish()
+			require.NoError(t, unlocked(p.TryLock(bg, fmt.Sprint(i))), "no replacement is dialled")
+			time.Sleep(time.Second)
+			synctest.Wait()
 		}
 	})
 }

@@ -35,6 +35,7 @@ func (d *Dialer) connect(a *Attempt, t *try) Result {
 	}
 	d.hung.succeeded()
 	made.Began, made.Conn.login = began, pass.login
+	made.Prompt = d.cfg.Clock.Mono() < t.promptUntil.Load()
 	made.Location = d.witnessed(t.ctx, a.purpose, at, made)
 	return made
 }

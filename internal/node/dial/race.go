@@ -30,7 +30,7 @@ type race struct {
 	clock       clock.Clock
 	hurry       *Hurry
 	plainPort   *plainPortWatch
-	every       time.Duration // the least time between further tries
+	every       time.Duration // the node timeout, which is the least time between further tries
 	forConnect  time.Duration // after so long a try that waits for DNS or TCP is stuck
 	forCallback time.Duration // and one that has not called its dialer
 	connect     func(*try) Result
@@ -101,6 +101,8 @@ type try struct {
 	cancel context.CancelFunc
 	trace  dialtrace.Trace
 
+	promptUntil clock.AtomicMono // a node timeout after TCP has connected; 0 unless the trace shows that
+
 	mu    sync.Mutex // guards ended
 	ended bool
 }
@@ -108,7 +110,7 @@ type try struct {
 func (r *race) newTry() *try {
 	t := &try{race: r}
 	t.ctx, t.cancel = context.WithCancel(r.ctx)
-	t.trace.Patience, t.trace.OnConnect = r.forConnect, func() { t.choose() }
+	t.trace.Patience, t.trace.OnConnect = r.forConnect, func() { t.promptUntil.Store(r.clock.Mono().Add(r.every)); t.choose() }
 	return t
 }
 
