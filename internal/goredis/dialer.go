@@ -1,11 +1,12 @@
 package goredis
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
-	"reflect"
 	"sync"
+	"unsafe"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -15,10 +16,8 @@ import (
 // own DNS queries: a shared resolver would make it wait for an earlier call's, which may be lost.
 func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		d := &net.Dialer{Resolver: new(net.Resolver)}
-		if r := net.DefaultResolver; r != nil {
-			d.Resolver = &net.Resolver{PreferGo: r.PreferGo, StrictErrors: r.StrictErrors, Dial: r.Dial}
-		}
+		r := cmp.Or(net.DefaultResolver, new(net.Resolver))
+		d := &net.Dialer{Resolver: &net.Resolver{PreferGo: r.PreferGo, StrictErrors: r.StrictErrors, Dial: r.Dial}}
 		if config == nil {
 			return d.DialContext(ctx, network, addr)
 		}
@@ -26,17 +25,30 @@ func Dialer(config *tls.Config) func(ctx context.Context, network, addr string) 
 	}
 }
 
-// ReplaceDefaultDialer puts Dialer in the place of go-redis's own, and keeps a user's.
+// ReplaceDefaultDialer puts Dialer in the place of go-redis's own, and keeps a user's. A default
+// dialer may have been taken from another client, and then brings that client's TLSConfig.
 func ReplaceDefaultDialer(o *redis.Options) {
-	if reflect.ValueOf(o.Dialer).Pointer() == defaultDialer() {
-		o.Dialer = Dialer(o.TLSConfig)
+	if d := dialerOf(o); d != nil && d.code == defaultCode() {
+		o.Dialer = Dialer(cmp.Or(o.TLSConfig, d.options.TLSConfig))
 	}
 }
 
-// defaultDialer returns the address of the code of a new client's dialer. A client's options do not
-// say who has set it.
-var defaultDialer = sync.OnceValue(func() uintptr {
+// closure is the value behind go-redis's default dialer. A client's options do not say who has set
+// their dialer, nor for which options it was made.
+type closure struct {
+	code    uintptr
+	options *redis.Options // may be read only if code is defaultCode
+}
+
+func dialerOf(o *redis.Options) *closure { return *(**closure)(unsafe.Pointer(&o.Dialer)) }
+
+// defaultCode returns the code of a new client's dialer. It returns 0, so that no dialer is
+// replaced, if a version of go-redis has another kind of closure.
+var defaultCode = sync.OnceValue(func() uintptr {
 	c := redis.NewClient(bare())
 	defer c.Close()
-	return reflect.ValueOf(c.Options().Dialer).Pointer()
+	if d := dialerOf(c.Options()); d.options == c.Options() {
+		return d.code
+	}
+	return 0
 })
