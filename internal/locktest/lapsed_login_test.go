@@ -105,3 +105,20 @@ func TestLookupsThatFailForAMomentAreNotReported(t *testing.T) {
 		require.Empty(t, reports.take())
 	})
 }
+
+func TestTheEndOfAStallDoesNotPassForTheEndOfFailingDials(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		var reports dialReports
+		z := newZone(ps)
+		busy(t, z.pool(t, reports.options()...))
+		z.point(0, noSuchHost)
+		time.Sleep(time.Minute)
+		ps[:1].stall(2 * time.Second)
+		time.Sleep(time.Minute)
+		var names []string
+		for _, e := range reports.take() {
+			names = append(names, e.Name)
+		}
+		require.Equal(t, []string{"warning", "node_lost", "node_back", "warning"}, names)
+	})
+}
