@@ -10,7 +10,7 @@ import (
 // censusPause is the least time between two looks at the census.
 const censusPause = 100 * time.Millisecond
 
-// census is how a hash slot follows its master: it asks the cluster, in place of a lookup.
+// census is how a hash slot follows its master: it asks the cluster.
 type census struct {
 	last    clock.Mono    // when the last one began, or the node has connected
 	due     clock.Mono    // of the next periodic one; clock.Never if that is not known

@@ -46,7 +46,7 @@ type undoer struct {
 
 // request returns the entry's release. It counts as resent, so that it has a script call of its own.
 func (u *undo) request() *Request {
-	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: unawaited{}, MayRunTwice: true, resends: 1}
+	return &Request{Question: &protocol.Question{Op: protocol.Release, Keys: u.keys, Token: u.token, Next: u.next}, Handler: unawaited{}, resends: 1}
 }
 
 // unawaited is the Handler of a request for which no caller waits.
