@@ -102,3 +102,20 @@ func TestAFullServerThatLacksAScriptIsNotCalledAProxy(t *testing.T) {
 		require.NotContains(t, err.Error(), "proxy")
 	})
 }
+
+func TestAReconnectToAServerWithoutTheScriptTakesNoFurtherRoundTrip(t *testing.T) {
+	onPeers(t, 1, func(t *testing.T, ps Peers) {
+		p := poolAt(t, ps, 20*time.Millisecond)
+		afterACut := func(resource string) time.Duration {
+			time.Sleep(time.Second / 2)
+			began := time.Now()
+			ps.cut()
+			mustTryLock(t, p, resource)
+			return time.Since(began)
+		}
+		usual := afterACut("a")
+		ps.locked(func(x *peer.Faulty) { clear(x.Scripts) })
+		require.Equal(t, usual, afterACut("b"))
+		require.Equal(t, 2, uploads(ps))
+	})
+}

@@ -15,9 +15,10 @@ import (
 
 // Handshake is what a new connection has shown of its server.
 type Handshake struct {
-	Clock      voters.ClockSample
-	Inspection []redis.Cmder // with their replies
-	Forbidden  error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
+	Clock       voters.ClockSample
+	Inspection  []redis.Cmder // with their replies
+	LacksScript bool          // the server still needs the lock script
+	Forbidden   error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
 }
 
 // scriptCheck is the script that a handshake uploads if its server lacks it. To find that out, the
@@ -25,6 +26,7 @@ type Handshake struct {
 type scriptCheck struct {
 	*protocol.Script
 	stateKey string // the call's key, by which a server with hash slots finds the shard
+	onlyAsk  bool   // a node that reconnects sends the script with its next pipeline, which spares its callers a round trip
 }
 
 // trivialScript is loaded to see whether a server takes scripts. A proxy that shards refuses that,
@@ -54,16 +56,16 @@ func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.I
 		return found, nil
 	}
 	// A full Valkey 9.2 loads no script, but runs those that it has.
-	lacksScript := protocol.IsNoScript(call.Err())
-	if err := checkLoad(load, trivialScript); err != nil && script.Script != nil && (lacksScript || !isFull(err)) {
+	found.LacksScript = protocol.IsNoScript(call.Err())
+	if err := checkLoad(load, trivialScript); err != nil && script.Script != nil && (found.LacksScript || !isFull(err)) {
 		return Handshake{}, err
 	}
 	var ok bool
 	if found.Clock.Micros, ok = c.Micros(); !ok {
 		return Handshake{}, cmp.Or(c.Time.Err(), error(reason.Text("its clock shows an impossible time")))
 	}
-	if lacksScript {
-		load = script.Load()
+	if found.LacksScript && !script.onlyAsk {
+		load, found.LacksScript = script.Load(), false
 		return found, cmp.Or(c.Exchange([]redis.Cmder{load}), checkLoad(load, script.Script))
 	}
 	return found, nil
