@@ -43,8 +43,9 @@ func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h.join(a, at)
+	a.proof.began = a.env.Clock.Now() // the winner of a split vote has waited since its grant
 	if a.MinHold > 0 {
-		a.proof.long.keep = Span{a.env.Clock.Now(), a.MinHold}
+		a.proof.long.keep = Span{a.proof.began, a.MinHold}
 	}
 	if a.proof.LongLease > 0 {
 		a.proof.long.lifetime = Span{a.proof.confirmedAt, a.proof.LongLease} // like a fixed lease, from the request

@@ -11,7 +11,7 @@ import (
 // proof is what each node has said about one token, and until when that proves ownership. It knows nothing of handles, queues and rounds.
 type proof struct {
 	*Terms                    // read-only; ExtendFor replaces the pointer
-	began       clock.Instant // before the first request left; from Round.Take on, when the lock was granted
+	began       clock.Instant // before the first request left; then when the lock was granted, and at last handed out
 	confirmedAt clock.Instant // read before requests left, so no node counts the TTL from earlier
 	refilledAt  clock.Mono    // when the last renewal began that set a missing key again
 	grants      []grant       // by node

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock/redlock/internal/node"
 	"github.com/redlock/redlock/internal/testkit/peer"
 	"github.com/redlock/redlock/internal/testkit/scenario"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -482,5 +483,23 @@ func TestAnObserverOfRestoredAloneGetsItsFields(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		require.Len(t, r.Of("restored"), 1)
 		require.Equal(t, l.Resources(), r.Of("restored")[0].Resources)
+	})
+}
+
+// The winner of a split vote waits for the losers to ask again before its call returns.
+func TestASplitVoteTakesNothingOffAMaxHold(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		const limit = 2 * time.Second
+		var calls []<-chan error
+		for _, p := range zonedPools(t, ps, 3, time.Millisecond) {
+			calls = append(calls, resultOf(t, func() error {
+				l, err := p.TryLock(bg, "a", WithMaxHold(limit))
+				if err == nil {
+					assert.Equal(t, limit, time.Until(l.ValidUntil()))
+				}
+				return err
+			}))
+		}
+		require.Contains(t, []error{<-calls[0], <-calls[1], <-calls[2]}, nil)
 	})
 }
