@@ -212,6 +212,8 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 			return a, nil
 		case !ok:
 			return nil, err
+		case ctx.Err() != nil && failed.Granted > 0 && !failed.isTaken(): // the permit may be free, whatever the last scan has shown
+			return nil, s.searchError(ctx, err)
 		case limited.Err() != nil:
 			return s.giveUp(ctx, inLine)
 		default:

@@ -364,3 +364,18 @@ func TestSplitOffersOfAPermitGoToTheEarliestWaiter(t *testing.T) {
 		require.NoError(t, err, "it waits until the offers lapse")
 	})
 }
+
+func TestACallThatEndsWhileItGetsAPermitDoesNotSayThatAllAreTaken(t *testing.T) {
+	onPeers(t, 3, func(t *testing.T, ps Peers) {
+		p, holder := warmPool(t, ps), warmPool(t, ps)
+		first, second := mustLock(t, holder, WithPermits(2)), mustLock(t, holder, WithPermits(2))
+		result := resultOf(t, func() error { return unlocked(p.Lock(timeout(t, 540*time.Millisecond), "a", WithPermits(2))) })
+		time.Sleep(500 * time.Millisecond)
+		ps[1:].delay(70 * time.Millisecond) // only the first node answers before the deadline
+		require.NoError(t, first.Unlock(bg))
+		err := <-result
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NotErrorIs(t, err, ErrHeld)
+		require.NoError(t, second.Unlock(bg))
+	})
+}
