@@ -81,6 +81,6 @@ var lateMutants = []mutant{
 		one("internal/node/undo.go", "max(lastWrite, u.writesUntil)", "lastWrite"),
 		check{transport, "TestAReleaseStaysListedWhileAnAbandonedRequestCanCreateItsKeys", "pass for a holder"}},
 	{"late: a long wait looks like silence",
-		one("internal/node/node.go", "n.link.stillInUse(instant.Boot)", ""),
+		one("internal/node/node.go", "n.link.stillInUse(now.Boot)", ""),
 		check{locktest, "TestAStarvedProcessKeepsItsConnection", "a healthy connection"}},
 }
