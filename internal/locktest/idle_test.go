@@ -140,7 +140,7 @@ func TestLookupsUploadNoScriptUntilANodeMoves(t *testing.T) {
 
 		z.point(2, next.Dial)
 		time.Sleep(time.Minute)
-		lockAndUnlock(t, p, "b")
+		mustAcquire(t, p, "b")
 		time.Sleep(time.Second)
 		require.Equal(t, 1, uploads(Peers{next}))
 		require.Equal(t, 1, next.Count("acquire"))
