@@ -26,7 +26,7 @@ func TestEachBoundOfADrillFailsUnlessAStallExplainsIt(t *testing.T) {
 		"a newcomer's pause": {d.checkBrief, Cost{FirstPause: 4 * s}},
 		"a late write":       {d.checkDeposed, Cost{FailoverTimes: &FailoverTimes{OldWrote: 4 * s}}},
 		"a late vote":        {d.checkResumed, Cost{FailoverTimes: &FailoverTimes{Found: 2 * s, Voted: 22 * s}}},
-		"a loss on one node": {d.checkResumed, Cost{FailoverTimes: &FailoverTimes{Found: 2 * s}, Lost: lost}},
+		"a loss on one node": {d.checkResumed, Cost{FailoverTimes: &FailoverTimes{Found: 3 * s}, Lost: lost}},
 	} {
 		assert.Error(t, row.check(row.cost, 0), name)
 		assert.NoError(t, row.check(row.cost, 3*s), name)
