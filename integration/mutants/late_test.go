@@ -46,7 +46,7 @@ var lateMutants = []mutant{
 		check{transport, "TestASlowReadingNeverPutsTheEstimateFurtherAhead", "c.want.Microseconds()"}},
 	{"dial: one that ran out in a standstill counts",
 		one("internal/node/connect.go", "case made.Conn == nil &&", "case false &&"),
-		check{locktest, "TestADialThatRanOutDuringAStandstillFailsNoCall", "no connection within"}},
+		check{locktest, "TestADialThatRanOutDuringAStandstillFailsNoCall", "no quorum"}},
 	{"dial: a lost SYN is not repeated",
 		one("internal/node/dial/race.go", " || r.patient.trace.IsWaiting()", ""),
 		check{locktest, "TestALockOutlastsAPartitionThatDropsPackets", "was not repeated"}},

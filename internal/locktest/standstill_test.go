@@ -65,7 +65,7 @@ func TestADialThatRanOutDuringAStandstillFailsNoCall(t *testing.T) {
 			return nil, context.DeadlineExceeded
 		})
 		time.Sleep(time.Second)
-		z.point(0, ps[0].Dial)
+		z.point(0, delayed(2*defaultNodeTimeout, ps[0].Dial))
 		c.Suspend(7*time.Second, ps)
 		time.AfterFunc(time.Microsecond, func() { close(runOut) }) // the call is the first to notice
 		mustTryLock(t, p, "a")
