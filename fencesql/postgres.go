@@ -18,6 +18,7 @@ const (
 	postgresNoTransaction     = "25P01"
 	postgresFailedTransaction = "25P02"
 	postgresIdleTimeout       = "25P03"
+	postgresTerminated        = "57P01"
 	postgresSerialization     = "40001"
 	postgresDeadlock          = "40P01"
 	postgresNoPermission      = "42501"

@@ -6,7 +6,9 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net"
 	"time"
 
 	"github.com/redlock/redlock/internal/txscope"
@@ -129,7 +131,11 @@ func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *trans
 			_ = t.rollback()
 		}
 	}()
+	began := time.Now()
 	if err := t.begin(ctx); err != nil {
+		if wasDead(err, time.Since(began)) {
+			err = fmt.Errorf("%w: %w", driver.ErrBadConn, err)
+		}
 		return nil, c.failed(ctx, err)
 	}
 	if err := s.raise(ctx, c, queryRowOf(t.tx)); err != nil {
@@ -140,4 +146,15 @@ func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *trans
 	}
 	t.claimed = time.Now()
 	return t, nil
+}
+
+// wasDead returns whether an error of BEGIN shows that the connection had been closed or reset.
+// Drivers do not return driver.ErrBadConn then, because the statement might have run; a BEGIN can
+// be repeated, though. A dead connection fails within a round trip. A slower failure is a driver's
+// timeout, which every other connection would repeat.
+func wasDead(err error, after time.Duration) bool {
+	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.As(err, new(*net.OpError)) || sqlState(err) == postgresTerminated ||
+		err.Error() == "invalid connection" // go-sql-driver/mysql has hidden the cause
+	return closed && after < time.Second
 }

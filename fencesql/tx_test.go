@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -336,6 +337,39 @@ func TestDeadPooledConnectionsFailNoClaim(t *testing.T) {
 			require.NoError(t, err, "%d dead connections", dead)
 			require.NoError(t, tx.commit())
 			require.Zero(t, time.Since(began))
+		})
+	}
+}
+
+func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
+	reset := &net.OpError{Op: "read", Err: errors.New("connection reset by peer")}
+	for name, c := range map[string]struct {
+		err      error
+		after    time.Duration
+		repeated bool
+	}{
+		"a reset":            {err: reset, after: 300 * time.Millisecond, repeated: true},
+		"a close":            {err: io.EOF, repeated: true},
+		"a close, to pgx":    {err: fmt.Errorf("receive: %w", io.ErrUnexpectedEOF), repeated: true},
+		"a reset, to MySQL":  {err: errors.New("invalid connection"), repeated: true},
+		"a timeout of MySQL": {err: errors.New("invalid connection"), after: time.Second},
+		"a driver's refusal": {err: errors.New("custom IsolationLevel is not supported")},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s := newFake(t, Postgres)
+			f.fail = func(context.Context, string) error {
+				f.fail = nil
+				time.Sleep(c.after)
+				return c.err
+			}
+			tx, err := s.begin(t.Context(), lockless())
+			if !c.repeated {
+				require.ErrorIs(t, err, c.err, name)
+				require.Equal(t, []string{"BEGIN"}, f.sent, name)
+				return
+			}
+			require.NoError(t, err, name)
+			require.NoError(t, tx.commit())
 		})
 	}
 }

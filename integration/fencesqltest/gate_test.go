@@ -15,7 +15,9 @@ import (
 // gate is a proxy that holds back one COMMIT on its way to the database, as a long distance does.
 type gate struct {
 	site    *site
-	db      *sql.DB // connects through the gate
+	dsn     string       // of the gate
+	db      *sql.DB      // connects through the gate
+	epoch   atomic.Int64 // connections of an earlier epoch are forgotten
 	armed   atomic.Bool
 	shut    atomic.Bool // new connections are refused, such as the one by which a driver cancels a statement
 	commits chan heldCommit
@@ -36,7 +38,8 @@ func (s *site) newGate() *gate {
 	require.NoError(s.t, err)
 	through := s.database
 	through.Addr = l.Addr().String()
-	g := &gate{site: s, db: s.open(through.DSN() + s.params), commits: make(chan heldCommit, 1)}
+	g := &gate{site: s, dsn: through.DSN() + s.params, commits: make(chan heldCommit, 1)}
+	g.db = s.open(g.dsn)
 	var relays sync.WaitGroup
 	relays.Go(func() {
 		for {
@@ -67,6 +70,9 @@ func (g *gate) hold(f func() error) (heldCommit, func() error) {
 	}
 }
 
+// forget makes the gate reset each present connection when its client next sends something.
+func (g *gate) forget() { g.epoch.Add(1) }
+
 // relay returns when the test ends.
 func (g *gate) relay(client net.Conn) {
 	defer client.Close()
@@ -87,11 +93,17 @@ func (g *gate) relay(client net.Conn) {
 }
 
 func (g *gate) forward(client, server net.Conn) {
+	epoch := g.epoch.Load()
 	for buf := make([]byte, 64<<10); ; {
 		n, err := client.Read(buf)
 		if err != nil {
 			_ = server.Close()
 			return
+		}
+		if epoch != g.epoch.Load() {
+			_ = client.(*net.TCPConn).SetLinger(0)
+			_ = client.Close()
+			continue
 		}
 		isCommit := bytes.HasSuffix(bytes.ToUpper(bytes.TrimRight(buf[:n], "\x00")), []byte("COMMIT")) && n < 16
 		if isCommit && g.armed.CompareAndSwap(true, false) {

@@ -106,7 +106,7 @@ func TestTxMakesFewLoginsOnAReadOnlyMariaDB(t *testing.T) {
 }
 
 func TestDeadPooledConnectionsFailNoTx(t *testing.T) {
-	onEach(t, []backend{onPq, onMariaDB}, func(t *testing.T, s *site) {
+	onEach(t, direct, func(t *testing.T, s *site) {
 		s.db.SetMaxOpenConns(1) // the one that ends the others
 		store, logins := s.fullPool(s.dsn)
 		others := "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
@@ -118,6 +118,17 @@ func TestDeadPooledConnectionsFailNoTx(t *testing.T) {
 		}
 		require.Eventually(t, func() bool { return s.number("SELECT count(*) "+others) == 0 },
 			patience, 10*time.Millisecond)
+		require.NoError(t, store.Tx(s.own(resource), add(1)))
+		require.EqualValues(t, 1, logins.Load())
+	})
+}
+
+// A load balancer or firewall that has forgotten a connection answers the next statement with a reset.
+func TestForgottenPooledConnectionsFailNoTx(t *testing.T) {
+	onEach(t, direct, func(t *testing.T, s *site) {
+		g := s.newGate()
+		store, logins := s.fullPool(g.dsn)
+		g.forget()
 		require.NoError(t, store.Tx(s.own(resource), add(1)))
 		require.EqualValues(t, 1, logins.Load())
 	})
