@@ -113,7 +113,7 @@ func (s Standalone) startNode(t testing.TB, i int) (node Node, addr string) {
 	}
 	switch {
 	case s.Disks && i <= s.Nodes/2:
-		has.disk, opts = aof, append(opts, servers.WithAOF())
+		has.disk, opts = aof, append(opts, servers.WithAOF(), servers.WithArgs("--appendfsync", "everysec"))
 	case s.Disks:
 		has.disk, opts = snapshot, append(opts, servers.WithRDB())
 	}

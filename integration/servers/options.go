@@ -43,8 +43,9 @@ func WithArgs(args ...string) Option {
 	return func(c *config) { c.args = append(c.args, args...) }
 }
 
-// WithAOF makes the servers write an append-only file, synced once a second. RestartKeeping then finds all writes that
-// were answered, with one exception: a kill may lose a write that came while the previous one was being synced.
+// WithAOF makes the servers write an append-only file, in which RestartKeeping finds all writes that
+// were answered. The file is never synced: with "appendfsync everysec", a server keeps answered
+// writes in its memory while a sync is running, and a kill loses them.
 func WithAOF() Option {
 	return func(c *config) { c.persist = aof }
 }
@@ -81,7 +82,7 @@ func WithPeers(n *PeerNetwork) Option {
 func (c config) serverArgs(own ...string) []string {
 	args := []string{"--save", "", "--appendonly", "no"}
 	if c.persist == aof {
-		args[3] = "yes"
+		args = []string{"--save", "", "--appendonly", "yes", "--appendfsync", "no"}
 	}
 	if c.password != "" {
 		args = append(args, "--requirepass", c.password)

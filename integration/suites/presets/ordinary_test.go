@@ -54,7 +54,8 @@ type ordinarySite struct {
 }
 
 func ordinarySites() []ordinarySite {
-	options := []servers.Option{harness.WithAccount(), servers.WithClock(), servers.WithAOF(), servers.WithArgs("--repl-diskless-sync-delay", "0")}
+	options := []servers.Option{harness.WithAccount(), servers.WithClock(), servers.WithAOF(),
+		servers.WithArgs("--appendfsync", "everysec", "--repl-diskless-sync-delay", "0")}
 	one := harness.Standalone{Timing: harness.Defaults, Nodes: 1, Provider: servers.Processes, Options: options}
 	shared, replicated, three := one, one, one
 	shared.Fresh = true

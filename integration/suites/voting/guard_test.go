@@ -49,7 +49,7 @@ func TestAServerThatForgotLetsNoRivalIn(t *testing.T) {
 // After a kill the server has all data that it answered for. Only its run id shows that it was away. There are two
 // batches: the second is sent on a connection that go-redis would take for the same one.
 func TestTheFirstBatchAfterARestartFromAnAOFHasNoVote(t *testing.T) {
-	r := NewRigWith(t, []servers.Option{servers.WithAOF(), servers.WithArgs("--appendfsync", "everysec")}, Processes)
+	r := NewRigWith(t, []servers.Option{servers.WithAOF()}, Processes)
 	p := r.SteadyPool()
 	votesWithout(t, r, p)
 	r.Freeze(Minority...)
