@@ -171,9 +171,14 @@ func (t *transaction) end(finish func() error) error {
 // open, and MySQL would commit it when autocommit is restored.
 func (t *transaction) release(finished bool) {
 	if t.session.leave != "" && (!finished || execIfAny(t.life, t.conn, t.session.leave) != nil) {
-		_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
+		t.discard()
 	}
 	_ = t.conn.Close()
+}
+
+// discard closes the connection, which then does not return to the pool.
+func (t *transaction) discard() {
+	_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
 type execer interface {

@@ -134,6 +134,7 @@ func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *trans
 	began := time.Now()
 	if err := t.begin(ctx); err != nil {
 		if wasDead(err, time.Since(began)) {
+			t.discard() // pgx would leave it in the pool
 			err = fmt.Errorf("%w: %w", driver.ErrBadConn, err)
 		}
 		return nil, c.failed(ctx, err)
@@ -150,11 +151,14 @@ func (s *Store) beginOn(ctx context.Context, conn *sql.Conn, c *claim) (_ *trans
 
 // wasDead returns whether an error of BEGIN shows that the connection had been closed or reset.
 // Drivers do not return driver.ErrBadConn then, because the statement might have run; a BEGIN can
-// be repeated, though. A dead connection fails within a round trip. A slower failure is a driver's
-// timeout, which every other connection would repeat.
+// be repeated, though. A timeout does not count, because every other connection would repeat it.
 func wasDead(err error, after time.Duration) bool {
-	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.As(err, new(*net.OpError)) || sqlState(err) == postgresTerminated ||
-		err.Error() == "invalid connection" // go-sql-driver/mysql has hidden the cause
-	return closed && after < time.Second
+	var network *net.OpError
+	switch {
+	case errors.As(err, &network):
+		return !network.Timeout()
+	case says(err, "invalid connection", "conn closed"): // the MySQL driver and pgx hide the cause
+		return after < time.Second
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || sqlState(err) == postgresTerminated
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -285,18 +286,19 @@ func fillPool(t *testing.T, s *Store, n int) {
 
 func TestTheClaimGivesUpAtOnceIfNewConnectionsAreBad(t *testing.T) {
 	for name, c := range map[string]struct {
-		idle    int
-		refusal error
+		idle           int
+		begin, refusal error
 	}{
-		"an empty pool":     {},
-		"a full pool":       {idle: 16},
-		"the login is lost": {idle: 16, refusal: driver.ErrBadConn},
+		"an empty pool":     {begin: driver.ErrBadConn},
+		"a full pool":       {idle: 16, begin: driver.ErrBadConn},
+		"a proxy hangs up":  {idle: 16, begin: io.EOF},
+		"the login is lost": {idle: 16, begin: driver.ErrBadConn, refusal: driver.ErrBadConn},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f, s := newFake(t, Postgres)
 			fillPool(t, s, c.idle)
 			f.logins, f.refusal = 0, c.refusal
-			f.failAt("BEGIN", driver.ErrBadConn)
+			f.failAt("BEGIN", c.begin)
 			began := time.Now()
 			_, err := s.begin(t.Context(), lockless())
 			require.ErrorIs(t, err, driver.ErrBadConn, name)
@@ -348,10 +350,13 @@ func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 		after    time.Duration
 		repeated bool
 	}{
-		"a reset":            {err: reset, after: 300 * time.Millisecond, repeated: true},
+		"a reset":            {err: reset, after: 3 * time.Second, repeated: true},
+		"a timeout":          {err: &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}},
 		"a close":            {err: io.EOF, repeated: true},
+		"a restart":          {err: postgresError(postgresTerminated), repeated: true},
+		"a reset, to pgx":    {err: errors.New("conn closed"), repeated: true},
 		"a close, to pgx":    {err: fmt.Errorf("receive: %w", io.ErrUnexpectedEOF), repeated: true},
-		"a reset, to MySQL":  {err: errors.New("invalid connection"), repeated: true},
+		"a reset, to MySQL":  {err: errors.New("invalid connection"), after: 300 * time.Millisecond, repeated: true},
 		"a timeout of MySQL": {err: errors.New("invalid connection"), after: time.Second},
 		"a driver's refusal": {err: errors.New("custom IsolationLevel is not supported")},
 	} {
@@ -369,6 +374,7 @@ func TestBeginIsRepeatedOnlyAfterADeadConnection(t *testing.T) {
 				return
 			}
 			require.NoError(t, err, name)
+			require.Equal(t, 2, f.logins, "logins after %s", name)
 			require.NoError(t, tx.commit())
 		})
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redlock/redlock/fencesql"
-	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -99,8 +98,8 @@ func TestTheAdviceForAnIdleTransactionWorks(t *testing.T) {
 	on(t, []backend{onPgx, onMariaDB}, func(t *testing.T, s *site) {
 		slow := then(add(1), func() { time.Sleep(2 * time.Second) }) // a call to another system
 		err := s.newStore(s.db, fencesql.WithIdleLimit(time.Second)).Tx(s.own(resource), slow)
-		require.ErrorContains(t, err, "outside of Tx, or raise the limit with WithIdleLimit)", timing.Sensitive(t))
+		require.ErrorContains(t, err, "outside of Tx, or raise the limit with WithIdleLimit)")
 		require.NoError(t, s.newStore(s.db, fencesql.WithIdleLimit(time.Minute)).Tx(s.own(resource), slow))
-		require.EqualValues(t, 101, s.balance(), timing.Sensitive(t))
+		require.EqualValues(t, 101, s.balance())
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/redlock/redlock/fencesql"
 	"github.com/redlock/redlock/integration/databases"
+	"github.com/redlock/redlock/internal/testkit/timing"
 	"github.com/stretchr/testify/require"
 )
 
@@ -38,12 +39,16 @@ func (s *site) fullPool(dsn string) (*fencesql.Store, *atomic.Int64) {
 	db := sql.OpenDB(counter)
 	s.t.Cleanup(func() { _ = db.Close() })
 	db.SetMaxIdleConns(pooled)
-	for range pooled {
-		conn, err := db.Conn(s.t.Context())
-		require.NoError(s.t, err)
-		defer conn.Close()
-		require.NoError(s.t, conn.PingContext(s.t.Context()))
+	useAll := func() {
+		for range pooled {
+			conn, err := db.Conn(s.t.Context())
+			require.NoError(s.t, err)
+			defer conn.Close()
+			require.NoError(s.t, conn.PingContext(s.t.Context()))
+		}
 	}
+	useAll()
+	useAll() // pgx checks a connection before its second use, and then not for a second
 	counter.logins.Store(0)
 	return s.newStore(db), &counter.logins
 }
@@ -129,7 +134,17 @@ func TestForgottenPooledConnectionsFailNoTx(t *testing.T) {
 		g := s.newGate()
 		store, logins := s.fullPool(g.dsn)
 		g.forget()
-		require.NoError(t, store.Tx(s.own(resource), add(1)))
-		require.EqualValues(t, 1, logins.Load())
+		s.requireOneLogin(store, logins)
 	})
+}
+
+// requireOneLogin checks that a Tx succeeds on a pool of dead connections.
+func (s *site) requireOneLogin(store *fencesql.Store, logins *atomic.Int64) {
+	ctx, began := s.own(resource), time.Now()
+	err := store.Tx(ctx, add(1))
+	if time.Since(began) >= time.Second {
+		require.NoError(timing.Sensitive(s.t), err, "with some drivers, a late reset looks like a timeout")
+	}
+	require.NoError(s.t, err)
+	require.EqualValues(s.t, 1, logins.Load())
 }
