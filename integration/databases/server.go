@@ -119,6 +119,7 @@ func (s *server) spawn(cmd *exec.Cmd) error {
 	started, exited := make(chan error, 1), make(chan struct{})
 	go func() {
 		runtime.LockOSThread()
+		defer runtime.UnlockOSThread() // or the thread ends, and kills what else it has forked
 		started <- cmd.Start()
 		_ = cmd.Wait() // we end it by a signal
 		close(exited)
