@@ -165,7 +165,9 @@ var withoutQuorum = map[string]setUp{
 // warm connects every node and waits until nothing is under way.
 func warm(t *testing.T, p *Pool) {
 	t.Helper()
-	require.NoError(t, mustLock(t, p).Unlock(bg))
+	l := mustLock(t, p)
+	synctest.Wait() // or Unlock could drop the acquire of a node that the quorum did not need
+	require.NoError(t, l.Unlock(bg))
 	synctest.Wait()
 }
 
