@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -124,18 +125,20 @@ func TestPausesGrowToTheirLimit(t *testing.T) {
 	defer p.Close()
 	w := waitingCall{pool: p, lockCall: p.newCall(lease.Settings{}, waitOptions{pauses: pauseRange{20 * time.Millisecond, time.Second}}, nil)}
 	var longest [8]time.Duration
+	shortest := slices.Repeat([]time.Duration{time.Hour}, len(longest))
 	for range 2000 {
 		w.backoff.limit = 0
 		for i := range longest {
 			d := w.pause(&QuorumError{})
 			require.GreaterOrEqual(t, d, time.Duration(0))
-			longest[i] = max(longest[i], d)
+			shortest[i], longest[i] = min(shortest[i], d), max(longest[i], d)
 		}
 	}
 	limit := 20 * time.Millisecond
 	for i, d := range longest {
 		require.LessOrEqual(t, d, limit, "round %d", i)
 		require.Greater(t, d, limit*9/10, "round %d: the whole range is used", i)
+		require.Less(t, shortest[i], limit/10, "round %d: without jitter, rivals would retry in step", i)
 		limit = min(limit*2, time.Second)
 	}
 }
