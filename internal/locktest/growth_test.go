@@ -45,6 +45,7 @@ func requireGrowthRefused(t *testing.T, p *Pool, old *peer.Faulty) {
 }
 
 func TestAPoolThatGrowsABestEffortKeyspaceIsRefused(t *testing.T) {
+	skipIfShort(t)
 	// Each history gets the old server, and the two new ones.
 	inBubbles(t, map[string]func(t *testing.T, old, added Peers){
 		"without init":            func(*testing.T, Peers, Peers) {},
@@ -94,6 +95,7 @@ func TestAPoolThatGrowsABestEffortKeyspaceIsRefused(t *testing.T) {
 
 // The pool cannot know of the service at first, so it begins the restart delay of the new servers.
 func TestGrowthIsRefusedIfTheServiceShowsDuringTheRestartDelay(t *testing.T) {
+	skipIfShort(t)
 	inBubbles(t, map[string]func(Peers){
 		"the old server is down":           Peers.refuse,
 		"the old server has lost its data": Peers.flush,
@@ -159,6 +161,7 @@ func TestCheckSaysThatGrowthIsRefused(t *testing.T) {
 }
 
 func TestAStoppedServiceGrowsByNamingTheGuard(t *testing.T) {
+	skipIfShort(t)
 	onBlankPeers(t, 3, func(t *testing.T, ps Peers) {
 		service := bestEffortPool(t, ps[:1])
 		last := mustLock(t, service)
