@@ -30,10 +30,10 @@ func (n *Node) closeBy(st status) clock.Mono {
 		return clock.Never
 	case n.aborted.Load():
 		return atOnce
-	case n.neededAt.Load() == 0:
+	case n.member.neededAt.Load() == 0:
 		return st.closeBy
 	}
-	return max(st.closeBy, n.neededAt.Load().Add(2*n.timeout))
+	return max(st.closeBy, n.member.neededAt.Load().Add(2*n.timeout))
 }
 
 // hasNothingLeft returns whether the node is closing, with no request to answer and nothing to undo.

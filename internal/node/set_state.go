@@ -38,7 +38,7 @@ func (s *Set) IsLate(i int) bool {
 // HasStalled returns whether rounds have waited for a late node within the last d.
 func (s *Set) HasStalled(d time.Duration) bool {
 	since := s.clock.Mono().Add(-d)
-	return slices.ContainsFunc(s.All, func(n *Node) bool { return n.link.state() == awaited || n.neededAt.Load() > since })
+	return slices.ContainsFunc(s.All, func(n *Node) bool { return n.link.state() == awaited || n.member.neededAt.Load() > since })
 }
 
 // EnoughVote returns whether a quorum of the nodes votes, or may in a moment.
