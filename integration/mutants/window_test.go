@@ -55,7 +55,7 @@ var windowMutants = []mutant{
 		one("internal/node/settle.go", "	s.box.noteDoubt(r, b.Wrote())\n", ""),
 		check{transport, "TestACutSendsTheUnansweredTailAgainInItsOrder", "are in doubt"}},
 	{"window: requests outlast the oldest pipeline's timeout",
-		one("internal/node/late.go", "\tn.sender.abandonInFlight(why)\n", "\ttime.Sleep(n.timeout / 8)\n\tn.sender.abandonInFlight(why)\n"),
+		one("internal/node/admission.go", "\ta.sender.abandonInFlight(why)\n", "\t(&alarm{wake: make(wakeup, 1)}).sleep(a.link.timeout / 8)\n\ta.sender.abandonInFlight(why)\n"),
 		check{transport, "TestTheOldestTimeoutFailsAllBehindIt", "with the oldest"}},
 	{"window: only the oldest pipeline is in doubt after a timeout",
 		one("internal/node/settle.go", "s.fail(r, b.Wrote(), why) })", "s.fail(r, b.load == b.work, why) })"),

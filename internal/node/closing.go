@@ -51,6 +51,6 @@ func (n *Node) finish() {
 	n.disconnect(last)
 	n.link.stopDialing()
 	n.identity.resign()
-	n.sender.failUnsent(n.refuseRequests(reason.Closed), reason.Closed)
+	n.sender.failUnsent(n.admission.refuseRequests(reason.Closed), reason.Closed)
 	n.dialer.Close(n.sender.poll().closeBy.Sub(n.clock.Mono()))
 }
