@@ -80,7 +80,7 @@ var bridgeMutants = []mutant{
 		one("internal/node/verifier.go", "e.server, e.seat", "e.server, 0"),
 		check{locktest, "TestANameThatTakesOverAServerDoesNotBridgeByItsLastConfirmation", "it has bridged"}},
 	{"bridge: a server that lost its name serves for longer than F",
-		one("internal/node/connect.go", "n.lookups.pause, firstSpread", "longestLookupPause, 0"),
+		one("internal/node/lookup.go", "l.pause, firstSpread", "longestLookupPause, 0"),
 		check{locktest, "TestAServerThatLostItsNameVotesNoLongerThanF", "two owners"}},
 
 	{"a reserved fence is not stored",

@@ -13,7 +13,7 @@ var (
 // censusMutants edit how a pool finds a cluster's masters.
 var censusMutants = []mutant{
 	{"census: a node stays in the cluster that its seed has left", // a lookup would move it, too
-		append(one("internal/node/lookup.go", "n.cluster != nil && now < l.due", "n.cluster != nil"), staysInOldCluster...),
+		append(one("internal/node/lookup.go", "l.isSlot && now < l.next", "l.isSlot"), staysInOldCluster...),
 		check{locktest, seedTest, "other masters"}},
 	{"census: a seed's name is not dialed again", seedStaysConnected, secondOwner(seedTest)},
 	{"census: an idle pool keeps its connections",

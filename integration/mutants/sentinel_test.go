@@ -1,7 +1,7 @@
 package mutants
 
 var (
-	onlyNamesLookedUp = one("internal/node/lookup.go", "if n.wantsLookup(now) &&", "if n.wantsLookup(now) && n.name[0] > '9' &&")
+	onlyNamesLookedUp = one("internal/node/lookup.go", "if l.isDue(now) &&", "if l.isDue(now) && l.identity.name[0] > '9' &&")
 	nearestSentinel   = one("internal/sentinel/sentinel.go", "time.After(g.DialTimeout/2)", "time.After(50*time.Millisecond)")
 )
 
@@ -9,7 +9,7 @@ var sentinelMutants = []mutant{
 	{"lookup: an IP address is never dialled again", onlyNamesLookedUp,
 		check{locktest, "TestEveryKindOfNodeLeavesAMasterThatWasNotDemoted/plain", "two owners"}},
 	{"lookup: a failure costs a whole pause",
-		one("internal/node/lookup.go", "min(n.lookups.pause, lookUpAfterFailure)", "n.lookups.pause"),
+		one("internal/node/lookup.go", "min(l.pause, lookUpAfterFailure)", "l.pause"),
 		check{locktest, "TestAFailedLookupIsRepeatedWithinF", "voted for too long"}},
 	{"lookup: a finder's old master stays until the new one is reached",
 		one("internal/node/dial/finder.go", "d.cfg.MasterMoved()", ""),

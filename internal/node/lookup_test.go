@@ -27,7 +27,7 @@ func TestALookupsPauseCountsFromTheStartOfTheLastDial(t *testing.T) {
 	for range 1000 {
 		var l lookups
 		l.plan(began, ended, pause, firstSpread)
-		require.LessOrEqual(t, l.due, began.Add(pause), "it is late")
-		require.Greater(t, l.due, ended, "slow dials are all repeated at once")
+		require.LessOrEqual(t, l.next, began.Add(pause), "it is late")
+		require.Greater(t, l.next, ended, "slow dials are all repeated at once")
 	}
 }

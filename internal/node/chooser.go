@@ -1,0 +1,49 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/redlock/redlock/internal/node/dial"
+	"github.com/redlock/redlock/internal/node/wire"
+	"github.com/redlock/redlock/internal/protocol"
+	"github.com/redlock/redlock/internal/voters"
+)
+
+// chooser compares a new connection with the one that a node has, or had last. It changes nothing,
+// and is only for the goroutine of Run.
+type chooser struct {
+	index      int
+	voters     *voters.Voters
+	identities *identities
+	link       *link
+	sender     *sender
+}
+
+// hasMoved returns whether a lookup has found the server to which the node has to move.
+func (c *chooser) hasMoved() bool {
+	made := c.link.dialled()
+	return made != nil && made.Err == nil && c.leadsElsewhere(made)
+}
+
+// hasOvertaken returns whether a new connection has answered while the old one was silent, and may
+// help. It does not if a request is late on its second connection: then the server holds that up,
+// as in a pause of writes, and it is never sent on a third.
+func (c *chooser) hasOvertaken(made *dial.Result) bool {
+	oldest := c.sender.inFlight.oldestUnanswered()
+	isSecondCopy := func(r *Request) bool { return r.resends > 0 && r.Timeout > 0 }
+	return oldest != nil && oldest.Delay() != wire.InTime && made.Clock.Asked.Mono > oldest.asked.Mono &&
+		!c.isOutdated(made) && !slices.ContainsFunc(c.sender.requests(), isSecondCopy)
+}
+
+// isOutdated returns whether a new connection leads to the node's server, which has answered on the
+// old one since its handshake. The voter must not be shown an older state than it knows.
+func (c *chooser) isOutdated(made *dial.Result) bool {
+	return made.Clock.Asked.Mono < c.sender.lastHeard && !c.leadsElsewhere(made)
+}
+
+// leadsElsewhere returns whether a new connection leads to a server which may vote, and for which
+// no node speaks.
+func (c *chooser) leadsElsewhere(made *dial.Result) bool {
+	runID, fit := c.voters.Identify(c.index, made.Inspection)
+	return fit && runID != "" && c.identities.speakerFor(protocol.ServerIDOf(runID)) == nil
+}
