@@ -6,7 +6,7 @@ const (
 )
 
 var (
-	staysInOldCluster  = one("internal/node/census.go", "!n.cluster.IsMember(id)", "false")
+	staysInOldCluster  = one("internal/node/census.go", "!c.cluster.IsMember(id)", "false")
 	seedStaysConnected = one("internal/cluster/cluster.go", "err == nil && l.census.mayStayConnected(s, &r)", "err == nil")
 )
 

@@ -36,11 +36,6 @@ func (n *Node) closeBy(st status) clock.Mono {
 	return max(st.closeBy, n.member.neededAt.Load().Add(2*n.timeout))
 }
 
-// hasNothingLeft returns whether the node is closing, with no request to answer and nothing to undo.
-func (n *Node) hasNothingLeft(st status) bool {
-	return st.closing && st.pending == 0 && len(n.sender.requests()) == 0
-}
-
 // finish fails what Run leaves behind, and waits for the dialing goroutines until the pool gives up.
 func (n *Node) finish() {
 	last := down

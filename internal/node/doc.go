@@ -69,23 +69,30 @@
 //
 // # Goroutines and their state
 //
-// Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and changes these:
+// Node.Run writes to the connection and makes all decisions. It alone uses the node's voters.Voter, and these parts. A part may call
+// the parts above it, but never the Node:
 //
-//	link     the connection, its state, and the dial that may bring the next
-//	sender   requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, trial, yielder and pacer
-//	late     when to skip a late connection, and when to dial beside it
-//	health   what the operator was told
-//	lookups  when to dial to see whether that still works, and where it leads; census for a hash slot
+//	health     what the operator was told
+//	link       the connection, its state, and the dial that may bring the next
+//	sender     requests between queue and answer, with its parts: inFlight, encoder, verifier, serverClock, trial, yielder and pacer
+//	member     whether the quorum needs the node
+//	admission  takes the node out of the rounds, and lets a skipped node back in
+//	chooser    whether a new connection is better than the old one
+//	lookups    when to dial to see whether that still works, and where it leads
+//	replacer   when to dial beside a silent connection
+//	lateness   when to wait for a late connection, and when to skip it
+//	census     when a hash slot asks the cluster for its master
 //
 // Other goroutines only read their atomic fields, or close the socket. They reach Run through these:
 //
 //	mailbox      of one node: its queues, its undo list, and whether it is down or closing
 //	throttle     of the group: keeps fast nodes from running ahead of the quorum
+//	quorum       of the group: which nodes answer in time, and whose turn it is to leave the rounds
 //	identities   of the group: which node speaks for which server
 //	ledger       of the group: releases for servers that have left their node
 //
 // Each connection has a goroutine that reads replies and wakes Run (package wire). Connections are made by goroutines of package dial.
-// A subscription and a Session have their own connections, and run on their callers' goroutines.
+// A subscriber and a Session have their own connections, and run on their callers' goroutines.
 //
 // # Mutexes
 //

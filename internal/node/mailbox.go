@@ -276,6 +276,7 @@ func (m *mailbox) undoTokens() []string {
 	return slices.Collect(maps.Keys(m.undos.list.tokens))
 }
 
+// undoKeys returns the set of keys in which the server may have a token that this pool has given up.
 func (m *mailbox) undoKeys() map[string]bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

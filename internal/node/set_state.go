@@ -73,7 +73,7 @@ func (s *Set) Abandoned() (keys []string) {
 	}
 	nodes := map[string]int{}
 	for _, n := range undoing {
-		for key := range n.UndoKeys() {
+		for key := range n.box.undoKeys() {
 			if nodes[key]++; nodes[key] == spare+1 {
 				keys = append(keys, key)
 			}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/redlock/redlock/internal/clock"
 	"github.com/redlock/redlock/internal/node/dial"
 	"github.com/redlock/redlock/internal/node/wire"
 	"github.com/redlock/redlock/internal/protocol"
 	"github.com/redlock/redlock/internal/reason"
+	"github.com/redlock/redlock/internal/voters"
 )
 
 // A subscription has a connection of its own. We read it ourselves, because go-redis hides that a server refuses it or stops answering.
@@ -27,20 +29,37 @@ const (
 	errNewToken = reason.Text("its credentials have changed")
 )
 
-// Subscribe calls ready when the node has confirmed the subscription, and message for each message.
+// subscriber makes a node's subscriptions, one after another, on the goroutine of its caller.
+type subscriber struct {
+	// Read-only, or safe for concurrent use.
+	index       int
+	name        string
+	timeout     time.Duration // see Node.timeout
+	clock       clock.Clock
+	events      Events
+	voters      *voters.Voters
+	dialer      *dial.Dialer
+	identity    *identity
+	networkTrip func() time.Duration // see sender.networkTrip
+
+	// Only for subscribe.
+	backoff dial.Backoff
+}
+
+// subscribe calls ready when the node has confirmed the subscription, and message for each message.
 // It returns when the connection breaks or ctx ends. If there never was a subscription, it first
 // waits until the next dial is due. Calls must not overlap.
-func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), message func(text string)) error {
+func (s *subscriber) subscribe(ctx context.Context, channel string, ready func(), message func(text string)) error {
 	confirmed := false
-	tried := n.dialAndListen(ctx, channel, func() { confirmed = true; ready() }, message)
+	tried := s.dialAndListen(ctx, channel, func() { confirmed = true; ready() }, message)
 	pause := time.Duration(0)
 	if reason.IsForbidden(tried.Err) {
-		n.events.NoMessages(n.name, n.dialer.WithoutSecrets(tried.Err))
+		s.events.NoMessages(s.name, s.dialer.WithoutSecrets(tried.Err))
 		pause = refusedPause
 	} else if !confirmed && !tried.Free && ctx.Err() == nil {
-		now := n.clock.Mono()
-		n.resubscribe.Failed(tried, resubscribePause)
-		pause = n.resubscribe.Due(now).Sub(now)
+		now := s.clock.Mono()
+		s.backoff.Failed(tried, resubscribePause)
+		pause = s.backoff.Due(now).Sub(now)
 	}
 	select {
 	case <-time.After(pause):
@@ -50,16 +69,16 @@ func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), mess
 }
 
 // dialAndListen returns the result of its dial, with the error that has ended the subscription.
-func (n *Node) dialAndListen(ctx context.Context, channel string, ready func(), message func(text string)) dial.Result {
-	attempt := n.dialer.Start(dial.ForSubscription, n.sender.networkTrip())
+func (s *subscriber) dialAndListen(ctx context.Context, channel string, ready func(), message func(text string)) dial.Result {
+	attempt := s.dialer.Start(dial.ForSubscription, s.networkTrip())
 	defer attempt.Cancel()
 	select {
 	case made := <-attempt.Done():
 		if made.Err == nil {
-			runID, _ := n.voters.Identify(n.index, made.Inspection)
-			s := subscription{conn: made.Conn, server: protocol.ServerIDOf(runID), node: n.identity,
-				slot: n.voters.Slot(n.index), timeout: max(n.timeout, keepLate)}
-			made.Err = s.listen(ctx, channel, ready, message)
+			runID, _ := s.voters.Identify(s.index, made.Inspection)
+			sub := subscription{conn: made.Conn, server: protocol.ServerIDOf(runID), node: s.identity,
+				slot: s.voters.Slot(s.index), timeout: max(s.timeout, keepLate)}
+			made.Err = sub.listen(ctx, channel, ready, message)
 		}
 		return made
 	case <-ctx.Done():
