@@ -59,9 +59,8 @@ func (r *replacer) plan(oldest *batch, now clock.Mono) {
 	r.lookups.start()
 }
 
-// noteDial takes the result of a lookup or a replacement, and shortens the pause unless the server
-// is at fault. The pause between replacements is for a server that is slow with handshakes, or
-// holds up requests.
+// noteDial takes the result of a lookup or a replacement, and may shorten the pause between
+// replacements. That pause is for a server that is slow with handshakes, or holds up requests.
 func (r *replacer) noteDial(made *dial.Result) {
 	if made.Free || made.Prompt && !r.link.isBehind() || r.chooser.hasOvertaken(made) {
 		r.backoff.Pause(made.Began, r.timeout)
