@@ -43,9 +43,23 @@ func (o *Options) IsOutage(why error) bool {
 	return o.Guard == 0 && !slices.ContainsFunc(permanentErrors, func(code string) bool { return strings.HasPrefix(why.Error(), code) })
 }
 
+// WantsLookup returns whether the name of an uncrowded server, which was last looked up so long ago,
+// may lead to a promoted replica by now. It needs no timer: each count of replicas wakes the node.
+func (v *Voter) WantsLookup(age time.Duration) bool { return v.promotion.wantsLookup(age) }
+
+// NextLookup returns when to look for the successor of a crowded server, given the times of the last
+// dial. The last lookup begins after the suspicion, so that it finds a name that has moved at its end.
+func (v *Voter) NextLookup(began, ended clock.Mono) clock.Mono {
+	return v.promotion.nextLookup(began, ended)
+}
+
 // promotionWatch is the suspicion that a replica has left to become the master. In a planned failover the old master is told only later, and
 // meanwhile grants the locks that other clients take on the new one.
 type promotionWatch struct {
+	cfg      *config
+	node     int
+	schedule *inspectionSchedule
+
 	counted clock.Mono // when the replicas were last counted
 	until   clock.Mono // when the suspicion ends; 0 if there is none
 	crowded bool       // the server was, when the replica left
@@ -75,16 +89,13 @@ func (p *promotionWatch) isHurried(now clock.Mono) bool {
 	return p.until > 0 && now < p.until && !p.crowded
 }
 
-// WantsLookup returns whether the name of an uncrowded server, which was last looked up so long ago,
-// may lead to a promoted replica by now. It needs no timer: each count of replicas wakes the node.
-func (v *Voter) WantsLookup(age time.Duration) bool {
-	return v.promotion.until > 0 && age >= promotionPause && v.promotion.isHurried(v.cfg.Clock.Mono())
+// wantsLookup returns whether an uncrowded server is due for a lookup, see Voter.WantsLookup.
+func (p *promotionWatch) wantsLookup(age time.Duration) bool {
+	return p.until > 0 && age >= promotionPause && p.isHurried(p.cfg.Clock.Mono())
 }
 
-// NextLookup returns when to look for the successor of a crowded server, given the times of the last
-// dial. The last lookup begins after the suspicion, so that it finds a name that has moved at its end.
-func (v *Voter) NextLookup(began, ended clock.Mono) clock.Mono {
-	p := &v.promotion
+// nextLookup returns when a crowded server is due for a lookup, see Voter.NextLookup.
+func (p *promotionWatch) nextLookup(began, ended clock.Mono) clock.Mono {
 	if !p.crowded || began >= p.until {
 		return clock.Never
 	}
@@ -96,33 +107,33 @@ func (v *Voter) NextLookup(began, ended clock.Mono) clock.Mono {
 
 // nextCount returns when to count the server's replicas again: very soon in a hurry, soon if it has
 // any that could leave, and never if it does not show them. A slot follows its census instead.
-func (v *Voter) nextCount() clock.Mono {
-	switch p, replicas := &v.promotion, v.server.Replicas.Connected; {
-	case v.cfg.Guard > 0, v.cfg.Slot(v.node).InCluster():
+func (p *promotionWatch) nextCount(known serverinfo.Replicas) clock.Mono {
+	switch {
+	case p.cfg.Guard > 0, p.cfg.Slot(p.node).InCluster():
 		return clock.Never
 	case p.isHurried(p.counted):
 		return p.counted.Add(promotionPause)
-	case replicas > 0, p.counted < p.until:
+	case known.Connected > 0, p.counted < p.until:
 		return p.counted.Add(shortInterval)
-	case replicas == serverinfo.Unreadable:
+	case known.Connected == serverinfo.Unreadable:
 		return clock.Never
 	default:
 		return p.counted.Add(longInterval)
 	}
 }
 
-// countReplicas reads one section of INFO, a tenth of the whole, and asks for an inspection if that
-// has changed or is refused. It returns false if the connection broke.
-func (v *Voter) countReplicas(c Conn) bool {
-	v.promotion.counted = v.cfg.Clock.Mono()
+// countReplicas reads one section of INFO, a tenth of the whole, and asks for an inspection if the
+// section differs from the known server or is refused. It returns false if the connection broke.
+func (p *promotionWatch) countReplicas(c Conn, known serverinfo.Server) bool {
+	p.counted = p.cfg.Clock.Mono()
 	info := redis.NewStringCmd(context.Background(), "info", "replication")
 	if !c.Exchange(info) {
 		return false
 	}
-	s, known := serverinfo.ParseReplication(info.Val()), &v.server
+	s := serverinfo.ParseReplication(info.Val())
 	if s.Replicas.Connected != known.Replicas.Connected || s.NotMaster != known.NotMaster ||
 		s.Promoted != known.Promoted {
-		v.schedule.inspectSoon()
+		p.schedule.inspectSoon()
 	}
 	return true
 }

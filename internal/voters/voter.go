@@ -31,7 +31,7 @@ type Voter struct {
 	gate      *Gate
 
 	// Its own parts.
-	schedule  inspectionSchedule
+	schedule  *inspectionSchedule
 	marker    serverMarker
 	delays    restartDelays
 	seat      seatKeeper
@@ -118,7 +118,7 @@ func (v *Voter) NextStep() clock.Mono {
 	if v.cfg.needsReplicaProbes(v.server) {
 		nextProbe = v.prober.nextAt
 	}
-	return min(v.schedule.next(v.cfg, v.fault), nextProbe, v.nextCount())
+	return min(v.schedule.next(v.cfg, v.fault), nextProbe, v.promotion.nextCount(v.server.Replicas))
 }
 
 // Step does what is due for the node, and brings it nearer to its vote if it has none. It returns early if the connection breaks. The table
@@ -131,7 +131,7 @@ func (v *Voter) Step(c Conn) {
 
 	// 1. Inspect the server if it is time. If the node's name may lead to another server, connect
 	// again instead. A count of its replicas that shows a change makes the inspection due.
-	if now >= v.nextCount() && !v.countReplicas(c) {
+	if now >= v.promotion.nextCount(v.server.Replicas) && !v.promotion.countReplicas(c, v.server) {
 		return
 	}
 	if now >= v.schedule.next(v.cfg, v.fault) {

@@ -52,18 +52,21 @@ func New(o Options) *Voters {
 // newVoter makes the Voter of node i. Until its first connection, it asks for a marker that no server has.
 func (vs *Voters) newVoter(i int) *Voter {
 	cfg, key := vs.cfg, vs.KeysOf(i).State()
+	schedule := new(inspectionSchedule)
 	return &Voter{
 		cfg: cfg, node: i, stateKey: key, wantedMarker: protocol.Unmatched,
 		table: vs.table, settings: vs.settings, clocks: vs.clocks, counters: vs.counters, failbacks: vs.failbacks,
 		explainer: vs.explainer, gate: vs.Gate,
 
-		marker:   serverMarker{cfg: cfg},
-		delays:   restartDelays{cfg: cfg, node: i, times: vs.times, settings: vs.settings},
-		seat:     seatKeeper{cfg: cfg, node: i, stateKey: key, roster: vs.roster, table: vs.table},
-		slot:     slotMaster{cfg: cfg},
-		prober:   replicaProber{cfg: cfg, node: i},
-		tracker:  newClockTracker(vs.clocks, i),
-		reporter: reporter{pool: cfg.Pool, name: cfg.Nodes[i]},
+		schedule:  schedule,
+		marker:    serverMarker{cfg: cfg},
+		delays:    restartDelays{cfg: cfg, node: i, times: vs.times, settings: vs.settings},
+		seat:      seatKeeper{cfg: cfg, node: i, stateKey: key, roster: vs.roster, table: vs.table},
+		slot:      slotMaster{cfg: cfg},
+		prober:    replicaProber{cfg: cfg, node: i},
+		tracker:   newClockTracker(vs.clocks, i),
+		promotion: promotionWatch{cfg: cfg, node: i, schedule: schedule},
+		reporter:  reporter{pool: cfg.Pool, name: cfg.Nodes[i]},
 	}
 }
 
