@@ -115,8 +115,8 @@
 //	Gate                whether acquires have to wait for the nodes
 //	timeCollector       the nodes' times that are collected for stamps
 //
-// A Voter and its own parts belong to the node's goroutine, and have no mutex. A part that finds
-// a reason for an inspection may tell inspectionSchedule, but only the Voter publishes a decision:
+// A Voter and its own parts belong to the node's goroutine, and have no mutex. seatKeeper and
+// promotionWatch share the Voter's inspectionSchedule, and may bring an inspection forward:
 //
 //	inspectionSchedule  when the next inspection is due
 //	serverMarker        the server's marker, and when it may be written again
@@ -125,7 +125,7 @@
 //	slotMaster          what the other masters of a cluster say of the server
 //	replicaProber       what its replicas say of it
 //	clockTracker        the readings of its clock
-//	promotionWatch      without a guard: whether a replica has just left, and when to look for a successor
+//	promotionWatch      without a guard: whether a replica has just left; when to look for it
 //	reporter            what the operator has been told
 //
 // # Mutexes

@@ -1,7 +1,6 @@
 package voters
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/redis/go-redis/v9"
@@ -93,40 +92,21 @@ func (v *Voter) replaceMarker(c Conn, to protocol.State, counters map[string]str
 			return
 		}
 	}
-	now, replaced, ok, err := v.sendMark(c, mark)
+	reply, ok := sendMark(c, v.cfg, mark)
 	if !ok {
 		return
 	}
-	if err != nil {
-		v.markUnfit("the library's state cannot be written", err)
+	if reply.refusal != nil {
+		v.markUnfit("the library's state cannot be written", reply.refusal)
 		return
 	}
-	if !replaced {
-		v.marker.backOff(v.cfg.Clock.Mono())
-	}
-	v.setMarker(now)
-	v.decide(c)
-}
-
-// sendMark sends a compare-and-set of the marker or the roster. now is what the server stores afterwards, and replaced says whether this
-// call wrote it. ok is false if the connection broke, and err is the server's refusal. The roster in the reply goes to the seat at once.
-func (v *Voter) sendMark(c Conn, m protocol.Mark) (now protocol.State, replaced, ok bool, err error) {
-	load := protocol.MarkScript().Load()
-	cmds, asked := m.Commands(), v.cfg.Now()
-	first, lastUse := []redis.Cmder{load}, protocol.ReadGuardField(m.Key)
-	// This write would shut best-effort clients out. Ask whether any have used the server, so that the operator can be told.
-	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {
-		first = append(first, lastUse)
-	}
-	if !c.Exchange(append(first, cmds...)...) { // in one pipeline, or a SCRIPT FLUSH could come between
-		return now, false, false, nil
-	}
-	if now, replaced, err = m.Result(cmds); err != nil {
-		return now, false, true, cmp.Or(load.Err(), err)
-	}
-	if replaced && protocol.GuardUse(lastUse.Val()) == protocol.GuardOff {
+	if reply.turnedGuardOn {
 		v.reporter.advise(reasonGuardTurnedOn)
 	}
-	v.seat.setReading(now, v.server, asked)
-	return now, replaced, true, nil
+	v.seat.setReading(reply.stored, v.server, reply.asked)
+	if !reply.replaced {
+		v.marker.backOff(v.cfg.Clock.Mono())
+	}
+	v.setMarker(reply.stored)
+	v.decide(c)
 }

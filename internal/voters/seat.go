@@ -19,7 +19,7 @@ import (
 // while it has a seat. One without makes a claim, which evicts the previous server. Once enough other nodes have stored the claim, a restart
 // delay begins, in which the evicted server's locks expire. Package roster has the argument, and makes these decisions.
 //
-// This file connects one node to the pool's roster.SeatTable, and seat_steps.go sends the commands. The delay for a seat runs beside that
+// This file connects one node to the pool's roster.SeatTable, and seat_steps.go and seat_write.go send the commands. The delay for a seat runs beside that
 // for the marker, and not as a part of it, because clients of earlier releases know only the marker.
 
 const (
@@ -28,9 +28,6 @@ const (
 
 	// readsPerTerm is how often a node that is in use has its roster read in each rosterTerm.
 	readsPerTerm = 3
-
-	// maxRosterWrites bounds the writes to one node's roster in each shortInterval, whatever other clients do.
-	maxRosterWrites = 16
 )
 
 // seatKeeper is one node's part in the roster: what its server has stored, and how far its claim to a seat has come.
@@ -40,17 +37,13 @@ type seatKeeper struct {
 	stateKey string            // of the hash that has the roster
 	roster   *roster.SeatTable // nil if the nodes have no seats
 	table    *nodeTable
+	settings *settingsCheck
+	schedule *inspectionSchedule
 
 	last      roster.Reading // its Run is 0 if the server's roster is unknown, or none of our business
 	readAt    clock.Instant  // when the roster was last asked for, answered or not
 	witnessed roster.Record  // the claim whose restart delay has begun; zero if there is none
 	writes    writeWindow
-}
-
-// writeWindow counts the recent writes to a roster, for maxRosterWrites.
-type writeWindow struct {
-	count int
-	since clock.Mono
 }
 
 // status returns how far the server is from its seat. Where the nodes have no seats, every server counts as seated.
@@ -113,50 +106,6 @@ func (s *seatKeeper) publish() {
 
 // needsReread returns whether another node's claim waits for a new reading of this node's roster.
 func (s *seatKeeper) needsReread() bool { return s.roster.NeedsReread(s.node) }
-
-// mayWrite returns whether a server with this marker, in this run, is ready for a roster. It is once it has our marker for that run, which
-// shows that it does not belong to other clients. A marker of redlock init is about to become a vote, and a write would delay that: it is
-// worth it only if some node needs a claim.
-func (s *seatKeeper) mayWrite(m protocol.Marker, run protocol.Run) bool {
-	return m.Run() == run && (m.Settings() == s.cfg.settingsText || m.IsByInit() && s.roster.HasClaimant())
-}
-
-// nextWrite returns the compare-and-set that gives the server's roster what it lacks; the zero value if there is nothing to write.
-func (s *seatKeeper) nextWrite() protocol.Swap {
-	return s.roster.NextWrite(s.node, s.table.presence(), s.cfg.Clock.Wall())
-}
-
-// writeWithVote returns the change of the roster that has to be stored together with a vote. ok is false if the server has no right to its
-// seat, and so must not get the vote.
-func (s *seatKeeper) writeWithVote() (_ protocol.Swap, ok bool) {
-	if s.roster == nil {
-		return protocol.Swap{}, true
-	}
-	return s.roster.WriteWithVote(s.node, s.witnessed)
-}
-
-// countWrite counts a write against maxRosterWrites. If it is one too many, ok is false, and the next may be tried at retryAt.
-func (s *seatKeeper) countWrite(now clock.Mono) (retryAt clock.Mono, ok bool) {
-	if now >= s.writes.since.Add(shortInterval) {
-		s.writes.count, s.writes.since = 0, now
-	}
-	s.writes.count++
-	return s.writes.since.Add(shortInterval), s.writes.count <= maxRosterWrites
-}
-
-// noteWrite notes whether the server has refused a write to its roster, and returns whether it is still fit to vote. After a refusal, a
-// server that has its seat keeps it, and gets no more writes for a while. Any other is unfit, as it cannot claim one.
-func (s *seatKeeper) noteWrite(refused bool) (fit bool) {
-	if s.roster.SetRefusesWrites(s.node, refused); !refused {
-		return true
-	}
-	if !s.status().Counts() {
-		return false
-	}
-	s.writes.count = maxRosterWrites
-	s.table.wake() // other nodes' claims need not wait for this witness
-	return true
-}
 
 // followClaim begins the restart delay for a seat once the server's claim has its witnesses (rule 7), and drops it if that claim is gone.
 func (s *seatKeeper) followClaim(d *restartDelays, server serverinfo.Server) {

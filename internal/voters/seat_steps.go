@@ -8,7 +8,8 @@ import (
 )
 
 // These steps of a Voter read and write its server's roster, the stored list that says which server has each of the keyspace's seats. A server
-// counts only while it has a seat, so that it never votes beside its replacement (rules 6 and 7 of docs/safety.md). seat.go has the state.
+// counts only while it has a seat, so that it never votes beside its replacement (rules 6 and 7 of docs/safety.md). seat.go has the state,
+// and seat_write.go the writes.
 
 // Seat returns what the roster says of the server whose answers the node's goroutine has just read.
 func (v *Voter) Seat() roster.SeatStatus { return v.seat.status() }
@@ -33,8 +34,12 @@ func (v *Voter) syncRoster(c Conn) bool {
 		return true
 	}
 	v.reporter.advise(v.Seat().Damage)
-	if !v.writeRoster(c) {
+	ok, refusal := v.seat.writeRoster(c, v.marker.stored, v.server)
+	if !ok {
 		return false
+	}
+	if refusal != nil {
+		v.markUnfit("its stored list of nodes cannot be written", refusal)
 	}
 	v.seat.followClaim(&v.delays, v.server)
 	if v.seat.needsReread() {
@@ -43,36 +48,6 @@ func (v *Voter) syncRoster(c Conn) bool {
 			return false
 		}
 		v.HeardRoster(read, asked)
-	}
-	return true
-}
-
-// writeRoster writes what the server's roster lacks: the latest records, or its own claim. The write leaves the marker as it is, but fails
-// if the marker or the roster has changed since we read them. It returns false if the connection broke.
-func (v *Voter) writeRoster(c Conn) bool {
-	found := v.marker.stored
-
-	// A marker of redlock init does not show that the server is ours, and a pool that may not replace it must change nothing else either.
-	if !v.seat.mayWrite(found.Marker, v.server.Run) || found.Marker.IsByInit() && v.settings.permission(v.node).forbidsWrites() {
-		return true
-	}
-	swap := v.seat.nextWrite()
-	if swap == (protocol.Swap{}) {
-		return true
-	}
-	if retryAt, ok := v.seat.countWrite(v.cfg.Clock.Mono()); !ok {
-		v.schedule.inspectBy(retryAt)
-		return true
-	}
-	after, _, ok, err := v.sendMark(c, protocol.Mark{Key: v.stateKey, From: found, To: found, Roster: swap})
-	if !ok {
-		return false
-	}
-	switch fit := v.seat.noteWrite(err != nil); {
-	case !fit:
-		v.markUnfit("its stored list of nodes cannot be written", err)
-	case err == nil && after.Marker != found.Marker:
-		v.schedule.inspectSoon()
 	}
 	return true
 }

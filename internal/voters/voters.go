@@ -58,10 +58,13 @@ func (vs *Voters) newVoter(i int) *Voter {
 		table: vs.table, settings: vs.settings, clocks: vs.clocks, counters: vs.counters, failbacks: vs.failbacks,
 		explainer: vs.explainer, gate: vs.Gate,
 
-		schedule:  schedule,
-		marker:    serverMarker{cfg: cfg},
-		delays:    restartDelays{cfg: cfg, node: i, times: vs.times, settings: vs.settings},
-		seat:      seatKeeper{cfg: cfg, node: i, stateKey: key, roster: vs.roster, table: vs.table},
+		schedule: schedule,
+		marker:   serverMarker{cfg: cfg},
+		delays:   restartDelays{cfg: cfg, node: i, times: vs.times, settings: vs.settings},
+		seat: seatKeeper{
+			cfg: cfg, node: i, stateKey: key,
+			roster: vs.roster, table: vs.table, settings: vs.settings, schedule: schedule,
+		},
 		slot:      slotMaster{cfg: cfg},
 		prober:    replicaProber{cfg: cfg, node: i},
 		tracker:   newClockTracker(vs.clocks, i),
