@@ -17,26 +17,29 @@ import (
 //	  |                                                          |                 the first node may forget the key
 //	  read before the first byte leaves                          validity = TTL - allowance
 //
-// A node forgets a key one TTL after it has set it, by its own clock, and another client may then get the lock. We have to stop relying on the
-// lock before that, without knowing when any node began to count.
+// A node expires a key one TTL after setting it, by the node's own clock, and another client may
+// then get the lock. We must stop relying on the lock earlier, without knowing when any node began
+// to count.
 //
-// So start is read on our clock before the first request leaves (nodeRequest.Sending), which is before any node can have set the key. The
-// time that the answers take is thereby subtracted. Only durations are compared, so the clocks need not agree on the time of day. They may
-// run at slightly different rates, and the drift allowance covers that, see WithDrift. What remains is TTL - elapsed - drift, and an acquire
-// fails unless that is positive.
+// So start is read on our clock before the first request leaves (nodeRequest.Sending), and thus
+// before any node can have set the key. Only durations are compared, so the clocks need not agree
+// on the time of day. The drift allowance covers differences in their rates; see WithDrift. What
+// remains is TTL - elapsed - drift, and an acquire fails unless that is positive.
 //
-// A renewal that a majority confirms moves start to when that renewal left. WithMaxHold can only
-// end a lock earlier, so it is safe that it counts from the grant.
+// When a majority confirms a renewal, start moves to the moment the renewal was sent. WithMaxHold
+// can only end a lock earlier, so it can safely count from the grant instead.
 //
 // This file computes the validity, once for each call. The lock's lease.Acquisition keeps start, and subtracts the elapsed time.
 
-// validity returns how long after its start a lock with this TTL proves ownership. Zero or less means never.
+// validity returns how long after start the owner may rely on a lock with this TTL. Zero or less
+// means not at all.
 func validity(d clock.Drift, ttl time.Duration) time.Duration {
 	return ttl - d.Allowance(ttl)
 }
 
-// terms returns for how long a lock with these options lasts. No TTL may exceed the restart guard (rule 1 of the safety page): a node that has
-// forgotten its keys is kept from voting only for so long.
+// terms computes the TTL, validity and time limits of a lock with options l. No TTL may exceed the
+// restart guard (rule 1 of the safety page), because a node that has forgotten its keys is kept
+// from voting only for that long.
 func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 	t := lease.Terms{TTL: wholeMillis(cmp.Or(l.ttl, defaultTTL)), MaxHold: l.maxHold}
 	if l.lease > 0 {
@@ -63,7 +66,7 @@ func smallestTTL(d clock.Drift) time.Duration {
 	return ttl
 }
 
-// wholeMillis returns d as the nodes will count it.
+// wholeMillis rounds d up to whole milliseconds, the unit of the nodes.
 func wholeMillis(d time.Duration) time.Duration {
 	return time.Duration(protocol.Millis(d)) * time.Millisecond
 }

@@ -19,9 +19,11 @@
 // On one Redis that you already have, pass [WithBestEffort]. The pool then needs no set-up, and locks whenever the server answers. As with
 // other Redis lock libraries, a restart, failover or eviction can then give a lock two owners.
 //
-// Without that option, the pool rules this out: a node that may have forgotten a lock has no vote until that lock must have expired (see
-// [WithRestartGuard]). With three or five nodes, the others go on granting locks during this restart delay. New servers look like servers
-// that have lost their data, so their first lock takes the restart delay, too, unless you run "redlock init", or redlocktest.Init in tests.
+// Without WithBestEffort, the pool rules out a second owner: a node that may have forgotten a lock
+// has no vote until the lock must have expired (see [WithRestartGuard]). With three or five nodes,
+// the others go on granting locks during this restart delay. New servers look like servers that
+// have lost their data, so their first lock also waits for the restart delay, unless you run
+// "redlock init", or redlocktest.Init in tests.
 //
 // One key prefix on one list of nodes is called a keyspace. All of its clients need the same settings, so either all use best effort or none.
 //
@@ -32,7 +34,8 @@
 //   - [WithRunToCompletion], so that a caller who hangs up does not cut a commit short, and [WithMaxHold] to limit the work instead.
 //   - [WithMaxWait], so that a busy account is refused in time.
 //   - Package [github.com/redlock/redlock/fencesql], so that the database rejects a process that was paused and has lost its lock.
-//   - An idempotency key, stored with the payment, so that it can be retried after any error.
+//   - An idempotency key, stored with the payment, so that the payment can be retried after any
+//     error.
 //
 // # Lock loss
 //
@@ -46,11 +49,14 @@
 //
 // An error says whether your work began:
 //
-//   - [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters]: it did not. You can retry.
-//   - [ErrWithin] (which also matches ErrHeld), [ErrSettings] (also ErrNoQuorum), [ErrClosed]: it did not, and a retry fails again.
-//   - [ErrHandoffSpent]: not in this call. Lock the resource, and check whether it was done.
-//   - [ErrLost]: it may have. Check what was done before you retry.
-//   - [ErrNotReleased], from [Lock.Unlock] only: it is done. Others may have to wait until the lock expires.
+//   - [ErrHeld], [ErrNoQuorum], [ErrTooManyWaiters]: not begun. You can retry.
+//   - [ErrWithin] (which also matches ErrHeld), [ErrSettings] (also ErrNoQuorum), [ErrClosed]: not
+//     begun, and a retry fails again.
+//   - [ErrHandoffSpent]: not begun in this call. Lock the resource, and check whether the work was
+//     done.
+//   - [ErrLost]: possibly begun. Check what was done before you retry.
+//   - [ErrNotReleased], from [Lock.Unlock] only: the work is done. Others may have to wait until
+//     the lock expires.
 //
 // A [QuorumError] names the holder, or each node's reason. A [LostError] has the cause of a loss.
 //

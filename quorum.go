@@ -31,7 +31,7 @@ func AtLeast(k int) Quorum {
 	return Quorum(k)
 }
 
-// of is the number of grants out of n nodes.
+// of returns how many of n nodes must grant an acquire.
 func (q Quorum) of(n int) (int, error) {
 	k := int(q)
 	switch q {
@@ -49,9 +49,9 @@ func (q Quorum) of(n int) (int, error) {
 	return k, nil
 }
 
-// acquire makes one attempt: it asks all nodes at once, and decides by their answers. If the attempt fails, everything that a node may have
-// granted is released in the background. acquire also returns the attempt's first round, which is nil if no node could be asked.
-// If stop is closed first, the attempt fails with ErrClosed.
+// acquire makes one attempt to take a lock on all nodes in parallel. If the attempt fails, every
+// possible grant is released in the background. acquire also returns the attempt's first round, or
+// nil if no node was asked. Closing stop fails the attempt with ErrClosed.
 func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct{}) (*lease.Acquisition, *lease.Round, error) {
 	p.nodes.Connect(ctx, stop)
 	if err := p.checkMayAcquire(spec); err != nil {
@@ -62,8 +62,8 @@ func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct
 	return a, r, err
 }
 
-// checkMayAcquire returns an error if the pool must take no new lock now, however its nodes would vote. That is so after its own clock was
-// wrong, for it could not tell a lock's validity, and during a quarantine.
+// checkMayAcquire returns an error if the pool must not take new locks now, however the nodes would
+// vote: during a quarantine, or after a fault of the local clock, which measures validity.
 func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 	if clockPause := p.voters.OwnClockPause(); clockPause > 0 {
 		err := p.explain.noQuorum(spec.Resources(), "")
@@ -79,14 +79,15 @@ func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 	return nil
 }
 
-// isQuarantined returns whether an acquire must fail because clients with other settings may hold locks. Their quorums need not overlap with
-// ours. An acquire with a predecessor, as in a handoff, makes no new lock, so it is exempt.
+// isQuarantined reports whether an acquire must fail because clients with other settings, whose
+// quorums need not overlap with ours, may still hold locks. An acquire that takes the keys over
+// from a predecessor token, as in a handoff, makes no new lock and is exempt.
 func (p *Pool) isQuarantined(predecessor string) bool {
 	return predecessor == "" && p.voters.Quarantine() > 0
 }
 
-// newAcquire makes the first round of an attempt. Each attempt has an owner token of its own, so that the late release of one cannot free
-// the keys of the next.
+// newAcquire makes the first round of an attempt. Each attempt has its own owner token, so that a
+// late release cannot free the keys of the next attempt.
 func (p *Pool) newAcquire(spec *lease.Spec) *lease.Round {
 	now := p.clock.Mono()
 	p.nodes.Use(now)
@@ -97,30 +98,32 @@ func (p *Pool) newAcquire(spec *lease.Spec) *lease.Round {
 	return lease.Acquire(p.env, spec, owner)
 }
 
-// decide waits for the answers to an acquire that has been sent, and returns the lock if they make one.
+// decide waits for the answers to the acquire round r, and returns the lock if the attempt wins.
 //
-// A lock needs the grants of K nodes, which is a majority at least (rule 1 of the safety page). So the nodes of two owners would overlap, and
-// a node grants a key to only one. Fewer grants are worth nothing, and would keep others from their quorum, so they are given back.
+// A lock needs grants from K nodes, which is at least a majority (rule 1 of the safety page). Any
+// two quorums share a node, and a node grants a key to only one owner. Fewer than K grants would
+// only keep others from their quorum, so they are released.
 func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{}) (*lease.Acquisition, error) {
 	// 1. Wait until K nodes have granted, or no longer can.
 	a, predecessor := r.Acquisition, r.From
 	gaveUp := p.await(ctx, r, stop)
 
-	// 2. Agree on a fencing token. That takes another round if too few of them have answered the same one.
+	// 2. Agree on a fencing token. This takes another round if too few nodes answered the same
+	// number.
 	if raise := r.SettleFence(); raise != nil {
 		p.report.counters.raised.Add(1)
 		r = p.ask(raise)
 		gaveUp = p.await(ctx, r, stop)
 	}
 
-	// 3. Store the hold of WithOnce. Without that, such a lock must not be taken, even if its vote was won.
+	// 3. Store the hold of WithOnce. Without the hold, the attempt fails even if it won the vote.
 	holdIsMissing := a.Once
 	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
 		r, gaveUp = p.storeOnce(ctx, a, stop)
 		holdIsMissing = false
 	}
 	if gaveUp == ErrClosed {
-		a.End(gaveUp) // it never was a lock, so there is nothing to report
+		a.End(gaveUp) // the lock was never held, so there is nothing to report
 		p.startRelease(a, nil)
 		return nil, gaveUp
 	}
@@ -135,7 +138,7 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 		err.note = "the round took " + a.Snapshot().Age.String() + ", longer than the lock's validity"
 	}
 	p.explain.conflict(err)
-	err.ctxErr = cmp.Or(gaveUp, ctx.Err()) // it may have ended while the nodes were being connected
+	err.ctxErr = cmp.Or(gaveUp, ctx.Err()) // ctx may have ended while connecting
 	err.cutShort = gaveUp != nil && !p.explain.lacksNodes(failure)
 
 	// 5. Roll back what we cannot keep.
@@ -143,19 +146,22 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	return nil, err
 }
 
-// startRelease releases a dead acquisition on every node that may ever have had its keys. That includes a node that has not answered: it
-// may still apply the acquire, so the transport repeats the release until it no longer can.
+// startRelease sends the release of an ended acquisition to every node that may ever have had its
+// keys. A node that has not answered may still apply the acquire, so the transport repeats the
+// release until the acquire is too old to be applied.
 //
-// done may be nil. It is closed once K nodes are free of the token, which lets the next owner in, or once they no longer can be.
+// done, if not nil, is closed once K nodes are free of the token, which lets the next owner in, or
+// once K is out of reach.
 func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Round {
 	p.nodes.Use(p.clock.Mono())
 	r, queues := a.Release()
-	if queues.WasHeld || a.Mode == lease.InTransit { // others were never watched, or are released for a second time
+	// In any other case the watchdog never had the lock, or an earlier release has removed it.
+	if queues.WasHeld || a.Mode == lease.InTransit {
 		p.watchdog.locks.Remove(a)
 	}
 	signalVerdict(r, done)
 
-	// A release also tells the nodes what becomes of our place in their queues of waiters.
+	// A release also updates our place in the nodes' queues of waiters.
 	requests := p.newRequests()
 	send := func(action protocol.Action) {
 		r.Next = action
@@ -169,7 +175,7 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 	if queues.WaitsFor != nil {
 		p.joinQueues(r, queues)
 	}
-	if queues.WasHeld { // another call of this process may wait for the lock, and follow the release at once
+	if queues.WasHeld { // a local waiter may send its acquire right behind the release
 		p.lines.LockEnded(a.Keys(), a.Mode == lease.Shared, queues.Action, send)
 	} else {
 		send(queues.Action)
@@ -178,8 +184,8 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 	return r
 }
 
-// finishRelease is awaitRelease for the first release of a held lock. It also reports how the lock has ended, with the given event unless the
-// answers show a loss.
+// finishRelease waits for the first release of a held lock, and returns awaitRelease's error. It
+// emits the event released, or a loss if the answers show one.
 func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{}) error {
 	released.Granted, released.Err = p.awaitRelease(r, stop)
 	if errors.Is(released.Err, ErrLost) {
@@ -190,8 +196,9 @@ func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{
 	return released.Err
 }
 
-// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are free of the token. The error says why they
-// are too few, or is the loss that the answers have shown. No ctx ends the wait, because callers often unlock after theirs has ended.
+// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are
+// free of the token. The error says why too few are free, or that the lock had been lost. There is
+// no ctx parameter, because callers often unlock after their ctx has ended.
 func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err error) {
 	_ = p.await(context.Background(), r, stop)
 	result := r.FinishRelease()
@@ -201,10 +208,10 @@ func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err
 	return result.Free, result.Lost
 }
 
-// carryOut does what a call of package lease has asked for. It never blocks, so the nodes' goroutines can call it. It returns the release
-// that it has begun, if any.
+// carryOut performs the effects that package lease has returned for a. It never blocks, so the
+// nodes' goroutines can call it. It returns the release round, if it started one.
 func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.Round) {
-	// 1. The acquisition.
+	// 1. Effects on the acquisition.
 	if e.Release {
 		release = p.startRelease(a, e.Await)
 	}
@@ -221,10 +228,10 @@ func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.R
 		p.watchdog.schedule(a)
 	}
 
-	// 2. Its rounds.
+	// 2. Effects on its rounds.
 	if r := e.Send; r != nil {
 		p.enqueue(r, p.newRequests())
-		if r.Done != nil { // a caller waits. The watchdog wakes the nodes itself, once for many renewals
+		if r.Done != nil { // a caller waits; the watchdog instead wakes the nodes once per batch
 			p.nodes.Wake()
 		}
 	}
@@ -236,7 +243,7 @@ func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.R
 	case r.Done != nil:
 		close(r.Done)
 	case r.Scheduled:
-		_ = p.finishRenewal(r, nil) // the observer hears of a failure
+		_ = p.finishRenewal(r, nil) // a failure is reported as an event
 	}
 	return release
 }

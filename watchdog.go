@@ -14,33 +14,38 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// watchdog renews all held locks of a pool on all nodes, with one goroutine. A timer for each lock would stand still while the machine is
-// suspended, and could not send many renewals together.
+// watchdog renews all held locks of a pool, in one goroutine. A timer for each lock would stand
+// still while the machine is suspended, and could not batch renewals.
 //
-// A lock is renewed after a third of its TTL, or sooner on an only node (internal/lease/schedule.go).
-// When a majority has confirmed that, its deadline moves (clockdrift.go). A majority is enough
-// whatever the acquire needed, because every quorum of a rival has one of those nodes (rule 1 of the safety page). A renewal that too few nodes
-// answer is repeated. The lock is reported lost at its deadline, or as soon as so many nodes lack it that no majority can have it.
+// A lock is renewed after a third of its TTL, or sooner in a single-node pool
+// (internal/lease/schedule.go). When a majority confirms the renewal, the deadline moves
+// (clockdrift.go). A majority is enough whatever the acquire needed, because it overlaps every
+// quorum of a rival (rule 1 of the safety page). A renewal that too few nodes answer is retried.
+// The lock is reported lost at its deadline, or as soon as so many nodes lack the key that no
+// majority can have it.
 //
 //	watch --> schedule --> attend: deadline passed? renewal due? --> the nodes --> finishRenewal --> schedule
 type watchdog struct {
-	pool  *Pool                              // set by start, then read-only, like the others of this group
-	locks *agenda.Agenda[*lease.Acquisition] // those that are held, or lost but not released yet, by when they are due
-	stop  chan struct{}                      // Close closes it
+	pool  *Pool                              // this group is read-only after start
+	locks *agenda.Agenda[*lease.Acquisition] // held, or lost but unreleased; by due time
+	stop  chan struct{}                      // closed by Close
 
-	sawDropped atomic.Bool // a caller has dropped a handle: from now on locks remember the line that took them
+	// sawDropped is set once a handle was garbage collected without Unlock. From then on, locks
+	// record their caller's source line.
+	sawDropped atomic.Bool
 }
 
-// watch gives the watchdog a lock that was just won. startRelease takes it away again.
+// watch adds a lock that was just won. startRelease removes it.
 func (w *watchdog) watch(a *lease.Acquisition) {
 	w.locks.Add(a)
 	w.schedule(a)
 }
 
-// schedule asks a lock when it needs attention next, and enters that in the agenda.
+// schedule enters the lock's next due time in the agenda.
 func (w *watchdog) schedule(a *lease.Acquisition) { w.locks.Set(a, a.NextDue()) }
 
-// run is the watchdog's goroutine. It ends when stop is closed. It never waits for a node, so a slow one delays no other lock's renewal.
+// run is the watchdog's goroutine, and returns when stop is closed. It never waits for a node, so a
+// slow node delays no renewal.
 func (w *watchdog) run() {
 	var due []*lease.Acquisition
 	var slack time.Duration
@@ -59,12 +64,15 @@ func (w *watchdog) run() {
 	}
 }
 
-// now reads the clock where no mutex is held. The tests in integration/sim freeze a process here, and find the place by this name.
+// now reads the clock while no mutex is held. The tests in integration/sim find this method by
+// name, and freeze a process here.
 func (w *watchdog) now() clock.Instant { return w.pool.clock.Now() }
 
-// attend does what is due for a lock. It begins a renewal up to slack early, so that those of many locks share a batch.
+// attend ends or renews a lock that is due. It starts a renewal up to slack early, so that many
+// renewals share a batch.
 func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
-	// 1. The deadline ends it, whether or not any node answers. So does the end of its minimum hold, if nobody uses it.
+	// 1. End the lock at its deadline, whether or not any node answers. Release a lock without
+	// handles when its minimum hold is over.
 	p := w.pool
 	isHeld := p.checkDeadline(a)
 	if w.releaseUnkept(a) {
@@ -75,7 +83,8 @@ func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
 		return
 	}
 
-	// 2. Send a renewal, or count the nodes that have not answered the last one as silent. Its verdict leads to finishRenewal.
+	// 2. Send a renewal, or time out the nodes that have not answered the previous one. carryOut
+	// calls finishRenewal at the verdict.
 	e := a.Attend(w.now(), slack)
 	if r := e.Send; r != nil && r.Scheduled {
 		w.warnIfDropped(a)
@@ -84,16 +93,19 @@ func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
 	p.carryOut(a, e)
 }
 
-// checkDeadline ends a lock whose deadline has passed. It returns whether the lock is held, if only for its minimum hold.
+// checkDeadline ends a lock whose deadline has passed. It reports whether the lock is still held,
+// even if only for its minimum hold.
 //
-// The watchdog may be late, as after a pause of the process. So whatever tells a caller that a lock is held calls this first.
+// The watchdog may be late, as after a process pause. So code must call checkDeadline before
+// telling a caller that a lock is held.
 func (p *Pool) checkDeadline(a *lease.Acquisition) bool {
 	e, isHeld := a.CheckDeadline()
 	p.carryOut(a, e)
 	return isHeld
 }
 
-// releaseUnkept releases a lock in the background once neither a handle nor a minimum hold keeps it. It returns false if one does.
+// releaseUnkept releases a lock in the background, and returns true, unless a handle or a minimum
+// hold still keeps the lock.
 func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
 	p := w.pool
 	p.unlocking.RLock()
@@ -103,16 +115,17 @@ func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
 	return !kept
 }
 
-// awaitRenewal waits for a renewal that a caller has sent, as Extend does, until ctx ends or stop is closed. It returns what finishRenewal
-// does.
+// awaitRenewal waits for a renewal that a caller such as Extend has sent, until ctx ends or stop is
+// closed. It returns finishRenewal's error.
 func (p *Pool) awaitRenewal(ctx context.Context, r *lease.Round, stop <-chan struct{}) error {
 	return p.finishRenewal(r, p.await(ctx, r, stop))
 }
 
-// finishRenewal applies the verdict of a renewal, reports it, and returns why the renewal has failed. gaveUp is why its caller did not wait
-// for the verdict, if so. For the watchdog's renewals it runs in the goroutine that has decided the round, and plans the next one.
+// finishRenewal applies and reports the verdict of a renewal, and returns an error if the renewal
+// failed. gaveUp is await's error if the caller stopped waiting. For the watchdog's renewals,
+// finishRenewal runs in the goroutine that decided the round, and schedules the next renewal.
 func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
-	p.checkDeadline(r.Acquisition) // a round that was won after the deadline has won nothing
+	p.checkDeadline(r.Acquisition) // a renewal confirmed after the deadline is ignored
 	result, e := r.FinishRenewal(gaveUp != nil)
 	switch result.Outcome {
 	case lease.Confirmed:
@@ -132,11 +145,12 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 	case lease.TransitUnanswered:
 		err = ErrHandedOver
 	}
-	p.carryOut(r.Acquisition, e) // that reports a loss which the answers have shown, and schedules the next renewal
+	p.carryOut(r.Acquisition, e) // reports any loss, and schedules the next renewal
 	return cmp.Or(result.Cause, err)
 }
 
-// recheck looks at every lock after our clock has jumped. Some have ended, and others must be renewed at once.
+// recheck handles a jump of the local clock: it ends expired locks, and has those with little
+// validity left renewed at once.
 func (w *watchdog) recheck() {
 	for _, a := range w.locks.All() {
 		w.pool.checkDeadline(a)
@@ -144,16 +158,18 @@ func (w *watchdog) recheck() {
 	}
 }
 
-// renewToBridge renews the locks that node i, which has just lost its vote, can still confirm during its restart delay (rule 10 of
-// the safety page). By their next regular renewal, too little of its last confirmation might be left for that.
+// renewToBridge schedules early renewals when node i is found in its restart delay. The node has no
+// vote, but still counts for the renewal of a lock that it confirmed recently (bridging, rule 10 of
+// the safety page). By the next regular renewal, that confirmation might be too old.
 func (w *watchdog) renewToBridge(i int) {
 	for _, a := range w.locks.All() {
 		w.pool.carryOut(a, a.RenewToBridge(i))
 	}
 }
 
-// warnIfDropped warns of a lock that is held although its handle is gone: once, and from then on once for each line of code that takes such
-// locks. The lock is still renewed, because the work that it protects may go on without the handle.
+// warnIfDropped warns if a held lock's handle was garbage collected: once without a source line,
+// then once for each line that takes such locks. The lock is still renewed, because its work may go
+// on without the handle.
 func (w *watchdog) warnIfDropped(a *lease.Acquisition) {
 	line, dropped := a.FindDropped()
 	if !dropped {
