@@ -8,19 +8,21 @@ import (
 	"github.com/redlock/redlock/internal/lease"
 )
 
-// Three options let a lock's keys outlast its TTL: WithMinHold, WithOnce, and a WithLease above the restart guard. The acquire itself always
-// sets the TTL, because an attempt that fails must leave no long keys on a node that misses its release. This file has the further rounds that
-// lengthen the keys of a lock that was won. internal/lease/hold.go has the rules.
+// Three options let a lock's keys outlast its TTL: WithMinHold, WithOnce, and a WithLease above the
+// restart guard (a long lease). The acquire itself always sets the TTL, so that a failed attempt
+// leaves no long-lived keys on a node that misses the release. This file has the later rounds that
+// extend the expiry. internal/lease/hold.go has the rules.
 
-// storeLongLease gives the keys of a new lock the expiry of its whole lease. If that fails, the lock is still good for a TTL, and the watchdog
-// tries again soon.
+// storeLongLease sets a new lock's keys to expire at the end of its lease. If that fails, the lock
+// is still valid for a TTL, and the watchdog soon retries.
 func (p *Pool) storeLongLease(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) {
 	if err := p.awaitRenewal(ctx, p.ask(a.Renewal(lease.ToKeep)), stop); err != nil {
 		p.carryOut(a, a.PlanRetry())
 	}
 }
 
-// storeOnce gives the keys of an acquire that was won the expiry of the whole hold. It returns that round, and the result of its await.
+// storeOnce sets the keys of a winning attempt to expire at the end of the WithOnce hold. It
+// returns the round that it sent, and await's error.
 func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition, stop <-chan struct{}) (*lease.Round, error) {
 	r := p.ask(a.StoreOnce())
 	gaveUp := p.await(ctx, r, stop)
@@ -30,7 +32,8 @@ func (p *Pool) storeOnce(ctx context.Context, a *lease.Acquisition, stop <-chan 
 	return r, gaveUp
 }
 
-// finishHold is the rest of an Unlock within the minimum hold. r has been sent in place of a release.
+// finishHold completes an Unlock within the minimum hold. r is the round that stores the hold, sent
+// in place of a release.
 func (l *Lock) finishHold(r *lease.Round) error {
 	p := l.pool
 	err := p.awaitHold(r, nil)
@@ -41,8 +44,9 @@ func (l *Lock) finishHold(r *lease.Round) error {
 	return cmp.Or(lost, err)
 }
 
-// awaitHold waits for a round that stores a minimum hold, until stop is closed. It returns nil if the hold is stored, or over. A node that
-// lacked the keys gets them from the round, but counts only in the next, so that one follows at once if it may make a majority.
+// awaitHold waits for a round that stores a minimum hold, until stop is closed. It returns nil if
+// the hold is stored or over. The round restores missing keys, but their nodes count only in the
+// next round, so awaitHold sends a second round if that could reach a majority.
 func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 	p.recordDone(r.Acquisition, r.TTL)
 	gaveUp := p.await(context.Background(), r, stop)
@@ -54,8 +58,9 @@ func (p *Pool) awaitHold(r *lease.Round, stop <-chan struct{}) error {
 	return p.explain.hold(r.HoldFailure())
 }
 
-// recordDone tells "redlock release" that no work relies on a lock for longer than the default TTL, although its keys stay for the rest of a
-// hold. Without a restart guard, nothing else shows that they may be cut short.
+// recordDone records on the nodes that no work relies on the lock beyond the default TTL, although
+// its keys stay for the rest of a hold. Without a restart guard, "redlock release" needs this
+// record before it may shorten their expiry.
 func (p *Pool) recordDone(a *lease.Acquisition, rest time.Duration) {
 	if p.voters.Guard == 0 && a.Mode == lease.Exclusive && rest > defaultTTL {
 		p.nodes.RecordDone(a.Token, rest)

@@ -10,32 +10,32 @@ import (
 	"github.com/redlock/redlock/internal/lease"
 )
 
-// Lock is the handle of one lock. Its methods are safe for concurrent use. Once the lock is lost or unlocked, it stays so: to lock again,
-// call Pool.Lock again. If you drop the handle without Unlock, the lock stays held until the pool is closed, because its work may go on. A
-// warning tells you.
+// Lock is the handle of one lock. Its methods are safe for concurrent use. A lost or unlocked Lock
+// never becomes valid again: call Pool.Lock for a new one. If you drop the handle without Unlock,
+// the pool warns you, but keeps the lock until the pool is closed, because the work may go on.
 //
 // The zero Lock and the nil handle of a failed call hold nothing, and behave like a lock that was
-// unlocked. A mock gets a held one from redlocktest.HeldLock.
+// unlocked. For mocks, redlocktest.HeldLock returns a held Lock.
 type Lock struct {
 	pool   *Pool           // read-only once the caller has the handle, like ctx
-	ctx    context.Context // that the acquiring call got; Do may add a promise
+	ctx    context.Context // of the acquiring call; Do may add a promise (promise.go)
 	handle lease.Handle
 }
 
 var errZeroLock = fmt.Errorf("%w: a zero Lock holds nothing; take one from a Pool, or in a mock from redlocktest.HeldLock", ErrUnlocked)
 
-// isZero returns whether no pool has made the handle.
+// isZero reports whether l is nil or the zero Lock.
 func (l *Lock) isZero() bool { return l == nil || l.pool == nil }
 
 func (l *Lock) acquisition() *lease.Acquisition { return l.handle.Acquisition() }
 
-// state returns the handle's state. It reads the clock first, so it does not depend on the watchdog being on time.
+// state returns the handle's state. It checks the deadline first, in case the watchdog is late.
 func (l *Lock) state() lease.HandleState {
 	l.pool.checkDeadline(l.acquisition())
 	return l.handle.State()
 }
 
-// Resources returns what the lock holds, sorted and without duplicates.
+// Resources returns the names of the locked resources, sorted and without duplicates.
 func (l *Lock) Resources() []string {
 	if l.isZero() {
 		return nil
@@ -43,11 +43,12 @@ func (l *Lock) Resources() []string {
 	return append([]string(nil), l.acquisition().Resources()...)
 }
 
-// Reads returns whether it is a read lock, which other readers may hold at the same time.
+// Reads reports whether l is a read lock, which other readers may hold at the same time.
 func (l *Lock) Reads() bool { return !l.isZero() && l.acquisition().Mode == lease.Shared }
 
-// TTL returns for how long the lock is valid without a renewal, before the drift allowance is subtracted. That is usually the value of
-// WithTTL. For a lease that is not renewed (see WithLease), it is the length of the lease.
+// TTL returns how long the lock is valid without a renewal, before the drift allowance is
+// subtracted: usually the value of WithTTL. For a lease that is not renewed (see WithLease), TTL
+// returns the length of the lease.
 func (l *Lock) TTL() time.Duration {
 	if l.isZero() {
 		return 0
@@ -64,11 +65,13 @@ func (l *Lock) Token() string {
 	return l.acquisition().Token
 }
 
-// Fence returns the fencing token, which rises with every new owner of a resource, over all clients. Send it with each write. The store must
-// refuse a write whose token is lower than the highest that it has seen, in the same step as the write. Nothing else stops a process that was
-// paused while it held the lock.
+// Fence returns the fencing token, which rises with every new owner of a resource, across all
+// clients. Send the token with each write. The store must refuse a write whose token is below the
+// highest it has seen, and must check and write atomically. Nothing else stops a process that was
+// paused while holding the lock.
 //
-// A token is from 1 to 9e15, so it fits a JSON number. Renewals do not change it, and a lock of several resources has one for all of them.
+// A token is from 1 to 9e15, so it fits a JSON number. Renewals do not change it. A lock on several
+// resources has one token for all of them.
 func (l *Lock) Fence() uint64 {
 	if l.isZero() {
 		return 0
@@ -79,9 +82,9 @@ func (l *Lock) Fence() uint64 {
 // Context returns a context that ends when the lock is lost or unlocked. Pass it to the work that
 // the lock protects. context.Cause says why it has ended, as [Lock.Err] does.
 //
-// It has the values of the ctx that [Pool.Lock] got, but not its deadline or cancellation.
-// [FromContext] finds the lock in it. With [WithGrace] it ends before the lock does, while Err is
-// still nil.
+// The context has the values of the ctx passed to [Pool.Lock], but not its deadline or
+// cancellation. [FromContext] finds the lock in it. With [WithGrace], the context ends before the
+// lock does, while Err is still nil.
 func (l *Lock) Context() context.Context {
 	if l.isZero() {
 		ctx, cancel := context.WithCancelCause(context.Background())
@@ -91,8 +94,8 @@ func (l *Lock) Context() context.Context {
 	return l.handle.Context(l.ctx, lockKey{}, l)
 }
 
-// Lost returns a channel that is closed when the lock is lost, at its deadline at the latest. It is never closed after Unlock or Pool.Close:
-// work that has to stop then, too, watches Context.
+// Lost returns a channel that is closed when the lock is lost, at the deadline at the latest. The
+// channel is never closed after Unlock or Pool.Close; to stop work then, too, watch Context.
 func (l *Lock) Lost() <-chan struct{} {
 	if l.isZero() {
 		return nil
@@ -108,12 +111,15 @@ func (l *Lock) Err() error {
 	return l.state().Ended
 }
 
-// Valid returns whether the lock is held now. It reads the clock, so it is right even if the process was frozen until just now. But the
-// process can be frozen right after the call, too: only the store that you write to can refuse a late write, see Fence.
+// Valid reports whether the lock is held now. Valid reads the clock, so the result is right even
+// just after a process pause. But the process can also be paused right after the call: only the
+// store that you write to can refuse a late write; see Fence.
 func (l *Lock) Valid() bool { return l.Err() == nil }
 
-// ValidUntil returns when the lock ends if it is not renewed before. If the lock is lost or unlocked, that time has passed. It is computed
-// at each call, so a suspended machine does not make it later. It is at most a TTL away, also under a lease above the restart guard.
+// ValidUntil returns the deadline, at which the lock ends unless it is renewed first. For a lost or
+// unlocked lock, the deadline has passed. It is computed at each call, so suspending the machine
+// does not postpone it. The deadline is at most a TTL away, even for a lease longer than the
+// restart guard.
 func (l *Lock) ValidUntil() time.Time {
 	if l.isZero() {
 		return time.Time{}
@@ -121,8 +127,9 @@ func (l *Lock) ValidUntil() time.Time {
 	return l.handle.ValidUntil()
 }
 
-// Margin returns how many nodes may still forget the lock, unnoticed, before another client could get it: 0 if only a quorum holds it, 2 if
-// all of five nodes do. Slots of a cluster that share a master count as one. It returns 0 once the lock is lost or unlocked.
+// Margin returns how many nodes may still lose the lock's key, unnoticed, without letting another
+// client in: 0 if only a quorum has the key, 2 if all of five nodes do. Slots of a cluster that
+// share a master count as one node. Margin is 0 once the lock is lost or unlocked.
 func (l *Lock) Margin() int {
 	if !l.Valid() {
 		return 0
@@ -133,9 +140,10 @@ func (l *Lock) Margin() int {
 // Extend gives the lock a full TTL (or lease) from now, but not past WithMaxHold. Most locks do not need it, because the pool renews them.
 // Use it to prolong a lock with WithLease, or to have the nodes confirm a lock now.
 //
-// It takes one round trip, or a few node timeouts if nodes are silent, or until ctx ends. If it fails, the deadline is no earlier than
-// before. It returns ErrNotExtended while the lock is still held, joined with ctx's error if ctx ended the call, and otherwise ErrLost or
-// ErrUnlocked.
+// Extend takes one round trip, or a few node timeouts if nodes are silent, and returns early if ctx
+// ends. After a failure, the deadline is no earlier than before. The error is ErrNotExtended while
+// the lock is still held, joined with ctx's error if ctx ended the call. Otherwise the error is
+// ErrLost or ErrUnlocked.
 func (l *Lock) Extend(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
@@ -146,12 +154,14 @@ func (l *Lock) Extend(ctx context.Context) error {
 	return l.awaitExtension(ctx, l.pool.ask(l.acquisition().Renewal(lease.ToExtend)))
 }
 
-// ExtendFor makes a lease last for d from now, which may be longer or shorter than what is left of it. d replaces the lock's WithLease, also
-// for later calls of Extend; above the restart guard it is confirmed in the background, as described there. ExtendFor takes as long as
-// Extend, and returns the same errors. After ErrNotExtended, count only on ValidUntil, and call again for more.
+// ExtendFor makes a lease last for d from now, which may lengthen or shorten it. d replaces the
+// duration of WithLease, also for later calls of Extend. A d above the restart guard is confirmed
+// in the background, as WithLease describes. ExtendFor takes as long as Extend, and returns the
+// same errors. After ErrNotExtended, rely only on ValidUntil, and call again for more time.
 //
-// If d shortens the lease, the deadline falls before any node is asked, and stays there even if the call fails. A node that has not answered
-// such a call may still apply it for some seconds, and cannot confirm a longer lease meanwhile.
+// If d shortens the lease, the earlier deadline takes effect before any node is asked, and stays
+// even if the call fails. A node that has not answered may still apply the shortening for some
+// seconds, and cannot confirm a longer lease meanwhile.
 //
 // ExtendFor refuses a lock without WithLease, and a d that does not exceed WithGrace or the rest of WithMinHold. Then nothing changes.
 func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
@@ -174,7 +184,8 @@ func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	return l.awaitExtension(ctx, e.Send)
 }
 
-// awaitExtension waits for the verdict of a renewal for a full TTL or lease.
+// awaitExtension waits for the renewal of Extend or ExtendFor, and on success prolongs a long
+// lease.
 func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 	err := l.pool.awaitRenewal(ctx, r, l.pool.life.Closing())
 	if err == nil && r.ExtendLease() {
@@ -183,11 +194,13 @@ func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 	return cmp.Or(l.Err(), err)
 }
 
-// ReserveFence makes every later owner of the lock's resources get a fencing token above f, so that this owner may write with f. Fence does
-// not change. You need it only to move to other servers: a process that locks a resource on both the old and the new ones reserves the
-// higher of its two tokens on both, as in the manual's [moving without stopping].
+// ReserveFence makes every later owner of the lock's resources get a fencing token above f, so that
+// this owner may write with f. Fence does not change. You need ReserveFence only to move to other
+// servers: a process locks a resource on both the old and the new servers, and reserves the higher
+// of its two tokens on both. See [moving without stopping].
 //
-// If f is above Fence, it takes one round trip and fails as Extend does; then do not use f. It does not prolong a lease.
+// If f is above Fence, ReserveFence takes one round trip and fails as Extend does. After an error,
+// do not use f. ReserveFence does not prolong a lease.
 //
 // A fencing token is a time, in microseconds since 1970. After a loss of data, only the nodes'
 // clocks keep tokens rising. So ReserveFence refuses an f that is ahead of those clocks by more
@@ -213,7 +226,8 @@ func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {
 			"and synchronise the clocks of both pools' servers", f, ahead, most)
 	}
 
-	// A renewal raises the counters to the fence that it carries, on a majority. Every later quorum has one of these nodes.
+	// A renewal raises the fence counters of a majority to r.Fence. Every later quorum overlaps
+	// that majority.
 	r := a.Renewal(lease.ToConfirm)
 	r.Fence = fence.Text(f)
 	err := p.awaitRenewal(ctx, p.ask(r), p.life.Closing())

@@ -33,8 +33,8 @@ import (
 //	redis+sentinel://host:port/db?addr=host2:port&master_name=m&password=password
 //
 // For TLS, write rediss instead of redis. The schemes valkey and valkeys are synonyms for the two.
-// The parameter votes sets [WithClusterVotes], and the others are those of go-redis.
-// Percent-encode passwords. They appear in no error or log.
+// The parameter votes sets [WithClusterVotes]; the other parameters are go-redis's. Percent-encode
+// passwords. They appear in no error or log.
 func Open(urls []string, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
@@ -66,9 +66,10 @@ func New(clients []*redis.Client, opts ...Option) (*Pool, error) {
 	return newPool(nodes, err, o)
 }
 
-// NewUniversal is New for plain, Sentinel and cluster clients, in any mix. Each is one node. A Redis Cluster needs version 7, and votes
-// by one hash slot that follows its master; if it is the only client, see WithClusterVotes. A struct that embeds a client counts as that
-// client. Others, such as a Ring or a mock, are refused.
+// NewUniversal is like New, but accepts plain, Sentinel and cluster clients in any mix. Each client
+// is one node. A Redis Cluster needs version 7, and votes through the current master of one hash
+// slot; if the cluster is the only client, see WithClusterVotes. A struct that embeds a client
+// counts as that client. Other types, such as a Ring or a mock, are refused.
 func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error) {
 	o, err := newPoolOptions(opts)
 	if err != nil {
@@ -78,11 +79,13 @@ func NewUniversal(clients []redis.UniversalClient, opts ...Option) (*Pool, error
 	return newPool(nodes, err, o)
 }
 
-// A ClientFunc returns the current client of one node, which the caller still owns. It must be safe for concurrent use, and should
-// return when ctx ends. A pool calls it for each new connection, so it should not make a new client each time.
+// A ClientFunc returns the current client of one node. The caller still owns the client. The
+// function must be safe for concurrent use, and should return when ctx ends. A pool calls it for
+// each new connection, so it should not make a new client each time.
 type ClientFunc func(ctx context.Context) (redis.UniversalClient, error)
 
-// NewFunc is NewUniversal for a service that replaces its clients, for example with each IAM token. A replaced client may be closed.
+// NewFunc is like NewUniversal, for a service that replaces its clients, for example with each IAM
+// token. You may close a replaced client.
 //
 // NewFunc calls each function once, and fails unless all return a client within 10 s. Later clients must be of the same kind, and for the
 // same address and database. While a function fails, hangs or returns any other client, its node keeps its connections, but cannot replace them.
@@ -95,26 +98,29 @@ func NewFunc(clients []ClientFunc, opts ...Option) (*Pool, error) {
 	return newPool(nodes, err, o)
 }
 
-// NewFailoverClient returns a client for New or NewUniversal that leads to the master which a majority of o's Sentinels names, as a
-// redis+sentinel URL does in Open. Prefer it to redis.NewFailoverClient, which trusts one Sentinel, even one that has missed a failover.
+// NewFailoverClient returns a client for New or NewUniversal that connects to the master named by a
+// majority of o's Sentinels, as a redis+sentinel URL does in Open. Prefer it to
+// redis.NewFailoverClient, which trusts a single Sentinel, even one that has missed a failover.
 //
-// List all Sentinels: it discovers none. It takes only those options that a pool honours, so it is not meant for other commands. A Dialer
-// must return when its ctx ends.
+// List all Sentinels, because the client discovers none. The client uses only the options that a
+// pool honours, so it is not meant for other commands. A Dialer must return when its ctx ends.
 func NewFailoverClient(o *redis.FailoverOptions) *redis.Client {
 	return redis.NewClient(sentinel.Options(cmp.Or(o, new(redis.FailoverOptions))))
 }
 
-// parseURLs returns the nodes of Open, and adds the warnings about them to o.
+// parseURLs turns Open's URLs into nodes, and adds any warnings about them to o.
 func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	urls = slices.Clone(urls)
-	for i, u := range urls { // addresses and passwords outlive the call, and the caller may reuse the bytes
+	// Addresses and passwords outlive the call, and the caller may reuse their bytes.
+	for i, u := range urls {
 		urls[i] = strings.Clone(u)
 	}
 	nodes, warnings, err := target.ParseURLs(urls)
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(urls, func(u string) bool { return !strings.Contains(u, ":") }); i >= 0 { // it may be a misplaced password
+	// The error does not quote the entry, which may be a misplaced password.
+	if i := slices.IndexFunc(urls, func(u string) bool { return !strings.Contains(u, ":") }); i >= 0 {
 		return nil, reason.Format("node %d of %d: it has neither a scheme nor a port: write host:port, or redis://host", i+1, len(urls))
 	}
 	for _, w := range warnings {
@@ -123,7 +129,9 @@ func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	return target.FromURLs(nodes, o.prefix, o.votes)
 }
 
-// newPool must be called directly by New, NewUniversal, NewFunc and Open. wrong is their error about the nodes, if any.
+// newPool checks the nodes and starts a pool. wrong is the constructor's error about the nodes, if
+// any. The exported constructors must call newPool directly, because it finds their caller's source
+// line by stack depth.
 func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
 	if err := checkNodes(nodes, wrong, o); err != nil {
 		return nil, err
@@ -149,7 +157,8 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
 		return errPollingOnCluster
 	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
-		// Without markers, clients with different numbers of votes would go unnoticed, and not exclude each other.
+		// Without a guard, the servers store no marker with the clients' settings. Clients with
+		// different numbers of votes would go unnoticed, and not exclude each other.
 		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out WithClusterVotes, or votes= in its URL")
 	}
 	return nil
@@ -163,7 +172,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	p.watchdog = &watchdog{pool: p, locks: agenda.New[*lease.Acquisition](c), stop: make(chan struct{})}
 	p.leading, p.resign = context.WithCancel(context.Background())
 
-	// 1. Build the parts, each on those before it.
+	// 1. Build the components, in dependency order.
 	keys := protocol.Keyspace(o.prefix)
 	p.voters = voters.New(voters.Options{Nodes: target.Names(nodes), Slots: target.Slots(nodes), Keys: keys, Need: need,
 		Guard: o.guard, GuardAssumed: o.assumed, Failover: o.failover, EvictionAllowed: o.evicting, BaseTimeout: o.baseTimeout,
@@ -177,7 +186,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 		Label: o.lock.who(), Polls: o.lock.polls()})
 	p.semaphores = permit.New(p.nodes, p.lines, p.life.Stopping())
 
-	// 2. Start them.
+	// 2. Start the goroutines.
 	for _, n := range p.nodes.All {
 		p.goroutines.Go(func() error { n.Run(); return nil })
 	}
@@ -202,7 +211,7 @@ func (h votersPool) IsIdle() bool {
 
 func (h votersPool) BeganToWait(i int) { h.pool.watchdog.renewToBridge(i) }
 
-// ClockMissed puts our clock forward. That ends locks whose deadline has passed, and renews the others.
+// ClockMissed advances the local clock by the time that it missed, and rechecks every lock.
 func (h votersPool) ClockMissed(missed time.Duration) {
 	for _, n := range h.pool.nodes.All {
 		n.PutForward(missed)
@@ -217,14 +226,14 @@ func (h votersPool) Report(e voters.Event) {
 	h.pool.report.events.emit(kinds[e.Kind], Event{Node: e.Node, Err: e.Why})
 }
 
-// The open pools of this process that New and Open have made.
+// The process-wide state of register, by keyspace (key prefix and nodes).
 var (
-	firstMadeAt     sync.Map // by keyspace: the line of code that made its first pool
-	warnedOfSeveral sync.Map // by keyspace
+	firstMadeAt     sync.Map // the source line that made the first pool, until that pool is closed
+	warnedOfSeveral sync.Map // set once register has warned
 )
 
-// register warns if the process has made another pool for the same keyspace. It warns only once: a program that makes a pool for each
-// message makes thousands.
+// register warns if the process has another open pool for the same keyspace. It warns only once,
+// because a program that makes a pool for each message makes thousands.
 func (p *Pool) register(nodes []target.Target, at reason.CallSite) {
 	var servers []string
 	for _, t := range nodes {

@@ -10,12 +10,14 @@ import (
 
 // Limits on what can be locked.
 const (
-	maxResource  = 64 << 10  // bytes of one name
-	maxResources = 1024      // names in one MultiLock
-	maxNames     = 256 << 10 // bytes of all of them: a server takes 7 ms for so many, and 500 ms for 16 MiB, in which it answers nobody
+	maxResource  = 64 << 10 // bytes of one name
+	maxResources = 1024     // names in one MultiLock
+	// maxNames limits the total bytes of the names in one call. A server blocks for 7 ms at this
+	// size, and for 500 ms at 16 MiB.
+	maxNames = 256 << 10
 )
 
-// checkResources returns a sorted copy without duplicates.
+// checkResources validates resource names, and returns a sorted copy without duplicates.
 func checkResources(resources []string) ([]string, error) {
 	if len(resources) == 0 {
 		return nil, usageError("no resources: name at least one")
@@ -39,7 +41,7 @@ func checkResources(resources []string) ([]string, error) {
 		return nil, usageError("%d resources with names of %d bytes together: at most %d, or they would keep the nodes from everybody else; use a hash of each name",
 			len(resources), size, maxNames)
 	}
-	sorted := append(make([]string, 0, 2*len(resources)), resources...) // with room for NewNames
+	sorted := append(make([]string, 0, 2*len(resources)), resources...) // room for NewNames
 	slices.Sort(sorted)
 	return slices.Compact(sorted), nil
 }

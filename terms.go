@@ -8,9 +8,11 @@ import (
 	"github.com/redlock/redlock/internal/lease"
 )
 
-// The terms of locks with WithLease, and the limits of WithGrace. Both follow from the validity in clockdrift.go.
+// This file computes the terms (TTL, validity and time limits) for WithLease, and the limits of
+// WithGrace. Both build on clockdrift.go.
 
-// leaseTerms returns the terms of WithLease(d).
+// leaseTerms returns the terms of WithLease(d). A lease above the restart guard is renewed, with
+// confirmedFor as its TTL. Any other lease is fixed: its TTL is d.
 func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.Terms {
 	t := lease.Terms{TTL: wholeMillis(d), Fixed: true, ConfirmedFor: confirmedFor}
 	if guard > 0 && d > guard {
@@ -20,7 +22,8 @@ func leaseTerms(d, confirmedFor, guard time.Duration, drift clock.Drift) lease.T
 	return t
 }
 
-// resizedTerms returns the terms of ExtendFor(d) for a lock with this grace, of whose minimum hold so much is left.
+// resizedTerms returns the terms after ExtendFor(d), or an error if d does not fit the lock. hold
+// is the rest of the minimum hold.
 func resizedTerms(d time.Duration, present *lease.Terms, grace, hold, guard time.Duration, drift clock.Drift) (lease.Terms, error) {
 	t := leaseTerms(d, present.ConfirmedFor, guard, drift)
 	if !t.Fixed && t.TTL < present.TTL { // asking for more must not cost validity
@@ -64,8 +67,8 @@ func (o *lockOptions) graceFor(t *lease.Terms) (time.Duration, error) {
 	return o.grace.d, nil
 }
 
-// longestGrace returns the most that WithGrace may be for a lock that is renewed within a third of its TTL. That renewal must have time to succeed
-// before the grace begins, also if the drift allowance is large.
+// longestGrace returns the largest WithGrace for a renewed lock. The renewal, due within a third of
+// the TTL, must have time to succeed before the grace begins, even with a large drift allowance.
 func longestGrace(ttl, validity time.Duration) time.Duration {
 	return max(0, min(ttl/2, (validity-ttl/3)/5*4))
 }
