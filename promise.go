@@ -2,19 +2,19 @@ package redlock
 
 import "context"
 
-// WithRunToCompletion promises a function that it can finish, and such a function may need further
-// locks: a job makes payments, or a transaction takes a lock inside. So Shutdown lets a call go on
-// while its ctx derives from that of a promised function which is still running. Other functions
-// get ErrClosed, because they may rely on that error to end a loop.
+// WithRunToCompletion promises a function that it can finish, and the function may need further
+// locks: a job makes payments, or a transaction takes a lock inside. So Shutdown admits a call
+// whose ctx derives from the ctx of a running promised function. Other functions get ErrClosed,
+// because they may rely on that error to end a loop.
 
-// A promise is one run of a function under WithRunToCompletion. The function's ctx has it as a
-// value, which Outside and context.WithoutCancel keep. A nil promise is over.
+// A promise is one run of a function under WithRunToCompletion. It is a value in the function's
+// ctx, and survives Outside and context.WithoutCancel. A nil promise is not open.
 type promise struct {
-	outer    *promise      // of the ctx that the call of Do got; nil if that had none
+	outer    *promise      // the promise in the ctx passed to Do, or nil
 	returned chan struct{} // closed when the function has returned
 }
 
-// promiseKey is the key of a ctx's innermost promise. Each pool keeps only its own promises.
+// promiseKey is the context key of the innermost promise. Each pool has its own key.
 type promiseKey struct{ pool *Pool }
 
 // promiseIn returns the innermost promise of this pool in ctx; nil if there is none.
@@ -23,13 +23,15 @@ func (p *Pool) promiseIn(ctx context.Context) *promise {
 	return found
 }
 
-// promise puts a new promise into the ctx of a handle that nobody else has yet. It returns fn,
-// which now keeps the pool in use while it runs, and closes the promise as it returns.
+// promise adds a new promise to the ctx of l, which must not be shared yet. It returns a wrapper of
+// fn that keeps the pool in use while fn runs, and closes the promise when fn returns.
 func (l *Lock) promise(fn func(context.Context) error) func(context.Context) error {
 	p := l.pool
 	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
 	if p.life.IsDraining() && !made.outer.isOpen() && l.isReentrant() {
-		return fn // Shutdown admits any number of such calls, so a loop of them would never end
+		// No new promise: Shutdown admits any number of reentrant calls, so a loop of them could
+		// delay it for ever.
+		return fn
 	}
 	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
 	return func(ctx context.Context) error {
@@ -40,7 +42,8 @@ func (l *Lock) promise(fn func(context.Context) error) func(context.Context) err
 	}
 }
 
-// isOpen returns whether the function of this promise, or of one around it, is still running.
+// isOpen reports whether the function of this promise, or of an enclosing promise, is still
+// running.
 func (pr *promise) isOpen() bool {
 	for ; pr != nil; pr = pr.outer {
 		select {

@@ -9,42 +9,50 @@ import (
 	"github.com/redlock/redlock/internal/lease"
 )
 
-// In a split vote, simultaneous calls for a free resource get some nodes each, and none gets a quorum. If they all returned ErrHeld, nobody would
-// do the work. If they all asked again at once, they would split the vote again.
+// In a split vote, simultaneous calls for a free resource get some nodes each, and none gets a
+// quorum. If all returned ErrHeld, nobody would do the work. If all retried at once, they would
+// split the vote again.
 //
-// So they give their nodes back, and ask again by a timetable. The denials have shown them each other's tokens, so they can agree on a leader
-// without talking: the call with the latest token. A step is about a round trip:
+// So the calls release their keys, and retry by a timetable. A denial names the token in the way,
+// so the calls agree on a leader without talking: the call with the latest token. A step is about a
+// round trip:
 //
 //	step        0          1          2          3          4          5          6
 //	leader      releases   asks       has won ................................... returns
 //	followers   release                          ask, at random        are denied
 //
-// The followers ask too, because the leader may have crashed, or be a client that never asks again. The winner returns only after that:
-// otherwise a short job would be over, and a follower would run it again.
+// The followers retry too, because the leader may have crashed, or be a client that never retries.
+// The winner returns only afterwards: otherwise a short job could be over already, and a follower
+// would run it again.
 const (
 	leaderAsks    = 1
 	followersAsk  = 3
 	winnerReturns = 6
 
-	tryForSteps = 10 * winnerReturns // a call may go on for so many of its first steps, so that distant contenders get several timetables, too
-	busyAfter   = 2                  // changes of hands that show a busy lock, of which each node may name another holder
+	// tryForSteps is the least time for which a call keeps retrying, in units of its first step, so
+	// that distant contenders also get several timetables.
+	tryForSteps = 10 * winnerReturns
+	// busyAfter is how many changes of owner show that the lock is busy. Nodes may then name
+	// different holders although no vote is split.
+	busyAfter = 2
 )
 
-// tiebreak is what one call that does not wait remembers of its split votes.
+// tiebreak is the state of one try (see try.go) across its split votes.
 type tiebreak struct {
 	pool    *Pool
-	stop    <-chan struct{} // the call's
-	giveUp  clock.Mono      // a vote that is split from then on is not repeated; 0 before the first
-	splitAt clock.Mono      // step 0 of the present timetable
-	step    time.Duration   // 0: no vote was split
+	stop    <-chan struct{} // closed when the pool ends the call
+	giveUp  clock.Mono      // no retry of a vote split after this; 0 before the first split
+	splitAt clock.Mono      // step 0 of the current timetable
+	step    time.Duration   // length of a step; 0 if no vote was split
 	last    lease.Contest   // who had which nodes in the last round
-	changes int             // how often the lock has changed hands among others between our rounds
-	behind  *QuorumError    // the last refusal, if it was a rival's turn after that
+	changes int             // changes of owner seen between our rounds
+	behind  *QuorumError    // the last refusal, if a rival was the leader after it
 }
 
-// awaitTurn returns nil when it is time to repeat a failed round, or else the error of the call. It returns at once if the lock is simply held.
+// awaitTurn returns nil when the timetable says to retry the failed round r, or else the call's
+// final error. If the lock is simply held, awaitTurn returns the error at once.
 func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *QuorumError) error {
-	// 1. An ordinary refusal ends here. A round that ctx has cut short knows less than the one before.
+	// 1. Return an ordinary refusal. If ctx cut r short, the previous refusal is the better error.
 	if ctx.Err() != nil && r.Verdict() != lease.Refused && t.behind != nil {
 		return t.behind.withContext(ctx.Err())
 	}
@@ -57,7 +65,8 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 		return t.pool.withLateDenials(r, failed)
 	}
 
-	// 2. Pause until the leader's step, or a follower's. Meanwhile the rivals' releases arrive, and the answers for which the round did not wait.
+	// 2. Pause until our step, as leader or follower. Meanwhile the rivals' releases and r's
+	// remaining answers arrive.
 	t.beginTimetable(r)
 	again := c.Outcome() != lease.VoteHopeless && t.splitAt < t.giveUp && t.pauseUntil(ctx, leaderAsks*t.step)
 	if c = r.Contest(); again && c.Outcome() != lease.VoteFinal && !c.IsLedBy(r.Token) {
@@ -69,8 +78,9 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 		t.behind = failed
 	}
 
-	// 3. Decide. ErrHeld promises that somebody has the lock or is about to. A follower whose ctx ends can leave that to the leader. Any other
-	// split vote that is not repeated has no quorum.
+	// 3. Decide. ErrHeld promises that somebody has the lock or is about to get it, so a follower
+	// whose ctx ends may return ErrHeld and rely on the leader. Any other split vote that is not
+	// retried gives ErrNoQuorum.
 	switch outcome := c.Outcome(); {
 	case outcome == lease.VoteFinal, outcome == lease.VoteLeaning:
 		return t.pool.withLateDenials(r, failed)
@@ -87,8 +97,8 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 	return failed.withContext(ctx.Err()).withoutWinner()
 }
 
-// beginTimetable makes now step 0. The first step is a round trip. It doubles each time, up to a limit, because rivals may be farther from the
-// nodes than we are, or busy.
+// beginTimetable starts a timetable, with step 0 now. A step is a round trip at first, and doubles
+// with each timetable up to a limit, because rivals may be busy or farther from the nodes.
 func (t *tiebreak) beginTimetable(r *lease.Round) {
 	t.splitAt = t.pool.clock.Mono()
 	trip, unit := t.pool.nodes.RoundTrip(), t.pool.retryUnit(r)
@@ -99,8 +109,9 @@ func (t *tiebreak) beginTimetable(r *lease.Round) {
 	}
 }
 
-// awaitFollowers delays the winner of a split vote until the others have asked again. It leaves the caller most of the lock's validity, and
-// of its ctx. Without a split vote it returns at once.
+// awaitFollowers delays the winner of a split vote until the followers have retried, but for at
+// most a tenth of the remaining validity and a quarter of ctx's remaining time. Without a split
+// vote it returns at once.
 func (t *tiebreak) awaitFollowers(ctx context.Context, a *lease.Acquisition) {
 	if t.step == 0 {
 		return
@@ -124,7 +135,8 @@ func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// withLateDenials returns a round's error with the denials that came after its verdict: the first ones may have named a loser as the holder.
+// withLateDenials returns r's error, updated with the denials that came after the verdict. The
+// first denials may have named a loser of the vote as the holder.
 func (p *Pool) withLateDenials(r *lease.Round, failed *QuorumError) *QuorumError {
 	later := r.CountLateDenials()
 	if later == nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/txscope"
 )
 
-// noteInTransaction tells a transaction of fencesql that its function has taken the lock l, which may be nil. The transaction has to claim
-// it, unless it excludes no other writer or is another handle of a lock in ctx.
+// noteInTransaction records that l, which may be nil, was taken inside a fencesql transaction. The
+// transaction must then claim l with Store.Claim, or an update can be lost. Read locks and permits,
+// which exclude no other writer, and reentrant handles are exempt.
 func noteInTransaction(ctx context.Context, l *Lock) {
 	if l == nil || FromContext(ctx) == nil || l.Reads() || l.Permits() > 0 {
 		return
