@@ -9,10 +9,9 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Acquisition is one attempt to take a lock and, if that is won, the lock that comes of it: the life of one owner token in this process.
-// A pool may hold a million, so what only some of them need is behind pointers.
+// Acquisition is one attempt to take a lock and, if the attempt succeeds, the resulting lock: the life of one owner token in this process. A pool may hold a million acquisitions, so rarely needed state is behind pointers.
 type Acquisition struct {
-	*Policy // set by Acquire, then read-only, like the others of this group
+	*Policy // this group is set by Acquire, then read-only
 	Names
 	Token string
 	env   *Env
@@ -22,34 +21,34 @@ type Acquisition struct {
 	mu       sync.Mutex // guards the fields below, and the acquisition's rounds and handles
 	phase    phase
 	coverage coverage       // what has been reported about the nodes that lack the lock
-	fence    uint64         // first the proposal, 0 for none; then what K nodes carry. Read-only once the lock is held
-	epoch    protocol.Epoch // in which its first request left
+	fence    uint64         // the proposed token or 0, then the chosen token; read-only once held
+	epoch    protocol.Epoch // when the first request left
 	proof    proof          // what each node has confirmed, and so the deadline
-	plan     renewalPlan    // when the watchdog renews it
-	handles  *handleCore    // a linked list of those that keep the keys
-	seenLoss *Loss          // what answers have shown, even if nobody waited for them
+	plan     renewalPlan    // when the watchdog renews the lock
+	handles  *handleCore    // linked list of the handles that keep the keys
+	seenLoss *Loss          // a loss that answers have shown, even if nobody waited for them
 	trouble  *trouble       // nil until a renewal fails or the grace begins
-	bid      *bid           // nil once a held lock needs it no longer
-	outcome  *outcome       // nil until it drains or is dead
+	bid      *bid           // nil once spent, see bid.isSpent
+	outcome  *outcome       // nil until the phase is draining or dead
 }
 
 // phase is where an acquisition is in its life. It only moves forward.
 type phase uint8
 
 const (
-	asking   phase = iota // its acquire has no result yet
-	held                  // it is ours, and is renewed
-	draining              // lost, but its work may still run: nothing is sent, and its keys stay
+	asking   phase = iota // the acquire has no result yet
+	held                  // the lock is ours, and is renewed
+	draining              // lost, but work may still run: nothing is sent, and the keys stay
 	dead                  // only releases are sent
 )
 
 // outcome is how a lock has ended, and how far its release has got.
 type outcome struct {
-	cause    error         // the first reason why it is not held; nil if it was never won
-	silenced bool          // that reason is a loss by Silence
+	cause    error         // why the lock first ended; nil if it was never won
+	silenced bool          // cause is a loss by Silence
 	released bool          // K nodes are known to be free of the token
-	keysStay bool          // they expire with the minimum hold, so the release only concerns the queues
-	unlocker *handleCore   // the handle whose Unlock began the release; nil if the lock ended in another way
+	keysStay bool          // the keys expire with the hold: the release only updates the queues
+	unlocker *handleCore   // the handle whose Unlock began the release, if any
 	decided  chan struct{} // closed at the verdict of that release
 }
 
@@ -63,7 +62,7 @@ func (a *Acquisition) Terms() *Terms {
 	return a.proof.Terms
 }
 
-// End makes the acquisition dead, whatever keeps it.
+// End makes the acquisition dead, even if a handle or a minimum hold still keeps it.
 func (a *Acquisition) End(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,7 +79,7 @@ func (a *Acquisition) EndIfUnkept(cause error) (e Effects, kept bool) {
 	return a.endIfUnkept(cause)
 }
 
-// endIfUnkept also ends a stored minimum hold that the pool may forget. The keys of that one stay.
+// endIfUnkept implements EndIfUnkept. It also ends a lock for which mayForgetHold is true, but leaves the keys to expire.
 func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	forget := a.mayForgetHold()
 	if !forget && a.isKept(a.env.Clock.Now()) {
@@ -103,8 +102,7 @@ func (a *Acquisition) Retire(cause error) {
 	}
 }
 
-// Close ends all handles, for a pool that closes. Those under which work runs, and retired ones, keep the keys: to release them would let
-// another client in while that work may still write. A round to send is the lock's last, after which its keys are left to expire.
+// Close ends all handles when the pool closes. Retired handles, and handles with running work, still keep the keys: a release would let another client in while the work may still write. If Close returns a round to send, the keys are left to expire after that round.
 func (a *Acquisition) Close(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,11 +121,11 @@ func (a *Acquisition) Close(cause error) Effects {
 	switch ended := !a.isKept(now) && a.end(cause); {
 	case ended && wasHeld:
 		return Effects{Release: true, Await: make(chan struct{})}
-	case ended: // it was lost, and that has been reported
+	case ended: // the lock was lost, which has been reported
 		return Effects{Release: true}
-	case wasHeld && !works: // its minimum hold or its handoff outlives the pool
+	case wasHeld && !works: // a minimum hold or a handoff outlives the pool
 		return Effects{Send: newRenewal(a, a.proof.TTL).forCaller()}
-	case early: // renew it first: if it is lost, EarlyHold must give it no long keys
+	case early: // renew first: EarlyHold must not lengthen the keys of a lost lock
 		a.plan.set(now.Mono)
 		return Effects{Reschedule: true}
 	}
@@ -142,8 +140,7 @@ func (a *Acquisition) isKept(now clock.Instant) bool {
 	return a.phase == held && (a.handles != nil || a.proof.keep().left(now) > 0 || a.proof.awaitsUnlock())
 }
 
-// keptFor returns for how long handles keep the keys at most, unless they are renewed. A long lease that silent nodes have ended keeps
-// them until its end: its work may count on that, and they most likely still keep others out.
+// keptFor returns how long handles can keep the keys without another renewal. After a loss by Silence, a long lease keeps its keys until the lease ends: the work may rely on that, and the keys most likely still keep others out.
 func (a *Acquisition) keptFor(now clock.Instant) time.Duration {
 	if a.proof.LongLease > 0 && a.outcome != nil && a.outcome.silenced {
 		return a.proof.lifetime().left(now)
@@ -151,7 +148,7 @@ func (a *Acquisition) keptFor(now clock.Instant) time.Duration {
 	return a.proof.remaining(now)
 }
 
-// end makes the lock dead, and ends its handles. It returns false if it was dead before. Otherwise its keys must be released.
+// end makes the acquisition dead, and ends its handles. It returns true if the keys must now be released, and false if the acquisition was dead already.
 func (a *Acquisition) end(cause error) bool {
 	if a.phase == dead {
 		return false
@@ -174,7 +171,7 @@ func (a *Acquisition) enter(p phase, cause error) {
 	}
 }
 
-// report returns r, unless the lock has no events or its end was reported before.
+// report returns r, or ReportNothing if the lock is in transit or loseWork has already reported its end.
 func (a *Acquisition) report(r Report) Report {
 	if a.Mode == InTransit || a.proof.long.orZero().workLost {
 		return ReportNothing

@@ -2,26 +2,24 @@ package lease
 
 import "time"
 
-// Effects is what the caller has to do after a call that has changed an acquisition. It is the only way in which this package gives orders:
-// it does no I/O and sets no timer, and nothing that could block may happen under an acquisition's mutex. The zero value asks for nothing.
+// Effects is what the caller must do after a call that has changed an acquisition. This package does no I/O and sets no timer itself, and nothing may block under an acquisition's mutex. The zero value asks for nothing.
 //
 // Pool.carryOut in package redlock works through the first two groups of fields, in their order.
 type Effects struct {
 	// For the acquisition.
-	Release    bool          // it is dead: release its keys. This is true once at most
+	Release    bool          // the acquisition is dead: release its keys; true at most once
 	Report     Report        // tell the observer how the lock has ended
 	Err        error         // with ReportLost: the loss
-	HoldLeft   time.Duration // with ReportLost, if positive: only the work is lost, and the minimum hold goes on for so long
-	Reschedule bool          // the watchdog may be due sooner than it knows
+	HoldLeft   time.Duration // with ReportLost: the rest of a minimum hold that outlasts the work
+	Reschedule bool          // NextDue may have become earlier
 
 	// For its rounds.
 	Send     *Round // send this new round
-	CutOff   *Round // this round must not wait for its slowest nodes: cut it off after CutOffIn. That is asked for once at most
+	CutOff   *Round // call this round's CutOff after CutOffIn; set at most once per round
 	CutOffIn time.Duration
-	Decided  *Round // this round has just got its verdict: wake whoever waits for it. That is asked for once at most
+	Decided  *Round // this round has its verdict: wake its waiter; set at most once per round
 
-	// Only from Unlock and Close, whose callers wait for the nodes. With Release, the release closes this channel at its verdict, and the
-	// caller reports how the lock has ended, because the answers may still show a loss. Without Release, an earlier call has begun that.
+	// Only from Unlock and Close, whose callers wait for the nodes. With Release, the new release must close this channel at its verdict, and the caller reports how the lock ended, because the answers may still show a loss. Without Release, the channel belongs to a release that an earlier call began.
 	Await chan struct{}
 
 	// Only from Answered, for the node that has answered.
@@ -38,11 +36,11 @@ const (
 	ReportLost
 )
 
-// QueueChange is how the place of a waiting call must change on one node, whose answer came after the call had gone on without it.
+// QueueChange is how to correct a waiting call's place in one node's queue, when the call has gone on without that node's answer.
 type QueueChange uint8
 
 const (
 	QueueStays QueueChange = iota
-	QueueJoin              // others denied the call before this node was asked, but a waiter stands in every queue
-	QueueLeave             // this node has queued a call that was served, and has unlocked meanwhile
+	QueueJoin              // the call was denied before this node was asked, and must queue here
+	QueueLeave             // this node queued a call that has since got the lock and unlocked
 )

@@ -9,8 +9,7 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Handle is one caller's share of a lock. It is a field of the caller's own object, and must not move once it is open. The acquisition
-// refers to it weakly, to see when the caller has dropped that object.
+// Handle is one caller's share of a lock. It is a field of the caller's own object, and must not move once open. The acquisition refers to the Handle weakly, to detect that the caller has dropped the object.
 type Handle struct {
 	*handleCore                 // nil until it is opened
 	live        context.Context // nil until Context is called
@@ -24,21 +23,21 @@ type handleCore struct {
 	strong      *Handle              // until the first renewal: short locks need no weak pointer
 	weak        weak.Pointer[Handle] // from then on
 
-	// A handle ends when its caller is told so.
-	err     error                   // why; nil while it holds the lock
-	endedBy *Loss                   // not nil: err is that of this loss
-	cancel  context.CancelCauseFunc // ends the contexts that are bound to it; nil while there is none
+	// A handle "ends" when its caller is told that it no longer holds the lock.
+	err     error                   // why the handle has ended; nil until then
+	endedBy *Loss                   // the loss that err reports, if any
+	cancel  context.CancelCauseFunc // cancels the bound contexts; nil if there are none
 	lost    chan struct{}           // nil until Lost is called
 
-	// It keeps the keys until it leaves.
-	running int32 // functions of Do and Lead under way
-	retired bool  // the last of them unlocks
+	// Even an ended handle keeps the keys until it "leaves" the acquisition's list.
+	running int32 // running functions of Do and Lead
+	retired bool  // the last running function must unlock
 	left    bool
 	graced  bool  // the grace began before the handle ended
-	loss    *Loss // the lock was lost before the handle left. Unlike endedBy, that may be found after the handle has ended
+	loss    *Loss // a loss before the handle left; unlike endedBy, it may be found after the end
 }
 
-// Open makes h the first handle of a lock that was just taken. at is the line of code that takes it.
+// Open makes h the first handle of a lock that was just taken at the given call site. WithMaxHold and the minimum hold count from now.
 func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,11 +47,12 @@ func (h *Handle) Open(a *Acquisition, at reason.CallSite) {
 		a.proof.long.keep = Span{a.proof.began, a.MinHold}
 	}
 	if a.proof.LongLease > 0 {
-		a.proof.long.lifetime = Span{a.proof.confirmedAt, a.proof.LongLease} // like a fixed lease, from the request
+		// Like a fixed lease, a long lease counts from the request.
+		a.proof.long.lifetime = Span{a.proof.confirmedAt, a.proof.LongLease}
 	}
 }
 
-// Share makes h a further handle of a lock. It returns false if the lock has ended, or all its handles have.
+// Share makes h a further handle of a read lock. It returns false if the lock has ended, or all its handles have left.
 func (h *Handle) Share(a *Acquisition, at reason.CallSite) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -63,7 +63,7 @@ func (h *Handle) Share(a *Acquisition, at reason.CallSite) bool {
 	return true
 }
 
-// Nest makes h a further handle beside outer. It returns false if outer has ended, or a loss has shown.
+// Nest makes h a reentrant handle of outer's lock. It returns false if outer has ended, or a loss is known.
 func (h *Handle) Nest(outer *Handle, at reason.CallSite) bool {
 	a := outer.acquisition
 	a.mu.Lock()
@@ -75,13 +75,14 @@ func (h *Handle) Nest(outer *Handle, at reason.CallSite) bool {
 	return true
 }
 
+// join opens h, and links it into a's list of handles.
 func (h *Handle) join(a *Acquisition, at reason.CallSite) {
 	h.handleCore = &handleCore{acquisition: a, next: a.handles, at: at, strong: h, graced: a.trouble.hasGrace()}
 	a.handles = h.handleCore
 	a.env.Handles.Add()
 }
 
-// Acquisition returns that of an open handle.
+// Acquisition returns the acquisition of an open handle.
 func (h *Handle) Acquisition() *Acquisition { return h.acquisition }
 
 // HandleState is what a handle's caller may know.
@@ -102,7 +103,7 @@ func (h *Handle) State() HandleState {
 	return s
 }
 
-// ValidUntil returns the deadline. If the handle has ended, that is not in the future.
+// ValidUntil returns the deadline. If the handle has ended, the result is not in the future.
 func (h *Handle) ValidUntil() time.Time {
 	a := h.acquisition
 	a.mu.Lock()
@@ -131,7 +132,7 @@ func (h *Handle) Lost() <-chan struct{} {
 	return h.lost
 }
 
-// Context returns a ctx that is bound to the handle. The first call makes it, with the values of parent and one more.
+// Context returns a context that is bound to the handle, see Bind. The first call creates it, with parent's values plus the given key and value.
 func (h *Handle) Context(parent context.Context, key, value any) context.Context {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -143,15 +144,14 @@ func (h *Handle) Context(parent context.Context, key, value any) context.Context
 	return h.live
 }
 
-// Bind has a ctx end when the handle does, or its grace begins. cancel is called with the mutex held, so that nobody finds a handle that
-// has ended and a ctx that has not.
+// Bind arranges for cancel to be called when the handle ends or its grace begins. cancel runs with the mutex held, so that nobody sees an ended handle with a live context.
 func (h *Handle) Bind(cancel context.CancelCauseFunc) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	h.bind(cancel)
 }
 
-// BeginWork notes that a function runs under the handle. If the handle has ended, it returns why instead.
+// BeginWork records that a function runs under the handle. If the handle has ended, BeginWork returns why instead.
 func (h *Handle) BeginWork() error {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -161,14 +161,14 @@ func (h *Handle) BeginWork() error {
 	return h.err
 }
 
-// Retire ends the handle, and leaves its Unlock to the work that runs under it. Until then it keeps the keys.
+// Retire ends the handle, but the keys stay until the work that runs under it unlocks.
 func (h *Handle) Retire(cause error) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	h.retire(cause)
 }
 
-// EndWork notes that a function has returned. The last one of a retired handle must unlock it.
+// EndWork records that a function has returned. The last function of a retired handle must unlock it.
 func (h *Handle) EndWork() (mustUnlock bool) {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
@@ -176,7 +176,7 @@ func (h *Handle) EndWork() (mustUnlock bool) {
 	return h.retired && h.running == 0
 }
 
-// FindDropped returns whether the garbage collector has taken a handle of a lock that does not end by itself, and which line took it.
+// FindDropped returns whether a handle was garbage collected without Unlock, and the call site that took the lock. It ignores leases, which end by themselves.
 func (a *Acquisition) FindDropped() (at reason.CallSite, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -191,7 +191,7 @@ func (a *Acquisition) FindDropped() (at reason.CallSite, found bool) {
 	return at, found
 }
 
-// bind adds a ctx to those that end with the handle, or ends it now if that is overdue.
+// bind implements Bind. It calls cancel at once if the handle has ended or its grace has begun.
 func (c *handleCore) bind(cancel context.CancelCauseFunc) {
 	switch other := c.cancel; {
 	case c.graced:
@@ -205,7 +205,7 @@ func (c *handleCore) bind(cancel context.CancelCauseFunc) {
 	}
 }
 
-// end tells the caller that the lock has ended. It returns false if the caller was told before.
+// end tells the caller that the lock has ended. It returns false if the handle had ended already.
 func (c *handleCore) end(cause error) bool {
 	if c.err != nil {
 		return false
@@ -217,7 +217,7 @@ func (c *handleCore) end(cause error) bool {
 	return true
 }
 
-// lose ends the handle for a loss. If it has ended before, only its Unlock will tell of the loss.
+// lose ends the handle because of a loss. If the handle had ended already, only its Unlock reports the loss.
 func (c *handleCore) lose(why *Loss) {
 	c.loss = why
 	if c.end(why.Err()) {
@@ -233,7 +233,7 @@ func (c *handleCore) retire(cause error) {
 	c.end(cause)
 }
 
-// leave ends a handle, which keeps the keys no longer. It returns false if it has left before.
+// leave ends the handle and unlinks it, so that it no longer keeps the keys. It returns false if the handle had left already.
 func (c *handleCore) leave(cause error) bool {
 	if c.left {
 		return false

@@ -12,18 +12,16 @@ import (
 // ErrShared says that a lock cannot be handed over, because it has other handles.
 var ErrShared = errors.New("the lock has other handles")
 
-// LifeLeft returns what WithLease and WithMaxHold leave of the lock; clock.Forever if it has neither.
+// LifeLeft returns the time until WithLease or WithMaxHold ends the lock; clock.Forever if it has neither.
 func (h *Handle) LifeLeft() time.Duration {
 	h.acquisition.mu.Lock()
 	defer h.acquisition.mu.Unlock()
 	return h.acquisition.proof.lifeLeft(h.acquisition.env.Clock.Now())
 }
 
-// HandOff makes the acquisition dead, and returns the Spec of the one in transit, which takes its keys over. It asks for no release, as that
-// has to wait until the keys have moved. The error is ErrShared, or why the handle has ended.
+// HandOff makes the acquisition dead, and returns the Spec of the in-transit acquisition that takes over the keys. The caller must release the old token, but only after the keys have moved. The error is ErrShared, or why the handle has ended.
 //
-// The keys get a new token, so requests that are still under way with the old one cannot touch them. They last for a TTL, also after a long
-// lease: a key that old data brings back must expire before its node votes, or the handoff would work twice.
+// The keys get a new token, so requests in flight with the old token cannot touch them. They last for a TTL, even after a long lease: a key that comes back with a server's old data must expire before the node votes, or the handoff would work twice.
 func (h *Handle) HandOff(limit time.Duration, cause error) (Spec, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -38,8 +36,7 @@ func (h *Handle) HandOff(limit time.Duration, cause error) (Spec, error) {
 	return Spec{Settings: &t, Names: a.Names, Predecessor: a.Token, Limit: Span{now, min(limit, a.proof.lifeLeft(now))}}, nil
 }
 
-// LostInHandoff returns a loss that has shown since HandOff; nil if there is none. Late answers to a renewal may show one. So does a
-// refusal of the handoff's request, which then counts for the given reason; refused is nil otherwise.
+// LostInHandoff returns the loss found since HandOff, or nil. Late answers to a renewal may show a loss. So does a refusal of the handoff's round, which the caller passes in refused (otherwise nil), with the reason to report.
 func (h *Handle) LostInHandoff(refused *Failure, why Reason) error {
 	a := h.acquisition
 	a.mu.Lock()
@@ -52,12 +49,10 @@ func (h *Handle) LostInHandoff(refused *Failure, why Reason) error {
 	return lost.Err()
 }
 
-// adoptionTimeouts is how many node timeouts an adoption lasts at most, if its client is too old to record it on the nodes.
+// adoptionTimeouts is how many node timeouts an adoption lasts at most, if its client's version is too old to record it on the nodes.
 const adoptionTimeouts = 4
 
-// judgeAdoption returns what denials say about a token in transit, at the nodes' time now. It is spent if too many nodes can never have it
-// again: only an open adoption gives a key back. It is contested if asking again soon may tell more. An adoption that is not recorded looks
-// like any new owner, so both can be true.
+// judgeAdoption interprets the denials of a request for a token in transit; now is the nodes' time. The token is spent if too many nodes can never have it again: only an unfinished adoption gives a key back. The token is contested if a prompt retry may tell more. An unrecorded adoption looks like any new owner, so both results can be true.
 func (votes ballots) judgeAdoption(need int, now time.Time, nodeTimeout time.Duration) (spent, contested bool) {
 	gone, unsure, open := 0, 0, 0
 	for _, b := range votes {

@@ -10,12 +10,12 @@ type Mode uint8
 const (
 	Exclusive Mode = iota
 	Shared         // a read lock
-	InTransit      // between Handoff and Adopt: it has no handle, no fencing token that anybody uses, and no events
+	InTransit      // between Handoff and Adopt: no handle, no events, and an unused fencing token
 )
 
 // modes has what differs between the modes on the nodes.
 var modes = [...]struct {
-	tokenMark string // by which the script tells the mode
+	tokenMark string // prefix of the owner token, from which the script reads the mode
 	acquire   roundKind
 	renew     roundKind
 }{
@@ -30,21 +30,21 @@ type roundKind uint8
 const (
 	acquiring      roundKind = iota // takes free keys
 	handingOff                      // moves the keys of a held lock to a token in transit
-	adopting                        // takes them from that token
+	adopting                        // takes the keys from a token in transit
 	raising                         // completes an acquire whose nodes answered different fences
 	raisingAdopted                  // the same for an adoption, which must not set a missing key
-	storingOnce                     // completes an acquire with WithOnce: gives the keys their minimum hold
+	storingOnce                     // completes an acquire with WithOnce: stores the minimum hold
 	toppingUp                       // gives a fixed lease to the nodes that lack it
-	renewing                        // moves the deadline, and sets missing keys again; its answers may show a loss
-	prolonging                      // renews a lock in transit, whose missing keys were adopted and released
-	unlocking                       // the first release of Unlock; its answers may show a loss
+	renewing                        // moves the deadline, and refills missing keys; may show a loss
+	prolonging                      // renews a lock in transit, but not its missing (adopted) keys
+	unlocking                       // the first release of Unlock; may show a loss
 	releasing                       // any other release
 )
 
 // roundKinds has what each kind asks of the nodes.
 var roundKinds = [...]struct {
 	op     protocol.Op
-	partOf protocol.Op // what its error says has failed
+	partOf protocol.Op // the operation that errors name
 	needs  threshold
 }{
 	acquiring:      {protocol.Acquire, protocol.Acquire, byQuorum},

@@ -1,7 +1,6 @@
 package lease
 
-// newPerNode returns a new T, and an E for each node. For the usual pools they share one allocation that is no larger than it must be: a
-// busy pool spends a fifth of its time on garbage collection.
+// newPerNode returns a new T, and an E for each node. For the usual node counts they share one allocation of the exact size, because a busy pool spends a fifth of its time on garbage collection.
 func newPerNode[T, E any](nodes int) (*T, []E) {
 	switch nodes {
 	case 1:

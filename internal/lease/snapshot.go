@@ -8,10 +8,10 @@ import (
 
 // Snapshot is a lock at one moment, for events and errors.
 type Snapshot struct {
-	Age      time.Duration // since it was granted; if it was not, since its first request left
-	Validity time.Duration // what is left of it; 0 after the deadline
-	Holding  int           // voting nodes that have its keys
-	Margin   int           // how many of them may forget the keys, unnoticed, before another client could get K grants
+	Age      time.Duration // since the grant or, without a grant, since the first request left
+	Validity time.Duration // remaining; 0 after the deadline
+	Holding  int           // voting nodes that have the keys
+	Margin   int           // how many of them may silently lose the keys, see margin
 }
 
 // Snapshot returns the lock's present state.
@@ -31,7 +31,7 @@ func (a *Acquisition) snapshot(now clock.Instant, holding int) Snapshot {
 	}
 }
 
-// Gauges returns what a pool's statistics need of each of its locks: its age while it is held and has a handle, and whether a node lacks it.
+// Gauges returns the lock's part in the pool's statistics: its age, if it is held and has a handle, and whether a node lacks the keys.
 func (a *Acquisition) Gauges() (inUseFor time.Duration, degraded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -42,16 +42,15 @@ func (a *Acquisition) Gauges() (inUseFor time.Duration, degraded bool) {
 	return inUseFor, a.expectsAllNodes() && a.proof.holding(now, a.env.Voters.Votes) < a.env.N
 }
 
-// margin returns how many of the g nodes that hold a lock may forget it, unnoticed, before another client could get need grants from n
-// nodes.
+// margin returns how many of the g nodes that hold a lock may silently lose the keys without letting another client get need grants from n nodes.
 func margin(g, need, n int) int {
 	return max(0, g+need-n-1)
 }
 
 // coverage is what has been reported about the nodes that lack a lock.
 type coverage struct {
-	complete bool  // every node has answered the acquire
-	missing  int16 // how many nodes lacked it at the last report
+	complete bool  // all answers to an acquire or a renewal are in
+	missing  int16 // how many nodes lacked the lock at the last check
 }
 
 // CoverageChange is how the number of nodes that hold a lock has changed.
@@ -59,11 +58,11 @@ type CoverageChange uint8
 
 const (
 	NothingToReport CoverageChange = iota
-	Degraded                       // it is on fewer nodes than before
-	Restored                       // it is on all nodes again
+	Degraded                       // the lock is on fewer nodes than before
+	Restored                       // the lock is on all nodes again
 )
 
-// CheckCoverage returns the change since the last call. If there is one, it also returns the state that has shown it.
+// CheckCoverage returns the change since the last call and, with a change, the snapshot that shows it.
 func (a *Acquisition) CheckCoverage() (CoverageChange, Snapshot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,12 +12,12 @@ type Spec struct {
 	*Settings
 	Names
 	Ticket      Ticket
-	FirstKey    int    // of a MultiLock that waits: the index of the key that was in its way, which the nodes look at first
-	Predecessor string // Handoff, Adopt: the token that the keys must hold; empty: they must be free
+	FirstKey    int    // index of a waiting MultiLock's blocking key, which the nodes check first
+	Predecessor string // Handoff, Adopt: the token that the keys must hold; empty for free keys
 	Limit       Span   // Handoff: for how long the lock may be in transit
 }
 
-// Settings are the options of one lock. Acquisitions point into them, so they must not change.
+// Settings are the options of one lock. Acquisitions point into the struct, so it must not change.
 type Settings struct {
 	Terms
 	Policy
@@ -29,10 +29,10 @@ type Terms struct {
 	Validity time.Duration // the TTL less the drift allowance
 	MaxHold  time.Duration // 0: no limit
 
-	// For WithLease. Up to the restart guard such a lease is fixed. Above it, it is long: it is renewed until its end.
+	// For WithLease. A lease up to the restart guard is "fixed": the watchdog never renews it. A lease above the guard is "long": it is renewed until its end.
 	Fixed        bool
-	LongLease    time.Duration // 0: it is not long
-	ConfirmedFor time.Duration // its TTL whenever it is long: the time for which one confirmation is trusted
+	LongLease    time.Duration // the duration of a long lease, or 0
+	ConfirmedFor time.Duration // a long lease's TTL: how long a confirmation is trusted
 }
 
 // Life returns the expiry that Extend gives the keys.
@@ -45,21 +45,21 @@ func (t *Terms) IsLease() bool { return t.Fixed || t.LongLease > 0 }
 type Policy struct {
 	Mode        Mode
 	Nested      bool // the call shares a lock that its ctx already holds
-	Fair        bool // calls are served in the order in which they came, over all processes
+	Fair        bool // calls are served FIFO across processes
 	Polls       bool // see WithPolling
-	Leads       bool // it is a term of Lead
+	Leads       bool // the lock is a leader's term, see Lead
 	Once        bool // the minimum hold is stored before the work begins
 	NodeTimeout time.Duration
-	MinHold     time.Duration // others are kept out for so long, however early Unlock comes
-	Grace       time.Duration // the work's ctx ends so long before the deadline
+	MinHold     time.Duration // how long others are kept out, however early Unlock comes
+	Grace       time.Duration // how long before the deadline the work's ctx ends
 	Label       string
-	Permits     int // of the semaphore; 0: it is none
+	Permits     int // of a semaphore; otherwise 0
 }
 
 // Names is what a lock covers: its resources, sorted, and then the key of each. It is read-only.
 type Names []string
 
-// NewNames takes over a sorted list of resources. Each resource becomes the end of its key, so that a lock stores its bytes once.
+// NewNames takes ownership of a sorted list of resources. Each resource becomes a substring of its key, so that a lock stores the bytes only once.
 func NewNames(resources []string, keyspace protocol.Keyspace) Names {
 	n := Names(slices.Grow(resources, len(resources)))
 	for i, resource := range resources {
@@ -76,7 +76,7 @@ func (n Names) Resources() []string { return slices.Clip(n[:len(n)/2]) }
 // Keys returns the key of each resource.
 func (n Names) Keys() []string { return slices.Clip(n[len(n)/2:]) }
 
-// Stored returns the resources under the names that the nodes know. Those differ for the permits of a semaphore.
+// Stored returns the resource names that the nodes know. They differ from Resources for a semaphore's permit.
 func (n Names) Stored(keyspace protocol.Keyspace) []string {
 	if first := n.Keys()[0][len(keyspace):]; len(first) != len(n[0]) {
 		return []string{first}
