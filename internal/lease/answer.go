@@ -12,8 +12,8 @@ import (
 type Reply struct {
 	protocol.Answer
 	Node       int
-	Resent     bool  // it answers a second copy of the request, so the first may still be applied
-	LastSecond int64 // of the server's clock, in which the request may be applied
+	Resent     bool  // the request was sent twice, so the first copy may still be applied
+	LastSecond int64 // last second, by the server's clock, in which the request may be applied
 }
 
 const (
@@ -21,8 +21,7 @@ const (
 	reasonEvicted   = reason.Text("its server may have been replaced, so this answer does not count")
 )
 
-// Answered counts an answer, however late this process has come to read it: validity counts from the request. After the verdict, a grant
-// still counts for the margin and the deadline. Answered changes v to what it has counted.
+// Answered counts a node's answer, and changes v to what was counted. An answer counts however late this process reads it, because validity runs from the request. After the verdict, a grant still counts for the margin and the deadline.
 func (r *Round) Answered(v *Reply) Effects {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -42,7 +41,7 @@ func (r *Round) Answered(v *Reply) Effects {
 		r.bridged++
 	}
 
-	// 2. Apply it to the deadline, to the evidence of a loss, and to the verdict.
+	// 2. Apply the answer to the deadline, the evidence of a loss, and the verdict.
 	if r.Op.MayCreate() {
 		r.record(v)
 	}
@@ -68,11 +67,9 @@ func (r *Round) Answered(v *Reply) Effects {
 	return e
 }
 
-// discountEvicted takes back what servers have said while the pool could not know of their eviction, see roster.Lapse. That may include v.
+// discountEvicted voids answers, possibly including v, that a server gave before the pool could know of its eviction from the roster. See roster.Lapse.
 //
-// A server counts only for F after the other nodes have confirmed its seat (rule 6 of docs/safety.md). If that ran out and the server then
-// turns out to have been replaced, its successor may vote before keys from that time expire. So a request that left within the lapse is no
-// vote, and an earlier confirmation of a held lock counts only as of the start of the lapse.
+// A server counts only for F after the other nodes have confirmed its seat (rule 6 of docs/safety.md). Then a lapse begins: if the server turns out to have been replaced, its successor may vote before keys granted in the lapse expire. So a request that left within the lapse is not a vote, and a held lock's confirmation is dated back to the start of the lapse.
 func (r *Round) discountEvicted(v *Reply) {
 	if !r.Op.MayCreate() {
 		return
@@ -84,7 +81,7 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
-			if r.Acquisition.phase == asking { // for a held lock it counts as of the start of the lapse, so the node can still bridge it
+			if r.Acquisition.phase == asking { // a held lock keeps the older date, for bridging
 				g.keys = keysUnproven
 			}
 			r.tally.granted--
@@ -92,7 +89,8 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		server := v.Server
 		if v.Kind == protocol.NoVoteOurs {
-			server = protocol.UnknownServer // not spared as a successor: to bridge, it relies on the server before it
+			// A successor is not exempt here: its bridging relies on the old server's confirmation.
+			server = protocol.UnknownServer
 		}
 		if lapse.Node == v.Node && b.Sent && lapse.Covers(server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
 			v.Answer = protocol.Failed(reasonEvicted)
@@ -100,8 +98,7 @@ func (r *Round) discountEvicted(v *Reply) {
 	}
 }
 
-// askedAt returns when a node's request left, which is after the round's start if the node was reconnecting. A node that the round need not
-// ask counts as asked at the start.
+// askedAt returns when a node's request left, which is after the round's start if the node was reconnecting. For a skipped node it returns the round's start.
 func (r *Round) askedAt(b *Ballot) clock.Instant {
 	if b.Sent {
 		return b.sentAt
@@ -109,11 +106,9 @@ func (r *Round) askedAt(b *Ballot) clock.Instant {
 	return r.start
 }
 
-// attribute makes each server count once. Votes and grants are kept by node, but while host names move, one server may answer for one
-// node and later for another; integration/model/names.go finds two owners if both answers count.
+// attribute makes each server count only once. Votes and grants are stored by node, but while host names move, a server may answer first for one node and then for another. If both answers count, integration/model/names.go finds two owners.
 //
-// So v fails if its server has voted in this round already. What that server has confirmed under another name moves to this one: it must
-// neither count twice, nor bridge by the confirmation of another server.
+// So v becomes a failure if its server has already voted in this round. A confirmation that the server gave as another node moves to v's node: the server must neither count twice, nor bridge on another server's confirmation.
 func (r *Round) attribute(v *Reply) {
 	a, i := r.Acquisition, v.Node
 	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
@@ -127,7 +122,7 @@ func (r *Round) attribute(v *Reply) {
 	}
 	own := &a.proof.grants[i]
 	if v.Absent && !v.Revoked && a.env.Servers.HasMoved(i, r.epoch) {
-		v.Absent = false // this very release may have reached it under its last name
+		v.Absent = false // this release may have reached the server under its old name
 	}
 	for j := range a.proof.grants {
 		g := &a.proof.grants[j]
@@ -144,7 +139,7 @@ func (r *Round) attribute(v *Reply) {
 		}
 	}
 	if v.Kind == protocol.NoVoteOurs && own.seat != v.Seat {
-		own.keys = keysUnproven // this is no restart, but a moved name: the server that has confirmed the lock may still vote
+		own.keys = keysUnproven // a moved name, not a restart: the confirming server may still vote
 	}
 	own.server, own.seat = v.Server, v.Seat
 }

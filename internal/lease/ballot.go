@@ -5,15 +5,14 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Ballot is one node's part in one round. Nearly every answer is a grant, so only the others are kept whole: that saves a third of a round's
-// memory.
+// Ballot is one node's part in one round. Nearly every answer is a grant, so only other answers are stored in full, which saves a third of a round's memory.
 type Ballot struct {
 	Skipped bool // the node is not asked
 	Sent    bool // its request has left
 	Cast    bool // its answer counts for the verdict
-	late    bool // not cast: the answer came after an acquire had failed, and tells whether the vote was split
+	late    bool // not cast: the answer came after the acquire failed, but may show a split vote
 
-	Kind    protocol.Kind // of the answer, like the others of this group
+	Kind    protocol.Kind // this group describes the answer
 	server  protocol.ServerID
 	micros  int64
 	refusal *protocol.Answer // read-only; nil for a grant
@@ -21,7 +20,7 @@ type Ballot struct {
 	sentAt clock.Instant // read before the request left for the first time
 }
 
-// ballots are by node.
+// ballots are indexed by node.
 type ballots []Ballot
 
 // Refusal returns the node's answer. It is empty if the node has granted, or has not answered.

@@ -9,10 +9,10 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// ReasonPending is the reason of a node for which a round has not waited.
+// ReasonPending is the reason given for a node whose answer a round did not wait for.
 const ReasonPending = reason.Symptom("no answer yet")
 
-// Failure is a read-only copy of a round that has not had its effect, and what follows from its answers.
+// Failure is a read-only copy of a failed round, with the conclusions from its answers.
 type Failure struct {
 	PartOf        protocol.Op // what has failed: Acquire, Renew or Release
 	Op            protocol.Op // of this round
@@ -23,21 +23,20 @@ type Failure struct {
 
 	// For acquires.
 	Denial
-	Expiry           time.Duration // until enough of the keys in the way have expired; 0 if unknown
-	Unfenced         bool          // a minority failed in a later round, for the fence or the hold of WithOnce; the others could grant another attempt
-	OnceNotStored    bool          // the lock was granted, but the round for the hold of WithOnce has failed
+	Expiry           time.Duration // until enough conflicting keys have expired; 0 if unknown
+	Unfenced         bool          // a minority failed the fence or WithOnce round; a retry may win
+	OnceNotStored    bool          // the lock was granted, but storing the hold of WithOnce failed
 	Spent, Contested bool          // of Adopt, see judgeAdoption
 }
 
-// Denial is whether the keys of others have made an acquire fail.
+// Denial says whether an acquire has failed because others have the keys.
 type Denial struct {
 	Held     bool // the denials alone rule out a quorum
-	Outvoted bool // they do not, but the acquire would have a quorum with those nodes
+	Outvoted bool // not Held, but the nodes that denied would have completed a quorum
 	Key      int  // the index of the key to wait for
 }
 
-// newFailure copies a round that has failed. For an acquire it also works out what its caller needs in order to go on: whether others have
-// the keys, when those expire, and whether another attempt could succeed at once.
+// newFailure copies a failed round. For an acquire it also works out whether others have the keys, when the keys expire, and whether an immediate retry could succeed.
 func newFailure(r *Round) *Failure {
 	a, t := r.Acquisition, r.tally
 	f := &Failure{PartOf: roundKinds[r.kind].partOf, Op: r.Op, Resources: a.Resources(), Need: t.need, Granted: t.granted,
@@ -61,7 +60,7 @@ func newFailure(r *Round) *Failure {
 	return f
 }
 
-// MayHaveRefusedOthers returns whether the acquire has failed for want of answers, and may have had enough keys to refuse other callers.
+// MayHaveRefusedOthers returns whether the acquire failed for lack of answers, but may have set keys on enough nodes to block other callers.
 func (f *Failure) MayHaveRefusedOthers() bool {
 	keys := 0
 	for _, b := range f.Ballots {
@@ -72,7 +71,7 @@ func (f *Failure) MayHaveRefusedOthers() bool {
 	return f.Unfenced || !f.Held && keys > len(f.Ballots)-f.Need
 }
 
-// HasHolder returns whether the keys of one owner are enough to refuse the acquire. A waiter to whom they are only offered is no owner.
+// HasHolder returns whether a single owner has the keys on enough nodes to refuse the acquire. Offers to waiters do not count.
 func (f *Failure) HasHolder() bool {
 	owned := map[string]int{}
 	for _, b := range f.Ballots {
@@ -89,8 +88,7 @@ func (f *Failure) HasHolder() bool {
 	return false
 }
 
-// CountLateDenials adds to a refused acquire the denials that came after its verdict: the first ones may have named a loser as the holder.
-// It returns nil if there are none.
+// CountLateDenials counts the denials that arrived after an acquire was refused, and returns the updated Failure, or nil if there were none. The first denials may have named a losing contender as the holder.
 func (r *Round) CountLateDenials() *Failure {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -106,8 +104,7 @@ func (r *Round) CountLateDenials() *Failure {
 	return newFailure(r)
 }
 
-// NeedsQueue returns whether an acquire was denied for callers that may never leave the key free: those that queue pass it to each other, and
-// readers overlap. The calls of polling pools do not count even if they have queued, or they would keep each other in the queue for good.
+// NeedsQueue returns whether a polling call must queue, because it was denied by callers that may never leave the key free: queued callers pass the key to each other, and readers overlap. Calls of polling pools do not count even if queued, or they would keep each other in the queue forever.
 func (r *Round) NeedsQueue() bool {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -124,7 +121,7 @@ func (r *Round) NeedsQueue() bool {
 	})
 }
 
-// expiryOf returns how long until the keys in the way have expired on so many nodes; 0 if that is unknown.
+// expiryOf returns how long until the conflicting keys have expired on the given number of nodes; 0 if unknown.
 func (votes ballots) expiryOf(nodes int) time.Duration {
 	var left []time.Duration
 	for _, b := range votes {
@@ -139,9 +136,9 @@ func (votes ballots) expiryOf(nodes int) time.Duration {
 	return left[nodes-1] + time.Millisecond // the nodes count whole milliseconds, rounded down
 }
 
-// obstacle returns the index of the key for which a failed acquire waits. Nodes may name different ones. A fair call waits for the last.
-// An unfair one keeps to its first key while most denials name that. After a tie it changes: one of the two may be a rival's grant in a
-// failing round, or left over on one node. Such a key is soon offered, and the round that follows changes back. One that is held is not.
+// obstacle returns the index of the key for which a failed acquire should wait. Denials may name different keys. A fair call waits for the highest index. An unfair call stays with firstKey while most denials name it.
+//
+// On a tie the call switches, because either key may be only a rival's grant in a failing round, or a leftover on one node. A wrong switch corrects itself: unlike a held key, that key is soon offered, and the next round switches back.
 func (votes ballots) obstacle(firstKey int, fair bool) int {
 	var first, others, last int
 	for _, b := range votes {

@@ -9,17 +9,13 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Each node answers an acquire with a number from its own counter, and the numbers may differ. To take the highest would not do: only one
-// node might know it, and the next owner's quorum could miss that node and get a lower fencing token.
+// Each node answers an acquire with a number from its own counter, and the numbers may differ. Simply taking the highest is unsafe: if only one node knows it, the next owner's quorum could miss that node and get a lower fencing token.
 //
-// So the token must be known to K nodes. A node carries a token if it has the lock's keys, has answered no higher token, and its counter
-// has reached this one. Once K nodes do, every later owner needs a grant from one of them, and gets a higher token.
-// integration/model/fence.go has the proof.
+// So K nodes must know the token. A node "carries" a token if it has the lock's keys, has answered no higher token, and its counter has reached the token. Once K nodes carry the token, every later owner needs a grant from one of them, and gets a higher token. integration/model/fence.go has the proof.
 
 const reasonHigherFence = reason.Text("it has already issued a higher fencing token than this lock's")
 
-// SettleFence chooses the fencing token after the verdict of an acquire: the lowest that K nodes can carry. It returns nil if they do
-// already, or if the acquire has failed. Otherwise it returns a round that raises the nodes that answered less.
+// SettleFence chooses the fencing token after the verdict of an acquire: the lowest token that K nodes can carry. It returns a round that raises the lower counters, or nil if K nodes carry the token already or the acquire has failed.
 func (r *Round) SettleFence() *Round {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -28,17 +24,17 @@ func (r *Round) SettleFence() *Round {
 		return nil
 	}
 	a.fence = a.bid.lowestFence(a.proof.grants, r.tally.need)
-	if r.Proposed == 0 { // the nodes' clocks were not known yet, and their counters may be far behind them
+	if r.Proposed == 0 { // the nodes' time was unknown, and their counters may be far behind it
 		a.fence = max(a.fence, r.votes.grantTime())
 	}
-	if a.bid.carriers(a.proof.grants, a.fence) >= r.tally.need || a.Mode == InTransit { // nobody writes under a lock in transit
+	// Nobody writes under a lock in transit, so its token needs no carriers.
+	if a.bid.carriers(a.proof.grants, a.fence) >= r.tally.need || a.Mode == InTransit {
 		return nil
 	}
 	return newRaise(r)
 }
 
-// newRaise makes the round that raises the counters of the nodes which have granted an acquire with a lower fence than the chosen one. The
-// other nodes are not asked, and count as what the acquire has shown: as grants if they carry the fence already, and otherwise as failures.
+// newRaise makes the round that raises counters to the chosen token. It asks the nodes that granted a lower token, or whose acquire is still in flight. The other nodes count as grants if they carry the token already, and otherwise as denials or failures.
 func newRaise(acquire *Round) *Round {
 	a, kind := acquire.Acquisition, raising
 	if acquire.kind == adopting {
@@ -50,7 +46,7 @@ func newRaise(acquire *Round) *Round {
 		case g.holds() && a.bid.fences[i] == a.fence:
 			r.cast(i, protocol.Answer{Kind: protocol.Granted})
 		case g.holds() && g.mayCarry(a.bid.fences[i], a.fence), g.unanswered > 0:
-			continue // it is asked, behind its acquire if that has not been answered
+			continue // ask the node; the request follows any unanswered acquire
 		case g.holds():
 			r.cast(i, protocol.Failed(reasonHigherFence))
 		case acquire.votes[i].Kind == protocol.Denied:
@@ -66,8 +62,7 @@ func newRaise(acquire *Round) *Round {
 	return r
 }
 
-// lowestFence returns the smallest token that need of the nodes can carry. A node can be raised to a token but never lowered, so that is
-// the need-th lowest answer. At least need nodes must have granted.
+// lowestFence returns the smallest token that need nodes can carry. Counters can be raised but never lowered, so this is the need-th lowest answer. At least need nodes must have granted.
 func (b *bid) lowestFence(grants []grant, need int) uint64 {
 	var buf [16]uint64
 	answers := buf[:0]
@@ -90,13 +85,12 @@ func (b *bid) carriers(grants []grant, chosen uint64) (n int) {
 	return n
 }
 
-// mayCarry returns whether the node carries the chosen token once its counters are raised. It must not have answered more. And no
-// copy of the acquire may still be applied there: that could set the keys again after another client had them.
+// mayCarry returns whether the node will carry the chosen token once its counters are raised. The node must not have answered a higher token. Nor may a copy of the acquire still be applied there: the copy could set the keys again after another client had them.
 func (g *grant) mayCarry(answered, chosen uint64) bool {
 	return answered > 0 && answered <= chosen && !g.inDoubt
 }
 
-// grantTime returns the median time of the grants, in microseconds since 1970; 0 if that cannot be a fencing token. There must be a grant.
+// grantTime returns the median server time of the grants, in microseconds since 1970, or 0 if it exceeds fence.Max. There must be a grant.
 func (votes ballots) grantTime() uint64 {
 	var times []uint64
 	for _, b := range votes {
@@ -111,8 +105,7 @@ func (votes ballots) grantTime() uint64 {
 	return 0
 }
 
-// ableToCarry counts the nodes that could carry another token than that of a failed raise. The first answers have chosen that one. If one
-// of those nodes fails, the later ones cannot take its place: they answered a higher token, or were not asked yet.
+// ableToCarry counts, after a failed raise, the nodes that could carry the token of a new attempt. The fastest grants chose this attempt's token. If one of those nodes then fails, slower nodes cannot replace it if they answered a higher token or were not asked yet.
 func (votes ballots) ableToCarry() (n int) {
 	for _, b := range votes {
 		if why := b.Refusal().Why; !b.Cast || b.Kind == protocol.Granted || why == reasonHigherFence || why == ReasonPending {

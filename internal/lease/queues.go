@@ -4,20 +4,20 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Ticket is a call's standing in the nodes' queues of waiters. The first release of its acquisition uses it up.
+// Ticket is a call's state in the nodes' queues of waiters. The acquisition's first release consumes the ticket.
 type Ticket struct {
 	Place  protocol.Place // NoPlace: the call does not wait
 	Queued bool           // a node has denied the call, and so knows its place
-	served bool           // it got the lock
+	served bool           // the call got the lock
 }
 
 // QueueUpdate is what a release does to the nodes' queues of waiters, besides removing the token.
 type QueueUpdate struct {
 	Action   protocol.Action // travels with the release
-	AllNodes bool            // nodes without the token get it, too: they may have offered us the keys since they denied them
-	WasHeld  bool            // so the next call of this process has its turn, and may replace the action
+	AllNodes bool // also tell skipped nodes, which may have offered us the keys meanwhile
+	WasHeld  bool // the lock was held: this process's next waiter may replace Action
 
-	// A MultiLock that was denied stands in the queues of these keys, with this place. The nodes that granted it do not know that yet.
+	// A denied MultiLock waits in the queues of these keys, with this place. The nodes that granted its acquire have yet to be told.
 	WaitsFor []string
 	Place    protocol.Place
 }
@@ -33,11 +33,12 @@ func (b *bid) queueUpdate(mode Mode, keys []string) QueueUpdate {
 		return QueueUpdate{Action: protocol.GiveBack(b.predecessor)}
 	case b.Place == protocol.NoPlace:
 		return QueueUpdate{}
-	case !b.denial.Held && !b.denial.Outvoted: // too few nodes answer: at the head of a queue, this call would only delay others
+	case !b.denial.Held && !b.denial.Outvoted:
+		// Too few nodes answer. At the head of a queue, this call would only delay others.
 		return b.leave()
-	case len(keys) == 1: // it still waits
+	case len(keys) == 1: // the call still waits
 		return QueueUpdate{Action: protocol.Join(b.Place)}
-	case b.Place.IsFair(): // it waits for all of its keys, and keeps what it is offered
+	case b.Place.IsFair(): // the call waits for all its keys, and keeps what it is offered
 		return QueueUpdate{Action: protocol.Stay(b.Place), WaitsFor: keys, Place: b.Place}
 	}
 	return QueueUpdate{Action: protocol.Stay(b.Place), AllNodes: true, WaitsFor: keys[b.denial.Key : b.denial.Key+1], Place: b.Place}

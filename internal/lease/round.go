@@ -10,26 +10,24 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// Round is one question asked of all nodes at once. Its sender calls Sending before each request leaves, and Answered once for each
-// node that it Asks.
+// Round is one request to all nodes at once. The sender calls Sending before each node's request leaves, and Answered once for each node for which Asks is true.
 //
-// A request that times out counts as silent, and the round is decided without it. The server may still apply it. So that node stays in
-// doubt, and gets a release when the lock ends, whatever it answers later.
+// A node that times out counts as silent, and the round is decided without it. The server may still apply the request, so the node stays in doubt, and gets a release when the lock ends, whatever it answers later.
 type Round struct {
 	protocol.Question               // read-only once the first request has left
-	Acquisition       *Acquisition  // read-only once the round is sent, like the others of this group
-	Lateness          time.Duration // how much later than planned the watchdog began it
-	Scheduled         bool          // the watchdog has begun it, and no caller waits for it
-	Done              chan struct{} // its sender closes it at the verdict; nil if no caller waits for that
+	Acquisition       *Acquisition  // this group is read-only once the round is sent
+	Lateness          time.Duration // how late the watchdog began the round
+	Scheduled         bool          // begun by the watchdog; no caller waits
+	Done              chan struct{} // closed by the sender at the verdict; nil if nobody waits
 	kind              roundKind
-	firstKey          int            // index of the lock's key with which Keys begins, see beginWith
-	countsFrom        *clock.Instant // not nil: its grants count from then, so that it does not prolong a fixed lease
-	epoch             protocol.Epoch // releases: in which their nodes were chosen
+	firstKey          int            // the lock's index of Keys[0], see beginWith
+	countsFrom        *clock.Instant // if set, grants count from then: a fixed lease must not grow
+	epoch             protocol.Epoch // of a release: when its nodes were chosen
 
 	// Guarded by Acquisition.mu.
 	begun       bool // a request has left
-	limited     bool // it has asked to be cut off, see Effects
-	endsWork    bool // it is the first round of a minimum hold, and its Unlock has not returned
+	limited     bool // a cutoff was requested, see Effects.CutOff
+	endsWork    bool // the first round of a minimum hold, while its Unlock has not returned
 	verdict     Verdict
 	start       clock.Instant // read before the first request left
 	answersDue  clock.Mono    // when Expire is due
@@ -42,10 +40,9 @@ type Round struct {
 // longestBackstop limits how long a round waits for a node that neither answers nor reports a timeout.
 const longestBackstop = 30 * time.Second
 
-// newRound makes a round for all nodes, which gives the keys an expiry of ttl.
+// newRound makes a round for all nodes. ttl is the expiry to set or, for a release, the longest expiry that the keys may have.
 //
-// A round that may set the keys also raises the nodes' counters to the lock's fencing token, so that a node which has lost them learns it
-// again. A token that is years ahead of the clocks is left out: it would damage each counter again that an operator has just repaired.
+// A round that may set the keys also raises the nodes' counters to the lock's fencing token, which restores lost counters. A token that is years ahead of the clocks is left out, because it would again damage counters that an operator has just repaired.
 func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
 	env := a.env
 	r, votes := newPerNode[Round, Ballot](env.N)
@@ -63,14 +60,16 @@ func newRound(kind roundKind, a *Acquisition, ttl time.Duration) *Round {
 		switch {
 		case a.phase == held && env.Fences.IsFromTheFuture(a.fence, env.Clock.Mono()):
 			r.Fence = fence.Text(0)
-		case a.fence > 0: // an acquire proposes one when it leaves
+		case a.fence > 0: // an acquire gets its proposal in Sending
 			r.Fence = fence.Text(a.fence)
 		}
 	}
 	switch {
-	case a.Mode == InTransit && r.Op.MayCreate(): // the keys expire at the handoff's limit, so that the limit holds without us
+	case a.Mode == InTransit && r.Op.MayCreate():
+		// The keys expire at the handoff's limit, so that the limit holds without this process.
 		r.Millis = max(1, min(r.Millis, protocol.Millis(a.proof.keep().left(env.Clock.Now()))))
-	case r.Op == protocol.Renew && (a.MinHold > 0 || a.proof.IsLease()): // applied late, it must not shorten a long expiry
+	case r.Op == protocol.Renew && (a.MinHold > 0 || a.proof.IsLease()):
+		// A renewal that is applied late must not shorten a long expiry.
 		r.Op = protocol.Lengthen
 	}
 	return r
@@ -88,7 +87,7 @@ func (r *Round) skip(i int) {
 	r.outstanding--
 }
 
-// Asks returns whether node i gets a request. That never changes.
+// Asks returns whether node i gets a request. The result never changes.
 func (r *Round) Asks(i int) bool { return !r.votes[i].Skipped }
 
 // Verdict returns the outcome so far. A round that skips nodes may be decided before it is sent.
@@ -105,9 +104,7 @@ func (r *Round) NeedsAll() bool {
 	return r.verdict == Undecided && r.tally.nodes-r.tally.silent <= r.tally.need
 }
 
-// Sending returns whether the request for node i may leave now. It may not if nobody wants it any more, or if it can no longer be answered
-// in time. A request that leaves may create the keys, so its node gets a release later. Both are decided under one mutex: no request can
-// slip out after the release.
+// Sending returns whether the request for node i may leave now. A request that may create the keys is dropped if the lock has ended, the acquire's validity is used up, or the round is superseded. Otherwise its node is marked for a later release. Both happen under one mutex, so no request can slip out after the release.
 func (r *Round) Sending(i int, now clock.Instant) bool {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -133,12 +130,9 @@ func (r *Round) Sending(i int, now clock.Instant) bool {
 	return true
 }
 
-// Expire counts the nodes that have not answered in time as silent. It returns when to call it next: within a node timeout, because
-// requests may still wait to be sent.
+// Expire counts the nodes that have not answered in time as silent. It returns the delay until the next call, which is at most a node timeout, because requests may still be unsent.
 //
-// Only the transport can tell a silent server from an answer that we have not read yet, so timeouts are its job. A round has a limit only
-// against a user's connection that hangs, or if a short TTL has cut its timeout below that of the transport. Even then it
-// waits until the transport has found the node late, unless its timeout is too short for that.
+// Timeouts are the transport's job, because only the transport can tell a silent server from an unread answer. Expire is a backstop for two cases: a user-supplied connection hangs, or a short TTL has cut the round's timeout below the transport's. In the second case Expire still waits for the transport to find the node late, unless the round's timeout is below BaseTimeout.
 func (r *Round) Expire() (next time.Duration, e Effects) {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -156,7 +150,7 @@ func (r *Round) expire() (next time.Duration, e Effects) {
 		}
 		isLate, waited := isShort && env.Servers.IsLate(i), now.Sub(b.sentAt.Mono)
 		switch {
-		case !b.Sent && (!isLate || now < r.answersDue): // its time has not begun
+		case !b.Sent && (!isLate || now < r.answersDue): // unsent, so its timeout has not begun
 		case b.Sent && waited < r.Timeout:
 			next = min(next, r.Timeout-waited)
 		case isLate, r.Timeout < env.BaseTimeout, waited >= backstop:
@@ -171,7 +165,7 @@ func (r *Round) expire() (next time.Duration, e Effects) {
 	return next, e
 }
 
-// CutOff decides a round without its slowest nodes, if the reason for which it asked for that still holds, see conclude.
+// CutOff decides a round without its slowest nodes, if conclude's reason for requesting the cutoff still holds.
 func (r *Round) CutOff() Effects {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -191,7 +185,7 @@ func (r *Round) Abandon() {
 	r.decide(r.tally.abandoned())
 }
 
-// count casts node i's vote, unless it comes too late for that. A late answer to a failed acquire is kept for Contest.
+// count casts node i's vote, unless the round is decided or the node has voted. A late answer to a failed acquire is kept for Contest.
 func (r *Round) count(i int, v protocol.Answer) Effects {
 	a, b := r.Acquisition, &r.votes[i]
 	if r.verdict != Undecided || b.Cast {
@@ -208,6 +202,7 @@ func (r *Round) count(i int, v protocol.Answer) Effects {
 	return r.conclude()
 }
 
+// cast stores v in node i's ballot, and adds it to the tally.
 func (r *Round) cast(i int, v protocol.Answer) {
 	b := &r.votes[i]
 	b.setAnswer(v)
@@ -215,24 +210,21 @@ func (r *Round) cast(i int, v protocol.Answer) {
 	r.tally.add(v.Kind)
 }
 
-// conclude decides the round as soon as its tally does, with five exceptions. None of them makes a lock: they only delay a release, or
-// hasten or delay the failure of an acquire.
+// conclude decides the round as soon as the tally has a verdict, with five exceptions. No exception grants a lock: they only delay a release, or hasten or delay the failure of an acquire.
 func (r *Round) conclude() Effects {
 	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {
 	case r.kind == unlocking && !r.judgeUnlock():
 		// The pending answers may still show a loss.
 	case v == Undecided && !r.limited && t.granted+t.denied >= t.need && r.isSplitTry():
-		// The first K answers show a split vote, so the other nodes get only a quarter longer. The contenders can settle it without them,
-		// but only if all give their grants back at about the same time.
+		// The first K answers show a split vote, so wait only a quarter longer for the other nodes. The contenders can settle the vote without those nodes, but only if all release their grants at about the same time.
 		return r.limit(max(ShortestStep, env.Clock.Mono().Sub(r.start.Mono)/4))
 	case v == Refused && t.pending() > 0 && t.granted+t.denied < protocol.Majority(t.nodes) && r.isSplitTry():
-		// Fewer than a majority can refuse a try, but they cannot tell a new holder from a split vote.
+		// A minority can refuse a TryLock, but cannot tell a new holder from a split vote.
 	case v == Refused && t.pending() > 0 && r.awaitsHolder():
-		// The denials so far may all be for abandoned attempts.
+		// The denials so far may all come from keys of abandoned attempts.
 	case v == Won && r.kind == unlocking && env.Polls && r.begun && t.pending() > 0:
-		// The Unlock of a polling pool waits for all nodes, as other libraries do, but at most twice as long as for its quorum. Otherwise a
-		// caller that locks again at once would leave the key free on fewer nodes than theirs, and get most locks.
+		// The Unlock of a polling pool waits for all nodes, as other libraries do, but at most twice as long as for its quorum. Otherwise a caller that locks again at once would leave the key free on fewer nodes than the clients of those libraries do, and would win most locks.
 		return r.limit(env.Clock.Mono().Sub(r.start.Mono))
 	case v != Undecided:
 		return r.decide(v)
@@ -240,7 +232,7 @@ func (r *Round) conclude() Effects {
 	return Effects{}
 }
 
-// limit asks for a cutoff after d, unless the round has one already.
+// limit requests a cutoff after d, at most once per round.
 func (r *Round) limit(d time.Duration) Effects {
 	if r.limited {
 		return Effects{}
@@ -249,7 +241,7 @@ func (r *Round) limit(d time.Duration) Effects {
 	return Effects{CutOff: r, CutOffIn: d}
 }
 
-// decide sets the verdict, unless there is one already.
+// decide sets the verdict, unless the round is already decided.
 func (r *Round) decide(v Verdict) Effects {
 	if r.verdict != Undecided {
 		return Effects{}

@@ -6,8 +6,7 @@ import (
 
 // tally counts the answers to one round. It knows neither nodes nor time.
 //
-// Rule 1 of docs/safety.md: a new lock needs K grants, and a renewal a majority. Any two such sets share a node, which cannot have given its
-// keys to two owners.
+// Rule 1 of docs/safety.md: a new lock needs K grants, and a renewal a majority. Any two such sets share a node, which cannot have given its keys to two owners.
 type tally struct {
 	nodes      int
 	need       int // grants that win the round
@@ -15,9 +14,9 @@ type tally struct {
 
 	granted, denied, silent int // until the verdict
 
-	// What the answers say against a held lock, also after the verdict.
-	lacking int // nodes that vote, and did not have the token before the deadline
-	revoked int // those of them that had an operator's mark in its place
+	// Evidence of a loss, counted also after the verdict.
+	lacking int // voting nodes that lacked the token before the deadline
+	revoked int // lacking nodes that had a revocation mark instead
 }
 
 // Verdict is the outcome of a round.
@@ -46,16 +45,14 @@ func (t tally) pending() int { return t.nodes - t.granted - t.denied - t.silent 
 
 // verdict returns the outcome as soon as the pending answers cannot change it, so that a slow node does not set the pace.
 //
-// A round that can no longer be won may still have to wait. Refused says that others have the keys, and Unknown that too few nodes have
-// answered, and callers act differently on these. A renewal that an operator's marks have refused waits, too, until it can tell whether
-// they keep rivals out.
+// A round that can no longer be won may still have to wait, because callers act differently on Refused (others have the keys) and Unknown (too few nodes answered). A renewal that revocation marks have refused also waits, until it can tell whether the marks keep rivals out.
 func (t tally) verdict() Verdict {
 	switch {
 	case t.granted >= t.need:
 		return Won
 	case t.isRefused():
 		if t.pending() > 0 && t.revoked > 0 && t.lossReason(t.granted) != Revoked {
-			return Undecided // the others tell whether a rival can have it
+			return Undecided // the pending answers tell whether a rival can get the lock
 		}
 		return Refused
 	case t.granted+t.pending() < t.need && t.granted+t.silent >= t.need:
@@ -72,20 +69,18 @@ func (t tally) abandoned() Verdict {
 	return Unknown
 }
 
-// isRefused returns whether the round would fail even if all nodes that have not denied it granted.
+// isRefused returns whether the denials alone make the round fail.
 func (t tally) isRefused() bool { return t.nodes-t.denied < t.need }
 
 // isLost returns whether no majority can have had the token.
 func (t tally) isLost() bool { return t.nodes-t.lacking < protocol.Majority(t.nodes) }
 
-// isSettled returns whether a release need not wait for the answers that are pending: they cannot show a loss that is not known yet. So a
-// majority that had the token settles it. A node that a renewal has just refilled is not part of that majority: the other answers to that
-// renewal may still show a loss.
+// isSettled returns whether a release can ignore the pending answers, because they cannot show a new loss. This is so once a majority had the token. The refills, nodes that a renewal has just refilled, do not count towards the majority: the other answers to that renewal may still show a loss.
 func (t tally) isSettled(refills int) bool {
 	return t.pending() == 0 || t.isLost() || t.nodes-t.lacking-t.pending()-refills >= protocol.Majority(t.nodes)
 }
 
-// lossReason returns Revoked only if the marks, and the nodes that still hold the lock, leave a rival too few nodes.
+// lossReason returns Revoked if the revocation marks and the nodes still holding the lock leave a rival too few nodes, and otherwise Taken.
 func (t tally) lossReason(holding int) Reason {
 	if t.revoked > 0 && t.nodes-t.revoked-holding < t.rivalNeeds {
 		return Revoked
