@@ -5,26 +5,20 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Rule 10 of docs/safety.md. If restarted nodes could confirm nothing, a rolling restart would end every lock that is held for long. So a node
-// in its restart delay, which grants no lock, can bridge one that it had confirmed:
+// Bridging is rule 10 of docs/safety.md. If restarted nodes could confirm nothing, a rolling restart would end every long-held lock. So a node in its restart delay, which grants no locks, may still confirm a lock that it had confirmed before:
 //
 //	confirmed        restart or failover        renewed                  confirmed + validity
 //	    |--- has our key ---|--- grants nothing ---|--- has our key again ---|--->
 //	                                               |<---- more than F ------>|
 //
-// At no time could it grant the lock to another client, and a replaced master stops before its copy of the key expires. So the renewal
-// counts, and is the confirmation for the next one. The lock's own deadline proves none of this: it may rest on other nodes, while a rival
-// still counts a grant that this one has forgotten. integration/model/bridge.go checks the rule.
+// At no time could the node grant the lock to another client, and a replaced master stops before its copy of the key expires. So the renewal counts, and the next renewal can bridge from it. The lock's own deadline proves none of this: the deadline may rest on other nodes, while a rival still counts a grant that this node has forgotten. integration/model/bridge.go checks the rule.
 //
-// It assumes that the waiting server succeeds the one that has confirmed. Round.attribute checks that by their seats, but an empty server
-// takes the seat of the name that leads to it. If that is another node's name, only F separates the grants that it has forgotten from the
-// expiry of our key; see docs/internals/voting.md#bridging.
+// The rule assumes that the waiting server is the successor of the server that confirmed. Round.attribute compares their seats, but an empty server takes the seat of whichever name leads to it. If the name is another node's, only F separates the server's forgotten grants from the expiry of our key; see docs/internals/voting.md#bridging.
 
 // maxRenewalsPerTTL bounds the load that a waiting node with a flapping connection causes.
 const maxRenewalsPerTTL = 30
 
-// RenewToBridge brings the next renewal forward if node i, which has begun to wait, can still bridge the lock. It may have missed a
-// renewal, and the next regular one would come too late.
+// RenewToBridge brings the next renewal forward if node i, whose restart delay has begun, can still bridge the lock. The node may have missed a renewal, and the next regular renewal would come too late.
 func (a *Acquisition) RenewToBridge(i int) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -36,13 +30,13 @@ func (a *Acquisition) RenewToBridge(i int) Effects {
 	return Effects{Reschedule: due}
 }
 
-// bridge returns whether node i's renewal counts although it has no vote.
+// bridge returns whether node i's answer to a renewal counts although the node has no vote. If not, bridge may void the node's last confirmation.
 func (r *Round) bridge(i int) bool {
 	a := r.Acquisition
 	switch why := a.env.Voters.Abstention(i); {
 	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
 		return true
-	case why == protocol.Unexplained: // its confirmation stands, as if it had not answered
+	case why == protocol.Unexplained: // the confirmation stands, as if the node were silent
 	case why == protocol.Waiting && a.proof.mayBridge(i, a.env.Clock.Now(), a.env):
 		return true
 	default:

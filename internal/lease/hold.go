@@ -8,8 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// Keys may outlast a lock's validity: the restart guard bounds how long a lock is trusted without a confirmation, not how long its keys
-// stay. Three features rest on that, and integration/model/outlive.go checks the rules:
+// Keys may outlast a lock's validity: the restart guard bounds how long a lock is trusted without a confirmation, not how long its keys stay. Three features rely on this, and integration/model/outlive.go checks the rules:
 //
 //	                        expiry of the keys             deadline
 //	any acquire             TTL                            by the TTL
@@ -17,26 +16,26 @@ import (
 //	WithOnce                max(TTL, rest of the hold)     by the TTL
 //	hold after Unlock       rest of the hold               none: no work relies on it, so silent nodes do not end it
 //
-// The acquire itself always uses the TTL. Otherwise one that fails would leave long keys on the nodes that miss its release.
+// The acquire itself always uses the TTL. Otherwise a failed acquire would leave long-lived keys on the nodes that miss its release.
 
-// longKeys is the state of these features, and of a lock in transit. Other locks have none, and the methods below return zero for them.
+// longKeys is the state of these features, of a lock in transit, and of ExtendFor. Other locks have none.
 type longKeys struct {
 	lifetime  Span // of a long lease that is held, or of a minimum hold that has begun
-	keep      Span // the lock is held for so long, even without handles
+	keep      Span // the minimum hold or handoff limit: the lock stays held even without handles
 	hold      holdState
-	workLost  bool // the hold has begun with a loss
-	unlocking bool // the hold has begun with an Unlock, whose round has no verdict yet
+	workLost  bool // the hold began with a loss, see loseWork
+	unlocking bool // the hold began with an Unlock whose round has no verdict yet
 
 	resizing *resizing // nil before ExtendFor
 }
 
-// holdState is how far the part of a minimum hold has got that follows the last Unlock.
+// holdState is the progress of the rest of a minimum hold. The hold "begins" when the last handle leaves.
 type holdState uint8
 
 const (
 	holdNotBegun holdState = iota
 	holdUnconfirmed
-	holdStored // a majority has its expiry, so it outlives this process
+	holdStored // a majority has set the expiry, so the hold outlives this process
 )
 
 func newLongKeys(r *Spec) *longKeys {
@@ -48,7 +47,7 @@ func newLongKeys(r *Spec) *longKeys {
 
 var noLongKeys longKeys
 
-// orZero is for reading only.
+// orZero returns k, or a read-only zero value if k is nil.
 func (k *longKeys) orZero() *longKeys { return cmp.Or(k, &noLongKeys) }
 
 // lifetime, keep and hold return the fields of longKeys, or zero for a lock that has none.
@@ -56,12 +55,10 @@ func (p *proof) lifetime() Span  { return p.long.orZero().lifetime }
 func (p *proof) keep() Span      { return p.long.orZero().keep }
 func (p *proof) hold() holdState { return p.long.orZero().hold }
 
-// awaitsUnlock returns whether Unlock has yet to hear if the lock lasted for the work. The end of the hold waits for that, or else the request
-// could be dropped.
+// awaitsUnlock returns whether Unlock still waits to learn if the lock lasted until the work ended. The hold must not end before then, or Unlock's request could be dropped.
 func (p *proof) awaitsUnlock() bool { return p.long.orZero().unlocking }
 
-// longestExpiry returns for how long a node may keep the keys if it misses their release. The transport has to repeat the release for that
-// long, or a node that comes back would keep a dead lock for the whole lease or hold.
+// longestExpiry returns how long a node may keep the keys if it misses their release. The transport must retry the release for that long, or a node that comes back would keep a dead lock for the whole lease or hold.
 func (p *proof) longestExpiry(policy *Policy, d clock.Drift) time.Duration {
 	if s := p.resized(); s != nil {
 		return s.longest + d.Allowance(s.longest)
@@ -80,8 +77,7 @@ func (a *Acquisition) StoreOnce() *Round {
 	return newRound(storingOnce, a, max(a.proof.TTL, a.MinHold))
 }
 
-// EarlyHold makes a renewal that stores the minimum hold of work that outlasts its pool, and so cannot store it itself. It returns nil if
-// none is needed.
+// EarlyHold makes a renewal that stores the minimum hold in advance, for work that outlasts its pool and so cannot store the hold at Unlock. It returns nil if no renewal is needed.
 func (a *Acquisition) EarlyHold() *Round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -97,7 +93,7 @@ func (a *Acquisition) needsEarlyHold(now clock.Instant) bool {
 	return a.phase == held && a.handles != nil && !a.proof.Fixed && 0 < valid && valid < a.proof.keep().left(now)
 }
 
-// beginHold begins the rest of the minimum hold once the last handle has left. It returns whether that has yet to be stored.
+// beginHold begins the rest of the minimum hold if the last handle has left. It returns whether the hold has begun and has yet to be stored.
 func (a *Acquisition) beginHold(now clock.Instant) bool {
 	p := &a.proof
 	if a.phase != held || a.handles != nil || a.MinHold == 0 || p.keep().left(now) <= 0 {
@@ -109,14 +105,13 @@ func (a *Acquisition) beginHold(now clock.Instant) bool {
 	return p.hold() == holdUnconfirmed
 }
 
-// mayForgetHold returns whether all that is left of the lock is a stored minimum hold that nobody has to renew.
-// One that ends before the waiters' next poll is kept, so that its release wakes them.
+// mayForgetHold returns whether only a stored minimum hold is left of the lock, and needs no renewals. A hold that may end before the waiters' next poll is kept, so that its release wakes them.
 func (a *Acquisition) mayForgetHold() bool {
 	return a.env.ForgetsHolds && a.phase == held && a.proof.hold() == holdStored && !a.proof.awaitsUnlock() &&
 		a.proof.keep().left(a.env.Clock.Now()) >= protocol.PollEvery
 }
 
-// hasAbandonedHold returns whether a minimum hold has begun and is not over, although no majority has stored it. WithOnce did so in advance.
+// hasAbandonedHold returns whether a minimum hold has begun and is not over, although no majority has stored it. The hold of WithOnce was stored by the acquire.
 func (a *Acquisition) hasAbandonedHold() bool {
 	return a.proof.hold() == holdUnconfirmed && !a.Once && a.proof.lifetime().left(a.env.Clock.Now()) > 0
 }
@@ -128,7 +123,7 @@ func newHoldRound(a *Acquisition) *Round {
 	return r
 }
 
-// HoldFailure returns why a finished renewal has not stored the minimum hold; nil if the hold is stored or over.
+// HoldFailure returns why a finished renewal, which may be from EarlyHold, has not stored the minimum hold; nil if the hold is stored or over.
 func (r *Round) HoldFailure() *Failure {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -140,16 +135,14 @@ func (r *Round) HoldFailure() *Failure {
 	return newFailure(r)
 }
 
-// MayWinNext returns whether a renewal has failed, but not been refused, with nodes that lacked the keys. A node that was refilled counts
-// from the next round.
+// MayWinNext returns whether repeating a failed renewal may succeed: the round was not refused, and some nodes lacked the keys. A refilled node counts from the next round.
 func (r *Round) MayWinNext() bool {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
 	return r.verdict == Unknown && r.tally.denied > 0
 }
 
-// isSuperseded returns whether a round is a renewal from before the last Unlock, of a lock whose minimum hold has begun since. If it were
-// still sent, it would give the keys a TTL in place of the rest of the hold.
+// isSuperseded returns whether the round is a renewal from before the lock's minimum hold began. Sending it would give the keys a TTL instead of the rest of the hold.
 func (r *Round) isSuperseded() bool {
 	return r.Acquisition.proof.hold() != holdNotBegun && r.Op != protocol.Hold
 }

@@ -13,10 +13,10 @@ type Loss struct {
 	Reason    Reason
 	Resources []string
 	Deadline  time.Time // when the validity ends, or ended
-	Failure   *Failure  // the round that explains it; nil if none does
+	Failure   *Failure  // the round that explains the loss, if any
 	Ahead     bool      // the lock is not lost yet: its grace begins
 
-	worded error // by Env.LossError
+	worded error // the result of Env.LossError
 }
 
 // Reason is the cause of a loss.
@@ -27,10 +27,10 @@ const (
 	LeaseOver               // the time of WithLease is over
 	MaxHold                 // the time of WithMaxHold is over
 	Taken                   // so many nodes lack the token that no majority has it
-	Revoked                 // the same, but an operator's marks keep rivals out until the deadline
+	Revoked                 // like Taken, but revocation marks keep rivals out until the deadline
 )
 
-// trouble is what comes before a loss at the deadline.
+// trouble holds the warning signs that precede a loss at the deadline.
 type trouble struct {
 	failedRenewal *Failure // the last renewal, if it failed
 	grace         *Loss    // nil until the grace begins
@@ -38,8 +38,7 @@ type trouble struct {
 
 func (t *trouble) hasGrace() bool { return t != nil && t.grace != nil }
 
-// CheckDeadline ends a lock whose deadline has passed, and begins its grace when that is due. isHeld is also true if only its minimum
-// hold goes on.
+// CheckDeadline ends a lock whose deadline has passed, or begins the grace when it is due. isHeld is also true if only the minimum hold remains.
 func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,11 +57,11 @@ func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	return a.lose(why), false
 }
 
-// lose ends the handles of a held lock. Before the deadline, they keep the keys that are left: the work needs time to stop, and a release
-// would let the next owner in at once.
+// lose ends the handles of a held lock because of a loss. Before the deadline, the handles keep the remaining keys: the work needs time to stop, and a release would let the next owner in at once.
 func (a *Acquisition) lose(why *Loss) Effects {
 	report := ReportLost
-	if a.handles == nil && (why.Reason == LeaseOver || why.Reason == MaxHold) { // kept for as long as agreed, after the work
+	// The work is over and the lock has reached its agreed end: nothing was lost.
+	if a.handles == nil && (why.Reason == LeaseOver || why.Reason == MaxHold) {
 		report = ReportReleased
 	}
 	a.enter(draining, why.Err())
@@ -74,8 +73,7 @@ func (a *Acquisition) lose(why *Loss) Effects {
 	return Effects{Release: ended, Report: a.report(report), Err: why.Err()}
 }
 
-// loseWork ends the handles at the deadline of a lock whose minimum hold goes on. A release would let another host run the job again, so
-// the rest of the hold begins in its place.
+// loseWork ends the handles at the deadline of a lock whose minimum hold goes on. A release would let another host run the job again, so the rest of the hold begins instead.
 func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
 	for a.handles != nil {
 		a.handles.lose(why)
@@ -95,7 +93,7 @@ func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
 	return min(a.proof.remaining(now)-a.Grace, clock.Forever)
 }
 
-// beginGrace ends the ctx of each handle, but not the handle. The work gets time to stop while the lock is still valid.
+// beginGrace cancels each handle's contexts without ending the handle, so that the work can stop while the lock is still valid.
 func (a *Acquisition) beginGrace(now clock.Instant) {
 	a.trouble = cmp.Or(a.trouble, new(trouble))
 	a.trouble.grace = newLoss(a, Loss{Reason: a.proof.expiryReason(now), Ahead: true})
@@ -107,12 +105,12 @@ func (a *Acquisition) beginGrace(now clock.Instant) {
 	}
 }
 
-// newLoss completes a loss with what the lock knows.
+// newLoss fills in the rest of loss from the acquisition.
 func newLoss(a *Acquisition, loss Loss) *Loss {
 	if loss.Reason == Silence && a.trouble != nil {
 		loss.Failure = a.trouble.failedRenewal
 	}
-	at := a.env.Wall() // first: a pause between the two readings must not make the deadline later
+	at := a.env.Wall() // read first, so that a pause cannot make the deadline later
 	loss.Resources, loss.Deadline = a.Resources(), at.Add(a.proof.proven(a.env.Clock.Now()))
 	loss.worded = a.env.LossError(&loss)
 	return &loss
@@ -126,8 +124,7 @@ func (loss *Loss) Err() error {
 	return loss.worded
 }
 
-// weigh counts an answer that lacks the token as evidence of a loss. The lock is lost once so many voting nodes lack it in one round that
-// no majority can have had it, because another client may then have had a quorum.
+// weigh counts an answer that lacks the token as evidence of a loss. The lock is lost once so many voting nodes lack the token in one round that no majority can have had it: another client may then have had a quorum.
 //
 // Answers count after the verdict, too. A renewal sets missing keys again, so no later round would see what this one has seen, and the
 // caller would never learn that its work was unprotected.
@@ -137,7 +134,7 @@ func (r *Round) weigh(v *Reply) {
 		p.refilledAt = max(p.refilledAt, r.start.Mono)
 	}
 	switch r.kind {
-	case unlocking: // it may have the token only by a refill, after which no majority has confirmed the lock
+	case unlocking: // a refill counts as lacking until a majority has confirmed the lock again
 		lacks = lacks || p.grants[v.Node].keys == keysRefilled && p.confirmedAt.Mono < p.refilledAt
 	case renewing:
 		lacks = lacks || v.Kind == protocol.Denied || v.Kind == protocol.Refilled
@@ -153,19 +150,16 @@ func (r *Round) weigh(v *Reply) {
 	}
 }
 
-// mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is evidence of a loss. That is so until the
-// lock's end.
+// mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is evidence of a loss. This is true until the lock's end.
 //
-// A short minimum hold may end while the answers to Unlock, or to a renewal before it, are on their way. These still tell whether the work
-// was protected, as long as its own deadline has not passed. But they tell nothing if an unanswered request may have cut the expiry on that
-// node.
+// A short minimum hold may end while the answers to Unlock, or to an earlier renewal, are in flight. Until the validity runs out, these answers still tell whether the work was protected, unless an unanswered request may have shortened the expiry on the node.
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
 	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && p.validityLeft(now) > 0
 }
 
-// noteLoss records a loss as soon as the evidence shows it, so that no handle is unlocked with nil before the renewal is finished.
+// noteLoss records a loss as soon as the evidence shows it, so that no Unlock returns nil while the renewal is unfinished.
 func (r *Round) noteLoss() {
 	if a := r.Acquisition; a.seenLoss == nil && r.evidence().isLost() {
 		a.seenLoss = newLoss(a, Loss{Reason: r.lossReason()})
@@ -175,10 +169,9 @@ func (r *Round) noteLoss() {
 	}
 }
 
-// evidence returns what the round has found against the lock.
+// evidence returns the tally by which a loss is judged.
 //
-// A restarted node has forgotten an operator's revocation together with the keys, and would bridge the lock as if nothing had happened. So
-// once any node shows a revocation, those that bridge the lock count as revoked, too.
+// A restarted node has forgotten an operator's revocation together with the keys, and would still bridge the lock. So once any node shows a revocation, the bridging nodes count as revoked, too.
 func (r *Round) evidence() tally {
 	t := r.tally
 	if t.revoked > 0 {
@@ -190,15 +183,14 @@ func (r *Round) evidence() tally {
 
 // lossReason returns why the round has found the lock lost.
 func (r *Round) lossReason() Reason {
-	holding := max(0, r.tally.granted-r.bridged) // evidence has counted these
-	if r.kind == unlocking {                     // it is granted with or without the token
+	holding := max(0, r.tally.granted-r.bridged) // evidence counts bridging nodes as revoked
+	if r.kind == unlocking {                     // a release is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
 	return r.evidence().lossReason(holding)
 }
 
-// unclaimedLoss returns the loss that a renewal has shown although its verdict does not say so, so that FinishRenewal will not find it.
-// That happens if the answers come after the verdict, or after its caller has given up.
+// unclaimedLoss returns a loss that a renewal's answers show but its verdict does not, so that FinishRenewal would miss it. This happens if the answers arrive after the verdict, or after the caller has given up.
 func (r *Round) unclaimedLoss() *Loss {
 	verdictTells := r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes)
 	if r.kind != renewing || verdictTells || !r.evidence().isLost() {
@@ -207,8 +199,7 @@ func (r *Round) unclaimedLoss() *Loss {
 	return r.Acquisition.seenLoss
 }
 
-// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was lost. If it was, the handle learns of it.
-// Unlock must not return nil while the pending answers could still show that the work was unprotected.
+// judgeUnlock returns whether the release of Unlock has enough answers to tell if the lock was lost, and records any loss in the unlocking handle. Unlock must not return nil while pending answers could still show that the work was unprotected.
 func (r *Round) judgeUnlock() bool {
 	a, refilled := r.Acquisition, 0
 	if r.noteLoss(); a.seenLoss != nil {

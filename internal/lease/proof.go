@@ -8,18 +8,17 @@ import (
 	"github.com/redlock/redlock/internal/clock"
 )
 
-// proof is what each node has said about one token, and until when that proves ownership. It knows nothing of handles, queues and rounds.
+// proof records what each node has said about one token, and how long those answers prove ownership. It knows nothing of handles, queues and rounds.
 type proof struct {
 	*Terms                    // read-only; ExtendFor replaces the pointer
-	began       clock.Instant // before the first request left; then when the lock was granted, and at last handed out
-	confirmedAt clock.Instant // read before requests left, so no node counts the TTL from earlier
-	refilledAt  clock.Mono    // when the last renewal began that set a missing key again
+	began       clock.Instant // when the first request left; reset by Take and by Handle.Open
+	confirmedAt clock.Instant // start of the validity: no node counts the TTL from earlier
+	refilledAt  clock.Mono    // start of the last renewal that refilled a missing key
 	grants      []grant       // by node
-	long        *longKeys     // nil if its keys simply last for a TTL
+	long        *longKeys     // nil if the keys simply last for a TTL
 }
 
-// remaining returns for how long the lock lasts without another renewal. Zero or less means that it is over. Once a minimum hold has begun
-// no work relies on the lock, so it lasts until the end of the hold, confirmed or not.
+// remaining returns how long the lock lasts without another renewal; zero or less if it is over. Once a minimum hold has begun, no work relies on the lock, so it lasts until the end of the hold, confirmed or not.
 func (p *proof) remaining(now clock.Instant) time.Duration {
 	if p.hold() != holdNotBegun {
 		return p.lifetime().left(now)
@@ -27,8 +26,7 @@ func (p *proof) remaining(now clock.Instant) time.Duration {
 	return p.proven(now)
 }
 
-// proven returns for how long the lock still proves ownership: the validity less the time since the last confirmation, unless the end of a
-// long lease or WithMaxHold comes first.
+// proven returns how long ownership is still proven: the rest of the validity, unless a long lease or WithMaxHold ends first.
 func (p *proof) proven(now clock.Instant) time.Duration {
 	left := p.validityLeft(now)
 	if p.lifetime().isSet() {
@@ -40,14 +38,12 @@ func (p *proof) proven(now clock.Instant) time.Duration {
 	return left
 }
 
-// validityLeft returns what is left of the last confirmation. Nothing else limits an acquire.
+// validityLeft returns the validity less the time since the last confirmation. Nothing else limits an acquire.
 func (p *proof) validityLeft(now clock.Instant) time.Duration {
 	return remaining(p.Validity, p.confirmedAt, now)
 }
 
-// moveDeadline moves the deadline after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts.
-// The deadline moves only forward. Once it has passed it does not move at all, because a caller may have been told that the lock is lost.
-// readClock is called only if a majority has confirmed.
+// moveDeadline moves the deadline forward after a renewal. A majority must have confirmed the lock, so the majority-th latest confirmation counts. A deadline that has passed does not move, because a caller may have been told that the lock is lost. readClock is called only if a majority has confirmed.
 func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	var buf [16]clock.Instant
 	confirmed := buf[:0]
@@ -59,7 +55,7 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	if len(confirmed) < majority {
 		return
 	}
-	// One clock alone would misorder instants that were dated back over a suspend.
+	// Compare by both clocks: either alone would misorder instants that were backdated across a suspend.
 	now := readClock()
 	byAge := func(a, b clock.Instant) int { return cmp.Compare(clock.Elapsed(a, now), clock.Elapsed(b, now)) }
 	slices.SortFunc(confirmed, byAge)
@@ -68,8 +64,7 @@ func (p *proof) moveDeadline(majority int, readClock func() clock.Instant) {
 	}
 }
 
-// expiryReason returns which limit sets the deadline, and so is the reason of a loss at that time. The deadline may still be ahead, as when
-// the grace begins.
+// expiryReason returns which limit sets the deadline, as the reason for a loss at that time. The deadline may still be ahead, as when the grace begins.
 func (p *proof) expiryReason(now clock.Instant) Reason {
 	switch {
 	case p.MaxHold > 0 && remaining(p.MaxHold, p.began, now) <= p.validityLeft(now):
@@ -80,7 +75,7 @@ func (p *proof) expiryReason(now clock.Instant) Reason {
 	return Silence
 }
 
-// lifeLeft returns what WithLease and WithMaxHold leave of the lock, however often it is renewed.
+// lifeLeft returns the time until WithLease or WithMaxHold ends the lock, however often it is renewed.
 func (p *proof) lifeLeft(now clock.Instant) time.Duration {
 	limit := clock.Forever
 	if p.Fixed {
@@ -106,7 +101,7 @@ func (p *proof) holding(now clock.Instant, votes func(i int) bool) int {
 	return g
 }
 
-// remaining returns how much of a validity is left at now. Zero or less means nothing.
+// remaining returns how much of a validity is left at now; zero or less if none.
 func remaining(validity time.Duration, start, now clock.Instant) time.Duration {
 	return validity - clock.Elapsed(start, now)
 }
@@ -119,7 +114,7 @@ type Span struct {
 
 func (s Span) isSet() bool { return s.Length > 0 }
 
-// left returns zero or less if the span is over, or not set.
+// left returns the rest of the span; zero or less if it is over or not set.
 func (s Span) left(now clock.Instant) time.Duration {
 	if !s.isSet() {
 		return 0

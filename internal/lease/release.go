@@ -9,13 +9,12 @@ import (
 // ErrHoldAbandoned says that a lock has ended within a minimum hold that was never stored.
 var ErrHoldAbandoned = errors.New("the minimum hold was never stored")
 
-// Unlock ends the handle, and says that its work is over. Its effects are one of these:
+// Unlock ends the handle when its work is over. The effects are one of these:
 //
-//   - Release and Await: it was the last handle of a held lock.
-//   - Send: it was, but the minimum hold is not over. The round stores the rest of that, and FinishHold takes its result.
-//   - Await alone: this handle has begun a release before. A second one that overtook it would make the lock look lost.
-//   - Neither: there are other handles, or the lock has ended in another way, so the caller has nothing to wait for. Only then can there be an
-//     error, which is the handle's loss or ErrHoldAbandoned.
+//   - Release and Await: h was the last handle of a held lock.
+//   - Send: h was the last handle, but the minimum hold is not over. The round stores the rest of the hold, and FinishHold takes its result.
+//   - Await alone: h has already begun a release. A second release that overtook the first would make the lock look lost.
+//   - Neither Await nor Send: other handles remain, or the lock has ended in another way. Only then can Unlock return an error: the handle's loss, or ErrHoldAbandoned.
 func (h *Handle) Unlock(cause error) (Effects, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -41,8 +40,7 @@ func (h *Handle) Unlock(cause error) (Effects, error) {
 	return a.afterUnlock(cause), err
 }
 
-// FinishHold ends an Unlock within the minimum hold, and returns the handle's loss. Only the call that ended the work can find one: the
-// round of a later call says nothing about the work. If the hold is not stored, the watchdog tries again soon.
+// FinishHold completes an Unlock within the minimum hold, and returns the handle's loss, if any. Only the first Unlock can find a loss: the round of a repeated call says nothing about the work. If the hold is not stored, the watchdog retries soon.
 func (h *Handle) FinishHold(r *Round, isStored bool, cause error) (e Effects, lost error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -57,7 +55,7 @@ func (h *Handle) FinishHold(r *Round, isStored bool, cause error) (e Effects, lo
 	return a.afterUnlock(cause), h.loss.Err()
 }
 
-// afterUnlock ends an acquisition that nothing keeps any more. Otherwise the watchdog has to end it later, and must learn when.
+// afterUnlock ends the acquisition if nothing keeps it. Otherwise it reschedules the watchdog, which must end the acquisition later.
 func (a *Acquisition) afterUnlock(cause error) Effects {
 	e, kept := a.endIfUnkept(cause)
 	e.Reschedule = kept
@@ -74,9 +72,7 @@ func (h *Handle) IsReleased() bool {
 // Release makes the round that releases a dead acquisition on every node that may ever have had its keys. Only the first release changes
 // the queues of waiters.
 //
-// The other nodes are not asked: a slow node drops the unsent acquires of locks that have ended, and their releases would pile up in its
-// queue. They count as free, like those that confirm the release, and K free nodes win it. But a node whose server has moved since the
-// acquire is always asked, because that server may have got the keys under another node's name.
+// The other nodes are skipped: a slow node drops the unsent acquires of ended locks, and their releases would pile up in its queue. Skipped nodes count as free, like nodes that confirm the release, and K free nodes win the round. But a node whose server has moved since the acquire is asked, because the server may have got the keys under another node's name.
 func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -95,11 +91,12 @@ func (a *Acquisition) Release() (*Round, QueueUpdate) {
 		if g.mayHold() && !a.outcome.keysStay {
 			continue
 		}
-		votes := kind == unlocking && a.env.Voters.Votes(i) // first, or it might be the vote of a server that has just moved here
+		// Read the vote before HasMoved, or it might belong to a server that has just moved here.
+		votes := kind == unlocking && a.env.Voters.Votes(i)
 		if a.outcome.keysStay || !a.env.Servers.HasMoved(i, a.epoch) {
 			r.skip(i)
 			r.tally.add(protocol.Granted)
-			if votes { // it has never had the token, which counts towards a loss
+			if votes { // the node never had the token, which counts towards a loss
 				r.tally.lacking++
 			}
 		}
@@ -108,10 +105,10 @@ func (a *Acquisition) Release() (*Round, QueueUpdate) {
 	return r, update
 }
 
-// Epochs returns in which epoch the lock of a release was first asked for, and in which the release has chosen its nodes. Neither changes.
+// Epochs returns the epochs in which the acquire began, and in which the release r chose its nodes. Neither changes.
 func (r *Round) Epochs() (acquired, released protocol.Epoch) { return r.Acquisition.epoch, r.epoch }
 
-// ReleaseResult is what has come of a release.
+// ReleaseResult is the result of a release.
 type ReleaseResult struct {
 	Free    int      // nodes that are known to be free of the token
 	Lost    error    // not nil: the answers show that the lock was lost before Unlock

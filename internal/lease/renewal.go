@@ -14,8 +14,8 @@ type Purpose uint8
 const (
 	ToKeep    Purpose = iota // a TTL from now
 	ToExtend                 // a whole TTL or lease from now
-	ToConfirm                // like ToKeep, but it moves neither the deadline of a fixed lease nor the expiry of its keys
-	ToSpread                 // like ToConfirm, but only the grants of all nodes win it
+	ToConfirm                // like ToKeep, but a fixed lease keeps its deadline and expiry
+	ToSpread                 // like ToConfirm, but all nodes must grant
 )
 
 // Renewal makes a round that renews the lock on all nodes.
@@ -38,8 +38,7 @@ func (a *Acquisition) Renewal(purpose Purpose) (r *Round) {
 	return r
 }
 
-// newRenewal makes a round that gives the keys ttl, or the rest of a long lease or of WithOnce if that is more. Once a minimum hold has
-// begun, they get its rest.
+// newRenewal makes a round that sets the keys' expiry to ttl, or to the rest of a long lease or of WithOnce if that is longer. Once a minimum hold has begun, the expiry is the rest of the hold.
 func newRenewal(a *Acquisition, ttl time.Duration) *Round {
 	if a.proof.hold() != holdNotBegun {
 		return newHoldRound(a)
@@ -51,7 +50,7 @@ func newRenewal(a *Acquisition, ttl time.Duration) *Round {
 	return newRound(modes[a.Mode].renew, a, max(ttl, a.proof.lifetime().left(now)))
 }
 
-// newTopUp makes a round that gives the rest of a fixed lease to the nodes that lack it; nil if there is no rest.
+// newTopUp makes a round that gives the rest of a fixed lease to the nodes that lack the keys; nil if the lease is over.
 func newTopUp(a *Acquisition, now clock.Instant) *Round {
 	confirmed := a.proof.confirmedAt
 	left := remaining(a.proof.TTL, confirmed, now)
@@ -68,11 +67,11 @@ func newTopUp(a *Acquisition, now clock.Instant) *Round {
 	return r
 }
 
-// RenewalResult is what has come of a renewal.
+// RenewalResult is the result of a renewal.
 type RenewalResult struct {
 	Outcome RenewalOutcome
 	Failure *Failure // Failed, Abandoned: what the nodes have said
-	Cause   error    // not nil: the lock has ended for this reason, before the renewal or by its answers
+	Cause   error    // why the lock has ended, before the renewal or by its answers; or nil
 }
 
 // RenewalOutcome says whether a renewal counts.
@@ -80,16 +79,15 @@ type RenewalOutcome uint8
 
 const (
 	Confirmed         RenewalOutcome = iota // by a majority, in time
-	Failed                                  // no majority has confirmed it
+	Failed                                  // no majority has confirmed the renewal
 	Ended                                   // the lock has ended first
-	Abandoned                               // its caller did not wait for the verdict, which says nothing about the lock
-	Superseded                              // the last Unlock has come since, and its requests may have been dropped
-	TransitAnswered                         // it is no alarm if too few nodes have a lock in transit: it was adopted, or will be
-	TransitUnanswered                       // too few nodes have answered for a lock in transit
+	Abandoned                               // the caller did not wait for the verdict
+	Superseded                              // a minimum hold began: requests may have been dropped
+	TransitAnswered                         // in transit: won, or refused, which adoption causes
+	TransitUnanswered                       // in transit: too few nodes have answered
 )
 
-// FinishRenewal applies the verdict of a renewal. A refusal ends the lock. A lack of answers does not: the renewal is repeated until the
-// deadline. abandoned says that its caller has stopped waiting for the verdict.
+// FinishRenewal applies the verdict of a renewal. A refusal ends the lock. A lack of answers does not: the renewal is retried until the deadline. abandoned means that the caller has stopped waiting for the verdict.
 func (r *Round) FinishRenewal(abandoned bool) (result RenewalResult, e Effects) {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -117,7 +115,8 @@ func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
 		return RenewalResult{Outcome: TransitAnswered}, nil
 	case r.isSuperseded() && r.verdict != Refused:
 		return RenewalResult{Outcome: Superseded}, nil
-	case r.verdict == Won && a.seenLoss != nil: // by the keys that an earlier round has set again, whose caller has yet to run
+	case r.verdict == Won && a.seenLoss != nil:
+		// Won only with keys that an earlier round refilled. That round showed a loss, but its caller has yet to run.
 		return RenewalResult{Outcome: Ended}, a.seenLoss
 	case r.verdict == Won:
 		if r.Op == protocol.Hold {
@@ -138,7 +137,7 @@ func (r *Round) judgeRenewal(abandoned bool) (RenewalResult, *Loss) {
 		return failed, nil
 	}
 	loss := Loss{Reason: r.lossReason()}
-	if loss.Reason != Revoked { // or else each node would only repeat the reason
+	if loss.Reason != Revoked { // for Revoked, each node would only repeat the reason
 		loss.Failure = failed.Failure
 	}
 	return failed, newLoss(a, loss)
@@ -153,7 +152,8 @@ func (r *Round) ExtendLease() bool {
 	if p.hold() != holdNotBegun || p.remaining(now) <= 0 {
 		return false
 	}
-	confirmed := Span{r.start, min(r.TTL, p.LongLease)} // another call may have shortened the lease since
+	// Another call may have shortened the lease since this round was made.
+	confirmed := Span{r.start, min(r.TTL, p.LongLease)}
 	if confirmed.left(now) > p.lifetime().left(now) {
 		p.long.lifetime = confirmed
 	}

@@ -9,33 +9,30 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// ExtendFor changes the TTL of a lease that is held. A confirmation is still read as "the node has our keys for one TTL from then", and
-// three steps keep that true:
+// ExtendFor changes the TTL of a held lease. A confirmation must still mean "the node has our keys for one TTL from then". Three steps keep this true:
 //
-//  1. When the TTL grows, all confirmations are dated back by as much, so that they end when they did. When it shrinks, the deadline falls.
-//  2. The answer to a request for less than the present TTL is dated back likewise.
-//  3. A request that shortens the keys, a cut, may be applied after a later one. While it can, its node confirms no longer TTL.
-//     An answer ends that, because the script applies each cut once.
+//  1. When the TTL grows, all confirmations are backdated by the difference, so that their ends do not move. When the TTL shrinks, the deadline moves earlier.
+//  2. The answer to a request for less than the present TTL is backdated likewise.
+//  3. A "cut", a request that shortens the expiry, may be applied after a later request. While this is possible, the node cannot confirm a longer TTL. An answer to the cut ends the risk, because the script applies each cut only once.
 
 // resizing is what a lease remembers once its terms have changed.
 type resizing struct {
-	longest time.Duration // expiry that any of its requests has asked for
+	longest time.Duration // the longest expiry that any request has asked for
 	serial  int64         // of the last cut
 	cuts    []cuts        // by node
 }
 
-// cuts are those that one node may still apply.
+// cuts describes the cuts that one node may still apply.
 type cuts struct {
-	shortest   time.Duration     // expiry among them; 0: there are none
-	unanswered int               // how many are under way
-	lastSecond int64             // of the server's clock, in which it may apply those that got no answer
-	server     protocol.ServerID // which may later answer for another node
+	shortest   time.Duration     // the shortest expiry among them; 0: there are none
+	unanswered int               // how many are in flight
+	lastSecond int64 // until this server time, a cut that got no answer may apply
+	server     protocol.ServerID // the server, which may later answer for another node
 }
 
 const reasonCut = reason.Text("it may still apply an earlier ExtendFor for a shorter time: try again in a few seconds")
 
-// Resize changes the terms of a held lease, and has a round sent that asks the nodes for them. It does nothing if the handle or the
-// lock has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and must only compute.
+// Resize changes the terms of a held lease, and returns a round that sets the new expiry on the nodes. It does nothing if the handle or the lock has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and runs with the mutex held.
 func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (Effects, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -56,11 +53,10 @@ func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, 
 	return Effects{Send: r.forCaller(), Reschedule: true}, nil
 }
 
-// resized returns nil while a lease has its first terms.
+// resized returns the state of ExtendFor; nil while a lease has its original terms.
 func (p *proof) resized() *resizing { return p.long.orZero().resizing }
 
-// changeTerms is step 1. It proves nothing new: the deadline stays where it was, or falls, and a longer lease begins only when a majority
-// has confirmed it.
+// changeTerms installs new terms (step 1 above). The deadline stays or moves earlier: a longer lease begins only when a majority has confirmed it.
 func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	if p.resized() == nil {
 		p.long = cmp.Or(p.long, &longKeys{})
@@ -71,7 +67,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	trusted := p.validityLeft(now)
 	p.long.lifetime = Span{now, min(cmp.Or(p.lifetime().left(now), trusted), t.LongLease)}
 	confirmedAt := now.Earlier(max(0, t.Validity-trusted))
-	// Only the order of these two matters, and that the next confirmation comes after the refill.
+	// Keep the order of refilledAt and confirmedAt, which is all that weigh uses, and let the next confirmation come after the refill.
 	p.refilledAt = min(p.refilledAt.Add(confirmedAt.Mono.Sub(p.confirmedAt.Mono)), now.Mono.Add(time.Nanosecond))
 	for i := range p.grants {
 		p.grants[i].confirmedAt = p.grants[i].confirmedAt.Earlier(max(0, t.TTL-p.TTL))
@@ -79,7 +75,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	p.Terms, p.confirmedAt = t, confirmedAt
 }
 
-// backdate is step 2. It returns from when a grant counts, if it would otherwise count from the given instant.
+// backdate returns the start of a grant's TTL (step 2 above). This is the instant from, or earlier if the request asked for less than the present TTL.
 func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clock.Instant {
 	if p.resized() == nil {
 		return from
@@ -87,7 +83,7 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	return clock.Earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
 }
 
-// noteCut notes that all nodes are about to be asked for a cut, and returns its serial number.
+// noteCut records that a cut is about to be sent to all nodes, and returns its serial number.
 func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	for i := range s.cuts {
 		c := &s.cuts[i]
@@ -98,11 +94,9 @@ func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	return s.serial
 }
 
-// discount is step 3. It turns v into a failure if a cut below the present TTL may yet undo it: we would count on a long expiry that the
-// node then shortens.
+// discount turns v into a failure if a cut below the present TTL may still undo it (step 3 above). Otherwise we would rely on a long expiry that the node then shortens.
 //
-// A cut that got no answer can be applied until its last second on the server's clock, so an answer from a later second shows that it never
-// will be. Cuts are kept by node, but follow their server to another node.
+// A cut that got no answer can be applied until lastSecond on the server's clock, so an answer from a later second proves that the cut never will be. Cuts are stored by node, but follow their server to another node.
 func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {
 	own := &s.cuts[v.Node]
 	if op == protocol.Shorten {

@@ -12,17 +12,17 @@ import (
 type renewalPlan struct {
 	at        clock.Mono // when the next renewal begins
 	round     *Round     // the watchdog's renewal under way
-	serial    uint32     // of the last result of NextDue, so that the agenda can ignore an older one that arrives later
+	serial    uint32     // numbers the results of NextDue, so that the agenda can ignore stale ones
 	onlyTopUp bool       // the renewal is needed only if a node lacks the lock
 }
 
-// begin plans the first look at a new lock, for when every node has had time to answer.
+// begin plans the first check of a new lock, for when every node has had time to answer.
 func (p *renewalPlan) begin(at clock.Mono) { p.at, p.onlyTopUp = at, true }
 
 // set plans a renewal, whether or not all nodes have the lock.
 func (p *renewalPlan) set(at clock.Mono) { p.at, p.onlyTopUp = at, false }
 
-// advance has the next renewal begin by the given time. One that is under way is finished first.
+// advance brings the next renewal forward to at, if that is earlier. A renewal in flight finishes first.
 func (p *renewalPlan) advance(at clock.Mono) { p.at = min(p.at, at) }
 
 // nextRenewal returns when to renew a lock that was confirmed at the given time: an interval later,
@@ -35,17 +35,12 @@ func (a *Acquisition) nextRenewal(confirmed clock.Mono) clock.Mono {
 	return confirmed.Add(interval - rand.N(interval/8+1))
 }
 
-// maxEarlyRenewals is how many renewals a second a pool sends at most to keep confirmations young.
-// They cost the server a tenth of a core. Without a limit, a pool with very many locks would
-// overload a server that carries them at the usual interval.
+// maxEarlyRenewals limits the renewals per second that a shortened renewalInterval may cause. This rate costs the server a tenth of a core. Without a limit, a pool with very many locks would overload a server that copes at the usual interval.
 const maxEarlyRenewals = 20_000
 
-// renewalInterval returns a third of the TTL, or as little as a tenth where that helps.
+// renewalInterval returns a third of the TTL, or as little as a tenth for a single node that may fail over.
 //
-// An only node keeps a lock through its failover only by bridging, which needs more than F of the
-// last confirmation. So the confirmation's age comes off the time that the failover may take: with
-// default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. A minimum
-// hold that has begun needs no bridging.
+// A single node keeps a lock through its failover only by bridging, which needs more than F left of the last confirmation. So the older the confirmation, the less time the failover may take: with default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. A minimum hold that has begun needs no bridging.
 func (p *proof) renewalInterval(env *Env) time.Duration {
 	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
 		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
@@ -62,8 +57,7 @@ func nextTry(t *Terms, now clock.Mono) clock.Mono {
 // Entry returns the lock's entry in the watchdog's agenda.
 func (a *Acquisition) Entry() *agenda.Entry { return &a.entry }
 
-// NextDue returns when the watchdog has to attend to the lock. That is the earliest of its next renewal, the timeout of the one under way,
-// its grace, its deadline, and the end of its minimum hold if nobody uses it.
+// NextDue returns when the watchdog must next attend to the lock: the earliest of the next renewal, the timeout of a renewal in flight, the grace, the deadline, and the end of the minimum hold if no handle is left.
 func (a *Acquisition) NextDue() agenda.Due {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +66,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 	if a.handles == nil {
 		at = min(at, now.Mono.Add(p.keep().left(now)))
 	}
-	if a.phase == held && p.awaitsUnlock() { // FinishHold reschedules it
+	if a.phase == held && p.awaitsUnlock() { // FinishHold reschedules the lock
 		at = clock.Never
 	}
 	if a.mayForgetHold() {
@@ -92,10 +86,9 @@ func (a *Acquisition) NextDue() agenda.Due {
 	return agenda.Due{At: at, TTL: p.TTL, Serial: a.plan.serial}
 }
 
-// Attend does what is due for a held lock, or will be within the slack.
+// Attend begins a held lock's renewal if it is due within slack, or checks the renewal in flight for timeouts.
 //
-// The first look comes a node timeout after the acquire. A lock that all nodes have is left alone until its first regular renewal. Any other
-// is renewed at once, because a renewal sets missing keys, and so restores the lock's margin.
+// The first check comes a node timeout after the acquire. If all nodes have the lock, nothing is sent until the first regular renewal. Otherwise the missing keys are set at once, which restores the lock's margin.
 func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -109,7 +102,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	case due > now.Mono.Add(slack):
 	case a.plan.onlyTopUp && p.holding(now, a.env.Voters.Votes) == a.env.N:
 		a.plan.set(a.nextRenewal(p.confirmedAt.Mono))
-	case p.Fixed: // it is never renewed, and the verdict of its top-up does not matter
+	case p.Fixed: // a fixed lease is never renewed, and the top-up's verdict does not matter
 		a.plan.set(clock.Never)
 		return Effects{Send: newTopUp(a, now)}
 	default:
@@ -122,9 +115,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	return Effects{}
 }
 
-// planNext follows a renewal from Attend. The next renewal is due an interval after the start of a
-// success, and soon after a failure. An earlier time that was planned meanwhile stays, as for a
-// node that has to bridge.
+// planNext plans the renewal that follows r, a round from Attend: an interval after r's start if r succeeded, and otherwise soon. An earlier time that was planned meanwhile, as by RenewToBridge, stays.
 func (a *Acquisition) planNext(r *Round, succeeded bool) {
 	next := a.nextRenewal(r.start.Mono)
 	if !succeeded {
@@ -144,8 +135,7 @@ func (a *Acquisition) PlanRetry() Effects {
 
 func (a *Acquisition) planRetry() { a.plan.set(nextTry(a.proof.Terms, a.env.Clock.Mono())) }
 
-// PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half its validity. The jump has moved all other
-// times, too.
+// PlanAfterJump makes a renewal due now if a jump of our clock has left a held lock less than half its validity. It always reschedules, because the jump has moved the lock's other due times, too.
 func (a *Acquisition) PlanAfterJump() Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
