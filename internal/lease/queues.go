@@ -14,8 +14,8 @@ type Ticket struct {
 // QueueUpdate is what a release does to the nodes' queues of waiters, besides removing the token.
 type QueueUpdate struct {
 	Action   protocol.Action // travels with the release
-	AllNodes bool // also tell skipped nodes, which may have offered us the keys meanwhile
-	WasHeld  bool // the lock was held: this process's next waiter may replace Action
+	AllNodes bool            // also tell skipped nodes, which may have offered us the keys by now
+	WasHeld  bool            // the lock was held: this process's next waiter may replace Action
 
 	// A denied MultiLock waits in the queues of these keys, with this place. The nodes that granted its acquire have yet to be told.
 	WaitsFor []string

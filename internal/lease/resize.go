@@ -26,7 +26,7 @@ type resizing struct {
 type cuts struct {
 	shortest   time.Duration     // the shortest expiry among them; 0: there are none
 	unanswered int               // how many are in flight
-	lastSecond int64 // until this server time, a cut that got no answer may apply
+	lastSecond int64             // until this server time, a cut that got no answer may apply
 	server     protocol.ServerID // the server, which may later answer for another node
 }
 
