@@ -12,37 +12,29 @@ import (
 	"github.com/redlock/redlock/internal/reason"
 )
 
-// These errors say that a call got no lock, so the work has not begun. After ErrHeld and ErrNoQuorum you can make the call again.
+// These errors mean that a call got no lock, so the work has not begun. You can retry after ErrHeld and ErrNoQuorum.
 //
-// Compare errors with errors.Is, because calls usually wrap them. An error says that the work has not begun (this group), that it may have
-// (the group of ErrLost), or that it is done (ErrNotReleased). errors.Is and errors.As never find one of these kinds in another.
+// Compare errors with errors.Is, because calls usually wrap them. There are three kinds: the work has not begun (this group), may have begun (the group of ErrLost), or is done (ErrNotReleased). errors.Is and errors.As never find one kind inside another.
 var (
-	// ErrHeld says that somebody else holds the resource, or is due to get it. The error is a *QuorumError that names the holder.
+	// ErrHeld means that somebody else holds the resource, or is next in line for it. The error is a *QuorumError that names the holder, if known.
 	ErrHeld = errors.New("redlock: held by another")
-	// ErrNoQuorum says that too few nodes answered or agreed, so nobody can know who holds the resource. The error is a *QuorumError.
+	// ErrNoQuorum means that too few nodes answered or agreed, so the resource's holder is unknown. The error is a *QuorumError.
 	ErrNoQuorum = errors.New("redlock: no quorum")
-	// ErrSettings says that the nodes belong to clients with another list of nodes, WithQuorum,
-	// WithRestartGuard or WithFailover, or that only one side has WithBestEffort. The pool gets no
-	// lock until an operator acts. The error is a *QuorumError that names the settings that
-	// differ, and also matches ErrNoQuorum.
+	// ErrSettings means that the nodes belong to clients with a different list of nodes, WithQuorum, WithRestartGuard or WithFailover, or that only one side uses WithBestEffort. The pool gets no lock until an operator acts. The error is a *QuorumError that names the differing settings, and also matches ErrNoQuorum.
 	//
-	// TryLock and Ready return it without waiting. Lock, Do and the other waiting calls log the
-	// cause and keep waiting: they return it only when ctx or WithMaxWait ends the wait. To fail
-	// at startup instead, call Pool.Ready.
+	// TryLock and Ready return ErrSettings without waiting. Lock, Do and the other waiting calls log the cause and keep waiting: they return the error only when ctx or WithMaxWait ends the wait. To fail at startup instead, call Pool.Ready.
 	ErrSettings = errors.New("redlock: other clients of these nodes have other settings")
-	// ErrWithin says that the ctx of the call already has a lock of the same pool on this resource, or on some of these: the call would wait for
-	// itself. It also matches ErrHeld, but is no *QuorumError.
+	// ErrWithin means that the call would wait for itself: its ctx already carries a lock of the same pool on a requested resource. The error also matches ErrHeld, but is not a *QuorumError.
 	ErrWithin error = withinError{}
-	// ErrTooManyWaiters says that WithMaxWaiters allows no more calls to wait for the resource.
+	// ErrTooManyWaiters means that WithMaxWaiters allows no more calls to wait for the resource.
 	ErrTooManyWaiters = errors.New("redlock: too many waiters")
-	// ErrHandoffSpent says that the string given to Pool.Adopt was used, or that the time for it is over. Another process may have done the
-	// work, or may still be doing it: lock the resource anew, and then look whether the work is done.
+	// ErrHandoffSpent means that the string given to Pool.Adopt was already used, or has expired. Another process may have done the work, or may still be doing it: lock the resource again, and then check whether the work is done.
 	ErrHandoffSpent = errors.New("redlock: the handoff is spent")
-	// ErrClosed says that the pool is closed.
+	// ErrClosed means that the pool is closed.
 	ErrClosed = errors.New("redlock: pool closed")
 )
 
-// notBegun are the errors that promise that no work was done.
+// notBegun lists the errors that promise that the work has not begun.
 var notBegun = []error{ErrHeld, ErrWithin, ErrNoQuorum, ErrSettings, ErrTooManyWaiters, ErrHandoffSpent, ErrClosed, errQueued, errNotAsked}
 
 type withinError struct{}
@@ -52,15 +44,13 @@ func (withinError) Is(target error) bool { return target == ErrHeld }
 
 // These errors are about a lock that was held, so the work may have begun.
 var (
-	// ErrLost says that the lock is lost: stop the work. Part of it may have been done, so check before you repeat it. The error is a
-	// *LostError that says why.
+	// ErrLost means that the lock is lost: stop the work. Part of the work may have been done, so check before you retry. The error is a *LostError that says why.
 	ErrLost = errors.New("redlock: lock lost")
-	// ErrNotExtended says that no majority confirmed an Extend, or that its ctx ended first. The lock is still held, and its deadline is no
-	// earlier than before.
+	// ErrNotExtended means that no majority confirmed an Extend, or that its ctx ended first. The lock is still held, and its deadline is no earlier than before.
 	ErrNotExtended = errors.New("redlock: not extended")
-	// ErrUnlocked says that Unlock or Pool.Close released the lock. That is no loss.
+	// ErrUnlocked means that Unlock or Pool.Close released the lock. This is not a loss.
 	ErrUnlocked = errors.New("redlock: unlocked")
-	// ErrHandedOver says that Handoff ended this handle. Err, Extend and context.Cause return it; Unlock returns nil. It also matches ErrUnlocked.
+	// ErrHandedOver means that Handoff ended this handle. Err, Extend and context.Cause return it; Unlock returns nil. The error also matches ErrUnlocked.
 	ErrHandedOver error = handedOverError{}
 )
 
@@ -72,45 +62,41 @@ func (handedOverError) Is(target error) bool { return target == ErrUnlocked }
 // errNotHandedOver is the verdict of a Handoff that failed.
 var errNotHandedOver = errors.New("redlock: not handed over, and released")
 
-// ErrNotReleased is returned by Unlock. The work was done under the lock, but too few nodes have confirmed the release. It goes on in the
-// background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return it if a minimum hold is not stored.
+// ErrNotReleased is returned by Unlock if the work was done under the lock, but too few nodes have confirmed the release. The pool keeps trying in the background. At worst the lock expires after its TTL or lease. Unlock and Pool.Close also return this error if a minimum hold is not stored.
 var ErrNotReleased = errors.New("redlock: not released on enough nodes yet")
 
-// errQueued is the verdict of a call that gave up before any node was asked: nothing is known about the resource or the nodes.
+// errQueued is the verdict of a call that gave up while still queued in this process, so nothing is known about the resource or the nodes.
 var errQueued = errors.New("redlock: not asked yet, for other calls of this process were before it")
 
-// errNotAsked is the verdict of a call whose ctx had ended before it began.
+// errNotAsked is the verdict of a call whose ctx had ended before the call began.
 var errNotAsked = errors.New("redlock: no node was asked")
 
-// QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and the error of the caller's ctx if that ended the
-// call. If ctx ended before any node was asked, it matches only ctx's error. errors.As finds a *NodeError in it for each node that did not
-// grant.
+// QuorumError says why a call did not get its lock. It matches ErrHeld or ErrNoQuorum, and also ctx's error if the caller's ctx ended the call. If ctx ended before any node was asked, only ctx's error matches. A QuorumError wraps a *NodeError for each node that did not grant.
 //
 // Test for ctx's error first: a call that is cancelled while healthy nodes are being asked also
 // matches ErrNoQuorum.
 type QuorumError struct {
-	Op        string       // "acquire"
+	Op        string       // "acquire"; "inspect" for Inspect and Holdings
 	Resources []string     // sorted, without duplicates
 	Need      int          // how many nodes had to grant
 	Granted   int          // how many did
-	Nodes     []*NodeError // the others, in the pool's order
-	Holder    *Holder      // the holder that most of the denying nodes name; nil if none denied
+	Nodes     []*NodeError // the other nodes, in the pool's order
+	Holder    *Holder      // the holder that most denying nodes name; nil if unknown
 
-	// RetryAfter is how long until enough nodes vote, if that is only a matter of time, as after a restart. A service can answer 503 with it.
-	// It is 0 if that is unknown, and with ErrHeld: see Holder.Left.
+	// RetryAfter is the time until enough nodes vote, if they only have to wait, as after a restart. A service can send it with a 503. RetryAfter is 0 if the time is unknown, and with ErrHeld: see Holder.Left.
 	RetryAfter time.Duration
 
-	verdict  error          // the sentinel that it matches, and the beginning of its text
-	cause    error          // what else it matches; nil if nothing
-	ctxErr   error          // the caller's ctx error, nil while that ctx was alive
-	cutShort bool           // the caller gave up on nodes that could still have answered in time
-	note     string         // explains the verdict in the text
-	saysWait bool           // the note says when the nodes will vote, so the text leaves out those in their restart delay
-	at       time.Time      // when the nodes had answered, from which Holder and RetryAfter count
-	failure  *lease.Failure // nil if no round speaks for the call
+	verdict  error          // the sentinel error that is matched and printed
+	cause    error          // a second sentinel to match, ErrSettings; or nil
+	ctxErr   error          // the caller's ctx.Err()
+	cutShort bool           // the caller gave up while a quorum could still have answered in time
+	note     string         // explains the verdict in the message
+	saysWait bool           // note covers the nodes in their restart delay, so causes omits them
+	at       time.Time      // the times in Holder and RetryAfter count from here
+	failure  *lease.Failure // the failed round; nil if there was none
 }
 
-// Error names the resources, and who holds them or which nodes are the cause. The fields have the rest.
+// Error names the resources, and either their holder or the nodes that caused the failure. The fields have the details.
 func (e *QuorumError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "redlock: %s %s: ", e.Op, reason.Names(e.Resources))
@@ -139,14 +125,14 @@ func (e *QuorumError) Error() string {
 	return b.String() + list
 }
 
-// causes returns the nodes whose reasons say why the call has failed, unless the holder or the note says so already.
+// causes returns the node errors to list in the message, leaving out what the holder or the note already explains.
 func (e *QuorumError) causes() []*NodeError {
 	if e.cause == ErrSettings || e.verdict == ErrHeld && e.Holder != nil {
 		return nil
 	}
 	nodes, isSymptom := slices.Clone(e.Nodes), func(n *NodeError) bool { return errors.As(n.Err, new(reason.Symptom)) }
 	if failed := slices.DeleteFunc(slices.Clone(nodes), isSymptom); e.Granted+len(nodes)-len(failed) < e.Need {
-		nodes = failed // the others could not have made a quorum
+		nodes = failed // these failures alone rule out a quorum
 	}
 	if e.saysWait {
 		return slices.DeleteFunc(nodes, func(n *NodeError) bool { return n.Err == lease.ReasonPending || errors.As(n.Err, new(reason.Wait)) })
@@ -154,7 +140,7 @@ func (e *QuorumError) causes() []*NodeError {
 	return nodes
 }
 
-// Unwrap returns the verdict, the ctx's error if there is one, and the nodes' errors.
+// Unwrap returns the sentinel errors, ctx's error if any, and the nodes' errors.
 func (e *QuorumError) Unwrap() []error {
 	errs := []error{e.verdict}
 	if e.cause != nil {
@@ -166,18 +152,17 @@ func (e *QuorumError) Unwrap() []error {
 	return withNodes(errs, e.Nodes)
 }
 
-// findings returns what the failed round has found out. It is empty if there was no round.
+// findings returns the details of the failed round, or an empty Failure if there was no round.
 func (e *QuorumError) findings() *lease.Failure { return cmp.Or(e.failure, &noRound) }
 
 var noRound lease.Failure
 
-// isTaken returns whether an acquire has failed for others' keys, and not for too few answers alone.
+// isTaken returns whether an acquire failed because of other callers' keys, and not only for lack of answers.
 func (e *QuorumError) isTaken() bool {
 	return e.verdict == ErrHeld || e.findings().Held || e.findings().Outvoted
 }
 
-// withContext returns a copy of e that also unwraps to the error of a ctx, which may be nil. Its times are brought up to date, because a
-// waiting call may give up long after its last attempt. It has slices of its own, which the caller may sort.
+// withContext returns a copy of e that also unwraps to ctxErr, which may be nil. Holder and RetryAfter are brought up to date, because a waiting call may give up long after its last attempt. The copy has its own slices, which the caller may sort.
 func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	c := *e
 	c.Resources, c.Nodes, c.ctxErr = slices.Clone(e.Resources), slices.Clone(e.Nodes), ctxErr
@@ -192,14 +177,13 @@ func (e *QuorumError) withContext(ctxErr error) *QuorumError {
 	return &c
 }
 
-// unconfirmed is a QuorumError about a lock that is or was ours: ErrNotExtended or ErrNotReleased. It has its own type, because a
-// *QuorumError says that the work was not begun.
+// unconfirmed is a QuorumError about a lock that is or was held, such as ErrNotExtended or ErrNotReleased. It is a separate type because a *QuorumError promises that the work has not begun.
 type unconfirmed QuorumError
 
 func (e *unconfirmed) Error() string   { return (*QuorumError)(e).Error() }
 func (e *unconfirmed) Unwrap() []error { return (*QuorumError)(e).Unwrap() }
 
-// ownCopy returns a copy of err for another reader, because the caller may sort the slices of the original.
+// ownCopy returns a copy of err for an event, because the caller who gets the original may sort its slices.
 func ownCopy(err error) error {
 	switch e := err.(type) {
 	case *QuorumError:
@@ -210,8 +194,7 @@ func ownCopy(err error) error {
 	return err
 }
 
-// NodeError is one node's reason for not granting. Err is text for operators. It never matches this package's errors, nor those of a ctx: a
-// node's own "held" or timeout does not speak for the others.
+// NodeError is one node's reason for not granting. Err is text for operators, and never matches this package's errors or a ctx's errors: one node's "held" or timeout says nothing about the other nodes.
 type NodeError struct {
 	Node string // the node's address, without credentials
 	Err  error
@@ -223,7 +206,7 @@ func (e *NodeError) Error() string { return "redlock: node " + e.Node + ": " + e
 // Unwrap returns the reason.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// listNodes returns the end of an error: what each node said. Nodes with the same reason share it.
+// listNodes formats the nodes' reasons for the end of an error message, grouping nodes with the same reason.
 func listNodes(nodes []*NodeError) string {
 	var b strings.Builder
 	for rest := slices.Clone(nodes); len(rest) > 0; {
@@ -255,33 +238,32 @@ type LossReason string
 const (
 	// LossSilence: no majority renewed the lock by its deadline. Nodes were silent or had no vote, or this process was frozen.
 	LossSilence LossReason = "no majority renewed it by its deadline"
-	// LossTaken: too many nodes no longer hold the lock, so no majority is left. They lost its keys, or another client has them.
+	// LossTaken: so many nodes no longer hold the lock that no majority is left. They lost the keys, or another client has taken them.
 	LossTaken LossReason = "too many nodes do not hold it any more"
 	// LossRevoked: an operator has revoked the lock, with "redlock release".
 	LossRevoked LossReason = "an operator has revoked it"
-	// LossMaxHold: the time of WithMaxHold is over.
+	// LossMaxHold: the lock reached the limit of WithMaxHold.
 	LossMaxHold LossReason = "held for as long as WithMaxHold allows"
-	// LossLease: the time of WithLease is over.
+	// LossLease: the lease (WithLease) ran out.
 	LossLease LossReason = "its lease is over"
 )
 
-// LostError says why a lock was lost, or why it is about to be: it is also the cause of a ctx that WithGrace has ended. It matches ErrLost.
+// LostError says why a lock was lost. As the cause of a ctx that WithGrace has ended, it says why the lock is about to be lost. It matches ErrLost.
 type LostError struct {
 	Reason LossReason
-	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps the keys that it still has until then, or until
-	// Unlock. After LossRevoked they keep others out, so the work has that long to stop. After LossTaken there may be another owner already.
+	// Deadline is when the lock's validity ends, or ended. A lock that is lost earlier keeps its remaining keys until Deadline or Unlock. After LossRevoked those keys keep other callers out, so the work has until then to stop. After LossTaken there may already be another owner.
 	Deadline time.Time
 
 	resources []string
 	nodes     []*NodeError
-	causes    []*NodeError // those of them that the text names
-	ahead     bool         // it begins a grace
+	causes    []*NodeError // the subset of nodes that the message lists
+	ahead     bool         // the lock is not lost yet; its grace period has begun
 }
 
-// Nodes returns the nodes that did not confirm the last renewal, and why; none if it did not fail.
+// Nodes returns the nodes that did not confirm the last renewal, and why. The result is empty unless that renewal failed.
 func (e *LostError) Nodes() []*NodeError { return slices.Clone(e.nodes) }
 
-// Error names the resources, the reason, and the nodes that are its cause.
+// Error names the resources, the reason, and the nodes that caused the loss.
 func (e *LostError) Error() string {
 	state := " lost: "
 	if e.ahead {
@@ -293,18 +275,17 @@ func (e *LostError) Error() string {
 // Unwrap returns ErrLost and the nodes' errors.
 func (e *LostError) Unwrap() []error { return withNodes([]error{ErrLost}, e.nodes) }
 
-// workError is the error of work that was done under a lock and did not get another lock. It has the text and matches of that error, except
-// for those that say that the work was not begun: that is not true for this lock.
+// workError wraps an error such as ErrHeld that occurred after work under a lock had begun, typically because the work failed to get a second lock. It keeps the message and the matches of err, but hides notBegun and *QuorumError, which would claim that no work was done.
 type workError struct{ err error }
 
 func (e *workError) Error() string { return e.err.Error() }
 
-// Is is asked by errors.Is. There is no Unwrap, which would show the rest.
+// Is implements errors.Is. There is no Unwrap, which would expose the hidden errors.
 func (e *workError) Is(target error) bool {
 	return !slices.Contains(notBegun, target) && errors.Is(e.err, target)
 }
 
-// As is asked by errors.As.
+// As implements errors.As.
 func (e *workError) As(target any) bool {
 	if _, ok := target.(**QuorumError); ok {
 		return false
@@ -312,7 +293,7 @@ func (e *workError) As(target any) bool {
 	return errors.As(e.err, target)
 }
 
-// afterWork returns the error of work that ended with err. ended is how its lock ended; nil if it is still held.
+// afterWork returns the error to report for work that returned err. ended is why the lock ended, or nil; a loss is joined to err.
 func afterWork(err, ended error) error {
 	if slices.ContainsFunc(notBegun, func(e error) bool { return errors.Is(err, e) }) {
 		err = &workError{err}
@@ -323,14 +304,14 @@ func afterWork(err, ended error) error {
 	return errors.Join(err, ended)
 }
 
-// usageError returns the error for a mistake in a call's arguments. Its text says what to do.
+// usageError returns the error for a mistake in a call's arguments. The message should say what to do.
 func usageError(format string, args ...any) error {
 	return fmt.Errorf("redlock: "+format, args...)
 }
 
 var errNilContext = usageError("the ctx is nil; pass context.Background() if nothing should end the call")
 
-// tooManyWaiters returns the error of a call that may not wait.
+// tooManyWaiters returns the error of a call that exceeds WithMaxWaiters.
 func tooManyWaiters(most int, resource string) error {
 	return fmt.Errorf("%w for %s: WithMaxWaiters allows %d in a process", ErrTooManyWaiters, reason.Quote(resource), most)
 }

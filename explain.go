@@ -15,7 +15,7 @@ import (
 	"github.com/redlock/redlock/internal/voters"
 )
 
-// explainer words failed rounds and losses as the errors that callers get. It adds what the pool knows about nodes that did not answer.
+// explainer turns failed rounds and lost locks into errors for callers. It adds what the pool knows about nodes that did not answer.
 type explainer struct {
 	nodes  *node.Set
 	voters *voters.Voters
@@ -31,7 +31,7 @@ var lossReasons = [...]LossReason{
 	lease.Silence: LossSilence, lease.LeaseOver: LossLease, lease.MaxHold: LossMaxHold, lease.Taken: LossTaken, lease.Revoked: LossRevoked,
 }
 
-// loss returns a *LostError. It is called with the acquisition's mutex held.
+// loss converts l to a *LostError. It is called with the acquisition's mutex held.
 func (x explainer) loss(l *lease.Loss) error {
 	e := &LostError{Reason: lossReasons[l.Reason], Deadline: l.Deadline, resources: l.Resources, ahead: l.Ahead}
 	if l.Failure != nil {
@@ -41,20 +41,19 @@ func (x explainer) loss(l *lease.Loss) error {
 	return e
 }
 
-// noQuorum returns the error of an acquire for which no round speaks.
+// noQuorum returns an ErrNoQuorum for an acquire that has no failed round to report.
 func (x explainer) noQuorum(resources []string, note string) *QuorumError {
 	return &QuorumError{Op: protocol.Acquire.String(), Resources: slices.Clone(resources), Need: x.need, verdict: ErrNoQuorum, note: note}
 }
 
-// notAsked returns the error of a call whose ctx had ended before it began.
+// notAsked returns the error of a call whose ctx had ended before the call began.
 func (x explainer) notAsked(resources []string, ctxErr error) *QuorumError {
 	e := x.noQuorum(resources, "")
 	e.verdict, e.ctxErr = errNotAsked, ctxErr
 	return e
 }
 
-// lacksNodes returns whether so many nodes have failed a round, or are late, that the others are no
-// quorum. Late ones count, or else callers with short deadlines would hide an outage.
+// lacksNodes returns whether so many nodes failed in the round, or are late, that the rest cannot form a quorum. Late nodes count as failed, or else callers with short deadlines would hide an outage.
 func (x explainer) lacksNodes(f *lease.Failure) bool {
 	healthy := 0
 	for i, b := range f.Ballots {
@@ -66,12 +65,12 @@ func (x explainer) lacksNodes(f *lease.Failure) bool {
 	return healthy < f.Need
 }
 
-// failure returns why a round was not won, node by node.
+// failure converts a failed round to a *QuorumError.
 func (x explainer) failure(f *lease.Failure) *QuorumError {
 	e := &QuorumError{Op: f.PartOf.String(), Resources: slices.Clone(f.Resources), Need: f.Need, Granted: f.Granted, verdict: ErrNoQuorum,
 		failure: f, at: time.Now()}
 
-	// 1. Each node's reason.
+	// 1. Collect each node's reason.
 	refusals, queued := make([]error, len(f.Ballots)), 0
 	for i, b := range f.Ballots {
 		why, pending := b.Refusal().Why, error(lease.ReasonPending)
@@ -94,7 +93,7 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	}
 	e.Holder = mostNamed(e.Nodes)
 
-	// 2. The verdict, and what may change it.
+	// 2. Choose the verdict. If votes are missing, say when to expect them.
 	switch {
 	case f.PartOf == protocol.Renew:
 		e.verdict = ErrNotExtended
@@ -109,7 +108,8 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 			e.verdict = errQueued
 		}
 		forecast := x.voters.ForecastQuorum(refusals)
-		if forecast.IsNew && f.Op.NeedsKey() { // the servers have had this very lock
+		if forecast.IsNew && f.Op.NeedsKey() {
+			// The servers have held this very lock, so do not call the keyspace new.
 			forecast = voters.QuorumForecast{In: forecast.In}
 		}
 		e.explainForecast(forecast)
@@ -117,7 +117,7 @@ func (x explainer) failure(f *lease.Failure) *QuorumError {
 	return e
 }
 
-// denial returns the reason of a node that has denied a round. For an acquire that is the holder, if the node names one.
+// denial returns why a node denied a round. For an acquire, the reason is the holder, if the node names one.
 func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	switch {
 	case v.Revoked:
@@ -134,7 +134,7 @@ func (x explainer) denial(f *lease.Failure, v protocol.Answer) error {
 	return d
 }
 
-// hold returns why a minimum hold is not stored; nil for a nil failure.
+// hold returns the error for a minimum hold that was not stored, or nil if f is nil.
 func (x explainer) hold(f *lease.Failure) error {
 	if f == nil {
 		return nil
@@ -153,7 +153,7 @@ func (holdNotStoredError) Error() string {
 
 func (holdNotStoredError) Is(target error) bool { return target == ErrNotReleased }
 
-// conflict adds to the error of an acquire that clients with other settings are in the way, if they are.
+// conflict updates the error of an acquire if clients with other settings are blocking this pool. A conflict that only an operator can resolve makes e match ErrSettings.
 func (x explainer) conflict(e *QuorumError) {
 	if e.verdict != ErrNoQuorum {
 		return
@@ -175,8 +175,7 @@ func (x explainer) conflict(e *QuorumError) {
 	}
 }
 
-// isOutage returns whether an acquire has failed only for want of nodes that may vote at any moment. That takes a pool without a restart
-// guard.
+// isOutage returns whether an acquire failed only for lack of nodes that may vote again at any moment. This is possible only without a restart guard.
 func (x explainer) isOutage(failed *QuorumError) bool {
 	lackedAnswers := failed.verdict == ErrNoQuorum && failed.cause == nil && !failed.isTaken() && failed.Granted < failed.Need
 	if x.voters.Guard > 0 || !lackedAnswers {
@@ -185,10 +184,10 @@ func (x explainer) isOutage(failed *QuorumError) bool {
 	return !x.isRuledOut(failed, func(why error) bool { return !x.voters.IsOutage(why) })
 }
 
-// isGuarded returns whether a node has refused a pool without a restart guard because its clients have one.
+// isGuarded returns whether a node refused this pool because the node's clients use a restart guard and the pool does not.
 func isGuarded(why error) bool { return errors.As(why, new(protocol.GuardedError)) }
 
-// isRuledOut returns whether so many nodes have such a reason that the others are no quorum.
+// isRuledOut returns whether the predicate matches the reasons of so many nodes that the rest cannot form a quorum.
 func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bool {
 	others := len(x.nodes.All)
 	for _, n := range failed.Nodes {
@@ -199,19 +198,19 @@ func (x explainer) isRuledOut(failed *QuorumError, such func(why error) bool) bo
 	return others < x.need
 }
 
-// explainForecast adds to the error of an acquire when enough nodes will vote.
+// explainForecast records in e when enough nodes will vote.
 func (e *QuorumError) explainForecast(f voters.QuorumForecast) {
 	e.note, e.saysWait, e.RetryAfter, e.at = f.Text, f.Text != "", f.In, time.Now()
 }
 
-// explainClockPause adds to the error of an acquire that our own clock keeps the pool from new locks for so long.
+// explainClockPause records in e that the pool takes no new locks for clockPause, because the local clock was wrong.
 func (e *QuorumError) explainClockPause(clockPause time.Duration) {
 	clockPause = voters.Readable(clockPause)
 	text := "our own clock was wrong: no new lock for another " + clockPause.String() + voters.ClockStopsAdvice
 	e.explainForecast(voters.QuorumForecast{In: max(e.RetryAfter, clockPause), Text: text})
 }
 
-// isOnMiniredis returns whether a test has given the pool a miniredis that cannot vote, and a quorum is missing.
+// isOnMiniredis returns whether a quorum is missing and a node is a miniredis test server that cannot vote.
 func (e *QuorumError) isOnMiniredis() bool {
 	return e.verdict == ErrNoQuorum && errors.Is(e, voters.Miniredis)
 }

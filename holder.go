@@ -8,23 +8,24 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Holder is who holds a resource, as its keys say.
+// Holder describes who holds a resource, according to the lock's keys.
 type Holder struct {
-	Resource string        // what it holds
-	Label    string        // WithLabel of its lock; host and process id unless that was given
-	Since    time.Time     // when its acquire began, by the nodes' clocks; zero: it is no lock of this library
-	Held     time.Duration // from then until the call ended
-	Left     time.Duration // from there until its keys run out, unless it renews them; negative: they never do
-	Reads    bool          // it shares the resource with other readers
-	Revoked  bool          // an operator has revoked the lock, so it is not renewed any more
+	Resource string
+	Label    string // the lock's WithLabel; by default host and process id
+	// Since is when the acquire began, by the nodes' clocks. It is zero for a key that this library did not write.
+	Since   time.Time
+	Held    time.Duration // from Since until the reporting call ended
+	Left    time.Duration // from then until the keys expire, unless renewed; negative: never
+	Reads   bool          // the lock is a read lock
+	Revoked bool          // an operator has revoked the lock, so it is no longer renewed
 
-	// Only Inspect and Holdings set these.
-	Nodes  int    // how many nodes name it
-	Permit int    // which permit of a semaphore it holds; 0 for other locks
-	ID     string // names the lock for "redlock release"
+	// Only Inspect and Holdings set these fields.
+	Nodes  int    // how many nodes report this holder
+	Permit int    // which permit of a semaphore; 0 for other locks
+	ID     string // identifies the lock for "redlock release"
 }
 
-// identify sets what the value of a key says. now is the nodes' time; zero: Held is known.
+// identify fills in h from the owner token in a key's value. now is the nodes' time; if now is zero, h.Held is left unchanged.
 func (h *Holder) identify(value string, now time.Time) {
 	o, ok := token.Read(value)
 	if h.Since, h.Label, h.Reads, h.Revoked = o.Since, o.Label, o.Reads, o.Revoked; ok && !now.IsZero() {
@@ -52,7 +53,7 @@ func (h *Holder) String() string {
 	return text + ", for at most another " + h.Left.String() + " unless renewed"
 }
 
-// after returns h as it is d later: a waiting call may have asked long before it gave up.
+// after returns a copy of h with its times advanced by d.
 func (h *Holder) after(d time.Duration) *Holder {
 	later := *h
 	later.Held += d
@@ -62,18 +63,18 @@ func (h *Holder) after(d time.Duration) *Holder {
 	return &later
 }
 
-// heldError is a Holder as the reason of a node.
+// heldError is a Holder used as the Err of a NodeError.
 type heldError Holder
 
 func (d *heldError) Error() string { return (*Holder)(d).String() + ": " + reason.Quote(d.Resource) }
 
-// sameAs returns whether a node names the same lock.
+// sameAs returns whether n names the same lock as h.
 func (h *Holder) sameAs(n *NodeError) bool {
 	d, ok := n.Err.(*heldError)
 	return ok && d.Resource == h.Resource && d.Label == h.Label && d.Since.Equal(h.Since)
 }
 
-// mostNamed returns the holder that most nodes name, with the most time left; nil if none names any.
+// mostNamed returns the holder that most nodes name, or nil if there is none. In a tie, the longest time left wins.
 func mostNamed(nodes []*NodeError) (most *Holder) {
 	votes := 0
 	for _, n := range nodes {
