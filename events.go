@@ -16,24 +16,23 @@ import (
 // eventQueue is how many events may wait for a slow observer.
 const eventQueue = 1024
 
-// events passes events to the observer and the logger. A nil *events drops them.
+// events delivers events to the observer and the logger. A nil *events drops them.
 //
-// Both are the user's code, which may be slow, block or panic. None of that may delay a renewal, so they run in a goroutine of their own,
-// behind a queue that drops events when it is full.
+// Observer and logger are user code, which may be slow, block or panic. So that they cannot delay a renewal, they run in a separate goroutine, behind a queue that drops events when full.
 type events struct {
-	observer *Observer    // set by newEvents, then read-only, like the others of this group
-	logger   *slog.Logger // nil: slog.Default, for warnings and errors alone
-	silent   bool         // no logger at all
+	observer *Observer    // this group is set by newEvents, then read-only
+	logger   *slog.Logger // nil: slog.Default, for warnings and errors only
+	silent   bool         // logging is off
 	queue    chan *queuedEvent
 	stop     chan struct{}
 	ended    chan struct{} // closed when run has ended
 
-	// Only run uses these, to limit the log to linesPerSecond of each kind.
-	secondEnds <-chan time.Time // nil unless an event has begun a second
-	logged     [evCount]int     // events of each kind in that second
+	// Only run uses these fields, to log at most linesPerSecond events of each kind.
+	secondEnds <-chan time.Time // ends the current second; nil until an event starts one
+	logged     [evCount]int     // events of each kind in the current second
 
 	dropped atomic.Uint64          // events for which the queue had no room
-	omitted [evCount]atomic.Uint64 // events that were dropped or over the limit, and that the log has yet to mention
+	omitted [evCount]atomic.Uint64 // dropped or rate-limited events, until logOmitted counts them
 	warned  sync.Map               // the mistakes for which emitOnce has sent an event
 }
 
@@ -42,7 +41,7 @@ type queuedEvent struct {
 	event Event
 }
 
-// newEvents returns nil if nobody wants events. A logger that the user gave gets all events, the default one only warnings and errors.
+// newEvents returns nil if there is no observer and logging is off. The user's logger gets all events; the default logger gets only warnings and errors.
 func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 	if observer == nil && silent {
 		return nil
@@ -54,7 +53,7 @@ func newEvents(observer *Observer, logger *slog.Logger, silent bool) *events {
 		stop: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// wants returns whether anybody listens to this kind. If not, the event need not be made.
+// wants returns whether the observer or the logger takes events of kind k. If not, the caller need not build the event.
 func (e *events) wants(k eventKind) bool {
 	if e == nil {
 		return false
@@ -79,7 +78,7 @@ func (e *events) emit(k eventKind, ev Event) {
 	}
 }
 
-// run delivers events until close, and then those that are still queued.
+// run delivers events until close is called, and then drains the queue.
 func (e *events) run() {
 	defer close(e.ended)
 	for {
@@ -102,8 +101,7 @@ func (e *events) run() {
 	}
 }
 
-// close ends run when it has delivered what is queued. It waits for that no longer than limit: an observer that blocks, or that
-// closes the pool itself, must not block Close.
+// close tells run to drain the queue and return. It waits no longer than limit: an observer that blocks, or that closes the pool itself, must not block Pool.Close.
 func (e *events) close(limit time.Duration) {
 	if e == nil {
 		return
@@ -117,7 +115,7 @@ func (e *events) close(limit time.Duration) {
 	}
 }
 
-// deliver passes an event to the observer, and to the log unless that has had enough of its kind in this second.
+// deliver passes an event to the observer and, within the rate limit, to the logger.
 func (e *events) deliver(q *queuedEvent) {
 	if e.secondEnds == nil {
 		e.secondEnds = time.After(time.Second)
@@ -134,11 +132,12 @@ func (e *events) deliver(q *queuedEvent) {
 
 func (e *events) observe(f func(Event), ev Event) {
 	defer e.recoverPanic("the Observer, told of " + ev.Name + ",")
-	ev.Resources = slices.Clone(ev.Resources) // renewals find their fence counters by the lock's own
+	// The observer must not change the lock's own slice, from which renewals find their fence counters.
+	ev.Resources = slices.Clone(ev.Resources)
 	f(ev)
 }
 
-// loggerFor returns the logger for a kind; nil if it is not logged.
+// loggerFor returns the logger for kind k, or nil if k is not logged.
 func (e *events) loggerFor(k eventKind) *slog.Logger {
 	l := e.logger
 	if l == nil && !e.silent && eventKinds[k].level >= slog.LevelWarn {
@@ -157,8 +156,7 @@ func (e *events) enabled(l *slog.Logger, level slog.Level) bool {
 
 const theLogger = "the logger's handler"
 
-// recoverPanic recovers a panic of the user's code. It warns once for each part of that code. If the logger itself panics, the warning goes to
-// stderr.
+// recoverPanic recovers a panic in the user code that who describes, and warns once per value of who. If the logger panicked, the warning also goes to stderr.
 func (e *events) recoverPanic(who string) {
 	if p := recover(); p != nil {
 		err := usageError("%s panicked at %s: %v", who, reason.PanicSite(), p)
@@ -168,10 +166,10 @@ func (e *events) recoverPanic(who string) {
 	}
 }
 
-// warnOnce sends a warning, unless it was sent before. It returns whether it was sent.
+// warnOnce is emitOnce for a warning.
 func (e *events) warnOnce(mistake string, ev Event) bool { return e.emitOnce(evWarning, mistake, ev) }
 
-// emitOnce sends an event, unless one was sent for this mistake before. It returns whether it was sent.
+// emitOnce emits ev only the first time for each value of mistake, and returns whether this was the first time.
 func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
 	if e == nil {
 		return false
@@ -183,7 +181,7 @@ func (e *events) emitOnce(k eventKind, mistake string, ev Event) bool {
 	return !warned
 }
 
-// What follows implements node.Events.
+// The exported methods below implement node.Events.
 
 func (e *events) NodeLost(name string, why error) { e.emit(evNodeLost, Event{Node: name, Err: why}) }
 

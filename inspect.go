@@ -15,26 +15,27 @@ import (
 	"github.com/redlock/redlock/internal/token"
 )
 
-// Holding is what the nodes say about one resource. It is a snapshot for diagnosis: when you read it, the lock may have another owner.
+// Holding is what the nodes report about one resource. It is a snapshot for diagnosis: by the time you read it, the lock may have another owner.
 type Holding struct {
-	Resource   string
-	Holders    []*Holder    // who holds it: one process, several that read, or one for each permit; none if it is free
-	Stragglers []*Holder    // those on too few nodes: calls under way, or what a dead process has left. They expire by themselves
-	Waiting    []*Waiter    // processes that wait for it, the next one first; at most 100
+	Resource string
+	// Holders has one process, several readers, or one process per permit. It is empty if the resource is free.
+	Holders []*Holder
+	// Stragglers have keys on too few nodes: they are calls in progress, or leftovers of a dead process. Their keys expire by themselves.
+	Stragglers []*Holder
+	Waiting    []*Waiter    // waiting processes, in queue order; at most 100
 	Silent     []*NodeError // nodes that did not answer, and why
 }
 
 // Waiter is a process that waits for a resource.
 type Waiter struct {
-	Label string    // of its pool, see WithLabel; spaces and / are replaced by _
+	Label string    // its pool's WithLabel, with spaces and / replaced by _
 	Since time.Time // by the nodes' clocks
 	Reads bool      // it waits in RLock
 }
 
-// Inspect returns who holds a resource, since when, and who waits for it. It works while no node has a vote, and on connections of its own, so
-// it delays no lock. If fewer than a majority of the nodes answer, it returns what they say, with an error that matches ErrNoQuorum.
+// Inspect returns who holds a resource, since when, and who waits for it. Inspect works even while no node has a vote, and uses separate connections, so it delays no lock. If fewer than a majority of the nodes answer, it returns their answers with an error that matches ErrNoQuorum.
 //
-// Any name may be that of a semaphore, so Inspect asks each node about 1 024 keys.
+// Any resource may be a semaphore, so Inspect checks 1 024 keys on each node.
 func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	if _, err := checkResources([]string{resource}); err != nil {
 		return nil, err
@@ -50,11 +51,9 @@ func (p *Pool) Inspect(ctx context.Context, resource string) (*Holding, error) {
 	return h, p.checkMajority(ctx, s, resource)
 }
 
-// Holdings returns the locks whose resource matches a pattern, in no order. In the pattern, * stands for any text, ? for one character, and
-// [ab] for one of these. It finds keys by SCAN: that delays nobody, but needs its ACL permission. A lock that is taken or released meanwhile may
-// be missing. If fewer than a majority of the nodes answer to the end, the last error says so.
+// Holdings returns the locks whose resource matches a pattern, in no particular order. In the pattern, * matches any text, ? one character, and [ab] either a or b. Holdings uses SCAN, which delays nobody but needs an ACL permission. A lock that is taken or released meanwhile may be missing. If fewer than a majority of the nodes answer to the end, the sequence ends with an error.
 //
-// With WithKeyPrefix(""), it leaves out keys that do not look like locks of this library.
+// With WithKeyPrefix(""), Holdings skips keys that do not look like this library's locks.
 func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding, error] {
 	pattern = strings.Clone(pattern)
 	return func(yield func(*Holding, error) bool) {
@@ -68,7 +67,8 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 		for names := range s.Resources(pattern, slices.Collect(maps.Keys(permits))) {
 			for _, h := range p.holdingsOf(s, names) {
 				p.addPermits(s, h, permits[h.Resource])
-				isForeignLock := p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0 // without a prefix, it may be any key
+				// Without a prefix, a foreign key may be any data, not a lock.
+				isForeignLock := p.opts.prefix != "" && len(h.Holders)+len(h.Stragglers) > 0
 				if (h.isOurs() || isForeignLock) && !yield(h, nil) {
 					return
 				}
@@ -80,7 +80,7 @@ func (p *Pool) Holdings(ctx context.Context, pattern string) iter.Seq2[*Holding,
 	}
 }
 
-// openSurvey connects to all nodes. Once a majority is connected, it waits for the others no longer than limit.
+// openSurvey opens separate connections to all nodes. Once a majority is connected, the other nodes get at most limit.
 func (p *Pool) openSurvey(ctx context.Context, limit time.Duration) (*survey.Survey, error) {
 	if ctx == nil {
 		return nil, errNilContext
@@ -137,7 +137,7 @@ func (p *Pool) holdingsOf(s *survey.Survey, resources []string) []*Holding {
 	return all
 }
 
-// addPermits adds the holders of a semaphore's other permits to the holding of permit 0. Those who wait stand in that one's queue, too.
+// addPermits adds the holders of a semaphore's other permits to h, which describes permit 0. h already has all waiters, because they also queue for permit 0.
 func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
 	for some := range slices.Chunk(permits, survey.Batch) {
 		for _, other := range p.holdingsOf(s, some) {
@@ -147,13 +147,13 @@ func (p *Pool) addPermits(s *survey.Survey, h *Holding, permits []string) {
 	h.Silent = p.silentNodes(s)
 }
 
-// candidate is a process that some nodes name.
+// candidate is a possible holder, reported by at least one node.
 type candidate struct {
 	*Holder
-	marks int // nodes on which an operator has revoked its lock
+	marks int // nodes on which the lock is marked as revoked
 }
 
-// countKey adds what one node says to found, by the IDs of the tokens. Values of other libraries have none.
+// countKey adds the owners of one node's key to found, which is indexed by token ID, or by the raw value for keys of other libraries.
 func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candidate) {
 	add := func(value string, left time.Duration) {
 		var named Holder
@@ -189,8 +189,7 @@ func (h *Holding) countKey(k survey.Key, now time.Time, found map[string]*candid
 	}
 }
 
-// decideHolders decides who holds the resource: the readers that enough nodes name, or the one other process that most of them name. Silent nodes may
-// name anybody. But a lock is revoked only if a majority says so: otherwise its holder may go on.
+// decideHolders sorts the candidates into Holders and Stragglers. The holder is the candidate on most nodes, or several candidates if all are readers. A holder needs a majority, and silent nodes count in its favour. Revoked needs an actual majority, because otherwise the holder may carry on.
 func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	byNodes := slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(found[b].Nodes-found[a].Nodes, found[a].Since.Compare(found[b].Since), strings.Compare(a, b))
@@ -207,14 +206,13 @@ func (h *Holding) decideHolders(found map[string]*candidate, majority int) {
 	}
 }
 
-// listWaiters sets who waits, from the places in all nodes' queues. That takes as many nodes as it takes to refuse an acquire: fewer may have denied
-// one that succeeded. A waiter has an earlier place on a node that missed a change.
+// listWaiters sets h.Waiting from the places in all nodes' queues. A waiter must be queued on need nodes, enough to refuse an acquire: fewer nodes may have denied an acquire that succeeded. Places are counted by waiter, because a node that missed an update still has the waiter's earlier place.
 func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	slices.Sort(places)
 	nodes := map[protocol.Waiter]int{}
 	for _, place := range places {
 		w := place.Waiter()
-		// An older client stays in the queue when it takes a free key.
+		// A client of an older version stays in the queue when it takes a free key.
 		served := func(who *Holder) bool {
 			return w.IsLegacy() && protocol.WaiterLabel(who.Label) == w.Label() && place.Since().Before(who.Since)
 		}
@@ -224,7 +222,7 @@ func (h *Holding) listWaiters(places []protocol.Place, need int) {
 	}
 }
 
-// isOurs returns whether a lock of this library is among the keys.
+// isOurs returns whether any holder or straggler is a lock of this library.
 func (h *Holding) isOurs() bool {
 	return slices.ContainsFunc(append(slices.Clip(h.Holders), h.Stragglers...), func(who *Holder) bool { return !who.Since.IsZero() })
 }

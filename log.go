@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	linesPerSecond = 5       // of one kind: thousands of locks may be lost together
-	longestText    = 4 << 10 // of an error in the log, in bytes
+	linesPerSecond = 5       // per kind of event: thousands of locks may be lost together
+	longestText    = 4 << 10 // limit for a logged error, in bytes
 )
 
 // log writes the line for an event, if its kind is logged.
 func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
 	defer e.recoverPanic(theLogger)
 	if l := e.loggerFor(k); l != nil {
-		ctx := ev.Context // a handler may find the caller's span in it
+		ctx := ev.Context // lets a handler find the caller's trace span
 		if ctx == nil {
 			ctx = context.Background()
 		}
@@ -25,7 +25,7 @@ func (e *events) log(k eventKind, ev Event, more ...slog.Attr) {
 	}
 }
 
-// logOmitted ends a second. It logs how many events of each kind had no line.
+// logOmitted resets the rate limit, and logs how many events of each kind were left out.
 func (e *events) logOmitted() {
 	e.secondEnds = nil
 	clear(e.logged[:])
@@ -36,7 +36,7 @@ func (e *events) logOmitted() {
 	}
 }
 
-// attrs returns the fields that are set, and mean something for this kind of event.
+// attrs returns the log attributes for the fields of ev that are set and apply to kind k.
 func (ev Event) attrs(k eventKind) []slog.Attr {
 	var as []slog.Attr
 	if len(ev.Resources) > 0 {
@@ -66,7 +66,8 @@ func (ev Event) attrs(k eventKind) []slog.Attr {
 	span("wait", ev.Wait)
 	span("hold", ev.Hold)
 	span("lateness", ev.Lateness)
-	if ev.Nodes > 0 && len(ev.Resources) > 0 && k != evLost { // its figures are from before the loss
+	// A lost event's counts date from before the loss, so leave them out.
+	if ev.Nodes > 0 && len(ev.Resources) > 0 && k != evLost {
 		as = append(as, slog.Int("granted", ev.Granted), slog.Int("need", ev.Need), slog.Int("nodes", ev.Nodes))
 		if k != evDenied && k != evReleased {
 			as = append(as, slog.Int("margin", ev.Margin))
@@ -74,7 +75,7 @@ func (ev Event) attrs(k eventKind) []slog.Attr {
 		}
 	}
 	number("pending", ev.Pending)
-	if ev.Holder != nil && ev.Err == nil { // an error names the holder itself
+	if ev.Holder != nil && ev.Err == nil { // Err already names the holder
 		text("waited_for", ev.Holder.String())
 	}
 	if ev.Err != nil {

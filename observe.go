@@ -14,52 +14,56 @@ type Event struct {
 	Label     string        // WithLabel of the lock
 	Fence     uint64        // Lock.Fence, for events of a lock
 	Node      string        // address, for events of a node
-	Attempt   int           // acquired, denied: which round of the call, from 1
+	Attempt   int           // acquired, denied: the call's attempt number, from 1
 	Wait      time.Duration // acquired, denied, gave_up: since the call began
-	Holder    *Holder       // acquired, denied, gave_up: who was in the way last; nil if nobody is known; read-only
+	Holder    *Holder       // acquired, denied, gave_up: last blocking holder, or nil; read-only
 	Hold      time.Duration // released, lost: since the lock was granted
-	Lateness  time.Duration // renewed, renewal_failed: how much later than planned the renewal began
-	Granted   int           // nodes that granted, still held the lock, or are free of it again
-	Need      int           // how many were needed
-	Nodes     int           // how many there are
+	Lateness  time.Duration // renewed, renewal_failed: how late the renewal began
+	Granted   int           // nodes that granted, still held or released the lock
+	Need      int           // nodes needed
+	Nodes     int           // nodes in the pool
 	Margin    int           // Lock.Margin at that moment
-	Validity  time.Duration // acquired, renewed: what is left
+	Validity  time.Duration // acquired, renewed: remaining validity
 	Pending   int           // undo_pending: releases that the node has not confirmed
-	Err       error         // why: denied: a *QuorumError; gave_up: what the call returned; lost: a *LostError; of a node: its reason
+	// Err is the cause: a *QuorumError for denied, the call's error for gave_up, a *LostError for lost, and the node's reason for events of a node.
+	Err error
 
-	Context context.Context // acquired, gave_up, released by Unlock: what the acquiring call got; it may have ended
+	// Context is the acquiring call's ctx, which may have ended. It is set for acquired, gave_up, and released by Unlock.
+	Context context.Context
 }
 
-// Observer receives events. Every field is optional. One goroutine calls the functions one after the other, with no mutex held. So a slow
-// function delays no lock and no renewal. Events that do not fit into the queue meanwhile are dropped, and counted in Stats.EventsDropped.
-// A panic in a function is reported as a warning.
+// Observer receives events. Every field is optional. One goroutine calls the functions in sequence, with no mutex held, so a slow function delays no lock and no renewal. Events that overflow the queue meanwhile are dropped, and counted in Stats.EventsDropped. A panic in a function is reported as a warning.
 //
-// Each call that wants a lock ends in one event: Acquired or GaveUp. Only wrong arguments and a pool that was already closed make no event.
+// Each call for a lock ends in one event: Acquired or GaveUp. Only calls with invalid arguments or to an already closed pool produce no event.
 type Observer struct {
 	Acquired      func(Event) // a call got its lock
 	GaveUp        func(Event) // a call ended without a lock
-	Denied        func(Event) // a round of a call failed; a waiting call goes on
+	Denied        func(Event) // an attempt failed; a waiting call keeps trying
 	Renewed       func(Event) // a majority confirmed a held lock
-	RenewalFailed func(Event) // a renewal reached no majority; the lock is held until its deadline
+	RenewalFailed func(Event) // no majority renewed a lock, which is held until its deadline
 	Degraded      func(Event) // a held lock is on fewer nodes than before
 	Restored      func(Event) // a held lock is on all nodes (again)
-	Lost          func(Event) // ownership can no longer be proved; Err is what Lock.Err returns
-	Released      func(Event) // Unlock or Close gave the lock back; Err matches ErrNotReleased where too few nodes have confirmed it
-	NodeLost      func(Event) // a node no longer answers; it has no vote until it does
-	NodeBack      func(Event) // a node answers again, or takes new connections again after a Warning
-	VoteLost      func(Event) // a node has no vote: it restarted, failed over, lost its data, refuses writes, or must not vote at all; Err says which
-	VoteBack      func(Event) // a node has its vote again
-	ClockStepped  func(Event) // a node's clock, or, where Node is empty, our own, went wrong by more than the allowance
-	UndoPending   func(Event) // a node has missed or refused releases, which the pool repeats
-	Warning       func(Event) // a configuration that promises less than it seems, a call that waits for an operator, or new connections that keep failing
+	Lost          func(Event) // ownership can no longer be proved; Err is Lock.Err
+	// Released is called when Unlock, Close or Handoff gives up a lock. Err matches ErrNotReleased if too few nodes confirmed the release.
+	Released func(Event)
+	NodeLost func(Event) // a node stopped answering, and has no vote until it is back
+	NodeBack func(Event) // a node answers again, or accepts connections after a Warning
+	// VoteLost is called when a node has no vote: it restarted, failed over, lost its data, refuses writes, or must not vote at all. Err says which.
+	VoteLost func(Event)
+	VoteBack func(Event) // a node has its vote again
+	// ClockStepped is called when a node's clock, or the local clock if Node is empty, went wrong by more than the allowance.
+	ClockStepped func(Event)
+	UndoPending  func(Event) // a node missed or refused releases, which the pool retries
+	// Warning reports a configuration that promises less than it seems to, a call that waits for an operator, or new connections that keep failing.
+	Warning func(Event)
 
-	// Deprecated: Use VoteLost. NodeUnsteady gets the same events after it, with the name "node_unsteady".
+	// Deprecated: Use VoteLost. NodeUnsteady gets the same events afterwards, with the name "node_unsteady".
 	NodeUnsteady func(Event)
-	// Deprecated: Use VoteBack. NodeSteady gets the same events after it, with the name "node_steady".
+	// Deprecated: Use VoteBack. NodeSteady gets the same events afterwards, with the name "node_steady".
 	NodeSteady func(Event)
 }
 
-// eventKind is an event's position in Observer, and its name and level in the log.
+// eventKind indexes eventKinds, which has each event's name, log level and Observer callback.
 type eventKind uint8
 
 const (
@@ -75,7 +79,7 @@ const (
 	evNodeLost
 	evNodeBack
 	evVoteLost
-	evVoteAwaited
+	evVoteAwaited // evVoteLost during the expected first restart delay of a new keyspace
 	evVoteBack
 	evClockStepped
 	evUndoPending

@@ -10,7 +10,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// counters are what Stats shows of locks.
+// counters are the lock counters behind Stats.
 type counters struct {
 	acquired, denied, noQuorum, renewed, renewalsFailed, lost, released atomic.Uint64
 	refilled, raised                                                    atomic.Uint64
@@ -18,17 +18,17 @@ type counters struct {
 	maxLateness                                                         atomic.Int64
 }
 
-// reporter counts what happens to locks, and makes an event of it.
+// reporter counts what happens to locks, and emits the matching events.
 type reporter struct {
-	events      *events // set by start, then read-only, like the others of this group
+	events      *events // this group is set by start, then read-only
 	nodes, need int
 	clock       clock.Clock
 
 	counters   counters
-	warnsAgain atomic.Int64 // a clock.Mono: until then warnIfStuck is quiet
+	warnsAgain atomic.Int64 // the clock.Mono before which warnIfStuck stays quiet
 }
 
-// event returns an event about a lock. It is empty if nobody listens to that kind.
+// event describes lock a, or returns an empty Event if nobody listens to kind k.
 func (r *reporter) event(k eventKind, a *lease.Acquisition) Event {
 	if !r.events.wants(k) {
 		return Event{}
@@ -51,7 +51,7 @@ func (r *reporter) acquired(l *Lock, c *lockCall) {
 	}
 }
 
-// denied reports an attempt, if err says that it has failed for the nodes' answers.
+// denied reports a failed attempt, if err is a *QuorumError.
 func (r *reporter) denied(err error, c *lockCall) {
 	failed, ok := err.(*QuorumError)
 	if !ok {
@@ -60,7 +60,7 @@ func (r *reporter) denied(err error, c *lockCall) {
 	switch {
 	case failed.isTaken():
 		r.counters.denied.Add(1)
-	case failed.verdict == ErrNoQuorum && !failed.cutShort: // operators are paged for this one
+	case failed.verdict == ErrNoQuorum && !failed.cutShort: // operators alert on this counter
 		r.counters.noQuorum.Add(1)
 	}
 	r.events.emit(evDenied, Event{Resources: c.Resources(), Label: c.Label, Attempt: c.attempt,
@@ -75,7 +75,7 @@ const (
 	stuckWarnEvery = time.Minute
 )
 
-// warnIfStuck logs why a call waits, if no holder's Unlock and no node's restart delay will end that. The caller may never see an error.
+// warnIfStuck warns if a call is waiting for something that neither an Unlock nor the end of a restart delay will fix. The caller itself may never see an error.
 func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	now := r.clock.Mono()
 	waited := now.Sub(c.since)
@@ -90,14 +90,14 @@ func (r *reporter) warnIfStuck(failed *QuorumError, c *lockCall) {
 	}
 }
 
-// gaveUp reports the end of a call, unless err is nil.
+// gaveUp reports a call that ended without a lock. It does nothing if err is nil.
 func (r *reporter) gaveUp(ctx context.Context, c *lockCall, err error) {
 	if err != nil {
 		r.events.emit(evGaveUp, Event{Context: ctx, Resources: c.Resources(), Label: c.Label, Wait: r.clock.Mono().Sub(c.since), Err: err})
 	}
 }
 
-// lateness notes how much later than planned a renewal begins. Only the watchdog's goroutine calls it.
+// lateness records the worst delay of a renewal. Only the watchdog's goroutine calls it.
 func (r *reporter) lateness(late time.Duration) {
 	r.counters.maxLateness.Store(max(int64(late), r.counters.maxLateness.Load()))
 }
@@ -116,7 +116,7 @@ func (r *reporter) renewalFailed(renewal *lease.Round, why *unconfirmed) {
 	r.events.emit(evRenewalFailed, ev)
 }
 
-// margin reports a held lock that is on fewer nodes than before, or on all of them again.
+// margin reports a held lock that is on fewer nodes than before, or on all nodes again.
 func (r *reporter) margin(a *lease.Acquisition) {
 	if !r.events.wants(evDegraded) && !r.events.wants(evRestored) {
 		return

@@ -7,9 +7,7 @@ import (
 
 // Stats returns the pool's counters. It never waits for a node.
 //
-// A pool that has not been used for a minute disconnects, and sees no new fault until its next use.
-// But a call of Stats that shows a dead or unsuitable server counts as a use, so monitoring follows
-// that fault until it is repaired.
+// A pool that has been idle for a minute disconnects, and notices no new fault until its next use. But a call of Stats that shows a dead or unsuitable server counts as a use, so monitoring follows the fault until it is fixed.
 func (p *Pool) Stats() Stats {
 	c := &p.report.counters
 	s := Stats{
@@ -36,57 +34,58 @@ func (p *Pool) Stats() Stats {
 	return s
 }
 
-// Stats are counters since the pool was made, and gauges of this moment.
+// Stats has counters since the pool was created, and current gauges.
 type Stats struct {
 	Acquired       uint64 // locks handed out
-	Denied         uint64 // acquire rounds that failed because others hold the resource, or contend for it
-	NoQuorum       uint64 // acquire rounds that failed because too few nodes answered, and not because the caller gave up
-	Renewed        uint64 // renewals, and Extends, that a majority confirmed
-	RenewalsFailed uint64 // those that no majority confirmed
+	Denied         uint64 // attempts that failed because others hold or contend for the resource
+	NoQuorum       uint64 // attempts that too few nodes answered, unless the caller cut them short
+	Renewed        uint64 // renewals and Extends that a majority confirmed
+	RenewalsFailed uint64 // renewals and Extends that no majority confirmed
 	Refilled       uint64 // times that a held lock was written to a node that lacked it
-	FencesRaised   uint64 // acquires that took a second round trip, because the nodes answered different fences
+	FencesRaised   uint64 // acquires that took a second round trip to agree on a fencing token
 	Lost           uint64
-	Released       uint64 // locks given back by Unlock or Close
+	Released       uint64 // locks given up by Unlock, Close or Handoff
 	EventsDropped  uint64 // events that a slow Observer or logger did not get
 
-	Held        int           // locks held now, and the finished minimum holds that the pool renews
-	Degraded    int           // held locks that are not on all nodes; Lock.Margin says how many more nodes may forget one
-	OldestHold  time.Duration // age of the oldest lock that is neither unlocked nor lost, except terms of Lead: work that hangs shows here
+	Held     int // locks held now, plus minimum holds still renewed after Unlock
+	Degraded int // held locks that are not on all nodes; see Lock.Margin
+	// OldestHold is the age of the oldest lock that is neither unlocked nor lost, except for locks of Lead. Hung work shows here.
+	OldestHold  time.Duration
 	Waiting     int           // Lock, RLock and MultiLock calls under way
-	MaxLateness time.Duration // how much later than planned a renewal began, at worst
+	MaxLateness time.Duration // the worst delay in starting a renewal
 	Nodes       []NodeStats   // in the pool's order
 }
 
-// NodeStats is one node of Stats.
+// NodeStats is the part of Stats about one node.
 type NodeStats struct {
 	Node        string        // address
-	Connected   bool          // it has a connection, and requests are sent on it
-	Down        string        // why it gets no requests; empty while it is up
-	Queued      int           // requests that wait for it
-	Requests    uint64        // requests that it answered
+	Connected   bool          // a connection is open and in use
+	Down        string        // why the node gets no requests; empty while it is up
+	Queued      int           // requests waiting to be sent
+	Requests    uint64        // requests answered
 	Pipelines   uint64        // pipelines sent
 	Reconnects  uint64        // connections replaced after they broke
 	Timeouts    uint64        // pipelines without an answer in time
 	RoundTrip   time.Duration // of the last pipeline
-	Votes       bool          // it has a vote, and its server does not refuse locks, as with a full disk
-	NoVote      string        // why it has none; empty while it has
-	VotesIn     time.Duration // what is left of its restart delay; 0 unless it waits for its vote
-	Clock       ClockStats    // its clock, by the readings of the last seconds; zero where WithRestartGuard is 0
-	Subscribed  bool          // it tells us when it is the turn of one of our calls; false while none waits
-	UndoPending int           // releases that it has yet to confirm, and that the pool repeats
-	Undone      uint64        // releases that it has confirmed after they were repeated
-	UndoDropped uint64        // releases given up because too many were pending; their keys expire
+	Votes       bool          // the node votes, and is not refusing locks, as with a full disk
+	NoVote      string        // why Votes is false; otherwise empty
+	VotesIn     time.Duration // remaining restart delay; 0 unless the node is waiting to vote
+	Clock       ClockStats    // from the last few seconds; zero if WithRestartGuard is 0
+	Subscribed  bool          // the node notifies our waiting calls; false while no call waits
+	UndoPending int           // unconfirmed releases, which the pool retries
+	Undone      uint64        // releases confirmed after a retry
+	UndoDropped uint64        // releases dropped because too many were pending; their keys expire
 
 	// Deprecated: Use Votes, which has the same value.
 	Steady bool
 }
 
-// ClockStats compares a node's clock with this machine's, by the last readings.
+// ClockStats compares a node's clock with this machine's, based on recent readings.
 type ClockStats struct {
-	Offset    time.Duration // how far it is ahead of this machine's wall clock
-	Bound     time.Duration // by how much Offset may be wrong: half a round trip
-	Rate      float64       // how much faster than ours it runs, as a share: 0.01 is 1 %
-	RateBound float64       // by how much Rate may be wrong; 0 until Rate is known
+	Offset    time.Duration // how far the node is ahead of this machine's wall clock
+	Bound     time.Duration // maximum error of Offset: half a round trip
+	Rate      float64       // how much faster the node's clock runs: 0.01 is 1 %
+	RateBound float64       // maximum error of Rate; 0 until Rate is known
 }
 
 // nodeStats returns what Stats shows of node i.
