@@ -8,11 +8,7 @@ import (
 	"github.com/redlock/redlock/internal/protocol"
 )
 
-// MultiLock waits for all of the resources and takes them together, or none: at most 1 024 resources, with 256 KiB of names. It returns one
-// handle and takes one round trip per node. Order and duplicates do not matter, and calls for overlapping sets cannot deadlock. While one
-// of the resources is held, other calls can take the rest. If they are busy in turn for more than a second, the call
-// [reserves the free ones] for a limited time, so that it gets its turn. If a majority of nodes loses one of the resources, the whole lock is
-// lost.
+// MultiLock waits for all of the resources, and takes either all or none. It accepts at most 1 024 resources, with 256 KiB of names, returns one handle, and takes one round trip per node. Order and duplicates do not matter, and calls for overlapping sets cannot deadlock. While one resource is held, other calls can take the rest. If the resources are busy in turn for more than a second, the call [reserves the free ones] for a limited time, so that it does not starve. If a majority of nodes loses any of the resources, the whole lock is lost.
 //
 // [reserves the free ones]: https://github.com/redlock/redlock/blob/main/docs/internals/waiting.md#a-multilock-of-busy-resources
 func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
@@ -22,7 +18,7 @@ func (p *Pool) MultiLock(ctx context.Context, resources []string, opts ...LockOp
 	return p.lock(ctx, resources, blocking, opts)
 }
 
-// TryMultiLock is TryLock for all of the resources. Its error names one that was held.
+// TryMultiLock is TryLock for all of the resources. Its error names one resource that was held.
 func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...LockOption) (*Lock, error) {
 	if err := p.opts.checkSingle(opts); err != nil {
 		return nil, err
@@ -30,14 +26,12 @@ func (p *Pool) TryMultiLock(ctx context.Context, resources []string, opts ...Loc
 	return p.lock(ctx, resources, nonBlocking, opts)
 }
 
-// contendedTrips is how many round trips it takes to outlast the failing rounds of rivals: half a trip for our acquire to reach the nodes,
-// one for a rival that was there just before it to be denied and give its keys back, and half a trip for the offers; doubled for jitter.
+// contendedTrips is how many round trips outlast the failing rounds of rival callers. Our acquire takes half a trip to reach the nodes, a rival just ahead of us takes one to be denied and release its keys, and the offers take another half. The sum is doubled for jitter.
 const contendedTrips = 4
 
-// Contended implements waiting.Caller. After a split vote, a MultiLock stands in the queues of all its keys for the time that this returns.
+// Contended implements waiting.Caller. It returns how long a MultiLock should queue for all of its keys after a split vote, or 0 if the last round was not one.
 //
-// It reports each rival only once. One that is still there the next time is no failing round, but a holder whose other nodes are silent or
-// have lost its key.
+// Each rival counts only once. A rival that is still there in the next round is not a failing attempt, but a holder whose other nodes are silent or have lost its key.
 func (w *waitingCall) Contended() time.Duration {
 	if w.failedRound == nil {
 		return 0
@@ -47,12 +41,12 @@ func (w *waitingCall) Contended() time.Duration {
 		return 0
 	}
 	w.rival = c.FirstRival()
-	trip := min(w.pool.nodes.RoundTrip(), w.pool.retryUnit(w.failedRound)) // a longer one was a pause of this process
+	// A round trip longer than retryUnit means that this process was paused.
+	trip := min(w.pool.nodes.RoundTrip(), w.pool.retryUnit(w.failedRound))
 	return contendedTrips * max(lease.ShortestStep, trip)
 }
 
-// joinQueues puts a MultiLock that was denied into the queues of the keys that it waits for, on the nodes that get its release. The nodes that
-// denied it have done so themselves.
+// joinQueues queues a denied MultiLock for the keys in u.WaitsFor, on the nodes that get its release. The nodes that denied the call have already queued it.
 func (p *Pool) joinQueues(release *lease.Round, u lease.QueueUpdate) {
 	for i := range p.nodes.All {
 		if release.Asks(i) {

@@ -12,12 +12,9 @@ import (
 	"github.com/redlock/redlock/internal/waiting"
 )
 
-// WithPermits makes the resource a semaphore: up to n callers hold it at once, over all processes. Lock, TryLock, Do and Lead take one of its
-// permits, and Lock.Permit says which. n is from 1 to 1 024, and the name has at most 256 bytes.
+// WithPermits makes the resource a semaphore: up to n callers hold it at once, across all processes. Lock, TryLock, Do and Lead take one permit, and Lock.Permit says which. n is from 1 to 1 024, and the name has at most 256 bytes.
 //
-// A permit is a lock of its own, with its own fencing token, and the other options apply to it as to any lock. It does not exclude the holders
-// of other permits, so package fencesql does not accept it. Clients that disagree about n get the larger limit. A call without the option
-// counts as one with n = 1: it takes permit 0, and does not keep others from the rest.
+// A permit is a separate lock with its own fencing token, and the other options apply as to any lock. A permit does not exclude the holders of other permits, so package fencesql does not accept it. If clients disagree about n, the larger limit applies. A call without the option counts as n = 1: it takes permit 0, and leaves the other permits available.
 //
 // The option is refused by MultiLock, MultiDo and RLock, and as a default of the pool.
 func WithPermits(n int) LockOption {
@@ -29,7 +26,7 @@ func WithPermits(n int) LockOption {
 	})
 }
 
-// Permit returns which permit of a semaphore the lock is, from 0 to n-1. No other holder has that number meanwhile. It is 0 for other locks.
+// Permit returns the number of the semaphore permit that l holds, from 0 to n-1. No other holder has the same number meanwhile. For other locks, Permit returns 0.
 func (l *Lock) Permit() int {
 	if l.isZero() {
 		return 0
@@ -52,7 +49,7 @@ var (
 	errPermitsOfSeveral = usageError("WithPermits does not fit MultiLock or MultiDo: take the permit with Lock or Do, and the other resources within it")
 )
 
-// checkSingle returns an error if the options of a call for several resources are for one only.
+// checkSingle returns an error if the options of a multi-resource call include WithPermits.
 func (o *poolOptions) checkSingle(opts []LockOption) error {
 	if l, _ := o.merge(opts); l.permits > 0 {
 		return errPermitsOfSeveral
@@ -60,7 +57,7 @@ func (o *poolOptions) checkSingle(opts []LockOption) error {
 	return nil
 }
 
-// checkPermits returns an error if WithPermits does not fit a call for this name.
+// checkPermits returns an error if WithPermits is used with a read lock or too long a name.
 func checkPermits(p *lease.Policy, name string) error {
 	switch {
 	case p.Permits == 0:
@@ -72,13 +69,12 @@ func checkPermits(p *lease.Policy, name string) error {
 	return nil
 }
 
-// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts. internal/permit
-// decides for which permit, and when. Of the waitingCall, it uses the reports, pauses and errors, but not the line.
+// permitCall is a call for any permit of a semaphore. Each permit is an ordinary lock, so the call makes ordinary attempts; internal/permit decides for which permit, and when. The embedded waitingCall provides reports, pauses and errors, but its waiting.Call is unused.
 type permitCall struct {
 	*waitingCall
 	sem       *permit.Semaphore
-	permit    int  // of its last attempt
-	mayBeFree bool // its last search has not shown that all permits are taken
+	permit    int  // the permit of the last attempt
+	mayBeFree bool // the last search did not show that all permits are taken
 }
 
 // tryPermit is Pool.try for a semaphore.
@@ -95,7 +91,7 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 	s := permitCall{waitingCall: w, sem: p.semaphores.Open(w.Resources()[0], w.Permits)}
 	defer s.sem.Close()
 
-	// 1. Line up behind the calls of this process that wait. If there are none, look for a free permit first.
+	// 1. Line up behind this process's waiting calls. If there are none, look for a free permit first.
 	inLine := &permit.Call{Since: w.since, Fair: w.Fair, Stop: w.stop}
 	if !s.sem.Follow(inLine) {
 		a, err := s.search(ctx, permit.Brief)
@@ -103,7 +99,8 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 			err = s.searchError(ctx, err)
 		}
 		failed, ok := err.(*QuorumError)
-		if !ok || failed.isOnMiniredis() || ctx.Err() != nil { // it has a permit, or no wait would help
+		if !ok || failed.isOnMiniredis() || ctx.Err() != nil {
+			// The call has a permit, or waiting would not help.
 			p.report.denied(err, &w.lockCall)
 			return a, err
 		}
@@ -112,7 +109,7 @@ func (p *Pool) awaitPermit(ctx context.Context, w *waitingCall) (*lease.Acquisit
 		}
 	}
 
-	// 2. Wait for one.
+	// 2. Wait for a permit.
 	defer inLine.Leave()
 	return s.acquireInTurn(ctx, inLine)
 }
@@ -123,12 +120,12 @@ func (s *permitCall) try(ctx context.Context) (*lease.Acquisition, error) {
 	return a, s.searchError(ctx, err)
 }
 
-// search tries permits until it gets one, or has spent its effort. It returns the result of the last try, and notes whether another permit may
-// be free.
+// search tries permits until it gets one or exhausts effort. It returns the result of the last attempt, and sets s.mayBeFree.
 func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease.Acquisition, err error) {
 	try := func(i int) (taken bool) {
 		s.aimAt(i, lease.Ticket{})
-		if s.Fair { // a key that has expired is offered to nobody yet, so we would pass those who wait for it
+		if s.Fair {
+			// An expired key has not been offered to its waiters yet. Have the nodes do so now, or this call would jump the queue.
 			for node := range s.pool.nodes.All {
 				s.pool.nodes.PassOn(node, s.Keys(), protocol.Action{})
 			}
@@ -139,7 +136,7 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	}
 	s.mayBeFree = !s.sem.Search(ctx, s.stop, effort, try)
 
-	// A scan does not show whose a token is. One that this pool has given up looks taken, and only an acquire frees it.
+	// A scan does not show who owns a key. A permit with a token that this pool has abandoned looks taken, and only an acquire frees it.
 	if failed, ok := err.(*QuorumError); ok && failed.isTaken() {
 		for _, i := range s.abandoned() {
 			if s.mayBeFree = s.mayBeFree || ctx.Err() != nil; s.mayBeFree || !try(i) {
@@ -150,7 +147,7 @@ func (s *permitCall) search(ctx context.Context, effort permit.Effort) (a *lease
 	return a, err
 }
 
-// abandoned returns the permits that may look taken only because of tokens that this pool has given up.
+// abandoned returns the permits that may look taken only because this pool's releases are still pending.
 func (s *permitCall) abandoned() (permits []int) {
 	for _, key := range s.pool.nodes.Abandoned() {
 		name, i := permit.Parse(strings.TrimPrefix(key, string(s.pool.voters.Keys)))
@@ -161,12 +158,12 @@ func (s *permitCall) abandoned() (permits []int) {
 	return permits
 }
 
-// aimAt makes the call's next attempt one for permit i.
+// aimAt directs the call's next attempt at permit i.
 func (s *permitCall) aimAt(i int, t lease.Ticket) {
 	s.permit, s.Ticket, s.Names = i, t, permitNames(s.Resources()[0], i, s.pool.voters.Keys)
 }
 
-// searchError returns the error of a search as that of the call. A search that Shutdown has cut short says nothing about the permits.
+// searchError converts the error of a search to the call's error. After Shutdown it returns ErrClosed, because an interrupted search says nothing about the permits.
 func (s *permitCall) searchError(ctx context.Context, err error) error {
 	failed, ok := err.(*QuorumError)
 	if !ok {
@@ -180,7 +177,7 @@ func (s *permitCall) searchError(ctx context.Context, err error) error {
 	return s.ofSemaphore(failed.withContext(ctx.Err()))
 }
 
-// ofSemaphore makes the denial of one permit that of the semaphore. ErrHeld promises that no permit was free.
+// ofSemaphore turns the denial of one permit into an error for the whole semaphore, where ErrHeld promises that no permit was free.
 func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	switch {
 	case e.verdict != ErrHeld:
@@ -192,7 +189,7 @@ func (s *permitCall) ofSemaphore(e *QuorumError) *QuorumError {
 	return e
 }
 
-// acquireInTurn makes an attempt for each turn that the semaphore gives the call, for the permit that the turn names.
+// acquireInTurn waits for the call's turns, and in each turn tries the permit that the semaphore names.
 func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	limited, cancel := s.wait.limit(ctx, s.pool.clock.Mono().Sub(s.since))
 	defer cancel()
@@ -212,7 +209,8 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 			return a, nil
 		case !ok:
 			return nil, err
-		case ctx.Err() != nil && failed.Granted > 0 && !failed.isTaken(): // the permit may be free, whatever the last scan has shown
+		case ctx.Err() != nil && failed.Granted > 0 && !failed.isTaken():
+			// The permit may be free, whatever the last scan showed.
 			return nil, s.searchError(ctx, err)
 		case limited.Err() != nil:
 			return s.giveUp(ctx, inLine)
@@ -222,7 +220,7 @@ func (s *permitCall) acquireInTurn(ctx context.Context, inLine *permit.Call) (*l
 	}
 }
 
-// refused reports a failed attempt, and returns what it means for the calls that wait.
+// refused reports a failed attempt, and returns its result for the line of waiting calls.
 func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	s.pool.noteFailure(&s.lockCall, failed)
 	s.reportDenied(failed)
@@ -232,8 +230,7 @@ func (s *permitCall) refused(failed *QuorumError) permit.Result {
 	return permit.Result{Outcome: permit.Failed, Why: failed, Pause: s.pause(failed)}
 }
 
-// giveUp ends a call whose ctx or WithMaxWait is over. WithMaxWait promises that a free permit is taken, so unless the call knows that there is
-// none, it ends with a thorough search.
+// giveUp ends a call whose ctx or WithMaxWait has run out. WithMaxWait promises to take a free permit, so a call whose ctx is still alive makes a last, thorough search unless it knows that no permit is free.
 func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Acquisition, error) {
 	known := s.knownFrom(inLine.Last(), nil)
 	outdated := known.verdict == ErrHeld && (inLine.FollowsFailure() || s.mayBeFree && !inLine.IsSettled())
@@ -243,7 +240,8 @@ func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Ac
 		s.pool.report.denied(err, &s.lockCall)
 		return a, err
 	}
-	s.mayBeFree = outdated // a call that has lost each free permit to others, in its line too, has met a busy semaphore and no fault
+	// If other callers won every free permit, both in the search and in line, the semaphore is busy and nothing has failed: keep ErrHeld.
+	s.mayBeFree = outdated
 	e := s.ofSemaphore(known.withContext(ctx.Err()))
 	if s.attempt == 1 {
 		s.reportDenied(e)
@@ -251,7 +249,7 @@ func (s *permitCall) giveUp(ctx context.Context, inLine *permit.Call) (*lease.Ac
 	return nil, e
 }
 
-// permitNames returns the names of one permit. Callers see the name of the semaphore, and only the key tells the permits apart.
+// permitNames returns the resource and the key of permit i. Callers see the semaphore's name; only the key tells the permits apart.
 func permitNames(semaphore string, i int, keyspace protocol.Keyspace) lease.Names {
 	return lease.Names{semaphore, keyspace.Lock(permit.Name(semaphore, i))}
 }

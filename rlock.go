@@ -7,41 +7,34 @@ import (
 	"github.com/redlock/redlock/internal/lease"
 )
 
-// RLock waits until it has the resource for reading. Any number of callers may read at the same time, in all processes. While one of them
-// does, Lock waits, and while Lock has the resource, RLock waits. Readers that come after a waiting writer wait until it is done. RLock returns
-// the same errors as Lock.
+// RLock waits for a read lock on the resource. Any number of callers may read at the same time, across all processes. Lock waits for readers, and RLock waits for a holder of Lock. Readers that arrive after a waiting writer wait until the writer is done. RLock returns the same errors as Lock.
 //
-// A read lock cannot become an exclusive one: unlock it, lock again, and read the data again. Do not call RLock again for the same resource
-// while you read: if a writer waits, neither of you goes on, as with sync.RWMutex. If you pass the lock's Context to such a call, you get
-// ErrWithin, or the same lock (see WithNested).
+// A read lock cannot be upgraded: unlock, call Lock, and read the data again. Do not call RLock again for the same resource while you read: if a writer is waiting, you deadlock, as with sync.RWMutex. If you pass the lock's Context to the second call, you get ErrWithin, or the same lock (see WithNested).
 //
-// Do not change what the read lock protects: two readers may have the same fence. Calls of one pool that wait together share a lock on the
-// nodes. They have the same token, and lose the lock together.
+// Do not change what the read lock protects: two readers may have the same fencing token. Calls of one pool that wait together share a lock on the nodes. They have the same Lock.Token, and lose the lock together.
 func (p *Pool) RLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, blocking, append(slices.Clip(opts), forReading))
 }
 
-// TryRLock is TryLock for a read lock. It returns ErrHeld also if a writer waits. Its other errors are those of TryLock.
+// TryRLock is TryLock for a read lock. It also returns ErrHeld if a writer is waiting. The other errors are the same as for TryLock.
 func (p *Pool) TryRLock(ctx context.Context, resource string, opts ...LockOption) (*Lock, error) {
 	return p.lock(ctx, []string{resource}, nonBlocking, append(slices.Clip(opts), forReading))
 }
 
-// A read lock is an acquisition like any other, and the nodes keep a set of the readers' tokens. Readers of one pool that wait together need
-// only one: the first of their line acquires it, and the others get further handles of it.
+// A read lock is an ordinary acquisition, and the nodes keep a set of the readers' tokens. Readers of one pool that wait together share an acquisition: the first in line acquires, and the others get further handles.
 
-// readHandle returns the handle of a reader that has waited. a is the lock that it has won, or nil if it shares that of another call.
+// readHandle returns the handle of a reader that has waited. a is the lock that the reader won, or nil if it shares another call's lock.
 func (w *waitingCall) readHandle(a *lease.Acquisition) *Lock {
 	if w.shared != nil {
 		w.pool.report.acquired(w.shared, &w.lockCall)
 		return w.shared
 	}
 	l := w.pool.newHandle(w.ctx, a, &w.lockCall)
-	w.Won(a) // not before: the other readers of the line can only share a lock that has a handle
+	w.Won(a) // only now: other readers in line can share a lock only once it has a handle
 	return l
 }
 
-// Group implements waiting.Caller. Readers can share a lock if their settings are equal. A call shares none if its lock ends at a time of its
-// own, or if it is fair: a writer may have come just before it.
+// Group implements waiting.Caller. Readers can share a lock if their settings are equal. A call never shares if its lock has its own end time, or if the call is fair: a writer may have arrived just ahead of it.
 func (w *waitingCall) Group() any {
 	if w.Fair || w.IsLease() || w.MaxHold > 0 || w.MinHold > 0 {
 		return w

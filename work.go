@@ -48,19 +48,12 @@ func (p *Pool) MultiDo(ctx context.Context, resources []string, fn func(ctx cont
 	return p.runUnder(ctx, l, fn, opts)
 }
 
-// firstPause is how long Lead waits at most before it campaigns again for the first time.
+// firstPause is the upper bound of Lead's first pause before it campaigns again.
 const firstPause = time.Second
 
-// Lead runs a leader election: of all processes that call it with this name, one at a time runs
-// fn. It waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same errors.
-// fn should work until its ctx ends. If it returns earlier, even with an error, Lead releases the
-// lock and returns fn's result. Lead also ends fn's ctx, and then returns its result, when the
-// caller's ctx ends or [Pool.Shutdown] is called.
+// Lead runs a leader election: of all processes that call Lead with this name, one at a time runs fn. Lead waits for the lock on name, and runs fn under it as [Pool.Do] does, with the same errors. fn should work until its ctx ends. If fn returns earlier, even with an error, Lead releases the lock and returns fn's result. When the caller's ctx ends or [Pool.Shutdown] is called, Lead ends fn's ctx and returns fn's result.
 //
-// If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the
-// lock does, so that fn can stop before another process leads. The default of [WithGrace] is here
-// a third of the TTL or of WithMaxHold, and at most 5 s; a lease has none. After that, or any
-// other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
+// If the lock cannot be renewed, or reaches [WithMaxHold], fn's ctx ends a grace period before the lock does, so that fn can stop before another process leads. For Lead, [WithGrace] defaults to a third of the TTL or of WithMaxHold, and at most 5 s; a lease has no default grace. After a grace period, or any other loss of the lock, Lead waits for fn to return, pauses, and campaigns again.
 //
 // Each run of fn has a higher fencing token, FromContext(ctx).Fence(). Send it with each write.
 //
@@ -78,7 +71,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	defer context.AfterFunc(p.leading, resign)()
 	opts = append(slices.Clip(opts), forLeading)
 	var result error // of the last term
-	hasLed := false  // then no error may say that the work was not begun
+	hasLed := false  // once true, no error may claim that the work has not begun
 	unlessLed := func(err error) error {
 		switch {
 		case !hasLed:
@@ -118,9 +111,7 @@ func (p *Pool) Lead(ctx context.Context, name string, fn func(ctx context.Contex
 	}
 }
 
-// Do runs fn under a lock that you already hold, and returns its error as Pool.Do does. fn gets the lock's Context, which does not end with
-// the ctx that Lock or Adopt got. Do does not unlock, and Pool.Close does not release the lock while fn runs. If the lock has already
-// ended, Do returns Err and does not run fn.
+// Do runs fn under a lock that you already hold, and returns fn's error as Pool.Do does. fn gets the lock's Context, which does not end with the ctx given to Lock or Adopt. Do does not unlock, and Pool.Close does not release the lock while fn runs. If the lock has already ended, Do returns Err without running fn.
 func (l *Lock) Do(fn func(ctx context.Context) error) (err error) {
 	if err := l.beginWork(); err != nil {
 		return err
@@ -139,13 +130,13 @@ func (p *Pool) runUnder(ctx context.Context, l *Lock, fn func(ctx context.Contex
 	return l.runForCaller(ctx, fn)
 }
 
-// runsToCompletion returns whether a call with these valid options has WithRunToCompletion.
+// runsToCompletion returns whether WithRunToCompletion applies to a call with opts, which must be valid.
 func (o *poolOptions) runsToCompletion(opts []LockOption) bool {
 	l, _ := o.merge(opts)
 	return l.toCompletion
 }
 
-// runForCaller is run for work that the caller's ctx can cut short.
+// runForCaller calls run for work that the caller's ctx can cancel, and warns if the work fails after ctx has ended.
 func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) error) error {
 	return l.run(ctx, func(work context.Context) error {
 		err := fn(work)
@@ -156,8 +147,7 @@ func (l *Lock) runForCaller(ctx context.Context, fn func(ctx context.Context) er
 	})
 }
 
-// runToCompletion is run for work that the caller's ctx cannot cut short. The loss of an enclosing lock still does, but not its grace, which is
-// the time for such work to end.
+// runToCompletion calls run for work that the caller's ctx cannot cancel. The loss of an enclosing lock still cancels the work. That lock's grace period does not, because it is the time for the work to finish.
 func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context) error) error {
 	work, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
@@ -174,8 +164,7 @@ func (l *Lock) runToCompletion(ctx context.Context, fn func(ctx context.Context)
 	return l.run(work, fn)
 }
 
-// awaitLoss is for a handle whose ctx has ended. It waits out a grace, and returns an error once the lock is lost or its pool is closed. It
-// returns nil if the lock's caller has unlocked it, or stop is closed.
+// awaitLoss waits out the grace period of a lock whose Context has ended. It returns an error once the lock is lost or its pool is closed, and nil if the lock was unlocked or stop is closed.
 func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	select {
 	case <-l.pool.life.Closing():
@@ -195,9 +184,10 @@ func (l *Lock) awaitLoss(stop <-chan struct{}) error {
 	}
 }
 
-// run runs fn with a ctx that ends with the given one or with the lock. Then it unlocks.
+// run calls fn with a context that ends with ctx or with the lock, and then unlocks.
 func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
-	if l.beginWork() != nil { // nobody else has the handle yet, so only a loss or Close can have ended it
+	if l.beginWork() != nil {
+		// Nobody else has the handle yet, so only a loss or Close can have ended it.
 		return cmp.Or(l.Unlock(ctx), ErrClosed)
 	}
 	defer func() {
@@ -205,7 +195,8 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 		l.handle.Retire(ErrUnlocked)
 		err = afterWork(err, l.endWork(err))
 	}()
-	ctx, stop := context.WithCancel(ctx) // or to cancel inner would call methods of the caller's ctx, under the acquisition's mutex
+	// inner is cancelled under the acquisition's mutex. This extra layer keeps the cancellation from calling methods of the caller's ctx there.
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	inner, cancel := context.WithCancelCause(l.in(ctx))
 	defer cancel(context.Canceled)
@@ -213,8 +204,7 @@ func (l *Lock) run(ctx context.Context, fn func(ctx context.Context) error) (err
 	return l.watchWork(inner, fn)
 }
 
-// watchWork calls fn, and sends a warning if it has not returned a TTL after ctx has ended. Nothing can stop such work, so its lock is still
-// renewed.
+// watchWork calls fn, and warns if fn is still running a TTL after ctx has ended. Nothing can stop fn, so its lock is still renewed.
 func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error) error {
 	returned := make(chan struct{})
 	defer close(returned)
@@ -230,16 +220,14 @@ func (l *Lock) watchWork(ctx context.Context, fn func(ctx context.Context) error
 	return fn(ctx)
 }
 
-// warnOfCut warns, once for a pool, that a lock is released while a write of its work may be under way.
+// warnOfCut warns, once per pool, that Do is unlocking while a write of the cancelled work may still be in flight.
 func (l *Lock) warnOfCut() {
 	l.pool.report.events.warnOnce("cut", l.warning(usageError("the caller's ctx has cut the work under the lock on %s short, and Do unlocks now: a write "+
 		"that is still under way can land after the next owner has read. Use WithRunToCompletion, or write through package fencesql, "+
 		"unless the work does so already", reason.Names(l.acquisition().Resources()))))
 }
 
-// warnOfDefaultMaxHold warns if a WithMaxHold of the pool has ended the work of a call with these
-// options. Such a default is often meant for payments, and then also cuts leaders and long jobs
-// short. It warns once for Lead and once for Do, so that a slow payment does not hide a leader.
+// warnOfDefaultMaxHold warns if the pool's default WithMaxHold has ended the work of a call with opts. The default is often meant for payments, but also cuts leaders and long jobs short. There is one warning for Lead and one for Do, so that a slow payment does not hide a leader.
 func (l *Lock) warnOfDefaultMaxHold(opts []LockOption) {
 	limit := l.pool.opts.lock.maxHold
 	if limit == 0 {
@@ -262,7 +250,7 @@ func (l *Lock) warning(err error) Event {
 	return Event{Resources: l.acquisition().Resources(), Label: l.acquisition().Label, Fence: l.acquisition().Fence(), Err: err}
 }
 
-// beginWork notes that a function runs under the handle, unless that has ended: then it returns Err.
+// beginWork records that a function runs under l. If l has ended, beginWork returns l.Err instead.
 func (l *Lock) beginWork() error {
 	if l.isZero() {
 		return errZeroLock
@@ -271,8 +259,7 @@ func (l *Lock) beginWork() error {
 	return l.handle.BeginWork()
 }
 
-// endWork notes that the function has returned a result. The last one of a retired handle unlocks it. The error matches ErrLost if the lock was
-// lost, or if the work has failed after a grace had ended its ctx.
+// endWork records that a function under l has returned result. If l is retired (ended, but not yet unlocked), the last function to return unlocks it. The error matches ErrLost if the lock was lost, or if the work failed after a grace period had ended its ctx.
 func (l *Lock) endWork(result error) (ended error) {
 	if l.handle.EndWork() {
 		ended = l.Unlock(l.ctx)
