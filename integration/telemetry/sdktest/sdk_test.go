@@ -141,6 +141,7 @@ func TestACallWithoutALockSaysWhy(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	for _, n := range r.nodes.All() {
 		n.Stop()
+		defer func() { _ = n.Restart() }() // or each Close waits two node timeouts for its release
 	}
 	_, err = r.TryLock(ctx, "a")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
