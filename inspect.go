@@ -22,7 +22,7 @@ type Holding struct {
 	Holders []*Holder
 	// Stragglers have keys on too few nodes: they are calls in progress, or leftovers of a dead process. Their keys expire by themselves.
 	Stragglers []*Holder
-	Waiting    []*Waiter    // waiting processes, in queue order; at most 100
+	Waiting    []*Waiter    // processes in queue order; each node lists at most 100
 	Silent     []*NodeError // nodes that did not answer, and why
 }
 

@@ -34,7 +34,7 @@ type Event struct {
 
 // Observer receives events. Every field is optional. One goroutine calls the functions in sequence, with no mutex held, so a slow function delays no lock and no renewal. Events that overflow the queue meanwhile are dropped, and counted in Stats.EventsDropped. A panic in a function is reported as a warning.
 //
-// Each call for a lock ends in one event: Acquired or GaveUp. Only calls with invalid arguments or to an already closed pool produce no event.
+// Each call for a lock ends in one event: Acquired or GaveUp. Only calls with invalid arguments or to an already closed pool produce no event. Rarely, a lock is lost before its call can return it; then the call has an earlier Acquired event for that lock.
 type Observer struct {
 	Acquired      func(Event) // a call got its lock
 	GaveUp        func(Event) // a call ended without a lock
