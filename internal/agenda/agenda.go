@@ -30,9 +30,10 @@ type Entry struct {
 
 // Due says when an item needs attention.
 type Due struct {
-	At     clock.Mono
-	TTL    time.Duration // sets how exact the agenda has to be
-	Serial uint32        // rises with each Due of an item, so that an outdated one cannot replace a later one
+	At  clock.Mono
+	TTL time.Duration // sets how exact the agenda has to be
+	// Serial rises with each Due of an item, so that an outdated one cannot replace a later one.
+	Serial uint32
 }
 
 // Agenda is a set of items, ordered by when they are due. One goroutine calls Wait, HasJumped and TakeDue; any may call the rest.

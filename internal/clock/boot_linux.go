@@ -7,7 +7,8 @@ import (
 	"unsafe"
 )
 
-const clockBoottime = 7 // CLOCK_BOOTTIME of <linux/time.h>: monotonic, and runs on while the machine is suspended
+// clockBoottime is CLOCK_BOOTTIME of <linux/time.h>: it is monotonic, and runs on while the machine is suspended.
+const clockBoottime = 7
 
 // bootIsSet says whether somebody may set the clock that counts suspension.
 const bootIsSet = false
@@ -30,7 +31,7 @@ func newBootClock() func() time.Duration {
 // read. Unseen stays one case: a wall clock that is set back by what was slept, to 50 us, before anybody looks.
 // (__timekeeping_inject_sleeptime and timekeeping_adjust in Linux, kernel/time/timekeeping.c.)
 type bootClock struct {
-	others func() (mono, wall time.Duration) // set by newBootClock, then read-only, like the next one
+	others func() (mono, wall time.Duration) // set by newBootClock, then read-only, like boot
 	boot   func() time.Duration              // CLOCK_BOOTTIME itself
 	known  atomic.Pointer[moment]
 }

@@ -11,8 +11,9 @@ import (
 // kernel is a machine's three clocks.
 type kernel struct {
 	mono, slept, set time.Duration
-	gap, late        time.Duration // before the wall clock is read, and before CLOCK_BOOTTIME is: the scheduler's
-	reads            int           // of CLOCK_BOOTTIME
+	// gap and late are the scheduler's delays before the wall clock is read, and before CLOCK_BOOTTIME is.
+	gap, late time.Duration
+	reads     int // of CLOCK_BOOTTIME
 }
 
 func (k *kernel) clock() *bootClock {
@@ -93,7 +94,8 @@ func TestTheBootClockIsRightWhateverComesBetween(t *testing.T) {
 
 func TestTheRealBootClockAgreesWithTheKernel(t *testing.T) {
 	c := newBootClock()
-	earliest, at, latest := readBootTime(), c(), readBootTime() // the thread may be preempted between them
+	// The thread may be preempted between these readings.
+	earliest, at, latest := readBootTime(), c(), readBootTime()
 	for range 1000 {
 		before, since, after := readBootTime(), c()-at, readBootTime()
 		require.GreaterOrEqual(t, latest+since, before-time.Millisecond)

@@ -23,7 +23,8 @@ type census struct {
 	seeds   []*server
 	servers []*server // sorted by address: the seeds, and those that a report has named
 	members members   // of our cluster. Empty until a seed has answered
-	inUse   bool      // a location in that cluster was returned: from then on a tie of the seeds changes nothing
+	// inUse says that a location in that cluster was returned: from then on a tie of the seeds changes nothing.
+	inUse bool
 }
 
 // server is what is known of one address.
@@ -212,7 +213,8 @@ func (c *census) witnesses(since time.Duration, slot int, id string) map[string]
 		if owner, ok := r.owners[slot]; !ok || owner.ID != id || r.self == id || !r.isWitness {
 			continue
 		}
-		if other, twice := all[r.self]; !twice || other.Mono < r.asked.Mono { // a server may have several addresses
+		// A server may have several addresses.
+		if other, twice := all[r.self]; !twice || other.Mono < r.asked.Mono {
 			all[r.self] = r.asked
 		}
 	}

@@ -20,10 +20,11 @@ import (
 
 // Description is what the user says about a cluster.
 type Description struct {
-	Seeds       []string
-	Slots       []int                            // those that can be located
-	Options     func(addr string) *redis.Options // how to connect to one of its servers; the result is read-only
-	DialTimeout time.Duration                    // to find a master and connect to it
+	Seeds []string
+	Slots []int // those that can be located
+	// Options says how to connect to one of the cluster's servers. The result is read-only.
+	Options     func(addr string) *redis.Options
+	DialTimeout time.Duration // to find a master and connect to it
 }
 
 // Transport reaches the servers of a cluster. The calls for one address do not overlap.
@@ -53,9 +54,10 @@ type Locator struct {
 	slots     []int
 	clock     clock.Clock
 	patience  time.Duration // for an answer, before we look elsewhere
-	forSeeds  time.Duration // how long after the first report silent seeds are waited for, if they could outvote it
-	ctx       context.Context
-	cancel    context.CancelFunc
+	// forSeeds is how long after the first report silent seeds are waited for, if they could outvote it.
+	forSeeds time.Duration
+	ctx      context.Context
+	cancel   context.CancelFunc
 
 	memberIDs atomic.Pointer[counts] // those of the census, for IsMember
 

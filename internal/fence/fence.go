@@ -25,10 +25,12 @@ import (
 
 // Fences are microseconds since 1970, or a little more. Nodes keep them as decimals of a fixed width, so that they compare as text.
 const (
-	Stripes  = 1024                  // counters of a node; resources share them by hash
-	Max      = uint64(9e15)          // largest number that scripts count exactly, with room to spare
-	maxAhead = 10 * 365 * 86_400_000 // milliseconds by which a counter may be ahead of the nodes' clocks
-	TextLen  = 16                    // digits
+	Stripes = 1024 // counters of a node; resources share them by hash
+	// Max is the largest number that scripts count exactly, with room to spare.
+	Max = uint64(9e15)
+	// maxAhead is by how many milliseconds a counter may be ahead of the nodes' clocks.
+	maxAhead = 10 * 365 * 86_400_000
+	TextLen  = 16 // digits
 )
 
 // StripeNames are the counters' fields.

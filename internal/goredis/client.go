@@ -66,7 +66,8 @@ func optionsOf(v reflect.Value) (found Client, err error) {
 	switch {
 	case !reflect.Indirect(v).IsValid():
 		return Client{}, errNil
-	case v.Kind() == reflect.Pointer: // reflect calls no method behind an embedded type whose name is unexported
+	case v.Kind() == reflect.Pointer:
+		// Package reflect calls no method behind an embedded type whose name is unexported.
 		v = reflect.NewAt(v.Type().Elem(), v.UnsafePointer())
 	case !v.CanInterface():
 		return Client{}, nil

@@ -51,7 +51,8 @@ func (s *sender) removalOf(denial *answer) *Request {
 func (s *sender) overtakenRelease(token string) *Request {
 	again := slices.Clip(s.resend.all())
 	for _, b := range s.inFlight.batches.all() {
-		if len(b.requests) > 0 && b.requests[0].resends > 0 { // such requests have batches of their own
+		// Requests that are sent again have batches of their own.
+		if len(b.requests) > 0 && b.requests[0].resends > 0 {
 			again = append(again, b.requests...)
 		}
 	}

@@ -27,8 +27,9 @@ type identity struct {
 	name string
 	box  *mailbox
 
-	reached protocol.ServerID // where its name has last led, even if it was refused that server; guarded by all.mu
-	claimed atomic.Uint64     // the server that it speaks for; written under all.mu
+	// reached is where the node's name has last led, even if it was refused that server. It is guarded by all.mu.
+	reached protocol.ServerID
+	claimed atomic.Uint64 // the server that it speaks for; written under all.mu
 }
 
 func (ids *identities) add(name string, box *mailbox) *identity {

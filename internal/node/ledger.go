@@ -33,8 +33,9 @@ type account struct {
 	node         *mailbox       // of its present or last node
 	joined, left protocol.Epoch // when it has last got a node, and lost one
 	leftAt       clock.Mono
-	misnamed     bool     // its node went on to another node's server, which no restart or failover explains
-	owed         undoList // while it is away; entries are due when they expire
+	// misnamed says that its node went on to another node's server, which no restart or failover explains.
+	misnamed bool
+	owed     undoList // while it is away; entries are due when they expire
 }
 
 // accountsPerNode bounds the accounts: a server that has restarted never comes back.

@@ -90,7 +90,8 @@ func startWith(t *testing.T, opts *redis.Options, o voters.Options) *Node {
 		Drift: clock.Drift{Factor: 0.01}, Pool: nobody{},
 		Clock: clock.From(clock.Source{Missed: new(atomic.Int64), Boot: func() time.Duration { return time.Since(epoch) }})})
 	g := newGroup(vs, nobody{})
-	g.throttle.votes = func(int) bool { return false } // only the window limits the node, as if the others were faster
+	// Only the window limits the node, as if the others were faster.
+	g.throttle.votes = func(int) bool { return false }
 	n := g.Add(dial.Route{Options: opts})
 	go n.Run()
 	t.Cleanup(func() {

@@ -33,19 +33,22 @@ type pacer struct {
 
 	// How much.
 	inFlight  int
-	pipelines int           // that have this work
-	limit     int           // of inFlight
-	unloaded  time.Duration // the last round trip with next to nothing in flight, or a shorter one since
+	pipelines int // that have this work
+	limit     int // of inFlight
+	// unloaded is the last round trip with next to nothing in flight, or a shorter one since.
+	unloaded time.Duration
 }
 
 const (
-	minGap = 250 * time.Microsecond // between pipelines in flight, on average; on a shorter round trip, requests gather
+	// minGap is the least time between pipelines in flight, on average. On a shorter round trip, requests gather.
+	minGap = 250 * time.Microsecond
 
 	slowLasts = 10 * time.Second
 
-	minLimit  = 16
-	maxLimit  = 8 * MaxBatch
-	workShare = 4 // the part of what the network leaves of the node timeout, for which a server may be behind
+	minLimit = 16
+	maxLimit = 8 * MaxBatch
+	// workShare gives the part of what the network leaves of the node timeout, for which a server may be behind.
+	workShare = 4
 
 	// MaxBatch is the most requests in one pipeline.
 	MaxBatch = 1024
@@ -128,7 +131,8 @@ func (p *pacer) Done(work int) {
 
 // Measure takes the round trip of a pipeline that left with the given load.
 func (p *pacer) Measure(now clock.Mono, load int, took time.Duration) {
-	took = max(0, took) // a clock that steps back would leave a limit of 0, and no load to raise it by
+	// A clock that steps back would leave a limit of 0, and no load to raise it by.
+	took = max(0, took)
 	p.shortest.add(now, took)
 	beyond := took - p.shortest.value()
 	if beyond > p.timeout/workShare {
@@ -136,7 +140,8 @@ func (p *pacer) Measure(now clock.Mono, load int, took time.Duration) {
 	} else if now.Sub(p.slowAt) >= slowLasts {
 		p.slow = false
 	}
-	if load <= minLimit && !p.slow { // so little cannot have caused a delay: that was a stall, and to hold requests back would add to it
+	if load <= minLimit && !p.slow {
+		// So little load cannot have caused a delay: that was a stall, and to hold requests back would add to it.
 		beyond = min(beyond, p.queueing)
 	}
 	p.queueing = min(beyond, p.queueing+(beyond-p.queueing)/8)

@@ -38,7 +38,7 @@ type member struct {
 	sender  *sender
 
 	// Written by Run, and read by any goroutine.
-	neededAt clock.AtomicMono // when rounds last waited for the node beyond a node timeout; 0 if never
+	neededAt clock.AtomicMono // when rounds last waited for it beyond a node timeout; 0 if never
 }
 
 // isNeeded returns whether the quorum needs the node: for new rounds, or for one under way. Others

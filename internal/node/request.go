@@ -11,8 +11,9 @@ import (
 // Request is a Question on its way to one node.
 type Request struct {
 	*protocol.Question
-	Handler     Handler
-	latest      int64 // last second of the node's clock at which it may be applied; 0 until it is first sent
+	Handler Handler
+	// latest is the last second of the node's clock at which the request may be applied; 0 until it is first sent.
+	latest      int64
 	MayRunTwice bool  // the server may apply an earlier copy, besides the one that was sent last
 	resends     uint8 // after a cut or a refusal of the whole call
 	ownDenials  uint8 // see sender.askAgain
@@ -68,11 +69,13 @@ type Waiters interface {
 
 // Events is told what an operator should know about a node. Its methods must neither block nor call the node.
 type Events interface {
-	NodeLost(name string, why error)                 // it does not answer any more
-	NodeBack(name string)                            // it answers again, or takes new connections again
+	NodeLost(name string, why error) // it does not answer any more
+	// NodeBack says that the node answers again, or takes new connections again.
+	NodeBack(name string)
 	NoNewConnections(name string, why error)         // only its present connection works
 	UndoPending(name string, pending int, why error) // it may hold tokens that nobody wants
-	NoMessages(name string, why error)               // it cannot tell waiting calls when it is their turn
+	// NoMessages says that the node cannot tell waiting calls when it is their turn.
+	NoMessages(name string, why error)
 }
 
 // Why a node did not grant.

@@ -152,7 +152,8 @@ func TestInspectionsClockReadingsAndUndoRideInTheWindow(t *testing.T) {
 
 func TestACutSendsTheUnansweredTailAgainInItsOrder(t *testing.T) {
 	withDistant(t, func(t *testing.T, d *distant) {
-		calls := d.series(protocol.Acquire, 8, 3*ms) // two are answered; of the others, some are applied
+		// Two of the calls are answered; of the others, some are applied.
+		calls := d.series(protocol.Acquire, 8, 3*ms)
 		d.server.Cut()
 		d.pass(time.Second / 2)
 		require.True(t, slices.Equal(calls, d.answered), "out of order")
@@ -206,7 +207,8 @@ func TestARefusedCallIsNotOvertakenByALaterRequest(t *testing.T) {
 		d.series(protocol.Acquire, 2, roundTrip)
 		d.server.Do(func() { clear(d.server.Scripts) })
 		loads := d.server.Count("script load")
-		releases := d.series(protocol.Release, 2, 11*ms) // the refusal of the first is back, that of the second is not
+		// The refusal of the first release is back, that of the second is not.
+		releases := d.series(protocol.Release, 2, 11*ms)
 		next := d.callFor(protocol.Acquire, "t1", "next")
 		d.pass(time.Second)
 		require.Equal(t, protocol.Granted, next.Kind, "it has passed the release of its key")

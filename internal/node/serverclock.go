@@ -13,9 +13,10 @@ type serverClock struct {
 	maxAge  time.Duration // of a reading
 	timeout time.Duration // the node timeout
 
-	newest    clockReading
-	lastAsked clock.Mono // with or without success, so that a server that refuses TIME is not asked more often
-	stale     bool       // the server refused a request as late, so newest is wrong
+	newest clockReading
+	// lastAsked is when the clock was last asked, with or without success, so that a server that refuses TIME is not asked more often.
+	lastAsked clock.Mono
+	stale     bool // the server refused a request as late, so newest is wrong
 
 	atEpoch atomic.Int64 // see Node.Micros
 }

@@ -10,7 +10,8 @@ import (
 )
 
 func TestLatestSecond(t *testing.T) {
-	s := clockReading{micros: 1_000_000_000_000, asked: clock.Mono(time.Minute)} // second 1 000 000, read at minute 1
+	// The reading is second 1 000 000, read at minute 1.
+	s := clockReading{micros: 1_000_000_000_000, asked: clock.Mono(time.Minute)}
 	for name, c := range map[string]struct {
 		start, timeout time.Duration
 		want           int64

@@ -27,8 +27,9 @@ type Set struct {
 	ledger      *ledger
 	hurry       *dial.Hurry
 
-	lastUse  clock.AtomicMono // when a lock was last asked for or given back
-	queueing sync.Mutex       // held while an acquire joins the nodes' queues, so that all have the same order
+	lastUse clock.AtomicMono // when a lock was last asked for or given back
+	// queueing is held while an acquire joins the nodes' queues, so that all have the same order.
+	queueing sync.Mutex
 }
 
 // NewSet makes a node for each target. The caller runs them.
@@ -81,7 +82,8 @@ func (s *Set) connect(ctx context.Context, stop <-chan struct{}) {
 	for _, patience := range [...]func() time.Duration{
 		func() time.Duration { return s.timeout },
 		func() time.Duration { return s.DialTimeout },
-		s.Voters.Gate.RecoveryTimeout, // neither recovery nor replicas hurry for a short dial timeout
+		// Neither recovery nor replicas hurry for a short dial timeout.
+		s.Voters.Gate.RecoveryTimeout,
 		s.Voters.Gate.ReplicaTimeout,
 	} {
 		late, cancel := overtime.WithTimeout(context.Background(), patience(), overtime.ForConnection)

@@ -110,7 +110,8 @@ func (s subscription) listen(ctx context.Context, channel string, ready func(), 
 			return errNewToken
 		}
 		if current := s.node.server(); current != s.server && current != protocol.UnknownServer {
-			return errMoved // an old master keeps the subscription, but the new one would not count it
+			// An old master keeps the subscription, but the new one would not count it.
+			return errMoved
 		}
 		if silent {
 			if asked {

@@ -10,10 +10,11 @@ import (
 
 // undo is a token that may still own keys on a node although nobody wants it.
 type undo struct {
-	keys   []string
-	token  string
-	next   protocol.Action
-	latest int64      // the server's clock must have left this second when the release runs; 0: any time will do
+	keys  []string
+	token string
+	next  protocol.Action
+	// latest is the second that the server's clock must have left when the release runs; 0: any time will do.
+	latest int64
 	due    clock.Mono // when to ask next
 	expiry clock.Mono // when the key is gone by itself
 }

@@ -147,14 +147,17 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 	a.Server, a.Seat, a.Why = e.server, e.seat, reason.Explain(a.Why)
 	switch op := a.to.Op; {
 	case op.Releases():
-		a.Absent = a.Absent && (e.seated || a.Revoked) // a name may have strayed from the server that has the keys
-		if !e.master || a.to.MayRunTwice {             // its first copy may have removed the token
+		// A name may have strayed from the server that has the keys.
+		a.Absent = a.Absent && (e.seated || a.Revoked)
+		if !e.master || a.to.MayRunTwice { // its first copy may have removed the token
 			a.Absent, a.Revoked = false, false
 		}
-	case a.Kind == protocol.NoVote && e.outdated: // no sign of a restart: the vote may just have returned
+	case a.Kind == protocol.NoVote && e.outdated:
+		// This is no sign of a restart: the vote may just have returned.
 		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), error(reasonOutdated))
 	case a.Kind == protocol.NoVote,
-		a.Kind == protocol.NoVoteOurs && e.master && (!e.unread || op == protocol.Hold): // it may bridge a lock; a hold needs no seat
+		a.Kind == protocol.NoVoteOurs && e.master && (!e.unread || op == protocol.Hold):
+		// NoVoteOurs may bridge a lock; a hold needs no seat.
 		a.Why = cmp.Or(a.Why, v.voters.Why(v.index), v.voters.PresumedReason())
 	case a.Kind == protocol.NoAnswer:
 		a.Why = cmp.Or(v.voters.Unfit(v.index), a.Why)
@@ -164,7 +167,8 @@ func (v *verifier) verdict(a *answer, e evidence) protocol.Answer {
 		return protocol.Failed(cmp.Or(v.voter.StaleMaster(), error(reasonMoved)))
 	case op.MayCreate() && a.Kind == protocol.Granted && !e.trusted:
 		return protocol.Failed(reasonClock)
-	case op.MayCreate() && !e.seated && !a.Revoked: // it may serve other clients, so it cannot bridge
+	case op.MayCreate() && !e.seated && !a.Revoked:
+		// The server may serve other clients, so it cannot bridge.
 		return protocol.Failed(cmp.Or(v.voters.Why(v.index), v.voters.PresumedReason()))
 	}
 	return a.Answer

@@ -59,7 +59,8 @@ func WithTimeout(parent context.Context, d time.Duration, turns Turns) (context.
 	ctx, cancel := context.WithCancelCause(parent)
 	due := time.Now().Add(d)
 	timer := time.AfterFunc(d, func() {
-		if late := time.Since(due); late > onTime { // the whole process has stood still, and may not have asked yet
+		if late := time.Since(due); late > onTime {
+			// The whole process has stood still, and may not have asked yet.
 			select {
 			case <-time.After(min(late, d)):
 			case <-ctx.Done():

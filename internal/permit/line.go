@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	scanEvery   = time.Second            // finds what no offer announces: expired keys, and offers that another process has left unused
+	// scanEvery is the time between scans, which find what no offer announces: expired keys, and offers that another process has left unused.
+	scanEvery   = time.Second
 	scanUnheard = 100 * time.Millisecond // the same while too few nodes can send us offers
 	scanSoonest = 25 * time.Millisecond  // after the last scan, however soon a key expires
 	joinAgain   = time.Minute            // nodes may forget their queues

@@ -60,13 +60,15 @@ type Semaphore struct {
 	keys  func() []string
 	users int
 
-	mu       sync.Mutex   // guards the fields below, scans, the line and its calls. It is taken before that of waiting.Lines
+	// mu guards the fields below, scans, the line and its calls. It is taken before that of waiting.Lines.
+	mu       sync.Mutex
 	trying   map[int]bool // permits that a search asks for
 	nextScan *scan        // wanted, and not begun
 	scanning bool
-	freeAt   clock.Mono    // when a permit is free if none is renewed, by the last scan
-	scanGap  time.Duration // that a line leaves between scans, so that these take only a part of a busy node's time
-	line     *line         // nil while no call waits
+	freeAt   clock.Mono // when a permit is free if none is renewed, by the last scan
+	// scanGap is the time that a line leaves between scans, so that these take only a part of a busy node's time.
+	scanGap time.Duration
+	line    *line // nil while no call waits
 }
 
 // Open returns a semaphore for one call, which must Close it.

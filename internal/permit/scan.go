@@ -12,9 +12,10 @@ import (
 
 // view is what the nodes that have answered a scan say about the permits.
 type view struct {
-	free    []int         // on a quorum
-	unknown []int         // neither free nor held: the other nodes decide
-	full    bool          // enough nodes to refuse an acquire have seen all permits taken, each at one instant
+	free    []int // on a quorum
+	unknown []int // neither free nor held: the other nodes decide
+	// full says that enough nodes to refuse an acquire have seen all permits taken, each at one instant.
+	full    bool
 	quorate bool          // a quorum has answered
 	freeIn  time.Duration // until the first permit has expired on a quorum
 }

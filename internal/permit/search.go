@@ -57,7 +57,8 @@ func (s *Semaphore) Search(ctx context.Context, stop <-chan struct{}, effort Eff
 		case len(v.unknown) == 0:
 			return true
 		default:
-			taken := try(v.unknown[rand.N(len(v.unknown))]) // its error names the nodes that are missing
+			// The error of this attempt names the nodes that are missing.
+			taken := try(v.unknown[rand.N(len(v.unknown))])
 			return !taken || v.quorate
 		}
 	}

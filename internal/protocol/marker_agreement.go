@@ -56,7 +56,8 @@ func (a Agreement) Contrast(ours Agreement) string {
 		}
 	}
 	differ("%s", nodeCount(a.Nodes), nodeCount(ours.Nodes))
-	if a.Nodes == ours.Nodes || a.Need != a.Nodes/2+1 || ours.Need != ours.Nodes/2+1 { // two majorities are the same setting
+	// Two majorities are the same setting.
+	if a.Nodes == ours.Nodes || a.Need != a.Nodes/2+1 || ours.Need != ours.Nodes/2+1 {
 		differ("WithQuorum(%d)", a.Need, ours.Need)
 	}
 	differ("WithRestartGuard(%v)", a.Guard, ours.Guard)

@@ -18,7 +18,8 @@ import (
 const (
 	fullResyncsField   = "resyncs"
 	deniedResyncsField = "denied"
-	followedField      = "followed" // when the replicas last acknowledged a probe, at the earliest: in Unix milliseconds by the master's clock
+	// followedField holds when the replicas last acknowledged a probe, at the earliest: in Unix milliseconds by the master's clock.
+	followedField = "followed"
 )
 
 // Resyncs counts how often a master's process has sent all its data. The state hash stores the counts that are accounted for: the master
@@ -26,7 +27,8 @@ const (
 type Resyncs struct {
 	Process string
 	Full    int64 // sync_full of INFO: every copy, including backups and replicas that start empty
-	Denied  int64 // sync_partial_err: the copies for replicas that had asked to continue a stream, and could not
+	// Denied is sync_partial_err: the copies for replicas that had asked to continue a stream, and could not.
+	Denied int64
 }
 
 // StoredResyncs is the text of a state hash's Resyncs, by field. A field may be missing or damaged.
@@ -88,7 +90,8 @@ func (r Resyncs) DeniedSince(s StoredResyncs) int64 {
 	if !ok {
 		return 0
 	}
-	denied, _ := r.parseField(s[deniedResyncsField]) // 0 if only earlier releases have used the master
+	// The count is 0 if only earlier releases have used the master.
+	denied, _ := r.parseField(s[deniedResyncsField])
 
 	// A count that has fallen shows a CONFIG RESETSTAT, after which all denials are new.
 	if r.Full < full {

@@ -17,8 +17,9 @@ const (
 	MarkerField = "marker"
 	NoteField   = "note"
 	ProbeField  = "probe" // always empty: writing it advances the replication offset
-	GuardField  = "guard" // the GuardUse of the last client that wrote a marker, or counters without one
-	ReadyField  = "ready" // the fence counter of Pool.Ready
+	// GuardField holds the GuardUse of the last client that wrote a marker, or counters without one.
+	GuardField = "guard"
+	ReadyField = "ready" // the fence counter of Pool.Ready
 
 	SinceField     = "since"     // the Stamp of a nonce
 	ContestedField = "contested" // the same, by clients with other settings
@@ -142,7 +143,8 @@ func (m Mark) Commands() []redis.Cmder {
 	case m.To.IsTentative() && m.From.Marker == "":
 		args = append(args, GuardField, string(GuardTentative))
 	case m.To.IsTentative(): // only the roster changes
-	case !m.To.Marker.AdmitsUnguarded() || m.From.Guard == GuardOn: // redlock init may overwrite the only other trace, see guard.lua
+	case !m.To.Marker.AdmitsUnguarded() || m.From.Guard == GuardOn:
+		// redlock init may overwrite the only other trace, see guard.lua.
 		args = append(args, GuardField, string(GuardOn))
 	}
 	return []redis.Cmder{redis.NewCmd(context.Background(), args...), readField(m.Key, NoteField), ReadRoster(m.Key)}

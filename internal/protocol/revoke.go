@@ -11,7 +11,8 @@ import (
 const (
 	TokenBitsLen = 22 // 128 random bits in base64
 	MaxLabel     = 64
-	MaxToken     = TokenBitsLen + 1 + 13 + 1 + MaxLabel // without ReaderMark. Nodes show one byte more of a foreign value, never all of it
+	// MaxToken does not include ReaderMark. Nodes show one byte more of a foreign value, never all of it.
+	MaxToken = TokenBitsLen + 1 + 13 + 1 + MaxLabel
 )
 
 // A revoked lock's keys hold a mark: its token, with RevokedPrefix and the token's ID in place of the random bits.
@@ -23,7 +24,7 @@ const (
 // Revocation is a call of RevokeScript.
 type Revocation struct {
 	Key, Readers string        // of the lock, and of the list of its readers
-	ID           string        // of the token; empty: only a mark that is there already is prolonged
+	ID           string        // of the token; empty: only an existing mark is prolonged
 	Least, Most  time.Duration // bounds for how long the mark lasts
 }
 

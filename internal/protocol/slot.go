@@ -61,7 +61,8 @@ func crc16[T ~string | ~[]byte](text T) (sum uint16) {
 	for i := range len(text) {
 		top := sum>>8 ^ uint16(text[i])
 		top ^= top >> 4
-		sum = sum<<8 ^ top<<12 ^ top<<5 ^ top // the polynomial x^16 + x^12 + x^5 + 1, a byte at a time
+		// This is the polynomial x^16 + x^12 + x^5 + 1, a byte at a time.
+		sum = sum<<8 ^ top<<12 ^ top<<5 ^ top
 	}
 	return sum
 }

@@ -17,9 +17,10 @@ const (
 	anyFormat = "roster/" // begins the rosters of all versions
 	format    = anyFormat + "1 "
 
-	recordLen     = 4             // numbers in a record
-	claimLen      = 2 + recordLen // numbers in the server's own claim
-	maxGeneration = 1 << 62       // from here on a record counts as damaged, so that the next generation cannot overflow
+	recordLen = 4             // numbers in a record
+	claimLen  = 2 + recordLen // numbers in the server's own claim
+	// maxGeneration is the generation from which on a record counts as damaged, so that the next generation cannot overflow.
+	maxGeneration = 1 << 62
 )
 
 // Why a stored roster cannot be read.

@@ -24,7 +24,8 @@ type Lapse struct {
 	From  clock.Instant // the end of the term
 	Until clock.Mono    // when the pool learnt of the eviction, or of the node's new run
 
-	Successor protocol.ServerID // the server to which the node's name has moved, if it has. The lapse spares its answers
+	// Successor is the server to which the node's name has moved, if it has. The lapse spares its answers.
+	Successor protocol.ServerID
 }
 
 // Covers returns whether the lapse voids a server's answer to a request that left at this time. UnknownServer is never spared.

@@ -30,8 +30,9 @@ type Record struct {
 	// a server that returns with an old roster would evict them.
 	Generation int64
 
-	Run   ID    // the run that has the seat
-	Name  ID    // the name by which the claiming client knew the node. Clients may spell it differently, so it is only a hint
+	Run ID // the run that has the seat
+	// Name is the name by which the claiming client knew the node. Clients may spell it differently, so it is only a hint.
+	Name  ID
 	Entry Entry // how the run came to the seat
 }
 
@@ -40,10 +41,13 @@ type Entry uint8
 
 // The values of Entry are stored, and must not change.
 const (
-	EntryFirst     Entry = iota + 1 // the seat was vacant, or redlock init assigned it: no restart delay applies
-	entrySuccessor                  // it has to outlast the locks of an earlier run, known or not
-	_                               // like entrySuccessor; the release a034721 stores this for a new address
-	entryContender                  // like entrySuccessor, after another address has evicted it: clients have different lists
+	// EntryFirst means that the seat was vacant, or redlock init assigned it: no restart delay applies.
+	EntryFirst     Entry = iota + 1
+	entrySuccessor       // it has to outlast the locks of an earlier run, known or not
+	// The unnamed value is like entrySuccessor; the release a034721 stores it for a new address.
+	_
+	// entryContender is like entrySuccessor, after another address has evicted the server: clients have different lists.
+	entryContender
 )
 
 func (r Record) isVacant() bool { return r == Record{} }
@@ -103,8 +107,9 @@ func (s Seats) count(is func(run ID) bool) (n int) {
 // tells which seat the server used to have.
 type Claim struct {
 	Record
-	Seat      int  // the index of the claimed seat
-	DelayOver bool // the claim's restart delay is over, and the server has the other nodes' fence counters
+	Seat int // the index of the claimed seat
+	// DelayOver says that the claim's restart delay is over, and the server has the other nodes' fence counters.
+	DelayOver bool
 }
 
 // Roster is what one server stores. The zero value is that of a server without one.

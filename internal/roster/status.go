@@ -8,13 +8,15 @@ import "slices"
 
 // SeatStatus is how far a server is from its seat.
 type SeatStatus struct {
-	Stage    Stage
-	Seat     int    // the seat that it has, or would claim
-	Record   Record // the latest record that names it; zero if none does
-	Contends bool   // a server that this pool does not list has evicted it, and it has not got its seat back yet
-	Damage   error  // why its roster cannot be read; nil if it can
+	Stage  Stage
+	Seat   int    // the seat that it has, or would claim
+	Record Record // the latest record that names it; zero if none does
+	// Contends says that a server that this pool does not list has evicted it, and it has not got its seat back yet.
+	Contends bool
+	Damage   error // why its roster cannot be read; nil if it can
 
-	guessed bool // Seat is one of several occupied seats that could be its own, so it may be that of a node that has not answered
+	// guessed says that Seat is one of several occupied seats that could be its own, so it may be that of a node that has not answered.
+	guessed bool
 }
 
 // Stage is a step on the way to a seat.
@@ -99,10 +101,14 @@ func (t *SeatTable) chooseSeat(i int, vacantFirst bool) (seat int, guessed bool)
 	if vacantFirst {
 		narrow(isVacant)
 	}
-	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.foreign && k == n.stored.Own.Seat }) // the seat that it had before
-	narrow(func(k int) bool { return t.latest[k].Name == n.name })                                    // claimed under its name
-	narrow(func(k int) bool { return !t.hasOurName(t.latest[k]) })                                    // not under another node's name
-	narrow(func(k int) bool { return k == t.latest.seatOf(n.formerRun) })                             // that of its name's previous run
+	// Prefer the seat that it had before.
+	narrow(func(k int) bool { return n.stored.Own.Run != 0 && !n.foreign && k == n.stored.Own.Seat })
+	// Then prefer one that was claimed under its name.
+	narrow(func(k int) bool { return t.latest[k].Name == n.name })
+	// Then prefer one that was not claimed under another node's name.
+	narrow(func(k int) bool { return !t.hasOurName(t.latest[k]) })
+	// Then prefer that of its name's previous run.
+	narrow(func(k int) bool { return k == t.latest.seatOf(n.formerRun) })
 	narrow(isVacant)
 	guessed = len(free) > 1 && !isVacant(free[0])
 	narrow(func(k int) bool { return k == i })

@@ -25,10 +25,12 @@ type SeatTable struct {
 
 	lapses atomic.Pointer[[]Lapse] // written under mu, and read without it
 
-	mu     sync.Mutex // guards the fields below
-	nodes  []nodeRoster
-	latest Seats       // the latest record of each seat, from remembered and from all rosters that are not foreign
-	term   WitnessTerm // begins when a majority was last read, and applies to every server that latest does not evict
+	mu    sync.Mutex // guards the fields below
+	nodes []nodeRoster
+	// latest has the latest record of each seat, from remembered and from all rosters that are not foreign.
+	latest Seats
+	// term begins when a majority was last read, and applies to every server that latest does not evict.
+	term WitnessTerm
 
 	// remembered is the last value of latest that named a majority of our servers, and so cannot have come from a foreign roster. With it,
 	// the pool knows of an eviction even after the witnesses have lost their data.
@@ -52,10 +54,11 @@ type nodeRoster struct {
 // Reading is a roster as a server has shown it.
 type Reading struct {
 	Run    ID                // the run that the server is in
-	Server protocol.ServerID // the server's process, by which its answers to lock requests are labelled
+	Server protocol.ServerID // the server's process, which labels its answers to lock requests
 	Text   string            // the stored roster; "" if there is none
 	Asked  clock.Instant     // when the request for it left
-	Votes  bool              // its marker gives it a vote, or redlock init has cleared it: so it has not just restarted
+	// Votes says that the server's marker gives it a vote, or redlock init has cleared it: so it has not just restarted.
+	Votes bool
 }
 
 // NewSeatTable returns the table for nodes with these names. term is for how long a reading may be relied on. No lock outlasts its last

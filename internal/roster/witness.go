@@ -29,9 +29,10 @@ type ClaimProgress uint8
 
 // The steps towards the beginning of a claim's restart delay.
 const (
-	ClaimPending   ClaimProgress = iota // too few witnesses have shown it, or shown it again
-	ClaimStored                         // enough have just shown it for the first time: the caller must have each node ask NeedsReread
-	ClaimWitnessed                      // enough have shown it again: the restart delay may begin
+	ClaimPending ClaimProgress = iota // too few witnesses have shown it, or shown it again
+	// ClaimStored means that enough have just shown it for the first time: the caller must have each node ask NeedsReread.
+	ClaimStored
+	ClaimWitnessed // enough have shown it again: the restart delay may begin
 )
 
 // CheckClaim returns how far node i's claim r is known to the other nodes. It returns ClaimStored once for each claim, and ClaimPending if r
@@ -91,14 +92,16 @@ func (t *SeatTable) isWitnessedLocked(i int, present []Presence, since clock.Mon
 	switch {
 	case vote >= t.majority: // rule 7
 		return true
-	case lack > 0, slices.Contains(present, Connecting): // rule 8 takes every node that answers, or may be about to
+	case lack > 0, slices.Contains(present, Connecting):
+		// Rule 8 takes every node that answers, or may be about to.
 		return false
 	case s.Contends:
 		// A server that another address has evicted has not restarted, and the clients of the other list may still reach the nodes that we
 		// do not. So all nodes have to answer.
 		return answer+1 == len(t.nodes)
 	}
-	return answer+1 >= t.majority // with the claimant itself; or else this pool may be the one that is cut off
+	// The claimant itself counts too. Without a majority, this pool may be the one that is cut off.
+	return answer+1 >= t.majority
 }
 
 // countLocked returns how many of the chosen nodes vote and count by the roster, and how many answer and have had their roster read. The

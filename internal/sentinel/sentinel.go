@@ -60,7 +60,8 @@ func OptionsWithLogin(o *redis.FailoverOptions, login func() (username, password
 // MasterName returns the master's name if o is from Options.
 func MasterName(o *redis.Options) (name string, ok bool) {
 	name, _, ok = strings.Cut(o.Addr, "@")
-	return name, ok && o.Network == "tcp" && !strings.Contains(name, ":") // or it is a socket's path, or a login before an address
+	// An address that fails these checks is a socket's path, or a login before an address.
+	return name, ok && o.Network == "tcp" && !strings.Contains(name, ":")
 }
 
 // group is a master and the Sentinels that watch it.

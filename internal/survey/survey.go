@@ -164,11 +164,12 @@ func (s *Survey) Scan(i int, pattern string) iter.Seq[[]string] {
 
 // Key is what one node says about one resource.
 type Key struct {
-	Exists  bool
-	Value   string        // its beginning; empty if it is no string
-	Left    time.Duration // until it expires; negative: never
-	Readers []redis.Z     // if readers share it: their tokens, with the milliseconds in which they end
-	Queue   []redis.Z     // places of the processes that wait, with the microseconds since when
+	Exists bool
+	Value  string        // its beginning; empty if it is no string
+	Left   time.Duration // until it expires; negative: never
+	// Readers has, if readers share it, their tokens, with the milliseconds in which they end.
+	Readers []redis.Z
+	Queue   []redis.Z // places of the processes that wait, with the microseconds since when
 }
 
 // mostWaiting is how many waiting processes are read.

@@ -36,21 +36,25 @@ func (s *Survey) TryLocking(c *node.Session, forVote []redis.Cmder) (t Trial) {
 	}
 	publish, subscribe := c.Slot.Messaging()
 	run := redis.NewCmd(s.ctx, script.AppendArgs([]any{"evalsha", c.Slot.LockScript().Digest})...)
-	onServer := s.commands([]any{"time"}, []any{"script", "load", protocol.GuardScript().Source}) // any script will do, and this one is short
+	// Any script will do for SCRIPT LOAD, and this one is short.
+	onServer := s.commands([]any{"time"}, []any{"script", "load", protocol.GuardScript().Source})
 	onKeys := s.commands(
-		[]any{"hset", key, "x", "x", "x"}, // fails for its odd argument, but only after those checks
+		[]any{"hset", key, "x", "x", "x"}, // its odd argument fails it, but only after those checks
 		[]any{"hmget", key, "x"}, []any{"pexpire", key, 1}, []any{"pttl", key}, []any{"del", key},
 		[]any{"set", key, "x", "xx"}, []any{"getrange", key, 0, 0},
 		[]any{"evalsha", noScript, 1, c.Keys.State()})
 	onQueues := s.commands([]any{"zadd", key, "xx", 0, "x"}, []any{"zrange", key, 0, 0}, []any{"zrem", key, "x"})
-	onChannels := s.commands([]any{publish, channel, "x"}, []any{subscribe, channel}) // last: a subscriber may send little else
+	// These commands come last: a subscriber may send little else.
+	onChannels := s.commands([]any{publish, channel, "x"}, []any{subscribe, channel})
 	if t.Refusal = c.Do(append(slices.Concat(onServer, onKeys), run)...); t.Refusal != nil {
 		return t
 	}
 	_ = c.Do(slices.Concat(onQueues, onChannels)...) // locks do without these
 
 	// 1. What every lock needs.
-	forVote = slices.DeleteFunc(slices.Clone(forVote), func(cmd redis.Cmder) bool { return cmd.Name() == "evalsha" }) // see noScript
+	//
+	// EVALSHA is left out, see noScript.
+	forVote = slices.DeleteFunc(slices.Clone(forVote), func(cmd redis.Cmder) bool { return cmd.Name() == "evalsha" })
 	forLocks := slices.Concat(onServer, forVote, onKeys)
 	t.Forbidden = lacking(forLocks, keysRule(c.Keys, onKeys), "")
 	t.Refusal = cmp.Or(refusedWrite(onKeys), absent(forLocks), refusedAcquire(script, run))

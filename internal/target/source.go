@@ -62,7 +62,8 @@ type source struct {
 	mu     sync.Mutex // guards the fields below
 	first  destination
 	client goredis.Client // the latest that was accepted
-	target Target         // of that client; kept, since it remembers a frozen Sentinel and the calls of NewClient
+	// target is that of client. It is kept, since it remembers a frozen Sentinel and the calls of NewClient.
+	target Target
 }
 
 // current implements dial.Route.Current.
@@ -155,6 +156,7 @@ func (d destination) matches(first destination) bool {
 }
 
 func (d destination) String() string {
-	names := reason.OfCallback(strings.Join(d.names, ", ")) // a URL may be in the place of an address
+	// A URL may be in the place of an address.
+	names := reason.OfCallback(strings.Join(d.names, ", "))
 	return fmt.Sprintf("%s (database %d)", strings.TrimSpace(string(d.kind)+" "+string(names)), d.db)
 }

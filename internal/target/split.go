@@ -46,7 +46,8 @@ const (
 )
 
 func split(text string, inFile bool) (all []ListEntry, err error) {
-	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text) // invisible; the last ends a file of DOS
+	// These characters are invisible; the last ends a file of DOS.
+	text = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "").Replace(text)
 	if list := []string(nil); json.Unmarshal([]byte(text), &list) == nil {
 		for _, entry := range list {
 			if entry = strings.TrimSpace(entry); entry == "" {
@@ -84,7 +85,8 @@ func split(text string, inFile bool) (all []ListEntry, err error) {
 		}
 		words := strings.Fields(line)
 		if at := slices.IndexFunc(words, beginsComment); at >= 0 {
-			if !inFile && len(lines) == 1 && slices.ContainsFunc(words[at:], hasAddress) { // a shell may have joined the lines of a file
+			if !inFile && len(lines) == 1 && slices.ContainsFunc(words[at:], hasAddress) {
+				// A shell may have joined the lines of a file.
 				return refuse(errComment)
 			}
 			words = words[:at]
@@ -98,7 +100,8 @@ func split(text string, inFile bool) (all []ListEntry, err error) {
 		for _, w := range words {
 			separators += strings.Count(w, ",") + strings.Count(w, ";")
 		}
-		if separators > 2*MaxNodes || len(all) > MaxNodes { // before splitWord, whose time grows with their square
+		// This check comes before splitWord, whose time grows with the square of the separators.
+		if separators > 2*MaxNodes || len(all) > MaxNodes {
 			return nil, errTooMany
 		}
 		entries, err := splitLine(words, inFile, &open, all)

@@ -120,7 +120,8 @@ func TestWhatMayMeanOtherNodesIsRefused(t *testing.T) {
 
 func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 	for text, want := range map[string]string{
-		"[a:1,":                                "not closed", // as the shell leaves --nodes [a:1, b:2]
+		// This is how the shell leaves --nodes [a:1, b:2].
+		"[a:1,":                                "not closed",
 		`"a:1`:                                 "not closed",
 		"[\n\"a:1\",\n\"b:2\"":                 "not closed",
 		"REDLOCK_NODES=a:1\nREDLOCK_NODES=b:2": "only once",
@@ -143,7 +144,8 @@ func TestAListIsNeverReadAsFewerOrOtherNodes(t *testing.T) {
 			require.ErrorContains(t, err, "other settings")
 		})
 	}
-	for _, text := range []string{"a:1, #b:2, c:3", "a:1 # first b:2 # second c:3"} { // the second has lost its line ends
+	// The second text has lost its line ends.
+	for _, text := range []string{"a:1, #b:2, c:3", "a:1 # first b:2 # second c:3"} {
 		t.Run(text, func(t *testing.T) {
 			_, err := SplitList(text)
 			require.ErrorContains(t, err, "follows a #")

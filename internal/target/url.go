@@ -110,7 +110,8 @@ func ParseURL(text string) (URL, error) {
 	// 2. Let go-redis read it, under a scheme that it knows.
 	scheme := schemes.FindStringSubmatch(u.Scheme)
 	u.Scheme = "redis" + scheme[1]
-	if strings.HasSuffix(u.Host, "]") { // go-redis 9.21 would put an IPv6 address without a port into brackets twice
+	if strings.HasSuffix(u.Host, "]") {
+		// go-redis 9.21 would put an IPv6 address without a port into brackets twice.
 		u.Host += ":6379"
 	}
 	if scheme[2] != "cluster" && !slices.Contains([]string{"", "0", "1", "false", "true"}, u.Query().Get("skip_verify")) {

@@ -50,7 +50,8 @@ func TestAListWithTwoReadingsIsRefused(t *testing.T) {
 			require.LessOrEqual(t, len(err.Error()), 160, err)
 		}
 	}
-	for _, text := range []string{"redis://u:12,hunter2@a:1", ":12,hunter2@a:1"} { // in a file, the comma is a part of the password
+	// In a file, the comma is a part of the password.
+	for _, text := range []string{"redis://u:12,hunter2@a:1", ":12,hunter2@a:1"} {
 		_, err := SplitList(text)
 		require.ErrorContains(t, err, "%2C", text)
 	}

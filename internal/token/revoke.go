@@ -46,7 +46,8 @@ func RevokeEach(ctx context.Context, clients []*redis.Client, keysOf func(node i
 	all.Wait()
 	call.ID, call.Least = "", max(call.Least, slices.Max(marks))
 	for i := range clients {
-		if marks[i] > 0 { // the others do not count: the holder may have renewed the lock there since
+		// Nodes without a mark do not count: the holder may have renewed the lock there since.
+		if marks[i] > 0 {
 			all.Go(func() { ask(i) })
 		}
 	}

@@ -15,10 +15,11 @@ import (
 // crossCheck finds out whose clock is wrong after that of one node, the suspect, has jumped.
 type crossCheck struct {
 	// Set by clockJudge.open, then read-only.
-	number   uint64 // how many cross-checks came before it
-	suspect  int
-	jump     clockJump
-	repeated bool        // the jump is small, and the suspect is still excluded by an earlier cross-check
+	number  uint64 // how many cross-checks came before it
+	suspect int
+	jump    clockJump
+	// repeated says that the jump is small, and the suspect is still excluded by an earlier cross-check.
+	repeated bool
 	deadline clock.Mono  // after which no more answers are awaited
 	timer    *time.Timer // ends it then, even if no node is connected
 
@@ -41,10 +42,13 @@ type clockAnswer struct {
 type clockVerdict uint8
 
 const (
-	cannotTell clockVerdict = iota // it was not read before and after the suspect's jump, or it jumped in another way
-	steady                         // it shows no jump, but its round trips could hide one of that size
-	agrees                         // with our clock, which speaks against the suspect: it did not deviate by half as much
-	deviates                       // from our clock like the suspect, which speaks against ours
+	// cannotTell means that the clock was not read before and after the suspect's jump, or jumped in another way.
+	cannotTell clockVerdict = iota
+	// steady means that it shows no jump, but its round trips could hide one of that size.
+	steady
+	// agrees means that it agrees with our clock, which speaks against the suspect: it did not deviate by half as much.
+	agrees
+	deviates // from our clock like the suspect, which speaks against ours
 )
 
 // isSmallJump returns whether another node may be too far away to refute a jump. That takes a jump of twice its uncertainty, which is two
@@ -83,7 +87,8 @@ func (cfg *config) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer 
 			a.verdict = steady
 		}
 		if b.last.roundTrip() > 2*base.roundTrip()+offsetGrain {
-			a.final = false // the last reading was slow for this node, as under load: the next may be better
+			// The last reading was slow for this node, as under load: the next may be better.
+			a.final = false
 		}
 	}
 	return a
@@ -91,9 +96,10 @@ func (cfg *config) answerCrossCheck(b *clockBaselines, j clockJump) clockAnswer 
 
 // clockTally is the count of a cross-check's answers.
 type clockTally struct {
-	agree, deviate int  // the nodes with these verdicts; the suspect is among those that deviate
-	sound          int  // the nodes that give no cause to doubt our clock, including those that agree
-	complete       bool // no more answers will come in time
+	agree, deviate int // the nodes with these verdicts; the suspect is among those that deviate
+	// sound counts the nodes that give no cause to doubt our clock, including those that agree.
+	sound    int
+	complete bool // no more answers will come in time
 }
 
 // crossCheckOutcome is how a cross-check ends. Unless the wrong clock is ours, this pool excludes the suspect for a restart delay. Up to
@@ -104,8 +110,10 @@ const (
 	outcomePending      crossCheckOutcome = iota // more answers are needed
 	blameNobody                                  // the other nodes cannot tell
 	blameSuspectLocally                          // the suspect is probably wrong, and is reported
-	blameSuspect                                 // it is wrong, and also loses its vote for all clients
-	blameOurClock                                // we correct our clock, and pause new locks, see ownClockFault
+	// blameSuspect means that the suspect is wrong, and also loses its vote for all clients.
+	blameSuspect
+	// blameOurClock means that we correct our clock, and pause new locks, see ownClockFault.
+	blameOurClock
 )
 
 // outcome returns whose clock is wrong. A majority decides at once; anything less only when no more answers will come. repeated says that

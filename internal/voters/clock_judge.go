@@ -26,9 +26,10 @@ type clockJudge struct {
 	settings *settingsCheck
 
 	// Written under table.mu, and read without it.
-	current     atomic.Pointer[crossCheck] // the open cross-check; nil while no clock is in doubt
-	closed      atomic.Uint64              // how many cross-checks are over
-	pausedUntil clock.AtomicMono           // no new lock is taken before this time, because our own clock was wrong; 0 if it never was
+	current atomic.Pointer[crossCheck] // the open cross-check; nil while no clock is in doubt
+	closed  atomic.Uint64              // how many cross-checks are over
+	// pausedUntil is the time before which no new lock is taken, because our own clock was wrong; 0 if it never was.
+	pausedUntil clock.AtomicMono
 
 	// Guarded by table.mu.
 	exclusions []clockExclusion // by node
@@ -37,9 +38,11 @@ type clockJudge struct {
 
 // clockExclusion is what is held against one node's clock.
 type clockExclusion struct {
-	until      clock.Mono // this pool does not count its vote before this time, whatever its marker says
-	fault      error      // why: a clockFault, or nil
-	quietUntil clock.Mono // a restart delay after the last cross-check that excluded it. Until then the same finding is not reported again
+	// until is the time before which this pool does not count the node's vote, whatever its marker says.
+	until clock.Mono
+	fault error // why: a clockFault, or nil
+	// quietUntil is a restart delay after the last cross-check that excluded the node. Until then the same finding is not reported again.
+	quietUntil clock.Mono
 
 	// settled tells the node's tracker that a cross-check has dealt with what its readings show. The next reading is due at once, and the
 	// tracker drops the old ones then.

@@ -27,7 +27,8 @@ type ownClockFault struct {
 	check                 *crossCheck
 	from                  clock.Mono // when the cross-check ended, by the corrected clock
 	briefUntil, fullUntil clock.Mono // the ends of the brief and of the full pause
-	streak                int        // how many small jumps of our clock there were in a row, each within a restart delay of the last
+	// streak is how many small jumps of our clock there were in a row, each within a restart delay of the last.
+	streak int
 
 	// Guarded by table.mu.
 	alike    map[protocol.Run]bool // the servers whose clocks have shown the jump

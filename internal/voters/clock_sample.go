@@ -57,7 +57,8 @@ type clockJump struct {
 	from, to    ClockSample   // the two readings
 	least, most time.Duration // the bounds of its size that the round trips leave
 	excess      time.Duration // by how much least exceeds the allowance for drift
-	acrossRuns  bool          // from was read before a restart or failover, so the readings may be of two machines' clocks
+	// acrossRuns says that from was read before a restart or failover, so the readings may be of two machines' clocks.
+	acrossRuns bool
 }
 
 // measureJump returns the jump in one direction from reading a to reading b, proven or not. Its bounds hold at any round-trip time: a long

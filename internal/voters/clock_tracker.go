@@ -22,9 +22,10 @@ type clockTracker struct {
 	judge *clockJudge
 	node  int
 
-	run       protocol.Run   // that the server is in
-	readings  clockBaselines // of that run's clock
-	corrected time.Duration  // the sum of the corrections of our clock by which the readings have been shifted
+	run      protocol.Run   // that the server is in
+	readings clockBaselines // of that run's clock
+	// corrected is the sum of the corrections of our clock by which the readings have been shifted.
+	corrected time.Duration
 	stats     atomic.Pointer[ClockStats]
 
 	strictUntil clock.Mono // no further step back is forgiven before this time
@@ -36,8 +37,9 @@ type clockResult uint8
 const (
 	clockSound   clockResult = iota // nothing is wrong
 	clockSetBack                    // it has made a small step back, which is forgiven
-	clockDoubted                    // an earlier jump is not settled, or the reading overlaps a fault of our own clock
-	clockJumped                     // this very reading proves a jump
+	// clockDoubted means that an earlier jump is not settled, or the reading overlaps a fault of our own clock.
+	clockDoubted
+	clockJumped // this very reading proves a jump
 )
 
 // counts returns whether the votes that came with the reading count. They do not if that clock or ours may be wrong.

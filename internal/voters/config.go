@@ -17,8 +17,10 @@ type config struct {
 	settingsText string             // the same, as markers have them
 	restartDelay time.Duration      // how long a nonce has to stay before it becomes a vote
 
-	clockRetention time.Duration // after so long without a reading of a server's clock, the earlier ones are dropped
-	runTolerance   time.Duration // how far a new run's clock may be ahead of the last run's before we suspect a pause of our own
+	// clockRetention is the time without a reading of a server's clock after which the earlier ones are dropped.
+	clockRetention time.Duration
+	// runTolerance is how far a new run's clock may be ahead of the last run's before we suspect a pause of our own.
+	runTolerance time.Duration
 }
 
 // newConfig derives the config from the options.

@@ -26,7 +26,7 @@ type counterCopier struct {
 
 // counterCollection gathers counters for one node.
 type counterCollection struct {
-	opened clock.Mono        // counters that were asked for before this time may lack the last fences
+	opened clock.Mono        // counters asked for before this time may lack the last fences
 	top    map[string]string // the highest counter of each stripe
 	from   map[int]bool      // the nodes that have given theirs
 }
@@ -55,7 +55,8 @@ func (cc *counterCopier) collect(i int, since clock.Mono) (top map[string]string
 		c = &counterCollection{opened: cc.cfg.Clock.Mono(), top: map[string]string{}, from: map[int]bool{}}
 		cc.collections[i] = c
 	}
-	vote, known, reached := 0, 0, 0 // the nodes that vote, those of them that have given their counters, and all that answer
+	// Count the nodes that vote, those of them that have given their counters, and all that answer.
+	vote, known, reached := 0, 0, 0
 	for j := range cc.table.nodes {
 		switch cc.table.nodes[j].state {
 		case voting:

@@ -36,12 +36,14 @@ func (v *Voter) jumpPastLostFences(c Conn, known map[string]string) (_ map[strin
 // makes a node unfit, unless it votes.
 func (v *Voter) readCounters(c Conn) (counters map[string]string, micros uint64, ok bool) {
 	ctx := context.Background()
-	args := []any{"hmget", v.stateKey, protocol.MarkerField} // and not HGETALL: acquires need HMGET, and this shows that the user may call it
+	// This is HMGET and not HGETALL: acquires need HMGET, and this shows that the user may call it.
+	args := []any{"hmget", v.stateKey, protocol.MarkerField}
 	for _, stripe := range fence.StripeNames {
 		args = append(args, stripe)
 	}
 	now, all := redis.NewTimeCmd(ctx, "time"), redis.NewSliceCmd(ctx, args...)
-	seats, asked := protocol.ReadRoster(v.stateKey), v.cfg.Now() // a node that returns needs the latest roster, too
+	// A node that returns needs the latest roster, too.
+	seats, asked := protocol.ReadRoster(v.stateKey), v.cfg.Now()
 	if !c.Exchange(seats, now, all) {
 		return nil, 0, false
 	}

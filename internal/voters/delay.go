@@ -27,7 +27,8 @@ type restartDelays struct {
 	times    *timeCollector
 	settings *settingsCheck
 
-	seen   [delayKinds]clock.Mono // when this pool first saw the marker, and that the claim had its witnesses
+	// seen is when this pool first saw the marker, and when it first saw that the claim had its witnesses.
+	seen   [delayKinds]clock.Mono
 	stamps [delayKinds]stampProgress
 }
 
@@ -55,7 +56,7 @@ const (
 	stampUnread   stampPhase = iota // nothing has been done
 	readingClocks                   // the nodes' times are being collected
 	stampDone                       // it was credited or written, or is not to be trusted
-	stampErased                     // we have erased it; it is written anew once it may be used again
+	stampErased                     // we have erased it; it is written anew once it is usable again
 )
 
 // stampUse is what a pool does with the stamp of a node, see settingsCheck.stampUse.

@@ -27,7 +27,8 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		v.schedule.inspectBy(now.Add(shortInterval))
 		v.setState(unfit, may.why, 0)
 		if may.action == takeOver && now >= v.marker.notBefore {
-			theirs := strings.TrimSuffix(may.why.Error(), ": "+protocol.UseTheirs) // that advice is for a pool that yields
+			// The advice UseTheirs is for a pool that yields.
+			theirs := strings.TrimSuffix(may.why.Error(), ": "+protocol.UseTheirs)
 			v.reporter.advise(reason.Text("this pool takes it over from clients with other settings; find and stop them: " + theirs))
 			v.writeNonce(c, may.note)
 		}
@@ -72,9 +73,11 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		v.writeNonce(c, protocol.Note{Quarantine: quarantine})
 	case now < over:
 		v.schedule.inspectBy(min(now.Add(shortInterval), over))
-	case may.action == nonceOnly: // the delay is over, but the keyspace may not get its first vote yet
+	case may.action == nonceOnly:
+		// The delay is over, but the keyspace may not get its first vote yet.
 		v.schedule.inspectBy(now.Add(shortInterval))
-	case stage == cleared && seatedAt == 0: // it has never had a lock, and so has lost no fence counter
+	case stage == cleared && seatedAt == 0:
+		// The server has never had a lock, and so has lost no fence counter.
 		v.writeVote(c, nil)
 	case v.clocks.doubtsOurClock(): // a clock in doubt cannot tell that the delay is over
 		v.schedule.inspectBy(now.Add(shortInterval))
@@ -82,7 +85,8 @@ func (v *Voter) advanceToVote(c Conn, stage markerStage) {
 		// The vote takes the other nodes' fence counters (rule 9). Until they are there, each call asks again.
 		v.schedule.inspectBy(now.Add(v.cfg.BaseTimeout))
 		counters, byClock, ok := v.counters.collect(v.node, max(v.delays.firstSeen(forMarker), v.delays.firstSeen(forSeat)))
-		if ok && byClock && len(v.cfg.Nodes) > 1 { // the only node has skipped lost fences with its nonce
+		// If there is only one node, it has skipped lost fences with its nonce.
+		if ok && byClock && len(v.cfg.Nodes) > 1 {
 			counters, ok = v.jumpPastLostFences(c, counters)
 		}
 		if ok {

@@ -10,9 +10,10 @@ import "sync/atomic"
 type timeCollector struct {
 	cfg      *config
 	table    *nodeTable
-	progress func(node int) // is called, without a mutex, when a node has begun or ceased to collect
+	progress func(node int) // is called, without a mutex, when a node begins or ceases to collect
 
-	ignoreStamps atomic.Bool // the stamps of nonces are neither read nor written, see Voters.IgnoreStamps
+	// ignoreStamps says that the stamps of nonces are neither read nor written, see Voters.IgnoreStamps.
+	ignoreStamps atomic.Bool
 
 	// open has the collections by the node that waits and the kind of its delay; nil where there is none. It is guarded by table.mu, like
 	// the collections themselves.

@@ -29,9 +29,10 @@ type Finding struct {
 	serverinfo.Summary
 
 	inspectionResult
-	serverTime int64              // in microseconds since 1970; 0 if it was not read
-	stamps     [delayKinds]string // the stored stamps, which tell when the restart delays of its nonce and its claim began
-	stamped    bool               // the stamp of its nonce is valid. Set by Judge
+	serverTime int64 // in microseconds since 1970; 0 if it was not read
+	// stamps are the stored stamps, which tell when the restart delays of its nonce and its claim began.
+	stamps  [delayKinds]string
+	stamped bool // the stamp of its nonce is valid. Set by Judge
 }
 
 const reasonNoInfo = reason.Text("its user may not run INFO, so its eviction policy was not checked: grant it +info")

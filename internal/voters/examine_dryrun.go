@@ -65,7 +65,8 @@ func (dry *dryRun) firstStep(i int, f *Finding) {
 	case author.kind == noAuthor:
 		*author = markerAuthor{kind: ownNonce, guard: author.guard}
 	}
-	if dry.cfg.Guard > 0 { // a pool without a guard does not look at markers, and so has no quarantine
+	// A pool without a guard does not look at markers, and so has no quarantine.
+	if dry.cfg.Guard > 0 {
 		dry.settings.outlastForeignLocksLocked(i)
 	}
 }

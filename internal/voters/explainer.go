@@ -25,7 +25,8 @@ func (e *voteExplainer) votes(i int) bool {
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
 	excluded, _ := e.clocks.exclusionLocked(i)
-	return e.table.nodes[i].state == voting && (excluded == 0 || e.cfg.Clock.Mono() >= excluded) // the usual case reads no clock
+	// The usual case reads no clock.
+	return e.table.nodes[i].state == voting && (excluded == 0 || e.cfg.Clock.Mono() >= excluded)
 }
 
 // why returns why node i has no vote now. An exclusion for its clock comes first, then a reason that its Voter has published. For a node
@@ -60,9 +61,11 @@ func (e *voteExplainer) why(i int) error {
 
 // QuorumForecast says when enough nodes will vote for a new lock. It is zero if they do, or if it takes more than time.
 type QuorumForecast struct {
-	In    time.Duration
-	Text  string // one explanation for all nodes; empty unless restart delays alone account for the missing votes
-	IsNew bool   // the waiting nodes had no marker, and none has voted for this pool, so the whole keyspace may be new
+	In time.Duration
+	// Text is one explanation for all nodes; empty unless restart delays alone account for the missing votes.
+	Text string
+	// IsNew says that the waiting nodes had no marker, and none has voted for this pool, so the whole keyspace may be new.
+	IsNew bool
 }
 
 // afterFlush is the advice for a loss of data, whose most common cause is a test that flushes its servers.
@@ -107,7 +110,8 @@ func (e *voteExplainer) forecastQuorum(refusals []error) QuorumForecast {
 	// 2. Sum up the cause. Advise redlock init only if no node has ever voted for us: otherwise locks may be held, and it would be unsafe.
 	o := QuorumForecast{In: Readable(ends[lacking-1].Sub(now))}
 	switch {
-	case waits < lacking: // restart delays that we have seen do not explain it: leave it to the nodes' own reasons
+	case waits < lacking:
+		// Restart delays that we have seen do not explain it: leave it to the nodes' own reasons.
 	case fresh == waits && slices.ContainsFunc(e.table.nodes, func(n nodeEntry) bool { return n.notice.hasVoted }):
 		o.Text = fmt.Sprintf("%d of %d nodes lost their data: next lock in %v. %s", fresh, len(e.table.nodes), o.In, afterFlush)
 	case fresh == len(ends) && lacking == e.cfg.Need:

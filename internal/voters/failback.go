@@ -19,9 +19,10 @@ import (
 
 // failbackDetector notices a run that returns to a node after this pool has seen another one take its place.
 type failbackDetector struct {
-	cfg       *config
-	table     *nodeTable
-	histories []runHistory // by node; guarded by table.mu, because a server may pass from one node to another
+	cfg   *config
+	table *nodeTable
+	// histories is indexed by node. It is guarded by table.mu, because a server may pass from one node to another.
+	histories []runHistory
 }
 
 // serverSighting is what an inspection has shown of a node's server.

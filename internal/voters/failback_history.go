@@ -35,7 +35,8 @@ func (h *runHistory) noteServing(run protocol.Run, now clock.Mono) (returned boo
 		returned = h.runs[i].replaced
 		h.runs = slices.Delete(h.runs, i, i+1)
 	}
-	h.runs = append(h.runs[max(0, len(h.runs)-maxRuns+1):], pastRun{run: run, seen: now}) // forgetting the oldest if need be
+	// The oldest run is forgotten if need be.
+	h.runs = append(h.runs[max(0, len(h.runs)-maxRuns+1):], pastRun{run: run, seen: now})
 	return returned
 }
 

@@ -45,7 +45,8 @@ func (v *Voter) PassesMasterCheck(check redis.Cmder, asked clock.Mono) bool {
 		return true
 	}
 	s := serverinfo.ParseReplication(check.(*redis.StringCmd).Val())
-	s.Replicas.Required = s.Replicas.Required && !v.server.Sharded // in a cluster the other masters are its witnesses
+	// In a cluster the other masters are the server's witnesses.
+	s.Replicas.Required = s.Replicas.Required && !v.server.Sharded
 
 	// A master that has had no replica for an hour forgets its promotion. That is no new one.
 	promotedAgain := s.Promoted != v.server.Promoted && s.Promoted != serverinfo.NoPromotion

@@ -26,12 +26,13 @@ import (
 // The probes also show a fail-back: a master that has been replaced, and has then got its replicas back (failback.go).
 
 const (
-	ackEvery           = time.Second           // replicas acknowledge this often, unless WAIT asks them
+	ackEvery           = time.Second           // how often replicas acknowledge, unless WAIT asks
 	probesPerTerm      = 5                     // while all is well
 	maxProbes          = 64                    // how many unacknowledged ones are remembered
 	longestProbePause  = 10 * time.Second      // between probes, however long the term is
 	shortestProbePause = 50 * time.Millisecond // between probes while an acknowledgement is awaited
-	quickRedials       = 12                    // redials without a pause: most failovers end within so many. Later ones come once a second
+	// quickRedials is the number of redials without a pause: most failovers end within so many. Later ones come once a second.
+	quickRedials = 12
 
 	// waitSlack is how late an idle server notices that WAIT has timed out, with the default hz of 10.
 	waitSlack = 100 * time.Millisecond
@@ -48,16 +49,20 @@ type replicaProber struct {
 	cfg  *config
 	node int
 
-	probes   []serverinfo.ReplicaProbe // those whose acknowledgement could still renew the term; the oldest first
-	term     roster.WitnessTerm        // renewed by each probe that enough replicas have acknowledged
-	replicas serverinfo.Replicas       // as an inspection or a probe has last shown them
+	// probes are those whose acknowledgement could still renew the term; the oldest first.
+	probes []serverinfo.ReplicaProbe
+	// term is renewed by each probe that enough replicas have acknowledged.
+	term     roster.WitnessTerm
+	replicas serverinfo.Replicas // as an inspection or a probe has last shown them
 
-	failback bool                   // see takeFailback
-	resyncs  protocol.StoredResyncs // the counts that the server should store; nil if it has them, or the term is over
+	failback bool // see takeFailback
+	// resyncs are the counts that the server should store; nil if it has them, or the term is over.
+	resyncs protocol.StoredResyncs
 
-	nextAt  clock.Mono // when the next probe is due
-	acks    ackWait
-	redials int // how often the node has redialled because the term was over, since the replicas last kept up
+	nextAt clock.Mono // when the next probe is due
+	acks   ackWait
+	// redials is how often the node has redialled because the term was over, since the replicas last kept up.
+	redials int
 
 	noPublish bool  // the server refuses PUBLISH, so probes write to a hash
 	noWait    error // the advice for a server that refuses WAIT; nil if it does not
@@ -152,7 +157,8 @@ func (p *replicaProber) probeUntilAcked(c Exchanger) {
 // the connection broke.
 func (p *replicaProber) probe(c Exchanger) bool {
 	ctx, began := context.Background(), p.cfg.Clock.Now()
-	if began.Mono > p.nextAt.Add(p.cfg.replicaTerm()/2) { // nobody has looked for long: the replicas get their time again
+	if began.Mono > p.nextAt.Add(p.cfg.replicaTerm()/2) {
+		// Nobody has looked for long: the replicas get their time again.
 		p.acks.overdue, p.acks.sentWait = false, false
 	}
 
@@ -190,7 +196,8 @@ func (p *replicaProber) probe(c Exchanger) bool {
 	p.term.Renew(p.replicas.Witnesses(p.probes), p.replicas.Needed())
 	left := p.term.Left(p.cfg.replicaTerm(), began)
 	p.probes = slices.DeleteFunc(p.probes, func(old serverinfo.ReplicaProbe) bool {
-		return p.cfg.replicaTerm()-clock.Elapsed(old.Began, began) <= left // its acknowledgement would add nothing
+		// A probe is dropped if its acknowledgement would add nothing.
+		return p.cfg.replicaTerm()-clock.Elapsed(old.Began, began) <= left
 	})
 
 	// 3. If they follow the master, check that they have not followed another one in between.

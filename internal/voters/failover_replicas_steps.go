@@ -36,7 +36,8 @@ func (v *Voter) probeReplicas(c Conn) bool {
 // server may lack a successor's locks, and its marker is invalidated. It returns false if the connection broke.
 func (v *Voter) applyResyncs(c Conn) bool {
 	stage := v.marker.stage()
-	if v.prober.takeFailback() && !stage.needsNonce() { // a server that needs a nonce begins a restart delay anyway
+	// A server that needs a nonce begins a restart delay anyway.
+	if v.prober.takeFailback() && !stage.needsNonce() {
 		v.reporter.advise(reasonResynced)
 		v.gate.update(v.node, (*nodeEntry).invalidateMarker)
 		v.chooseMarker()

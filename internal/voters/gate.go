@@ -25,8 +25,9 @@ type Gate struct {
 	table    *nodeTable
 	settings *settingsCheck
 	roster   *roster.SeatTable // nil if the nodes have no seats
-	announce func()            // is called before the gate opens, to tell the operator of a restart delay
-	updated  chan struct{}     // gets a signal after each update, for awaitRecovery
+	// announce is called before the gate opens, to tell the operator of a restart delay.
+	announce func()
+	updated  chan struct{} // gets a signal after each update, for awaitRecovery
 
 	started   atomic.Bool      // an acquire has waited for the nodes
 	startedAt clock.AtomicMono // when the first one began to

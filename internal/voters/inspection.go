@@ -33,7 +33,8 @@ func (cfg *config) inspectionCommands(i int, k alreadyKnown) []redis.Cmder {
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "info")}
 	switch {
 	case cfg.Guard > 0:
-		cmds = append(cmds, protocol.ReadState(state)...) // without a guard, only the lock script looks at the marker
+		// Without a guard, only the lock script looks at the marker.
+		cmds = append(cmds, protocol.ReadState(state)...)
 	case !k.runID:
 		// It may be miniredis, which panics if it is closed under a bare INFO, and merely refuses a section.
 		cmds[0] = redis.NewStringCmd(ctx, "info", "all")
@@ -78,7 +79,8 @@ func (cfg *config) parseInspection(i int, inspection []redis.Cmder) inspectionRe
 	info, err := inspection[0].(*redis.StringCmd).Result()
 	got := inspectionResult{extent: readServer, server: serverinfo.Parse(info, slot, cfg.EvictionAllowed)}
 	switch {
-	case cfg.Guard == 0 && got.server.Fault != serverinfo.Garnet: // every other kind of server votes, even one without INFO
+	case cfg.Guard == 0 && got.server.Fault != serverinfo.Garnet:
+		// Every kind of server but Garnet votes, even one without INFO.
 		got.server.Fault = nil
 	case reason.IsForbidden(err):
 		return inspectionResult{fault: reason.Text("may not call INFO: grant its user +info, or use WithBestEffort, where a restart can give two owners")}

@@ -10,9 +10,11 @@ import (
 // inspections. One without a vote needs more, to see when the cause is gone.
 
 const (
-	longInterval  = 10 * time.Second     // between inspections of a node that votes
-	shortInterval = time.Second          // between those of a node that does not: another client may give it its vote
-	minPause      = 2 * time.Millisecond // at least, between two inspections or two attempts to write the marker
+	longInterval = 10 * time.Second // between inspections of a node that votes
+	// shortInterval is the time between inspections of a node that does not vote: another client may give it its vote.
+	shortInterval = time.Second
+	// minPause is the least time between two inspections or two attempts to write the marker.
+	minPause = 2 * time.Millisecond
 )
 
 // inspectionSchedule says when a node's server is inspected.

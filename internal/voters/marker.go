@@ -17,7 +17,8 @@ import (
 type serverMarker struct {
 	cfg *config
 
-	run     protocol.Run    // the run that the server is in, which need not be the one that its marker names
+	// run is the run that the server is in, which need not be the one that its marker names.
+	run     protocol.Run
 	ourVote protocol.Marker // caches vote
 	stored  protocol.State  // the marker, with its note and the roster
 
@@ -67,9 +68,11 @@ const (
 	unmarked markerStage = iota // no marker: the server is new, or has lost its data
 	legacy                      // a marker of the format redlock/1, which is to be migrated
 	otherRun                    // a marker of another run: the server has restarted, or failed over
-	hasNonce                    // it votes when the same nonce has been there for a whole restart delay
-	cleared                     // redlock init has declared it free of locks: it gets its vote without a delay
-	hasVote                     // our vote, for its present run
+	// hasNonce means that the server votes when the same nonce has been there for a whole restart delay.
+	hasNonce
+	// cleared means that redlock init has declared the server free of locks: it gets its vote without a delay.
+	cleared
+	hasVote // our vote, for its present run
 )
 
 // needsNonce returns whether the server's restart delay has yet to begin.

@@ -30,7 +30,8 @@ func sendMark(c Conn, cfg *config, m protocol.Mark) (_ markReply, ok bool) {
 	if m.From.Marker.AdmitsUnguarded() && !m.To.Marker.AdmitsUnguarded() {
 		first = append(first, lastUse)
 	}
-	if !c.Exchange(append(first, cmds...)...) { // in one pipeline, or a SCRIPT FLUSH could come between
+	// The commands go in one pipeline, or a SCRIPT FLUSH could come between.
+	if !c.Exchange(append(first, cmds...)...) {
 		return markReply{}, false
 	}
 	stored, replaced, err := m.Result(cmds)

@@ -40,7 +40,7 @@ type seatKeeper struct {
 	settings *settingsCheck
 	schedule *inspectionSchedule
 
-	last      roster.Reading // its Run is 0 if the server's roster is unknown, or none of our business
+	last      roster.Reading // Run is 0 if the server's roster is unknown, or not our business
 	readAt    clock.Instant  // when the roster was last asked for, answered or not
 	witnessed roster.Record  // the claim whose restart delay has begun; zero if there is none
 	writes    writeWindow

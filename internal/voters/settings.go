@@ -32,12 +32,14 @@ type settingsCheck struct {
 	cfg   *config
 	table *nodeTable
 
-	quarantineUntil clock.AtomicMono // no new lock is taken before this time; written under table.mu, and read without it
+	// quarantineUntil is the time before which no new lock is taken. It is written under table.mu, and read without it.
+	quarantineUntil clock.AtomicMono
 
 	// Guarded by table.mu.
-	authors          markerAuthors // of the last marker that each node has shown, also if it is away by now
-	noFirstVoteUntil clock.Mono    // a bootstrapping pool gives no vote before this time, because it has seen a foreign marker
-	quarantineFloor  clock.Mono    // the part of quarantineUntil that no stamp can shorten
+	authors markerAuthors // of each node's last shown marker, even if it is away now
+	// noFirstVoteUntil is the time before which a bootstrapping pool gives no vote, because it has seen a foreign marker.
+	noFirstVoteUntil clock.Mono
+	quarantineFloor  clock.Mono // the part of quarantineUntil that no stamp can shorten
 }
 
 func newSettingsCheck(cfg *config, t *nodeTable) *settingsCheck {
@@ -106,7 +108,8 @@ func (sc *settingsCheck) conflict() *Conflict {
 	if left <= 0 {
 		return nil
 	}
-	if i := sc.authors.firstOfForeignQuorum(); i >= 0 { // it has not been taken over yet, or cannot be
+	if i := sc.authors.firstOfForeignQuorum(); i >= 0 {
+		// The foreign quorum has not been taken over yet, or cannot be.
 		return &Conflict{Why: reason.Format("clients with other settings may hold locks on node %s: %v",
 			sc.cfg.Nodes[i], sc.cfg.whyNotOurs(i, sc.authors[i]))}
 	}

@@ -16,27 +16,30 @@ type markerAuthor struct {
 	kind         authorKind
 	settingsText string             // as the marker has them
 	agreement    protocol.Agreement // the same, parsed; only for a foreign vote or nonce
-	guard        protocol.GuardUse  // whether its clients have a guard; never GuardOff unless our own guard is assumed
-	note         protocol.Note      // the node count of redlock init, or a nonce's quarantine
-	used         bool               // the marker has replaced an earlier one, so the server may have granted locks before
-	replica      bool               // the server only has a copy of the marker, and grants nothing
-	fit          bool               // INFO shows a kind of server that may vote
-	since        clock.Mono         // since when the marker is known to have been there
+	// guard is whether its clients have a guard; never GuardOff unless our own guard is assumed.
+	guard protocol.GuardUse
+	note  protocol.Note // the node count of redlock init, or a nonce's quarantine
+	// used says that the marker has replaced an earlier one, so the server may have granted locks before.
+	used    bool
+	replica bool       // the server only has a copy of the marker, and grants nothing
+	fit     bool       // INFO shows a kind of server that may vote
+	since   clock.Mono // since when the marker is known to have been there
 }
 
 // authorKind is who wrote a marker, and how far they have come. The order matters to isForeign and blocksBootstrap.
 type authorKind uint8
 
 const (
-	noAuthor       authorKind = iota // no marker, or one that Init wrote in another run
-	clearedForUs                     // by Init, with no more nodes than we have
-	ownNonce                         // of clients with our settings
-	ownVote                          // the same; it may be of an earlier run
-	damaged                          // no marker of any version: it costs this node's vote, and is never replaced
-	foreignNonce                     // of clients with other settings
-	foreignVote                      // the same
-	clearedForMore                   // by Init, with more nodes than we have
-	unknownFormat                    // of a later version: it is never replaced
+	noAuthor     authorKind = iota // no marker, or one that Init wrote in another run
+	clearedForUs                   // by Init, with no more nodes than we have
+	ownNonce                       // of clients with our settings
+	ownVote                        // the same; it may be of an earlier run
+	// damaged stands for what is no marker of any version: it costs this node's vote, and is never replaced.
+	damaged
+	foreignNonce   // of clients with other settings
+	foreignVote    // the same
+	clearedForMore // by Init, with more nodes than we have
+	unknownFormat  // of a later version: it is never replaced
 )
 
 // isForeign returns whether the node belongs to other clients.

@@ -94,9 +94,11 @@ func (sc *settingsCheck) bootstrapPermissionLocked(i int) writePermission {
 		case other.blocksBootstrap(), other.kind == foreignNonce && now < sc.abandonedAtLocked():
 			return writePermission{action: keepOut, why: sc.blockedBy(j)}
 		case sc.table.nodes[j].state != waiting: // it is not about to get a marker from us
-		case other.kind == noAuthor: // our nonce is on its way there, and a foreign one may come first
+		case other.kind == noAuthor:
+			// Our nonce is on its way there, and a foreign one may come first.
 			p.action = nonceOnly
-		case other.kind == ownNonce && partly: // Init has not covered that node, which may have forgotten a lock
+		case other.kind == ownNonce && partly:
+			// Init has not covered that node, which may have forgotten a lock.
 			p = writePermission{action: nonceOnly, why: reasonDisputed, until: other.since.Add(sc.cfg.restartDelay)}
 		}
 	}
@@ -104,7 +106,8 @@ func (sc *settingsCheck) bootstrapPermissionLocked(i int) writePermission {
 	// 3. Leave no marker that would only shut other clients out.
 	if sc.bootstrapLacksQuorumLocked(i) {
 		p = writePermission{action: awaitOthers, why: reasonTooFew, until: now.Add(sc.cfg.restartDelay)}
-		if author.settingsText == sc.cfg.settingsText { // the node is ours already, and its delay may have to begin anew
+		if author.settingsText == sc.cfg.settingsText {
+			// The node is ours already, and its delay may have to begin anew.
 			p.action = nonceOnly
 		}
 		return p
@@ -140,10 +143,12 @@ func (sc *settingsCheck) mayTakeOverLocked(i int) bool {
 	case author.kind == damaged, author.kind == unknownFormat:
 		return false
 	case author.kind != foreignNonce:
-		return established && sc.table.allHeardLocked(i) // or else we could miss that the foreign votes are a quorum
+		// Unless all nodes are heard, we could miss that the foreign votes are a quorum.
+		return established && sc.table.allHeardLocked(i)
 	case established: // from here on, the marker is a foreign nonce
 		return true
-	case sc.authors.firstBlocker() >= 0, !sc.table.allHeardLocked(i): // the keyspace is, or may be, that of other clients
+	case sc.authors.firstBlocker() >= 0, !sc.table.allHeardLocked(i):
+		// The keyspace is, or may be, that of other clients.
 		return false
 	case sc.bootstrapLacksQuorumLocked(i):
 		return false

@@ -35,8 +35,9 @@ type slotMaster struct {
 	census        cluster.Location // the last one
 	censusAt      clock.Instant    // when it came
 	censusIsFirst bool             // it has led to this connection, which is not inspected yet
-	early         time.Duration    // by so much the next one comes sooner, so that pools do not ask together
-	witnesses     runWitnesses
+	// early is by how much the next census comes sooner, so that pools do not ask together.
+	early     time.Duration
+	witnesses runWitnesses
 
 	// paused is why the node is treated as if it did not answer; nil if it is not. Unlike a denial, that does not void what the node has
 	// confirmed, so it can bridge those locks afterwards (rule 10).
@@ -59,9 +60,10 @@ type runWitnesses struct {
 	// about another run. The slack is F for the census that has led to the connection, which has to come first, and otherwise 0.
 	slack time.Duration
 
-	term         roster.WitnessTerm // renewed whenever n/2 have named it
-	confirmed    bool               // (n+1)/2 have named it, at some time
-	delayBlocked bool               // check has found that its restart delay cannot begin, because it is not confirmed
+	term      roster.WitnessTerm // renewed whenever n/2 have named it
+	confirmed bool               // (n+1)/2 have named it, at some time
+	// delayBlocked says that check has found that the run's restart delay cannot begin, because it is not confirmed.
+	delayBlocked bool
 }
 
 // heardFirstCensus takes the census that has led to a new connection. It is counted when the inspection has shown which run it is about.
@@ -155,7 +157,8 @@ func (s *slotMaster) countWitnesses() {
 	asked := slices.DeleteFunc(s.cluster.witnesses(s.census), func(at clock.Instant) bool {
 		return at.Mono <= r.seen.Mono && clock.Elapsed(at, r.seen) > r.slack
 	})
-	if s.cluster.witnessesToCount() == 0 { // the only master is its own witness, so it keeps its vote when a second one joins
+	if s.cluster.witnessesToCount() == 0 {
+		// The only master is its own witness, so it keeps its vote when a second one joins.
 		r.term.Renew([]clock.Instant{s.censusAt}, 1)
 	}
 	r.term.Renew(asked, s.cluster.witnessesToCount())

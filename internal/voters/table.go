@@ -27,7 +27,8 @@ type nodeTable struct {
 type nodeEntry struct {
 	state   voteState
 	votesAt clock.Mono // if waiting: when it may vote, at the earliest
-	why     error      // if unfit: why. If waiting: what it waits for, unless that is only its restart delay or fence counters
+	// why is, if unfit, the reason. If waiting, it is what the node waits for, unless that is only its restart delay or fence counters.
+	why error
 
 	// reconnecting says that state may be about to change, so that nothing should be concluded from it. The node is being connected, or its
 	// replicas have yet to acknowledge a probe, for which they have until acksDue.
@@ -59,7 +60,8 @@ type noticeFacts struct {
 	isNew     bool // it is waiting because it had no marker at all
 	prolonged bool // its restart delay has begun anew, because our clock was wrong
 	hasVoted  bool // for this pool, at some time
-	announced bool // the operator was told that the keyspace is new, and the node has not voted since
+	// announced says that the operator was told that the keyspace is new, and the node has not voted since.
+	announced bool
 }
 
 // invalidateMarker makes the node begin a new restart delay, unless another client replaces the marker by a nonce first.
@@ -69,11 +71,12 @@ func (n *nodeEntry) invalidateMarker() { n.markerInvalid = true }
 type voteState uint8
 
 const (
-	unseen  voteState = iota // not connected yet
-	away                     // does not answer
-	unfit                    // must not vote, however long it waits: a replica, a migrating slot, other settings, ...
-	waiting                  // may have forgotten a lock, and will vote after its restart delay
-	voting                   // has its vote, though this pool may exclude it for its clock
+	unseen voteState = iota // not connected yet
+	away                    // does not answer
+	// unfit means that the node must not vote, however long it waits: a replica, a migrating slot, other settings, ...
+	unfit
+	waiting // may have forgotten a lock, and will vote after its restart delay
+	voting  // has its vote, though this pool may exclude it for its clock
 )
 
 func newNodeTable(cfg *config) *nodeTable {

@@ -42,15 +42,18 @@ type Voter struct {
 	reporter  reporter
 
 	// What the last inspection has shown. A later reply may add a fault, which then stays until the next inspection.
-	server    serverinfo.Server
-	fault     error // why the server must not vote; nil if it may
-	redial    bool  // the node's name may lead to another server by now, so the next inspection takes a new connection
-	undecided bool  // decide has not run since, so the node's entry in the table is out of date
+	server serverinfo.Server
+	fault  error // why the server must not vote; nil if it may
+	// redial says that the node's name may lead to another server by now, so the next inspection takes a new connection.
+	redial    bool
+	undecided bool // decide has not run since, so the node's entry in the table is out of date
 
-	wantedMarker    protocol.Marker // what requests ask for, see Marker
-	masterCheckedAt clock.Mono      // when the server was last seen to be the master, in the run that we know
-	tableVersion    uint64          // the table's version when the last Step began
-	isWaiting       bool            // this connection has shown that the node is in a restart delay, and grants no lock to anybody
+	wantedMarker protocol.Marker // what requests ask for, see Marker
+	// masterCheckedAt is when the server was last seen to be the master, in the run that we know.
+	masterCheckedAt clock.Mono
+	tableVersion    uint64 // the table's version when the last Step began
+	// isWaiting says that this connection has shown that the node is in a restart delay, and grants no lock to anybody.
+	isWaiting bool
 }
 
 // Conn is the connection that carries the node's requests. Voters send everything through it, so that nothing of ours can overtake a vote.
@@ -201,7 +204,8 @@ func (v *Voter) decide(c Conn) {
 		v.invalidateInMigration(c, stage)
 	case stage == hasVote && !v.table.isMarkerInvalid(v.node) && v.Seat().Counts():
 		v.marker.resetBackOff()
-		if v.StaleMaster() == nil { // its grants count, so a master that returns after it lacks locks (failback.go)
+		if v.StaleMaster() == nil {
+			// The server's grants count, so a master that returns after it lacks locks (failback.go).
 			v.failbacks.noteCounted(v.node, v.server.Run, v.schedule.last)
 		}
 		v.setState(voting, nil, 0)

@@ -39,7 +39,8 @@ func (c *Call) refusedAside(r Refusal, now clock.Mono) {
 		c.line.last.result, c.line.timing.due = r.Why, now.Add(r.Pause)
 		return
 	}
-	starvation := c.line.starvation // lineUp replaces the line, but the call need not starve anew for its barrier
+	// lineUp replaces the line, but the call need not starve anew for its barrier.
+	starvation := c.line.starvation
 	c.lineUp(*c.aside)
 	c.aside, c.line.starvation = nil, starvation
 	if c.line.last.result == nil {

@@ -45,7 +45,7 @@ type starvation struct {
 	since       clock.Mono // when its key became the blocking one, or the last barrier fell
 	lastBlocker *blocker   // in the way when the last barrier fell; nil before the first
 	changes     int        // of the blocking key since then
-	slowHolder  bool       // since then, one key has blocked the call for most of a barrier's length
+	slowHolder  bool       // since then, one key has blocked it for most of a barrier's length
 }
 
 // blocker is a blocking key and its holder, as in a Refusal.
@@ -69,7 +69,8 @@ func (l *line) starves(r Refusal, now clock.Mono) bool {
 	if s.blocker = met; !keyChanged || l.barrier.isUp() {
 		return false
 	}
-	if s.lastBlocker != nil && now.Sub(s.since) > s.length*3/4 { // the first barrier is always short
+	// The first barrier is always short.
+	if s.lastBlocker != nil && now.Sub(s.since) > s.length*3/4 {
 		s.slowHolder = true
 	}
 	s.since = now
@@ -133,7 +134,8 @@ func (l *line) planBarrier(now clock.Mono) {
 	l.barrier, b.timer = b, time.AfterFunc(from.Sub(now), func() {
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
-		if len(l.calls) > 0 && l.barrier == b { // otherwise the call has left, or the barrier has fallen, since the timer fired
+		// The call may have left, or the barrier may have fallen, since the timer fired.
+		if len(l.calls) > 0 && l.barrier == b {
 			l.tendBarrier(ls.Clock.Mono())
 			l.advance()
 		}
@@ -168,7 +170,8 @@ func (l *line) lowerBarrier(now clock.Mono) {
 	}
 	l.starvation.barrierFell(now)
 	l.leaveOtherQueues()
-	if !l.timing.isBackingOff(now) { // the barrier may have kept the blocking key too, which sends no wake-up
+	if !l.timing.isBackingOff(now) {
+		// The barrier may have kept the blocking key too, which sends no wake-up.
 		l.rejoin()
 	}
 }

@@ -34,11 +34,17 @@ type Call struct {
 	asksWith protocol.Place // that place as its present round sends it: with its standing
 
 	// How far it has got.
-	awaitsTurn bool          // it has called AwaitTurn. Until then the nodes' time may be unknown, so it gets no place and no round
-	asking     bool          // its round is under way, or it is about to leave: nobody may begin another round for it
-	unreported bool          // it has asked, and not called Refused since, so that round may have been cut short
-	shares     bool          // it has a part in the read lock of another call, and is in no line any more
-	wake       chan struct{} // receives when another goroutine has set asking or shares; nil until the call has to sleep
+	//
+	// awaitsTurn says that it has called AwaitTurn. Until then the nodes' time may be unknown, so it gets no place and no round.
+	awaitsTurn bool
+	// asking says that its round is under way, or it is about to leave: nobody may begin another round for it.
+	asking bool
+	// unreported says that it has asked, and not called Refused since, so that round may have been cut short.
+	unreported bool
+	// shares says that it has a part in the read lock of another call, and is in no line any more.
+	shares bool
+	// wake receives when another goroutine has set asking or shares; nil until the call has to sleep.
+	wake chan struct{}
 
 	ownLine line // saves an allocation: the memory of its line, if this call has opened that
 }
@@ -58,12 +64,13 @@ type Caller interface {
 
 // Want is what a call waits for.
 type Want struct {
-	Keys     []string
-	Fair     bool            // the call has a place of its own, see WithFair
-	Reads    bool            // it shares its key with other readers
-	Expires  bool            // its lock may end by the expiry of its keys, and not by a release
-	Since    clock.Mono      // when it began
-	MaxPause time.Duration   // its longest pause between rounds, which also limits those of the calls before it; 0: no limit
+	Keys    []string
+	Fair    bool       // the call has a place of its own, see WithFair
+	Reads   bool       // it shares its key with other readers
+	Expires bool       // its lock may end by the expiry of its keys, and not by a release
+	Since   clock.Mono // when it began
+	// MaxPause is its longest pause between rounds, which also limits those of the calls before it; 0: no limit.
+	MaxPause time.Duration
 	Stop     <-chan struct{} // closed when the pool ends the call
 }
 
@@ -92,7 +99,8 @@ func (c *Call) lineUp(want Want) {
 	switch {
 	case want.Reads: // the nodes tell readers from writers by their names
 		id.name = ls.name.Reading()
-	case len(keys) > 1: // a line and a name of its own, for it may stand in the same queues as our other calls
+	case len(keys) > 1:
+		// The call gets a line and a name of its own, for it may stand in the same queues as our other calls.
 		id = lineID{name: ls.newName()}
 	}
 	l := ls.lines[id]
@@ -140,7 +148,8 @@ func (c *Call) takeTurn(ctx context.Context) (bool, error) {
 	c.awaitsTurn = true
 	l, ended, now := c.line, c.ended(ctx), ls.Clock.Mono()
 	switch {
-	case c.asking || c.shares: // even if ctx has ended: the caller has to release what that round is granted
+	case c.asking || c.shares:
+		// This holds even if ctx has ended: the caller has to release what that round is granted.
 		return true, nil
 	case ended != nil:
 		c.asking = true // so that nobody begins a round for it before it leaves
@@ -183,7 +192,8 @@ func (c *Call) Won(lock any) {
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if l.streak.locks++; l.streak.locks == 1 && len(l.calls) > 1 { // a line that ends here need not read the clock
+	// A line that ends here need not read the clock.
+	if l.streak.locks++; l.streak.locks == 1 && len(l.calls) > 1 {
 		l.streak.since = ls.Clock.Mono()
 	}
 	l.heldHere, l.queued, l.last.result, l.probes = !l.reads, false, lock, nil
@@ -210,9 +220,9 @@ type Refusal struct {
 
 	// If Held.
 	Key       int           // index of that key
-	Outvoted  bool          // they have it on so few nodes that the silent ones have decided the round
+	Outvoted  bool          // they have it on so few nodes that the silent ones decided the round
 	Behind    bool          // it has no holder, but is offered to an earlier waiter
-	Left      time.Duration // until it has expired on enough nodes; 0: unknown, or not to be expected
+	Left      time.Duration // until it has expired on enough nodes; 0: unknown, or not expected
 	HeldSince time.Time     // tells one holder from the next; zero: unknown
 
 	NeedsQueue bool // a call that stands aside may never find the key free
@@ -250,7 +260,8 @@ func (c *Call) Refused(r Refusal) {
 		r.Pause = min(r.Pause, later.maxPause)
 	}
 	switch {
-	case !r.Held: // back off, even if a node still has our place, and offers us a key that we have just given back
+	case !r.Held:
+		// Back off, even if a node still has our place, and offers us a key that we have just given back.
 		l.timing.backOffUntil(now.Add(r.Pause))
 	case !ls.hearsOffers():
 		l.timing.askBy(now.Add(r.Pause))
@@ -270,7 +281,8 @@ func (c *Call) Leave() {
 	if c.unreported { // the nodes may not know our place, so the next call asks at once
 		l.timing.due = 0
 	}
-	if soon := ls.Clock.Mono().Add(pollEvery); l.timing.notBefore > soon && l.calls[0] == c { // the long back-off was this call's choice
+	if soon := ls.Clock.Mono().Add(pollEvery); l.timing.notBefore > soon && l.calls[0] == c {
+		// The long back-off was this call's choice.
 		l.timing.backOffUntil(soon)
 	}
 	l.remove(c)

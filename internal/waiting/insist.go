@@ -29,7 +29,8 @@ func (i insisting) isOn() bool { return i.until > 0 }
 // insistIfSplit has the call insist from the round that begins now, if its last one was a split vote.
 func (l *line) insistIfSplit(c *Call, now clock.Mono) {
 	l.stopInsistingIfOver(now)
-	if len(l.keys) == 1 || c.fair || now < l.insisting.notBefore { // the first two stand in all their queues anyway
+	// A call for one key and a fair call stand in all their queues anyway.
+	if len(l.keys) == 1 || c.fair || now < l.insisting.notBefore {
 		return
 	}
 	if lasts := c.caller.Contended(); lasts > 0 {

@@ -24,15 +24,17 @@ type line struct {
 	keys  []string
 	reads bool // its calls want read locks
 
-	calls    []*Call
-	room     [1]*Call // saves an allocation: most lines have one call
-	heldHere bool     // a call from this line has the lock, so the next one waits for its end, and not for the nodes
+	calls []*Call
+	room  [1]*Call // saves an allocation: most lines have one call
+	// heldHere says that a call from this line has the lock, so the next one waits for its end, and not for the nodes.
+	heldHere bool
 
 	// Its position in the nodes' queues, see place.go.
 	place   protocol.Place // as it was last sent to the nodes; NoPlace before that
 	arrival arrival        // from which the latest place was made
-	queued  bool           // a round has failed since the last lock, so some nodes may have that place in their queues
-	streak  streak
+	// queued says that a round has failed since the last lock, so some nodes may have that place in their queues.
+	queued bool
+	streak streak
 
 	last   lastRound
 	offers offers
@@ -54,18 +56,20 @@ type lineID struct {
 
 // lastRound is what a line knows from its last round.
 type lastRound struct {
-	result       any        // why it has failed, or the lock that it has won; see Call.Last
-	key          int        // index of the blocking key: the one that was in the way of the last round that failed
+	result any // why it has failed, or the lock that it has won; see Call.Last
+	// key is the index of the blocking key: the one that was in the way of the last round that failed.
+	key          int
 	behindWaiter bool       // that key was offered to an earlier waiter, and had no holder
 	keyExpires   clock.Mono // when that key expires, by a poll since the round; 0: unknown
 }
 
 // timing is when a line asks, apart from offers.
 type timing struct {
-	notBefore clock.Mono  // the end of its back-off: whatever else is due, no round begins earlier
-	due       clock.Mono  // a round begins then even without offers; 0: at once; clock.Never: none is planned
-	askedAt   clock.Mono  // when the last round began
-	timer     *time.Timer // calls line.advance; nil until it is needed
+	notBefore clock.Mono // the end of its back-off: whatever else is due, no round begins earlier
+	// due is when a round begins even without offers; 0: at once; clock.Never: none is planned.
+	due     clock.Mono
+	askedAt clock.Mono  // when the last round began
+	timer   *time.Timer // calls line.advance; nil until it is needed
 
 	// A poll may end a long back-off, but no sooner than this after the last round; see line.endLongBackOff.
 	recallAfter time.Duration

@@ -46,9 +46,10 @@ type Options struct {
 
 // Lines are the waiting calls of a pool, in a line for each key.
 type Lines struct {
-	Options                    // set by New, then read-only, like the others of this group
-	name       protocol.Waiter // of this process in the nodes' queues
-	patience   time.Duration   // how long the nodes wait for us to answer a wake-up, before they take us for dead
+	Options                 // set by New, then read-only, like the others of this group
+	name    protocol.Waiter // of this process in the nodes' queues
+	// patience is how long the nodes wait for us to answer a wake-up, before they take us for dead.
+	patience   time.Duration
 	ctx        context.Context // ends at Close
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup // the poll, which waits for the subscriptions
@@ -58,11 +59,12 @@ type Lines struct {
 	// All calls for a key share our name in the queues. If a request that removes the name overtook the acquire of a new call, it would
 	// remove that call's place, and nothing would wake it. So such requests are handed to the nodes under mu, which a new call has to take
 	// before it asks.
-	mu            sync.Mutex
-	lines         map[lineID]*line
-	listeners     map[protocol.Waiter]Listener
-	waiters       map[string]int // how many calls wait for each key; kept only if MaxWaiters limits that
-	names         int            // how many names newName has made
+	mu        sync.Mutex
+	lines     map[lineID]*line
+	listeners map[protocol.Waiter]Listener
+	// waiters is how many calls wait for each key; kept only if MaxWaiters limits that.
+	waiters       map[string]int
+	names         int // how many names newName has made
 	subscriptions subscriptions
 }
 

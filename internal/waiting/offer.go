@@ -104,12 +104,15 @@ func (l *line) offeredOtherKey(node int, m protocol.WakeUp) (counts bool) {
 	switch {
 	case l.barrier.isUp() && !m.Probe: // to collect such offers is the purpose of a barrier
 		return false
-	case reserves && m.From == m.To: // the release after its own round has found a free key, which is no news
+	case reserves && m.From == m.To:
+		// The release after the call's own round has found a free key, which is no news.
 		return false
-	case reserves && unwanted: // the offer has crossed our leaving the queue, or that request was lost
+	case reserves && unwanted:
+		// The offer has crossed our leaving the queue, or that request was lost.
 		passOn()
 		return false
-	case reserves: // somebody else has asked for the key or released it, so the call may be in the way of others from now on
+	case reserves:
+		// Somebody else has asked for the key or released it, so the call may be in the way of others from now on.
 		l.reservation.begin(l.lines.Clock.Mono())
 	case unwanted && !m.Probe:
 		// This node has named another key in its denial than the rest, and would keep it from other calls until our next round. The offer

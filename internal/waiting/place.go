@@ -38,7 +38,8 @@ func (s streak) isOver(now clock.Mono) bool {
 // makes a round due.
 func (l *line) givePlace(c *Call, now clock.Mono) {
 	ls := l.lines
-	if c.place == protocol.NoPlace && !c.fair && l.place != protocol.NoPlace { // it follows another call of the line
+	if c.place == protocol.NoPlace && !c.fair && l.place != protocol.NoPlace {
+		// The call follows another call of the line.
 		if l.streak.isOver(now) {
 			c.arrival = ls.arrivalAt(now)
 		} else {
@@ -72,9 +73,10 @@ func (l *line) standing(c *Call) protocol.Standing {
 
 // arrival is when a call began to wait. It keeps our own reading beside the nodes' time, so that the latter can be worked out again.
 type arrival struct {
-	local  clock.Mono // by our monotonic clock, without the corrections for time that this clock has missed
-	micros int64      // by the nodes' clocks; 0: unknown
-	clocks int        // how many of them were known
+	// local is the time by our monotonic clock, without the corrections for time that this clock has missed.
+	local  clock.Mono
+	micros int64 // by the nodes' clocks; 0: unknown
+	clocks int   // how many of them were known
 }
 
 // arrivalAt returns the arrival at a recent reading of our clock.
@@ -95,7 +97,7 @@ const placePrecision = 5 * time.Millisecond
 func (ls *Lines) correct(a *arrival, now clock.Mono) bool {
 	mono := a.local.Add(ls.Clock.Missed())
 	anew, waited := ls.arrivalAt(mono), now.Sub(mono)
-	noise := ls.patience + waited/1000 // the error of the clock readings, and drift since the arrival
+	noise := ls.patience + waited/1000 // the clock readings' error, and drift since the arrival
 	earlierBy := a.micros - anew.micros
 	refined := anew.clocks > a.clocks && earlierBy > placePrecision.Microseconds()
 	isLater, wasInFuture := -earlierBy > noise.Microseconds(), earlierBy > (waited+noise).Microseconds()

@@ -18,7 +18,8 @@ import (
 // It only reads, and one request covers many keys. If each line tried to acquire instead, 10 000 of them would take a fifth of a core.
 
 const (
-	pollEvery  = protocol.PollEvery // less a random part of up to pollJitter, so that processes do not poll at the same time
+	// pollEvery is the time between polls, less a random part of up to pollJitter, so that processes do not poll at the same time.
+	pollEvery  = protocol.PollEvery
 	pollJitter = pollEvery / 5
 	pollKeys   = 256       // the most keys in one request
 	pollBytes  = 256 << 10 // and roughly the most bytes of them
@@ -60,7 +61,8 @@ func (ls *Lines) listen() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.subscriptions.running = false
-	if len(ls.lines)+len(ls.listeners) > 0 { // a call has come just now, and has found this goroutine still running
+	if len(ls.lines)+len(ls.listeners) > 0 {
+		// A call has come just now, and has found this goroutine still running.
 		ls.startListening()
 	}
 }
@@ -115,7 +117,8 @@ type poll struct {
 	began      clock.Mono
 	enoughVote bool // K nodes had their vote then
 
-	answers [][]time.Duration // for each node that has answered: how long the key of each line lasts. Guarded by ls.mu
+	// answers has, for each node that has answered, how long the key of each line lasts. It is guarded by ls.mu.
+	answers [][]time.Duration
 }
 
 // pollAll asks the nodes about the key of each line. It cuts the list into requests that are too small to keep a server busy.
@@ -126,7 +129,8 @@ func (ls *Lines) pollAll(lines []*line, keys []string) {
 			size += len(keys[n])
 		}
 		p := &poll{ls: ls, lines: lines[:n], began: ls.Clock.Mono(), enoughVote: ls.Nodes.EnoughVote()}
-		for node := range ls.N { // to ask only K would not do: a minority may keep a released key until it expires
+		// To ask only K nodes would not do: a minority may keep a released key until it expires.
+		for node := range ls.N {
 			ls.Nodes.Poll(node, keys[:n], func(a protocol.Answer) { p.answered(node, a) })
 		}
 		lines, keys = lines[n:], keys[n:]

@@ -23,7 +23,8 @@ const (
 	latency = time.Millisecond // one way, and up to twice that
 	ttl     = 2 * time.Second
 	digits  = protocol.PlaceDigits
-	lull    = 20 * time.Millisecond // before the trouble ends: nobody gives up any more, and whoever is served comes again much later
+	// lull is the time before the trouble ends in which nobody gives up any more, and whoever is served comes again much later.
+	lull = 20 * time.Millisecond
 )
 
 // world is the nodes, and what happened to the lock.

@@ -16,7 +16,8 @@ func (l *line) admitReaders(winnersGroup, lock any) {
 	ls, byGroup := l.lines, map[any]*line{}
 	for _, c := range l.calls {
 		group := c.caller.Group()
-		if group == winnersGroup && !c.asking && c.caller.Share(lock) { // asking: it is about to leave
+		// A call that is asking is about to leave.
+		if group == winnersGroup && !c.asking && c.caller.Share(lock) {
 			c.shares = true
 			ls.uncountWaiter(l.keys)
 			c.wakeUp()

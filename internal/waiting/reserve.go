@@ -24,9 +24,10 @@ const firstReservation = time.Second
 
 // reservation is that state. Its zero value is for all other calls, which reserve nothing.
 type reservation struct {
-	length  time.Duration
-	ends    clock.Mono // 0: its time has not begun, for the call has been in nobody's way
-	yielded bool       // the call has left the other queues since its last round, which had put it into all of them
+	length time.Duration
+	ends   clock.Mono // 0: its time has not begun, for the call has been in nobody's way
+	// yielded says that the call has left the other queues since its last round, which had put it into all of them.
+	yielded bool
 	check   clock.Mono // while it yields: when the blocking key may expire; 0: not soon
 }
 

@@ -18,8 +18,10 @@ import (
 // ask again after pauses.
 
 const (
-	resubscribeAfter = 100 * time.Millisecond // the longest pause before a broken subscription is made again
-	refusalLasts     = 30 * time.Second       // for how long we do not rely on a node that has refused queues or messages
+	// resubscribeAfter is the longest pause before a broken subscription is made again.
+	resubscribeAfter = 100 * time.Millisecond
+	// refusalLasts is for how long we do not rely on a node that has refused queues or messages.
+	refusalLasts = 30 * time.Second
 )
 
 // subscriptions is their state. Lines.mu guards it.
@@ -101,7 +103,8 @@ func (ls *Lines) setWorksFrom(node int, from clock.Mono) {
 	defer ls.mu.Unlock()
 	heard, worksFrom := ls.hearsOffers(), ls.subscriptions.worksFrom
 	if from > 0 {
-		from = max(from, worksFrom[node]) // the end of a refusal does not make up for a missing subscription
+		// The end of a refusal does not make up for a missing subscription.
+		from = max(from, worksFrom[node])
 	}
 	worksFrom[node] = from
 	hears := ls.hearsOffers()

@@ -23,7 +23,8 @@ func (ls *Lines) LockEnded(keys []string, reads bool, leave protocol.Action, rel
 		return
 	}
 	l := ls.lines[lineID{ls.name, keys[0]}]
-	if l == nil || len(keys) > 1 { // a lock on several keys had a name of its own, so our other calls get offers as strangers do
+	// A lock on several keys had a name of its own, so our other calls get offers as strangers do.
+	if l == nil || len(keys) > 1 {
 		release(leave)
 		return
 	}

@@ -101,7 +101,8 @@ func (d *Dialer) dialAndCheck(ctx context.Context, a *Attempt, t *try, opts *red
 		return Result{Err: ctx.Err()} // the true reason; a closed connection is only its effect
 	case r.Err != nil:
 		return Result{Err: withAdvice(reason.WithoutSecrets(r.Err, opts.Username, opts.Password))}
-	case r.Forbidden != nil && a.purpose != ForSession: // a session goes on, to find out what else is missing
+	case r.Forbidden != nil && a.purpose != ForSession:
+		// A session goes on instead, to find out what else is missing.
 		r.close()
 		return Result{Err: r.Forbidden}
 	case !r.Conn.Wire.KeepsDeadlines(d.cfg.Timeout):

@@ -18,7 +18,8 @@ type Handshake struct {
 	Clock       voters.ClockSample
 	Inspection  []redis.Cmder // with their replies
 	LacksScript bool          // the server still needs the lock script
-	Forbidden   error         // an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time
+	// Forbidden is set if an ACL refuses TIME or SCRIPT LOAD, so the connection serves no request, and Clock has no time.
+	Forbidden error
 }
 
 // scriptCheck is the script that a handshake uploads if its server lacks it. To find that out, the
@@ -26,7 +27,8 @@ type Handshake struct {
 type scriptCheck struct {
 	*protocol.Script
 	stateKey string // the call's key, by which a server with hash slots finds the shard
-	onlyAsk  bool   // a node that reconnects sends the script with its next pipeline, which spares its callers a round trip
+	// onlyAsk is for a node that reconnects: it sends the script with its next pipeline, which spares its callers a round trip.
+	onlyAsk bool
 }
 
 // trivialScript is loaded to see whether a server takes scripts. A proxy that shards refuses that,
@@ -36,7 +38,8 @@ var trivialScript = &protocol.Script{Source: "return 0", Digest: protocol.SHA1He
 // check fails with the server's own words where it cannot serve us: NOAUTH, LOADING and the like.
 func (c *Conn) check(ctx context.Context, script scriptCheck, now func() clock.Instant, inspection []redis.Cmder) (_ Handshake, err error) {
 	defer wire.Recover(&err)
-	cmds, load, call := []redis.Cmder{c.Time}, trivialScript.Load(), new(redis.Cmd) // they have no error unless they are sent
+	// The commands have no error unless they are sent.
+	cmds, load, call := []redis.Cmder{c.Time}, trivialScript.Load(), new(redis.Cmd)
 	if script.Script != nil {
 		call = redis.NewCmd(ctx, "evalsha", script.Digest, 1, script.stateKey, 0)
 		cmds = append(cmds, load, call)

@@ -101,7 +101,8 @@ type try struct {
 	cancel context.CancelFunc
 	trace  dialtrace.Trace
 
-	promptUntil clock.AtomicMono // a node timeout after TCP has connected; 0 unless the trace shows that
+	// promptUntil is a node timeout after TCP has connected; 0 unless the trace shows that.
+	promptUntil clock.AtomicMono
 
 	mu    sync.Mutex // guards ended
 	ended bool

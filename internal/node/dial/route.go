@@ -13,7 +13,8 @@ import (
 
 // Route is the way to a node's server, as a client or a URL describes it. It is read-only.
 type Route struct {
-	Options *redis.Options // with go-redis' defaults filled in. Its dialer leads to the node's present master
+	// Options has go-redis' defaults filled in. Its dialer leads to the node's present master.
+	Options *redis.Options
 
 	// If one of these is set, a pool connects by it, and not by Options.
 	Cluster *cluster.Description // of a hash slot

@@ -6,7 +6,7 @@ import "github.com/redlock/redlock/internal/reason"
 // announces and recurses into nested replies, so both are bounded before it sees them.
 const (
 	maxReplyBulk  = 1 << 20 // bytes of one string
-	maxReplyItems = 1 << 14 // elements of one array or map: CLUSTER SLOTS may have one for each slot
+	maxReplyItems = 1 << 14 // elements of one array or map: CLUSTER SLOTS may have one per slot
 	maxReplyDepth = 16      // arrays within arrays
 	maxReplyLine  = 64 << 10
 )
@@ -39,7 +39,8 @@ func (s *replyShape) accept(p []byte) bool {
 		p = p[1:]
 		if s.kind == 0 {
 			s.kind, s.line, s.size, s.neg = c, 0, 0, false
-			if c == '-' && s.depth > 0 { // go-redis stops reading there and takes the rest for the next reply (v9.23.0)
+			if c == '-' && s.depth > 0 {
+				// go-redis stops reading at a nested error and takes the rest for the next reply (v9.23.0).
 				return false
 			}
 			continue

@@ -12,10 +12,11 @@ import (
 // writeLimit closes a connection on which a write hangs. The connection's own deadline would also fail a write that this process has
 // begun late, and TLS allows no second try.
 type writeLimit struct {
-	mu      sync.Mutex // guards the fields below
-	due     time.Time  // of the write that is under way; zero if there is none
-	timer   *time.Timer
-	armed   time.Time     // when the timer fires; zero if it does not. It is rarely set, since nearly every write ends at once
+	mu    sync.Mutex // guards the fields below
+	due   time.Time  // of the write that is under way; zero if there is none
+	timer *time.Timer
+	// armed is when the timer fires; zero if it does not. It is rarely set, since nearly every write ends at once.
+	armed   time.Time
 	ended   chan struct{} // closed at the end of an overdue write; nil unless check waits for that
 	expired bool
 }

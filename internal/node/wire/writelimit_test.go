@@ -23,7 +23,8 @@ func TestAWriteThatHangsEndsAsATimeoutAndClosesTheConnection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const timeout = time.Second
 				near, far := net.Pipe()
-				defer time.AfterFunc(time.Minute, func() { _ = far.Close() }).Stop() // so that a failure is no deadlock
+				// The timer keeps a failure from being a deadlock.
+				defer time.AfterFunc(time.Minute, func() { _ = far.Close() }).Stop()
 				conn := NewConn(wrap(near))
 				conn.Established()
 				began := time.Now()

@@ -47,9 +47,11 @@ func parseReplicas(f *fields) Replicas {
 	for i := range min(r.Connected, maxReplicas) {
 		row := f.replicaRows["slave"+strconv.FormatInt(i, 10)]
 		state, offset := rowField(row, "state"), parseCount(rowField(row, "offset"))
-		lag, err := strconv.ParseInt(rowField(row, "lag"), 10, 32) // negative after the clock was set back
+		// The lag is negative after the clock was set back.
+		lag, err := strconv.ParseInt(rowField(row, "lag"), 10, 32)
 		switch {
-		case rowField(row, "type") == "rdb-channel": // Valkey's second connection to a replica that is copying
+		case rowField(row, "type") == "rdb-channel":
+			// This is Valkey's second connection to a replica that is copying.
 		case state != "" && state != "online":
 			r.copying++
 		case state == "" || offset == Unreadable || offset > r.Offset || err != nil:

@@ -24,8 +24,9 @@ type Server struct {
 	Replicas   Replicas
 	Resyncs    protocol.Resyncs
 	Clients    int64 // open connections, or Unreadable
-	Sharded    bool  // it is one of several masters of a cluster. INFO does not tell, so the caller sets it
-	major      int   // of its Redis version; 0 if INFO does not say
+	// Sharded says that it is one of several masters of a cluster. INFO does not tell, so the caller sets it.
+	Sharded bool
+	major   int // of its Redis version; 0 if INFO does not say
 }
 
 // NoPromotion is the master_replid2 of a server that was never promoted.
@@ -34,7 +35,8 @@ const NoPromotion = "0000000000000000000000000000000000000000"
 // Parse reads the fields of INFO that decide whether a server may vote.
 func Parse(text string, slot protocol.Slot, evictionAllowed bool) Server {
 	f := scan(text)
-	process, promoted := strings.Clone(f.runID), strings.Clone(f.replID2) // or else they keep all of the text
+	// Without the clones, these strings would keep all of the text.
+	process, promoted := strings.Clone(f.runID), strings.Clone(f.replID2)
 	s := Server{Process: process, Promoted: promoted, NotMaster: f.role != "master"}
 	s.Clients = parseCount(f.clients)
 	if process != "" {

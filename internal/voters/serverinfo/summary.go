@@ -17,7 +17,8 @@ type Summary struct {
 	MaxMemory int64 // bytes that it may use; 0: no limit
 	Uptime    time.Duration
 
-	evictsBy string // the policy by which it evicts keys when it is full; empty if it does not, or does not say
+	// evictsBy is the policy by which the server evicts keys when it is full; empty if it does not, or does not say.
+	evictsBy string
 }
 
 // Summarize reads a reply to INFO.
