@@ -16,11 +16,12 @@ func TestValidityTable(t *testing.T) {
 		d             clock.Drift
 		ttl, validity time.Duration
 	}{
-		"default":               {clock.Drift{Factor: 0.01, Floor: 2 * time.Millisecond}, 30 * time.Second, 29698 * time.Millisecond},
-		"no drift":              {clock.Drift{}, time.Second, time.Second},
-		"floor alone":           {clock.Drift{Factor: 0, Floor: 5 * time.Millisecond}, time.Second, 995 * time.Millisecond},
-		"a fifth":               {clock.Drift{Factor: 0.2, Floor: 0}, 10 * time.Second, 8 * time.Second},
-		"rounded against us":    {clock.Drift{Factor: 0.01, Floor: 0}, 101, 99}, // 1.01 ns are taken off as 2
+		"default":     {clock.Drift{Factor: 0.01, Floor: 2 * time.Millisecond}, 30 * time.Second, 29698 * time.Millisecond},
+		"no drift":    {clock.Drift{}, time.Second, time.Second},
+		"floor alone": {clock.Drift{Factor: 0, Floor: 5 * time.Millisecond}, time.Second, 995 * time.Millisecond},
+		"a fifth":     {clock.Drift{Factor: 0.2, Floor: 0}, 10 * time.Second, 8 * time.Second},
+		// In the next row, 1.01 ns are taken off as 2.
+		"rounded against us":    {clock.Drift{Factor: 0.01, Floor: 0}, 101, 99},
 		"nothing left":          {clock.Drift{Factor: 0.01, Floor: 2 * time.Millisecond}, 2 * time.Millisecond, -20 * time.Microsecond},
 		"centuries":             {clock.Drift{Factor: 0.01, Floor: 2 * time.Millisecond}, 200 * year, 200*year - 2*year - 2*time.Millisecond},
 		"floor of all eternity": {clock.Drift{Factor: 0.01, Floor: math.MaxInt64}, time.Hour, time.Hour - math.MaxInt64},

@@ -51,7 +51,8 @@ func ExampleWithClusterVotes_partitions() {
 	defer clusterClient.Close()
 
 	var pools []*redlock.Pool
-	for _, prefix := range []string{"lock0:", "lock3:"} { // on six equal shards, each shard gets one vote
+	// On six equal shards, each shard gets one vote.
+	for _, prefix := range []string{"lock0:", "lock3:"} {
 		pool, err := redlock.NewUniversal([]redis.UniversalClient{clusterClient}, redlock.WithClusterVotes(3), redlock.WithKeyPrefix(prefix))
 		if err != nil {
 			panic(err)

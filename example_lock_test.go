@@ -17,7 +17,8 @@ func ExamplePool_Lock() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -56,7 +57,8 @@ func ExamplePool_TryLock() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -90,7 +92,8 @@ func ExamplePool_TryLock_holder() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -122,7 +125,8 @@ func ExampleLock_Extend() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -131,7 +135,8 @@ func ExampleLock_Extend() {
 	err = pool.Do(context.Background(), "upload", func(ctx context.Context) error {
 		for part := 1; part <= 2; part++ {
 			if err := redlock.FromContext(ctx).Extend(ctx); err != nil {
-				return err // after ErrNotExtended the lock is still held, but perhaps not for another part
+				// After ErrNotExtended the lock is still held, but perhaps not for another part.
+				return err
 			}
 			fmt.Println("part", part)
 		}
@@ -152,7 +157,8 @@ func ExamplePool_RLock() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -184,7 +190,8 @@ func ExampleLock_Handoff() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -205,8 +212,9 @@ func ExampleLock_Handoff() {
 		if err != nil {
 			return err
 		}
-		defer lock.Unlock(ctx)                         // does nothing after a handoff
-		handoff, err := lock.Handoff(ctx, time.Minute) // if the message is lost, others wait this long
+		defer lock.Unlock(ctx) // does nothing after a handoff
+		// If the message is lost, others wait for this minute.
+		handoff, err := lock.Handoff(ctx, time.Minute)
 		if err != nil {
 			return err
 		}

@@ -131,7 +131,8 @@ func ExampleWithOnce() {
 		panic(err)
 	}
 	defer nodes.Close()
-	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second)) // for a busy test machine
+	// The node timeout is for a busy test machine.
+	pool, err := redlock.Open(nodes.URLs(), redlock.WithNodeTimeout(5*time.Second))
 	if err != nil {
 		panic(err)
 	}

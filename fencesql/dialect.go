@@ -16,9 +16,11 @@ type Dialect int
 
 // The dialects.
 const (
-	Postgres Dialect = iota + 1 // PostgreSQL 12 or later, with pgx, lib/pq or bun's pgdriver; also behind PgBouncer
-	MySQL                       // MariaDB or MySQL, with InnoDB and go-sql-driver/mysql; only MariaDB is tested
-	SQLite                      // 3.24 or later; give its connections a busy timeout
+	// Postgres is PostgreSQL 12 or later, with pgx, lib/pq or bun's pgdriver; also behind PgBouncer.
+	Postgres Dialect = iota + 1
+	// MySQL is MariaDB or MySQL, with InnoDB and go-sql-driver/mysql; only MariaDB is tested.
+	MySQL
+	SQLite // 3.24 or later; give its connections a busy timeout
 )
 
 var dialects = map[Dialect]dialect{Postgres: postgres{}, MySQL: mysql{}, SQLite: sqlite{}}
@@ -60,7 +62,8 @@ type session struct {
 
 	// After the function. Both fail if the transaction has ended, and beforeCommit also if it cannot be committed.
 	beforeCommit, beforeRollback string
-	excuses                      func(error) bool // whether an error of these two is no reason to stop; nil: never
+	// excuses returns whether an error of these two is no reason to stop; nil: never.
+	excuses func(error) bool
 }
 
 // queryRow runs a query in a transaction, whichever library has begun that.

@@ -52,8 +52,10 @@ func (mysql) session(_ *sql.DB, _ *sql.Conn, idleLimit time.Duration) session {
 	seconds := roundUp(idleLimit, time.Second)
 	for _, limit := range []struct{ variable, format string }{
 		{"wait_timeout", "%s"},
-		{"net_write_timeout", "%s"},                       // for a client that freezes while it receives a large result
-		{"idle_write_transaction_timeout", " /*M! %s */"}, // only MariaDB has it and reads this comment; it overrides wait_timeout
+		// net_write_timeout is for a client that freezes while it receives a large result.
+		{"net_write_timeout", "%s"},
+		// Only MariaDB has this variable and reads the /*M! comment; it overrides wait_timeout.
+		{"idle_write_transaction_timeout", " /*M! %s */"},
 	} {
 		s.enter += fmt.Sprintf(limit.format, fmt.Sprintf(", @fencesql_%[1]s = @@%[1]s, %[1]s = %[2]d", limit.variable, seconds))
 		s.leave += fmt.Sprintf(limit.format, fmt.Sprintf(", %[1]s = @fencesql_%[1]s", limit.variable))
@@ -62,8 +64,9 @@ func (mysql) session(_ *sql.DB, _ *sql.Conn, idleLimit time.Duration) session {
 }
 
 const (
-	mysqlNow   = "UTC_TIMESTAMP(6)"
-	mysqlByKey = " FORCE INDEX (PRIMARY)" // a scan that locks, as under SERIALIZABLE, would wait for the rows of other resources
+	mysqlNow = "UTC_TIMESTAMP(6)"
+	// mysqlByKey prevents a scan: one that locks, as under SERIALIZABLE, would wait for the rows of other resources.
+	mysqlByKey = " FORCE INDEX (PRIMARY)"
 )
 
 // raise sets owner first, because later assignments see earlier ones. claimed_at always rises: checkMySQLSnapshot relies on that.

@@ -18,9 +18,10 @@ type transaction struct {
 	store     *Store
 	conn      *sql.Conn
 	session   session
-	idleLimit time.Duration   // 0: none
-	life      context.Context // database/sql rolls back when it ends, and a driver may abandon a COMMIT
-	abort     context.CancelFunc
+	idleLimit time.Duration // 0: none
+	// life is the context at whose end database/sql rolls back, and a driver may abandon a COMMIT.
+	life  context.Context
+	abort context.CancelFunc
 
 	tx      *sql.Tx   // nil until begin has succeeded
 	claimed time.Time // when the caller's function could begin
@@ -107,7 +108,8 @@ func (t *transaction) fail(cause error) error {
 	switch {
 	case t.endedEarly(err):
 		return errors.Join(cause, errEndedEarly)
-	case err == nil || errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded): // drivers hang up then
+	case err == nil || errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded):
+		// Drivers hang up when a context ends.
 		return cause
 	}
 	return t.explainIdle(cause, err)

@@ -42,7 +42,8 @@ func ExampleWithClass() {
 			}
 			return "other"
 		}),
-		redlockotel.WithObserver(redlock.Observer{Lost: func(ev redlock.Event) { log.Print(ev.Err) }}), // your own observer
+		// This is your own observer.
+		redlockotel.WithObserver(redlock.Observer{Lost: func(ev redlock.Event) { log.Print(ev.Err) }}),
 	)
 	_ = redlock.WithObserver(telemetry.Observer()) // an option for Open
 	// Output:

@@ -88,7 +88,8 @@ func New(opts ...Option) *Telemetry {
 	t.clockSteps, errs[2] = t.meter.Int64Counter("redlock.clock.steps", metric.WithUnit("{step}"),
 		metric.WithDescription("How often the clock of a node, or our own, went wrong"))
 	handle(errs[:]...)
-	t.clockSteps.Add(context.Background(), 0, metric.WithAttributes(t.attrs...)) // an alert sees the first step only if there was a 0 before
+	// An alert sees the first step only if there was a 0 before.
+	t.clockSteps.Add(context.Background(), 0, metric.WithAttributes(t.attrs...))
 	return t
 }
 

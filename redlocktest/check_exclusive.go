@@ -17,7 +17,8 @@ func (c *analysis) exclusive() *Violation {
 	count := 0
 	all, names := c.byResource()
 	for _, name := range names {
-		var last, lastWriter *span // the spans so far that end last: of all, and of those that do not only read
+		// These are the spans so far that end last: of all, and of those that do not only read.
+		var last, lastWriter *span
 		for _, s := range all[name] {
 			before := last
 			if s.acquired.Reads {

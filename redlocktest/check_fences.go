@@ -141,7 +141,8 @@ func findMisplaced(holds []*span) []*span {
 	byFence := slices.Clone(holds) // in the order of their acquisition
 	slices.SortStableFunc(byFence, func(a, b *span) int { return cmp.Compare(a.acquired.Fence, b.acquired.Fence) })
 	var wrong []*span
-	latest, latestWriter := never, never // the latest moment at which all with a higher fence can still follow
+	// These are the latest moments at which all with a higher fence can still follow.
+	latest, latestWriter := never, never
 	for i := len(byFence) - 1; i >= 0; i-- {
 		s := byFence[i]
 		limit := latest

@@ -21,7 +21,8 @@ func TestALongCallIsComparedWithAllOthers(t *testing.T) {
 	for i := range 200 {
 		records = append(records, acquired(10*i+5, 10*i+4, "c", itoa(i), uint64(10*i+10), 10*i+100), event(10*i+8, Releasing, "c", itoa(i)))
 	}
-	frozen := func(fence uint64) Record { return acquired(1500, 101, "frozen", "f", fence, 102) } // after the tenth of them
+	// The frozen call comes after the tenth of those locks.
+	frozen := func(fence uint64) Record { return acquired(1500, 101, "frozen", "f", fence, 102) }
 	require.NoError(t, historyOf(append(records, frozen(101))...).CheckFences())
 	v := violation(t, historyOf(append(records, frozen(50))...).CheckFences(), RuleFences)
 	require.Len(t, v.Records, 2)

@@ -350,7 +350,8 @@ func TestViolationsShowTheFewestRecords(t *testing.T) {
 			} {
 				if rule == c.rule {
 					require.Error(t, check(h), "its own check finds it")
-				} else if c.rule != RuleExclusive || rule != RuleFences { // porcupine finds an overlap, too
+				} else if c.rule != RuleExclusive || rule != RuleFences {
+					// The exception is there because porcupine finds an overlap, too.
 					require.NoError(t, check(h), "no other does")
 				}
 			}

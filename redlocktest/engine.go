@@ -100,7 +100,7 @@ func (e *engine) close() {
 	e.closed = true
 	e.wake.Broadcast()
 	e.run.Unlock()
-	e.mini.Close() // not under run, because it waits for the connections, and these may wait for run
+	e.mini.Close() // not under run: it waits for the connections, and these may wait for run
 }
 
 // withData runs f on the data, past all faults. It returns false if the engine has ended.

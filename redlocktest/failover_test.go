@@ -74,7 +74,7 @@ func TestAPromotedReplicaDoesNotGrantAHeldLock(t *testing.T) {
 	require.NoError(t, err)
 	_, err = rival.TryLock(t.Context(), "import") // another pool
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
-	require.NoError(t, old.Demote()) // it answers READONLY; or old.Stop(), and its connections break
+	require.NoError(t, old.Demote()) // it answers READONLY; or old.Stop(), and connections break
 }
 
 func TestInfoShowsAPromotion(t *testing.T) {

@@ -69,7 +69,8 @@ func TestNothingIsExecutedOnceFreezeHasReturned(t *testing.T) {
 			}
 		}
 	}()
-	go func() { _, _ = io.Copy(io.Discard, c.r) }() // reads the replies, so that the client is not cut
+	// Read the replies, so that the client is not cut.
+	go func() { _, _ = io.Copy(io.Discard, c.r) }()
 	require.NoError(t, n.WaitRequests(testContext(t), "INCR", 100))
 	for range 20 {
 		n.Freeze()

@@ -36,7 +36,8 @@ func ExampleHistory() {
 		if err != nil {
 			return err
 		}
-		defer r.Close(pool) // an error here only says that the restarted node has not confirmed a release yet
+		// An error of Close here only says that the restarted node has not confirmed a release yet.
+		defer r.Close(pool)
 		for i := range 25 {
 			lock, err := r.Lock(ctx, pool, "counter")
 			if err != nil {

@@ -33,7 +33,7 @@ type link struct {
 	parts     atomic.Int32 // how many of receive, deliver and the node's side still run
 
 	lostBytes [2]bool   // guarded by proxy.mu; by direction: bytes were lost, so no others may pass
-	halfOpen  bool      // guarded by proxy.mu; the server's side is closed, and the client does not know
+	halfOpen  bool      // guarded by proxy.mu; the server's side is closed, unknown to the client
 	resume    time.Time // when the node may read on; only the node's side uses it
 }
 

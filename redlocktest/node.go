@@ -25,7 +25,8 @@ type Node struct {
 	clock    clock
 	engine   atomic.Pointer[engine] // nil while stopped
 
-	lifecycle sync.Mutex // held while the node stops, starts, freezes or thaws; guards the fields below
+	// lifecycle is held while the node stops, starts, freezes or thaws. It guards the fields below.
+	lifecycle sync.Mutex
 	password  string
 	closed    bool
 	group     replication // of the present or last run

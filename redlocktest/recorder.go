@@ -183,7 +183,8 @@ func (r *Recorder) MeasureDelay(ctx context.Context) {
 		case <-ctx.Done(): // record the last part, too
 		case <-ticker.C:
 		}
-		runtime.Gosched() // a timer lets its goroutine run next, but the report of a loss may stand in line
+		// A timer lets its goroutine run next, but the report of a loss may stand in line.
+		runtime.Gosched()
 		now := r.history.Now()
 		if late := now - before - every; late < still {
 			worst = max(worst, late)

@@ -163,7 +163,7 @@ func TestALossThatOnlyOneSignalReportsIsLate(t *testing.T) {
 				require.NoError(t, err)
 				l := h.a.AddLock(lock, time.Second)
 				l.mu.Lock()
-				l.ended = true // its own goroutine sees both signals; it is not what this test checks
+				l.ended = true // its own goroutine sees both signals; this test does not check it
 				l.mu.Unlock()
 				one := &RecordedLock{Lock: lock, recorder: h.a, resources: l.resources, deadline: l.deadline, unlocked: make(chan struct{})}
 				lost, dead := l.Lost(), l.Context().Done()
@@ -173,7 +173,8 @@ func TestALossThatOnlyOneSignalReportsIsLate(t *testing.T) {
 					lost = make(chan struct{})
 				}
 				go one.watch(lost, dead)
-				told := h.after(10*time.Second, Lost) // if a goroutine were left, the bubble would not end
+				// If a goroutine were left, the bubble would not end.
+				told := h.after(10*time.Second, Lost)
 				require.Len(t, told, 1)
 				require.Equal(t, l.deadline+time.Second, told[0].At)
 				require.Contains(t, told[0].Text, missing)

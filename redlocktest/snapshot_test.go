@@ -71,7 +71,7 @@ func TestARestartWithDataLosesNothingThatWasAnswered(t *testing.T) {
 		c := bare(t, n.Addr())
 		writers.Go(func() {
 			for i := 0; !over.Load(); i++ {
-				key := itoa(w) + "/" + itoa(i%50) // only a few keys, because each makes the node slower
+				key := itoa(w) + "/" + itoa(i%50) // only a few keys, as each makes the node slower
 				if value, err := c.Incr(ctx, key).Result(); err == nil {
 					answered.Store(key, value)
 				}

@@ -17,10 +17,12 @@ import (
 // deadline is known, the process may have died before. So the span then ends with the last record of its client, if that is earlier. If the
 // lock was seen valid after all of these, the span ends at that moment.
 type span struct {
-	acquired         Record
-	lastSeen         Record // the last record of its client's run, if the client did not end the lock itself; otherwise Acquired
-	lastDeadline     Record // the last record with a deadline
-	lastValid        Record // Checked or Releasing: the last record that shows the lock valid; Kind is "" if there is none
+	acquired Record
+	// lastSeen is the last record of its client's run, if the client did not end the lock itself; otherwise Acquired.
+	lastSeen     Record
+	lastDeadline Record // the last record with a deadline
+	// lastValid is Checked or Releasing: the last record that shows the lock valid; Kind is "" if there is none.
+	lastValid        Record
 	ending           Record // the first Releasing, Lost or ClientEnded; Kind is "" if there is none
 	released         Record // Kind is "" if Unlock did not return
 	loss             Record // Kind is "" if none was reported
@@ -236,7 +238,8 @@ func overlapping(records []Record, from, to time.Duration) []Record {
 	first, _ := slices.BinarySearchFunc(records, from, func(r Record, at time.Duration) int { return cmp.Compare(r.At, at) })
 	var found []Record
 	for _, r := range records[first:] {
-		if r.Began > to+time.Minute { // records follow each other, with overlaps of less than a minute
+		// Records follow each other, with overlaps of less than a minute.
+		if r.Began > to+time.Minute {
 			break
 		}
 		if r.Began < to && r.At > from {

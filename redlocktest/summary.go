@@ -10,15 +10,16 @@ type Summary struct {
 	Resources int           `json:"resources"`
 	Span      time.Duration `json:"span"` // from the first record to the last
 
-	Acquired    int            `json:"acquired"` // calls that got a lock
-	Failed      int            `json:"failed"`   // calls that got no lock
-	Extended    int            `json:"extended"` // deadlines that moved
-	Checked     int            `json:"checked"`
-	Released    int            `json:"released"`    // Unlocks that returned nil
-	Unconfirmed int            `json:"unconfirmed"` // Unlocks that returned an error
-	Lost        int            `json:"lost"`        // losses that were reported
-	LostBy      map[string]int `json:"lostBy"`      // the same by cause: LeaseEnded, MaxHoldReached or "trouble"
-	Ended       int            `json:"ended"`       // processes
+	Acquired    int `json:"acquired"` // calls that got a lock
+	Failed      int `json:"failed"`   // calls that got no lock
+	Extended    int `json:"extended"` // deadlines that moved
+	Checked     int `json:"checked"`
+	Released    int `json:"released"`    // Unlocks that returned nil
+	Unconfirmed int `json:"unconfirmed"` // Unlocks that returned an error
+	Lost        int `json:"lost"`        // losses that were reported
+	// LostBy is Lost by cause: LeaseEnded, MaxHoldReached or "trouble".
+	LostBy map[string]int `json:"lostBy"`
+	Ended  int            `json:"ended"` // processes
 
 	Wrote     int `json:"wrote"`
 	Refused   int `json:"refused"`
@@ -29,9 +30,10 @@ type Summary struct {
 	FaultsBy   map[string]int `json:"faultsBy"`   // by Text
 	NodeEvents map[string]int `json:"nodeEvents"` // by Text
 
-	LongestWait   time.Duration `json:"longestWait"`   // of a call that got its lock
-	LongestHold   time.Duration `json:"longestHold"`   // from Acquired to Releasing or Lost
-	MaxLateness   time.Duration `json:"maxLateness"`   // from a deadline to the report of the loss, without frozen time
+	LongestWait time.Duration `json:"longestWait"` // of a call that got its lock
+	LongestHold time.Duration `json:"longestHold"` // from Acquired to Releasing or Lost
+	// MaxLateness is measured from a deadline to the report of the loss, without frozen time.
+	MaxLateness   time.Duration `json:"maxLateness"`
 	MaxDelay      time.Duration `json:"maxDelay"`      // of a process's timers
 	FrozenFor     time.Duration `json:"frozenFor"`     // the sum of all Frozen
 	LongestFreeze time.Duration `json:"longestFreeze"` // the longest of them

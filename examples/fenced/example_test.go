@@ -16,7 +16,8 @@ import (
 // writes it. When the first one continues, Redis refuses its late write.
 func ExampleRecords() {
 	ctx := context.Background()
-	nodes, err := redlocktest.New(4) // three for the lock; the fourth is the store, a Redis of its own
+	// Three nodes are for the lock; the fourth is the store, a Redis of its own.
+	nodes, err := redlocktest.New(4)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -54,7 +55,8 @@ func ExampleRecords() {
 	if errors.Is(err, fenced.ErrStale) {
 		fmt.Println("first: refused by the store")
 	}
-	if errors.Is(first.Err(), redlock.ErrLost) { // the lock reports it too, to those who ask in time
+	// The lock reports it too, to those who ask in time.
+	if errors.Is(first.Err(), redlock.ErrLost) {
 		fmt.Println("first: the lock is lost")
 	}
 	value, err := store.Claim(ctx, "rate:EURUSD", second.Fence())

@@ -72,7 +72,8 @@ func (c config) validate() error {
 		return errors.New("-redis needs -database: the embedded database is deleted on exit")
 	case c.demo() && host != "localhost" && !net.ParseIP(host).IsLoopback():
 		return errors.New("the embedded database is deleted on exit, so it serves only 127.0.0.1: set -redis and -database, or change -listen")
-	case slices.ContainsFunc(c.redis, func(u string) bool { return !strings.Contains(u, "://") }): // it may be a part of a password
+	case slices.ContainsFunc(c.redis, func(u string) bool { return !strings.Contains(u, "://") }):
+		// The value may be a part of a password.
 		return errors.New("-redis must be URLs like redis://:password@host:port, with special characters percent-encoded")
 	case c.lockTTL < time.Second || c.lockTTL > 30*time.Second:
 		return errors.New("-lock-ttl must be from 1s to 30s")

@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	startTimeout    = 30 * time.Second
-	readTimeout     = 5 * time.Second
-	requestTimeout  = 10 * time.Second
-	writeTimeout    = readTimeout + requestTimeout + time.Second // so that a request that times out still gets its 503
+	startTimeout   = 30 * time.Second
+	readTimeout    = 5 * time.Second
+	requestTimeout = 10 * time.Second
+	// writeTimeout is so long that a request that times out still gets its 503.
+	writeTimeout    = readTimeout + requestTimeout + time.Second
 	shutdownTimeout = writeTimeout + time.Second
 )
 

@@ -19,7 +19,8 @@ func RunAsynqScheduler(ctx context.Context, pool *redlock.Pool, name string, cre
 			return err
 		}
 		defer scheduler.Shutdown()
-		<-ctx.Done() // we are asked to stop, or the lock is about to end: Shutdown has the grace of Lead
+		// ctx ends when we are asked to stop, or the lock is about to end: Shutdown has the grace of Lead.
+		<-ctx.Done()
 		return nil
 	})
 	if ctx.Err() != nil {

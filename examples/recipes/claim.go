@@ -23,7 +23,8 @@ func claimRun(ctx context.Context, name string, interval time.Duration, try func
 	patience := min(interval/20, time.Minute) // a minute outlasts the restart guard
 	for began := time.Now(); ; {
 		err := try(redlock.WithOnce(interval - interval/10))
-		if errors.Is(err, redlock.ErrHeld) { // usually by another host's run, but an extra run by hand looks the same
+		if errors.Is(err, redlock.ErrHeld) {
+			// It is usually held by another host's run, but an extra run by hand looks the same.
 			slog.Info("run skipped: the job has already run in this interval", "job", name, "holder", err)
 		}
 		if !errors.Is(err, redlock.ErrNoQuorum) || time.Since(began) >= patience {

@@ -66,7 +66,8 @@ func NewGocronElector(pool *redlock.Pool, name string) *GocronElector {
 		err := pool.Lead(ctx, name, func(term context.Context) error {
 			lock := redlock.FromContext(term)
 			e.lock.Store(lock)
-			keepForJobs(ctx, lock) // not term, which also ends when the pool shuts down: jobs may still run then
+			// Pass ctx, not term, which also ends when the pool shuts down: jobs may still run then.
+			keepForJobs(ctx, lock)
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {
@@ -82,7 +83,8 @@ func keepForJobs(ctx context.Context, lock *redlock.Lock) {
 	case <-ctx.Done():
 	case <-lock.Context().Done():
 	}
-	var graceOver <-chan time.Time // never, if the pool was closed: the keys then stay until they expire
+	// graceOver never fires if the pool was closed: the keys then stay until they expire.
+	var graceOver <-chan time.Time
 	if errors.Is(context.Cause(lock.Context()), redlock.ErrLost) {
 		graceOver = time.After(time.Until(lock.ValidUntil()))
 	}
@@ -94,8 +96,10 @@ func keepForJobs(ctx context.Context, lock *redlock.Lock) {
 
 // IsLeader lets no job start during the grace of Lead, so each has that long to end before another scheduler can lead.
 func (e *GocronElector) IsLeader(context.Context) error {
-	if lock := e.lock.Load(); lock == nil || !lock.Valid() || lock.Context().Err() != nil { // neither asks a server
-		slog.Info("run skipped: this gocron scheduler does not lead") // gocron drops the error, also after RunNow
+	// Neither Valid nor Context asks a server.
+	if lock := e.lock.Load(); lock == nil || !lock.Valid() || lock.Context().Err() != nil {
+		// gocron drops the error, also after RunNow.
+		slog.Info("run skipped: this gocron scheduler does not lead")
 		return errors.New("another scheduler leads")
 	}
 	return nil

@@ -11,7 +11,8 @@ import (
 // limits only the wait: a deploy that cancels it must not cut a migration in half.
 func GooseUp(ctx context.Context, pool *redlock.Pool, name string, provider *goose.Provider) error {
 	return pool.Do(ctx, name, func(ctx context.Context) error {
-		_, err := provider.Up(ctx) // if the lock is lost, ctx ends, and the open transaction is rolled back
+		// If the lock is lost, ctx ends, and the open transaction is rolled back.
+		_, err := provider.Up(ctx)
 		return err
 	}, redlock.WithRunToCompletion())
 }

@@ -55,7 +55,8 @@ func TestGooseRollsBackWhenItsLockIsLost(t *testing.T) {
 			return err
 		}))
 		require.ErrorIs(t, err, redlock.ErrLost)
-		_, err = db.ExecContext(t.Context(), "CREATE TABLE accounts (id INTEGER)") // it fails if there is one
+		// This fails if there is such a table.
+		_, err = db.ExecContext(t.Context(), "CREATE TABLE accounts (id INTEGER)")
 		require.NoError(t, err)
 	})
 }

@@ -20,7 +20,8 @@ func TestMain(m *testing.M) {
 // newHosts returns the pools of three hosts that use the same nodes.
 func newHosts(t *testing.T, opts ...redlock.Option) []*redlock.Pool {
 	nodes := redlocktest.Start(t, 3)
-	opts = append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second)) // this machine may run other tests
+	// This machine may run other tests.
+	opts = append(opts, redlock.WithLogger(nil), redlock.WithNodeTimeout(5*time.Second))
 	hosts := make([]*redlock.Pool, 3)
 	for i := range hosts {
 		pool, err := redlock.Open(nodes.URLs(), opts...)

@@ -76,7 +76,8 @@ func TestAGocronElectorKeepsOthersOutUntilItIsClosed(t *testing.T) {
 		elector := NewGocronElector(hosts[0], "gocron")
 		defer elector.Close()
 		require.Eventually(t, func() bool { return elector.IsLeader(t.Context()) == nil }, 10*time.Second, time.Millisecond)
-		_ = hosts[0].Shutdown(shortly(t)) // and then Close, while the scheduler's jobs may still run
+		// Shutdown comes first and then Close, while the scheduler's jobs may still run.
+		_ = hosts[0].Shutdown(shortly(t))
 		require.Error(t, elector.IsLeader(t.Context()))
 		_, err := hosts[1].Lock(shortly(t), "gocron")
 		require.ErrorIs(t, err, context.DeadlineExceeded)

@@ -18,7 +18,8 @@ func MigrateUp(ctx context.Context, pool *redlock.Pool, name string, open func()
 			return err
 		}
 		defer m.Close()
-		defer context.AfterFunc(ctx, func() { m.GracefulStop <- true })() // it stops after the migration that runs now
+		// GracefulStop stops m after the migration that runs at that moment.
+		defer context.AfterFunc(ctx, func() { m.GracefulStop <- true })()
 		err = m.Up()
 		if errors.Is(err, migrate.ErrNoChange) {
 			return nil // another process has done it

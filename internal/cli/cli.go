@@ -102,7 +102,8 @@ fish or powershell, see "redlock completion --help".`,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if cmd == root && cmd.Flags().NArg() > 0 { // the flag belongs to a command that we do not have
+		if cmd == root && cmd.Flags().NArg() > 0 {
+			// The flag belongs to a command that we do not have.
 			return cmd.ValidateArgs(cmd.Flags().Args())
 		}
 		return Usagef("%s; see %s --help", unknownShorthand.ReplaceAllString(err.Error(), "unknown flag: -$1"), cmd.CommandPath())

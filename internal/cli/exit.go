@@ -52,7 +52,8 @@ func Reason(err error) string {
 
 // Explain returns why the nodes did not grant the lock.
 func Explain(err error) string {
-	return strings.Replace(Reason(err), context.DeadlineExceeded.Error()+": ", "", 1) // who gave a --wait knows that it is over
+	// Whoever gave a --wait knows that it is over.
+	return strings.Replace(Reason(err), context.DeadlineExceeded.Error()+": ", "", 1)
 }
 
 // Interruptible returns a context that INT, TERM or HUP ends.

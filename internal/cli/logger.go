@@ -23,7 +23,7 @@ type Logger struct {
 	detached bool
 	quiet    bool
 	queue    []string
-	drained  chan struct{} // closed when the goroutine that writes the queue ends; nil while there is none
+	drained  chan struct{} // closed when the goroutine that writes the queue ends; nil if none runs
 	progress progress
 }
 

@@ -17,7 +17,7 @@ import (
 const (
 	progressDelay    = 500 * time.Millisecond // a shorter wait shows nothing
 	progressInterval = 200 * time.Millisecond
-	eraseTimeout     = 50 * time.Millisecond // how long other output waits for the line to be erased
+	eraseTimeout     = 50 * time.Millisecond // how long other output waits for the line's erasure
 	defaultWidth     = 80
 	echoWidth        = len("^C") // what the terminal itself may add to the line
 )

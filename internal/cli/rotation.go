@@ -105,7 +105,8 @@ func (r *rotation) readNode(i int) (*target.URL, error) {
 	switch {
 	case at < 0:
 		return nil, fmt.Errorf("%s no longer lists node %d, and only a restart changes the nodes", r.list.file, i+1)
-	case tlsOf(nodes[at]) != nil && tlsOf(r.first[i]) == nil: // its password would be sent in clear text
+	case tlsOf(nodes[at]) != nil && tlsOf(r.first[i]) == nil:
+		// The node's password would be sent in clear text.
 		return nil, fmt.Errorf("%s now has TLS for node %d, and only a restart turns that on", r.list.file, i+1)
 	}
 	return &nodes[at], nil

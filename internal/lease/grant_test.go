@@ -34,7 +34,8 @@ func TestANodeInDoubtIsReleasedEvenAfterItDenied(t *testing.T) {
 
 func TestADenialDoesNotRuleOutWhatIsStillUnderWay(t *testing.T) {
 	var g grant
-	g.noteSent() // two renewals leave; the first finds a rival, the second finds the key gone and sets it
+	// Two renewals leave; the first finds a rival, the second finds the key gone and sets it.
+	g.noteSent()
 	g.noteSent()
 	answerWith(&g, protocol.Denied, false)
 	require.True(t, g.mayHold())

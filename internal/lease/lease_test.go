@@ -144,7 +144,8 @@ func TestALapseSparesOnlyTheVoteOfASuccessor(t *testing.T) {
 func TestALapseVoidsOnlyTheRequestsThatLeftWithinIt(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for name, c := range map[string]struct {
-		from, until time.Duration // of node 1's lapse. The round begins at 10 s, and node 1 is asked 10 ms later
+		// from and until are those of node 1's lapse. The round begins at 10 s, and node 1 is asked 10 ms later.
+		from, until time.Duration
 		want        Verdict
 	}{
 		"it is over before the round":       {9 * s, 10*s - ms, Won},
@@ -180,7 +181,7 @@ func TestALateAnswerCountsAsLongAsItsRoundWaits(t *testing.T) {
 		timerFires    bool // it does not while the caller is frozen, say
 		want          Verdict
 	}{
-		{250 * ms, longestBackstop - ms, true, Won}, // the pool's: the nodes tell if they are silent
+		{250 * ms, longestBackstop - ms, true, Won}, // the pool's: nodes tell if they are silent
 		{250 * ms, longestBackstop, true, Unknown},
 		{100 * ms, 99 * ms, true, Won}, // that of a short TTL
 		{100 * ms, 100 * ms, true, Unknown},

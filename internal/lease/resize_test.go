@@ -158,7 +158,8 @@ func TestAResizeLetsNoGrantCountFromWithinALapse(t *testing.T) {
 func TestALapseMakesNoBackdatedGrantYounger(t *testing.T) {
 	p := newPool()
 	_, l := p.lock(t, usual(), "+++")
-	l.proof.grants[1].confirmedAt = clock.Instant{Mono: clock.Mono(2 * sec), Boot: 8 * sec} // dated back over a suspend
+	// This grant is dated back over a suspend.
+	l.proof.grants[1].confirmedAt = clock.Instant{Mono: clock.Mono(2 * sec), Boot: 8 * sec}
 	p.now, p.lapses = 10*sec, []roster.Lapse{{Node: 1, From: clock.At(5 * sec), Until: clock.Mono(10 * sec)}}
 	p.play(l.Renewal(ToKeep), "+--")
 	require.Equal(t, 31*sec, p.deadline(l))

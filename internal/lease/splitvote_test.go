@@ -18,7 +18,8 @@ func tokenAt(letter string, ms int) string {
 // contestOf has a character for each node: + granted, ? pending, 0 never asked, - silent, and else the owner of the key.
 func contestOf(need int, nodes string) Contest {
 	owners := map[rune]string{
-		'A': tokenAt("A", 2000), 'B': tokenAt("B", 2000), 'C': tokenAt("C", 1999), 'D': tokenAt("D", 2001), // recent
+		// A to D are recent.
+		'A': tokenAt("A", 2000), 'B': tokenAt("B", 2000), 'C': tokenAt("C", 1999), 'D': tokenAt("D", 2001),
 		'R': protocol.ReaderMark + tokenAt("R", 2000), 'S': protocol.ReaderMark + tokenAt("S", 2000),
 		'o': tokenAt("o", 999), 'p': tokenAt("p", 999), 'q': tokenAt("q", 999), // old
 		'!': tokenAt("!", 2000), 'w': "1797564678123456@Jk3tN0p8RsY.waiter", 'x': "another library",

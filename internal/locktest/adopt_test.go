@@ -138,7 +138,8 @@ func TestEveryLimitHoldsThroughAHandoff(t *testing.T) {
 
 func TestALostLockIsNotHandedOver(t *testing.T) {
 	inBubbles(t, waysToLose, func(t *testing.T, why LossReason, lose func(Peers, *Lock, string)) {
-		for _, after := range []time.Duration{0, 15 * time.Millisecond} { // before the first round trip of Handoff, and before the second
+		// The loss comes before the first round trip of Handoff, and before the second.
+		for _, after := range []time.Duration{0, 15 * time.Millisecond} {
 			ps := NewPeers(t, 3)
 			ps.delay(10 * time.Millisecond)
 			p := testPool(t, ps, WithLogger(nil))

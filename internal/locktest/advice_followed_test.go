@@ -197,7 +197,8 @@ func TestAdvisedOptionsOfAPoolAreAccepted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := Open([]string{r.urls}, r.wrong...)
 			require.ErrorContains(t, err, r.says)
-			p, err := Open([]string{r.urls}, append(r.advised, WithLogger(nil))...) // it connects with its first call
+			// The pool connects with its first call.
+			p, err := Open([]string{r.urls}, append(r.advised, WithLogger(nil))...)
 			require.NoError(t, err)
 			require.NoError(t, p.Close())
 		})

@@ -78,7 +78,8 @@ func TestALockWhoseFenceIsNotConfirmedIsNone(t *testing.T) {
 		lockAndUnlock(t, p, "r")
 		time.Sleep(time.Millisecond) // until all have released it
 		ps[2].Refuse()
-		ps[:2].delay(10 * time.Millisecond) // the refusal comes first. While that node might still answer, the call would ask again
+		// The refusal comes first. While that node might still answer, the call would ask again.
+		ps[:2].delay(10 * time.Millisecond)
 		setCounter(ps[0], "r", uint64(time.Now().Add(time.Hour).UnixMicro()))
 		ps[1].Do(func() { ps[1].Errs["renew"] = "MISCONF no" })
 		_, err := p.TryLock(bg, "r")
@@ -293,7 +294,8 @@ func TestADamagedCounterIsOneNodesTrouble(t *testing.T) {
 			synctest.Wait()
 			stripe := fence.StripesOf([]string{"a"})[0]
 			ps[0].Do(func() { ps[0].Fields[stripe] = damage })
-			ps[1:].delay(time.Millisecond) // so the damaged node is in the majority whose counters are read
+			// The delay puts the damaged node in the majority whose counters are read.
+			ps[1:].delay(time.Millisecond)
 			highest := uint64(0)
 			for i := range 5 {
 				if i == 2 {

@@ -38,7 +38,8 @@ func (k clientKind) pool(t *testing.T, options any, opts ...Option) (*Pool, erro
 		return NewUniversal([]redis.UniversalClient{k.client(t, options)}, opts...)
 	}
 	return NewFunc([]ClientFunc{func(context.Context) (redis.UniversalClient, error) {
-		fresh := reflect.New(reflect.TypeOf(options).Elem()) // a ClusterClient keeps the pointer, and writes to it
+		// A ClusterClient keeps the pointer, and writes to it.
+		fresh := reflect.New(reflect.TypeOf(options).Elem())
 		fresh.Elem().Set(reflect.ValueOf(options).Elem())
 		return struct{ redis.UniversalClient }{k.client(t, fresh.Interface())}, nil
 	}}, opts...)
@@ -137,7 +138,7 @@ func serveSentinel(c net.Conn, master string) {
 // traffic is what a pool has done to connect.
 type traffic struct {
 	mu                   sync.Mutex // guards the fields below
-	toMaster, toSentinel []string   // for each connection: the dialer's arguments, and what was sent
+	toMaster, toSentinel []string   // by connection: the dialer's arguments, and what was sent
 }
 
 type recorded struct {

@@ -37,7 +37,8 @@ func blankPeers(t *testing.T, n int) Peers {
 
 // farPeers are 20 ms away, and work for a while at each request.
 func farPeers(t *testing.T, work time.Duration) Peers {
-	t.Cleanup(func() { time.Sleep(5 * time.Second) }) // they still work at what a closed pool has sent
+	// The peers still work at what a closed pool has sent.
+	t.Cleanup(func() { time.Sleep(5 * time.Second) })
 	ps := NewPeers(t, 3)
 	for _, x := range ps {
 		x.Do(func() { x.Delay, x.Work = 20*time.Millisecond, work })

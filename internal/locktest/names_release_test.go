@@ -29,8 +29,10 @@ func TestUnlockFindsAServerUnderItsNewName(t *testing.T) {
 		keepLocking(t, p, time.Second)
 		l := mustLock(t, p)
 		z.move(0, ps[0].Dial)
-		lockAndUnlock(t, p, "b")                                                                          // it notices the cut
-		for end := time.Now().Add(time.Second); !p.Stats().Nodes[1].Votes; time.Sleep(time.Millisecond) { // and no longer, or a renewal finds it
+		// The pool notices the cut.
+		lockAndUnlock(t, p, "b")
+		// Wait until the node votes and no longer, or a renewal finds the server.
+		for end := time.Now().Add(time.Second); !p.Stats().Nodes[1].Votes; time.Sleep(time.Millisecond) {
 			require.True(t, time.Now().Before(end), "the node has not got its server")
 		}
 		require.NoError(t, l.Unlock(bg))
@@ -258,7 +260,8 @@ func TestALaterReleaseReachesAServerThatItsNodeHasLeft(t *testing.T) {
 
 // Node 1 has once reached node 0's server. So it gets that server when node 0 loses it, but it never connects again.
 func TestPendingReleasesDoNotGoToANodeThatCannotConnect(t *testing.T) {
-	for phase := time.Duration(0); phase < defaultNodeTimeout; phase += defaultNodeTimeout / 8 { // of node 1's dials
+	// The phase is that of node 1's dials.
+	for phase := time.Duration(0); phase < defaultNodeTimeout; phase += defaultNodeTimeout / 8 {
 		runOnPeers(t, fmt.Sprint(phase), 5, func(t *testing.T, ps Peers) {
 			z := newZone(ps)
 			z.point(1, belated(ps[0].Dial))

@@ -110,7 +110,8 @@ func TestABusyProcessStillNoticesSilence(t *testing.T) {
 		ps.blackHole(true)
 		began := time.Now()
 		requireNoQuorum(t, p, "a")
-		require.Less(t, time.Since(began), (2*overtime.ForAnswer+1)*time.Second, "silence is excused") // once late, once for good
+		// The limit allows for once late, and once for good.
+		require.Less(t, time.Since(began), (2*overtime.ForAnswer+1)*time.Second, "silence is excused")
 
 		began = time.Now()
 		_ = p.Close()

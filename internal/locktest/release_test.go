@@ -43,7 +43,8 @@ func TestUnlockFindsALossSinceTheLastRenewal(t *testing.T) {
 func TestDoTellsThatARivalHadTheLock(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p, rival := testPool(t, ps, WithLogger(nil)), testPool(t, ps)
-		ps[2].Do(func() { ps[2].Keys["lock:a"] = peer.Value{S: "another's"} }) // this node denies it, so it gets no release
+		// This node denies the lock, so it gets no release.
+		ps[2].Do(func() { ps[2].Keys["lock:a"] = peer.Value{S: "another's"} })
 		scenario.RequireLost(t, p.Do(bg, "a", func(context.Context) error {
 			time.Sleep(time.Second)
 			deleteOn(ps[1:], nil, "a")

@@ -51,7 +51,8 @@ func TestCallsThatGiveUpTogetherAllLearnThatTheLockIsHeld(t *testing.T) {
 		ps.delay(10 * time.Millisecond)
 		ctx := timeout(t, 5*time.Second)
 		var calls sync.WaitGroup
-		for range 5 { // the next in line begins to ask when the one before it gives up, and has no time for that
+		// The next in line begins to ask when the one before it gives up, and has no time for that.
+		for range 5 {
 			calls.Go(func() {
 				_, err := rival.Lock(ctx, "a")
 				require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -124,7 +125,8 @@ func TestAWaiterLearnsThatTheNodesHaveLostTheirVotes(t *testing.T) {
 	onPeers(t, 3, func(t *testing.T, ps Peers) {
 		p := warmPool(t, ps)
 		ps.setFor("lock:a", "another's", time.Hour)
-		time.AfterFunc(2*time.Second, func() { // a failed call shows the pool the data loss before its next poll
+		time.AfterFunc(2*time.Second, func() {
+			// A failed call shows the pool the data loss before its next poll.
 			ps.flush()
 			requireNoQuorum(t, p, "b")
 		})

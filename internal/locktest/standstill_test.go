@@ -67,7 +67,7 @@ func TestADialThatRanOutDuringAStandstillFailsNoCall(t *testing.T) {
 		time.Sleep(time.Second)
 		z.point(0, delayed(2*defaultNodeTimeout, ps[0].Dial))
 		c.Suspend(7*time.Second, ps)
-		time.AfterFunc(time.Microsecond, func() { close(runOut) }) // the call is the first to notice
+		time.AfterFunc(time.Microsecond, func() { close(runOut) }) // the call notices first
 		mustTryLock(t, p, "a")
 	})
 }

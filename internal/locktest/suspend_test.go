@@ -77,7 +77,8 @@ func TestAClockSteppedBackAndForthCostsNothing(t *testing.T) {
 		c := &Clock{}
 		var readings atomic.Int64
 		c.Hook = func() time.Duration { readings.Add(1); return 0 }
-		p := newPoolAt(t, NewPeers(t, 3), c, WithRestartGuard(0)) // a clock that can be set is never compared with those of nodes
+		// A clock that can be set is never compared with those of nodes.
+		p := newPoolAt(t, NewPeers(t, 3), c, WithRestartGuard(0))
 		for _, step := range []time.Duration{time.Hour, -time.Hour, -time.Hour, time.Hour, 60 * time.Millisecond, -60 * time.Millisecond} {
 			c.Jump(step)
 			time.Sleep(2 * time.Second)

@@ -55,7 +55,8 @@ func TestARequestThatLandsAfterItsReleaseIsUndoneWithinASecond(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Zero(t, leftovers(ps))
 
-		ps.set("lock:a", peer.Value{S: token}) // as a copy of the request does that was delayed for longer
+		// Set the key, as a copy of the request does that was delayed for longer.
+		ps.set("lock:a", peer.Value{S: token})
 		time.Sleep(time.Second)
 		require.Zero(t, leftovers(ps))
 	})

@@ -14,7 +14,8 @@ func TestValidityCountsFromTheFirstRequest(t *testing.T) {
 		p := warmPool(t, ps)
 		ps[1].Do(func() { ps[1].Delay = 50 * time.Millisecond })
 		ps[2].Do(func() { ps[2].Delay = 70 * time.Millisecond })
-		require.NoError(t, occupyNodes(p)) // the last node is busy with this for another 20 ms, and is asked for "a" that much later
+		// The last node is busy with this for another 20 ms, and is asked for "a" that much later.
+		require.NoError(t, occupyNodes(p))
 		start := time.Now()
 		l := mustLock(t, p, WithLease(10*time.Second))
 		require.Equal(t, start.Add(9898*time.Millisecond), l.ValidUntil())

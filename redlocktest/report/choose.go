@@ -75,7 +75,7 @@ type event struct{ At, Who, What string }
 
 // eventsOf returns the first events in words, and the number of the others.
 func eventsOf(records []redlocktest.Record, zero time.Duration, names map[string]string) (events []event, more int) {
-	repeated := map[string]bool{} // events that are in the list; a fault for several clients is there once
+	repeated := map[string]bool{} // events in the list; a fault for several clients is there once
 	for _, r := range records {
 		what := eventText(r)
 		if what == "" {

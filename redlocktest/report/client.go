@@ -202,7 +202,7 @@ func (p *picture) ticks(c *clientStory, y float64) {
 	}
 	var d strings.Builder
 	for _, r := range cols.runs() {
-		for x := r.x; x < r.x+r.width; x += 3 { // with less space between them, they look like a bar
+		for x := r.x; x < r.x+r.width; x += 3 { // with less space between, they look like a bar
 			fmt.Fprintf(&d, "M%s %sv6", num(x+0.5), num(y+2))
 		}
 	}

@@ -74,7 +74,7 @@ type hold struct {
 	fence      uint64
 	deadlines  []step
 	end        time.Duration
-	ending     redlocktest.Kind // Releasing, Lost or ClientEnded; "" if there is no record of its end
+	ending     redlocktest.Kind // Releasing, Lost or ClientEnded; "" if its end has no record
 	text       string
 	reportedAt time.Duration // when the loss was reported
 }
@@ -157,7 +157,8 @@ func (r *reader) add(rec redlocktest.Record) {
 	if rec.Node != "" {
 		r.node(rec.Node)
 	}
-	if rec.Client != "" && rec.Kind != redlocktest.Delayed { // a client that only measures its timers has no row
+	// A client that only measures its timers has no row.
+	if rec.Client != "" && rec.Kind != redlocktest.Delayed {
 		r.client(rec.Client)
 	}
 	open := r.open[rec.Client]
@@ -248,7 +249,8 @@ func (r *reader) finish(names map[string]string) {
 func (r *reader) placeBands() {
 	type same struct {
 		node, text string
-		from, to   int64 // in tenths of a second, because a test makes the fault for one client after the other
+		// from and to are in tenths of a second, because a test makes the fault for one client after the other.
+		from, to int64
 	}
 	shared := map[same]int{} // by fault: its index in the node's bands, plus 1
 	const apart = int64(100 * time.Millisecond)
@@ -296,7 +298,8 @@ func (r *reader) findStates() {
 	}
 	for _, c := range r.story.clients {
 		if len(c.holds) > 0 {
-			observers[c.name] = true // a client that had locks and reported no node reaches all of them
+			// A client that had locks and reported no node reaches all of them.
+			observers[c.name] = true
 		}
 	}
 	for _, rec := range r.nodeEvents {

@@ -34,9 +34,10 @@ type Options struct {
 	// Unfinished is the reason if the run was not finished. Such a run proves nothing, even if all promises were kept.
 	Unfinished string
 	Names      map[string]string // short names of nodes, by the Node of the records
-	Err        error             // the result of the history's checks; the page shows each *redlocktest.Violation in it
-	Facts      []Fact            // more numbers
-	Zoom       []Window          // more times to draw larger
+	// Err is the result of the history's checks; the page shows each *redlocktest.Violation in it.
+	Err   error
+	Facts []Fact   // more numbers
+	Zoom  []Window // more times to draw larger
 }
 
 // Promise is something that the run had to keep, and whether it did.
@@ -150,7 +151,8 @@ func compose(id string, in Section) (section, error) {
 	if len(records) == 0 {
 		return s, nil
 	}
-	all := Window{From: st.from, To: st.to + (st.to-st.from)/60} // with some space after the last record
+	// Leave some space after the last record.
+	all := Window{From: st.from, To: st.to + (st.to-st.from)/60}
 	for i, win := range append([]Window{all}, chooseWindows(st, o, violations)...) {
 		title := cmp.Or(win.Title, "All of it")
 		piece := func(width int, name string) *picture {

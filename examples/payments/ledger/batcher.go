@@ -13,9 +13,11 @@ const (
 	maxBatch      = 256    // transfers under one lock and in one transaction
 	maxPerAccount = 1024   // transfers under way for one account
 	maxPending    = 10_000 // transfers under way in the process
-	maxAttempts   = 3      // batches that may fail with a transfer in them, before its caller gets the error
+	// maxAttempts is how many batches may fail with a transfer in them, before its caller gets the error.
+	maxAttempts = 3
 
-	asideTime = 5 * time.Second // how long a locked account is remembered; longer than a client takes to repeat its request
+	// asideTime is how long a locked account is remembered; longer than a client takes to repeat its request.
+	asideTime = 5 * time.Second
 )
 
 // lane says how a batch waits for its accounts.
@@ -48,8 +50,9 @@ type batcher struct {
 	settle  func([]Transfer, lane) (map[string]Receipt, error) // set by newBatcher, then read-only
 	running sync.WaitGroup                                     // the queues' goroutines
 
-	mu      sync.Mutex             // guards the fields below
-	queues  map[string][]*request  // by account; an entry exists, even if empty, as long as its goroutine runs
+	mu sync.Mutex // guards the fields below
+	// queues is by account; an entry exists, even if empty, as long as its goroutine runs.
+	queues  map[string][]*request
 	load    map[string]int         // unanswered requests by account
 	aside   map[string]*time.Timer // the accounts that are set aside, and when that ends
 	pending int                    // all unanswered requests

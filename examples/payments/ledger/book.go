@@ -80,7 +80,8 @@ func (l *Ledger) read(ctx context.Context, tx *sql.Tx, batch []Transfer) (*snaps
 
 // apply decides the transfers in order. Each sees the balances and keys that the earlier ones have left.
 func (s *snapshot) apply(batch []Transfer) changes {
-	c := changes{balances: map[string]int64{}, entries: []entry{}} // not nil, which would be null in JSON
+	// The entries are not nil, which would be null in JSON.
+	c := changes{balances: map[string]int64{}, entries: []entry{}}
 	for _, t := range batch {
 		if _, used := s.receipts[t.Key]; used {
 			continue

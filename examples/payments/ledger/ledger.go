@@ -26,8 +26,9 @@ const (
 
 // Config is what a ledger runs on. All fields are required.
 type Config struct {
-	Locks    *redlock.Pool
-	LockWait time.Duration // how long a batch waits for its accounts, in each of a transfer's three attempts
+	Locks *redlock.Pool
+	// LockWait is how long a batch waits for its accounts, in each of a transfer's three attempts.
+	LockWait time.Duration
 	DB       *sql.DB
 	Dialect  fencesql.Dialect // Postgres or SQLite
 	Log      *slog.Logger

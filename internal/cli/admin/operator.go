@@ -30,7 +30,7 @@ type operator struct {
 	bestEffort bool
 
 	nodes *cli.Nodes         // set by withNodes
-	group protocol.Agreement // what the services that use the nodes have agreed on; set by checkGroup
+	group protocol.Agreement // what the services on the nodes have agreed on; set by checkGroup
 	used  bool               // there is such an agreement
 }
 

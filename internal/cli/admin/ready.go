@@ -92,7 +92,8 @@ func (r *readyRun) run(ctx context.Context) error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	var patience time.Duration // for one check: to connect, as long again for the nodes that did, and a slow answer
+	// patience is for one check: to connect, as long again for the nodes that did, and a slow answer.
+	var patience time.Duration
 	targets, err := r.nodes.TargetsWith(func(given time.Duration, _ bool) time.Duration {
 		timeout := cmp.Or(max(0, given), readyDialTimeout)
 		patience = max(patience, 2*timeout+time.Duration(r.nodeTimeout))
@@ -171,7 +172,8 @@ func (r *readyRun) check() error {
 		return cli.Usagef("--quorum %d is impossible with %d nodes: give that of your services, or leave it out for a majority", r.quorum, n)
 	case r.guard > 0 && r.ttl > r.guard:
 		return cli.Usagef("--ttl %v is longer than the restart guard of %v: give both as your services have them, or leave --ttl out", r.ttl, r.guard)
-	case n == 1 && r.given("nodes") && cli.IsOneOfEnvNodes(r.nodes.Addr(0)): // an empty server would become a keyspace of its own
+	case n == 1 && r.given("nodes") && cli.IsOneOfEnvNodes(r.nodes.Addr(0)):
+		// An empty server would become a keyspace of its own.
 		return cli.Usagef("--nodes has only one of the nodes in %s: give --node to check that node, or unset the variable if its "+
 			"services use no other", cli.EnvNodes)
 	}

@@ -156,7 +156,8 @@ func (r *releaseRun) longestTrust(ctx context.Context, who *redlock.Holder) time
 	}
 	for i, c := range r.nodes.Clients {
 		if who.Left > cli.DefaultGuard && c.PTTL(ctx, token.DoneKey(r.nodes.Keys(i), who.ID, who.Since)).Val() > 0 {
-			return cli.DefaultGuard // it trusts nothing any more; this is time for its pool to find the mark
+			// The holder trusts nothing any more; this is time for its pool to find the mark.
+			return cli.DefaultGuard
 		}
 	}
 	return 365 * 24 * time.Hour

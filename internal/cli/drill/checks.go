@@ -186,7 +186,8 @@ func (s *scenarioRun) checkHistory(h *redlocktest.History) error {
 	}
 	check("exclusive", "two clients never had the lock at the same time", h.CheckExclusive())
 	check("fences", "each new owner had a higher fencing token", h.CheckFences())
-	slack := max(driftAllowance(s.ttl), h.Summary().MaxDelay) // a machine that is late with timers is late with reports
+	// A machine that is late with timers is late with reports.
+	slack := max(driftAllowance(s.ttl), h.Summary().MaxDelay)
 	check("honest", "each loss was reported before another client could have the lock, and had a cause", h.CheckHonest(slack))
 	if h.Summary().Wrote > 0 {
 		check("store", "the store lost no write", h.CheckStore())

@@ -9,7 +9,8 @@ import (
 )
 
 func TestALinkChangesOnlyHowAClusterIsDialed(t *testing.T) {
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:7000"}}) // never dialed
+	// This address is never dialed.
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:7000"}})
 	defer client.Close()
 	slots, err := target.FromClients([]redis.UniversalClient{client}, "lock:", 3)
 	require.NoError(t, err)

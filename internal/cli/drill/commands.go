@@ -26,7 +26,8 @@ type nodeCommands struct {
 var (
 	placeholder     = regexp.MustCompile(`\{(node|host|port|addr)\}`)
 	addrPlaceholder = regexp.MustCompile(`\{(host|port|addr)\}`)
-	shellSafe       = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`) // the same in a shell without quotes
+	// shellSafe matches what is the same in a shell without quotes.
+	shellSafe = regexp.MustCompile(`^[A-Za-z0-9._:/%+@\[\]-]*$`)
 )
 
 func (c nodeCommands) isEmpty() bool { return c.stop+c.start+c.failover == "" }

@@ -137,7 +137,8 @@ func (o *drillOptions) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if len(nodes.URLs) == 0 && o.nodesFile != nil { // an unset variable must not make a drill of other nodes pass
+	if len(nodes.URLs) == 0 && o.nodesFile != nil {
+		// An unset variable must not make a drill of other nodes pass.
 		return cli.Usagef("--nodes-file is empty: name a file, or leave the flag out to use embedded nodes")
 	}
 	if len(nodes.URLs) == 0 && !o.commands.isEmpty() {

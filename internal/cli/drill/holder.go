@@ -158,7 +158,8 @@ func (s *scenarioRun) startHolder() (*holderProcess, error) {
 	}
 	p := &holderProcess{cmd: exec.Command(self, holderCommand)}
 	p.cmd.Stderr = &p.stderr
-	p.cmd.SysProcAttr = cli.GroupAttr() // so it does not get the terminal's signals, and Linux kills it if the drill dies
+	// This way the holder does not get the terminal's signals, and Linux kills it if the drill dies.
+	p.cmd.SysProcAttr = cli.GroupAttr()
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}

@@ -16,7 +16,8 @@ type nodeSet interface {
 	Len() int
 	Addr(i int) string // as events name the node
 	Target(i int) target.Target
-	servers() int                    // how many different ones the nodes have: slots of a cluster may share a master
+	// servers returns how many different servers the nodes have: slots of a cluster may share a master.
+	servers() int
 	unsupported(p capability) string // why these nodes do not have it; "" if they do
 	stop(ctx context.Context, i int) error
 	start(ctx context.Context, i int) error
@@ -58,7 +59,7 @@ const (
 type embeddedNodes struct {
 	nodes    *redlocktest.Nodes
 	targets  []target.Target
-	replicas map[int]*redlocktest.Snapshot // by node: the data of a replica that gets no more writes
+	replicas map[int]*redlocktest.Snapshot // by node: the data of a replica that gets no new writes
 }
 
 func startEmbedded() (nodeSet, error) {

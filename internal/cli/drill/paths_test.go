@@ -58,7 +58,8 @@ func TestAReportOverwritesNoHistory(t *testing.T) {
 		_, errs := clitest.Execute(t, cli.ExitUsage, "report", other, history, "-o", out)
 		require.Contains(t, errs, "are the same file")
 	}
-	_, errs := clitest.Execute(t, cli.ExitUsage, "report", "-o", other, history) // report -o *.jsonl
+	// This is what report -o *.jsonl expands to.
+	_, errs := clitest.Execute(t, cli.ExitUsage, "report", "-o", other, history)
 	require.Contains(t, errs, "is a history")
 	require.Contains(t, clitest.ReadFile(t, history), oneLock)
 	require.Contains(t, clitest.ReadFile(t, other), oneLock)

@@ -22,7 +22,8 @@ func (o *drillOptions) runScenarios(ctx context.Context, w io.Writer, nodes cli.
 		return err
 	}
 	if len(nodes.URLs) > 0 {
-		probe, err := openUserNodes(ctx, nodes, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.allowOutage) // the slots of failover
+		// The probe has the slots of failover.
+		probe, err := openUserNodes(ctx, nodes, keyspace{Guard: o.ttl, Failover: o.failover}, o.commands, o.allowOutage)
 		if err != nil {
 			return err
 		}
@@ -128,7 +129,8 @@ func (o *drillOptions) play(ctx context.Context, line *timeline, sc scenario, no
 	// 3. Check the history.
 	out.history, out.err = redlocktest.ReadHistory(path)
 	out.err = errors.Join(err, out.err, ctx.Err())
-	if out.history != nil && ctx.Err() == nil && out.history.Summary().Acquired > 0 { // without a lock there is nothing to check
+	// Without a lock there is nothing to check.
+	if out.history != nil && ctx.Err() == nil && out.history.Summary().Acquired > 0 {
 		out.violation = s.checkHistory(out.history)
 	}
 	out.results = s.results

@@ -18,7 +18,7 @@ type scenarioRun struct {
 	nodes       nodeSet
 	ttl         time.Duration
 	nodeTimeout nodeTimeout
-	settle      time.Duration // how long to wait after a node was started, before the next one is stopped
+	settle      time.Duration // how long to wait after starting a node, before stopping the next
 	history     *redlocktest.History
 	path        string // of the history's file; the paused holder opens it, too
 	keyspace    keyspace
@@ -29,11 +29,12 @@ type scenarioRun struct {
 	events      chan clientEvent
 	clients     []*client
 	opts        []redlock.Option
-	connected   bool // events are shown from now on; waitReady sets it once all nodes have voted for all clients
-	timeline    *timeline
-	names       *strings.Replacer // addresses to "node 1"
-	failures    int               // renewals that failed in a row
-	results     []result
+	// connected says that events are shown from now on; waitReady sets it once all nodes have voted for all clients.
+	connected bool
+	timeline  *timeline
+	names     *strings.Replacer // addresses to "node 1"
+	failures  int               // renewals that failed in a row
+	results   []result
 }
 
 // clientEvent is an event of one client's pool.

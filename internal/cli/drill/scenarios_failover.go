@@ -25,7 +25,8 @@ func failover(s *scenarioRun) error {
 		}
 		s.close()
 		s.nodes, s.keyspace.Nodes, s.connected = onlyNode{s.nodes}, 1, false
-		s.resource = newResource() // the history's checks go by name, and the fences of two keyspaces are unrelated
+		// The history's checks go by name, and the fences of two keyspaces are unrelated.
+		s.resource = newResource()
 		s.timeline.text(bold, "\n%*s  The same with one node: nobody else knows of the lock", timeWidth, "")
 	}
 	return s.withStaleReplica(failOverOnly)

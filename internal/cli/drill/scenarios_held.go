@@ -111,7 +111,8 @@ func clocks(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock, r *con
 		seen := func(ev redlock.Event) bool {
 			return ev.Name == "clock_stepped" && (ev.Node == s.nodes.Addr(i) || ev.Node == "")
 		}
-		noticed = s.waitFor("a client to notice the clock", s.patience(), func() bool { return a.hasEventSince(from, seen) || b.hasEventSince(fromB, seen) }) && noticed // one of the clients notices it first
+		// One of the clients notices the jump first.
+		noticed = s.waitFor("a client to notice the clock", s.patience(), func() bool { return a.hasEventSince(from, seen) || b.hasEventSince(fromB, seen) }) && noticed
 		s.rejoins(i, a, b, lock)
 	}
 	s.promise("noticed", "each node whose clock jumped has no vote for a TTL", noticed)

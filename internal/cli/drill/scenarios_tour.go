@@ -33,7 +33,8 @@ func (play tourSteps) begin(s *scenarioRun) error {
 		s.promise("acquire", "a free lock is acquired", false)
 		return errEnded
 	}
-	a, err := s.newClient("client A", false, redlock.WithLabel("client A")) // client B's refusal quotes the label
+	// Client B's refusal quotes the label.
+	a, err := s.newClient("client A", false, redlock.WithLabel("client A"))
 	if err != nil {
 		return err
 	}
@@ -85,7 +86,8 @@ func tourWithoutFaults(s *scenarioRun, a, b *client, lock *redlocktest.RecordedL
 
 // tourWithFaults takes first a minority of five nodes away, and then a majority.
 func tourWithFaults(s *scenarioRun, a, b *client, lock *redlocktest.RecordedLock) error {
-	defer clear(s.stopped) // the embedded nodes end with the tour, so one that ends early need not start them
+	// The embedded nodes end with the tour, so a tour that ends early need not start them.
+	defer clear(s.stopped)
 	if err := tourMinority(s, a, lock); err != nil {
 		return err
 	}

@@ -15,8 +15,9 @@ import (
 // userNodes belong to the user. Only the user's commands stop and start them. The drill reads and deletes no keys but its own.
 type userNodes struct {
 	*cli.Nodes
-	forPools    []target.Target // with the dial timeouts of the URLs
-	masters     []string        // the run ID of each slot's master, if a cluster has several votes; "" if it has not answered
+	forPools []target.Target // with the dial timeouts of the URLs
+	// masters has the run ID of each slot's master, if a cluster has several votes; "" if it has not answered.
+	masters     []string
 	commands    nodeCommands
 	allowOutage bool // a scenario may stop a majority
 }
@@ -115,7 +116,8 @@ func (o *userNodes) unsupported(p capability) string {
 }
 
 const (
-	stateTimeout  = 15 * time.Second // how long a node may take to stop or start after its command has returned
+	// stateTimeout is how long a node may take to stop or start after its command has returned.
+	stateTimeout  = 15 * time.Second
 	stateInterval = 20 * time.Millisecond
 )
 

@@ -13,7 +13,8 @@ import (
 // run on no host. That of --once is stored already, so the returned error says how to end it.
 func (r *runner) abandon(pool *redlock.Pool, lock *redlock.Lock, err error) error {
 	if lock != nil && r.minHold > r.ttl {
-		return err // Close would store the --min-hold, so the lock is left to expire after its TTL, as if redlock had crashed
+		// Close would store the --min-hold, so the lock is left to expire after its TTL, as if redlock had crashed.
+		return err
 	}
 	unreleased := pool.Close()
 	var exit *cli.ExitError

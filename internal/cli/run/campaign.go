@@ -42,7 +42,8 @@ func (c *campaign) run() (err error) {
 		err = c.pool.Lead(c.ctx, c.name, func(term context.Context) error {
 			stop()
 			defer func() { stop = c.standBy() }()
-			c.observer.onRefusal(nil) // our settings have worked, and 125 would say that nothing was run
+			// Our settings have worked, and 125 would say that nothing was run.
+			c.observer.onRefusal(nil)
 			if c.ctx.Err() != nil {
 				return c.ctx.Err() // a signal came just before
 			}
@@ -117,7 +118,8 @@ func (c *campaign) term(lock *redlock.Lock) error {
 	byLock := lost != nil || s.endedByUs
 	c.states.ended(whyEnded(s, lost))
 	switch {
-	case !byLock, s.stopSignal != nil, s.stage != jobEnded: // the last: KILL has not ended it, so no second one must run beside it
+	case !byLock, s.stopSignal != nil, s.stage != jobEnded:
+		// In the last case KILL has not ended the job, so no second one must run beside it.
 		c.end(nil)
 	case lost == nil:
 		return errTermEnded

@@ -19,7 +19,8 @@ func adoptOrphans() {
 // ownExecutable returns the path of this program. With /proc it stays right after an upgrade has replaced the file.
 func ownExecutable() (string, error) {
 	const self = "/proc/self/exe"
-	if path, err := os.Readlink(self); err != nil || strings.HasPrefix(filepath.Base(path), "ld-") { // the second: started through the dynamic loader
+	if path, err := os.Readlink(self); err != nil || strings.HasPrefix(filepath.Base(path), "ld-") {
+		// In the second case the program was started through the dynamic loader.
 		return exec.LookPath(os.Args[0])
 	}
 	return self, nil

@@ -140,7 +140,8 @@ func (ch *child) checkGroup() { ch.job.hasGroup() }
 // watcherProcess is a started watcher.
 type watcherProcess struct {
 	process
-	heir   process // adopts the job if the watcher dies: redlock, unless it has other descendants, which it could not tell from the job's
+	// heir adopts the job if the watcher dies. It is redlock, unless that has other descendants, which it could not tell from the job's.
+	heir   process
 	conn   *os.File
 	in     *gob.Decoder
 	out    *gob.Encoder

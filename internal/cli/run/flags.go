@@ -42,7 +42,8 @@ type flags struct {
 
 	waitChildren bool // the job lasts until its last process has ended
 
-	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool // which flags were given
+	// These say which flags were given.
+	nonblock, labelGiven, waitGiven, graceGiven, maxHoldGiven, minHoldGiven, onceGiven, quorumGiven, permitsGiven, guardGiven bool
 }
 
 // flagGroups orders the help of run and lead, with the everyday flags first.
@@ -126,7 +127,8 @@ func (f *flags) check() error {
 		return cli.Usagef("--wait %v is negative: give 0 to try once, or leave it out to wait for ever", f.wait)
 	case f.ttl < minTTL:
 		return cli.Usagef("--ttl %v is too short: give at least %v, because ending the command takes time", f.ttl, minTTL)
-	case f.guard > 0 && f.ttl > f.guard: // the guard is a setting of all clients, so this one cannot raise it
+	case f.guard > 0 && f.ttl > f.guard:
+		// The guard is a setting of all clients, so this one cannot raise it.
 		return cli.Usagef("--ttl %v is longer than the restart guard: give --ttl %v or less. The lock is renewed for as long as the command runs",
 			f.ttl, f.guard)
 	case f.maxHoldGiven && f.maxHold < minTTL:

@@ -16,7 +16,8 @@ var errNoDash = cli.Usagef("put -- between the keys and the command: redlock run
 // requireDash has cmd ask for the -- when it stumbles over what is probably a flag of the user's command, as in run k ls -l. line is the
 // whole command line.
 func requireDash(cmd *cobra.Command, line []string) {
-	inCommand := func() bool { return cmd.Flags().NArg() > 1 && !slices.Contains(line, "--") } // NArg counts the arguments parsed so far
+	// NArg counts the arguments parsed so far.
+	inCommand := func() bool { return cmd.Flags().NArg() > 1 && !slices.Contains(line, "--") }
 	cmd.InitDefaultHelpFlag()
 	help := cmd.Flag("help")
 	help.Value = helpValue{help.Value, inCommand}
@@ -24,7 +25,8 @@ func requireDash(cmd *cobra.Command, line []string) {
 		if inCommand() {
 			return errNoDash
 		}
-		if flag, instead := insteadOf(err); instead != "" && cmd.Flag("wait") != nil { // lead is not like flock
+		// The lead command is not like flock.
+		if flag, instead := insteadOf(err); instead != "" && cmd.Flag("wait") != nil {
 			return cli.Usagef("flock's flag %s does not exist here: %s", flag, instead)
 		}
 		return cmd.Parent().FlagErrorFunc()(cmd, err)

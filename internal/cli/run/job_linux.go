@@ -32,7 +32,8 @@ func (p process) descendants() (found []process) {
 		if err != nil {
 			continue
 		}
-		if session, err := unix.Getsid(pid); err == nil && session != ours { // far cheaper than a file in /proc, and never blocks
+		// Getsid is far cheaper than a file in /proc, and never blocks.
+		if session, err := unix.Getsid(pid); err == nil && session != ours {
 			continue
 		}
 		if stat, ok := readStat(pid); ok && stat.session == ours && (!stat.zombie || stat.parent == p.pid) && p.isAncestorOf(stat) {
@@ -63,7 +64,8 @@ func (p process) isAncestorOf(descendant procStat) bool {
 
 // signal sends a signal. It is no error if the process has ended.
 func (p process) signal(s unix.Signal) error {
-	handle, err := os.FindProcess(p.pid) // a pidfd, so the process that we check is the one that we signal
+	// The handle is a pidfd, so the process that we check is the one that we signal.
+	handle, err := os.FindProcess(p.pid)
 	if err != nil {
 		return err
 	}
@@ -97,10 +99,12 @@ type procStat struct {
 }
 
 func readStat(pid int) (procStat, bool) {
-	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19 // counted from behind the name, which may have any character
+	// The fields are counted from behind the name, which may have any character.
+	const state, ppid, session, threads, starttime = 0, 1, 3, 17, 19
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	if err != nil || len(fields) <= starttime || fields[threads] == "0" { // without threads: it is being collected
+	// A process without threads is being collected.
+	if err != nil || len(fields) <= starttime || fields[threads] == "0" {
 		return procStat{}, false
 	}
 	stat := procStat{process: process{pid: pid}, zombie: fields[state] == "Z" && fields[threads] == "1", stopped: fields[state] == "T"}

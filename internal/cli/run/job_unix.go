@@ -12,8 +12,9 @@ import (
 
 // job is a command and the processes that it has started: its process group, and on Linux every descendant of root in our session.
 type job struct {
-	group int     // the command's PID
-	root  process // adopts the job's orphans, and has no other children; zero: only the group is known
+	group int // the command's PID
+	// root adopts the job's orphans, and has no other children; zero: only the group is known.
+	root process
 
 	groupEnded atomic.Bool // its number may be another group's by now
 }

@@ -21,7 +21,7 @@ const (
 	maxSilence  = 10 * time.Second       // how long nodes that do not answer are asked again
 	retryPause  = 250 * time.Millisecond // between two attempts
 	lookTimeout = 2 * time.Second        // for findHold
-	ageSlack    = time.Second            // by which the nodes' clocks may overstate the age of a lock
+	ageSlack    = time.Second            // by which the nodes' clocks may overstate a lock's age
 )
 
 // patience is how much longer a host may ask for its lock while there is no quorum. Another host may have one and run the job, and this

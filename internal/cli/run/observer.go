@@ -22,7 +22,7 @@ type observer struct {
 	mu          sync.Mutex              // guards the fields below
 	giveUp      context.CancelCauseFunc // see onRefusal
 	denial      error                   // why the last attempt to acquire failed
-	renewalErr  error                   // why the last renewals failed; nil if the last one succeeded
+	renewalErr  error                   // why the last renewals failed; nil after a success
 	lastMessage time.Time               // when the last "waiting" message was written
 }
 
@@ -63,7 +63,8 @@ func (o *observer) denied(ev redlock.Event) {
 	switch {
 	case o.giveUp != nil && errors.Is(ev.Err, redlock.ErrSettings):
 		o.giveUp(ev.Err)
-	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled): // the wait is over, and its error says the same
+	case errors.Is(ev.Err, context.DeadlineExceeded), errors.Is(ev.Err, context.Canceled):
+		// The wait is over, and its error says the same.
 	case o.states != nil:
 		o.states.denied(ev.Err)
 	case !o.waits, errors.Is(ev.Err, redlock.ErrHeld) && !o.log.OnTerminal():

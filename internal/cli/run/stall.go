@@ -6,14 +6,17 @@ import (
 )
 
 const (
-	stallPause = time.Minute            // between two warnings about stopped processes: a CPU limiter stops and continues them all the time
-	lookAgain  = 250 * time.Millisecond // after a search has found one: redlock may just have been continued, ahead of its job
+	// stallPause is the time between two warnings about stopped processes: a CPU limiter stops and continues them all the time.
+	stallPause = time.Minute
+	// lookAgain is the pause after a search has found a stopped process: redlock may just have been continued, ahead of its job.
+	lookAgain = 250 * time.Millisecond
 )
 
 // stallWatch warns of a job that keeps others from the lock, and is known to make no progress: one of its processes is stopped, or it does
 // not end after TERM. A program that hangs in another way looks like one that works.
 type stallWatch struct {
-	notef       func(format string, args ...any) // set by watchStalls, then read-only, like the others of this group
+	// The fields of this group are set by watchStalls, then read-only.
+	notef       func(format string, args ...any)
 	patience    time.Duration
 	findStopped func() (pid int)
 	stops       chan int
@@ -21,7 +24,8 @@ type stallWatch struct {
 	closed      chan struct{}
 	running     sync.WaitGroup
 
-	stopped  int // the process of the last warning, until none is found stopped; of run alone, like warnedAt
+	// stopped is the process of the last warning, until none is found stopped. It belongs to run alone, like warnedAt.
+	stopped  int
 	warnedAt time.Time
 }
 

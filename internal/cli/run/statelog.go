@@ -47,7 +47,8 @@ func (l *stateLog) denied(err error) {
 	defer l.mu.Unlock()
 	if l.queued = errors.Is(err, redlock.ErrHeld); !l.queued {
 		l.standByLocked(standbyState{problem: cli.Explain(err)})
-	} else if holder := holderOf(err); holder != nil { // otherwise the lock is on its way to another standby
+	} else if holder := holderOf(err); holder != nil {
+		// Without a holder, the lock is on its way to another standby.
 		l.standByLocked(l.behind(holder))
 	}
 }

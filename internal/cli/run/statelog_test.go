@@ -59,7 +59,8 @@ func TestTheLackOfAQuorumIsRepeatedOnceAMinute(t *testing.T) {
 		states := &stateLog{name: "k", notef: log.notef}
 		for second := range 100 {
 			states.denied(fmt.Errorf("down %d", second))
-			states.inspected(&redlock.Holding{Holders: []*redlock.Holder{{Label: "a"}}}, nil) // nodes without a vote answer, too
+			// Nodes without a vote answer, too.
+			states.inspected(&redlock.Holding{Holders: []*redlock.Holder{{Label: "a"}}}, nil)
 			time.Sleep(time.Second)
 		}
 		require.Equal(t, []string{`standby for "k": down 0`, `standby for "k": down 60`}, log.after(time.Hour))

@@ -12,10 +12,14 @@ import (
 )
 
 const (
-	jobInterval      = 10 * time.Millisecond // how often to check whether the job has ended, after the command has
-	deadlineInterval = time.Second           // how often to check the deadline: timers stop while the machine is suspended
-	killInterval     = 50 * time.Millisecond // how often to repeat KILL, because the job may have new processes
-	killTimeout      = 10 * time.Second      // how long to wait after a loss for processes that KILL does not end
+	// jobInterval is how often to check whether the job has ended, after the command has.
+	jobInterval = 10 * time.Millisecond
+	// deadlineInterval is how often to check the deadline: timers stop while the machine is suspended.
+	deadlineInterval = time.Second
+	// killInterval is how often to repeat KILL, because the job may have new processes.
+	killInterval = 50 * time.Millisecond
+	// killTimeout is how long to wait after a loss for processes that KILL does not end.
+	killTimeout = 10 * time.Second
 )
 
 // supervisor ends a whole job before the deadline of its lock. Its loop never waits for a server or for stderr.
@@ -129,7 +133,8 @@ func (s *supervisor) enforce() time.Duration {
 	}
 	if next != actKill {
 		s.child.setKillTime(s.killTime(deadline))
-		wait = min(wait, left/8) // the watcher must learn of a renewal well before its old time to kill
+		// The watcher must learn of a renewal well before its old time to kill.
+		wait = min(wait, left/8)
 	}
 
 	// 2. The command has exited, and processes of the job are left.
@@ -154,7 +159,8 @@ func (s *supervisor) enforce() time.Duration {
 
 // deadline returns by when the job must have ended. After a loss that leaves a grace, the job has all of it before killTime, if that fits.
 func (s *supervisor) deadline() time.Time {
-	valid := s.lock.ValidUntil() // first, or a loss between the two readings would look like an expiry
+	// Read ValidUntil first, or a loss between the two readings would look like an expiry.
+	valid := s.lock.ValidUntil()
 	lost := s.loss()
 	if lost == nil || !s.leavesGrace(lost.Reason) {
 		return valid
@@ -163,7 +169,8 @@ func (s *supervisor) deadline() time.Time {
 	if s.lostAt.IsZero() {
 		s.lostAt = now
 	}
-	left := min(lost.Deadline.Sub(now), lost.Deadline.Round(0).Sub(now)) // only the wall clock counts a suspend
+	// Only the wall clock counts a suspend.
+	left := min(lost.Deadline.Sub(now), lost.Deadline.Round(0).Sub(now))
 	return now.Add(min(left, s.grace+s.grace/3-now.Sub(s.lostAt)))
 }
 

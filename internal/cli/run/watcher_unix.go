@@ -61,7 +61,7 @@ type watcher struct {
 // run returns the watcher's exit code once the job has ended. Its goroutines end with the process.
 func (w *watcher) run() int {
 	// 1. Start the command.
-	catchSignals(endingSignals) // and drop them: systemd, for one, signals all processes of a service
+	catchSignals(endingSignals) // and drop them: systemd, say, signals all processes of a service
 	setProcessName(watcherName)
 	adoptOrphans()
 	_ = w.out.Encode(true) // ready
@@ -150,7 +150,8 @@ func (w *watcher) killWhenDue(at time.Duration) {
 		}
 	}
 	w.overdue.Store(true)
-	for pause := time.Millisecond; ; pause = min(2*pause, killInterval) { // a process may have forked during the search
+	// Repeat, because a process may have forked during the search.
+	for pause := time.Millisecond; ; pause = min(2*pause, killInterval) {
 		_ = w.job.signal(unix.SIGKILL)
 		time.Sleep(pause)
 	}

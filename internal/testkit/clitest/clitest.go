@@ -38,7 +38,8 @@ func Main(m *testing.M, commands ...cli.Group) {
 		panic(err)
 	}
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
-		if signal.Ignored(s) { // the tests run under nohup or in the background, and redlock would ignore the signal, too
+		if signal.Ignored(s) {
+			// The tests run under nohup or in the background, and redlock would ignore the signal, too.
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}

@@ -66,7 +66,8 @@ func StartPool[P io.Closer, O any](t *testing.T, newPool func([]*redis.Client, .
 func NewClients(t *testing.T, nodes []*redis.Options) []*redis.Client {
 	var clients []*redis.Client
 	for _, o := range nodes {
-		o.MaintNotificationsConfig = goredis.NoNotifications() // or NewClient looks Addr up in the DNS
+		// Without this, NewClient looks Addr up in the DNS.
+		o.MaintNotificationsConfig = goredis.NoNotifications()
 		client := redis.NewClient(o)
 		t.Cleanup(func() { _ = client.Close() })
 		clients = append(clients, client)

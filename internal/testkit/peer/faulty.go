@@ -116,7 +116,8 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		at   time.Time
 	}
 	jobs, out := newFifo[job](), newFifo[[]byte]() // out: replies and messages, in order
-	go func() {                                    // reads commands; they are executed even if the connection is closed meanwhile
+	go func() {
+		// Read commands; they are executed even if the connection is closed meanwhile.
 		defer jobs.close()
 		r := bufio.NewReader(server)
 		for {
@@ -144,7 +145,8 @@ func (p *Faulty) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 			}
 			p.toil(j.args)
 			reply, cut := p.Execute(&session, j.args, nil)
-			if j.args[0] == "wait" && string(reply) == ":0\r\n" { // an idle server notices the timeout up to 100 ms late
+			if j.args[0] == "wait" && string(reply) == ":0\r\n" {
+				// An idle server notices the timeout up to 100 ms late.
 				limit, _ := time.ParseDuration(j.args[2] + "ms")
 				p.sleep(limit + 99*time.Millisecond)
 			}

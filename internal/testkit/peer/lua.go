@@ -56,11 +56,13 @@ type interpreter struct {
 	state   *lua.LState
 	execute func(args []string) resp.Value // runs a script's command
 	args    []string                       // of that command; reused
-	ok      lua.LValue                     // the reply OK; reused, as a table costs more than a command
+	// ok is the reply OK; it is reused, as a table costs more than a command.
+	ok lua.LValue
 }
 
 func newInterpreter(execute func(args []string) resp.Value, allows func(command string) bool) *interpreter {
-	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 32, RegistrySize: 512, RegistryMaxSize: 8000}) // Redis's limit for unpack
+	// 8000 is Redis's limit for unpack.
+	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 32, RegistrySize: 512, RegistryMaxSize: 8000})
 	in := &interpreter{state: l, execute: execute}
 	in.ok = in.tagged("ok", done.Text)
 	for _, open := range []lua.LGFunction{lua.OpenBase, lua.OpenTable, lua.OpenString, lua.OpenMath} {

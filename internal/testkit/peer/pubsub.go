@@ -4,7 +4,8 @@ import "github.com/redlock/redlock/internal/resp"
 
 // Session is one client's connection, as far as the server remembers it.
 type Session struct {
-	Push func([]byte) // sends messages that no command asked for, without blocking; if it is nil, the server refuses subscriptions
+	// Push sends messages that no command asked for, without blocking; if it is nil, the server refuses subscriptions.
+	Push func([]byte)
 
 	channels map[string]bool
 }

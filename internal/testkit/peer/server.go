@@ -17,8 +17,9 @@ import (
 type Server struct {
 	Mu sync.Mutex // guards the fields below; Do holds it
 
-	Keys    map[string]Value
-	Fields  map[string]string // of the hash with the marker and the counters. It is not in Keys, except in a cluster, which has several
+	Keys map[string]Value
+	// Fields are those of the hash with the marker and the counters. It is not in Keys, except in a cluster, which has several.
+	Fields  map[string]string
 	state   string            // that hash's key, as it was last used
 	Scripts map[string]script // by digest
 	Uploads int               // of the lock script
@@ -33,9 +34,11 @@ type Server struct {
 	Run      string            // run id, new with every start
 	Promoted string            // master_replid2: new with every promotion, zeros before
 	Info     map[string]string // fields of INFO that replace or extend the usual ones
-	Counts   map[string]int    // clients' commands, scripts and operations, and the messages that scripts publish
+	// Counts counts clients' commands, scripts and operations, and the messages that scripts publish.
+	Counts map[string]int
 
-	Deserted bool // its replicas acknowledge nothing new, but INFO shows no lag: an old master that wakes from a freeze
+	// Deserted says that its replicas acknowledge nothing new, but INFO shows no lag: an old master that wakes from a freeze.
+	Deserted bool
 	stream   stream
 
 	Clock time.Duration // added to the time
@@ -48,10 +51,13 @@ type Server struct {
 
 	NoScriptTime bool // only clients may call TIME
 
-	Errs      map[string]string // error replies, by command (also within scripts), script or operation; "queue": for commands on queues
-	Raw       map[string]string // raw replies to clients, by command, script or operation
-	Forbidden string            // a key that our user may not use: a call with it is refused as a whole
-	Drop      string            // cut the connection instead of sending the next reply to this command
+	// Errs has error replies, by command (also within scripts), script or operation; "queue": for commands on queues.
+	Errs map[string]string
+	Raw  map[string]string // raw replies to clients, by command, script or operation
+	// Forbidden is a key that our user may not use: a call with it is refused as a whole.
+	Forbidden string
+	// Drop is a command: the connection is cut instead of sending the next reply to it.
+	Drop string
 
 	// These are called after the lock script, in the order of its requests and with Mu held.
 

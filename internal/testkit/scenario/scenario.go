@@ -39,7 +39,7 @@ type Servers interface {
 
 const (
 	nodeTimeout = 250 * time.Millisecond // the default
-	slack       = 100 * time.Millisecond // how long a busy machine may take to run a goroutine that is due
+	slack       = 100 * time.Millisecond // how long a busy machine may take to run a due goroutine
 )
 
 var (
@@ -83,7 +83,8 @@ func UnlockDuringOutage(t *testing.T, s Servers, p *Pool, begin, end func()) {
 	require.Len(t, NodeReasons(t, err), 5)
 	require.ErrorIs(t, l.Err(), ErrUnlocked)
 	end()
-	isAway := func(n NodeStats) bool { return n.Down != "" || !n.Connected } // a thawed server may delete the keys before its node is back
+	// A thawed server may delete the keys before its node is back.
+	isAway := func(n NodeStats) bool { return n.Down != "" || !n.Connected }
 	s.Soon(2*nodeTimeout, "connected", func() bool { return !slices.ContainsFunc(p.Stats().Nodes, isAway) })
 	require.NoError(t, l.Unlock(bg), "a failed Unlock asks again")
 }
@@ -130,8 +131,9 @@ func HungMajority(t *testing.T, s Servers) {
 		require.Contains(t, NodeReasons(t, tried)[n.Node], "answer")
 		require.Contains(t, NodeReasons(t, waited)[n.Node], "answer")
 	}
-	require.ErrorIs(t, waited, context.DeadlineExceeded) // a TryLock may fail earlier, when all of these nodes are given up
-	time.Sleep(time.Second)                              // now they are
+	// A TryLock may fail earlier, when all of these nodes are given up.
+	require.ErrorIs(t, waited, context.DeadlineExceeded)
+	time.Sleep(time.Second) // now they are
 	require.ErrorIs(t, fails(p.Lock), context.DeadlineExceeded)
 	s.Soon(nodeTimeout+slack, "the healthy nodes are free", free(s, minority))
 }

@@ -40,7 +40,8 @@ func (s *Session) snapshot() snapshot {
 		case "string":
 			all[key] = formatText(text.Val()) + expiry
 		case "hash":
-			delete(hash.Val(), protocol.GuardField) // it is written only with counters, and nearly every case would repeat it
+			// The guard is written only with counters, and nearly every case would repeat it.
+			delete(hash.Val(), protocol.GuardField)
 			for field, value := range hash.Val() {
 				all[key+"["+field+"]"] = formatText(value) + expiry
 			}

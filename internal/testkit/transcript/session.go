@@ -30,7 +30,8 @@ type Session struct {
 
 	began     time.Time
 	unoffered time.Time // when the server was last known to have no offer
-	stalled   bool      // an offer may have expired, or a request's last second may have passed on its way
+	// stalled says that an offer may have expired, or a request's last second may have passed on its way.
+	stalled bool
 }
 
 // Form is how a session writes its calls of the lock script. The results must not depend on it.
@@ -61,7 +62,8 @@ func NewSession(t *testing.T, c *redis.Client) *Session {
 func (s *Session) Close() {
 	if s.sub != nil {
 		require.NoError(s.t, s.sub.Unsubscribe(s.t.Context(), s.channels...))
-		s.awaitChannels(0) // the server may notice a closed connection only after the next session has begun
+		// The server may notice a closed connection only after the next session has begun.
+		s.awaitChannels(0)
 		_ = s.sub.Close()
 	}
 	require.NoError(s.t, s.c.FlushAll(s.t.Context()).Err())
@@ -174,7 +176,8 @@ func (s *Session) lock(lines []string) (replies []string) {
 	}
 	reply := s.eval(protocol.LockScript(), append(keys, stateKey), append(head, args...))
 	s.stalled = s.stalled || sent.Unix() == last && s.now().Unix() > last
-	s.stalled = s.stalled || slices.Contains(ops, "shorten") && s.now().Unix() > sent.Unix() // its note lasts for whole seconds
+	// The note of a shorten lasts for whole seconds.
+	s.stalled = s.stalled || slices.Contains(ops, "shorten") && s.now().Unix() > sent.Unix()
 
 	usual := int64(min(len(stripes), 1))
 	list, isList := reply.([]any)
