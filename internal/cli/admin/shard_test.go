@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redlock/redlock/internal/cli"
+	"github.com/redlock/redlock/internal/goredis"
 	"github.com/redlock/redlock/internal/resp"
 	"github.com/stretchr/testify/require"
 )
@@ -39,7 +40,8 @@ func testShards(t *testing.T) {
 	defer nodes.Close()
 	nodes.Targets[0].Cluster.Options = func(addr string) *redis.Options {
 		view := views[strings.Replace(addr, "replica.localhost", "127.0.0.1", 1)]
-		return &redis.Options{Addr: addr, Dialer: func(context.Context, string, string) (net.Conn, error) { return dialView(view) }}
+		dial := func(context.Context, string, string) (net.Conn, error) { return dialView(view) }
+		return &redis.Options{Addr: addr, Dialer: dial, MaintNotificationsConfig: goredis.NoNotifications()}
 	}
 
 	// 2. Each waits for its shard.
