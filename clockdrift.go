@@ -60,7 +60,7 @@ func (o *poolOptions) terms(l *lockOptions) (lease.Terms, error) {
 func smallestTTL(d clock.Drift) time.Duration {
 	need := time.Millisecond + d.Floor
 	ttl := time.Duration(math.Ceil(float64(need)/(1-d.Factor)/float64(time.Millisecond))) * time.Millisecond
-	for validity(d, ttl) < time.Millisecond { // rounding of the division above
+	for validity(d, ttl) < time.Millisecond { // the division above may have rounded down
 		ttl += time.Millisecond
 	}
 	return ttl

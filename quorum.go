@@ -49,8 +49,7 @@ func (q Quorum) of(n int) (int, error) {
 	return k, nil
 }
 
-// acquire makes one attempt to take a lock on all nodes in parallel. If the attempt fails, every
-// possible grant is released in the background. acquire also returns the attempt's first round, or
+// acquire makes one attempt to take a lock on all nodes in parallel. If the attempt fails, its keys are released in the background, on every node that may have set them. acquire also returns the attempt's first round, or
 // nil if no node was asked. Closing stop fails the attempt with ErrClosed.
 func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct{}) (*lease.Acquisition, *lease.Round, error) {
 	p.nodes.Connect(ctx, stop)
@@ -63,7 +62,7 @@ func (p *Pool) acquire(ctx context.Context, spec *lease.Spec, stop <-chan struct
 }
 
 // checkMayAcquire returns an error if the pool must not take new locks now, however the nodes would
-// vote: during a quarantine, or after a fault of the local clock, which measures validity.
+// vote: after a fault of the local clock, which measures validity, or while clients with other settings may hold locks.
 func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 	if clockPause := p.voters.OwnClockPause(); clockPause > 0 {
 		err := p.explain.noQuorum(spec.Resources(), "")
@@ -80,8 +79,7 @@ func (p *Pool) checkMayAcquire(spec *lease.Spec) error {
 }
 
 // isQuarantined reports whether an acquire must fail because clients with other settings, whose
-// quorums need not overlap with ours, may still hold locks. An acquire that takes the keys over
-// from a predecessor token, as in a handoff, makes no new lock and is exempt.
+// quorums need not overlap with ours, may still hold locks. In a handoff, predecessor is the owner token whose keys the acquire takes over. That makes no new lock, and is exempt.
 func (p *Pool) isQuarantined(predecessor string) bool {
 	return predecessor == "" && p.voters.Quarantine() > 0
 }
@@ -108,15 +106,14 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	a, predecessor := r.Acquisition, r.From
 	gaveUp := p.await(ctx, r, stop)
 
-	// 2. Agree on a fencing token. This takes another round if too few nodes answered the same
-	// number.
+	// 2. Agree on a fencing token. If too few nodes answered the same number, another round raises their counters, so that the next owner gets a higher token.
 	if raise := r.SettleFence(); raise != nil {
 		p.report.counters.raised.Add(1)
 		r = p.ask(raise)
 		gaveUp = p.await(ctx, r, stop)
 	}
 
-	// 3. Store the hold of WithOnce. Without the hold, the attempt fails even if it won the vote.
+	// 3. For WithOnce, make the keys last for its whole duration (the hold). Without that, the attempt fails even if it won the vote.
 	holdIsMissing := a.Once
 	if a.Once && gaveUp == nil && r.Verdict() == lease.Won {
 		r, gaveUp = p.storeOnce(ctx, a, stop)
@@ -146,22 +143,21 @@ func (p *Pool) decide(ctx context.Context, r *lease.Round, stop <-chan struct{})
 	return nil, err
 }
 
-// startRelease sends the release of an ended acquisition to every node that may ever have had its
-// keys. A node that has not answered may still apply the acquire, so the transport repeats the
+// startRelease sends the release of an ended acquisition to every node that may ever have had its keys, and returns the round without waiting. A node that has not answered may still apply the acquire, so the transport repeats the
 // release until the acquire is too old to be applied.
 //
-// done, if not nil, is closed once K nodes are free of the token, which lets the next owner in, or
-// once K is out of reach.
+// done, if not nil, is closed once a quorum of nodes is free of the lock's keys, which lets the next owner in, or
+// once such a quorum is out of reach.
 func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Round {
 	p.nodes.Use(p.clock.Mono())
 	r, queues := a.Release()
-	// In any other case the watchdog never had the lock, or an earlier release has removed it.
+	// Stop watching a lock that was held or handed off. In any other case the watchdog never had the lock, or an earlier release has removed it.
 	if queues.WasHeld || a.Mode == lease.InTransit {
 		p.watchdog.locks.Remove(a)
 	}
 	signalVerdict(r, done)
 
-	// A release also updates our place in the nodes' queues of waiters.
+	// A release also carries an action on the nodes' queues of waiters, such as to join or leave. Nodes that the release skips may need that action too, and get it through PassOn.
 	requests := p.newRequests()
 	send := func(action protocol.Action) {
 		r.Next = action
@@ -172,7 +168,7 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 			}
 		}
 	}
-	if queues.WaitsFor != nil {
+	if queues.WaitsFor != nil { // a denied MultiLock goes on waiting
 		p.joinQueues(r, queues)
 	}
 	if queues.WasHeld { // a local waiter may send its acquire right behind the release
@@ -184,8 +180,7 @@ func (p *Pool) startRelease(a *lease.Acquisition, done chan struct{}) *lease.Rou
 	return r
 }
 
-// finishRelease waits for the first release of a held lock, and returns awaitRelease's error. It
-// emits the event released, or a loss if the answers show one.
+// finishRelease waits for the first release of a held lock, and returns awaitRelease's error. It emits released, the event that the caller has prepared, unless the answers show that the lock had been lost: then it reports the loss.
 func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{}) error {
 	released.Granted, released.Err = p.awaitRelease(r, stop)
 	if errors.Is(released.Err, ErrLost) {
@@ -196,8 +191,7 @@ func (p *Pool) finishRelease(r *lease.Round, released Event, stop <-chan struct{
 	return released.Err
 }
 
-// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are
-// free of the token. The error says why too few are free, or that the lock had been lost. There is
+// awaitRelease waits until a release is decided or stop is closed, and returns how many nodes are free of the lock's keys. The error says why too few are free, or that the lock had been lost. There is
 // no ctx parameter, because callers often unlock after their ctx has ended.
 func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err error) {
 	_ = p.await(context.Background(), r, stop)
@@ -208,7 +202,7 @@ func (p *Pool) awaitRelease(r *lease.Round, stop <-chan struct{}) (free int, err
 	return result.Free, result.Lost
 }
 
-// carryOut performs the effects that package lease has returned for a. It never blocks, so the
+// carryOut performs the actions e that package lease, which does no I/O itself, has requested for a. carryOut never blocks, so the
 // nodes' goroutines can call it. It returns the release round, if it started one.
 func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.Round) {
 	// 1. Effects on the acquisition.
@@ -221,7 +215,7 @@ func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.R
 	case lease.ReportLost:
 		p.report.lost(a, e)
 	}
-	if e.HoldLeft > 0 {
+	if e.HoldLeft > 0 { // the work has lost the lock, but the keys stay for a minimum hold
 		p.recordDone(a, e.HoldLeft)
 	}
 	if e.Reschedule {
@@ -235,14 +229,14 @@ func (p *Pool) carryOut(a *lease.Acquisition, e lease.Effects) (release *lease.R
 			p.nodes.Wake()
 		}
 	}
-	if r := e.CutOff; r != nil {
+	if r := e.CutOff; r != nil { // soon decide the round without its slowest nodes
 		time.AfterFunc(e.CutOffIn, func() { p.carryOut(a, r.CutOff()) })
 	}
 	switch r := e.Decided; {
 	case r == nil:
-	case r.Done != nil:
+	case r.Done != nil: // a caller waits for the outcome
 		close(r.Done)
-	case r.Scheduled:
+	case r.Scheduled: // the watchdog's renewal, for which nobody waits
 		_ = p.finishRenewal(r, nil) // a failure is reported as an event
 	}
 	return release

@@ -13,8 +13,7 @@ import (
 // quorum. If all returned ErrHeld, nobody would do the work. If all retried at once, they would
 // split the vote again.
 //
-// So the calls release their keys, and retry by a timetable. A denial names the token in the way,
-// so the calls agree on a leader without talking: the call with the latest token. A step is about a
+// So the calls release their keys, and retry by a timetable. A denial names the owner token in the way, which includes when its attempt began. So the calls agree on a leader without talking: the call with the latest token. A step is about a
 // round trip:
 //
 //	step        0          1          2          3          4          5          6
@@ -49,10 +48,9 @@ type tiebreak struct {
 	behind  *QuorumError    // the last refusal, if a rival was the leader after it
 }
 
-// awaitTurn returns nil when the timetable says to retry the failed round r, or else the call's
-// final error. If the lock is simply held, awaitTurn returns the error at once.
+// awaitTurn handles a failed round r in which simultaneous callers may have split the nodes' votes. The callers retry in turn: first the one with the latest owner token (the leader), then the followers. awaitTurn returns nil when it is our turn, or else the call's final error.
 func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *QuorumError) error {
-	// 1. Return an ordinary refusal. If ctx cut r short, the previous refusal is the better error.
+	// 1. Return at once if the lock is simply held, or keeps changing owners. If ctx cut r short, the previous refusal is the better error.
 	if ctx.Err() != nil && r.Verdict() != lease.Refused && t.behind != nil {
 		return t.behind.withContext(ctx.Err())
 	}
@@ -65,7 +63,7 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 		return t.pool.withLateDenials(r, failed)
 	}
 
-	// 2. Pause until our step, as leader or follower. Meanwhile the rivals' releases and r's
+	// 2. Pause until our turn, unless a retry is hopeless or the time for retries is over. Meanwhile the rivals' releases and r's
 	// remaining answers arrive.
 	t.beginTimetable(r)
 	again := c.Outcome() != lease.VoteHopeless && t.splitAt < t.giveUp && t.pauseUntil(ctx, leaderAsks*t.step)
@@ -82,7 +80,7 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 	// whose ctx ends may return ErrHeld and rely on the leader. Any other split vote that is not
 	// retried gives ErrNoQuorum.
 	switch outcome := c.Outcome(); {
-	case outcome == lease.VoteFinal, outcome == lease.VoteLeaning:
+	case outcome == lease.VoteFinal, outcome == lease.VoteLeaning: // a rival has won, or may yet
 		return t.pool.withLateDenials(r, failed)
 	case outcome == lease.VoteSplit && again:
 		return nil
@@ -97,8 +95,7 @@ func (t *tiebreak) awaitTurn(ctx context.Context, r *lease.Round, failed *Quorum
 	return failed.withContext(ctx.Err()).withoutWinner()
 }
 
-// beginTimetable starts a timetable, with step 0 now. A step is a round trip at first, and doubles
-// with each timetable up to a limit, because rivals may be busy or farther from the nodes.
+// beginTimetable starts the schedule by which callers retry after a split vote. Its unit, the step, is a round trip at first, and doubles with each split up to a limit, because rivals may be busy or farther from the nodes. The first split also sets when to give up.
 func (t *tiebreak) beginTimetable(r *lease.Round) {
 	t.splitAt = t.pool.clock.Mono()
 	trip, unit := t.pool.nodes.RoundTrip(), t.pool.retryUnit(r)
@@ -109,8 +106,7 @@ func (t *tiebreak) beginTimetable(r *lease.Round) {
 	}
 }
 
-// awaitFollowers delays the winner of a split vote until the followers have retried, but for at
-// most a tenth of the remaining validity and a quarter of ctx's remaining time. Without a split
+// awaitFollowers delays the winner of a split vote until the losers have retried. Otherwise a short job could be over by then, and a loser would run it again. The delay is at most a tenth of the remaining validity and a quarter of ctx's remaining time. Without a split
 // vote it returns at once.
 func (t *tiebreak) awaitFollowers(ctx context.Context, a *lease.Acquisition) {
 	if t.step == 0 {
@@ -124,7 +120,7 @@ func (t *tiebreak) awaitFollowers(ctx context.Context, a *lease.Acquisition) {
 	t.pauseUntil(ctx, min(winnerReturns*t.step, now.Mono.Sub(t.splitAt)+spare))
 }
 
-// pauseUntil waits until d after the split. It returns false if ctx ends or the pool stops first.
+// pauseUntil waits until d after the latest split vote. It returns false if ctx ends or the pool stops first.
 func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(t.splitAt.Add(d).Sub(t.pool.clock.Mono())):
@@ -135,7 +131,7 @@ func (t *tiebreak) pauseUntil(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// withLateDenials returns r's error, updated with the denials that came after the verdict. The
+// withLateDenials returns r's error, updated with the denials that came after r was decided. The
 // first denials may have named a loser of the vote as the holder.
 func (p *Pool) withLateDenials(r *lease.Round, failed *QuorumError) *QuorumError {
 	later := r.CountLateDenials()

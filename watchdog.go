@@ -35,7 +35,7 @@ type watchdog struct {
 	sawDropped atomic.Bool
 }
 
-// watch adds a lock that was just won. startRelease removes it.
+// watch starts renewing a lock that was just won, until startRelease removes it.
 func (w *watchdog) watch(a *lease.Acquisition) {
 	w.locks.Add(a)
 	w.schedule(a)
@@ -44,7 +44,7 @@ func (w *watchdog) watch(a *lease.Acquisition) {
 // schedule enters the lock's next due time in the agenda.
 func (w *watchdog) schedule(a *lease.Acquisition) { w.locks.Set(a, a.NextDue()) }
 
-// run is the watchdog's goroutine, and returns when stop is closed. It never waits for a node, so a
+// run is the watchdog's goroutine: it renews or ends the locks that are due, until stop is closed. It never waits for a node, so a
 // slow node delays no renewal.
 func (w *watchdog) run() {
 	var due []*lease.Acquisition
@@ -71,8 +71,7 @@ func (w *watchdog) now() clock.Instant { return w.pool.clock.Now() }
 // attend ends or renews a lock that is due. It starts a renewal up to slack early, so that many
 // renewals share a batch.
 func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
-	// 1. End the lock at its deadline, whether or not any node answers. Release a lock without
-	// handles when its minimum hold is over.
+	// 1. End the lock at its deadline, whether or not any node answers. Release an unlocked lock when its minimum hold is over.
 	p := w.pool
 	isHeld := p.checkDeadline(a)
 	if w.releaseUnkept(a) {
@@ -84,7 +83,7 @@ func (w *watchdog) attend(a *lease.Acquisition, slack time.Duration) {
 	}
 
 	// 2. Send a renewal, or time out the nodes that have not answered the previous one. carryOut
-	// calls finishRenewal at the verdict.
+	// calls finishRenewal once the answers decide the round.
 	e := a.Attend(w.now(), slack)
 	if r := e.Send; r != nil && r.Scheduled {
 		w.warnIfDropped(a)
@@ -104,8 +103,7 @@ func (p *Pool) checkDeadline(a *lease.Acquisition) bool {
 	return isHeld
 }
 
-// releaseUnkept releases a lock in the background, and returns true, unless a handle or a minimum
-// hold still keeps the lock.
+// releaseUnkept releases a lock in the background, and returns true, unless the lock still has a handle that is not unlocked, or a minimum hold that is not over.
 func (w *watchdog) releaseUnkept(a *lease.Acquisition) bool {
 	p := w.pool
 	p.unlocking.RLock()
@@ -121,7 +119,7 @@ func (p *Pool) awaitRenewal(ctx context.Context, r *lease.Round, stop <-chan str
 	return p.finishRenewal(r, p.await(ctx, r, stop))
 }
 
-// finishRenewal applies and reports the verdict of a renewal, and returns an error if the renewal
+// finishRenewal applies and reports the outcome of the renewal r, and returns an error if the renewal
 // failed. gaveUp is await's error if the caller stopped waiting. For the watchdog's renewals,
 // finishRenewal runs in the goroutine that decided the round, and schedules the next renewal.
 func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
@@ -132,7 +130,7 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 		p.report.renewed(r)
 	case lease.Failed:
 		failure := (*unconfirmed)(p.explain.failure(result.Failure))
-		p.nodes.Hurry()
+		p.nodes.Hurry() // reconnect sooner, in time for the retry
 		p.report.renewalFailed(r, failure)
 		err = failure
 	case lease.Abandoned:
@@ -140,16 +138,16 @@ func (p *Pool) finishRenewal(r *lease.Round, gaveUp error) (err error) {
 			gaveUp = reason.Closed // an ErrClosed would say that the work was not begun
 		}
 		err = (*unconfirmed)(p.explain.failure(result.Failure).withContext(gaveUp))
-	case lease.Superseded:
+	case lease.Superseded: // the work has ended meanwhile, and a minimum hold has begun
 		err = ErrUnlocked
-	case lease.TransitUnanswered:
+	case lease.TransitUnanswered: // the lock is being handed off, and too few nodes answered
 		err = ErrHandedOver
 	}
 	p.carryOut(r.Acquisition, e) // reports any loss, and schedules the next renewal
 	return cmp.Or(result.Cause, err)
 }
 
-// recheck handles a jump of the local clock: it ends expired locks, and has those with little
+// recheck handles a jump of the local clock, as after a suspend: it ends expired locks, and has those with little
 // validity left renewed at once.
 func (w *watchdog) recheck() {
 	for _, a := range w.locks.All() {
@@ -158,17 +156,14 @@ func (w *watchdog) recheck() {
 	}
 }
 
-// renewToBridge schedules early renewals when node i is found in its restart delay. The node has no
-// vote, but still counts for the renewal of a lock that it confirmed recently (bridging, rule 10 of
-// the safety page). By the next regular renewal, that confirmation might be too old.
+// renewToBridge schedules early renewals when node i has no vote because it may have restarted. Such a node still counts for the renewal of a lock that it confirmed recently (bridging, rule 10 of the safety page), so that held locks survive a rolling restart. By the next regular renewal, that confirmation might be too old.
 func (w *watchdog) renewToBridge(i int) {
 	for _, a := range w.locks.All() {
 		w.pool.carryOut(a, a.RenewToBridge(i))
 	}
 }
 
-// warnIfDropped warns if a held lock's handle was garbage collected: once without a source line,
-// then once for each line that takes such locks. The lock is still renewed, because its work may go
+// warnIfDropped warns if a held lock's handle was garbage collected without Unlock. Locks record their source line only after the first leak, so one warning has no line, and then each line gets one. The lock is still renewed, because its work may go
 // on without the handle.
 func (w *watchdog) warnIfDropped(a *lease.Acquisition) {
 	line, dropped := a.FindDropped()
