@@ -17,33 +17,30 @@ type promise struct {
 // promiseKey is the context key of the innermost promise. Each pool has its own key.
 type promiseKey struct{ pool *Pool }
 
-// promiseIn returns the innermost promise of this pool in ctx; nil if there is none.
+// promiseIn returns the innermost WithRunToCompletion function of this pool from whose ctx this ctx derives; nil if there is none.
 func (p *Pool) promiseIn(ctx context.Context) *promise {
 	found, _ := ctx.Value(promiseKey{p}).(*promise)
 	return found
 }
 
-// promise adds a new promise to the ctx of l, which must not be shared yet. It returns a wrapper of
-// fn that keeps the pool in use while fn runs, and closes the promise when fn returns.
+// promise lets fn, a function under WithRunToCompletion, take further locks during Shutdown. It marks l.ctx, so that BeginCall recognizes fn's calls; l must not be shared yet. The caller must run the returned wrapper of fn, which makes Shutdown wait, and ends the exemption when fn returns.
 func (l *Lock) promise(fn func(context.Context) error) func(context.Context) error {
 	p := l.pool
 	made := &promise{outer: p.promiseIn(l.ctx), returned: make(chan struct{})}
 	if p.life.IsDraining() && !made.outer.isOpen() && l.isReentrant() {
-		// No new promise: Shutdown admits any number of reentrant calls, so a loop of them could
-		// delay it for ever.
+		// Shutdown has begun, and admitted this call only because it is reentrant. If such calls got the exemption, a loop of them could delay Shutdown for ever.
 		return fn
 	}
 	l.ctx = context.WithValue(l.ctx, promiseKey{p}, made)
 	return func(ctx context.Context) error {
-		p.life.InUse.Add() // fn may go on after a handoff
+		p.life.InUse.Add() // a handoff ends the handle, but fn may go on
 		defer p.life.InUse.Done()
 		defer close(made.returned)
 		return fn(ctx)
 	}
 }
 
-// isOpen reports whether the function of this promise, or of an enclosing promise, is still
-// running.
+// isOpen reports whether pr's WithRunToCompletion function, or an enclosing one, is still running. If so, its calls get locks during Shutdown.
 func (pr *promise) isOpen() bool {
 	for ; pr != nil; pr = pr.outer {
 		select {
@@ -55,7 +52,7 @@ func (pr *promise) isOpen() bool {
 	return false
 }
 
-// await returns when the promise is no longer open, or stop is closed.
+// await waits until pr's function and all enclosing ones have returned, or stop is closed.
 func (pr *promise) await(stop <-chan struct{}) {
 	for ; pr != nil; pr = pr.outer {
 		select {
