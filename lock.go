@@ -18,7 +18,7 @@ import (
 // unlocked. For mocks, redlocktest.HeldLock returns a held Lock.
 type Lock struct {
 	pool   *Pool           // read-only once the caller has the handle, like ctx
-	ctx    context.Context // of the acquiring call; Do may add a promise (promise.go)
+	ctx    context.Context // of the acquiring call; Lock.promise may add a value
 	handle lease.Handle
 }
 
@@ -177,15 +177,14 @@ func (l *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	e, err := l.handle.Resize(func(present *lease.Terms, hold time.Duration) (lease.Terms, error) {
 		return resizedTerms(d, present, l.acquisition().Grace, hold, l.pool.voters.Guard, l.pool.voters.Drift)
 	})
-	if e.Send == nil {
+	if e.Send == nil { // d was refused, or the lock has ended
 		return cmp.Or(l.Err(), err, ErrNotExtended)
 	}
 	l.pool.carryOut(l.acquisition(), e)
 	return l.awaitExtension(ctx, e.Send)
 }
 
-// awaitExtension waits for the renewal of Extend or ExtendFor, and on success prolongs a long
-// lease.
+// awaitExtension waits for the renewal r of Extend or ExtendFor, and returns their error. On success it also moves the end of a lease above the restart guard, which the watchdog's renewals never do.
 func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 	err := l.pool.awaitRenewal(ctx, r, l.pool.life.Closing())
 	if err == nil && r.ExtendLease() {
@@ -204,8 +203,7 @@ func (l *Lock) awaitExtension(ctx context.Context, r *lease.Round) error {
 //
 // A fencing token is a time, in microseconds since 1970. After a loss of data, only the nodes'
 // clocks keep tokens rising. So ReserveFence refuses an f that is ahead of those clocks by more
-// than half the restart guard, which is 15 s by default. Without a restart guard there is no such
-// promise, and the limit is half a year.
+// than half the restart guard, which is 15 s by default. Without a restart guard, tokens need not keep rising after a loss of data, and the limit is half a year.
 //
 // [moving without stopping]: https://github.com/redlock/redlock/blob/main/docs/operations.md#moving-without-stopping
 func (l *Lock) ReserveFence(ctx context.Context, f uint64) error {

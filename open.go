@@ -129,8 +129,7 @@ func parseURLs(urls []string, o *poolOptions) ([]target.Target, error) {
 	return target.FromURLs(nodes, o.prefix, o.votes)
 }
 
-// newPool checks the nodes and starts a pool. wrong is the constructor's error about the nodes, if
-// any. The exported constructors must call newPool directly, because it finds their caller's source
+// newPool checks the nodes and starts a pool. wrong is the error, if any, from turning the URLs or clients into nodes. The exported constructors must call newPool directly, because it finds their caller's source
 // line by stack depth.
 func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) {
 	if err := checkNodes(nodes, wrong, o); err != nil {
@@ -147,7 +146,7 @@ func newPool(nodes []target.Target, wrong error, o *poolOptions) (*Pool, error) 
 
 var errNoNodes = usageError("no nodes: give at least one, better five, independent Redis servers")
 
-// checkNodes returns an error if a pool with these options cannot have these nodes.
+// checkNodes returns an error if a pool with these options cannot have these nodes. wrong is as for newPool.
 func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 	switch {
 	case wrong != nil:
@@ -157,8 +156,7 @@ func checkNodes(nodes []target.Target, wrong error, o *poolOptions) error {
 	case o.lock.polls() && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.InCluster() }):
 		return errPollingOnCluster
 	case o.guard == 0 && slices.ContainsFunc(nodes, func(t target.Target) bool { return t.Slot.Index > 0 }):
-		// Without a guard, the servers store no marker with the clients' settings. Clients with
-		// different numbers of votes would go unnoticed, and not exclude each other.
+		// Without a restart guard, the servers do not record the clients' settings, so clients with different numbers of votes would go unnoticed, and not exclude each other.
 		return usageError("with WithBestEffort or WithRestartGuard(0) a cluster has one vote: leave out WithClusterVotes, or votes= in its URL")
 	}
 	return nil
@@ -200,7 +198,7 @@ func start(nodes []target.Target, o *poolOptions, need int, c clock.Clock) *Pool
 	return p
 }
 
-// votersPool implements voters.Pool.
+// votersPool implements voters.Pool: through it, the component that knows which nodes may vote calls back into the pool.
 type votersPool struct{ pool *Pool }
 
 func (h votersPool) Wake() { h.pool.nodes.Wake() }
@@ -211,7 +209,7 @@ func (h votersPool) IsIdle() bool {
 
 func (h votersPool) BeganToWait(i int) { h.pool.watchdog.renewToBridge(i) }
 
-// ClockMissed advances the local clock by the time that it missed, and rechecks every lock.
+// ClockMissed is called when the nodes' clocks show that the local clock was wrong. It advances that clock by the time for which it stood still, if any, and ends the locks that have expired meanwhile.
 func (h votersPool) ClockMissed(missed time.Duration) {
 	for _, n := range h.pool.nodes.All {
 		n.PutForward(missed)
@@ -220,6 +218,7 @@ func (h votersPool) ClockMissed(missed time.Duration) {
 	h.pool.watchdog.recheck()
 }
 
+// Report passes news about a node's vote or a clock on to the logger and the observer.
 func (h votersPool) Report(e voters.Event) {
 	kinds := [...]eventKind{voters.VoteLost: evVoteLost, voters.VoteAwaited: evVoteAwaited, voters.VoteBack: evVoteBack,
 		voters.ClockWrong: evClockStepped, voters.Advice: evWarning}
@@ -232,7 +231,7 @@ var (
 	warnedOfSeveral sync.Map // set once register has warned
 )
 
-// register warns if the process has another open pool for the same keyspace. It warns only once,
+// register warns if the process has another open pool with the same nodes and key prefix. It warns only once,
 // because a program that makes a pool for each message makes thousands.
 func (p *Pool) register(nodes []target.Target, at reason.CallSite) {
 	var servers []string

@@ -41,7 +41,7 @@ func checkResources(resources []string) ([]string, error) {
 		return nil, usageError("%d resources with names of %d bytes together: at most %d, or they would keep the nodes from everybody else; use a hash of each name",
 			len(resources), size, maxNames)
 	}
-	sorted := append(make([]string, 0, 2*len(resources)), resources...) // room for NewNames
+	sorted := append(make([]string, 0, 2*len(resources)), resources...) // NewNames appends the keys
 	slices.Sort(sorted)
 	return slices.Compact(sorted), nil
 }
