@@ -21,7 +21,7 @@ const (
 	reasonEvicted   = reason.Text("its server may have been replaced, so this answer does not count")
 )
 
-// Answered counts a node's answer, and changes v to what was counted. An answer counts however late this process reads it, because validity runs from the request. After the verdict, a grant still counts for the margin and the deadline.
+// Answered counts a node's answer, and changes v to what was counted: an untrustworthy grant becomes a failure. An answer counts however late this process reads it, because validity runs from the request. After the round is decided, a grant still counts for the lock's margin and deadline.
 func (r *Round) Answered(v *Reply) Effects {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -29,7 +29,7 @@ func (r *Round) Answered(v *Reply) Effects {
 
 	// 1. Find out what the answer proves.
 	if v.Kind == protocol.Denied && r.firstKey > 0 {
-		v.Key = (v.Key + r.firstKey) % len(r.Keys)
+		v.Key = (v.Key + r.firstKey) % len(r.Keys) // undo the rotation of beginWith
 	}
 	if s := a.proof.resized(); s != nil {
 		s.discount(v, r.Op, a.proof.TTL)
@@ -56,7 +56,7 @@ func (r *Round) Answered(v *Reply) Effects {
 	e.LastAnswer = r.outstanding == 0
 	a.coverage.complete = a.coverage.complete || e.LastAnswer && r.Op.MayCreate()
 
-	// 3. Correct the node's queue if the call has gone on without this answer.
+	// 3. Correct the node's queue of waiters if the call has gone on without this answer.
 	switch {
 	case r.Place == protocol.NoPlace || a.phase != dead:
 	case v.Kind == protocol.NotSent && len(r.Keys) == 1 && a.bid != nil && a.bid.denial.Held:
@@ -67,9 +67,9 @@ func (r *Round) Answered(v *Reply) Effects {
 	return e
 }
 
-// discountEvicted voids answers, possibly including v, that a server gave before the pool could know of its eviction from the roster. See roster.Lapse.
+// discountEvicted voids grants, possibly including v, that a server gave before the pool could know of its replacement (its eviction from the roster).
 //
-// A server counts only for F after the other nodes have confirmed its seat (rule 6 of docs/safety.md). Then a lapse begins: if the server turns out to have been replaced, its successor may vote before keys granted in the lapse expire. So a request that left within the lapse is not a vote, and a held lock's confirmation is dated back to the start of the lapse.
+// A server counts only for the failover time F after the other nodes have confirmed that it is still in the roster (rule 6 of docs/safety.md). Then a roster.Lapse begins: if the server turns out to have been replaced, its successor may vote before keys granted in the lapse expire. So a request that left within the lapse is not a vote, and a held lock's confirmation is dated back to the start of the lapse.
 func (r *Round) discountEvicted(v *Reply) {
 	if !r.Op.MayCreate() {
 		return
@@ -81,7 +81,7 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		if r.verdict == Undecided && b.Kind == protocol.Granted && lapse.Covers(b.server, r.askedAt(b)) {
 			b.setAnswer(protocol.Failed(reasonEvicted))
-			if r.Acquisition.phase == asking { // a held lock keeps the older date, for bridging
+			if r.Acquisition.phase == asking { // a held lock keeps the older date, for mayBridge
 				g.keys = keysUnproven
 			}
 			r.tally.granted--
@@ -89,7 +89,7 @@ func (r *Round) discountEvicted(v *Reply) {
 		}
 		server := v.Server
 		if v.Kind == protocol.NoVoteOurs {
-			// A successor is not exempt here: its bridging relies on the old server's confirmation.
+			// Covers spares a successor, but a successor without a vote counts only by the old server's confirmation, see Round.bridge.
 			server = protocol.UnknownServer
 		}
 		if lapse.Node == v.Node && b.Sent && lapse.Covers(server, b.sentAt) && (v.Kind == protocol.Granted || v.Kind == protocol.NoVoteOurs) {
@@ -108,7 +108,7 @@ func (r *Round) askedAt(b *Ballot) clock.Instant {
 
 // attribute makes each server count only once. Votes and grants are stored by node, but while host names move, a server may answer first for one node and then for another. If both answers count, integration/model/names.go finds two owners.
 //
-// So v becomes a failure if its server has already voted in this round. A confirmation that the server gave as another node moves to v's node: the server must neither count twice, nor bridge on another server's confirmation.
+// So v becomes a failure if its server has already voted in this round. A confirmation that the server gave as another node moves to v's node: the server must neither count twice, nor use another server's confirmation to renew without a vote (Round.bridge).
 func (r *Round) attribute(v *Reply) {
 	a, i := r.Acquisition, v.Node
 	if v.Server == protocol.UnknownServer || v.Kind == protocol.NoAnswer || v.Kind == protocol.TooLate {
@@ -144,7 +144,7 @@ func (r *Round) attribute(v *Reply) {
 	own.server, own.seat = v.Server, v.Seat
 }
 
-// record enters the answer to an acquire or a renewal in the lock's proof, and moves the deadline if a majority has now confirmed it.
+// record notes what the answer to an acquire or a renewal proves about the node's keys, and moves the deadline if a majority has now confirmed the lock. For an acquire it also notes the node's fencing token, or that the node may have queued the call.
 func (r *Round) record(v *Reply) {
 	a := r.Acquisition
 	g, ballot := &a.proof.grants[v.Node], &r.votes[v.Node]

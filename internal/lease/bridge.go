@@ -15,10 +15,10 @@ import (
 //
 // The rule assumes that the waiting server is the successor of the server that confirmed. Round.attribute compares their seats, but an empty server takes the seat of whichever name leads to it. If the name is another node's, only F separates the server's forgotten grants from the expiry of our key; see docs/internals/voting.md#bridging.
 
-// maxRenewalsPerTTL bounds the load that a waiting node with a flapping connection causes.
+// maxRenewalsPerTTL bounds the load that a restarted node with a flapping connection causes.
 const maxRenewalsPerTTL = 30
 
-// RenewToBridge brings the next renewal forward if node i, whose restart delay has begun, can still bridge the lock. The node may have missed a renewal, and the next regular renewal would come too late.
+// RenewToBridge brings the next renewal forward if node i, which has restarted and has no vote yet, can still count towards a renewal (mayBridge). The node may have missed a renewal, and the next regular renewal would come too late.
 func (a *Acquisition) RenewToBridge(i int) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -30,11 +30,11 @@ func (a *Acquisition) RenewToBridge(i int) Effects {
 	return Effects{Reschedule: due}
 }
 
-// bridge returns whether node i's answer to a renewal counts although the node has no vote. If not, bridge may void the node's last confirmation.
+// bridge returns whether node i's answer to a renewal counts although the node has no vote. It counts if the node only waits out its restart delay, and has confirmed the lock recently enough. Otherwise bridge voids that confirmation, unless the reason for the missing vote is still unknown.
 func (r *Round) bridge(i int) bool {
 	a := r.Acquisition
 	switch why := a.env.Voters.Abstention(i); {
-	case r.Op == protocol.Hold: // no work relies on a minimum hold: it only has to be stored
+	case r.Op == protocol.Hold: // the work is over: a minimum hold only has to set the expiry
 		return true
 	case why == protocol.Unexplained: // the confirmation stands, as if the node were silent
 	case why == protocol.Waiting && a.proof.mayBridge(i, a.env.Clock.Now(), a.env):
@@ -45,7 +45,7 @@ func (r *Round) bridge(i int) bool {
 	return false
 }
 
-// mayBridge returns whether more than F is left of node i's last confirmation.
+// mayBridge returns whether node i may count towards a renewal during its restart delay: its last confirmation must stay valid for longer than a replaced master can still grant locks (env.Failover).
 func (p *proof) mayBridge(i int, now clock.Instant, env *Env) bool {
 	g := &p.grants[i]
 	return g.keys == keysConfirmed && remaining(p.Validity, g.confirmedAt, now) > env.Drift.Stretch(env.Failover)

@@ -43,7 +43,7 @@ func (g *grant) noteReturned(answer protocol.Kind, resent bool) {
 
 // note stores the answer to an acquire or a renewal. A grant holds for at least one TTL from start. Answers may arrive out of order, so an older confirmation never replaces a newer.
 //
-// A refill, in which a node sets missing keys again, confirms nothing: another client may have had the keys in between. The node counts from its next confirmation.
+// A refill, in which a renewal finds keys missing and sets them again, confirms nothing: another client may have had the keys in between. The node counts from its next confirmation.
 func (g *grant) note(answer protocol.Kind, start clock.Instant) {
 	switch answer {
 	case protocol.Granted:

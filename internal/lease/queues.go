@@ -22,7 +22,7 @@ type QueueUpdate struct {
 	Place    protocol.Place
 }
 
-// queueUpdate decides what the release of an acquisition with these keys does to the queues. It changes nothing.
+// queueUpdate decides what the release of an acquisition with these keys does to the nodes' queues of waiters: a call that got the lock leaves them, and a call that others have denied goes on waiting. queueUpdate changes nothing.
 func (b *bid) queueUpdate(mode Mode, keys []string) QueueUpdate {
 	switch {
 	case b.served:
@@ -41,10 +41,11 @@ func (b *bid) queueUpdate(mode Mode, keys []string) QueueUpdate {
 	case b.Place.IsFair(): // the call waits for all its keys, and keeps what it is offered
 		return QueueUpdate{Action: protocol.Stay(b.Place), WaitsFor: keys, Place: b.Place}
 	}
+	// An unfair MultiLock waits only for the key that has blocked it.
 	return QueueUpdate{Action: protocol.Stay(b.Place), AllNodes: true, WaitsFor: keys[b.denial.Key : b.denial.Key+1], Place: b.Place}
 }
 
-// leave returns the update that removes the ticket from all queues that may have it.
+// leave returns the update that removes the call from all queues of waiters that may have it.
 func (t Ticket) leave() QueueUpdate {
 	if !t.Queued || t.Place == protocol.NoPlace {
 		return QueueUpdate{}

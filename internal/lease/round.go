@@ -33,7 +33,7 @@ type Round struct {
 	answersDue  clock.Mono    // when Expire is due
 	votes       ballots
 	tally       tally
-	bridged     int // grants of waiting nodes, also after the verdict
+	bridged     int // grants of nodes without a vote (see bridge), also after the verdict
 	outstanding int // requests without an answer
 }
 
@@ -104,7 +104,9 @@ func (r *Round) NeedsAll() bool {
 	return r.verdict == Undecided && r.tally.nodes-r.tally.silent <= r.tally.need
 }
 
-// Sending returns whether the request for node i may leave now. A request that may create the keys is dropped if the lock has ended, the acquire's validity is used up, or the round is superseded. Otherwise its node is marked for a later release. Both happen under one mutex, so no request can slip out after the release.
+// Sending returns whether the request for node i may leave now. A request that may create the keys is dropped if the lock has ended, the acquire's validity is used up, or a minimum hold has replaced the renewal (isSuperseded). Otherwise its node is marked for a later release. Both happen under one mutex, so no request can slip out after the release.
+//
+// An acquire's first request starts the validity, and fixes the proposed fencing token.
 func (r *Round) Sending(i int, now clock.Instant) bool {
 	a := r.Acquisition
 	a.mu.Lock()
@@ -139,6 +141,7 @@ func (r *Round) Expire() (next time.Duration, e Effects) {
 	return r.expire()
 }
 
+// expire implements Expire.
 func (r *Round) expire() (next time.Duration, e Effects) {
 	env := r.Acquisition.env
 	now, next := env.Clock.Mono(), r.Timeout
@@ -165,7 +168,7 @@ func (r *Round) expire() (next time.Duration, e Effects) {
 	return next, e
 }
 
-// CutOff decides a round without its slowest nodes, if conclude's reason for requesting the cutoff still holds.
+// CutOff decides a round without its slowest nodes, after the delay that conclude has set. An Unlock has its quorum already, and is won. A TryLock is refused if its answers still show a split vote.
 func (r *Round) CutOff() Effects {
 	r.Acquisition.mu.Lock()
 	defer r.Acquisition.mu.Unlock()
@@ -185,7 +188,7 @@ func (r *Round) Abandon() {
 	r.decide(r.tally.abandoned())
 }
 
-// count casts node i's vote, unless the round is decided or the node has voted. A late answer to a failed acquire is kept for Contest.
+// count casts node i's vote, unless the round is decided or the node has voted. A late answer to a failed acquire is kept, because it may show a split vote (Contest). In a round from newRaise, a grant counts only if the node can accept the lock's fencing token.
 func (r *Round) count(i int, v protocol.Answer) Effects {
 	a, b := r.Acquisition, &r.votes[i]
 	if r.verdict != Undecided || b.Cast {
@@ -215,7 +218,7 @@ func (r *Round) conclude() Effects {
 	env, t := r.Acquisition.env, &r.tally
 	switch v := t.verdict(); {
 	case r.kind == unlocking && !r.judgeUnlock():
-		// The pending answers may still show a loss.
+		// The pending answers may still show that the lock was lost.
 	case v == Undecided && !r.limited && t.granted+t.denied >= t.need && r.isSplitTry():
 		// The first K answers show a split vote, so wait only a quarter longer for the other nodes. The contenders can settle the vote without those nodes, but only if all release their grants at about the same time.
 		return r.limit(max(ShortestStep, env.Clock.Mono().Sub(r.start.Mono)/4))
@@ -232,7 +235,7 @@ func (r *Round) conclude() Effects {
 	return Effects{}
 }
 
-// limit requests a cutoff after d, at most once per round.
+// limit asks the pool to call CutOff after d, at most once per round.
 func (r *Round) limit(d time.Duration) Effects {
 	if r.limited {
 		return Effects{}
@@ -250,7 +253,7 @@ func (r *Round) decide(v Verdict) Effects {
 	if r.Op.Releases() && v == Won {
 		r.Acquisition.outcome.released = true
 	}
-	if r.endsWork {
+	if r.endsWork { // Unlock has its answer, so the minimum hold may end
 		r.Acquisition.proof.long.unlocking = false
 	}
 	return Effects{Decided: r}

@@ -76,7 +76,7 @@ func (n Names) Resources() []string { return slices.Clip(n[:len(n)/2]) }
 // Keys returns the key of each resource.
 func (n Names) Keys() []string { return slices.Clip(n[len(n)/2:]) }
 
-// Stored returns the resource names that the nodes know. They differ from Resources for a semaphore's permit.
+// Stored returns the resource names that the nodes know. They differ from Resources for a semaphore, whose callers know only the semaphore's name and not the permit's.
 func (n Names) Stored(keyspace protocol.Keyspace) []string {
 	if first := n.Keys()[0][len(keyspace):]; len(first) != len(n[0]) {
 		return []string{first}
