@@ -21,7 +21,7 @@ type Acquisition struct {
 	mu       sync.Mutex // guards the fields below, and the acquisition's rounds and handles
 	phase    phase
 	coverage coverage       // what has been reported about the nodes that lack the lock
-	fence    uint64         // the proposed token or 0, then the chosen token; read-only once held
+	fence    uint64         // fencing token: a proposal or 0 until SettleFence; read-only once held
 	epoch    protocol.Epoch // when the first request left
 	proof    proof          // what each node has confirmed, and so the deadline
 	plan     renewalPlan    // when the watchdog renews the lock
@@ -49,7 +49,7 @@ type outcome struct {
 	released bool          // K nodes are known to be free of the token
 	keysStay bool          // the keys expire with the hold: the release only updates the queues
 	unlocker *handleCore   // the handle whose Unlock began the release, if any
-	decided  chan struct{} // closed at the verdict of that release
+	decided  chan struct{} // closed when that release is decided
 }
 
 // Fence returns the fencing token of a lock that was won.
@@ -62,7 +62,7 @@ func (a *Acquisition) Terms() *Terms {
 	return a.proof.Terms
 }
 
-// End makes the acquisition dead, even if a handle or a minimum hold still keeps it.
+// End makes the acquisition dead and asks for the release of its keys, even if a handle or a minimum hold still needs them.
 func (a *Acquisition) End(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,14 +72,14 @@ func (a *Acquisition) End(cause error) Effects {
 	return Effects{Release: true, Report: a.report(ReportReleased)}
 }
 
-// EndIfUnkept makes the acquisition dead, unless a handle or a minimum hold keeps it.
+// EndIfUnkept makes the acquisition dead, unless its keys must stay for now, see isKept.
 func (a *Acquisition) EndIfUnkept(cause error) (e Effects, kept bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.endIfUnkept(cause)
 }
 
-// endIfUnkept implements EndIfUnkept. It also ends a lock for which mayForgetHold is true, but leaves the keys to expire.
+// endIfUnkept makes the acquisition dead, unless its keys must stay for now (isKept). It also ends a lock whose minimum hold needs no more renewals (mayForgetHold), but leaves those keys to expire.
 func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	forget := a.mayForgetHold()
 	if !forget && a.isKept(a.env.Clock.Now()) {
@@ -93,7 +93,7 @@ func (a *Acquisition) endIfUnkept(cause error) (e Effects, kept bool) {
 	return e, false
 }
 
-// Retire ends all handles as Handle.Retire does.
+// Retire tells all handles that the lock has ended, but the keys stay until the handles are unlocked.
 func (a *Acquisition) Retire(cause error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -102,7 +102,7 @@ func (a *Acquisition) Retire(cause error) {
 	}
 }
 
-// Close ends all handles when the pool closes. Retired handles, and handles with running work, still keep the keys: a release would let another client in while the work may still write. If Close returns a round to send, the keys are left to expire after that round.
+// Close ends all handles when the pool closes. The keys stay while a handle runs a function of Do or Lead, or still awaits its Unlock (retired): a release would let another client in while the work may still write. If Close returns a round to send, the keys are left to expire after that round.
 func (a *Acquisition) Close(cause error) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -132,7 +132,7 @@ func (a *Acquisition) Close(cause error) Effects {
 	return Effects{}
 }
 
-// isKept returns whether the keys must not be released yet.
+// isKept returns whether the keys must not be released yet. A held lock needs them for a handle, a minimum hold or a handoff. A lost (draining) lock needs them for a limited time, so that its handles' callers can stop.
 func (a *Acquisition) isKept(now clock.Instant) bool {
 	if a.phase == draining {
 		return a.handles != nil && a.keptFor(now) > 0
@@ -140,7 +140,7 @@ func (a *Acquisition) isKept(now clock.Instant) bool {
 	return a.phase == held && (a.handles != nil || a.proof.keep().left(now) > 0 || a.proof.awaitsUnlock())
 }
 
-// keptFor returns how long handles can keep the keys without another renewal. After a loss by Silence, a long lease keeps its keys until the lease ends: the work may rely on that, and the keys most likely still keep others out.
+// keptFor returns how long open handles can delay the release without another renewal: normally until the deadline. A long lease that was lost for lack of answers keeps its keys until the lease ends: the caller may rely on that, and the keys most likely still keep others out.
 func (a *Acquisition) keptFor(now clock.Instant) time.Duration {
 	if a.proof.LongLease > 0 && a.outcome != nil && a.outcome.silenced {
 		return a.proof.lifetime().left(now)
@@ -171,7 +171,7 @@ func (a *Acquisition) enter(p phase, cause error) {
 	}
 }
 
-// report returns r, or ReportNothing if the lock is in transit or loseWork has already reported its end.
+// report returns r, or ReportNothing if the observer must not hear of this end: a lock between Handoff and Adopt has no events, and after loseWork the end has been reported already.
 func (a *Acquisition) report(r Report) Report {
 	if a.Mode == InTransit || a.proof.long.orZero().workLost {
 		return ReportNothing

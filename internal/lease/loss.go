@@ -38,7 +38,7 @@ type trouble struct {
 
 func (t *trouble) hasGrace() bool { return t != nil && t.grace != nil }
 
-// CheckDeadline ends a lock whose deadline has passed, or begins the grace when it is due. isHeld is also true if only the minimum hold remains.
+// CheckDeadline ends a lock whose deadline has passed. Shortly before, if the lock has WithGrace, it cancels the handles' contexts. isHeld is also true if only the minimum hold remains.
 func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -57,7 +57,7 @@ func (a *Acquisition) CheckDeadline() (e Effects, isHeld bool) {
 	return a.lose(why), false
 }
 
-// lose ends the handles of a held lock because of a loss. Before the deadline, the handles keep the remaining keys: the work needs time to stop, and a release would let the next owner in at once.
+// lose stops renewing a lock that is lost, and ends its handles. Before the deadline, the remaining keys stay until the handles are unlocked: the caller's work needs time to stop, and a release would let the next owner in at once.
 func (a *Acquisition) lose(why *Loss) Effects {
 	report := ReportLost
 	// The work is over and the lock has reached its agreed end: nothing was lost.
@@ -85,7 +85,7 @@ func (a *Acquisition) loseWork(why *Loss, now clock.Instant) Effects {
 	return Effects{Report: ReportLost, Err: why.Err(), HoldLeft: a.proof.keep().left(now), Reschedule: true}
 }
 
-// graceIn returns how long until the grace begins; clock.Forever if none is to come.
+// graceIn returns how long until WithGrace cancels the handles' contexts, ahead of the deadline; clock.Forever if that is not to come.
 func (a *Acquisition) graceIn(now clock.Instant) time.Duration {
 	if a.Grace == 0 || a.phase != held || a.handles == nil || a.trouble.hasGrace() {
 		return clock.Forever
@@ -105,7 +105,7 @@ func (a *Acquisition) beginGrace(now clock.Instant) {
 	}
 }
 
-// newLoss fills in the rest of loss from the acquisition.
+// newLoss completes loss with the lock's resources, its deadline and the error for callers. A loss for lack of answers gets the last failed renewal as its explanation.
 func newLoss(a *Acquisition, loss Loss) *Loss {
 	if loss.Reason == Silence && a.trouble != nil {
 		loss.Failure = a.trouble.failedRenewal
@@ -124,9 +124,9 @@ func (loss *Loss) Err() error {
 	return loss.worded
 }
 
-// weigh counts an answer that lacks the token as evidence of a loss. The lock is lost once so many voting nodes lack the token in one round that no majority can have had it: another client may then have had a quorum.
+// weigh counts an answer that lacks our owner token as evidence that the lock is lost. The lock is lost once so many nodes with a vote lack the token in one round that no majority can have had it: another client may then have had a quorum.
 //
-// Answers count after the verdict, too. A renewal sets missing keys again, so no later round would see what this one has seen, and the
+// Answers count even after the round is decided. A renewal sets missing keys again, so no later round would see what this one has seen, and the
 // caller would never learn that its work was unprotected.
 func (r *Round) weigh(v *Reply) {
 	p, lacks := &r.Acquisition.proof, v.Absent
@@ -134,7 +134,7 @@ func (r *Round) weigh(v *Reply) {
 		p.refilledAt = max(p.refilledAt, r.start.Mono)
 	}
 	switch r.kind {
-	case unlocking: // a refill counts as lacking until a majority has confirmed the lock again
+	case unlocking: // keys that were set again count as lacking until a majority confirms anew
 		lacks = lacks || p.grants[v.Node].keys == keysRefilled && p.confirmedAt.Mono < p.refilledAt
 	case renewing:
 		lacks = lacks || v.Kind == protocol.Denied || v.Kind == protocol.Refilled
@@ -152,14 +152,14 @@ func (r *Round) weigh(v *Reply) {
 
 // mustFindKeys returns whether the keys cannot have expired on node i, so that their absence is evidence of a loss. This is true until the lock's end.
 //
-// A short minimum hold may end while the answers to Unlock, or to an earlier renewal, are in flight. Until the validity runs out, these answers still tell whether the work was protected, unless an unanswered request may have shortened the expiry on the node.
+// A short minimum hold may end while the answers to Unlock, or to an earlier renewal, are in flight. Until the validity runs out, these answers still tell whether the lock was held until Unlock, unless an unanswered request may have shortened the expiry on the node.
 func (r *Round) mustFindKeys(i int, now clock.Instant) bool {
 	p := &r.Acquisition.proof
 	ofTheWork := r.endsWork || r.isSuperseded()
 	return p.remaining(now) > 0 || ofTheWork && !p.grants[i].inDoubt && p.validityLeft(now) > 0
 }
 
-// noteLoss records a loss as soon as the evidence shows it, so that no Unlock returns nil while the renewal is unfinished.
+// noteLoss records in the lock and its handles that the lock is lost, as soon as the answers show it, so that no Unlock returns nil while the renewal is unfinished.
 func (r *Round) noteLoss() {
 	if a := r.Acquisition; a.seenLoss == nil && r.evidence().isLost() {
 		a.seenLoss = newLoss(a, Loss{Reason: r.lossReason()})
@@ -169,9 +169,9 @@ func (r *Round) noteLoss() {
 	}
 }
 
-// evidence returns the tally by which a loss is judged.
+// evidence returns the tally that decides whether the lock is lost.
 //
-// A restarted node has forgotten an operator's revocation together with the keys, and would still bridge the lock. So once any node shows a revocation, the bridging nodes count as revoked, too.
+// A restarted node has forgotten an operator's revocation together with the keys, and its answer would still count as a grant (Round.bridge). So once any node shows a revocation, such nodes count as revoked, too.
 func (r *Round) evidence() tally {
 	t := r.tally
 	if t.revoked > 0 {
@@ -181,16 +181,16 @@ func (r *Round) evidence() tally {
 	return t
 }
 
-// lossReason returns why the round has found the lock lost.
+// lossReason returns why the round has found the lock lost: Revoked or Taken.
 func (r *Round) lossReason() Reason {
-	holding := max(0, r.tally.granted-r.bridged) // evidence counts bridging nodes as revoked
+	holding := max(0, r.tally.granted-r.bridged) // evidence counts r.bridged as revoked
 	if r.kind == unlocking {                     // a release is granted with or without the token
 		holding = len(r.votes) - r.tally.lacking
 	}
 	return r.evidence().lossReason(holding)
 }
 
-// unclaimedLoss returns a loss that a renewal's answers show but its verdict does not, so that FinishRenewal would miss it. This happens if the answers arrive after the verdict, or after the caller has given up.
+// unclaimedLoss returns the loss of the lock if a renewal's answers show it but its verdict does not. FinishRenewal would miss that loss, so Answered must end the lock. This happens if the answers arrive after the round is decided, or after the caller has given up.
 func (r *Round) unclaimedLoss() *Loss {
 	verdictTells := r.verdict == Undecided || r.verdict == Refused && r.tally.need == protocol.Majority(r.tally.nodes)
 	if r.kind != renewing || verdictTells || !r.evidence().isLost() {

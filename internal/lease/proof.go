@@ -18,7 +18,7 @@ type proof struct {
 	long        *longKeys     // nil if the keys simply last for a TTL
 }
 
-// remaining returns how long the lock lasts without another renewal; zero or less if it is over. Once a minimum hold has begun, no work relies on the lock, so it lasts until the end of the hold, confirmed or not.
+// remaining returns how long the lock lasts without another renewal; zero or less if it is over. Once only a minimum hold is left, no caller relies on the lock, so it lasts until the end of the hold, confirmed or not.
 func (p *proof) remaining(now clock.Instant) time.Duration {
 	if p.hold() != holdNotBegun {
 		return p.lifetime().left(now)
@@ -75,7 +75,7 @@ func (p *proof) expiryReason(now clock.Instant) Reason {
 	return Silence
 }
 
-// lifeLeft returns the time until WithLease or WithMaxHold ends the lock, however often it is renewed.
+// lifeLeft returns the time until WithLease or WithMaxHold ends the lock, however often it is renewed; clock.Forever if it has neither.
 func (p *proof) lifeLeft(now clock.Instant) time.Duration {
 	limit := clock.Forever
 	if p.Fixed {
@@ -90,7 +90,7 @@ func (p *proof) lifeLeft(now clock.Instant) time.Duration {
 	return limit
 }
 
-// holding counts the voting nodes that hold our keys at now.
+// holding counts the nodes that hold our keys at now, and for which votes is true.
 func (p *proof) holding(now clock.Instant, votes func(i int) bool) int {
 	g := 0
 	for i, s := range p.grants {

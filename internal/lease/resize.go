@@ -32,7 +32,7 @@ type cuts struct {
 
 const reasonCut = reason.Text("it may still apply an earlier ExtendFor for a shorter time: try again in a few seconds")
 
-// Resize changes the terms of a held lease, and returns a round that sets the new expiry on the nodes. It does nothing if the handle or the lock has ended, or if choose returns an error. choose gets the present terms and the rest of the minimum hold, and runs with the mutex held.
+// Resize changes the duration of a held lease for ExtendFor, and returns a round that sets the new expiry on the nodes. It does nothing if the handle or the lock has ended, or if choose returns an error. choose computes the new terms from the present terms and the rest of the minimum hold, and runs with the mutex held.
 func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, error)) (Effects, error) {
 	a := h.acquisition
 	a.mu.Lock()
@@ -56,7 +56,7 @@ func (h *Handle) Resize(choose func(present *Terms, hold time.Duration) (Terms, 
 // resized returns the state of ExtendFor; nil while a lease has its original terms.
 func (p *proof) resized() *resizing { return p.long.orZero().resizing }
 
-// changeTerms installs new terms (step 1 above). The deadline stays or moves earlier: a longer lease begins only when a majority has confirmed it.
+// changeTerms installs the new terms of ExtendFor. If the TTL grows, the nodes' confirmations are backdated, so that their ends do not move. The deadline stays or moves earlier: a longer lease begins only when a majority has confirmed it.
 func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	if p.resized() == nil {
 		p.long = cmp.Or(p.long, &longKeys{})
@@ -75,7 +75,7 @@ func (p *proof) changeTerms(t *Terms, now clock.Instant) {
 	p.Terms, p.confirmedAt = t, confirmedAt
 }
 
-// backdate returns the start of a grant's TTL (step 2 above). This is the instant from, or earlier if the request asked for less than the present TTL.
+// backdate returns the instant from which a grant counts for one TTL. This is normally from. After ExtendFor, a request may have asked for less than the present TTL, so its grant counts from earlier.
 func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clock.Instant {
 	if p.resized() == nil {
 		return from
@@ -83,7 +83,7 @@ func (p *proof) backdate(from, sentAt clock.Instant, askedFor time.Duration) clo
 	return clock.Earliest(from, sentAt.Earlier(max(0, p.TTL-askedFor)))
 }
 
-// noteCut records that a cut is about to be sent to all nodes, and returns its serial number.
+// noteCut records that a request that shortens the expiry (a cut) is about to be sent to all nodes. It returns the serial number by which the nodes apply the cut only once.
 func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	for i := range s.cuts {
 		c := &s.cuts[i]
@@ -94,7 +94,7 @@ func (s *resizing) noteCut(expiry time.Duration, grants []grant) int64 {
 	return s.serial
 }
 
-// discount turns v into a failure if a cut below the present TTL may still undo it (step 3 above). Otherwise we would rely on a long expiry that the node then shortens.
+// discount turns the grant v into a failure if the node may still apply an earlier request that shortens the expiry (a cut) below the present TTL. Otherwise we would rely on a long expiry that the node then shortens.
 //
 // A cut that got no answer can be applied until lastSecond on the server's clock, so an answer from a later second proves that the cut never will be. Cuts are stored by node, but follow their server to another node.
 func (s *resizing) discount(v *Reply, op protocol.Op, ttl time.Duration) {

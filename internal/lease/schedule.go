@@ -40,7 +40,7 @@ const maxEarlyRenewals = 20_000
 
 // renewalInterval returns a third of the TTL, or as little as a tenth for a single node that may fail over.
 //
-// A single node keeps a lock through its failover only by bridging, which needs more than F left of the last confirmation. So the older the confirmation, the less time the failover may take: with default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. A minimum hold that has begun needs no bridging.
+// A single node keeps a lock through its failover only if the new master renews the lock while more than the failover time F is left of the last confirmation (mayBridge). So the older the confirmation, the less time the failover may take: with default settings, a third leaves 4.5 s and a tenth 11.5 s, and Sentinels need 6 to 8 s. This limit does not apply once only a minimum hold is left.
 func (p *proof) renewalInterval(env *Env) time.Duration {
 	if env.OnlyBridges && p.hold() == holdNotBegun && p.Validity-p.TTL/10 > env.Drift.Stretch(env.Failover) {
 		return min(p.TTL/3, max(p.TTL/10, time.Duration(env.Held())*time.Second/maxEarlyRenewals))
@@ -57,7 +57,7 @@ func nextTry(t *Terms, now clock.Mono) clock.Mono {
 // Entry returns the lock's entry in the watchdog's agenda.
 func (a *Acquisition) Entry() *agenda.Entry { return &a.entry }
 
-// NextDue returns when the watchdog must next attend to the lock: the earliest of the next renewal, the timeout of a renewal in flight, the grace, the deadline, and the end of the minimum hold if no handle is left.
+// NextDue returns when the watchdog must next attend to the lock: the earliest of the next renewal, the timeout of a renewal in flight, the start of WithGrace, the deadline, and the end of the minimum hold if no handle is left.
 func (a *Acquisition) NextDue() agenda.Due {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +72,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 	if a.mayForgetHold() {
 		at = now.Mono
 	}
-	if p.resized() != nil && !p.Fixed { // the renewal was planned under other terms
+	if p.resized() != nil && !p.Fixed { // the renewal may have been planned before ExtendFor
 		a.plan.advance(now.Mono.Add(p.renewalInterval(a.env)))
 	}
 	switch {
@@ -88,7 +88,7 @@ func (a *Acquisition) NextDue() agenda.Due {
 
 // Attend begins a held lock's renewal if it is due within slack, or checks the renewal in flight for timeouts.
 //
-// The first check comes a node timeout after the acquire. If all nodes have the lock, nothing is sent until the first regular renewal. Otherwise the missing keys are set at once, which restores the lock's margin.
+// The first check comes a node timeout after the acquire. If all nodes have the lock, nothing is sent until the first regular renewal. Otherwise the missing keys are set at once, so that the lock survives more node failures.
 func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -102,7 +102,7 @@ func (a *Acquisition) Attend(now clock.Instant, slack time.Duration) Effects {
 	case due > now.Mono.Add(slack):
 	case a.plan.onlyTopUp && p.holding(now, a.env.Voters.Votes) == a.env.N:
 		a.plan.set(a.nextRenewal(p.confirmedAt.Mono))
-	case p.Fixed: // a fixed lease is never renewed, and the top-up's verdict does not matter
+	case p.Fixed: // never renewed: one round sets the missing keys, and its verdict does not matter
 		a.plan.set(clock.Never)
 		return Effects{Send: newTopUp(a, now)}
 	default:

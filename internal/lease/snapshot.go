@@ -31,7 +31,7 @@ func (a *Acquisition) snapshot(now clock.Instant, holding int) Snapshot {
 	}
 }
 
-// Gauges returns the lock's part in the pool's statistics: its age, if it is held and has a handle, and whether a node lacks the keys.
+// Gauges returns the lock's part in the pool's statistics: its age, if it is held and has a handle, and whether a node lacks the keys or a vote.
 func (a *Acquisition) Gauges() (inUseFor time.Duration, degraded bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -62,7 +62,7 @@ const (
 	Restored                       // the lock is on all nodes again
 )
 
-// CheckCoverage returns the change since the last call and, with a change, the snapshot that shows it.
+// CheckCoverage returns whether, since the last call, the lock has come to be on fewer nodes or on all nodes again. With a change, it also returns the snapshot for the event.
 func (a *Acquisition) CheckCoverage() (CoverageChange, Snapshot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
